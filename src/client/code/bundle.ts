@@ -14,6 +14,7 @@ import { badCode, type CodeFile } from '../../jobtype/code/manifest.ts';
 import { loadCompiler, MAP_COMMENT } from '../../worker/jobhost/node/type-compiler.ts';
 import { BundlePlugin, missingImport } from './bundle-plugin.ts';
 import type { FileList } from './file-list.ts';
+import { digestOf, type SyntaxDigests } from './fingerprint.ts';
 import { namedFiles, PLACE_NAMES, placeHelpers, unescaped } from './module-places.ts';
 import { Packages } from './packages.ts';
 import { commonFolder, isWithin } from './paths.ts';
@@ -65,6 +66,7 @@ interface Bundled {
   readonly files: readonly CodeFile[];
   /** As in the manifest. */
   readonly cwd?: string;
+  readonly syntax: SyntaxDigests;
 }
 
 /** @param entry real path @throws PolarisError BAD_CODE with file and line */
@@ -94,7 +96,15 @@ export async function bundleFiles(entry: string, kind: 'function' | 'type', list
   const cwd = relative(base, root);
   const text = `${placeHelpers(cwd)}${BUNDLE_MARK}${code.slice(OPTIONS.banner.js.length)}${MAP_COMMENT}${map}\n`;
   const files = list.read(nameOf, [{ path: BUNDLE, content: Buffer.from(text), executable: false }]);
-  return { files: withoutSecondCopies(files, code, new Set(inputs.map(nameOf))), ...(cwd !== '' && { cwd }) };
+  const syntax = { [digestOf(text)]: digestOf(await withoutComments(code)) };
+  return { files: withoutSecondCopies(files, code, new Set(inputs.map(nameOf))), syntax, ...(cwd !== '' && { cwd }) };
+}
+
+/** The bundler keeps some comments and line breaks, such as those inside an object. */
+async function withoutComments(code: string): Promise<string> {
+  const compiler = await loadCompiler();
+  const options = { minifyWhitespace: true, legalComments: 'none', logLevel: 'silent' } as const;
+  return (await compiler.transform(code, options).catch(() => ({ code }))).code;
 }
 
 async function build(input: BuildOptions, root: string, { plugin }: BundlePlugin): Promise<Built> {

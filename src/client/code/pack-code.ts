@@ -10,6 +10,7 @@ import { badCode, type Code, type CodeManifest, LABEL_LENGTH_MAX, pythonEntry } 
 import { BUNDLE, bundleFiles } from './bundle.ts';
 import { type CodeSource, type PackOptions, SCRIPT_FILE } from './code-source.ts';
 import { FileList } from './file-list.ts';
+import { fingerprintOf, type SyntaxDigests } from './fingerprint.ts';
 import { isWithin } from './paths.ts';
 import { checkPython, PYTHON_FILES, pythonRoot } from './python-files.ts';
 import { SendRules } from './send-rules.ts';
@@ -19,17 +20,23 @@ const TYPE_ENTRIES = ['index.js', 'index.ts'];
 /** Arguments that a command runs. Others may name what it writes. */
 const SCRIPT_ARGUMENT = /\.(?:sh|bash|py|[cm]?[jt]s|rb|pl|php|R|jl|jar)$/;
 
+interface ParsedCode extends Code {
+  readonly syntax?: SyntaxDigests | undefined;
+}
+
 /** @throws PolarisError BAD_CODE with file and line, CODE_TOO_LARGE, FILE_FAILED */
 export async function packCode(source: CodeSource, options: PackOptions = {}): Promise<Archive> {
   try {
-    return writeArchive(await codeOf(source, options));
+    const { syntax, ...code } = await codeOf(source, options);
+    const archive = writeArchive(code);
+    return syntax === undefined ? archive : { ...archive, fingerprint: fingerprintOf(archive, syntax) };
   } catch (thrown) {
     if (!(thrown instanceof Error && 'syscall' in thrown)) throw thrown;
     throw new PolarisError('FILE_FAILED', `the code cannot be packed: ${errorText(thrown)}`, { cause: thrown });
   }
 }
 
-function codeOf(source: CodeSource, options: PackOptions): Code | Promise<Code> {
+function codeOf(source: CodeSource, options: PackOptions): ParsedCode | Promise<ParsedCode> {
   const paths = typeof source === 'string' || source instanceof URL ? { entry: source } : source;
   const [entry, named] = [paths.entry, paths.folder].map((path) => (path instanceof URL ? fileURLToPath(path) : path));
   const folder = named === undefined ? null : realpathSync(existing(named, options));
@@ -90,7 +97,12 @@ function programFolder(folder: string, options: PackOptions): Code {
   return { manifest: { kind: 'files', entry: '', label: 'files', ...list.emptyFolders() }, files };
 }
 
-async function pythonFunction(path: string, name: string, folder: string | null, options: PackOptions): Promise<Code> {
+async function pythonFunction(
+  path: string,
+  name: string,
+  folder: string | null,
+  options: PackOptions,
+): Promise<ParsedCode> {
   const file = join(realpathSync(dirname(path)), basename(path));
   const list = listOf(file, folder, pythonRoot(file), options);
   const { root } = list.rules;
@@ -98,23 +110,27 @@ async function pythonFunction(path: string, name: string, folder: string | null,
   const checked = checkPython(root, entry, options.python);
   list.addFolder(root, folder === null ? PYTHON_FILES : { entersPackages: true, outerLinks: 'refused' });
   list.requireAsFile(file);
-  const { error, imports } = await checked;
+  const { error, imports, syntax } = await checked;
   if (error !== null) throw badCode(error);
   for (const one of imports) list.require(join(root, one.path), `${one.place}: `);
   const manifest = { kind: 'python', entry, label: labelOf(`${basename(file)}:${name}`) } as const;
-  return { manifest: { ...manifest, ...folderFields(folder, list) }, files: list.read((one) => relative(root, one)) };
+  return {
+    manifest: { ...manifest, ...folderFields(folder, list) },
+    files: list.read((one) => relative(root, one)),
+    syntax,
+  };
 }
 
-async function scriptFunction(path: string, folder: string | null, options: PackOptions): Promise<Code> {
+async function scriptFunction(path: string, folder: string | null, options: PackOptions): Promise<ParsedCode> {
   const entry = realpathSync(path);
   const list = listOf(entry, folder, dirname(entry), options);
   if (folder !== null) list.addFolder(folder, { entersPackages: false, outerLinks: 'refused' });
-  const { files, ...place } = await bundleFiles(entry, 'function', list);
+  const { files, syntax, ...place } = await bundleFiles(entry, 'function', list);
   const fields = { ...place, ...folderFields(folder, list, place.cwd) };
-  return { manifest: { kind: 'function', entry: BUNDLE, label: labelOf(basename(path)), ...fields }, files };
+  return { manifest: { kind: 'function', entry: BUNDLE, label: labelOf(basename(path)), ...fields }, files, syntax };
 }
 
-async function transform(entry: string, folder: string | null, options: PackOptions): Promise<Code> {
+async function transform(entry: string, folder: string | null, options: PackOptions): Promise<ParsedCode> {
   const python = pythonEntry(entry);
   if (entry.endsWith('.py')) throw badCode(`name the function in ${entry}, as in ${entry}:main`);
   if (python === null && !SCRIPT_FILE.test(entry)) {
@@ -123,13 +139,13 @@ async function transform(entry: string, folder: string | null, options: PackOpti
     );
   }
   const path = existing(python?.file ?? entry, options);
-  const { manifest, files } = await (python === null
+  const { manifest, ...parsed } = await (python === null
     ? scriptFunction(path, folder, options)
     : pythonFunction(path, python.name, folder, options));
-  return { manifest: { ...manifest, kind: 'files' }, files };
+  return { manifest: { ...manifest, kind: 'files' }, ...parsed };
 }
 
-async function jobType(path: string, folder: string | null, options: PackOptions): Promise<Code> {
+async function jobType(path: string, folder: string | null, options: PackOptions): Promise<ParsedCode> {
   const own = realpathSync(path);
   const list = listOf(own, folder, own, options);
   const entries = TYPE_ENTRIES.map((name) => join(own, name)).filter((one) => existsSync(one));
@@ -137,11 +153,15 @@ async function jobType(path: string, folder: string | null, options: PackOptions
   if (entry === undefined) throw badCode(`${path} is not a job type: it has no index.ts and no index.js`);
   // The bundler follows the links that the code imports through.
   list.addFolder(folder ?? own, { entersPackages: false, outerLinks: folder === null ? 'skipped' : 'refused' });
-  const [{ files, ...place }, { describeFiles }] = await Promise.all([
+  const [{ files, syntax, ...place }, { describeFiles }] = await Promise.all([
     bundleFiles(realpathSync(entry), 'type', list),
     import('./type-description.ts'),
   ]);
   const fields = { ...place, ...folderFields(folder, list, place.cwd) };
   const description = await describeFiles(files, fields, entry);
-  return { manifest: { kind: 'type', entry: BUNDLE, label: labelOf(basename(path)), description, ...fields }, files };
+  return {
+    manifest: { kind: 'type', entry: BUNDLE, label: labelOf(basename(path)), description, ...fields },
+    files,
+    syntax,
+  };
 }

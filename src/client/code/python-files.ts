@@ -9,6 +9,7 @@ import { MIB } from '../../base/units.ts';
 import { pythonWords } from '../../worker/jobhost/function/python-command.ts';
 import type { PackOptions } from './code-source.ts';
 import type { Selection } from './file-list.ts';
+import type { SyntaxDigests } from './fingerprint.ts';
 import { findUpward } from './paths.ts';
 
 /** After this time the workers are left to find the errors: thousands of files are parsed in less. */
@@ -39,6 +40,7 @@ export interface Checked {
   readonly error: string | null;
   /** The files below the root that the entry imports, directly or through others. */
   readonly imports: readonly { readonly path: string; readonly place: string }[];
+  readonly syntax?: SyntaxDigests;
 }
 
 /** Finds nothing without an interpreter. A command such as `uv run` is not started, since it would install packages. */

@@ -1,9 +1,9 @@
 /**
  * Turns a job into the facts that the planner needs of it.
  */
-import type { Archive } from '../../jobtype/code/archive.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { hasEffects } from '../../protocol/api/reuse.ts';
+import { type CodeIdentity, hasFingerprint } from '../code/fingerprint.ts';
 import type { Change, PreviousJob } from './facts.ts';
 
 /** A decision has the whole job, so that the front end can act on it and word it. */
@@ -35,6 +35,6 @@ function stateOf({ state, deleted }: JobJson, isLocal: boolean): PreviousJob['st
   return state;
 }
 
-export function hasOtherCode(job: JobJson, code: Archive | undefined): boolean {
-  return job.code !== undefined && job.code.version !== code?.version;
+export function hasOtherCode(job: JobJson, code: CodeIdentity | undefined): boolean {
+  return job.code !== undefined && job.code.version !== code?.version && !hasFingerprint(job, code?.fingerprint);
 }

@@ -37,6 +37,8 @@ export interface Archive extends Code {
   readonly bytes: Uint8Array;
   /** 64 lower-case hex digits. */
   readonly version: string;
+  /** A digest that ignores comments (client/code/fingerprint.ts). Only the client that has packed the code knows it. */
+  readonly fingerprint?: string;
   /** Of all files together. */
   readonly contentBytes: number;
 }

@@ -33,7 +33,7 @@ import { acceptOpenedFiles } from '../versions/opened-files.ts';
 import { changeFields } from './change-fields.ts';
 import { continueJob, waitsForOthers } from './continue-job.ts';
 import { compareRows, submitReusing } from './reuse-rows.ts';
-import { renewProgramLabel, withOwnLabels } from './run-labels.ts';
+import { renewFingerprint, renewProgramLabel, withOwnLabels } from './run-labels.ts';
 
 /** Older jobs of a command are open only after a crash during `--again`, but a backfill has one for each of its databases. */
 const JOBS_SEEN = 1_000;
@@ -86,6 +86,7 @@ async function keepJob(
   }
   const start = await continueJob(invocation, job);
   await renewProgramLabel(invocation, job.json);
+  await renewFingerprint(invocation, job.json);
   return start;
 }
 

@@ -2,6 +2,8 @@
  * Gives a job of `polaris run` the labels of model/previous.ts.
  */
 
+import { fingerprintLabel } from '../../client/code/fingerprint.ts';
+import { hasOtherCode } from '../../client/rerun/previous-job.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { hasEffects } from '../../protocol/api/reuse.ts';
 import { LABELS_MAX } from '../../state/model/annotations.ts';
@@ -23,6 +25,7 @@ export function withOwnLabels(
     ...program,
     ...functionsLabel(invocation),
     ...further,
+    ...fingerprintLabel(request.code),
   };
   const room = Math.max(0, LABELS_MAX - Object.keys(request.labels ?? {}).length);
   return { ...request, labels: { ...Object.fromEntries(Object.entries(own).slice(0, room)), ...request.labels } };
@@ -35,6 +38,14 @@ export async function renewProgramLabel(invocation: Invocation, job: JobJson): P
   const labels = { ...(isKnown && programLabel(invocation, job)), ...(hasRoom && functionsLabel(invocation)) };
   if (Object.entries(labels).some(([name, value]) => job.labels[name] !== value))
     await invocation.engine.client.label(job.id, { labels });
+}
+
+/** Records the fingerprint of the code with which `--amend` has continued the job. */
+export async function renewFingerprint({ engine, work }: Invocation, job: JobJson): Promise<void> {
+  const labels = fingerprintLabel(work.request.code);
+  const hasRoom = Object.keys({ ...job.labels, ...work.request.labels, ...labels }).length <= LABELS_MAX;
+  if (hasRoom && work.request.code?.fingerprint !== undefined && hasOtherCode(job, work.request.code))
+    await engine.client.label(job.id, { labels });
 }
 
 function functionsLabel({ work }: Invocation): { readonly [FUNCTIONS_LABEL]?: string } {

@@ -1,23 +1,26 @@
 """Compiles `FILE.py:NAME` and the files that it imports, before they are sent. It runs none of them.
 
 The TypeScript client starts it as a program, so it imports nothing of this package: JSON with `root` and `entry` on stdin, and the
-answer of `check` on stdout.
+answer of `check` on stdout, with the digests of the syntax of those files.
 """
 
 from __future__ import annotations
 
 import ast
+import hashlib
 import json
 import os
 import re
 import sys
 import warnings
 from contextlib import suppress
-from typing import Any, Iterator
+from typing import Any, Iterator, Sequence
 
 _DYNAMIC = frozenset({"globals", "vars", "locals", "exec", "setattr", "__getattr__"})
 """With these, a module may have any name."""
 _ASKED_VERSION = re.compile(r"""^[# ]*requires-python\s*=\s*["'][^"'\n]*?(?:>=?|[=~]=)\s*(3)\.(\d+)|\A\s*(?:[a-z]+[-@]?)?(3)\.(\d+)""", re.MULTILINE)
+_READ_COMMENTS = re.compile(rb"\A#!.*|^# /// .*(?:\n#.*)*", re.MULTILINE)
+"""The shebang and the inline metadata of PEP 723 choose the interpreter and the packages."""
 
 
 def check(root: str, entry: str) -> dict[str, Any]:
@@ -133,5 +136,73 @@ def _is_file(root: str, path: str) -> bool:
     return os.path.isfile(os.path.join(folder, name)) and name in os.listdir(folder)
 
 
+def _syntax_digests(modules: Sequence[bytes], others: Sequence[bytes] = ()) -> dict[str, str]:
+    """Maps the digest of each source to one that ignores comments, layout and the arguments of `map`. Docstrings count.
+
+    @param others are not known to be imported. They may be data, so only a script that calls `map` gets an entry.
+    """
+    # `inspect.getsource` turns comments into data, as for a prompt.
+    if any(b"getsource" in source for source in modules):
+        return {}
+    digests = {}
+    for source in [*modules, *(one for one in others if b"polarisd" in one)]:
+        with suppress(SyntaxError, ValueError, RecursionError), warnings.catch_warnings():
+            warnings.simplefilter("ignore")
+            tree = ast.parse(source)
+            calls = _map_calls(tree) if b"polarisd" in source else []
+            for call in calls:
+                call.args, call.keywords = [], []
+            if calls or source in modules:
+                text = ascii([ast.dump(tree), _READ_COMMENTS.findall(source)])
+                digests[hashlib.sha256(source).hexdigest()] = hashlib.sha256(text.encode()).hexdigest()
+    return digests
+
+
+def _map_calls(tree: ast.Module) -> list[ast.Call]:
+    """Returns the calls of this package's `map`. A worker refuses them, so they have no part in an answer."""
+    nodes = list(ast.walk(tree))
+    values: dict[ast.AST | None, ast.expr | None] = {}
+    origins: dict[str, set[str | None]] = {}
+
+    def origin_of(node: ast.expr | None) -> str | None:
+        """Returns the dotted name from which the value comes. A name that is bound in several ways has none."""
+        if isinstance(node, ast.Attribute):
+            return f"{origin_of(node.value)}.{node.attr}"
+        if isinstance(node, ast.Call):
+            return f"{origin_of(node.func)}()"
+        known = origins.get(node.id, set()) if isinstance(node, ast.Name) else set()
+        return next(iter(known)) if len(known) == 1 else None
+
+    for node in nodes:
+        if isinstance(node, (ast.Import, ast.ImportFrom)):
+            prefix = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
+            for alias in node.names:
+                origins.setdefault(alias.asname or alias.name, set()).add(prefix + alias.name)
+        elif isinstance(node, ast.Assign):
+            values.update(dict.fromkeys(node.targets, node.value))
+        elif isinstance(node, ast.AnnAssign):
+            values[node.target] = node.value
+        elif isinstance(node, ast.withitem):
+            values[node.optional_vars] = node.context_expr
+    for node in nodes:
+        if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
+            origins.setdefault(node.id, set()).add(origin_of(values.get(node)))
+        elif isinstance(node, (ast.arg, ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)):
+            origins.setdefault(node.arg if isinstance(node, ast.arg) else node.name, set()).add(None)
+    # An import below the guard or in a function leaves `map` the builtin for the rest of the file.
+    if not any((alias.asname or alias.name) == "map" for node in tree.body if isinstance(node, ast.ImportFrom) for alias in node.names):
+        origins.pop("map", None)
+    own = ("polarisd.map", "polarisd.PolarisClient().map", "polarisd.AsyncPolarisClient().map")
+    return [node for node in nodes if isinstance(node, ast.Call) and origin_of(node.func) in own]
+
+
+def _answer(root: str, entry: str) -> dict[str, Any]:
+    checked, sources = check(root, entry), []
+    for path in [entry.rpartition(":")[0], *(one["path"] for one in checked["imports"])]:
+        with suppress(OSError), open(os.path.join(root, path), "rb") as file:
+            sources.append(file.read())
+    return {**checked, "syntax": _syntax_digests(sources)}
+
+
 if __name__ == "__main__":
-    json.dump(check(**json.loads(sys.stdin.buffer.read())), sys.stdout)
+    json.dump(_answer(**json.loads(sys.stdin.buffer.read())), sys.stdout)

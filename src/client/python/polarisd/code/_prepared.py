@@ -23,7 +23,7 @@ from typing import IO, Any, Callable, Iterable, NamedTuple
 from ..callee import _settings
 from ..callee._data_files import RUN_VARIABLE
 from ..errors import PolarisError, bad_code
-from ..source_check import check, is_never_true
+from ..source_check import is_never_true
 from ..values import has
 from ._excerpt import NoExcerpt, excerpt
 from ._reach import CREDENTIAL, Reach, kind_of
@@ -87,15 +87,16 @@ def prepare(function: Callable[..., Any] | str, folder: Path | None, *, is_local
         raise TypeError(f"map() needs a function or FILE.py:NAME as its first argument, not {entry!r:.80}")
     reach.require_as_imported()
     # A command such as `uv run` needs the files of the project.
-    root, manifest, files, empty_folders = _function_parts(found[1], found[2], folder, False, only_imported=is_local and folder is None and not has_own_python)
+    only_imported = is_local and folder is None and not has_own_python
+    root, manifest, files, empty_folders, modules = _function_parts(found[1], found[2], folder, False, only_imported=only_imported)
     main = str(manifest["entry"]).rpartition(":")[0]
     if folder is None and (has_own_python or not is_local):
-        files = _without_strangers(files, [main, *(one["path"] for one in check(root, str(manifest["entry"]))["imports"])])
+        files = _without_strangers(files, modules)
     if source is not None:
         files[main] = File(source)
     sources = [file.content for path, file in files.items() if path.endswith(".py")]
     variables = _variables({*reach.texts, *(text for one in sources for text in _imported_texts(one))}) if is_local else {}
-    archive = _write(f"./{manifest['label']}", manifest, {**files, **_values_file(reach, variables, is_local)}, empty_folders)
+    archive = _write(f"./{manifest['label']}", manifest, {**files, **_values_file(reach, variables, is_local)}, empty_folders, modules)
     paths = {"entry": os.path.abspath(found[0]), **({} if folder is None else {"folder": root})}
     return Prepared(archive, found[2], root, paths, [*reach.names, *variables], list(map(json.dumps, reach.texts)))
 

@@ -7,10 +7,11 @@ import json
 import os
 import pathlib
 import re
-from typing import Any, Callable, Mapping, NamedTuple, Union
+from typing import Any, Callable, Collection, Mapping, NamedTuple, Union
 
 from ..errors import bad_code
 from ..source_check import check
+from ._fingerprint import fingerprint_of
 from .files import File, Folder, is_within, target_of
 from .functions import entry_of
 
@@ -28,6 +29,7 @@ class Archive(NamedTuple):
     version: str
     data: bytes
     file_count: int
+    fingerprint: str
 
 
 def pack(source: Source, folder: Path | None = None, *, is_transform: bool = False) -> Archive:
@@ -37,8 +39,8 @@ def pack(source: Source, folder: Path | None = None, *, is_transform: bool = Fal
     """
     text = entry_of(source) if callable(source) else os.fspath(source)
     if found := _ENTRY.fullmatch(text):
-        _, manifest, files, empty_folders = _function_parts(found[1], found[2], folder, is_transform)
-        return _write(f"./{manifest['label']}", manifest, files, empty_folders)
+        _, manifest, files, empty_folders, modules = _function_parts(found[1], found[2], folder, is_transform)
+        return _write(f"./{manifest['label']}", manifest, files, empty_folders, modules)
     if not os.path.isdir(text) or folder is not None or is_transform:
         advice = "name the function, as in score.py:score" if text.endswith(".py") else "JavaScript is sent by the command line and the TypeScript client"
         raise bad_code(f"{text} must be FILE.py:NAME{' or a folder' if folder is None and not is_transform else ''}; {advice}")
@@ -51,8 +53,11 @@ def pack(source: Source, folder: Path | None = None, *, is_transform: bool = Fal
 
 def _function_parts(
     file: str, name: str, folder: Path | None, is_transform: bool, *, only_imported: bool = False
-) -> tuple[str, Mapping[str, object], dict[str, File], list[str]]:
-    """Returns the root, the manifest, the files and the empty folders. @param only_imported is for this machine, where no file is secret"""
+) -> tuple[str, Mapping[str, object], dict[str, File], list[str], list[str]]:
+    """Returns the root, the manifest, the files, the empty folders, and the paths of the modules that the function imports.
+
+    @param only_imported is for this machine, where no file is secret
+    """
     if not os.path.isfile(file):
         raise bad_code(f"there is no file {file}")
     path = os.path.join(os.path.realpath(os.path.dirname(file)), os.path.basename(file))
@@ -62,8 +67,9 @@ def _function_parts(
     relative = os.path.relpath(path, root).replace(os.sep, "/")
     listed = Folder(root, is_whole=folder is not None)
     checked = check(root, f"{relative}:{name}")
+    modules = [relative, *(imported["path"] for imported in checked["imports"])]
     if only_imported:
-        files = {one: File(pathlib.Path(root, one).read_bytes()) for one in [relative, *(imported["path"] for imported in checked["imports"])]}
+        files = {one: File(pathlib.Path(root, one).read_bytes()) for one in modules}
     else:
         files = listed.files(entry=path)
     if not _has(files, relative):
@@ -75,7 +81,7 @@ def _function_parts(
             raise bad_code(f"{imported['place']}: imports {imported['path']}, which is not sent: {listed.why_left_out(imported['path'])}")
     label = _label(f"{os.path.basename(file)}:{name}")
     manifest = {"kind": "files" if is_transform else "python", "entry": f"{relative}:{name}", "label": label}
-    return root, manifest if folder is None else {**manifest, "hasFolder": True}, files, listed.empty_folders
+    return root, manifest if folder is None else {**manifest, "hasFolder": True}, files, listed.empty_folders, modules
 
 
 def _root_of(path: str) -> str:
@@ -101,7 +107,7 @@ def _label(text: str) -> str:
     return text.encode("utf-16-le", "replace")[-2 * LABEL_LENGTH_MAX :].decode("utf-16-le", "ignore")
 
 
-def _write(name: str, manifest: Mapping[str, object], files: Mapping[str, File], empty_folders: list[str]) -> Archive:
+def _write(name: str, manifest: Mapping[str, object], files: Mapping[str, File], empty_folders: list[str], modules: Collection[str] = ()) -> Archive:
     """The node checks the paths."""
     try:
         ordered = sorted(files.items(), key=lambda item: item[0].encode())
@@ -115,4 +121,5 @@ def _write(name: str, manifest: Mapping[str, object], files: Mapping[str, File],
     ]
     header = json.dumps({"format": 1, "manifest": manifest, "files": listed}, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
     data = b"".join([f"{header}\n".encode(), *(file.content for _, file in ordered)])
-    return Archive(name, hashlib.sha256(data).hexdigest(), data, len(files))
+    version = hashlib.sha256(data).hexdigest()
+    return Archive(name, version, data, len(files), fingerprint_of(manifest, files, modules) if modules else version)

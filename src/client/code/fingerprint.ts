@@ -1,0 +1,47 @@
+/**
+ * The fingerprint of code is a digest that ignores edits which cannot change an answer, such as those of comments. The version of an
+ * archive cannot serve for that, since it is the hash of its bytes. polarisd/code/_fingerprint.py is the counterpart for Python's clients.
+ *
+ * Invariant: only the syntax of modules is normalized. Any other file may be read as data, so each of its bytes counts.
+ */
+import { createHash } from 'node:crypto';
+import type { Archive } from '../../jobtype/code/archive.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import type { Labels } from '../../state/model/annotations.ts';
+
+/** Its value begins with the version that it describes, since `retry` and `resume` replace the code of a job and keep its labels. */
+const FINGERPRINT_LABEL = 'polaris-code';
+/** Version and fingerprint are shortened to this many hex digits, which rule out a collision by chance. */
+const LABEL_DIGITS = 16;
+
+/** The digests of the syntax of modules, by the digests of their bytes. A file that was edited since it was parsed has no entry. */
+export type SyntaxDigests = { readonly [contentDigest: string]: string };
+
+export type CodeIdentity = Pick<Archive, 'version' | 'fingerprint'>;
+
+export function digestOf(content: string | Uint8Array): string {
+  return createHash('sha256').update(content).digest('hex');
+}
+
+export function fingerprintOf({ manifest, files }: Archive, syntax: SyntaxDigests): string {
+  const normalized = files.map((file) => {
+    if ('link' in file) return file;
+    const digest = digestOf(file.content);
+    return [file.path, file.executable, syntax[digest] ?? digest];
+  });
+  return digestOf(JSON.stringify([manifest, normalized]));
+}
+
+export function fingerprintLabel(code: CodeIdentity | undefined): Labels {
+  return code?.fingerprint === undefined ? {} : { [FINGERPRINT_LABEL]: labelValue(code.version, code.fingerprint) };
+}
+
+/** The jobs of earlier releases have no fingerprint. */
+export function hasFingerprint({ code, labels }: JobJson, fingerprint: string | undefined): boolean {
+  if (code === undefined || fingerprint === undefined) return false;
+  return labels[FINGERPRINT_LABEL] === labelValue(code.version, fingerprint);
+}
+
+function labelValue(version: string, fingerprint: string): string {
+  return `${version.slice(0, LABEL_DIGITS)}-${fingerprint.slice(0, LABEL_DIGITS)}`;
+}
