@@ -23,7 +23,8 @@ export type { EventsOptions } from './client/events.ts';
 export type { Health, NodeHealth } from './client/health.ts';
 export type { LogOptions } from './client/job-logs.ts';
 export type { Keys, KeysContent, KeysGetOptions, LoadedKeys } from './client/keys.ts';
-export { type MapItemsOptions, RowFailedError } from './client/map-items.ts';
+export { RowFailedError } from './client/map/answers.ts';
+export type { MapItemsOptions, MapNotice } from './client/map/map-call.ts';
 export type { NamedLimits } from './client/named-limits.ts';
 export type { Namespaces } from './client/namespaces.ts';
 export {

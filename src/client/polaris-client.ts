@@ -51,7 +51,8 @@ import { checkExact } from './exact-metadata.ts';
 import { type Health, healthOf } from './health.ts';
 import { jobLogs, type LogOptions } from './job-logs.ts';
 import { Keys } from './keys.ts';
-import { type Items, isItems, type MapItemsOptions, mapItems } from './map-items.ts';
+import type { MapItemsOptions } from './map/map-call.ts';
+import { type Items, isItems, mapItems } from './map/map-items.ts';
 import { NamedLimits } from './named-limits.ts';
 import { Namespaces } from './namespaces.ts';
 import { Queries, type QueryOptions } from './query.ts';
@@ -524,7 +525,7 @@ export class PolarisClient {
    */
   map(id: string, options?: MapOptions): Promise<JobMapJson>;
   map(first: CodeSource, second: Items | MapOptions = {}, options: MapItemsOptions = {}): unknown {
-    if (isItems(second)) return mapItems(this, first, second, options);
+    if (isItems(second)) return mapItems(this, first, second, options, this.#onWarning);
     const { signal, ...query } = second;
     return this.#call({ method: 'GET', path: `${jobPath(first as string)}/map${queryText({ ...query })}`, signal });
   }

@@ -7,8 +7,10 @@ import { must, unreachable } from '../base/assert.ts';
 import { availableCores } from '../base/available-cores.ts';
 import { PolarisError } from '../base/errors.ts';
 import { SLOTS_MAX } from '../base/limits.ts';
+import { hasOtherCode } from '../client/rerun/previous-job.ts';
 import type { Settings } from '../node/config.ts';
 import type { JobJson } from '../protocol/api/jobs.ts';
+import { runNameKey } from '../protocol/api/named-run.ts';
 import { openedDirOf, type Watch, watchFileOf } from '../worker/jobhost/function/opened-record.ts';
 import { ANY_FUNCTION } from '../worker/jobhost/protocol/code-entries.ts';
 import { preload } from './backends/folder-backend.ts';
@@ -28,8 +30,13 @@ interface OpenRequest extends Pick<Watch, 'folders' | 'ignored'> {
   readonly id: string;
   /** This has the same meaning as in `run.json`. */
   readonly command: string;
+  /** The same call has these commands with another delivery. */
+  readonly similarCommands?: readonly string[];
+  /** The name of the run replaces `id` and `command`. */
+  readonly name?: string | null;
   readonly code: CodePaths;
   readonly version: string;
+  readonly fingerprint?: string;
   readonly processes: number | null;
   readonly pythonPath: string;
   readonly again: boolean;
@@ -52,6 +59,8 @@ type MapRequest =
   | { readonly type: 'work' }
   | { readonly type: 'machines'; readonly jobId: string }
   | { readonly type: 'drain'; readonly jobId: string };
+
+type LatestJobs = { [command: string]: { readonly runId: string; readonly job: JobJson } };
 
 export interface MapNodeOptions {
   /** Reads the user's settings. The slots of the script override theirs. */
@@ -132,18 +141,21 @@ export class MapNode {
   }
 
   async #open(request: OpenRequest): Promise<object> {
-    const { id, command, reuses, isTemporary, on = [], env = [], usedEnv } = request;
+    const { name = null, command, similarCommands = [], reuses, isTemporary, on = [], env = [], usedEnv } = request;
+    const id = name === null ? request.id : runNameKey(name);
     const [host, folder] = [this.#host, this.#folder];
     this.#id = id;
     Object.assign(process.env, { _POLARIS_MAP: folder.dirOf(id), PYTHONPATH: request.pythonPath });
     const { openRun } = await import('./folder/open-run.ts');
     const settings = this.#options.settingsOf(request.slots ?? undefined);
     const [last] = folder.read(id, 'jobs.json')?.jobs ?? [];
-    const isOutdated = last?.code?.version !== request.version || (await changedOpenedFiles(id, last.id)).length > 0;
+    const isOutdated =
+      last === undefined || hasOtherCode(last, request) || (await changedOpenedFiles(id, last.id)).length > 0;
     const options = {
-      ...{ id, folder, settings, command, reuses, isTemporary, note: 'map', signal: this.#signal },
+      ...{ id, folder, settings, reuses, isTemporary, note: 'map', signal: this.#signal },
+      ...(name === null ? { command } : { name }),
       slots: Math.min(SLOTS_MAX, request.processes || (settings.slots as number | undefined) || availableCores()),
-      again: request.again || (isOutdated && !request.hasEffects && !reuses),
+      again: request.again || (isOutdated && !request.hasEffects && !reuses && name === null),
       jobType: ANY_FUNCTION,
     };
     const machines = { on, env, usedEnv, slotsMin: request.processes ?? 1, isMap: true };
@@ -158,24 +170,35 @@ export class MapNode {
     writeFileSync(file, JSON.stringify({ ...watch, ...wider }));
     const { isNew } = this.#run;
     const wasRemoved = folder.tombstoneOf(id) !== null;
-    const earlier = isTemporary ? null : await this.#lastOfOtherRuns(request);
-    return { ...folder.holderOf(id), runsDir: folder.runsDir, isNew, wasRemoved, earlier };
+    const latest = isTemporary || name !== null ? {} : await this.#latestOfOtherRuns([command, ...similarCommands]);
+    // The Python package of an earlier release reads `earlier`.
+    return {
+      ...folder.holderOf(id),
+      runId: id,
+      runsDir: folder.runsDir,
+      isNew,
+      wasRemoved,
+      latest,
+      earlier: latest[command] ?? null,
+    };
   }
 
-  /** Returns the newest job of the call over other rows. A run that is in use or damaged is passed over. */
-  async #lastOfOtherRuns({ id, command }: OpenRequest): Promise<{ runId: string; job: JobJson } | null> {
+  /** Returns the newest job of each command. A run that is in use or damaged is passed over. */
+  async #latestOfOtherRuns(commands: readonly string[]): Promise<LatestJobs> {
     const folder = this.#folder;
-    const found: { runId: string; job: JobJson }[] = [];
+    const latest: LatestJobs = {};
     for (const runId of folder.ids()) {
       try {
-        if (runId === id || folder.read(runId, 'run.json')?.command !== command) continue;
+        const command = folder.read(runId, 'run.json')?.command;
+        if (runId === this.#id || command === undefined || !commands.includes(command)) continue;
         const [job] = folder.holderOf(runId)?.isWorking === true ? [] : await jobsOfRun(this.#host, folder, runId);
-        if (job !== undefined) found.push({ runId, job });
+        if (job !== undefined && job.createdAt > (latest[command]?.job.createdAt ?? ''))
+          latest[command] = { runId, job };
       } catch (thrown) {
         if (!(thrown instanceof PolarisError)) throw thrown;
       }
     }
-    return found.sort((one, other) => Date.parse(other.job.createdAt) - Date.parse(one.job.createdAt))[0] ?? null;
+    return latest;
   }
 
   /** Resolves with the address of that run, which stays open until the work starts. */

@@ -5,7 +5,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { builtPath, PACKAGE_DIR } from '../../src/base/package.ts';
-import { type JobJson, PolarisClient, RowFailedError } from '../../src/index.ts';
+import { type JobJson, type MapItemsOptions, PolarisClient, RowFailedError } from '../../src/index.ts';
 import { shareCluster, voters } from '../cluster/harness.ts';
 import { needs } from '../support/needs.ts';
 import { barePython } from '../support/python-interpreter.ts';
@@ -130,18 +130,20 @@ test('in Python, a call finds its job by the present code, and lifts no pause of
   const program = `
 from pathlib import Path
 from polarisd import PolarisClient, mapping
+from polarisd._rerun.backend import Backend, Call
+from polarisd._rerun.driver import Driver
 from polarisd.code.archive import pack
 polaris, old = PolarisClient(${JSON.stringify(urls()[0])}), pack("f.py:f")
 def start(archive, **options):
     fields = {"metadata": {"map": True, "python": "absent"}, "title": None, "labels": {}, "options": options}
-    return mapping.start(polaris, polaris._nodes, archive, ["0", "1"], fields, again=False, reuse=False, amend=False)
+    return mapping.start(polaris, archive, ["0", "1"], fields, again=False, reuse=False, amend=False)
 id = start(old)
 Path("f.py").write_text("def f(item): return 1")
 polaris.resume(id, code="f.py:f")
 assert start(pack("f.py:f")) == id != start(old)
 class Paused:
     def resume(self, id): raise AssertionError("resumed")
-mapping._continue(mapping._Place(Paused(), polaris._nodes), {**polaris.show(id), "state": "paused", "reason": "by request"}, {})
+Driver(Backend(Call(old, [], {"metadata": {}, "options": {}}, False, False, False, None), Paused()))._continue({**polaris.show(id), "state": "paused", "reason": "by request"})
 try: start(old, dryRun=True)
 except Exception as error: print(error.code)`;
   const [python, ...flags] = barePython();
@@ -195,6 +197,25 @@ test('other code repeats no item of an at-most-once call, and a job that waits d
     .catch(() => {});
   expect((await collect(client.map(file, ['a', 'b']))).answers).toEqual(['newa', 'newb']);
   await client.cancel(stuck);
+});
+
+test('a call that continues its job gives it new options, but no other delivery', async () => {
+  const source =
+    "export default (item, { nonRetryable }) => { if (item === 1) throw nonRetryable('no'); return item; };";
+  const code = join(project({ 'tuned.js': source }), 'tuned.js');
+  const client = connect();
+  const notices: string[] = [];
+  const call = async (options: MapItemsOptions) =>
+    (await collect(client.map(code, [0, 1], { ...options, onNotice: ({ text }) => notices.push(text) }))).thrown;
+  const { job, message } = (await call({})) as RowFailedError;
+  expect(message).toContain('amend: true');
+  await client.wait(job);
+  expect(await call({ options: { maxAttempts: 7 } })).toMatchObject({ job });
+  expect((await client.wait(job)).options.maxAttempts).toBe(7);
+  const options = { delivery: 'at-most-once' } as const;
+  expect(String(await call({ options, amend: true }))).toContain('has the delivery at-least-once; nothing ran');
+  await call({ options });
+  expect(notices).toEqual([`starting over, since job ${job} has the delivery at-least-once`]);
 });
 
 test('Python repairs and reuses the same way', needs('python3'), () => {

@@ -139,6 +139,33 @@ assert "model changed between two rows" in refusal(lambda: run("work.py:f", [0, 
 check(run("work.py:f", [0, 1], reuse=True, amend=True), ["one", "second"], [], "keep their answers")`,
     }));
 
+  test('keeps the rows of a name across other rows, and asks after a change of a file', () =>
+    passes({
+      model: 'a',
+      'work.py': 'def f(n): return print(n) or open("model").read()',
+      'main.py': `from tools import *
+call = lambda rows, **more: run("work.py:f", rows, run_name="daily", **more)
+check(call([1, 2]), ["a", "a"], ["1", "2"], "")
+write("model", "bb")
+assert "model has changed; nothing ran. Pass amend=True" in refusal(lambda: call([3]))
+check(call([3], amend=True), ["bb"], ["3"], "although model has changed")
+check(call([2, 3]), ["a", "bb"], [], "keep their answers")`,
+    }));
+
+  test('keeps its rows after an edit of the call, which may not change the delivery', async () => {
+    const cwd = folderWith({});
+    const runWith = (more: string) => {
+      const call = `if __name__ == "__main__": list(polarisd.map(f, [1, 0], processes=1, ${more}))`;
+      writeFileSync(join(cwd, 'main.py'), `import polarisd\ndef f(n): return print(n) or 1 / n\n${call}`);
+      return start(cwd).ended;
+    };
+    expect((await runWith('options={"maxAttempts": 1}')).stderr).toContain('pass amend=True');
+    const twice = await runWith('return_exceptions=True, options={"maxAttempts": 2, "backoffMs": 1}');
+    expect(twice).toMatchObject({ code: 0, stdout: '0\n0\n' });
+    const refused = await runWith('amend=True, options={"delivery": "at-most-once"}');
+    expect(refused.stderr).toContain('its delivery was at-least-once; nothing ran');
+  });
+
   test('has several maps at once, and one that is dropped or left open ends its node', async () => {
     const cwd = folderWith({
       'work.py': 'def f(n): return -n\n',
@@ -263,11 +290,11 @@ check(run(f, [1], name="n"), [3], ["1"], "a value that it reads (K) has changed"
 
   test('continues an interrupted job with another model only by amend=True', () =>
     cell(`import types
-from polarisd._map import places
+from polarisd._map import backends
 model = types.SimpleNamespace(k=2)
 call = lambda **more: run(lambda n: model.k, [1, 2], name="n", options={"pauseAfter": 1}, **more)
 refusal(call)
-places._made.clear()
+backends._made.clear()
 model.k = 3
 assert "amend=True" in refusal(call)
 assert "amend=True" not in str(refusal(lambda: call(amend=True)))`));

@@ -11,6 +11,7 @@ from typing import IO, Any, Callable, Iterable, Iterator, List, Mapping, Optiona
 from urllib.parse import quote
 
 from . import _batches, mapping, streams, tables
+from ._rerun.driver import REUSE_SECONDS
 from .callee import guard
 from .code.archive import Archive, Path, Source, pack
 from .code.sending import with_code
@@ -135,7 +136,7 @@ class PolarisClient:
         }
         body = {"name": name or (archive and archive.name), "id": id or str(uuid.uuid4()), **{k: v for k, v in given.items() if v is not None}}
         is_planned = start is None and points is None and input is None
-        timeout = self._timeout + (mapping.REUSE_SECONDS if reuse else PLAN_SECONDS if is_planned else 0)
+        timeout = self._timeout + (REUSE_SECONDS if reuse else PLAN_SECONDS if is_planned else 0)
         is_long = is_planned or reuse is not None
         job: Job = with_code(
             self._nodes, archive, lambda fields: self._nodes.call("POST", "/v1/jobs", {**body, **fields}, timeout=timeout, long=is_long).json()
@@ -163,6 +164,7 @@ class PolarisClient:
         reuse: bool = False,
         amend: bool = False,
         return_exceptions: bool = False,
+        run_name: Optional[str] = None,
     ) -> Iterator[Any]:
         """Starts a job that calls `function` for each of `rows`, and yields the answers in order as they arrive.
 
@@ -175,6 +177,7 @@ class PolarisClient:
         If only such rows were corrected, they run and no others. With `reuse`, only the rows run that the last call has not done.
         `amend` keeps the answers of that call although the code has changed. With `chunk`, `match` names the key by which answers
         are matched to rows, such as "id". With `return_exceptions`, a `RowFailed` is yielded and the iteration goes on.
+        A row that is done under a `run_name` does not run again, and every other row does.
         """
         guard.refuse_map()
         archive, items = pack(function, folder), mapping.items_of(rows)
@@ -184,7 +187,7 @@ class PolarisClient:
             return iter(())
         metadata = {"chunk": chunk, "chunkAs": chunk_as, "match": match, "params": params, "python": python}
         fields = mapping._fields(items, metadata, options, title, labels, parallel=parallel, processes=processes, return_exceptions=return_exceptions)
-        id = mapping.start(self, self._nodes, archive, items, fields, again=again, reuse=reuse, amend=amend)
+        id = mapping.start(self, archive, items, fields, again=again, reuse=reuse, amend=amend, run_name=run_name)
         return mapping.answers(self._nodes, id, items, return_exceptions)
 
     def submit_batch(self, jobs: Sequence[Mapping[str, Any]]) -> List[dict[str, Any]]:

@@ -47,6 +47,9 @@ class PolarisError(Exception):
 class RowFailed(PolarisError):
     """Raised or yielded by `map` in the place of an answer. Its code is FAILED_RANGES."""
 
+    _advice = ""
+    """A call that ends with this error says here how the next one keeps its answers."""
+
     def __init__(self, job: str, index: int, input: Any, error: str, traceback: str = "") -> None:
         super().__init__("FAILED_RANGES", f"row {index} of job {job} failed: {error}")
         self.job = job
@@ -60,7 +63,7 @@ class RowFailed(PolarisError):
         """The traceback of that attempt in the function. It is empty if the log of the job does not have it."""
 
     def __str__(self) -> str:
-        return f"{super().__str__()}\n\n{self.traceback}".rstrip()
+        return "\n\n".join(filter(None, [super().__str__(), self.traceback, self._advice])).rstrip()
 
 
 def bad_code(detail: str) -> PolarisError:

@@ -35,6 +35,7 @@ def map(
     again: bool = False,
     reuse: bool = False,
     amend: bool = False,
+    run_name: str | None = None,
 ) -> Any:
     """Calls `function` for each of `rows` on all cores, or on the cluster of `url` or POLARIS_URL.
 
@@ -42,7 +43,7 @@ def map(
     >>> frame["score"] = polarisd.map(score, frame)
 
     Returns a generator of the answers in order, or for a DataFrame or Series a Series with the same index. Ctrl-C stops the work, and
-    so does leaving the loop. The same call continues it, from the state in `.polaris/`; a function of a notebook needs a `name` for that.
+    so does leaving the loop. The same call continues it, from the state in `.polaris/`; a function of a notebook needs a `run_name` for that.
 
     A failed row raises `RowFailed`, which `return_exceptions` yields instead. `parallel` is the number of calls at a time, in at most
     `processes` processes. With `chunk`, the function gets that many rows at once. The other arguments are those of `PolarisClient.map`.
@@ -61,13 +62,13 @@ def map(
         from .. import mapping
         from ..code._prepared import prepare
         from . import session, shapes
-        from .places import Call
+        from .backends import ScriptCall
 
-        code = prepare(function, folder, is_local=child is not None, is_named=name is not None, has_own_python=python is not None)
+        code = prepare(function, folder, is_local=child is not None, is_named=name is not None or run_name is not None, has_own_python=python is not None)
         items, form = shapes.items_and_form(rows, chunk, chunk_as, options or {})
         metadata = {"chunk": chunk, "match": match, "params": params, "python": python, "arrays": True, **form}
         fields = mapping._fields(items, metadata, options, name, labels, parallel=parallel, processes=processes, return_exceptions=return_exceptions)
-        call = Call(code, items, fields, again, reuse, amend, machines, is_local=child is not None)
+        call = ScriptCall(code, items, fields, again, reuse, amend, run_name, machines, is_local=child is not None)
         answers = session.answers(call, child, url, progress, return_exceptions)
         # The first step starts the job. Only a generator that has begun cleans up when it is dropped.
         next(answers)

@@ -9,25 +9,26 @@ import atexit
 import threading
 import time
 from contextlib import nullcontext, suppress
-from typing import Any, Generator, Iterator, Sequence
+from typing import Any, Generator, Iterator, Mapping, Sequence
 
-from .. import mapping
-from .._answers import is_stalled, pages
+from .._answers import LOOK_SECONDS, is_stalled, pages
+from .._rerun.decision_text import AMEND_ADVICE
+from .._rerun.driver import Driver
 from ..client import PolarisClient
 from ..errors import PolarisError
 from ..process_local import ProcessLocal
 from .child import Child
 from .display import Display
-from .places import Call, Cluster, Folder
+from .backends import Cluster, Folder, ScriptCall
 
 FIRST_LOOK_SECONDS = 0.02
 
 _open: ProcessLocal[dict[str, Session]] = ProcessLocal(dict)
-"""The sessions of this process, by their place and run."""
+"""The sessions of this process, by their backend and run."""
 _starting = ProcessLocal(threading.RLock)
 
 
-def answers(call: Call, child: Child | None, url: str | Sequence[str] | None, progress: bool | None, return_exceptions: bool) -> Generator[Any, None, None]:
+def answers(call: ScriptCall, child: Child | None, url: str | Sequence[str] | None, progress: bool | None, return_exceptions: bool) -> Generator[Any, None, None]:
     """The first value is None, and says that the job has started."""
     if not call.items:
         if child is not None:
@@ -49,14 +50,14 @@ def answers(call: Call, child: Child | None, url: str | Sequence[str] | None, pr
             if left == 0:
                 session.is_complete = True
                 session.leave(reader)
-                if session._place.mixed is not None:
-                    raise session._place.mixed
+                if session._backend.mixed is not None:
+                    raise session._backend.mixed
             yield from page
     finally:
         session.leave(reader)
 
 
-def _session_of(call: Call, child: Child | None, url: str | Sequence[str] | None, progress: bool | None) -> Session:
+def _session_of(call: ScriptCall, child: Child | None, url: str | Sequence[str] | None, progress: bool | None) -> Session:
     """A run has one node. So a call that is still open is joined if its answers are valid, and is stopped otherwise."""
     key = f"{url if child is None else child.cwd} {call.run_id}"
     if (other := _open.get().get(key)) is not None:
@@ -66,29 +67,29 @@ def _session_of(call: Call, child: Child | None, url: str | Sequence[str] | None
                     child.kill()
                 return other
         other.close()
-    place = Cluster(call, PolarisClient(url)) if child is None else Folder(call, child)
-    session = _open.get()[key] = Session(key, call, place, progress)
+    backend = Cluster(call, PolarisClient(url)) if child is None else Folder(call, child)
+    session = _open.get()[key] = Session(key, call, backend, progress)
     return session
 
 
 class Session:
-    def __init__(self, key: str, call: Call, place: Cluster, progress: bool | None) -> None:
-        self._key, self._call, self._place, self._nodes = key, call, place, place.client._nodes
+    def __init__(self, key: str, call: ScriptCall, backend: Cluster, progress: bool | None) -> None:
+        self._key, self._call, self._backend, self._nodes = key, call, backend, backend.client._nodes
         self.readers: set[object] = set()
         self.is_complete = False
-        self._id = mapping._start(place, call.code.archive, call.items, call.fields, call.keys, again=call.again, reuse=call.reuse, amend=call.amend)
+        self._id = Driver(backend).start()
         self.display: Display | None = None
-        if place.found is None or place.found["state"] != "done":
-            self.display = Display(self._nodes, self._id, call.title, progress, place.warnings, is_continued=place.found is not None)
-            place.work(self._id)
+        if backend.found is None or backend.found["state"] != "done":
+            self.display = Display(self._nodes, self._id, call.title, progress, backend.warnings, is_continued=backend.found is not None)
+            backend.work(self._id)
             self.display.start()
 
-    def serves(self, call: Call) -> bool:
+    def serves(self, call: ScriptCall) -> bool:
         own = self._call
-        if call.again or (call.fields, call.machines, call.code.archive.version) != (own.fields, own.machines, own.code.archive.version):
+        if call.again or (call.rows_key, call.fields, call.machines, call.archive.version) != (own.rows_key, own.fields, own.machines, own.archive.version):
             return False
-        job = self._place.client.show(self._id)
-        return job["progress"]["failed"] == 0 and job["state"] in ("pending", "running") and self._place.change_since(job) is None
+        job = self._backend.client.show(self._id)
+        return job["progress"]["failed"] == 0 and job["state"] in ("pending", "running") and not self._backend.data_changes(job)
 
     def pages(self, return_exceptions: bool) -> Iterator[list[Any]]:
         # A request for answers would wait for seconds before it noticed a function that cannot be imported, or that always fails.
@@ -100,7 +101,7 @@ class Session:
                 break
             self._require_workers()
             time.sleep(pause)
-            pause = min(1.2 * pause, mapping.LOOK_SECONDS)
+            pause = min(1.2 * pause, LOOK_SECONDS)
         for page in pages(self._nodes, self._id, self._call.items, return_exceptions, is_stuck=job["progress"]["done"] == 0 or is_stalled(job)):
             if not page:
                 self._require_workers()
@@ -108,8 +109,8 @@ class Session:
             self._require_open()
 
     def _require_workers(self) -> None:
-        if self._place.failure is not None and not is_stalled(self._place.client.show(self._id)):
-            raise self._place.failure
+        if self._backend.failure is not None and not is_stalled(self._backend.client.show(self._id)):
+            raise self._backend.failure
 
     def _require_open(self) -> None:
         if _open.get().get(self._key) is not self:
@@ -131,10 +132,10 @@ class Session:
             if self.display is not None:
                 self._stop(self.display)
         except KeyboardInterrupt:
-            self._place.close(at_once=True)
+            self._backend.close(at_once=True)
             raise
         finally:
-            self._place.close(at_once=False)
+            self._backend.close(at_once=False)
 
     def _stop(self, display: Display) -> None:
         job = None
@@ -143,12 +144,27 @@ class Session:
         try:
             # The reader has raised the error of a node that is lost.
             with suppress(PolarisError):
-                job = self._place.stop(self._id, self.is_complete)
+                job = self._backend.stop(self._id, self.is_complete)
         finally:
             display.close()
-        if job is not None and not self.is_complete and job["state"] not in ("done", "cancelled"):
-            way = "with name=, such a call can be continued" if self._call.is_temporary else "the same call continues"
-            self._call.say(f"stopped with {job['progress']['done']:,} of {len(self._call.items):,} rows done; {way}")
+        if job is None or job["state"] == "done":
+            return
+        progress = f"{job['progress']['done']:,} of {len(self._call.items):,} rows done"
+        if not self.is_complete:
+            self._backend.say(f"stopped with {progress}; {self._next_call(job)}")
+        elif job["progress"]["failed"] > 0 and not self._call.is_temporary:
+            self._backend.say(f"ended with {progress}; {self._next_call(job)}")
+
+    def _next_call(self, job: Mapping[str, Any]) -> str:
+        call, progress = self._call, job["progress"]
+        if call.is_temporary:
+            return "with run_name=, such a call can be continued"
+        same = "the same call without again=True" if call.again else "the same call"
+        if job["state"] == "cancelled" or self._backend.has_changed_files:
+            return f"{same} keeps them if it has amend=True"
+        if progress["done"] + progress["uncertain"] == progress["total"] and progress["uncertain"] > 0:
+            return f"the others may have taken effect, so {same} does not run them"
+        return f"{same} continues" + (f". {AMEND_ADVICE}" if progress["done"] > 0 and not call.amend else "")
 
 
 @atexit.register

@@ -1,0 +1,82 @@
+/**
+ * Words the decisions of the planner for a caller of `map`.
+ */
+import { PolarisError } from '../../base/errors.ts';
+import type { Change, Refusal, StartOver } from '../rerun/facts.ts';
+import type { KnownJob } from '../rerun/previous-job.ts';
+import type { MapNotice } from './map-call.ts';
+
+const AGAIN = 'again: true to run all items';
+
+export function storedNotice({ id }: KnownJob): MapNotice {
+  return { kind: 'stored', job: id, text: `nothing runs: these are the stored answers of job ${id}. Pass ${AGAIN}` };
+}
+
+/** Returns null if the job has not changed, or has no answers. */
+export function amendedNotice(job: KnownJob): MapNotice | null {
+  const [change] = job.changes;
+  if (change === undefined || job.done === 0) return null;
+  return { kind: 'amended', job: job.id, text: `keeping the answers, although ${changeText(job, change)}` };
+}
+
+/** Returns null if no answer is dropped, or if the caller has asked for that. @param isWanted the call expects to keep answers */
+export function startOverNotice({ reason }: StartOver<KnownJob>, isWanted: boolean): MapNotice | null {
+  if (!('job' in reason) || reason.job.done === 0) return null;
+  const { id, state, failed, isLatest, comparison } = reason.job;
+  // Otherwise nothing suggests that items are repeated, as in a loop over several lists.
+  const mayRepeat = isWanted || (comparison?.done ?? 0) > 0 || (state === 'running' && failed > 0);
+  const isUnrelated = isLatest === true && !mayRepeat;
+  const notice = (why: string): MapNotice => ({
+    kind: isUnrelated ? 'other-items' : 'started-over',
+    job: id,
+    text: `starting over, since ${why}`,
+  });
+  if (reason.kind === 'cancelled') return notice(`job ${id} was cancelled; amend: true would have kept its answers`);
+  if (reason.kind === 'changed' && !isUnrelated) {
+    const advice =
+      reason.change.kind === 'delivery' || (isLatest && state === 'running')
+        ? ''
+        : '; amend: true would have kept its answers';
+    return notice(changeText(reason.job, reason.change) + advice);
+  }
+  const advice = state === 'running' ? ', which is still running' : '; reuse: true runs only new and changed items';
+  return notice(`the items differ from those of job ${id}${advice}`);
+}
+
+export function refusalError(refusal: Refusal<KnownJob>): PolarisError {
+  const refused = (why: string, advice: string): PolarisError =>
+    new PolarisError('WRONG_STATE', `${why}; nothing ran. ${advice}`);
+  switch (refusal.kind) {
+    case 'changed':
+      return refused(changeText(refusal.job, refusal.change), `${remedyOf(refusal.change)}, or ${AGAIN}`);
+    case 'running': {
+      const { id } = refusal.job;
+      return refused(
+        `job ${id}, which may have done some of these items, is still running`,
+        `Wait for its end, or stop it with: polaris job pause ${id}. Or pass ${AGAIN}`,
+      );
+    }
+    default:
+      return refused(`the answers of the previous job cannot be kept (${refusal.kind})`, `Pass ${AGAIN}`);
+  }
+}
+
+function changeText({ id, json }: KnownJob, { kind, names = [] }: Change): string {
+  switch (kind) {
+    case 'delivery':
+      return `job ${id} has the delivery ${json.options.delivery}`;
+    case 'fixed-fields':
+      return `job ${id} has this runName, and was not submitted by map`;
+    case 'fields':
+      return `job ${id} differs in ${names.join(', ')}`;
+    case 'mixed-versions':
+      return `job ${id} has run several versions of the code`;
+    default:
+      return `job ${id} has other code`;
+  }
+}
+
+function remedyOf({ kind }: Change): string {
+  if (kind === 'delivery') return 'Pass that delivery to keep its answers';
+  return kind === 'fixed-fields' ? 'Pass another runName' : 'Pass amend: true to keep its answers';
+}

@@ -1,0 +1,134 @@
+/**
+ * One call of `map`: its options, the labels by which its jobs are found, and the part of the client that it uses.
+ *
+ * Invariant: the labels of a call never change between releases, since they find the jobs of earlier ones.
+ */
+import { createHash } from 'node:crypto';
+import { derivedId } from '../../base/derived-id.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { Json } from '../../base/types.ts';
+import type { Match } from '../../jobtype/calls/answer-matching.ts';
+import type { Archive } from '../../jobtype/code/archive.ts';
+import type { Fields } from '../../protocol/api/job-fields.ts';
+import type { FailuresJson, JobJson, RangeJson } from '../../protocol/api/jobs.ts';
+import type { CompareRequest, ComparisonJson } from '../../protocol/api/reuse.ts';
+import type { Labels } from '../../state/model/annotations.ts';
+import { canonicalJson } from '../../state/model/job-spec.ts';
+import type { Controls, Settings } from '../../state/model/job-types.ts';
+import type { CodeOptions } from '../code/code-source.ts';
+import type { Results } from '../results.ts';
+import type { SubmitOptions } from '../submit-options.ts';
+
+/** A call tries this many ids. Each of its jobs that was deleted or got other code has taken one, and so has each other namespace that made it. */
+export const MAP_IDS_MAX = 1_000;
+
+export interface MapItemsOptions extends Pick<CodeOptions, 'onCode'> {
+  /** The function gets lists of at most so many items, and returns one answer for each. */
+  readonly chunk?: number;
+  /** The key by which the answers to a chunk are matched to its items, such as `id`. Default: their place. */
+  readonly match?: Match;
+  /** Calls at a time. */
+  readonly parallel?: number;
+  /** Values for the function: `context.params`. */
+  readonly params?: { readonly [name: string]: Json };
+  /** The command that starts Python, such as `uv run`. */
+  readonly python?: string;
+  /** Further options of the job. A job that is continued takes their new values. */
+  readonly options?: SubmitOptions;
+  readonly title?: string;
+  /** An item that is done under this name does not run again, and every other item does. */
+  readonly runName?: string;
+  /** Run all items from scratch. Without `runName`, a job of the same call that has not ended is continued instead. */
+  readonly again?: boolean;
+  /** Run only the items that the last call with this code, these params and this title has not done. */
+  readonly reuse?: boolean;
+  /** Keep the answers of the previous call even if the code has changed, and run the other items with the present code. */
+  readonly amend?: boolean;
+  /** This is called with the job before the first answer. */
+  readonly onJob?: (job: JobJson) => void;
+  /** Receives what becomes of a previous job. By default, all kinds but `stored` and `other-items` go to `onWarning` of the client. */
+  readonly onNotice?: (notice: MapNotice) => void;
+  /** Aborts the call, which rejects with the signal's reason. The job continues. */
+  readonly signal?: AbortSignal;
+}
+
+export interface MapNotice {
+  /**
+   * `started-over`: the answers of the job are dropped. `amended`: they are kept in spite of a change. `options-kept`: the job cannot
+   * take some options. `stored`: nothing runs. `other-items`: all items run, and the previous call is not known to have done any.
+   */
+  readonly kind: 'started-over' | 'amended' | 'options-kept' | 'stored' | 'other-items';
+  /** The id of the previous job. */
+  readonly job: string;
+  readonly text: string;
+}
+
+export interface MapCall {
+  readonly code: Archive;
+  readonly metadata: Fields;
+  /** The JSON of each item. */
+  readonly items: readonly string[];
+  readonly options: MapItemsOptions;
+  notify(notice: MapNotice): void;
+}
+
+export interface MapClient {
+  readonly results: Results;
+  store(name: string, table: { item: readonly string[] }, options: { ttlMs: number }): Promise<unknown>;
+  submit(request: MapRequest, options: Pick<CodeOptions, 'onCode'>): Promise<JobJson>;
+  list(options: { limit: number; labels: Labels }): Promise<readonly JobJson[]>;
+  compare(id: string, rows: CompareRequest, options: { signal?: AbortSignal }): Promise<ComparisonJson>;
+  show(id: string): Promise<JobJson>;
+  retry(id: string): Promise<JobJson>;
+  resume(id: string): Promise<JobJson>;
+  pause(id: string): Promise<JobJson>;
+  cancel(id: string): Promise<JobJson>;
+  set(id: string, options: Partial<Controls & Settings>, metadata?: Fields): Promise<JobJson>;
+  failures(id: string, options: { range: RangeJson }): Promise<FailuresJson>;
+  wait(
+    id: string,
+    options: { untilStalled: true; onLook: (job: JobJson) => Promise<void>; signal: AbortSignal },
+  ): Promise<JobJson>;
+}
+
+export interface MapRequest {
+  readonly id: string;
+  readonly code: Archive;
+  readonly input: string;
+  readonly metadata: { readonly [name: string]: Json };
+  readonly labels: Labels;
+  readonly options: SubmitOptions;
+  readonly title?: string;
+  readonly reuse?: string;
+}
+
+export function deliveryOf({ options }: MapCall): string {
+  return options.options?.delivery ?? 'at-least-once';
+}
+
+/** This label is equal for calls that differ only in their items and the version of their code. */
+export function callLabel(call: MapCall, delivery = deliveryOf(call)): Labels {
+  const { metadata, code, options } = call;
+  return {
+    'map-call': derivedId('map', canonicalJson([metadata, delivery, code.manifest.label, options.title ?? null])),
+  };
+}
+
+/** This label is equal for calls that differ only in their code and their title. */
+export function itemsLabel(call: MapCall, delivery = deliveryOf(call)): { readonly map: string } {
+  return { map: itemsDigest(call, canonicalJson([call.metadata, delivery])) };
+}
+
+export function itemsDigest({ items }: MapCall, prefix = ''): string {
+  const hash = createHash('sha256').update(prefix);
+  for (const item of items) hash.update(`\n${item}`);
+  return hash.digest('hex').slice(0, 32);
+}
+
+/** Returns a handler for `catch` that turns errors with these codes into null. */
+export function unless(...codes: readonly PolarisError['code'][]): (thrown: unknown) => null {
+  return (thrown) => {
+    if (thrown instanceof PolarisError && codes.includes(thrown.code)) return null;
+    throw thrown;
+  };
+}

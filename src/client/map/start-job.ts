@@ -1,0 +1,165 @@
+/**
+ * The actions of `map` for the driver of the planner: it continues the job of a call, or submits a new one.
+ *
+ * A change that `amend` accepts always gets a new job, which takes over the answers. So a job has one version of the code, and the
+ * next call finds no change.
+ */
+import { randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { derivedId } from '../../base/derived-id.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { Fields } from '../../protocol/api/job-fields.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { canonicalJson } from '../../state/model/job-spec.ts';
+import { CONTROLS } from '../../state/model/job-types.ts';
+import { hasCause } from '../../state/model/reasons.ts';
+import { fingerprintLabel } from '../code/fingerprint.ts';
+import { drive } from '../rerun/driver.ts';
+import type { Facts } from '../rerun/facts.ts';
+import { underName, withNewestJob } from '../rerun/named-run.ts';
+import { hasOtherCode, type KnownJob } from '../rerun/previous-job.ts';
+import { applySettings } from '../rerun/settings.ts';
+import type { SubmitOptions } from '../submit-options.ts';
+import { amendedNotice, refusalError, startOverNotice, storedNotice } from './decision-text.ts';
+import {
+  callLabel,
+  itemsDigest,
+  itemsLabel,
+  MAP_IDS_MAX,
+  type MapCall,
+  type MapClient,
+  type MapRequest,
+  unless,
+} from './map-call.ts';
+import { factsUnderName, unnamedFacts } from './previous-jobs.ts';
+
+/** The job keeps its rows, so the dataset only has to outlast the submit. */
+const ITEMS_TTL_MS = 3_600_000;
+/** A job whose tasks are ending is polled at this interval. */
+const POLL_MS = 250;
+
+type Submit = (request: Omit<MapRequest, 'id'>) => Promise<JobJson>;
+
+/** Resolves with the job that has the answers, or will have them. @throws PolarisError WRONG_STATE if the planner refuses */
+export function startJob(client: MapClient, call: MapCall): Promise<JobJson> {
+  const { runName } = call.options;
+  return runName === undefined ? startUnnamed(client, call) : startNamed(client, call, runName);
+}
+
+async function startUnnamed(client: MapClient, call: MapCall): Promise<JobJson> {
+  const label = itemsLabel(call);
+  const listJobs = () => client.list({ limit: MAP_IDS_MAX, labels: label });
+  const hasCode = (job: JobJson): boolean => !hasOtherCode(job, call.code);
+  const sameItems = await listJobs();
+  return act(client, call, await unnamedFacts(client, call, sameItems), label.map, async (request) => {
+    const labels = { ...request.labels, ...label, ...callLabel(call) };
+    // The id follows from that of the previous job, so that concurrent calls submit one job.
+    let id = sameItems.find(hasCode)?.id ?? '';
+    for (let attempts = 0; attempts < MAP_IDS_MAX; attempts++) {
+      id = derivedId(request.input, id);
+      const submitted = client.submit({ ...request, id, labels }, { onCode: call.options.onCode });
+      const job = (await submitted.catch(unless('SPEC_CONFLICT'))) ?? (await listJobs()).find(hasCode);
+      if (job?.id === id && job.deleted !== true && hasCode(job)) return job;
+    }
+    throw new PolarisError('SPEC_CONFLICT', `${MAP_IDS_MAX} ids of this call are taken: change its params`);
+  });
+}
+
+function startNamed(client: MapClient, call: MapCall, name: string): Promise<JobJson> {
+  const { again = false, amend = false, onCode } = call.options;
+  const rows = itemsDigest(call);
+  return withNewestJob(client, name, (newest) =>
+    act(client, call, factsUnderName(call, newest, rows), rows, async (request) => {
+      const isReplaced = newest !== null && request.reuse === undefined && newest.finishedAt === null;
+      if (isReplaced) await client.pause(newest.id).catch(unless('WRONG_STATE'));
+      const options = { ...(request.reuse && newest && { delivery: newest.options.delivery }), ...request.options };
+      const named = { name, rows, previous: newest?.id ?? null, again, amend };
+      const job = await client.submit(underName({ ...request, id: randomUUID(), options }, named), { onCode });
+      if (isReplaced) await client.cancel(newest.id).catch(unless('WRONG_STATE'));
+      return job;
+    }),
+  );
+}
+
+/** @param digest stands for the items in the name of their dataset */
+function act(
+  client: MapClient,
+  call: MapCall,
+  facts: Facts<KnownJob>,
+  digest: string,
+  submit: Submit,
+): Promise<JobJson> {
+  const { code, metadata, items } = call;
+  const { title, signal } = call.options;
+  signal?.throwIfAborted();
+  const input = `map-${digest}-${code.version.slice(0, 16)}`;
+  let stored: Promise<unknown> | undefined;
+  const storeItems = () => (stored ??= client.store(input, { item: items }, { ttlMs: ITEMS_TTL_MS }));
+
+  async function submitJob(reused: KnownJob | null): Promise<JobJson> {
+    await storeItems();
+    if (reused !== null) await drain(client, reused, signal);
+    signal?.throwIfAborted();
+    const request = { code, metadata, input, labels: fingerprintLabel(code), options: jobOptions(call) };
+    const job = await submit({ ...request, ...(title && { title }), ...(reused && { reuse: reused.id }) });
+    const notice = reused && amendedNotice(reused);
+    if (notice !== null) call.notify(notice);
+    return job;
+  }
+
+  return drive(facts, {
+    async compare({ id }) {
+      await storeItems();
+      // An older cluster compares no rows.
+      return client.compare(id, { input }, { ...(signal && { signal }) }).catch(unless('NOT_UNDERSTOOD', 'NOT_FOUND'));
+    },
+    async keep({ action, reason: { job } }) {
+      if (job.changes.length > 0) return submitJob(job);
+      if (action === 'continue') return continueJob(client, call, job.json);
+      call.notify(storedNotice(job));
+      return job.json;
+    },
+    submit(decision) {
+      if (decision.action === 'reuse') return submitJob(decision.reason.job);
+      const notice = startOverNotice(decision, facts.reuse || facts.own !== null);
+      if (notice !== null) call.notify(notice);
+      return submitJob(null);
+    },
+    errorOf: refusalError,
+  });
+}
+
+function jobOptions({ options: { options, parallel } }: MapCall): SubmitOptions {
+  return { ...options, ...(parallel !== undefined && { parallel }) };
+}
+
+/** The tasks of a job that was paused or cancelled end within seconds, or with the session of their worker. */
+async function drain(client: MapClient, { id, state }: KnownJob, signal: AbortSignal | undefined): Promise<void> {
+  if (state === 'running') await client.pause(id).catch(unless('WRONG_STATE'));
+  while ((await client.show(id)).progress.leased > 0) await sleep(POLL_MS, undefined, { signal });
+}
+
+/** Uncertain items may have taken effect, so only a user runs them again. A job that a user has paused is waited for. */
+async function continueJob(client: MapClient, call: MapCall, found: JobJson): Promise<JobJson> {
+  const { id } = found;
+  const options = jobOptions(call);
+  const kept = Object.keys(await applySettings(client, found, options));
+  if (kept.length > 0) call.notify({ kind: 'options-kept', job: id, text: `job ${id} keeps its ${kept.join(', ')}` });
+
+  let job = found;
+  // The job may change its state meanwhile.
+  const change = async (changed: Promise<JobJson>): Promise<void> => {
+    job = (await changed.catch(unless('WRONG_STATE'))) ?? (await client.show(id));
+  };
+  const { chunk } = call.options;
+  if (chunk !== undefined && chunk !== (job.metadata as Fields)['chunk']) await change(client.set(id, {}, { chunk }));
+  if (job.progress.failed > 0) await change(client.retry(id));
+  // The controls of a job can only change while it is open, so they follow the retry.
+  const [wanted, present] = [options as Fields, job.controls as object as Fields];
+  const names = CONTROLS.filter(
+    (name) => wanted[name] !== undefined && canonicalJson(wanted[name]) !== canonicalJson(present[name] ?? null),
+  );
+  if (names.length > 0) await change(client.set(id, Object.fromEntries(names.map((name) => [name, wanted[name]]))));
+  if (job.state === 'paused' && !hasCause(job.reason, 'request')) await change(client.resume(id));
+  return job;
+}

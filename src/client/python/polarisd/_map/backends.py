@@ -1,0 +1,333 @@
+"""Where a `map` has its jobs: on a cluster, or in a run of `.polaris/`, which belongs to a name, or to one function with its parameters and rows.
+
+Invariants: a call says so whenever it yields answers of an earlier one, and whenever it gives them up; a local node works only
+on the job of the call.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+import uuid
+from contextlib import suppress
+from typing import Any, Callable, Mapping, Sequence, TypeVar
+
+from .._rerun import decision_text
+from .._rerun.backend import Backend
+from .._rerun.call import MAP_IDS_MAX, Call, derived_id
+from .._rerun.driver import ignoring
+from .._rerun.facts import Change, Decision, Facts
+from ..callee._data_files import SUFFIX
+from ..client import PolarisClient
+from ..code._prepared import PICKLE, Prepared
+from ..code.files import is_within
+from ..code.functions import _is_installed
+from ..errors import PolarisError
+from ..transport import Nodes
+from ..types import Job
+from . import row_files
+from .child import Child
+from .display import show
+
+T = TypeVar("T")
+
+OBJECTS_LABEL = "map-objects"
+NAMES_SHOWN = 5
+_made: set[str] = set()
+"""The calls that this process has made. A loop over several lists is not told each time that its rows have changed."""
+
+
+class ScriptCall(Call):
+    def __init__(
+        self,
+        code: Prepared,
+        items: Sequence[str],
+        fields: dict[str, Any],
+        again: bool,
+        reuse: bool,
+        amend: bool,
+        run_name: str | None,
+        machines: dict[str, Any],
+        *,
+        is_local: bool,
+    ) -> None:
+        if code.objects is not None:
+            fields = {**fields, "labels": {**fields["labels"], OBJECTS_LABEL: code.objects}}
+        super().__init__(code.archive, items, fields, again, reuse, amend, run_name)
+        self.code, self.machines = code, machines
+        self._local_entry = os.path.relpath(code.paths["entry"]) if is_local else None
+        self.title: str = fields["title"] or code.title
+        self.is_temporary = code.dump is not None and fields["title"] is None and run_name is None
+        if self.is_temporary and (reuse or amend):
+            raise PolarisError("BAD_OPTION", f"{code.title} is sent by cloudpickle, so its earlier call is only found by a name= or run_name=")
+        # The node derives the id of a named run itself, so that it is the same as for `polaris run`.
+        self.run_id = str(uuid.UUID(self.rows_key)) if run_name is None else derived_id(f"name {run_name}")
+
+    def key_with(self, delivery: str | None) -> str:
+        key = super().key_with(delivery)
+        # Equal code in two folders may have different models beside it.
+        return key if self._local_entry is None else derived_id(ascii([key, self._local_entry]))
+
+    def rows_key_with(self, delivery: str | None) -> str:
+        if self.is_temporary:
+            return uuid.uuid4().hex
+        return derived_id(f"{self.key_with(delivery)} {super().rows_key_with(delivery)}").replace("-", "")
+
+
+class Cluster(Backend):
+    front_end = "map"
+    owns_jobs = True
+    call: ScriptCall
+    failure: PolarisError | None = None
+    """This is set once no machine of `on` can work."""
+    found: Mapping[str, Any] | None = None
+    """The job of an earlier call that this one continues."""
+    mixed: PolarisError | None = None
+    """`stop` sets this if the answers do not belong together."""
+    has_changed_files = False
+    """`stop` sets this if the next call will find a change."""
+
+    def code_changes(self, job: Mapping[str, Any]) -> list[Change]:
+        changes, names = super().code_changes(job), self.call.code.names
+        return [Change("code", f"its code or a value that it reads ({_listed(names)}) has changed")] if changes and names else changes
+
+    def on_decision(self, decision: Decision, facts: Facts) -> None:
+        job, is_repeated = decision.job, self.call.key in _made
+        _made.add(self.call.key)
+        if job is None:
+            return
+        if decision.action == "reuse":
+            self.say(decision_text.reused(job))
+        elif decision.action != "start-over":
+            self._on_found(job.json)
+        elif job.done > 0 and not (is_repeated and decision_text.is_unrelated(job, facts)):
+            self.say(decision_text.started_over(decision, facts))
+
+    def _on_found(self, job: Mapping[str, Any]) -> None:
+        self.found, done, code = job, job["progress"]["done"], self.call.code
+        # Other objects are no change for a job without answers.
+        if job["labels"].get(OBJECTS_LABEL) != code.objects:
+            self.client.label(job["id"], **{OBJECTS_LABEL: code.objects})
+        caveat = "" if code.dump is None else " It was found by its name, and not all that the function uses can be compared."
+        if job["state"] == "done":
+            self.say(f"nothing runs: these are the stored answers of job {job['id']}.{caveat} again=True runs all rows from scratch")
+        elif done > 0:
+            self.say(f"continuing job {job['id']} with {done:,} of {len(self.call.items):,} rows done.{caveat}")
+
+    def say(self, text: str) -> None:
+        """A logger would lose the notice in a script that shows only errors."""
+        show(f"polaris: {self.call.title}: {text}\n", sys.stderr)
+
+    def work(self, id: str) -> None:
+        """A cluster needs no signal to begin."""
+
+    def warnings(self) -> list[str]:
+        """Returns the new lines about the machines of `on`."""
+        return []
+
+    def stop(self, id: str, is_complete: bool) -> Job:
+        job = self.client.show(id)
+        return self.client.pause(id) if not is_complete and job["state"] in ("pending", "running") else job
+
+    def close(self, *, at_once: bool) -> None:
+        """A cluster stays."""
+
+
+class Folder(Cluster):
+    def __init__(self, call: ScriptCall, child: Child) -> None:
+        self._child, self._opened = child, child.ask("open", _open_request(call, child.cwd))
+        if "latest" not in self._opened:
+            # The program on the PATH is of an earlier release.
+            if call.run_name is not None:
+                raise PolarisError("NOT_UNDERSTOOD", "run_name= needs a later release of the program `polaris`")
+            earlier = self._opened["earlier"]
+            self._opened.update(runId=call.run_id, latest={derived_id(call.key): earlier} if earlier else {})
+        super().__init__(call, self._connect(self._opened))
+        self._reused: str | None = None
+        self._watched: str | None = None
+        """The machines of `on` work on this job."""
+        self._own = set() if self._opened["isNew"] else _pause_all(self.client)
+        """The ids of the jobs of this run. Any other job is in `_latest`."""
+        self._latest: dict[str, Any] = self._opened["latest"]
+        """For each command of the request, this has the newest job among the other runs, with the id of its run."""
+        self._others: dict[str, PolarisClient] = {}
+        """The client of the other run that is open, by the id of its job."""
+
+    def _connect(self, holder: Mapping[str, Any]) -> PolarisClient:
+        client = PolarisClient(holder["url"], token=holder["token"])
+        client._nodes = _ChildNode(self._child, holder)
+        return client
+
+    def jobs_of(self, key: str) -> Sequence[Mapping[str, Any]]:
+        jobs = list(super().jobs_of(key)) if self._own else []
+        if (other := self._latest.get(derived_id(key))) is not None:
+            job = other["job"]
+            # No process works on that run, even if its script was killed.
+            jobs.append({**job, "state": "paused"} if job["state"] in ("pending", "running") else job)
+        return sorted(jobs, key=lambda job: job["createdAt"], reverse=True)
+
+    def client_of(self, id: str) -> PolarisClient:
+        if id in self._own:
+            return self.client
+        if id not in self._others:
+            self._others[id] = self._connect(self._child.ask("open-earlier", {"runId": self._of_run(id)["runId"]}))
+            _pause_all(self._others[id])
+        return self._others[id]
+
+    def _of_run(self, id: str) -> dict[str, str]:
+        others = (other["runId"] for other in self._latest.values() if other["job"]["id"] == id)
+        return {"runId": next(others, self._opened["runId"]), "jobId": id}
+
+    def _record(self, id: str) -> str:
+        return os.path.join(self._opened["runsDir"], self._of_run(id)["runId"], "opened", id)
+
+    def data_changes(self, job: Mapping[str, Any]) -> list[Change]:
+        id, call = job["id"], self.call
+        if not _has_answers(job):
+            return []
+        if not os.path.exists(self._record(id)):
+            return [Change("opened-files", f"it is not known which files job {id} has read")]
+        paths = self._changed_files(job)
+        if not paths and call.has_rows_of(job) and job["finishedAt"] is not None:
+            paths = row_files.named_and_newer([*call.items, *call.code.texts], self._record(id), self._child.cwd, job["finishedAt"])
+            paths = self._without_repairs(job, paths)
+        changes = [Change("opened-files", f"{_listed(paths)} {'has' if len(paths) == 1 else 'have'} changed")] if paths else []
+        if job["labels"].get(OBJECTS_LABEL) != call.code.objects:
+            # In another process equal objects may have other pickles, so this proves little about a job that was only interrupted.
+            is_interrupted = id in self._own and job["state"] != "done" and job["progress"]["failed"] == 0 and call.key not in _made
+            changes.append(Change("objects" if is_interrupted else "code", "an object that it uses may have changed"))
+        return changes
+
+    def _changed_files(self, job: Mapping[str, Any]) -> list[str]:
+        id = job["id"]
+        data = self._without_repairs(job, row_files.changed(self._record(id) + SUFFIX, self._child.cwd))
+        return sorted({*self._child.ask("changed", self._of_run(id)), *data})
+
+    def _without_repairs(self, job: Mapping[str, Any], paths: list[str]) -> list[str]:
+        if paths and self.call.has_rows_of(job) and not (ranges := self.client.request("GET", f"/v1/jobs/{job['id']}/ranges")).get("hasMoreRanges"):
+            return row_files.without_repairs(paths, self.call.items, ranges["done"])
+        return paths
+
+    def on_decision(self, decision: Decision, facts: Facts) -> None:
+        self._reused = decision.job.id if decision.job is not None and decision.action == "reuse" else None
+        if self.call.is_temporary and self.call.key not in _made:
+            self.say("it is sent by cloudpickle, so each call starts over unless it has a name= or run_name=")
+        if decision.action == "start-over" and not facts.again and self._opened["wasRemoved"] and not self._own:
+            self.say("starting over, since its earlier answers have been cleaned up")
+            decision = decision._replace(job=None)
+        super().on_decision(decision, facts)
+
+    def work(self, id: str) -> None:
+        self._own.add(id)
+        record, call = self._record(id), self.call
+        if self._reused is not None:
+            earlier = self._of_run(self._reused)
+            with suppress(FileNotFoundError):
+                shutil.copyfile(self._record(self._reused) + SUFFIX, record + SUFFIX)
+            self._child.ask("inherit", {"from": earlier, "to": self._of_run(id), "accepted": self._child.ask("changed", earlier) if call.amend else []})
+        elif self.found is not None and not _has_answers(self.found):
+            # No answer came from what was read so far, as when a broken model is replaced.
+            with suppress(FileNotFoundError):
+                os.remove(record)
+        row_files.accept(record + SUFFIX, self._child.cwd)
+        if call.code.dump is not None:
+            with open(os.path.join(self._opened["runsDir"], self._opened["runId"], PICKLE), "wb") as file:
+                call.code.dump(file)
+        self._watched = id if call.machines["on"] else None
+        self._warn()
+        self._child.ask("work", {})
+
+    def warnings(self) -> list[str]:
+        """The first call starts the machines."""
+        try:
+            return [] if (id := self._watched) is None else [f"polaris: {line}" for line in self._child.ask("machines", {"jobId": id})]
+        except PolarisError as error:
+            self.failure = error
+            return []
+
+    def _warn(self) -> None:
+        for line in self.warnings():
+            print(line, file=sys.stderr, flush=True)
+
+    def stop(self, id: str, is_complete: bool) -> Job:
+        self._warn()
+        # The node answers no other request while it drains.
+        self._watched = None
+        # What Python prints while it exits is still shown.
+        self._child.ask("drain", {"jobId": id})
+        job = self.client.show(id)
+        if job["progress"]["done"] > 0 and (changed := self._changed_files(job)):
+            self.has_changed_files = True
+            if not self.call.amend and (mixed := sorted(row_files.mixed(self._record(id)).intersection(changed))):
+                why = f"{_listed(mixed)} changed between two rows, so the answers come from two contents"
+                advice = "Repeat the call" if self.call.run_name is None else "Pass again=True to run all rows"
+                self.mixed = PolarisError("WRONG_STATE", f"{why}. {advice}, or pass amend=True to keep them")
+            self.say(f"warning: {_listed(changed)} changed during this call, so some answers came from the earlier content")
+        # Until now, undoing an edit would have continued them. A run with an open job is never cleaned up.
+        for other in self.client.list(state="paused") if job["state"] == "done" and len(self._own) > 1 else ():
+            self.client.cancel(other["id"])
+        return job
+
+    def close(self, *, at_once: bool) -> None:
+        if at_once:
+            self._child.kill()
+        self._child.close()
+
+
+class _ChildNode(Nodes):
+    """No request is repeated once the node has ended."""
+
+    def __init__(self, child: Child, holder: Mapping[str, Any]) -> None:
+        super().__init__(holder["url"], token=holder["token"], namespace="default")
+        self._child = child
+
+    def retry(self, attempt: Callable[[Any, float], T], **options: Any) -> T:
+        def while_alive(node: Any, seconds: float) -> T:
+            self._child.require_alive()
+            return attempt(node, seconds)
+
+        return super().retry(while_alive, **options)
+
+
+def _open_request(call: ScriptCall, cwd: str) -> dict[str, Any]:
+    """A script may open files anywhere, so all are watched but those of the system and of installed packages."""
+    own = [path for path in dict.fromkeys(map(os.path.abspath, sys.path)) if os.path.isdir(path) and not _is_installed(os.path.join(path, ""))]
+    system = ["/run", *(os.path.join(prefix, name) for prefix in (sys.prefix, sys.base_prefix, "/usr") for name in ("bin", "lib", "lib64", "share"))]
+    return {
+        "id": call.run_id,
+        "name": call.run_name,
+        "command": derived_id(call.key),
+        "similarCommands": [derived_id(call.key_with(delivery)) for delivery in call.other_deliveries],
+        "code": call.code.paths,
+        "version": call.archive.version,
+        "fingerprint": call.archive.fingerprint,
+        "processes": call.fields["options"].get("maxConcurrency"),
+        "pythonPath": os.pathsep.join(filter(None, [*(path for path in own if os.path.realpath(path) != call.code.root), os.environ.get("PYTHONPATH")])),
+        "folders": [*own, os.sep],
+        "ignored": [path for path in system if not any(is_within(one, path) for one in (cwd, call.code.root))],
+        "usedEnv": call.code.variables,
+        **call.machines,
+        "again": call.again,
+        "reuses": call.reuse or call.amend,
+        "hasEffects": call.delivery not in (None, "at-least-once"),
+        "isTemporary": call.is_temporary,
+    }
+
+
+def _pause_all(client: PolarisClient) -> set[str]:
+    """Returns the ids of all jobs. The job of a script that has ended still counts as running."""
+    jobs = client.list(limit=MAP_IDS_MAX)
+    for job in jobs:
+        if job["state"] in ("pending", "running"):
+            with ignoring("WRONG_STATE"):
+                client.pause(job["id"])
+    return {job["id"] for job in jobs}
+
+
+def _listed(names: Sequence[str]) -> str:
+    return ", ".join(names[:NAMES_SHOWN]) + (f" and {len(names) - NAMES_SHOWN:,} more" if len(names) > NAMES_SHOWN else "")
+
+
+def _has_answers(job: Mapping[str, Any]) -> bool:
+    return job["progress"]["done"] + job.get("named", {}).get("absentRows", 0) > 0

@@ -1,0 +1,56 @@
+"""Where the jobs of a call are. This class is a cluster as `PolarisClient.map` sees it; _map/backends.py has those of `polarisd.map`."""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING, Any, Mapping, Sequence
+
+from . import decision_text
+from .call import CALL_LABEL, Call
+from .facts import Change, Decision, Facts
+
+if TYPE_CHECKING:
+    from ..client import PolarisClient
+
+CALLS_SEEN = 20
+"""This many jobs of a call are listed. Only the latest one counts, and those that are running at the same time."""
+LOG = logging.getLogger("polarisd")
+
+
+class Backend:
+    front_end = "client"
+    owns_jobs = False
+    """Whether a call pauses its job when it stops. The next one then resumes or replaces that job."""
+
+    def __init__(self, call: Call, client: PolarisClient) -> None:
+        self.call, self.client = call, client
+
+    def jobs_of(self, key: str) -> Sequence[Mapping[str, Any]]:
+        """Returns the jobs of the call with this key, the newest first."""
+        return self.client.list(limit=CALLS_SEEN, labels={CALL_LABEL: key})
+
+    def client_of(self, id: str) -> PolarisClient:
+        """Returns the client that has the job. From then on, `client` can compare and reuse its rows."""
+        return self.client
+
+    def code_changes(self, job: Mapping[str, Any]) -> list[Change]:
+        return [] if self.call.has_code_of(job) else [Change("code", "its code has changed")]
+
+    def data_changes(self, job: Mapping[str, Any]) -> list[Change]:
+        """Compares the files and objects that the function has used. A cluster does not know them."""
+        return []
+
+    def on_decision(self, decision: Decision, facts: Facts) -> None:
+        """The driver calls this before it acts. A program is only warned if answers are dropped or may be stale."""
+        job = decision.job
+        if job is None:
+            return
+        if decision.action == "print":
+            self.say(f"job {job.id} has run this code over these rows, so these are its answers; again=True runs it anew")
+        elif decision.action == "reuse" and job.changes and job.done > 0:
+            self.say(decision_text.reused(job))
+        elif decision.action == "start-over" and job.done > 0 and not decision_text.is_unrelated(job, facts):
+            self.say(decision_text.started_over(decision, facts))
+
+    def say(self, text: str) -> None:
+        LOG.warning("polaris: %s", text)

@@ -1,0 +1,96 @@
+"""One call of `map`, and the labels by which its jobs are found.
+
+Invariant: the labels of a call never change between releases, since they find the jobs of earlier ones.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import unicodedata
+import uuid
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any, Mapping, Sequence
+
+from ..code._fingerprint import has_code
+from ..code.archive import Archive
+from ..errors import PolarisError
+
+ROWS_LABEL = "map"
+"""This label is equal for calls that differ only in their code."""
+CALL_LABEL = "map-call"
+"""This label is equal for calls that differ only in their rows and the version of their code."""
+NAME_LABEL = "polaris-run-name"
+NAME_LENGTH_MAX = 128
+"""The name of a run is the value of a label."""
+MAP_IDS_MAX = 1000
+"""A call tries this many ids. Each of its jobs that was deleted or got other code has taken one, and so has each other namespace that made it."""
+DELIVERIES = (None, "at-least-once", "at-most-once", "exactly-once")
+"""A call that leaves its delivery out has other labels than one that states the default."""
+
+
+@dataclass
+class Call:
+    archive: Archive
+    items: Sequence[str]
+    fields: Mapping[str, Any]
+    """These are arguments of `submit`."""
+    again: bool
+    reuse: bool
+    amend: bool
+    run_name: str | None
+
+    def __post_init__(self) -> None:
+        if self.run_name is not None and not _is_name(self.run_name):
+            rule = f"one line of 1 to {NAME_LENGTH_MAX} characters, without a space at either end"
+            raise PolarisError("BAD_OPTION", f"run_name must be {rule}, not {self.run_name!r:.80}")
+
+    @property
+    def delivery(self) -> str | None:
+        return self.fields["options"].get("delivery")
+
+    @property
+    def other_deliveries(self) -> list[str | None]:
+        return [one for one in DELIVERIES if one != self.delivery]
+
+    @cached_property
+    def key(self) -> str:
+        return self.key_with(self.delivery)
+
+    @cached_property
+    def rows_key(self) -> str:
+        """Under a name, this key depends on the rows alone."""
+        return self.rows_key_with(self.delivery) if self.run_name is None else self._digest_of_rows(b"")
+
+    def key_with(self, delivery: str | None) -> str:
+        settings = hashlib.sha256(self._settings(delivery)).hexdigest()
+        return hashlib.sha256(json.dumps([settings, self.archive.name, self.fields["title"]]).encode()).hexdigest()[:32]
+
+    def rows_key_with(self, delivery: str | None) -> str:
+        return self._digest_of_rows(self._settings(delivery))
+
+    def has_code_of(self, job: Mapping[str, Any]) -> bool:
+        return has_code(job, self.archive.version, self.archive.fingerprint)
+
+    def has_rows_of(self, job: Mapping[str, Any]) -> bool:
+        return self.rows_key == (job["named"]["rows"] if "named" in job else job["labels"].get(ROWS_LABEL))
+
+    def _settings(self, delivery: str | None) -> bytes:
+        return json.dumps([self.fields["metadata"], delivery], sort_keys=True).encode()
+
+    def _digest_of_rows(self, prefix: bytes) -> str:
+        digest = hashlib.sha256(prefix)
+        for item in self.items:
+            digest.update(f"\n{item}".encode())
+        return digest.hexdigest()[:32]
+
+
+def derived_id(text: str) -> str:
+    return str(uuid.UUID(bytes=hashlib.sha256(text.encode()).digest()[:16], version=4))
+
+
+def _is_name(name: object) -> bool:
+    if not isinstance(name, str) or not 0 < len(name) <= NAME_LENGTH_MAX:
+        return False
+    return name == name.strip() and all(unicodedata.category(one) not in ("Cc", "Cs", "Zl", "Zp") for one in name)

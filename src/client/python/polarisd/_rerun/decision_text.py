@@ -1,0 +1,52 @@
+"""Words the decisions of the planner for a caller of `map`."""
+
+from __future__ import annotations
+
+from ..errors import PolarisError
+from .facts import Decision, Facts, PreviousJob
+
+AMEND_ADVICE = "If you change the code, pass amend=True to keep the answers so far"
+AGAIN = "again=True to run all rows"
+REMEDIES = {"delivery": "Pass that delivery to keep its answers", "fixed-fields": "Pass another run_name"}
+"""`amend` does not accept these changes."""
+
+
+def reused(job: PreviousJob) -> str:
+    changes = " and ".join(change.text for change in job.changes)
+    return f"the rows that job {job.id} has done keep their answers" + (changes and f", although {changes}")
+
+
+def is_unrelated(job: PreviousJob, facts: Facts) -> bool:
+    """Whether nothing suggests that the call repeats rows of the job, as in a loop over several lists."""
+    if not job.is_latest or facts.reuse or facts.own is not None or (job.state == "running" and job.failed > 0):
+        return False
+    return job.comparison is None or job.comparison.done == 0
+
+
+def started_over(decision: Decision, facts: Facts) -> str:
+    job, change = decision.job, decision.change
+    assert job is not None, "a first run needs no reason"
+    if decision.reason == "cancelled":
+        why = f"job {job.id} is cancelled; amend=True would have kept its answers"
+    elif job.is_latest and job.state == "running":
+        why = f"the rows differ from those of job {job.id}, which is still running"
+    elif change is None or is_unrelated(job, facts):
+        why = f"the rows differ from those of job {job.id}; reuse=True runs only new and changed rows"
+    elif job in facts.other_fields:
+        why = change.text or f"job {job.id} has other options"
+    else:
+        why = f"{change.text}; amend=True would have kept the answers of job {job.id}"
+    return f"starting over, since {why}"
+
+
+def refusal(decision: Decision) -> PolarisError:
+    job, change = decision.job, decision.change
+    if job is not None and change is not None:
+        why = f"job {job.id} has done {job.done + job.absent_rows:,} rows, and {change.text}"
+        advice = f"{REMEDIES.get(change.kind, 'Pass amend=True to keep its answers')}, or {AGAIN}"
+    elif job is not None and decision.reason == "running":
+        why = f"job {job.id}, which may have done some of these rows, is still running"
+        advice = f"Wait for its end, or stop it with: polaris job pause {job.id}. Or pass {AGAIN}"
+    else:
+        why, advice = f"the answers of the previous job cannot be kept ({decision.reason})", f"Pass {AGAIN}"
+    return PolarisError("WRONG_STATE", f"{why}; nothing ran. {advice}")

@@ -1,0 +1,204 @@
+"""The driver acts on the decision of the planner: it continues the job of a call, or submits a new one.
+
+A change that `amend` accepts always gets a new job, which takes over the answers. So a job has one version of the code, and the
+next call finds no change.
+"""
+
+from __future__ import annotations
+
+import time
+import uuid
+from contextlib import contextmanager
+from functools import cached_property
+from typing import Any, Callable, Iterator, Mapping
+
+from .. import tables
+from .._answers import AWAITED_PAUSES, LOOK_SECONDS
+from .._item_arrow import write_items
+from ..code import _fingerprint
+from ..code.sending import with_code
+from ..errors import PolarisError
+from ..transport import BYTES_PER_SECOND
+from . import decision_text
+from .backend import Backend
+from .call import CALL_LABEL, MAP_IDS_MAX, NAME_LABEL, ROWS_LABEL, derived_id
+from .facts import Comparison, Facts, PreviousJob
+from .planner import plan
+from .previous import facts_under_name, unnamed_facts
+
+REUSE_SECONDS = 3600
+"""The leader compares the rows of two jobs, and copies the answers, before it responds."""
+INPUT_SECONDS = 3600
+"""A job keeps its rows, so their dataset only has to outlast the submit."""
+NAME_ATTEMPTS = 3
+"""A call plans again if another client has submitted under its name meanwhile."""
+LABELS_MAX = 16
+"""A node refuses a job with more labels."""
+CONTROLS = ("priority", "weight", "maxConcurrency", "parallel", "pointsPerSecond", "rate", "limits", "budget", "tolerate", "pauseAfter")
+"""These options can change while a job is open."""
+SETTINGS = ("taskTimeoutMs", "memoryMb", "maxAttempts", "backoffMs", "backoffMaxMs", "taskSize", "commitEvery", "commitIntervalMs", "requires", "throttle")
+"""These options can change while a job has rows left, from protocol version 9."""
+
+
+@contextmanager
+def ignoring(*codes: str) -> Iterator[None]:
+    try:
+        yield
+    except PolarisError as error:
+        if error.code not in codes:
+            raise
+
+
+class Driver:
+    def __init__(self, backend: Backend) -> None:
+        self._backend, self._call, self._client = backend, backend.call, backend.client
+
+    def start(self) -> str:
+        """Returns the id of the job that has or will have the answers. @raises PolarisError WRONG_STATE if the planner refuses"""
+        call = self._call
+        if call.fields["options"].get("dryRun"):
+            raise PolarisError("BAD_OPTION", "map takes no dryRun, since a dry run has no answers")
+        if call.again and call.reuse:
+            raise PolarisError("BAD_OPTION", "again runs all rows, and reuse does not")
+        if call.run_name is None:
+            jobs = self._list(ROWS_LABEL, call.rows_key)
+            return self._drive(unnamed_facts(self._backend, jobs), lambda reused: self._submit_unnamed(jobs, reused))
+        for _ in range(NAME_ATTEMPTS - 1):
+            with ignoring("SPEC_CONFLICT"):
+                return self._start_named(call.run_name)
+        return self._start_named(call.run_name)
+
+    def _start_named(self, name: str) -> str:
+        jobs = (job for job in self._list(NAME_LABEL, name) if "named" in job)
+        newest = next((job for job in jobs if job["named"]["name"] == name and job["named"]["isNewest"]), None)
+        return self._drive(facts_under_name(self._backend, newest), lambda reused: self._submit_named(name, newest, reused))
+
+    def _drive(self, facts: Facts, submit: Callable[[str | None], str]) -> str:
+        # The planner asks only for comparisons that it lacks, so the loop ends.
+        while (decision := plan(facts)).action == "compare":
+            for one in decision.jobs:
+                one.is_compared, one.comparison = True, self._compare(one.id)
+        if decision.action == "refuse":
+            raise decision_text.refusal(decision)
+        job = None if decision.action == "start-over" else decision.job
+        if job is not None and (job.changes or job is not facts.own):
+            decision = decision._replace(action="reuse")
+        self._backend.on_decision(decision, facts)
+        if job is None:
+            return submit(None)
+        if decision.action == "reuse":
+            self._drain(job)
+            return submit(job.id)
+        if decision.action == "continue":
+            self._continue(job.json)
+        return job.id
+
+    def _list(self, label: str, value: str) -> list[Mapping[str, Any]]:
+        return list(self._client.list(limit=MAP_IDS_MAX, labels={label: value}))
+
+    @cached_property
+    def _dataset(self) -> str:
+        """The first use stores the rows. `PolarisClient.store` would inspect each, which takes longer than a short function."""
+        call, nodes = self._call, self._client._nodes
+        name, body = f"map-{call.rows_key}-{call.archive.version[:16]}", write_items(call.items)
+        query, timeout = {"ttlMs": INPUT_SECONDS * 1000}, nodes.timeout + len(body) / BYTES_PER_SECOND
+        nodes.call("PUT", f"/v1/datasets/{name}", body, query=query, headers={"Content-Type": tables.ARROW}, timeout=timeout, long=True)
+        return name
+
+    def _compare(self, id: str) -> Comparison | None:
+        body = {"input": self._dataset}
+        # An older cluster compares no rows, and another script may have just begun to continue a local job.
+        with ignoring("NOT_UNDERSTOOD", "NOT_FOUND", "ALREADY_RUNNING"):
+            self._backend.client_of(id)
+            found = self._client._nodes.call("POST", f"/v1/jobs/{id}/compare", body, timeout=REUSE_SECONDS, long=True).json()
+            return Comparison(found["done"], found.get("begun", 0), found["isRepair"], done_ranges=found.get("doneRanges"))
+        return None
+
+    def _drain(self, job: PreviousJob) -> None:
+        """The tasks of a job that was paused or cancelled end within seconds, or with the session of their worker."""
+        client = self._backend.client_of(job.id)
+        if job.state == "running":
+            with ignoring("WRONG_STATE"):
+                client.pause(job.id)
+        while client.show(job.id)["progress"]["leased"] > 0:
+            time.sleep(LOOK_SECONDS)
+
+    def _labels(self, own: Mapping[str, str]) -> dict[str, str]:
+        """The user's labels come before the fingerprint if there is no room for all."""
+        archive, labels = self._call.archive, {**self._call.fields["labels"], **own}
+        if len(labels) < LABELS_MAX:
+            labels[_fingerprint.LABEL] = _fingerprint.label_value(archive.version, archive.fingerprint)
+        return labels
+
+    def _submit_unnamed(self, same_rows: list[Mapping[str, Any]], reused: str | None) -> str:
+        call = self._call
+        fields = {**call.fields, "labels": self._labels({ROWS_LABEL: call.rows_key, CALL_LABEL: call.key})}
+
+        def newest_id(jobs: list[Mapping[str, Any]]) -> str:
+            return next((job["id"] for job in jobs if call.has_code_of(job)), "")
+
+        # The id follows from that of the previous job, so that concurrent calls submit one job.
+        id = newest_id(same_rows)
+        for _ in range(MAP_IDS_MAX):
+            id = derived_id(f"{self._dataset} {id}")
+            try:
+                job = self._client.submit(code=call.archive, input=self._dataset, id=id, reuse=reused, **fields)
+                if not job.get("deleted") and call.has_code_of(job):
+                    return id
+            except PolarisError as error:
+                if error.code != "SPEC_CONFLICT":
+                    raise
+                if newest_id(self._list(ROWS_LABEL, call.rows_key)) == id:
+                    return id
+        raise PolarisError("SPEC_CONFLICT", f"{MAP_IDS_MAX} ids of this call are taken: change its params")
+
+    def _submit_named(self, name: str, newest: Mapping[str, Any] | None, reused: str | None) -> str:
+        call, nodes = self._call, self._client._nodes
+        body = {key: value for key, value in call.fields.items() if value is not None}
+        body.update(id=str(uuid.uuid4()), name=call.archive.name, input=self._dataset, labels=self._labels({NAME_LABEL: name}))
+        body["named"] = {"name": name, "rows": call.rows_key, "previous": newest and newest["id"], "again": bool(call.again), "amend": bool(call.amend)}
+        if newest is not None and reused is not None:
+            body.update(reuse=reused, options={"delivery": newest["options"]["delivery"], **body["options"]})
+        replaced = newest["id"] if newest is not None and reused is None and newest["finishedAt"] is None else None
+        if replaced is not None:
+            with ignoring("WRONG_STATE"):
+                self._client.pause(replaced)
+        job = with_code(nodes, call.archive, lambda code: nodes.call("POST", "/v1/jobs", {**body, **code}, timeout=REUSE_SECONDS, long=True).json())
+        for warning in job.get("warnings", ()):
+            self._backend.say(warning)
+        if replaced is not None:
+            with ignoring("WRONG_STATE"):
+                self._client.cancel(replaced)
+        return job["id"]
+
+    def _continue(self, job: Mapping[str, Any]) -> None:
+        """Uncertain rows may have taken effect, so only a user runs them again."""
+        client, id, owns_jobs = self._client, job["id"], self._backend.owns_jobs
+        options = {**({"parallel": None, "maxConcurrency": None} if owns_jobs else {}), **self._call.fields["options"]}
+        self._apply_settings(job)
+        # The job may end meanwhile, and the same call of another process may be first.
+        with ignoring("WRONG_STATE"):
+            if job["progress"]["failed"] > 0:
+                job = client.retry(id)
+            # The controls of a job can only change while it is open, so they follow the retry.
+            if controls := _differing(CONTROLS, options, job["controls"]):
+                job = client.set(id, **controls)
+            if job["state"] == "paused" and (job["reason"] not in AWAITED_PAUSES or (owns_jobs and job["reason"] == "by request")):
+                client.resume(id)
+
+    def _apply_settings(self, job: Mapping[str, Any]) -> None:
+        fields = self._call.fields
+        settings, metadata = _differing(SETTINGS, fields["options"], job["options"]), _differing(("chunk",), fields["metadata"], job["metadata"])
+        if not settings and not metadata:
+            return
+        try:
+            self._client.set(job["id"], metadata or None, **settings)
+        except PolarisError as error:
+            # An older cluster cannot change them.
+            if error.code not in ("BAD_OPTION", "WRONG_STATE"):
+                raise
+            self._backend.say(f"job {job['id']} keeps its {', '.join([*settings, *metadata])}: {error.detail}")
+
+
+def _differing(names: tuple[str, ...], wanted: Mapping[str, Any], present: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: wanted[name] for name in names if name in wanted and wanted[name] != present.get(name)}

@@ -1,0 +1,82 @@
+"""The input and the output of the planner. src/client/rerun/facts.ts describes each field."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any, Mapping, NamedTuple, Sequence
+
+
+class Change(NamedTuple):
+    kind: str
+    text: str = ""
+    """Messages name the change with this clause."""
+
+
+class Comparison(NamedTuple):
+    done: int
+    begun: int
+    is_repair: bool
+    is_loose: bool = False
+    done_ranges: Sequence[Sequence[int]] | None = None
+
+
+@dataclass(eq=False)
+class PreviousJob:
+    id: str
+    created_at: str
+    state: str
+    done: int
+    failed: int
+    uncertain: int
+    is_at_least_once: bool
+    has_effects: bool
+    is_handed_over: bool
+    changes: Sequence[Change]
+    absent_rows: int = 0
+    is_latest: bool = False
+    is_compared: bool = False
+    comparison: Comparison | None = None
+    """This is None until the rows were compared, and if they cannot be."""
+    json: Mapping[str, Any] = field(default_factory=dict)
+    """The front end acts on the whole job. The planner does not read it."""
+
+    @property
+    def shared(self) -> Comparison:
+        assert self.comparison is not None, "the rows of the job were compared"
+        return self.comparison
+
+
+class Concurrent(NamedTuple):
+    has_effects: bool
+
+
+class Facts(NamedTuple):
+    front_end: str
+    again: bool
+    amend: bool
+    reuse: bool
+    is_named: bool = False
+    can_reuse: bool = True
+    own: PreviousJob | None = None
+    other_fields: Sequence[PreviousJob] = ()
+    other_rows: Sequence[PreviousJob] = ()
+    has_fixed_id: bool = False
+    has_database: bool = False
+    is_latest_removed: bool = False
+    concurrent: Concurrent | None = None
+
+
+class Repetition(NamedTuple):
+    job: PreviousJob
+    rows: int
+
+
+class Decision(NamedTuple):
+    action: str
+    """This is compare, refuse, print, continue, reuse or start-over."""
+    reason: str = ""
+    job: PreviousJob | None = None
+    change: Change | None = None
+    repeated: Repetition | None = None
+    jobs: Sequence[PreviousJob] = ()
+    """The action `compare` asks for the comparison of these."""

@@ -1,0 +1,42 @@
+// @module-tag process
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { PACKAGE_DIR } from '../../../src/base/package.ts';
+import type { Facts } from '../../../src/client/rerun/facts.ts';
+import { plan } from '../../../src/client/rerun/planner.ts';
+import { CONTROLS, SETTINGS } from '../../../src/state/model/job-types.ts';
+import { needs } from '../../support/needs.ts';
+import { barePython } from '../../support/python-interpreter.ts';
+import { CASES, outcomeOf } from './cases.ts';
+
+function python(args: readonly string[], input = ''): string {
+  const [program, ...flags] = barePython();
+  const env = { PYTHONPATH: join(PACKAGE_DIR, 'src/client/python'), PYTHONDONTWRITEBYTECODE: '1' };
+  return execFileSync(program, [...flags, ...args], { env, input, encoding: 'utf8' });
+}
+
+function outcomesOf(facts: readonly Facts[]): string[] {
+  return JSON.parse(python([join(import.meta.dirname, 'plan_cases.py')], JSON.stringify(facts))).map(outcomeOf);
+}
+
+test('the Python planner decides each case as the table says', needs('python3'), () => {
+  const outcomes = outcomesOf(CASES.map(({ facts }) => facts));
+  expect(CASES.map(({ title }, at) => `${title}: ${outcomes[at]}`)).toEqual(
+    CASES.map(({ title, outcome }) => `${title}: ${outcome}`),
+  );
+});
+
+test('both planners agree on the cases with any other flags', needs('python3'), () => {
+  let all = CASES.map(({ facts }) => facts);
+  for (const flag of ['amend', 'reuse', 'isNamed', 'canReuse'] as const) {
+    all = all.flatMap((facts) => [facts, { ...facts, [flag]: !facts[flag] }]);
+  }
+  const outcomes = outcomesOf(all);
+  expect(all.find((facts, at) => outcomes[at] !== outcomeOf(plan(facts)))).toBeUndefined();
+});
+
+test('the Python driver knows each option that can change', needs('python3'), () => {
+  const names = python(['-c', 'from polarisd._rerun.driver import *; print(*CONTROLS); print(*SETTINGS)']);
+  expect(names).toBe(`${CONTROLS.join(' ')}\n${SETTINGS.join(' ')}\n`);
+});
