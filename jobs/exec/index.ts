@@ -10,7 +10,7 @@
 export const exec = {
   kind: 'program',
   dryRun: true,
-  settable: ['command', 'env'],
+  settable: ['command', 'shell', 'env', 'cwd', 'line', 'linePoints'],
   metadata: {
     type: 'object',
     description: 'Runs a program for each range of points, or for each row.',

@@ -12,7 +12,7 @@ export class Http extends Client<HttpMetadata> {
   static override readonly metadata = METADATA_SCHEMA;
   /** Each task reads them anew. The fields that decide the rows and columns of the result are not among them. */
   static override readonly settable = [
-    ...['when', 'status', 'spend', 'expect', 'timeoutMs', 'newKeys', 'chunkBytes'],
+    ...['when', 'status', 'spend', 'expect', 'timeoutMs', 'newKeys', 'chunkBytes', 'concurrency'],
     ...['url', 'method', 'headers', 'body', 'form', 'allowBraces', 'match'],
   ];
   static override readonly dryRun = true;

@@ -154,6 +154,8 @@ export const SINCE = {
 
   /** A program that exits with 1 and prints nothing does not count towards a shared failure. */
   filters: 9,
+  /** Options such as `taskTimeoutMs` change after the submit, and so do the fields of functions and of programs that stay. */
+  settings: 9,
 } as const;
 
 /**

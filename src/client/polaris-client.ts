@@ -40,7 +40,7 @@ import type { OutputLineJson } from '../protocol/api/output-lines.ts';
 import type { PartitionJson, PartitionsJson } from '../protocol/api/partitions.ts';
 import { type CompareRequest, type ComparisonJson, REUSE_WAIT_MS } from '../protocol/api/reuse.ts';
 import type { ClusterLimits } from '../state/model/cluster-limits.ts';
-import type { Controls, JobState } from '../state/model/job-types.ts';
+import type { Controls, JobState, Settings } from '../state/model/job-types.ts';
 import { hasCause } from '../state/model/reasons.ts';
 import { AccessTokens, type AccessTokensContext } from './access-tokens.ts';
 import { CodeSender, type NamingCode, packedFor, packedJob, packedJobs } from './code/code-sender.ts';
@@ -700,7 +700,7 @@ export class PolarisClient {
 
   /**
    * Changes options of an unfinished job, such as `{ parallel: 4 }`, and fields of its metadata that its job type declares
-   * as settable. Null removes a field.
+   * as settable. Null removes a field. Fields, and settings such as `taskTimeoutMs`, can also change before the retry of a failed job.
    *
    * ```ts
    * await client.set(id, { priority: 5, pointsPerSecond: 50 });
@@ -709,7 +709,11 @@ export class PolarisClient {
    *
    * @throws PolarisError WRONG_STATE, BAD_OPTION, BAD_METADATA
    */
-  async set(id: string, options: Partial<Controls>, metadata?: { readonly [field: string]: Json }): Promise<JobJson> {
+  async set(
+    id: string,
+    options: Partial<Controls & Settings>,
+    metadata?: { readonly [field: string]: Json },
+  ): Promise<JobJson> {
     checkExact(metadata);
     const hasOptions = metadata === undefined || Object.keys(options).length > 0;
     const body = { ...(hasOptions && { options }), ...(metadata && { metadata }) };

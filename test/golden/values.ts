@@ -441,6 +441,13 @@ export const COMMANDS: { readonly [K in Command['kind']]: CommandOf<K> } = {
     workerProtocol: 7,
     by: BY,
   },
+  'set-settings': {
+    kind: 'set-settings',
+    at: AT + 52,
+    id: JOB_6,
+    changes: { taskTimeoutMs: 9_000, memoryMb: null, maxAttempts: 5 },
+    by: BY,
+  },
   'forget-type': { kind: 'forget-type', at: AT + 54, name: 'mail', by: BY },
   'task-paused': { kind: 'task-paused', at: AT + 53, epoch: 77_000, reason: 'the check fails for all rows' },
 };
@@ -808,6 +815,7 @@ const SINCE: { readonly [kind: string]: number } = {
   'start-job': 7,
   'start-failed': 7,
   'set-metadata': 7,
+  'set-settings': 9,
   'task-paused': 7,
   'forget-type': 7,
   'put-limit': 7,

@@ -373,6 +373,7 @@ const STARTS = [
   'start: after a lost attempt',
   'applied start-failed',
   'applied set-metadata',
+  'applied set-settings',
   'metadata: changed after the end',
 ] as const;
 

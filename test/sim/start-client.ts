@@ -1,10 +1,11 @@
 /**
  * StartClient: submits jobs that are planned or checked at their start, and during the faults pauses, resumes and cancels them, changes
- * their metadata, and submits them again.
+ * their metadata and settings, and submits them again.
  */
 import { v4 as uuidv4 } from 'uuid';
 import { must } from '../../src/base/assert.ts';
 import type { Prng } from '../../src/base/prng.ts';
+import type { Change } from '../../src/state/commands/table.ts';
 import type { JobSpec } from '../../src/state/model/job-types.ts';
 import { fillOptions } from '../../src/state/model/options.ts';
 import { UNPLANNED } from '../../src/state/model/spec-changes.ts';
@@ -59,10 +60,14 @@ export class StartClient {
     if (random < 0.55) return this.#client.control(spec.id, 'pause');
     if (random < 0.8) return this.#client.control(spec.id, 'resume');
     if (random < 0.85) return this.#client.control(spec.id, 'cancel');
-    const fields = `{"size":${this.#prng.integer(0, 100)}}`;
+    const size = this.#prng.integer(0, 100);
     const failed = this.#jobs.find(({ id }) => this.#world.auditor.table.job(id)?.state === 'failed');
     const { id } = (random > 0.92 && failed) || spec;
-    const change = { kind: 'set-metadata', id, fields, workerProtocol: null } as const;
+    const changes = { maxAttempts: 1 + (size % 2), taskSize: 1 + size, commitEvery: 1 + (size % 30) };
+    const change: Change =
+      size % 3 === 0
+        ? { kind: 'set-settings', id, changes }
+        : { kind: 'set-metadata', id, fields: JSON.stringify({ size }), workerProtocol: null };
     this.#client.call<unknown>(
       (node, answer) => node.api.change(change, answer),
       () => {},

@@ -346,6 +346,14 @@ const FIELDS: { readonly [K in Command['kind']]: fc.Arbitrary<Fields<K>> } = {
     ),
   }),
   'start-failed': fc.record({ at: natural, id, error: fc.string() }),
+  'set-settings': fc.record({
+    at: natural,
+    id,
+    changes: fc.record(
+      { taskTimeoutMs: fc.option(fc.integer({ min: 100, max: 1e6 })), maxAttempts: fc.integer({ min: 1, max: 100 }) },
+      { requiredKeys: [] },
+    ),
+  }),
   'set-metadata': fc.record({ at: natural, id, fields: fc.json(), workerProtocol: fc.option(natural) }),
   'task-paused': fc.record({ at: natural, epoch: natural, reason: fc.string() }),
 };

@@ -2,9 +2,12 @@
  * polaris job set ID key=value…
  */
 
+import { PolarisError } from '../../base/errors.ts';
 import { withoutPasswordFields } from '../../base/secrets.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
-import { CONTROLS, type Controls } from '../../state/model/job-types.ts';
+import type { Fields } from '../../protocol/api/job-fields.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { isControl, isSetting } from '../../state/model/job-types.ts';
 import { parseAssignments } from '../terminal/assignments.ts';
 import {
   type CliCommand,
@@ -15,12 +18,13 @@ import {
   settingOptions,
   wantsJson,
 } from '../terminal/command.ts';
+import type { CliClient } from '../terminal/io.ts';
 import { renderJson, renderSettings } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 
 export const jobSet: CliCommand = {
   command: 'set <id> <change..>',
-  describe: 'Change the speed, priority, limits, budget, pauseAfter, tolerate or settable metadata of a job',
+  describe: 'Change the speed, priority, limits, budget, time-out, attempts or settable metadata of a job',
   build: (parser) =>
     parser
       .positional('id', JOB_ID)
@@ -34,14 +38,16 @@ export const jobSet: CliCommand = {
     const words = args['change'];
     const changes = parseAssignments(Array.isArray(words) ? words.map(String) : [], 'change');
     const client = await clientOf(io, args);
-    const isControl = ([name]: readonly [string, unknown]): boolean => CONTROLS.some((control) => control === name);
-    const controls: Partial<Controls> = Object.fromEntries(Object.entries(changes).filter(isControl));
-    const fields = Object.entries(changes).filter((change) => !isControl(change));
-    const metadata = Object.fromEntries(fields);
-    // The server checks names and values.
-    const job = await client.set(positionalOf(args, 'id'), controls, ...(fields.length === 0 ? [] : [metadata]));
+    const id = positionalOf(args, 'id');
+    // A job type may have a settable field with the name of a setting, and that field has precedence.
+    const job = await set(client, id, changes, isControl).catch((thrown: unknown) => {
+      const isNoField = thrown instanceof PolarisError && thrown.code === 'BAD_OPTION';
+      if (!isNoField || !Object.keys(changes).some(isSetting)) throw thrown;
+      return set(client, id, changes, (name) => isControl(name) || isSetting(name));
+    });
+    const others = Object.fromEntries(Object.entries(changes).filter(([name]) => !isControl(name)));
     printWarnings(io, job);
-    const shown = Object.entries(withoutPasswordFields(metadata)).map(
+    const shown = Object.entries(withoutPasswordFields(others)).map(
       ([name, value]) => ` ${name}=${JSON.stringify(value)}`,
     );
     const line = `${job.id} ${renderSettings(job.controls)}${shown.join('')}\n`;
@@ -49,3 +55,10 @@ export const jobSet: CliCommand = {
     return 0;
   },
 };
+
+/** The server checks names and values. */
+function set(client: CliClient, id: string, changes: Fields, isOption: (name: string) => boolean): Promise<JobJson> {
+  const options = Object.fromEntries(Object.entries(changes).filter(([name]) => isOption(name)));
+  const fields = Object.entries(changes).filter(([name]) => !isOption(name));
+  return fields.length === 0 ? client.set(id, options) : client.set(id, options, Object.fromEntries(fields));
+}

@@ -4,7 +4,15 @@
 import { z } from 'zod';
 import { PolarisError } from '../../base/errors.ts';
 import { type AnnotationChanges, LABEL_CHANGES_MAX } from '../../state/model/annotations.ts';
-import { CONTROLS, type Controls } from '../../state/model/job-types.ts';
+import {
+  CONTROLS,
+  type Controls,
+  isControl,
+  isSetting,
+  type JobOptions,
+  SETTINGS,
+  type Settings,
+} from '../../state/model/job-types.ts';
 import { fillOptions } from '../../state/model/options.ts';
 import {
   checkLabel,
@@ -17,16 +25,8 @@ import {
   TITLE,
 } from '../request/request-schema.ts';
 
-/** Null means unlimited for these. */
-const UNBOUNDED: readonly string[] = [
-  'maxConcurrency',
-  'parallel',
-  'pointsPerSecond',
-  'pauseAfter',
-  'rate',
-  'limits',
-  'budget',
-];
+export const CHANGEABLE_OPTIONS: readonly string[] = [...SETTINGS, ...CONTROLS];
+
 export const changesSchema = z.strictObject({
   options: jsonObject.optional(),
   metadata: jsonObject.optional(),
@@ -39,6 +39,7 @@ export const changesSchema = z.strictObject({
 /** At least one of them. */
 export interface JobChanges {
   readonly controls: Partial<Controls> | null;
+  readonly settings: Partial<Settings> | null;
   /** A field that is null is removed. */
   readonly metadata: JsonObject | null;
   readonly annotations: AnnotationChanges | null;
@@ -58,8 +59,8 @@ export function parseChanges(body: unknown): JobChanges {
   if (options === undefined && metadata === null && !isAnnotated) {
     throw new PolarisError('BAD_OPTION', 'the body changes nothing; it may have options, metadata, title and labels');
   }
-  const controls = options === undefined ? null : controlsIn(options);
-  return { controls, metadata, annotations: isAnnotated ? annotations : null };
+  const changed = options === undefined ? { controls: null, settings: null } : optionsIn(options);
+  return { ...changed, metadata, annotations: isAnnotated ? annotations : null };
 }
 
 /** @throws PolarisError BAD_LABEL */
@@ -71,20 +72,20 @@ function checkLabels(labels: { readonly [key: string]: string | null }): void {
   for (const [key, value] of entries) checkLabel(key, value ?? 'none');
 }
 
-function controlsIn(options: JsonObject): Partial<Controls> {
+function optionsIn(options: JsonObject): Pick<JobChanges, 'controls' | 'settings'> {
   const given = Object.keys(options);
-  if (given.length === 0) throw new PolarisError('BAD_OPTION', `options is empty; it may have ${CONTROLS.join(', ')}`);
+  const changeable = CHANGEABLE_OPTIONS.join(', ');
+  if (given.length === 0) throw new PolarisError('BAD_OPTION', `options is empty; it may have ${changeable}`);
   const filled = fillOptions(options);
-  for (const name of given) {
-    if (!CONTROLS.some((control) => control === name)) {
-      throw new PolarisError('BAD_OPTION', `${name} cannot change after the submit; ${CONTROLS.join(', ')} can`);
-    }
-    if (options[name] === null && !UNBOUNDED.includes(name)) {
-      throw new PolarisError('BAD_OPTION', `${name} must not be null`);
-    }
+  const fixed = given.find((name) => !CHANGEABLE_OPTIONS.includes(name));
+  if (fixed !== undefined) {
+    throw new PolarisError('BAD_OPTION', `${fixed} cannot change after the submit; ${changeable} can`);
   }
-  const changed = CONTROLS.filter((control) => given.includes(control));
-  return Object.fromEntries(changed.map((control) => [control, filled[control]]));
+  // Null removes a limit, but a submit reads this one as its default.
+  if (options['tolerate'] === null) throw new PolarisError('BAD_OPTION', 'tolerate must not be null');
+  const valuesOf = (names: readonly (keyof JobOptions)[]): Partial<JobOptions> | null =>
+    names.length === 0 ? null : Object.fromEntries(names.map((name) => [name, filled[name]]));
+  return { controls: valuesOf(given.filter(isControl)), settings: valuesOf(given.filter(isSetting)) };
 }
 
 export const scheduleSchema = z.strictObject({

@@ -34,6 +34,7 @@ import { viewJob } from './jobs.ts';
 import { checkedChange } from './metadata-change.ts';
 import { parallelWarnings } from './parallel-warnings.ts';
 import { placedPauseOf } from './pause-place.ts';
+import { checkedSettings } from './settings-change.ts';
 import { passwordWarnings } from './submit-warnings.ts';
 
 const RESUME_BODY = optionalBody(resumeSchema);
@@ -43,23 +44,25 @@ const CHANGE_ERRORS = [...CODE_ERRORS, 'BAD_METADATA', 'BAD_OPTION'] as const;
 export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
   rawRoute('PATCH /v1/jobs/:id', {
     id: 'changeJob',
-    summary: 'Changes the controls, settable fields of the metadata, the title or the labels of a job',
+    summary: 'Changes the controls, the settings, settable fields of the metadata, the title or the labels of a job',
     access: { role: 'operate', namespace: 'request', showsMetadata: true },
     body: jsonBody(changesSchema, { options: ref('ChangedOptions'), metadata: METADATA }),
     answer: 'JobJson',
     errors: [...JOB_ERRORS, 'BAD_OPTION', 'BAD_METADATA', 'BAD_LABEL', 'BAD_PLAN', 'NOT_FOUND', 'WRONG_STATE'],
     async handle(context, request, reply) {
-      const { controls, metadata, annotations } = parseChanges(request.body);
+      const { controls, settings, metadata, annotations } = parseChanges(request.body);
       // An older leader would answer that there is no such field.
       const version = Math.max(
         metadata === null ? 0 : SINCE.specChanges,
+        settings === null ? 0 : SINCE.settings,
         controls?.parallel === undefined ? 0 : SINCE.widths,
         controls?.pauseAfter === undefined ? 0 : SINCE.trials,
         ['rate', 'limits', 'budget'].some((name) => Object.hasOwn(controls ?? {}, name)) ? SINCE.namedLimits : 0,
       );
       const refusal = version === 0 ? null : context.api.refusalBefore(version);
       if (refusal !== null) throw refusal;
-      const body = { ...(controls && { options: { ...controls } }), ...(metadata && { metadata }), ...annotations };
+      const options = (controls ?? settings) && { ...controls, ...settings };
+      const body = { ...(options && { options }), ...(metadata && { metadata }), ...annotations };
       const warnings = passwordWarnings({ metadata });
       return act(
         context,
@@ -69,6 +72,7 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
         async (id, commit) => {
           // First, because it is the most likely to be refused.
           if (metadata !== null) await commit(await checkedChange(context, request, id, metadata));
+          if (settings !== null) await commit(await checkedSettings(context, request, id, settings));
           if (controls !== null) {
             const spec = await readTable(context.api, 'local', (table) => findJob(table, id).spec);
             checkRowRate(context.api, spec.name, controls);

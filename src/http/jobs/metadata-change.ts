@@ -7,7 +7,8 @@ import { PolarisError } from '../../base/errors.ts';
 import type { JobId, Json } from '../../base/types.ts';
 import type { Change } from '../../state/commands/table.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
-import { CONTROLS, type JobSpec } from '../../state/model/job-types.ts';
+import type { JobTypeInfo } from '../../state/model/job-type.ts';
+import type { JobSpec } from '../../state/model/job-types.ts';
 import { exclusionOf } from '../../state/model/requirements.ts';
 import { withFields } from '../../state/model/spec-changes.ts';
 import { clipText } from '../../state/model/text.ts';
@@ -19,7 +20,8 @@ import { readTable } from '../request/node-calls.ts';
 import type { JsonObject } from '../request/request-schema.ts';
 import { tokenOf } from '../request/requester.ts';
 import { newestFeature, rulesOf } from './bundled/bundled-rules.ts';
-import { checkForType } from './type-check.ts';
+import { CHANGEABLE_OPTIONS } from './control-schema.ts';
+import { checkForType, checkFunction } from './type-check.ts';
 
 /** An error shows so many characters of a field's name. */
 const SHOWN_LENGTH_MAX = 64;
@@ -34,18 +36,14 @@ export async function checkedChange(
   given: JsonObject,
 ): Promise<Change<'set-metadata'>> {
   const { api, planner } = context;
-  const spec = await readTable(api, 'local', (table) => findJob(table, id).spec);
+  const { spec, type } = await changedJob(context, request, id);
   const { name, namespace, code, options } = spec;
   const token = tokenOf(request);
-  if (token !== undefined) checkJobChange(token, spec, api);
-  // The leader's Master must not see a job that excludes its code.
-  const installed = api.types.find((candidate) => candidate.name === name && exclusionOf(spec, candidate) === null);
-  const type = (code && (await typeOfCode(context, code, name))) ?? installed;
-  const settable = rulesOf(type).isFixed?.(JSON.parse(spec.metadata)) === true ? [] : (type?.settable ?? []);
+  const settable = type?.settable ?? [];
   const changes = withWholeFields(given, JSON.parse(spec.metadata), settable);
   const fixed = Object.keys(changes).find((field) => !settable.includes(field));
   if (fixed !== undefined) {
-    const others = [...CONTROLS, ...settable].join(', ');
+    const others = [...CHANGEABLE_OPTIONS, ...settable].join(', ');
     const hint = type === undefined ? `; the leader does not have the job type "${name}"` : '';
     const shown = clipText(fixed, SHOWN_LENGTH_MAX);
     throw new PolarisError('BAD_OPTION', `${shown} cannot change after the submit; ${others} can${hint}`);
@@ -56,13 +54,34 @@ export async function checkedChange(
   if (token !== undefined) checkJobChange(token, changed, api);
   const metadata = withoutPlannedFields(changed, settable);
   await checkForType(type, { name, metadata, delivery: options.delivery, memoryMb: options.memoryMb });
+  checkFunction(code, metadata, options);
+  const since = rulesOf(type).checkChange?.(JSON.parse(spec.metadata), metadata) ?? null;
+  const refusal = since === null ? null : api.refusalBefore(since);
+  if (refusal !== null) throw refusal;
   if (type?.overseen === true) {
     if (code !== undefined) checkMasterRuns(api, type);
     const job = { job: id, name, namespace, metadata: changed.metadata, memoryMb: options.memoryMb };
     const change = { before: spec.metadata, delivery: options.delivery, start: spec.start, end: spec.end };
     await planner?.validate({ ...job, change, ...(code && { code }) });
   }
-  return { kind: 'set-metadata', id, fields, workerProtocol: newestFeature(type, metadata) };
+  const workerProtocol = Math.max(since ?? 0, newestFeature(type, metadata) ?? 0) || null;
+  return { kind: 'set-metadata', id, fields, workerProtocol };
+}
+
+/** Returns a job and its type, if the requester could have submitted it. @throws PolarisError JOB_NOT_FOUND, FORBIDDEN */
+export async function changedJob(
+  context: HttpContext,
+  request: FastifyRequest,
+  id: JobId,
+): Promise<{ readonly spec: JobSpec; readonly type: JobTypeInfo | undefined }> {
+  const { api } = context;
+  const spec = await readTable(api, 'local', (table) => findJob(table, id).spec);
+  const { name, code } = spec;
+  const token = tokenOf(request);
+  if (token !== undefined) checkJobChange(token, spec, api);
+  // The leader's Master must not see a job that excludes its code.
+  const installed = api.types.find((candidate) => candidate.name === name && exclusionOf(spec, candidate) === null);
+  return { spec, type: (code && (await typeOfCode(context, code, name))) ?? installed };
 }
 
 /** A name such as `spend.tokens` changes that part of its field, and keeps the rest. */

@@ -9,7 +9,7 @@ import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 import { exposureOf, type JobTypeInfo } from '../../state/model/job-type.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
-import { fillOptions } from '../../state/model/options.ts';
+import { fillOptions, submittedOptions } from '../../state/model/options.ts';
 import { notAPipeline } from '../../state/model/pipelines.ts';
 import type { CheckedJob, ParsedJob } from '../request/request-schema.ts';
 import { checkUnderstood, rulesOf } from './bundled/bundled-rules.ts';
@@ -80,10 +80,11 @@ export async function specForType(
   if (before === undefined) await rulesOf(type).checkFields?.(job);
   const partitions = (before === undefined ? type?.partitions : before.partitions) ?? null;
   if (partitions === null) checkUnkeyed(spec);
-  const typeDefault = before?.options.commitEvery ?? defaultCommitEvery(type, spec, delivery);
+  const submitted = before && submittedOptions(before);
+  const typeDefault = submitted?.commitEvery ?? defaultCommitEvery(type, spec, delivery);
   const commitEvery = job.hasCommitEvery ? spec.options.commitEvery : typeDefault;
   if (before === undefined) checkFunction(spec.code, metadata, { commitEvery });
-  const wasAdapted = before?.options.taskSize === null || spec.options.parallel !== null;
+  const wasAdapted = submitted?.taskSize === null || spec.options.parallel !== null;
   const taskSize = spec.options.taskSize ?? (wasAdapted ? null : defaultTaskSize(type, spec, commitEvery));
   return {
     ...spec,

@@ -93,7 +93,10 @@ async function checkDelivery(type: JobTypeInfo | undefined, { name, delivery, me
 }
 
 /** A program runs as a process of its own, whose memory Polaris does not limit. */
-function checkMemory(type: JobTypeInfo | undefined, { name, memoryMb }: TypedJob): void {
+export function checkMemory(
+  type: JobTypeInfo | undefined,
+  { name, memoryMb }: Pick<TypedJob, 'name' | 'memoryMb'>,
+): void {
   if (memoryMb === null || type?.exposure !== 'task' || type.isPipeline === true) return;
   throw new PolarisError(
     'BAD_OPTION',

@@ -1,6 +1,6 @@
 /**
  * Applies the commands that replace the specification of a job: the result of its Master's `preflight` and `plan` at its start,
- * and changes of its metadata.
+ * and changes of its metadata or its settings.
  */
 
 import { PolarisError } from '../../base/errors.ts';
@@ -14,7 +14,7 @@ import { isSentType } from '../model/job-code.ts';
 import type { JobSpec } from '../model/job-types.ts';
 import type { Refusal } from '../model/outcomes.ts';
 import { OK, type Outcome, refused } from '../model/outcomes.ts';
-import { awaitsStart, startedSpec, withFields, withPlacedPause } from '../model/spec-changes.ts';
+import { awaitsStart, startedSpec, withFields, withPlacedPause, withSettings } from '../model/spec-changes.ts';
 import { clipApplied } from '../model/text.ts';
 import type { State } from '../registries/state.ts';
 import type { Handlers } from './handlers.ts';
@@ -22,6 +22,7 @@ import type { Handlers } from './handlers.ts';
 export const SPEC_HANDLERS: Handlers<typeof SPEC_COMMANDS> = {
   'start-job': (state, command) => changeSpec(state, command, (job) => start(state, job, command)),
   'set-metadata': (state, command) => changeSpec(state, command, (job) => setMetadata(state, job, command)),
+  'set-settings': (state, command) => changeSpec(state, command, (job) => setSettings(state, job, command)),
   'start-failed': (state, command) =>
     changeSpec(state, command, (job) => {
       if (!awaitsStart(job)) return notStarting(job);
@@ -58,19 +59,32 @@ function start(state: State, job: Job, { at, plan, pauseAfter, placedPause }: Co
 }
 
 function setMetadata(state: State, job: Job, { fields, workerProtocol }: CommandOf<'set-metadata'>): Outcome {
+  const { spec } = job;
+  const needed = workerProtocol !== null && workerProtocol > (spec.workerProtocol ?? 0) && { workerProtocol };
+  return changeRemainingWork(state, job, 'metadata', () => ({ ...withFields(spec, fields), ...needed }));
+}
+
+function setSettings(state: State, job: Job, { changes }: CommandOf<'set-settings'>): Outcome {
+  const changed = withSettings(job.spec, changes);
+  // A live task may have used its whole window. If it were lost, a smaller one would hide points that have run.
+  if (changed.options.commitEvery < job.spec.options.commitEvery && job.view.tasks.length > 0) {
+    return refused('WRONG_STATE', `commitEvery cannot be lowered while tasks run: pause job ${changed.id} first`);
+  }
+  return changeRemainingWork(state, job, 'settings', () => changed);
+}
+
+function changeRemainingWork(state: State, job: Job, what: 'metadata' | 'settings', changed: () => JobSpec): Outcome {
   const { spec, controls } = job;
   if (job.finished && !mayChangeAfterEnd(state, job)) {
     return refused('WRONG_STATE', `job ${spec.id} is ${job.state}: there is nothing to set`);
   }
   if (isSubjectToApproval(state, job)) {
-    const why = `jobs of type "${spec.name}" need an approval, so their metadata cannot change`;
-    return refused('WRONG_STATE', `${why}: cancel job ${spec.id}, and submit what is left with the new metadata`);
+    const why = `jobs of type "${spec.name}" need an approval, so their ${what} cannot change`;
+    return refused('WRONG_STATE', `${why}: cancel job ${spec.id}, and submit what is left with the new ${what}`);
   }
-  const needed = workerProtocol !== null && workerProtocol > (spec.workerProtocol ?? 0) && { workerProtocol };
-  const changed = (): JobSpec => ({ ...withFields(spec, fields), ...needed, setAtEpoch: state.epochMax });
-  const refusal = replaceSpec(state, job, changed);
+  const refusal = replaceSpec(state, job, () => ({ ...changed(), setAtEpoch: state.epochMax }));
   if (refusal !== null) return refusal;
-  state.emit({ kind: 'metadata-set', job: spec.id });
+  state.emit({ kind: 'spec-set', job: spec.id });
   state.emit({ kind: 'job-set', job: spec.id, controls });
   return OK;
 }

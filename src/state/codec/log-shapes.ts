@@ -81,6 +81,7 @@ import type {
   Reuse,
   ScheduledSpec,
   ScheduleSpec,
+  Settings,
   StageCheckpoint,
   StampedOutput,
   StartPlan,
@@ -355,6 +356,17 @@ export const controls: Fields<Controls> = {
 };
 const { parallel, pauseAfter, rate, limits: jobLimits, budget, ...firstControls } = controls;
 
+export const settings: Fields<Settings> = {
+  taskTimeoutMs: nullable(numberOption('taskTimeoutMs')),
+  memoryMb: nullable(numberOption('memoryMb')),
+  maxAttempts: numberOption('maxAttempts'),
+  backoffMs: nullable(numberOption('backoffMs')),
+  backoffMaxMs: nullable(numberOption('backoffMaxMs')),
+  taskSize: nullable(numberOption('taskSize')),
+  commitEvery: numberOption('commitEvery'),
+  commitIntervalMs: numberOption('commitIntervalMs'),
+};
+
 /** Grants, leases and orders have a width. */
 export const width = since(SINCE.widths, optional(numberOption('parallel')), undefined);
 export const sharesSlot = since(SINCE.widths, optional(bit), undefined);
@@ -363,12 +375,12 @@ export const sharesSlot = since(SINCE.widths, optional(bit), undefined);
 export function jobOptions(tolerate: Shape<Tolerance> = toleranceText): Struct<JobOptions> {
   return struct<JobOptions>({
     delivery: oneOf(...DELIVERIES),
-    commitEvery: numberOption('commitEvery'),
-    commitIntervalMs: numberOption('commitIntervalMs'),
-    taskSize: nullable(numberOption('taskSize')),
-    taskTimeoutMs: nullable(numberOption('taskTimeoutMs')),
-    memoryMb: nullable(numberOption('memoryMb')),
-    maxAttempts: numberOption('maxAttempts'),
+    commitEvery: settings.commitEvery,
+    commitIntervalMs: settings.commitIntervalMs,
+    taskSize: settings.taskSize,
+    taskTimeoutMs: settings.taskTimeoutMs,
+    memoryMb: settings.memoryMb,
+    maxAttempts: settings.maxAttempts,
     ...firstControls,
     tolerate,
     throttle: nullable(throttle),
@@ -382,8 +394,8 @@ export function jobOptions(tolerate: Shape<Tolerance> = toleranceText): Struct<J
     resultMaxAgeMs: since(SINCE.partitions, nullable(numberOption('resultMaxAgeMs')), null),
     resultMaxBytes: since(SINCE.partitions, nullable(numberOption('resultMaxBytes')), null),
     checkpoints: since(SINCE.checkpoints, nullable(checkpoints), null),
-    backoffMs: since(SINCE.deferrals, nullable(numberOption('backoffMs')), null),
-    backoffMaxMs: since(SINCE.deferrals, nullable(numberOption('backoffMaxMs')), null),
+    backoffMs: since(SINCE.deferrals, settings.backoffMs, null),
+    backoffMaxMs: since(SINCE.deferrals, settings.backoffMaxMs, null),
     notifyPauses: since(SINCE.pauseNotices, nullable(bit), null),
     parallel,
     pauseAfter,
@@ -507,6 +519,7 @@ export const jobSpec = checked(
     reuses: since(SINCE.reuse, optional(reuse), undefined),
     files: since(SINCE.reuse, optional(handle), undefined),
     continuedBy: since(SINCE.reuse, optional(id), undefined),
+    submittedSettings: since(SINCE.settings, optional(struct<Settings>(settings)), undefined),
   }),
   (spec, name, version) => workComplaint(spec, name, version) ?? pointsComplaint(spec) ?? streamComplaint(spec),
 );

@@ -28,6 +28,7 @@ import {
   metadata,
   placedPause,
   range,
+  settings,
   stampedCode,
   startPlan,
   title,
@@ -35,7 +36,7 @@ import {
 import { comparedJob, reusedRows } from '../codec/reuse-shapes.ts';
 import { TROUBLES_MAX } from '../model/acknowledgement.ts';
 import type { AnnotationChanges } from '../model/annotations.ts';
-import { CONTROLS } from '../model/job-types.ts';
+import { CONTROLS, SETTINGS } from '../model/job-types.ts';
 import { at, by, changed, clientCommand, command, type Values, withChanges } from './row.ts';
 
 const storedRetry = { at, id, start: nullable(point), end: nullable(point), uncertain: bit, by, code: stampedCode };
@@ -186,6 +187,26 @@ export const SPEC_COMMANDS = {
     number: 65,
     since: SINCE.specChanges,
     fields: { at, id, fields: metadata, workerProtocol: nullable(natural), by },
+    scope: { job: 'id' },
+    audit: ({ id }) => ['job set', id],
+  }),
+  /** Changes the settings of a job with points left. */
+  'set-settings': clientCommand({
+    number: 92,
+    since: SINCE.settings,
+    fields: withChanges([...SETTINGS], {
+      at,
+      id,
+      taskTimeoutMs: changed(settings.taskTimeoutMs),
+      memoryMb: changed(settings.memoryMb),
+      maxAttempts: changed(settings.maxAttempts),
+      backoffMs: changed(settings.backoffMs),
+      backoffMaxMs: changed(settings.backoffMaxMs),
+      taskSize: changed(settings.taskSize),
+      commitEvery: changed(settings.commitEvery),
+      commitIntervalMs: changed(settings.commitIntervalMs),
+      by,
+    }),
     scope: { job: 'id' },
     audit: ({ id }) => ['job set', id],
   }),

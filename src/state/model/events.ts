@@ -13,7 +13,7 @@ export type StateEvent =
   | { readonly kind: 'job-finished'; readonly job: JobId; readonly run: number; readonly state: JobState }
   | { readonly kind: 'job-set'; readonly job: JobId; readonly controls: Controls }
   /** The live tasks of the job have outdated metadata. */
-  | { readonly kind: 'metadata-set'; readonly job: JobId }
+  | { readonly kind: 'spec-set'; readonly job: JobId }
   /** New leases of the job run other code than its live ones. */
   | { readonly kind: 'code-set'; readonly job: JobId }
   | { readonly kind: 'job-annotated'; readonly job: JobId }

@@ -12,7 +12,7 @@ import { sameHandle } from '../../base/handle.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { Json } from '../../base/types.ts';
 import type { JobSpec } from './job-types.ts';
-import { sameOptions } from './options.ts';
+import { sameOptions, submittedOptions } from './options.ts';
 
 /** @throws PolarisError BAD_METADATA when there is no canonical form: NaN, half a surrogate pair, a cycle, too much depth. */
 export function canonicalJson(value: Json): string {
@@ -44,7 +44,7 @@ export function sameSpec(left: JobSpec, right: JobSpec): boolean {
     left.namespace === right.namespace &&
     sameCode(left, right) &&
     samePoints(left.points, right.points) &&
-    sameOptions(left.options, right.options)
+    sameOptions(submittedOptions(left), submittedOptions(right))
   );
 }
 

@@ -66,6 +66,28 @@ export const CONTROLS = [
   'pauseAfter',
 ] as const satisfies readonly (keyof Controls)[];
 
+/** The options that decide how a task runs, and not what it yields. They can change as long as the job has points to run. */
+export const SETTINGS = [
+  'taskTimeoutMs',
+  'memoryMb',
+  'maxAttempts',
+  'backoffMs',
+  'backoffMaxMs',
+  'taskSize',
+  'commitEvery',
+  'commitIntervalMs',
+] as const satisfies readonly (keyof JobOptions)[];
+
+export type Settings = Pick<JobOptions, (typeof SETTINGS)[number]>;
+
+export function isControl(name: string): name is keyof Controls {
+  return CONTROLS.some((control) => control === name);
+}
+
+export function isSetting(name: string): name is keyof Settings {
+  return SETTINGS.some((setting) => setting === name);
+}
+
 /** An external check that can hold back new tasks of a job. */
 export type Throttle = { readonly intervalMs: number } & (
   | {
@@ -157,7 +179,7 @@ export type StartStep = 'preflight' | 'plan';
 
 /**
  * A job as it was submitted. A second submit with the same id must have an equal spec. A plan at the start of the job and a change
- * of its metadata or its code replace the spec (spec-changes.ts).
+ * of its metadata, its settings or its code replace the spec (spec-changes.ts).
  */
 export interface JobSpec {
   readonly id: JobId;
@@ -208,7 +230,9 @@ export interface JobSpec {
   readonly isUndeclared?: boolean;
   /** The metadata of the submit, by which a second submit is compared. Absent: `metadata` has not changed. */
   readonly submittedMetadata?: string;
-  /** Leases up to this epoch were granted before the last change of its metadata or its code. Absent: there was none. */
+  /** The settings of the submit, by which a second submit is compared. Absent: `options` has not changed. */
+  readonly submittedSettings?: Settings;
+  /** Leases up to this epoch were granted before the last change of its metadata, its settings or its code. Absent: there was none. */
   readonly setAtEpoch?: Epoch;
   /** The job ends only when its sink has confirmed its points (sink-types.ts). Absent: no. */
   readonly confirms?: boolean;
@@ -245,6 +269,7 @@ export type ScheduledSpec = Omit<
   | 'stream'
   | 'columnChangeCount'
   | 'submittedMetadata'
+  | 'submittedSettings'
   | 'setAtEpoch'
   | 'isUndeclared'
   | 'submittedVersion'

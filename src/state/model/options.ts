@@ -7,7 +7,17 @@ import { PolarisError } from '../../base/errors.ts';
 import { COMMIT_EVERY_MAX, PARALLEL_MAX, STAGES_MAX, TASK_SIZE_MAX } from '../../base/limits.ts';
 import type { JobId } from '../../base/types.ts';
 import { complaintAboutHeaders, isHookUrl, readThrottle } from './hooks.ts';
-import type { Checkpoints, Controls, Delivery, JobOptions, NoticeFormat, Throttle, Tolerance } from './job-types.ts';
+import type {
+  Checkpoints,
+  Controls,
+  Delivery,
+  JobOptions,
+  JobSpec,
+  NoticeFormat,
+  Settings,
+  Throttle,
+  Tolerance,
+} from './job-types.ts';
 import { DELIVERIES, NOTICE_FORMATS } from './job-types.ts';
 import { checkBudget, checkLimits, checkRate } from './named-limits.ts';
 import { isCheckpoints } from './pipelines.ts';
@@ -158,6 +168,17 @@ export function controlsOf(options: JobOptions): Controls {
   const { priority, weight, maxConcurrency, parallel, pointsPerSecond, tolerate, pauseAfter, rate, limits, budget } =
     options;
   return { priority, weight, maxConcurrency, pointsPerSecond, tolerate, parallel, pauseAfter, rate, limits, budget };
+}
+
+export function settingsOf(options: JobOptions): Settings {
+  const { taskTimeoutMs, memoryMb, maxAttempts, backoffMs, backoffMaxMs, taskSize, commitEvery, commitIntervalMs } =
+    options;
+  return { taskTimeoutMs, memoryMb, maxAttempts, backoffMs, backoffMaxMs, taskSize, commitEvery, commitIntervalMs };
+}
+
+/** Returns the options that a job had before any change of its settings. */
+export function submittedOptions({ options, submittedSettings }: JobSpec): JobOptions {
+  return { ...options, ...submittedSettings };
 }
 
 /** A tolerance in points, for a job of `total` points. */

@@ -1,16 +1,17 @@
 /**
- * Changes of a job's specification after its submit: the plan of a job that starts later, and fields of its metadata.
+ * Changes of a job's specification after its submit: the plan of a job that starts later, its settings, and fields of its metadata.
  *
  * The specification always has the values in effect, so tasks, Masters and views need no overlay of their own. It also keeps the
- * metadata of the submit, because a repeated submit must still be the same job.
+ * values of the submit, because a repeated submit must still be the same job.
  *
- * Invariants: the range changes only while the job awaits its plan · `submittedMetadata` never changes once it is set.
+ * Invariants: the range changes only while the job awaits its plan · the submitted values never change once they are set.
  */
 import { PolarisError } from '../../base/errors.ts';
 import { METADATA_BYTES_MAX } from '../../base/limits.ts';
 import type { Epoch, Json } from '../../base/types.ts';
 import { canonicalJson } from './job-spec.ts';
-import type { JobSpec, StartPlan } from './job-types.ts';
+import type { JobSpec, Settings, StartPlan } from './job-types.ts';
+import { settingsOf } from './options.ts';
 import { utf8Length } from './text.ts';
 import type { JobView } from './views.ts';
 
@@ -37,6 +38,11 @@ export function withFields<S extends Described>(spec: S, fields: string): S & De
   return { ...spec, metadata, submittedMetadata: spec.submittedMetadata ?? spec.metadata };
 }
 
+export function withSettings(spec: JobSpec, changes: Partial<Settings>): JobSpec {
+  const { options, submittedSettings = settingsOf(options) } = spec;
+  return { ...spec, options: { ...options, ...changes }, submittedSettings };
+}
+
 /** The spec once its last step before the start is done. @throws PolarisError as `withFields` */
 export function startedSpec({ awaits: _, ...spec }: JobSpec, plan: StartPlan | null): JobSpec {
   if (plan === null) return spec;
@@ -53,7 +59,7 @@ export function awaitsStart({ spec, state, waitsFor }: Pick<JobView, 'spec' | 's
   return spec.awaits !== undefined && state === 'pending' && waitsFor === null;
 }
 
-/** Whether a lease was granted with other metadata or other code than its job has now. */
+/** Whether a lease was granted with other metadata, settings or code than its job has now. */
 export function isOutdated({ setAtEpoch = 0 }: Pick<JobSpec, 'setAtEpoch'>, epoch: Epoch): boolean {
   return epoch <= setAtEpoch;
 }

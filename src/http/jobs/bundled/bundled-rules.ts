@@ -30,6 +30,14 @@ const FUNCTION: Rules = {
     ...matchingFeatures(metadata),
     ...newFields(metadata, ['chunkAs', 'arrays', 'dtypes'], SINCE.pythonData),
   ],
+
+  checkChange(before, after) {
+    if ((before['chunk'] === undefined) !== (after['chunk'] === undefined)) {
+      throw new PolarisError('BAD_OPTION', 'chunk cannot be added or removed after the submit; its size can change');
+    }
+    // An older worker would keep a function that was set up with the former fields.
+    return SINCE.settings;
+  },
 };
 
 const RULES = new Map(Object.entries({ exec: EXEC, http: HTTP, query: QUERY, sql: SQL, 'window-sums': WINDOW_SUMS }));

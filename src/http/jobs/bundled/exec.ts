@@ -54,6 +54,6 @@ export const EXEC: Rules = {
     for (const name of dataNames) columnIndexOf(name, columns);
   },
 
-  // A program that stays would go on with the command and the variables of its start.
-  isFixed: ({ stays }) => stays === true,
+  // An older worker would keep a program that stays, with the command and the variables of its start.
+  checkChange: ({ stays }) => (stays === true ? SINCE.settings : null),
 };

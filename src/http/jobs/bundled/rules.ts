@@ -33,8 +33,8 @@ export interface Rules {
   ): Promise<void>;
   /** The delivery of a submit that names none, if it differs from that of the type. */
   delivery?(metadata: JsonObject): Delivery | undefined;
-  /** Whether no field of this job may change, although its type has settable ones. */
-  isFixed?(metadata: JsonObject): boolean;
+  /** Checks a change of settable fields. Returns the protocol version that it needs, or null for any. @throws PolarisError BAD_OPTION */
+  checkChange?(before: JsonObject, after: JsonObject): number | null;
 }
 
 /** The features for those of the fields that the metadata has. */

@@ -48,7 +48,7 @@ export const FUNCTION_DESCRIPTION: Description = {
   inspectsSink: false,
   plans: false,
   preflights: false,
-  settable: [],
+  settable: ['chunk', 'params', 'python'],
   collects: null,
   partitions: null,
 };

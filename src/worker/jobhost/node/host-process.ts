@@ -225,11 +225,13 @@ export class HostProcess {
   /** Whether an idle host can run this job instead of its last one. The folder of sent code belongs to one job. */
   canTake(job: HostedJob, type: HostedType): boolean {
     const isFree = this.isIdle && this.#isClean && type.code === undefined;
-    return isFree && this.#job.memoryMb === job.memoryMb && this.#serves(job, type);
+    return isFree && this.#serves(job, type);
   }
 
   /** A host has the secrets of one namespace. Once it is idle, a change of the rules file may need another one. */
   #serves(job: HostedJob, type: HostedType): boolean {
+    // The memory limits of a host are fixed at its start, and `job set` may change those of its job.
+    if (this.#job.memoryMb !== job.memoryMb) return false;
     const { namespace, version } = this.#variables;
     if (!this.open || !isSameType(this.type, type) || namespace !== (job.namespace ?? null)) return false;
     return !this.isIdle || hostVariables(process.env, namespace, type).version === version;

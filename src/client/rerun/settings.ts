@@ -1,0 +1,39 @@
+/**
+ * Gives a job that is continued the settings of the present call, such as a larger `taskTimeoutMs`.
+ */
+import { PolarisError } from '../../base/errors.ts';
+import type { Fields } from '../../protocol/api/job-fields.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { SETTINGS, type Settings } from '../../state/model/job-types.ts';
+
+interface Client {
+  set(id: string, options: Partial<Settings>): Promise<unknown>;
+}
+
+/**
+ * Sets those of the given settings that differ. This must come before the retry or the resume, which grant tasks at once.
+ *
+ * @returns the settings that the cluster has refused, with the values that the job keeps
+ */
+export async function applySettings(client: Client, job: JobJson, options: Partial<Settings> = {}): Promise<Fields> {
+  const changed = SETTINGS.filter((name) => options[name] !== undefined && options[name] !== job.options[name]);
+  const set = (names: readonly (keyof Settings)[]): Promise<boolean> =>
+    isAccepted(client.set(job.id, Object.fromEntries(names.map((name) => [name, options[name]]))));
+  if (changed.length > 1 && (await set(changed))) return {};
+  // One setting that cannot change must not hold back the others.
+  const kept: Record<string, number | null> = {};
+  for (const name of changed) if (!(await set([name]))) kept[name] = job.options[name] ?? null;
+  return kept;
+}
+
+/** Resolves with false if the cluster has an earlier release, or if the change needs an approval or another right. */
+export async function isAccepted(change: Promise<unknown>): Promise<boolean> {
+  try {
+    await change;
+    return true;
+  } catch (thrown) {
+    if (thrown instanceof PolarisError && ['BAD_OPTION', 'WRONG_STATE', 'FORBIDDEN'].includes(thrown.code))
+      return false;
+    throw thrown;
+  }
+}
