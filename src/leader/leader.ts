@@ -649,7 +649,7 @@ export class Leader {
         return this.#jobChanged(event.job);
       case 'job-set':
         return this.#controlsChanged(event.job);
-      case 'spec-set':
+      case 'metadata-set':
         return this.#specChanged(event.job);
       case 'code-set':
         // The new Master takes the job with a new epoch, and loads the state of the former one.

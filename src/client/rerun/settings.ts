@@ -6,6 +6,8 @@ import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { SETTINGS, type Settings } from '../../state/model/job-types.ts';
 
+const REFUSALS: readonly string[] = ['BAD_OPTION', 'NOT_UNDERSTOOD', 'WRONG_STATE', 'FORBIDDEN'];
+
 interface Client {
   set(id: string, options: Partial<Settings>): Promise<unknown>;
 }
@@ -32,8 +34,7 @@ export async function isAccepted(change: Promise<unknown>): Promise<boolean> {
     await change;
     return true;
   } catch (thrown) {
-    if (thrown instanceof PolarisError && ['BAD_OPTION', 'WRONG_STATE', 'FORBIDDEN'].includes(thrown.code))
-      return false;
+    if (thrown instanceof PolarisError && REFUSALS.includes(thrown.code)) return false;
     throw thrown;
   }
 }

@@ -56,7 +56,7 @@ export class SharedLimits {
 
   applied(event: StateEvent, now: number): void {
     // The job tries its service again at once, as after a pause.
-    if (event.kind === 'spec-set' || event.kind === 'code-set') this.#heldUntil.delete(event.job);
+    if (event.kind === 'metadata-set' || event.kind === 'code-set') this.#heldUntil.delete(event.job);
     if (event.kind === 'limit-changed') this.#changed(event.name, now);
     else if (event.kind === 'clock-corrected') this.#inheritAgain(now);
     else if ('job' in event && event.kind !== 'task-progressed') this.#follow(event.job);

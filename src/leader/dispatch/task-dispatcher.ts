@@ -399,7 +399,7 @@ export class TaskDispatcher {
         // Too many outputs that were not collected may have held back the job.
         this.#needsPlan = true;
         return;
-      case 'spec-set':
+      case 'metadata-set':
         this.#needsPlan = true;
         return this.#grantPlanner.liftHolds(event.job, now);
       case 'code-set':

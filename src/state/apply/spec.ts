@@ -84,7 +84,7 @@ function changeRemainingWork(state: State, job: Job, what: 'metadata' | 'setting
   }
   const refusal = replaceSpec(state, job, () => ({ ...changed(), setAtEpoch: state.epochMax }));
   if (refusal !== null) return refusal;
-  state.emit({ kind: 'spec-set', job: spec.id });
+  state.emit({ kind: 'metadata-set', job: spec.id });
   state.emit({ kind: 'job-set', job: spec.id, controls });
   return OK;
 }

@@ -12,8 +12,8 @@ export type StateEvent =
   /** This is emitted once per run of a job. */
   | { readonly kind: 'job-finished'; readonly job: JobId; readonly run: number; readonly state: JobState }
   | { readonly kind: 'job-set'; readonly job: JobId; readonly controls: Controls }
-  /** The live tasks of the job have outdated metadata. */
-  | { readonly kind: 'spec-set'; readonly job: JobId }
+  /** The live tasks of the job have outdated metadata or settings. */
+  | { readonly kind: 'metadata-set'; readonly job: JobId }
   /** New leases of the job run other code than its live ones. */
   | { readonly kind: 'code-set'; readonly job: JobId }
   | { readonly kind: 'job-annotated'; readonly job: JobId }
