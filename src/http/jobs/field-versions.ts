@@ -14,6 +14,7 @@ import {
   withoutCredentials,
 } from '../../protocol/api/job-fields.ts';
 import type { VerifyJson } from '../../protocol/api/jobs.ts';
+import { isFunction } from '../../state/model/job-code.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { rulesOf } from './bundled/bundled-rules.ts';
@@ -23,9 +24,9 @@ const VERSION_DIGITS = 6;
 
 /** Empty unless the work, a token, `expect` or `when` has changed. */
 export function fieldChangesOf(spec: JobSpec): Pick<VerifyJson, 'fieldChanges'> {
-  const { name, metadata, submittedMetadata, isOwnType } = spec;
-  if (submittedMetadata === undefined || rulesOf({ name, isBundled: isOwnType !== true }).provesFields !== true)
-    return {};
+  const { name, metadata, submittedMetadata, isOwnType, code } = spec;
+  const isProven = isFunction(code) || rulesOf({ name, isBundled: isOwnType !== true }).provesFields === true;
+  if (submittedMetadata === undefined || !isProven) return {};
   const fieldChanges = fieldDifferences(name, JSON.parse(submittedMetadata), JSON.parse(metadata))
     .filter((one) => one.kind === 'work' || one.kind === 'tokens' || judgesAnswers(one))
     .map((difference) => ({ field: difference.path.join('.'), ...versionsOf(difference) }));

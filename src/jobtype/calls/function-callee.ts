@@ -84,6 +84,8 @@ export interface FunctionCallee {
   call(series: Series): Promise<void>;
   /** Ends the series in progress, which have all timed out or must stop: their present calls throw. Further series may follow. */
   abandon(): void;
+  /** Takes the fields of the next task, which `job set` may have changed. No series is in progress. */
+  update?(metadata: FunctionMetadata): Promise<void>;
 }
 
 /** The same in every attempt at these points. Only a chunk has an `end`. */

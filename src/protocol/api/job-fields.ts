@@ -76,6 +76,11 @@ export function isTuning(type: string, [field = '', part = '']: FieldPath): bool
   return type === 'sql' && (field === 'http' ? HTTP_TUNING.includes(part) : SQL_TUNING.includes(field));
 }
 
+/** Whether only the size of the chunks differs. Without `chunk`, a function gets a row instead of a list, which is other work. */
+export function resizesChunks({ path, before, after }: FieldDifference): boolean {
+  return path.join('.') === 'chunk' && before !== undefined && after !== undefined;
+}
+
 /** Whether the field decides by the body of an answer if its row is done. */
 export function judgesAnswers({ path, kind }: FieldDifference): boolean {
   return kind === 'tuning' && ['expect', 'when'].includes(path.at(-1) ?? '');

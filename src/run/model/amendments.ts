@@ -14,15 +14,19 @@ import {
   fieldDifferences,
   isFields,
   partOf,
+  resizesChunks,
 } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
+import { isContinuable } from '../../protocol/api/reuse.ts';
+import { isFunction } from '../../state/model/job-code.ts';
 import { tuningOf } from './identity.ts';
 
 const HTTP_FIELDS = ['url', 'method', 'headers', 'body', 'form', 'allowBraces', 'match'];
+const FUNCTION_FIELDS = ['params', 'python'];
 /** Fields that say what is done with a row, and neither which rows there are nor which columns the result has. */
 const AMENDABLE = new Map([
   ['http', HTTP_FIELDS],
-  ['exec', ['command', 'env']],
+  ['exec', ['command', 'shell', 'env', 'cwd', 'line', 'linePoints']],
   ['sql', ['statement', 'select', 'check', 'match', 'params', 'allow', ...HTTP_FIELDS.map((field) => `http.${field}`)]],
 ]);
 /** Leaving out other tuning keeps the value that the job has. */
@@ -30,17 +34,28 @@ const REMOVABLE = ['expect', 'when', 'spend', 'newKeys'];
 
 /** All that differs between a job and a command, but for the fields of adjustments.ts. */
 export function differencesOf(job: JobJson, { name, metadata = {} }: SubmitRequest): readonly FieldDifference[] {
-  const { settable, fixed } = tuningOf(name);
-  return fieldDifferences(name, job.metadata, metadata).filter(({ path, kind, after }) => {
+  const { settable, newlySettable } = tuningOf(name);
+  return compareFields(job, job.metadata, metadata).filter(({ path, kind, after }) => {
     if (kind !== 'tuning') return true;
-    if ([...settable, ...fixed].includes(path[0] ?? '')) return false;
+    if ([...settable, ...newlySettable].includes(path[0] ?? '')) return false;
     return after !== undefined || REMOVABLE.includes(path.at(-1) ?? '');
   });
 }
 
+/**
+ * The size of the chunks of a function or a backfill is tuning while the job has rows left. After that, another size asks for a
+ * new job, as any other field does. The chunks of `http` keep their size, since their idempotency keys name their edges.
+ */
+function compareFields(job: JobJson, before: Json, after: Json): readonly FieldDifference[] {
+  const mayResize = (isFunction(job.code) || job.name === 'sql') && isContinuable(job);
+  return fieldDifferences(job.name, before, after).map((one) =>
+    mayResize && resizesChunks(one) ? { ...one, kind: 'tuning' } : one,
+  );
+}
+
 /** The differences that are new with this command. Fields of the work count together: half of each version is a third one. */
 export function requestedChanges(job: JobJson, request: SubmitRequest): readonly FieldDifference[] {
-  const sinceSubmit = fieldDifferences(request.name, job.submittedMetadata ?? job.metadata, request.metadata ?? {});
+  const sinceSubmit = compareFields(job, job.submittedMetadata ?? job.metadata, request.metadata ?? {});
   const paths = new Set(namesOf(sinceSubmit));
   const isOtherWork = sinceSubmit.some(({ kind }) => kind === 'work');
   return differencesOf(job, request).filter(
@@ -55,15 +70,15 @@ export function needsConsent({ kind }: FieldDifference): boolean {
 
 /** Whether a job that has begun can take the new value. */
 export function isAmendable(job: JobJson, { path, kind, after }: FieldDifference): boolean {
-  if (job.name === 'sql' && (kind === 'access' || kind === 'tuning')) return true;
-  if (job.name === 'http' && kind === 'tuning') return true;
+  if (job.name === 'sql' && kind === 'access') return true;
+  if (kind === 'tuning') return true;
   const field = path.slice(0, path[0] === 'http' ? 2 : 1).join('.');
   // In a change, null removes a field.
   return after !== null && amendableFields(job).includes(field);
 }
 
-export function amendableFields({ name, metadata }: JobJson): readonly string[] {
-  return name === 'exec' && partOf(metadata, ['stays']) === true ? [] : (AMENDABLE.get(name) ?? []);
+export function amendableFields({ name, code }: JobJson): readonly string[] {
+  return isFunction(code) ? FUNCTION_FIELDS : (AMENDABLE.get(name) ?? []);
 }
 
 /** The argument of `set`: whole fields of the top level, with null for those that are removed. */

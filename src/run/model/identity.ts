@@ -14,18 +14,18 @@ export const RUN_LABEL = 'polaris-run';
 interface Tuning {
   /** A job that exists takes new values. */
   readonly settable: readonly string[];
-  /** It keeps those of its submit. */
-  readonly fixed: readonly string[];
+  /** So it does with these, unless its cluster has an earlier release. */
+  readonly newlySettable: readonly string[];
 }
 
 /** Fields of bundled job types that follow each command, like its controls. The other fields are the matter of amendments.ts. */
 const TUNING = new Map<string, Tuning>([
-  ['sql', { settable: SQL_TUNING, fixed: [] }],
-  ['http', { settable: ['status'], fixed: ['concurrency'] }],
+  ['sql', { settable: SQL_TUNING, newlySettable: [] }],
+  ['http', { settable: ['status'], newlySettable: ['concurrency'] }],
 ]);
 
 export function tuningOf(type: string): Tuning {
-  return TUNING.get(type) ?? { settable: [], fixed: [] };
+  return TUNING.get(type) ?? { settable: [], newlySettable: [] };
 }
 
 /**

@@ -5,7 +5,7 @@ import { statSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
 import type { Change, ChangeKind } from '../../client/rerun/facts.ts';
 import { hasOtherCode, knownJob } from '../../client/rerun/previous-job.ts';
-import { type FieldDifference, fieldDifferences } from '../../protocol/api/job-fields.ts';
+import { type FieldDifference, fieldDifferences, resizesChunks } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isContinuable, isUnfinished } from '../../protocol/api/reuse.ts';
 import { isShDash } from '../../worker/jobhost/process/bash-syntax.ts';
@@ -49,7 +49,10 @@ export async function jobOfOtherInput(backend: Backend, work: Work, stored: Stor
     ...named('fixed-fields', namesOf(fixed)),
     ...(await fieldChanges(backend, stored, differences, !work.isAmend)),
     ...(await codeChanges(work, stored)),
-    ...flagged('mixed-versions', (job.versions?.length ?? 0) > 1 || amended.some(({ kind }) => kind === 'work')),
+    ...flagged(
+      'mixed-versions',
+      (job.versions?.length ?? 0) > 1 || amended.some((one) => one.kind === 'work' && !resizesChunks(one)),
+    ),
     ...deliveryChange(work, job),
   ]);
 }

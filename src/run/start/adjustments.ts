@@ -8,7 +8,7 @@ import type { Json } from '../../base/types.ts';
 import type { SubmitRequest } from '../../client/polaris-client.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
-import { CONTROLS, type Controls } from '../../state/model/job-types.ts';
+import { type Controls, isControl, isSetting } from '../../state/model/job-types.ts';
 import { fillOptions } from '../../state/model/options.ts';
 import { tuningOf } from '../model/identity.ts';
 
@@ -17,7 +17,9 @@ type Fields = { readonly [name: string]: Json };
 export interface Adjustments {
   readonly controls: Partial<Controls>;
   readonly metadata: Fields;
-  /** Options and fields that differ and cannot change, with the values of the job. */
+  /** Fields that an older cluster refuses, which must not stop the command. */
+  readonly newerMetadata: Fields;
+  /** Options that differ and cannot change, with the values of the job. */
   readonly kept: Fields;
 }
 
@@ -28,20 +30,17 @@ const OF_THE_START = ['at', 'after'];
 export function adjustmentsOf({ name, options = {}, metadata = {} }: SubmitRequest, job: JobJson): Adjustments {
   const wanted = fillOptions(options) as object as Fields;
   const given = Object.keys(options).filter((option) => !OF_THE_START.includes(option));
-  const isControl = (option: string): boolean => CONTROLS.some((control) => control === option);
   const [controls, submitted] = [job.controls as object as Fields, job.options as object as Fields];
   const present = job.metadata as Fields;
-  const { settable, fixed } = tuningOf(name);
+  const { settable, newlySettable } = tuningOf(name);
   // A retry of its failed points would pause at the same place again.
   const ended = job.trial === undefined ? [] : ['pauseAfter'];
-  const fixedOptions = given.filter((option) => !isControl(option));
+  const fixedOptions = given.filter((option) => !isControl(option) && !isSetting(option));
   return {
     controls: pick(wanted, differing([...new Set([...given.filter(isControl), ...ended])], wanted, controls)),
     metadata: pick(metadata, differing(settable, metadata, present)),
-    kept: {
-      ...pick(submitted, differing(fixedOptions, wanted, submitted)),
-      ...pick(present, differing(fixed, metadata, present)),
-    },
+    newerMetadata: pick(metadata, differing(newlySettable, metadata, present)),
+    kept: pick(submitted, differing(fixedOptions, wanted, submitted)),
   };
 }
 
@@ -51,6 +50,6 @@ function differing(names: readonly string[], wanted: Fields, present: Fields): r
   return names.filter((name) => Object.hasOwn(wanted, name) && textOf(wanted[name]) !== textOf(present[name]));
 }
 
-function pick(fields: Fields, names: readonly string[]): Fields {
+export function pick(fields: Fields, names: readonly string[]): Fields {
   return Object.fromEntries(names.map((name) => [name, fields[name] ?? null]));
 }

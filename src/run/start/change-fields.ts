@@ -53,7 +53,8 @@ export async function changeFields({ host, backend, engine, work }: Invocation, 
     host.notify({ kind: 'fields-changed', jobId: job.id, fields });
   } catch (thrown) {
     // The job needs an approval, or the cluster has an earlier release.
-    if (!(thrown instanceof PolarisError) || !['WRONG_STATE', 'BAD_OPTION'].includes(thrown.code)) throw thrown;
+    if (!(thrown instanceof PolarisError) || !['WRONG_STATE', 'BAD_OPTION', 'NOT_UNDERSTOOD'].includes(thrown.code))
+      throw thrown;
     if (changed.every(({ kind }) => kind === 'tuning'))
       return host.notify({ kind: 'fields-refused', jobId: job.id, fields, detail: thrown.detail });
     const detail = fieldsRefusedText(job.id, fields, thrown.detail);

@@ -4,6 +4,7 @@
 
 import { availableCores } from '../../base/available-cores.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { applySettings, isAccepted } from '../../client/rerun/settings.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { Invocation, Start } from '../model/backend.ts';
@@ -12,7 +13,7 @@ import { forwardWarnings, reportingCode } from '../model/host.ts';
 import type { RunJob } from '../model/previous.ts';
 import { defaultOptions } from '../model/submission.ts';
 import type { Work } from '../model/work.ts';
-import { adjustmentsOf } from './adjustments.ts';
+import { type Adjustments, adjustmentsOf, pick } from './adjustments.ts';
 import { changeFields } from './change-fields.ts';
 
 export async function continueJob(
@@ -30,11 +31,10 @@ export async function continueJob(
     const detail = `job ${id} waits for its start, and cannot take other code before it; nothing ran`;
     throw new PolarisError('WRONG_STATE', `${detail}. Use --again to replace it`);
   }
-  const { controls, metadata, kept } = adjustmentsOf(forAllMachines(invocation, found), found);
+  const adjustments = adjustmentsOf(forAllMachines(invocation, found), found);
+  const { controls, metadata } = adjustments;
   await changeFields(invocation, found);
-  if (!isEmpty(kept)) {
-    host.notify({ kind: 'settings-kept', settings: kept });
-  }
+  await changeSettings(invocation, found, adjustments);
   if (request.title !== undefined || request.labels !== undefined) {
     await client.label(id, { ...(request.title && { title: request.title }), labels: request.labels ?? {} });
   }
@@ -47,6 +47,19 @@ export async function continueJob(
     await client.resume(id, code);
   }
   return { job: found, how: 'continued', retried };
+}
+
+/** The job goes on even if it must keep some of its settings. A notice names them. */
+async function changeSettings(
+  { host, engine: { client }, work }: Invocation,
+  job: JobJson,
+  { newerMetadata, kept }: Adjustments,
+): Promise<void> {
+  const keptSettings = await applySettings(client, job, work.request.options);
+  const isSet = isEmpty(newerMetadata) || (await isAccepted(client.set(job.id, {}, newerMetadata)));
+  const keptFields = isSet ? {} : pick(job.metadata as Fields, Object.keys(newerMetadata));
+  const settings = { ...kept, ...keptSettings, ...keptFields };
+  if (!isEmpty(settings)) host.notify({ kind: 'settings-kept', settings });
 }
 
 /** Programs that began on one machine have its cores as their `-j`, which would leave the machines of `--on` idle. */

@@ -45,10 +45,12 @@ export function startPython(code: UnpackedCode, metadata: unknown, job: JobId): 
  */
 export async function functionType(code: UnpackedCode, metadata: unknown, job: JobId): Promise<ClientClass> {
   const watched = watchFiles(code, job);
-  const loop = new FunctionLoop(watched(await calleeOf(code, metadata as FunctionMetadata)), code.directory);
+  const callee = await calleeOf(code, metadata as FunctionMetadata);
+  const loop = new FunctionLoop(watched(callee), code.directory);
   return class {
-    work(task: unknown): Promise<void> {
+    async work(task: unknown): Promise<void> {
       const own = task as FunctionTask;
+      await callee.update?.(own.metadata);
       return own.dryRun ? describe(own, code.manifest.label) : loop.work(own);
     }
   };

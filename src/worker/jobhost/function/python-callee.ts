@@ -83,22 +83,33 @@ export async function openPython(
   metadata: FunctionMetadata,
   surroundings = OF_THREAD,
 ): Promise<PythonCallee> {
-  const callee = new PythonCallee(() => new Interpreter(code, metadata, surroundings));
+  const callee = new PythonCallee(metadata, (fields) => new Interpreter(code, fields, surroundings));
   await callee.interpreter().ready;
   return callee;
 }
 
 class PythonCallee implements FunctionCallee {
-  readonly #start: () => Interpreter;
+  readonly #start: (metadata: FunctionMetadata) => Interpreter;
+  #metadata: FunctionMetadata;
   #interpreter: Interpreter | null = null;
 
-  constructor(start: () => Interpreter) {
+  constructor(metadata: FunctionMetadata, start: (metadata: FunctionMetadata) => Interpreter) {
+    this.#metadata = metadata;
     this.#start = start;
   }
 
   interpreter(): Interpreter {
-    if (this.#interpreter === null || this.#interpreter.hasEnded) this.#interpreter = this.#start();
+    if (this.#interpreter === null || this.#interpreter.hasEnded) this.#interpreter = this.#start(this.#metadata);
     return this.#interpreter;
+  }
+
+  /** Ends a process that was started with other fields. The next call starts a new one. */
+  async update(metadata: FunctionMetadata): Promise<void> {
+    const { python, params } = this.#metadata;
+    if (JSON.stringify([python, params]) === JSON.stringify([metadata.python, metadata.params])) return;
+    await this.close();
+    this.#metadata = metadata;
+    this.#interpreter = null;
   }
 
   async call(series: Series): Promise<void> {

@@ -13,7 +13,7 @@
 import { headOf } from '../../../base/cut-text.ts';
 import { ABORT_GRACE_MS } from '../../../base/limits.ts';
 import { ownSecrets } from '../../../base/secrets/job-secrets.ts';
-import type { JobId, Point } from '../../../base/types.ts';
+import type { Point } from '../../../base/types.ts';
 import { KIB } from '../../../base/units.ts';
 import { ONE_REQUEST } from '../../../jobtype/meter.ts';
 import type { ExecutorEnding } from '../../../protocol/interfaces/env.ts';
@@ -57,7 +57,7 @@ export class StandingPrograms {
 
   run(command: StandingCommand, order: TaskOrder, events: AttemptEvents): Attempt {
     return new StandingAttempt(command, order, events, {
-      take: () => this.#take(command, order.job),
+      take: () => this.#take(command, order),
       give: (program) => this.#idle.add(program.wait(() => this.#idle.delete(program))),
     });
   }
@@ -68,9 +68,11 @@ export class StandingPrograms {
     this.#idle.clear();
   }
 
-  #take(command: StandingCommand, job: JobId): StandingProgram {
+  #take(command: StandingCommand, order: TaskOrder): StandingProgram {
+    // `job set` may have changed the command or its variables. A program that is ended leaves the set.
+    for (const program of this.#idle) if (program.metadata !== order.metadata) program.end();
     const [idle] = this.#idle;
-    if (idle === undefined) return new StandingProgram(command, job, this.#options);
+    if (idle === undefined) return new StandingProgram(command, order, this.#options);
     this.#idle.delete(idle);
     return idle;
   }
@@ -86,6 +88,8 @@ interface Asker {
 }
 
 class StandingProgram {
+  /** The metadata with which the program was started. */
+  readonly metadata: string;
   readonly #process: ProgramProcess;
   #asker: Asker | null = null;
   #timer: NodeJS.Timeout | null = null;
@@ -97,9 +101,10 @@ class StandingProgram {
 
   constructor(
     command: StandingCommand,
-    job: JobId,
+    { job, metadata }: TaskOrder,
     { folder, records, nextMark, line, stuck }: StandingProgramsOptions,
   ) {
+    this.metadata = metadata;
     this.#process = new ProgramProcess({
       command,
       folder,
