@@ -294,33 +294,30 @@ describe('on a cluster', needs('python3'), () => {
   });
 });
 
-test('a local run does not mix or repeat after an edit, and continues after a retry with the new code', async () => {
+test('a local run does not mix or repeat after an edit, and continues with --amend', async () => {
   writeFileSync(gate, '');
   const call = (line: string): Promise<CommandResult> => start('local', line).ended;
   const line = 'polaris run ./score.ts --input ../customers.csv > scored.csv';
   const scored = (): string => readFileSync(join(top, 'local/scored.csv'), 'utf8');
   write('local/score.ts', scoreTs('first'));
   const failed = await call(line);
-  expect(failed).toMatchObject({ exit: 3, stderr: expect.stringMatching(/4 × score\.ts:6: .*no score/) });
+  expect(failed).toMatchObject({ exit: 3, stderr: expect.stringMatching(/no score.*4 × score\.ts:6/s) });
 
   write('local/score.ts', scoreTs('third'));
   const refused = await call(line);
   expect(refused).toMatchObject({ exit: 1, stderr: expect.stringMatching(/the code has changed.*--again/) });
-  const retry = must(/polaris job retry .*/.exec(refused.stderr)?.[0], refused.stderr);
-  expect(failed.stderr).toContain(retry);
-  expect(await call(retry)).toMatchObject({ exit: 0 });
-  expect(await call(line)).toMatchObject({ exit: 0 });
+  expect(await call(`${line} --amend`)).toMatchObject({ exit: 0 });
   expect(editionsIn(scored())).toEqual(IDS.map((id) => (id < BROKEN ? 'first' : 'third')));
 });
 
-test('the output of a run in its folder of code is left out by a retry as well, and an edit after its end starts anew', async () => {
+test('the output of a run in its folder of code is left out by --amend as well, and an edit after its end starts anew', async () => {
   const call = (line: string): Promise<CommandResult> => start('folder', line).ended;
   const line = 'polaris run --code . --start 0 --end 2 -- ./tag.sh {point} > tags';
   const tags = (): string => readFileSync(join(top, 'folder/tags'), 'utf8');
   write('folder/tag.sh', '#!/bin/sh\ntest $1 = 0 && echo old');
-  const { stderr } = await call(line);
+  await call(line);
   write('folder/tag.sh', '#!/bin/sh\necho new');
-  await call(must(/polaris job retry .*/.exec(stderr)?.[0], stderr));
+  await call(line.replace('run', 'run --amend'));
   expect([(await call(line)).exit, tags()]).toEqual([0, 'old\nnew\n']);
   write('folder/tag.sh', '#!/bin/sh\necho newer');
   expect([(await call(line)).exit, tags()]).toEqual([0, 'newer\nnewer\n']);

@@ -49,7 +49,12 @@ describe('set', () => {
 
   test.each([
     ['an unknown option', { options: { wieght: 1 } }, 'BAD_OPTION', /"wieght"/],
-    ['an option that cannot change', { options: { commitEvery: 1 } }, 'BAD_OPTION', /^commitEvery cannot change/],
+    [
+      'an option that cannot change',
+      { options: { delivery: 'at-most-once' } },
+      'BAD_OPTION',
+      /^delivery cannot change/,
+    ],
     ['a value out of bounds', { options: { weight: 0 } }, 'BAD_OPTION', /^weight /],
     ['null for an option that has no null', { options: { priority: null } }, 'BAD_OPTION', /^priority /],
     ['null as the tolerance', { options: { tolerate: null } }, 'BAD_OPTION', /^tolerate must not be null/],

@@ -146,18 +146,66 @@ test('a corrected `expect` continues its job', async () => {
   expect([failed.exit, corrected.exit, idIn(corrected)]).toEqual([3, 0, idIn(failed)]);
 });
 
-test('a repaired command line runs the rows that are left, unless its program stays', async () => {
+test('a repaired command line runs the rows that are left, also if it turns into a script', async () => {
   const { dir, rows, polaris } = await setUp('cluster');
   const path = writeScript(dir, 'work', `test $2 -le $1 || exit 1; echo $2 >> ${dir}/log; echo $2`);
-  const call = (limit: string, ...flags: readonly string[]) =>
-    polaris('run', '--input', rows, '-j', '1', ...flags, '--', path, limit, '{row.id}');
-  expect((await call('2')).exit).toBe(3);
-  expect(await call('4', '--amend')).toMatchObject({ exit: 0, stdout: '1\n2\n3\n4\n' });
+  expect((await polaris('run', '--input', rows, '-j', '1', '--', path, '2', '{row.id}')).exit).toBe(3);
+  expect(await polaris('run', '--input', rows, '-j', '1', '--amend', '--', `${path} 4 {row.id} | cat`)).toMatchObject({
+    exit: 0,
+    stdout: '1\n2\n3\n4\n',
+  });
   expect(readFileSync(join(dir, 'log'), 'utf8')).toBe('1\n2\n3\n4\n');
+});
 
-  const submit = ['job', 'submit', 'exec', 'stays=true', '--start', '0', '--end', '1', '--at', '+1h', '-o', 'json'];
-  const { id } = JSON.parse((await polaris(...submit, '--', path)).stdout);
-  expect((await polaris('job', 'set', id, 'env.A=b')).stderr).toMatch(/cannot change/);
+test('a program that stays is started again for an amended command line', async () => {
+  const { dir, polaris } = await setUp('cluster');
+  const path = writeScript(dir, 'stay', `while read from to; do echo $1 >> ${dir}/log; echo $to >&3; done`);
+  const words = ['run', 'exec', 'stays=true', '--start', '0', '--end', '2'];
+  await polaris(...words, '--option', 'pauseAfter=1', '--', path, 'old');
+  expect(await polaris(...words, '--amend', '--', path, 'new')).toMatchObject({ exit: 0 });
+  expect(readFileSync(join(dir, 'log'), 'utf8')).toBe('old\nnew\n');
+});
+
+test('the failed rows of a function run with more memory and smaller chunks, without --amend', async () => {
+  const { dir, rows, polaris } = await setUp('cluster');
+  const source = `import { resourceLimits } from 'node:worker_threads';
+    export default (rows) => rows.map(({ id }) => {
+      const mb = resourceLimits.maxOldGenerationSizeMb;
+      if (id > 2 && mb < 200) throw new Error('too large');
+      return { mb, size: rows.length };
+    });`;
+  writeFileSync(join(dir, 'size.mjs'), source);
+  const words = ['run', join(dir, 'size.mjs'), '--input', rows, '--option', 'maxAttempts=1'];
+  await polaris(...words, '--chunk', '2', '--option', 'memoryMb=100');
+  const again = () => polaris(...words, '--chunk', '1', '--option', 'memoryMb=200');
+  const ended = { exit: 0, stdout: 'id,mb,size\n1,100,2\n2,100,2\n3,200,1\n4,200,1\n' };
+  expect([await again(), await again()]).toMatchObject([ended, ended]);
+});
+
+test(
+  'the remaining rows of a Python function get its amended params, and then its code',
+  needs('python3'),
+  async () => {
+    const { dir, rows, polaris } = await setUp('cluster');
+    const call = (edition: string, ...more: readonly string[]): Promise<Ended> => {
+      const source = `def tag(row, context):\n    return {"tag": "${edition}" + context.params["x"]}\n`;
+      writeFileSync(join(dir, 'tag.py'), source);
+      return polaris('run', `${dir}/tag.py:tag`, '--input', rows, ...more);
+    };
+    await call('old', 'params.x=A', '--option', 'pauseAfter=1');
+    await call('old', 'params.x=B', '--option', 'pauseAfter=2', '--amend');
+    const stdout = 'id,tag\n1,oldA\n2,oldB\n3,newB\n4,newB\n';
+    expect(await call('new', 'params.x=B', '--amend')).toMatchObject({ exit: 0, stdout });
+  },
+);
+
+test('a failed program shows its stdout and its error once, and the advice needs no job id', async () => {
+  const { dir, rows, polaris } = await setUp('folder');
+  const path = writeScript(dir, 'lint', 'test $1 != 2 && exit; echo finding; echo summary >&2; exit 1');
+  const { stdout, stderr } = await polaris('run', '--input', rows, '--option', 'maxAttempts=2', '--', path, '{}');
+  expect([stdout, stderr.match(/finding|summary/g)]).toEqual(['', ['summary', 'finding']]);
+  expect(stderr).toContain('(row 2)\nTo list all failures: polaris job failures\n');
+  expect((await polaris('job', 'failures')).stdout).toContain('exit 1: summary');
 });
 
 describe('a backfill', needs('postgres'), () => {

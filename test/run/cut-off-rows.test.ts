@@ -1,6 +1,6 @@
 /** The last lines of a stopped run, which name the points that were cut off. */
 import { expect, test } from 'vitest';
-import { cutOffText } from '../../src/cli/run/ending.ts';
+import { cutOffText } from '../../src/cli/run/advice.ts';
 import type { EarlierNode } from '../../src/http/request/context.ts';
 import type { JobJson } from '../../src/protocol/api/jobs.ts';
 import { cutOffRows } from '../../src/run/folder/cut-off-rows.ts';

@@ -71,12 +71,13 @@ describe('a repeated command', () => {
   });
 
   test('changes what differs, names what cannot change, and leaves what it does not give', () => {
-    const options = { parallel: 3, priority: 0, commitEvery: 7, maxAttempts: 3, at: 99 };
+    const options = { parallel: 3, priority: 0, commitEvery: 7, requires: ['gpu'], at: 99 };
     const request = { name: 'sql', options, metadata: { ...FIELDS, batchRows: 9 } };
     expect(adjustmentsOf(request, job)).toEqual({
       controls: { parallel: 3 },
       metadata: { batchRows: 9 },
-      kept: { commitEvery: 100 },
+      newerMetadata: {},
+      kept: { requires: [] },
     });
   });
 });

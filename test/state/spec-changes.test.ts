@@ -114,3 +114,29 @@ test('protocol version 6 has none of this', () => {
     expect(() => encodeCommand(submit, 6)).toThrow('NOT_UNDERSTOOD');
   }
 });
+
+describe('the settings of a job', () => {
+  function penWithTask(): Pen {
+    const pen = penWith({});
+    pen.apply({ kind: 'set-protocol', protocol: 9 });
+    pen.grant(10);
+    return pen;
+  }
+
+  test('change, also in a snapshot, and the first submit still finds its job', () => {
+    const pen = penWithTask();
+    pen.apply({ kind: 'set-settings', id, changes: { taskTimeoutMs: 500, maxAttempts: 9 } });
+    pen.apply({ kind: 'set-settings', id, changes: { taskTimeoutMs: null } });
+    expect(pen.restored().job(id)?.spec).toMatchObject({
+      options: { taskTimeoutMs: null, maxAttempts: 9 },
+      submittedSettings: { maxAttempts: 3 },
+    });
+    expect(pen.apply({ kind: 'submit-job', spec: specOf({}), stamp: null }).kind).toBe('exists');
+  });
+
+  test('do not narrow the window of a live task', () => {
+    const pen = penWithTask();
+    const set = (commitEvery: number): string => pen.apply({ kind: 'set-settings', id, changes: { commitEvery } }).kind;
+    expect([set(1), set(1_000)]).toEqual(['refused', 'ok']);
+  });
+});

@@ -1,5 +1,5 @@
 /**
- * polaris job failures ID
+ * polaris job failures [ID]
  */
 
 import { rangeText } from '../../base/range-text.ts';
@@ -12,21 +12,22 @@ import {
   inputText,
 } from '../../protocol/api/failures-csv.ts';
 import type { FailuresJson } from '../../protocol/api/jobs.ts';
-import { type CliCommand, clientOf, JOB_ID, positionalOf, settingOptions, textOf } from '../terminal/command.ts';
+import { type CliCommand, clientOf, settingOptions, textOf } from '../terminal/command.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import { type CliIo, writeAll } from '../terminal/io.ts';
 import { renderJson, renderMoment } from '../terminal/render.ts';
+import { listedJobId, OPTIONAL_JOB_ID } from './implied-job.ts';
 
 /** Failed ranges of one request. */
 const PAGE_RANGES = 5_000;
 const FORMS = ['table', 'json', 'csv'] as const;
 
 export const jobFailures: CliCommand = {
-  command: 'failures <id>',
+  command: 'failures [id]',
   describe: 'List failed and uncertain ranges with their errors',
   build: (parser) =>
     parser
-      .positional('id', JOB_ID)
+      .positional('id', OPTIONAL_JOB_ID)
       .options({
         output: { alias: 'o', choices: FORMS, default: 'table', describe: 'Output format' },
         'with-input': {
@@ -38,8 +39,8 @@ export const jobFailures: CliCommand = {
       })
       .example('$0 job failures 0b5b --with-input -o csv', 'one line per failed point, with its input row'),
   async run(io, args) {
-    const client = await clientOf(io, args);
-    const id = positionalOf(args, 'id');
+    const id = await listedJobId(io, args);
+    const client = await clientOf(io, { ...args, id });
     const form = textOf(args, 'output');
     const withInput = args['with-input'] === true;
     const isShort = form === 'table' && args['with-input'] !== false;

@@ -16,14 +16,15 @@ import {
   wantsJson,
 } from '../terminal/command.ts';
 import { renderJson } from '../terminal/render.ts';
+import { OPTIONAL_JOB_ID, retriedJobId } from './implied-job.ts';
 import { CHANGE_OPTION, codeChangeOf } from './job-code.ts';
 
 export const jobRetry: CliCommand = {
-  command: 'retry <id>',
+  command: 'retry [id]',
   describe: 'Run the failed points of a job again',
   build: (parser) =>
     parser
-      .positional('id', JOB_ID)
+      .positional('id', OPTIONAL_JOB_ID)
       .options({
         range: { type: 'string', requiresArg: true, describe: 'A:B, only failed points from A to B-1' },
         uncertain: {
@@ -39,8 +40,8 @@ export const jobRetry: CliCommand = {
   async run(io, args) {
     const text = textOf(args, 'range');
     const range = text === null ? {} : { range: parseRange(text) };
-    const client = await clientOf(io, args);
-    const id = positionalOf(args, 'id');
+    const id = await retriedJobId(io, args);
+    const client = await clientOf(io, { ...args, id });
     const change = await codeChangeOf(io, args, client, id);
     const job = await client.retry(id, { ...range, uncertain: args['uncertain'] === true, ...change });
     io.stdout.write(wantsJson(args) ? renderJson(job) : `${job.id} ${job.state}\n`);

@@ -4,37 +4,36 @@
 
 import { statSync } from 'node:fs';
 import { ERRORS } from '../../base/errors.ts';
-import { pointsText } from '../../base/range-text.ts';
-import { runMarkOf } from '../../protocol/api/backfill-run.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
-import { countOf } from '../../protocol/api/point-names.ts';
-import { amendableFields } from '../../run/model/amendments.ts';
 import type { CutOff, Interruption, Start } from '../../run/model/backend.ts';
 import { AMEND_OR_AGAIN, changedFilesText } from '../../run/model/change-text.ts';
 import { finishWork, isProven } from '../../run/run-steps.ts';
-import { hasCause, isPausedFor } from '../../state/model/reasons.ts';
 import { answerParts } from '../terminal/answer-counts.ts';
 import { styled } from '../terminal/escape-codes.ts';
 import { type CliClient, colours, hint } from '../terminal/io.ts';
 import { exitOf } from '../terminal/job-exit.ts';
-import { explainEnd } from '../terminal/job-explanation.ts';
 import { renderSeconds } from '../terminal/render.ts';
 import { exitAfter } from '../terminal/stops.ts';
+import { afterStopText, cutOffText, explainFailures, uncertainAdvice } from './advice.ts';
 import type { CliInvocation } from './cli-host.ts';
 import type { Followed } from './follow-job.ts';
 import { sameCommand } from './notice-text.ts';
 import { proofLine, stoppedText } from './proof.ts';
+import type { RepeatFilter } from './repeat-filter.ts';
 
-/** Ranges that fit into a line or two. */
-const RANGES_SHOWN = 20;
 const STOP_COUNT_MS = 2_000;
 const TRUNCATE_UNCHECKED =
   'NOT CHECKED: whether the table was emptied with TRUNCATE since the job began. The server shows that only to a user who has ' +
   'the privilege PROCESS, then and now. If it was, its rows lack the change, and --again runs over all of them.';
 
 /** Ends an invocation whose job has ended or paused itself. */
-export async function conclude(invocation: CliInvocation, followed: Followed, start: Start): Promise<number> {
+export async function conclude(
+  invocation: CliInvocation,
+  followed: Followed,
+  start: Start,
+  filter: RepeatFilter,
+): Promise<number> {
   const [{ isWritten }, { how }] = [followed, start];
   // The database of a backfill may know an earlier end than the job that has taken it over.
   const job = how === 'stored' ? { ...followed.job, finishedAt: start.job.finishedAt } : followed.job;
@@ -44,10 +43,7 @@ export async function conclude(invocation: CliInvocation, followed: Followed, st
     engine.client.verify(job.id),
     answerParts(engine.client, job, signal),
   ]);
-  await explainEnd(io, engine.client, job, { next: adviceFor(invocation, job), codePaths: null });
-  if (job.progress.uncertain > 0) {
-    say(`Uncertain points may have taken effect. They run again only after: polaris job retry ${job.id} --uncertain`);
-  }
+  await explainFailures(invocation, job, filter);
   if (isProven(verified) && !isWritten) {
     say(`stdout lacks the rows of points that were retried meanwhile; ${sameCommand(invocation)} prints all.`);
   }
@@ -63,19 +59,6 @@ export async function conclude(invocation: CliInvocation, followed: Followed, st
   if (start.hidesTruncate === true) say(TRUNCATE_UNCHECKED);
   say(mixed ?? proofLine(job, verified, how === 'stored', answers));
   return exitOf(job) || (isProven(verified) && isWritten && mixed === null ? 0 : ERRORS.FAILED_RANGES.exit);
-}
-
-/** The next invocation begins with the failed points, so a job that pauses for them would pause there again. */
-function adviceFor(invocation: CliInvocation, job: JobJson): string {
-  const { state, reason, progress, controls, trial } = job;
-  if (isPausedFor({ state, reason }, 'budget'))
-    return `To go on, repeat ${sameCommand(invocation)} with a higher budget.`;
-  if (trial !== undefined)
-    return `To run the rest, repeat ${sameCommand(invocation)} without pauseAfter, or with a larger one.`;
-  const advice = `Once the cause is fixed, ${sameCommand(invocation)} runs what is missing.${amendAdvice(job)}`;
-  const hasFailed = progress.failed > 0 || hasCause(reason, 'sharedFailure', 'firstFailures');
-  if (state !== 'paused' || !hasFailed || (controls.tolerate === '100%' && controls.parallel !== null)) return advice;
-  return `${advice} To go on in spite of failures, add ${controls.parallel === null ? '-j N ' : ''}--option tolerate=100%`;
 }
 
 /** Ends an invocation before its job has ended. */
@@ -95,9 +78,9 @@ export async function stop(
     io.stderr.write(hint(io, `The job goes on, and ${same} follows it again. To end it: polaris job cancel ${id}\n`));
   } else if (start.how === 'stored') sayNothingRan(invocation, job);
   else {
-    const next = job.state === 'done' ? 'prints the result' : 'continues';
     if (cutOff !== null && cutOff.count > 0) io.stderr.write(cutOffText(job, cutOff));
-    io.stderr.write(`${stoppedText(job, answers, cutOff?.count ?? 0)}; ${same} ${next} (job ${id})\n`);
+    if (job.progress.uncertain > 0) io.stderr.write(uncertainAdvice(invocation, job));
+    io.stderr.write(`${stoppedText(job, answers, cutOff?.count ?? 0)}; ${afterStopText(same, job)} (job ${id})\n`);
   }
   if (cause === 'timeout') return ERRORS.TIMED_OUT.exit;
   // As for every command, it is no error that `head` has seen enough of a complete result.
@@ -109,29 +92,6 @@ export async function stop(
 async function answersBeforeStop(client: CliClient, id: string): Promise<readonly string[]> {
   const counting = async () => answerParts(client, await client.show(id), AbortSignal.timeout(STOP_COUNT_MS));
   return counting().catch(() => ['answers not counted']);
-}
-
-export function cutOffText({ options }: Pick<JobJson, 'options'>, cutOff: CutOff): string {
-  const { isBackfill, hasStep, sendsRequests } = cutOff.traits;
-  // A statement that is cut off leaves nothing behind.
-  if (isBackfill && !hasStep) return '';
-  const fate = options.delivery === 'at-most-once' ? 'Cut off and uncertain' : 'Cut off';
-  const points = cutOff.count === 1 ? 'this point' : `these ${countOf(cutOff.count)} points`;
-  const risk = isBackfill
-    ? `calls for ${points} may be repeated`
-    : sendsRequests
-      ? `requests for ${points} may have taken effect`
-      : `any files of ${points} may be half written`;
-  return `${fate}, so ${risk}:\n  ${namesOf(cutOff).join('\n  ')}\n`;
-}
-
-function namesOf({ count, ranges, rows }: CutOff): readonly string[] {
-  if (rows.length > 0) {
-    const more = count > rows.length ? [`and ${countOf(count - rows.length)} more`] : [];
-    return [...rows.map(({ point, text }) => `${plainText(text)} (point ${point})`), ...more];
-  }
-  const shown = ranges.slice(0, RANGES_SHOWN).map(({ start, end }) => pointsText(start, end));
-  return [`${count === 1 ? 'point' : 'points'} ${shown.join(', ')}${ranges.length > shown.length ? ', …' : ''}`];
 }
 
 function sayNothingRan({ io, backend }: CliInvocation, job: JobJson): void {
@@ -160,20 +120,4 @@ function programEditedAfter({ metadata }: JobJson, at: number): string | undefin
       return false;
     }
   });
-}
-
-/** The sentence for a run with failed rows; empty if its job cannot be amended. */
-function amendAdvice(job: JobJson): string {
-  if (job.code !== undefined && job.name !== 'sql')
-    return ' If you change the code, add --amend to keep the rows that are done.';
-  const what = new Map([
-    ['http', 'URL, header or body'],
-    ['sql', 'statement'],
-    ['exec', 'command line'],
-  ]).get(job.name);
-  if (what === undefined || amendableFields(job).length === 0) return '';
-  // A command with another statement would not lead to the first job, and so to none of its rounds.
-  if (runMarkOf(job)?.after !== undefined)
-    return ` To repair the statement of this round, leave the command as it is, and first run: polaris job set ${job.id} statement='…'.`;
-  return ` To apply a repaired ${what} to the rows that are left, add --amend.`;
 }

@@ -3,6 +3,8 @@
  */
 
 import type { Settings } from '../../node/config.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { jobsWithFailures } from '../../run/folder/failed-jobs.ts';
 import type { FolderRequest } from '../../run/folder/folder-clients.ts';
 import { FolderClients } from '../../run/folder/folder-clients.ts';
 import type { CliArguments } from '../terminal/command.ts';
@@ -13,6 +15,11 @@ import { hostOf } from './cli-host.ts';
 /** @throws PolarisError FOLDER_UNUSABLE */
 export function openFolderClients(io: CliIo, settings: Settings): FolderClients {
   return new FolderClients(hostOf(io), settings);
+}
+
+/** @throws PolarisError FOLDER_UNUSABLE */
+export function localFailures(io: CliIo): Promise<readonly JobJson[]> {
+  return jobsWithFailures(hostOf(io));
 }
 
 /** Returns null if the command does not concern local runs. @param command such as `job show` */

@@ -29,6 +29,7 @@ import type { Followed, FollowOptions } from './follow-job.ts';
 import { followJob } from './follow-job.ts';
 import { sameCommand } from './notice-text.ts';
 import { formerMetadataOf, workOf } from './read-work.ts';
+import { RepeatFilter } from './repeat-filter.ts';
 import { RunScreen } from './run-screen.ts';
 import { TaskOutput } from './task-output.ts';
 
@@ -134,8 +135,11 @@ async function runJob(invocation: CliInvocation, screen: RunScreen, options: Fol
     return { exit: await stop(invocation, start, causeOf(signal), (await engine.drain?.(start.job.id)) ?? null) };
   await beginWork(invocation, start);
   const { id } = start.job;
+  const filter = new RepeatFilter(start.job);
   const output =
-    start.how === 'stored' ? null : new TaskOutput(engine.client, id, io.stderr, start.how === 'new' ? 0 : beganAt);
+    start.how === 'stored'
+      ? null
+      : new TaskOutput(engine.client, id, io.stderr, start.how === 'new' ? 0 : beganAt, filter);
   let followed: Followed | Interruption;
   let cutOff: CutOff | null = null;
   try {
@@ -151,7 +155,7 @@ async function runJob(invocation: CliInvocation, screen: RunScreen, options: Fol
   }
   if (typeof followed === 'string') return { exit: await stop(invocation, start, followed, cutOff) };
   return {
-    exit: await conclude(invocation, followed, start),
+    exit: await conclude(invocation, followed, start, filter),
     ended: { job: followed.job, isStored: start.how === 'stored' },
   };
 }

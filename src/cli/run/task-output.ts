@@ -1,8 +1,9 @@
 /**
  * What the tasks of a run print besides their result, such as the stderr of its programs, copied to stderr as it comes.
  */
-import { type OutputLineJson, outputText, printable } from '../../protocol/api/output-lines.ts';
+import { type OutputLineJson, outputText } from '../../protocol/api/output-lines.ts';
 import type { CliClient, Output } from '../terminal/io.ts';
+import type { RepeatFilter } from './repeat-filter.ts';
 
 /** Lines of several nodes arrive in about the order of time, so the last read begins this much before the newest line. */
 const OVERLAP_MS = 5_000;
@@ -22,10 +23,14 @@ export class TaskOutput {
   readonly #shown = new Map<string, Reached>();
   readonly #following: Promise<void>;
   readonly #sinceMs: number;
+  readonly #filter: RepeatFilter;
+  /** The lines that a task has written at once, such as a stack trace. They are held for one turn of the event loop. */
+  readonly #message: OutputLineJson[] = [];
   #newestMs = 0;
 
   /** @param sinceMs epoch ms before which lines belong to earlier calls */
-  constructor(client: Pick<CliClient, 'logs'>, id: string, stderr: Output, sinceMs: number) {
+  constructor(client: Pick<CliClient, 'logs'>, id: string, stderr: Output, sinceMs: number, filter: RepeatFilter) {
+    this.#filter = filter;
     this.#client = client;
     this.#id = id;
     this.#stderr = stderr;
@@ -45,12 +50,29 @@ export class TaskOutput {
     const read = new Map<string, Reached>();
     try {
       for await (const line of this.#client.logs(this.#id, { follow, since, signal })) {
+        if (!this.#continuesMessage(line)) this.#flush();
         if (line.stream === 'notice' && follow) this.#stderr.write(`${outputText(line)}\n`);
-        else if (line.stream !== 'notice' && this.#isNew(line, read)) this.#stderr.write(`${printable(line.text)}\n`);
+        else if (line.stream !== 'notice' && this.#isNew(line, read)) this.#hold(line);
       }
     } catch {
       // The run goes on without them, and `job logs` has them.
     }
+    this.#flush();
+  }
+
+  #continuesMessage({ worker, time, stream }: OutputLineJson): boolean {
+    const [first] = this.#message;
+    return first?.worker === worker && first.time === time && first.stream === stream;
+  }
+
+  #hold(line: OutputLineJson): void {
+    if (this.#message.length === 0) setImmediate(() => this.#flush());
+    this.#message.push(line);
+  }
+
+  #flush(): void {
+    if (this.#message.length === 0) return;
+    for (const line of this.#filter.pass(this.#message.splice(0))) this.#stderr.write(`${line}\n`);
   }
 
   #isNew({ worker, time }: OutputLineJson, read: Map<string, Reached>): boolean {

@@ -24,9 +24,11 @@ export async function withLocalRuns<T>(io: CliIo, command: string, run: (io: Cli
     const request = folderRequestOf(command, args);
     return request && clients.clientFor(request);
   };
+  const localFailures: CliIo['localFailures'] = async () =>
+    existsSync(RUNS) ? (await import('./folder-request.ts')).localFailures(io) : [];
   try {
     // A copy would open stderr.
-    return await run(Object.assign(io, { localClient }));
+    return await run(Object.assign(io, { localClient, localFailures }));
   } finally {
     await clients?.close();
   }

@@ -59,6 +59,8 @@ export interface CliIo {
   readonly clientOptions?: readonly string[];
   /** A call without a URL gets the client of the runs of the current folder, or null if the call does not concern them. */
   readonly localClient?: (args: { readonly [name: string]: unknown }, settings: Settings) => Promise<CliClient | null>;
+  /** The jobs of the current folder that have failures. The one that was used last comes first. */
+  readonly localFailures?: () => Promise<readonly JobJson[]>;
 }
 
 /** The process's own streams, environment and clock. */

@@ -13,7 +13,7 @@ import { hasFailures } from '../../protocol/api/job-findings.ts';
 import type { FailedJson, FailuresJson, JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { partitionFailureRows } from '../../protocol/api/partitions.ts';
-import { pointUnitOf, unitOf } from '../../protocol/api/point-names.ts';
+import { countedName, pointUnitOf, unitOf } from '../../protocol/api/point-names.ts';
 import { noChangeWarning, withSinkName } from '../../protocol/api/sink-text.ts';
 import { spendingText, trialLines } from '../../protocol/api/spending-text.ts';
 import type { CodePaths } from '../../run/model/submission.ts';
@@ -38,6 +38,12 @@ export interface ExplainOptions {
   readonly codePaths?: CodePaths | null | undefined;
   /** A line that replaces the advice to retry or resume the job. */
   readonly next?: string;
+  /** Rows are counted from 1, as in the user's file, instead of being named by their points. */
+  readonly countsRows?: boolean;
+  /** The job is a run of this folder, which commands find without its id. */
+  readonly isLocal?: boolean;
+  /** Removes from an error what the command has printed already. */
+  readonly shorten?: (error: string) => string;
 }
 
 /** Writes to stderr what a user must know of a job that has ended or stalled. Nothing if all went well. */
@@ -61,7 +67,7 @@ export async function explainEnd(
     trialText(job),
     job.spent === undefined || isSpendingTold ? '' : `Spent: ${spendingText(job)}.\n`,
     job.limitWarning === undefined ? '' : `WARNING: ${job.limitWarning}\n`,
-    job.state === 'cancelled' ? '' : await errorsText(client, job),
+    job.state === 'cancelled' ? '' : await errorsText(client, job, options),
     nextSteps(io, job, options),
   ].join('');
   if (text !== '') io.stderr.write(text);
@@ -77,7 +83,7 @@ export function trialText(job: JobJson): string {
 }
 
 /** The largest groups, each with its number of points and an example. Empty without errors. */
-export async function errorsText(client: CliClient, job: JobJson): Promise<string> {
+export async function errorsText(client: CliClient, job: JobJson, options: ExplainOptions = {}): Promise<string> {
   if (!hasFailures(job)) return '';
   const all = await client.failures(job.id, { groups: true }).catch(unlessAnswered);
   if (all === null) return '';
@@ -86,10 +92,11 @@ export async function errorsText(client: CliClient, job: JobJson): Promise<strin
     // The ranges of a job with only some points include their gaps.
     const count =
       job.points === undefined || points === ranges || example.group !== undefined ? points : `up to ${points}`;
-    const error = abridged(plainText(example.error).replace(/ +/g, ' ').trim(), ERROR_SHOWN_MAX);
+    const text = options.shorten?.(example.error) ?? example.error;
+    const error = abridged(plainText(text).replace(/ +/g, ' ').trim(), ERROR_SHOWN_MAX);
     // The error of a backfill names its keys, and its points may have any number of rows.
     if (job.rows !== undefined) return `  ${pointUnitOf(job) ? (example.group?.ranges ?? ranges) : count} × ${error}\n`;
-    const subject = await subjectOf(client, job, example);
+    const subject = await subjectOf(client, job, example, options);
     return `  ${count} × ${error}\n    ${points === 1 ? 'for' : 'first for'} ${subject}\n`;
   });
   const more = groups.length - GROUPS_SHOWN;
@@ -109,11 +116,19 @@ function failuresIn(all: FailuresJson): readonly Failure[] {
 }
 
 /** Names a range by its first input row, or else by its points. */
-async function subjectOf(client: CliClient, job: JobJson, { start, end }: Failure): Promise<string> {
+async function subjectOf(
+  client: CliClient,
+  job: JobJson,
+  { start, end }: Failure,
+  { countsRows }: ExplainOptions,
+): Promise<string> {
   const points = end - start === 1 ? `point ${start}` : `points ${rangeText(start, end)}`;
   if (job.input === null && job.stream === undefined) return points;
   const found = await client.failures(job.id, { input: 'first', range: [start, start + 1] }).catch(unlessAnswered);
   const row = found === null ? undefined : failuresIn(found).find((one) => one.start === start)?.inputText;
+  if (countsRows === true) {
+    return row === undefined ? countedName(job, start, end) : `${plainText(row)} (${countedName(job, start)})`;
+  }
   return row === undefined ? points : `${plainText(row)} (point ${start})`;
 }
 
@@ -124,10 +139,10 @@ function unlessAnswered(thrown: unknown): null {
 }
 
 /** One labelled command per line; empty if there is nothing to do. */
-export function nextSteps(io: CliIo, job: JobJson, { next, codePaths }: ExplainOptions = {}): string {
+export function nextSteps(io: CliIo, job: JobJson, { next, codePaths, isLocal }: ExplainOptions = {}): string {
   const own = inNamespace(io, job.namespace);
   const { id, state, progress, partitions, stream, options } = job;
-  const step = (label: string, verb: string, of = id): string => commandLine(own, label, verb, of);
+  const step = (label: string, verb: string, of: string | null = id): string => commandLine(own, label, verb, of);
   if (job.awaitsApproval) return step('The job waits for the approval of someone else', 'approve');
   if (state === 'pending' && options.after) {
     return step('The job waits for one that paused itself', 'show', options.after);
@@ -151,7 +166,7 @@ export function nextSteps(io: CliIo, job: JobJson, { next, codePaths }: ExplainO
     (failed > 0 || (mayResume && hasPausedItself(job) && job.trial === undefined && !isAtBudget));
   return [
     partitions?.skipped ? step('Failed rows were skipped. To list them', 'verify') : '',
-    hasFailures(job) ? step('To list all failures', 'failures') : '',
+    hasFailures(job) ? step('To list all failures', 'failures', isLocal ? null : id) : '',
     mayRepair ? repair : '',
     next === undefined || remedies === '' ? remedies : `${next.trimEnd()}\n`,
     maySkip ? step('To give up the failed rows', 'skip') : '',
@@ -159,6 +174,6 @@ export function nextSteps(io: CliIo, job: JobJson, { next, codePaths }: ExplainO
   ].join('');
 }
 
-export function commandLine(io: CliIo, label: string, verb: string, id: string): string {
-  return `${label}: ${hint(io, `polaris job ${verb}`)} ${shellWord(id)}\n`;
+export function commandLine(io: CliIo, label: string, verb: string, id: string | null): string {
+  return `${label}: ${hint(io, `polaris job ${verb}`)}${id === null ? '' : ` ${shellWord(id)}`}\n`;
 }

@@ -12,6 +12,13 @@ export function unitOf({ input, stream }: Partial<Pick<JobJson, 'input' | 'strea
   return (input?.dataset ?? stream) === undefined ? 'point' : 'row';
 }
 
+/** Names points as the user of `polaris run` counts them: the rows of a file or a list from 1, and other points by their value. */
+export function countedName(job: Pick<JobJson, 'input'>, start: number, end = start + 1): string {
+  const unit = unitOf({ input: job.input });
+  const [first, last] = unit === 'row' ? [start + 1, end] : [start, end - 1];
+  return first === last ? `${unit} ${first}` : `${unit}s ${first} to ${last}`;
+}
+
 /** Returns the file or the dataset of a job, or null if it has none with a name that a user knows. */
 export function inputNameOf({ input, labels }: Pick<JobJson, 'input' | 'labels'>): string | null {
   const dataset = input?.dataset ?? null;

@@ -68,7 +68,7 @@ test.each([
   expect(exit).toBe(143);
   expect(stderr).toContain('\ncleaned\n');
   expect(stderr).toContain(
-    `${opening} any files of this point may be half written:\n  lecture (point 1)\nStopped: 1 of 3`,
+    `${opening} any files of this point may be half written:\n  lecture (row 2)\nStopped: 1 of 3`,
   );
   expect(lastLine(stderr)).toMatch(
     delivery === 'at-most-once' ? /done, 1 uncertain, 1 left;/ : /done, 1 cut off, 1 left;/,

@@ -29,7 +29,9 @@ const PIECE_BYTES = 1 * MIB;
 /** Characters of a bad line that are quoted in the error. */
 const QUOTED_CHARACTERS = 80;
 /** End of the stdout in the error of a failed program: so little that no cut of an error on its way to the terminal takes its end. */
-const TAIL_BYTES = 400;
+const QUOTED_BYTES = 400;
+/** End of the stdout in the log of a failed program: several screens of findings. */
+const TAIL_BYTES = 16 * KIB;
 const NEWLINE = 0x0a;
 
 export class ProgramOutput {
@@ -41,6 +43,7 @@ export class ProgramOutput {
   #chunks: Buffer[] = [];
   /** The last bytes of the output are kept, also after a problem. */
   #tail: Buffer = Buffer.alloc(0);
+  #isTailCut = false;
   #hasFile = false;
   /** Open while the program writes to it. */
   #file: number | null = null;
@@ -77,10 +80,13 @@ export class ProgramOutput {
     return this.#problem;
   }
 
-  /** The end of what a failed program has printed; empty if that is not text. */
-  lastWords(): string {
+  /** Returns the end of what a failed program has printed, for its log and for its error. Each is empty if it is not text. */
+  lastWords(): { readonly logged: string; readonly quoted: string } {
     this.#addToTail(Buffer.from(this.#masked?.end() ?? '', 'latin1'));
-    return this.#tail.includes(0) ? '' : decodeCut(this.#tail).trim();
+    const textOf = (bytes: Buffer): string => (bytes.includes(0) ? '' : decodeCut(bytes).trimEnd());
+    const text = textOf(this.#tail);
+    const note = this.#isTailCut && text !== '' ? `(only the last ${TAIL_BYTES / KIB} KiB of its stdout follow)\n` : '';
+    return { logged: note + text, quoted: textOf(this.#tail.subarray(-QUOTED_BYTES)).trim() };
   }
 
   /** The pieces can be read after `end`. @throws errors of the disk */
@@ -112,6 +118,7 @@ export class ProgramOutput {
   }
 
   #addToTail(chunk: Buffer): void {
+    this.#isTailCut ||= this.#tail.length + chunk.length > TAIL_BYTES;
     this.#tail = Buffer.concat([this.#tail, chunk.subarray(-TAIL_BYTES)]).subarray(-TAIL_BYTES);
   }
 

@@ -1,7 +1,7 @@
 /**
  * ProgramRun: one run of a program for a range or a point, from its start to what that means for its points.
  *
- * Invariants: the output of a run is kept only if it succeeded · a run that was signalled has not, whatever its exit code.
+ * Invariants: the output of a run is part of the result only if it succeeded · a run that was signalled has not, whatever its exit code.
  */
 
 import { abridged } from '../../../base/cut-text.ts';
@@ -90,7 +90,20 @@ export class ProgramRun {
         events.line({ type: 'line', job, epoch, source, line: logTag + line, dropped, points }),
       ...(output !== null && { stdout: (chunk) => output.write(chunk) }),
       closed: (end) => {
-        const setback = this.#interruption ?? this.#setbackOf(end);
+        const printed = end.code === 0 && this.#interruption === null ? undefined : output?.lastWords();
+        const setback = this.#interruption ?? this.#setbackOf(end, printed?.quoted ?? '');
+        // Linters, test runners and `diff` explain themselves on stdout, which is about to be dropped.
+        if (setback?.ending === 'fail' && printed?.logged) {
+          events.line({
+            type: 'line',
+            job,
+            epoch,
+            source: 'stdout',
+            line: logTag + printed.logged,
+            dropped: 0,
+            points,
+          });
+        }
         if (setback !== null) output?.discard();
         ended(setback);
       },
@@ -109,15 +122,13 @@ export class ProgramRun {
     }
   }
 
-  #setbackOf({ code, cause: ending, isSilent, isCutOff }: ProgramEnd): Setback | null {
+  #setbackOf({ code, cause: ending, isSilent, isCutOff }: ProgramEnd, stdout: string): Setback | null {
     if (isCutOff === true) return RELEASED;
     if (code === 0) {
       const problem = this.output?.end() ?? null;
       return problem === null ? null : failureOf(problem);
     }
-    // Linters, test runners and `diff` explain themselves on stdout, which is about to be dropped.
-    const printed = isSilent === true ? (this.output?.lastWords() ?? '') : '';
-    const cause = printed === '' ? ending : `${ending}: stdout: ${printed}`;
+    const cause = isSilent === true && stdout !== '' ? `${ending}: stdout: ${stdout}` : ending;
     if (!this.#mayDefer) return { ending: 'fail', error: cause };
     if (!this.process.hasStarted) return failureBeforeStart(this.#order, cause);
     return code === EXIT_TRY_AGAIN ? refusalOf(cause, 'refused') : { ending: 'fail', error: cause };

@@ -1,0 +1,99 @@
+/**
+ * What a run that has failed or was stopped says about its rows and about the next command.
+ */
+
+import { pointsText } from '../../base/range-text.ts';
+import { runMarkOf } from '../../protocol/api/backfill-run.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
+import { countOf } from '../../protocol/api/point-names.ts';
+import type { CutOff } from '../../run/model/backend.ts';
+import { hasCause, isPausedFor } from '../../state/model/reasons.ts';
+import { hint } from '../terminal/io.ts';
+import { explainEnd } from '../terminal/job-explanation.ts';
+import type { CliInvocation } from './cli-host.ts';
+import { sameCommand } from './notice-text.ts';
+import type { RepeatFilter } from './repeat-filter.ts';
+
+/** Ranges that fit into a line or two. */
+const RANGES_SHOWN = 20;
+
+/** Prints the errors of a job that has ended or paused itself, and what to do about them. */
+export async function explainFailures(invocation: CliInvocation, job: JobJson, filter: RepeatFilter): Promise<void> {
+  const { io, engine, backend } = invocation;
+  await explainEnd(io, engine.client, job, {
+    next: adviceFor(invocation, job),
+    codePaths: null,
+    countsRows: true,
+    isLocal: backend.scope === null,
+    shorten: (error) => filter.shorten(error),
+  });
+  if (job.progress.uncertain > 0) io.stderr.write(uncertainAdvice(invocation, job));
+}
+
+export function uncertainAdvice({ io, backend }: CliInvocation, { id }: JobJson): string {
+  const retry = `polaris job retry ${backend.scope === null ? '' : `${id} `}--uncertain`;
+  return hint(io, `Uncertain points may have taken effect. They run again only after: ${retry}\n`);
+}
+
+/** Says what the next command does with a job that was stopped. @param same the words for that command */
+export function afterStopText(same: string, job: JobJson): string {
+  const { done, uncertain, total } = job.progress;
+  if (job.state === 'cancelled') return 'the job was cancelled, and --again starts over';
+  if (job.state === 'done' || (uncertain > 0 && done + uncertain === total)) return `${same} prints the result`;
+  if (job.trial !== undefined) return `${same} continues if you leave out pauseAfter`;
+  if (isPausedFor(job, 'budget')) return `${same} continues with a higher budget`;
+  return `${same} continues`;
+}
+
+/** The next invocation begins with the failed points, so a job that pauses for them would pause there again. */
+function adviceFor(invocation: CliInvocation, job: JobJson): string {
+  const { state, reason, progress, controls, trial } = job;
+  if (isPausedFor({ state, reason }, 'budget'))
+    return `To go on, repeat ${sameCommand(invocation)} with a higher budget.`;
+  if (trial !== undefined)
+    return `To run the rest, repeat ${sameCommand(invocation)} without pauseAfter, or with a larger one.`;
+  const advice = `Once the cause is fixed, ${sameCommand(invocation)} runs what is missing.${amendAdvice(job)}`;
+  const hasFailed = progress.failed > 0 || hasCause(reason, 'sharedFailure', 'firstFailures');
+  if (state !== 'paused' || !hasFailed || (controls.tolerate === '100%' && controls.parallel !== null)) return advice;
+  return `${advice} To go on in spite of failures, add ${controls.parallel === null ? '-j N ' : ''}--option tolerate=100%`;
+}
+
+/** The sentence for a run with failed rows; empty if its job cannot be amended. */
+function amendAdvice(job: JobJson): string {
+  if (job.code !== undefined && job.name !== 'sql')
+    return ' If you change the code, add --amend to keep the rows that are done.';
+  const what = new Map([
+    ['http', 'URL, header or body'],
+    ['sql', job.code === undefined ? 'statement' : 'statement or transform'],
+    ['exec', 'command line'],
+  ]).get(job.name);
+  if (what === undefined) return '';
+  // A command with another statement would not lead to the first job, and so to none of its rounds.
+  if (runMarkOf(job)?.after !== undefined)
+    return ` To repair the statement of this round, leave the command as it is, and first run: polaris job set ${job.id} statement='…'.`;
+  return ` To apply a repaired ${what} to the rows that are left, add --amend.`;
+}
+
+export function cutOffText({ options }: Pick<JobJson, 'options'>, cutOff: CutOff): string {
+  const { isBackfill, hasStep, sendsRequests } = cutOff.traits;
+  // A statement that is cut off leaves nothing behind.
+  if (isBackfill && !hasStep) return '';
+  const fate = options.delivery === 'at-most-once' ? 'Cut off and uncertain' : 'Cut off';
+  const points = cutOff.count === 1 ? 'this point' : `these ${countOf(cutOff.count)} points`;
+  const risk = isBackfill
+    ? `calls for ${points} may be repeated`
+    : sendsRequests
+      ? `requests for ${points} may have taken effect`
+      : `any files of ${points} may be half written`;
+  return `${fate}, so ${risk}:\n  ${namesOf(cutOff).join('\n  ')}\n`;
+}
+
+function namesOf({ count, ranges, rows }: CutOff): readonly string[] {
+  if (rows.length > 0) {
+    const more = count > rows.length ? [`and ${countOf(count - rows.length)} more`] : [];
+    return [...rows.map(({ point, text }) => `${plainText(text)} (row ${point + 1})`), ...more];
+  }
+  const shown = ranges.slice(0, RANGES_SHOWN).map(({ start, end }) => pointsText(start, end));
+  return [`${count === 1 ? 'point' : 'points'} ${shown.join(', ')}${ranges.length > shown.length ? ', …' : ''}`];
+}

@@ -1,0 +1,69 @@
+/**
+ * RepeatFilter: keeps a run from printing the same error again, for another row, for another attempt, or in its summary.
+ *
+ * Invariant: what a user's code prints at its first attempt passes unchanged. `job logs` has all lines.
+ */
+import { errorPattern } from '../../protocol/api/error-groups.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { type OutputLineJson, printable } from '../../protocol/api/output-lines.ts';
+import { countedName } from '../../protocol/api/point-names.ts';
+
+/** The job host logs a failed call as its points, followed by a stack trace or by the word that they are uncertain. */
+const FAILED_CALL = /^points? (-?\d+)(?::(-?\d+))?(: .*\n\s+(?:at |File ").*| (?:is|are) uncertain: .*)$/s;
+/** The filter starts from scratch after so many lines or errors, so that a long run needs little memory. */
+const REMEMBERED_MAX = 4_096;
+/** About one screen. The summary repeats an error that other output has pushed further up. */
+const RECENT_LINES = 40;
+
+export class RepeatFilter {
+  readonly #job: Pick<JobJson, 'input'>;
+  readonly #errorPatterns = new Set<string>();
+  /** For each point and line, the epoch of the attempt that has printed it. */
+  readonly #epochs = new Map<string, number | null>();
+  #recent: readonly string[] = [];
+
+  constructor(job: Pick<JobJson, 'input'>) {
+    this.#job = job;
+  }
+
+  /** Returns the lines to print. @param message the lines that a task has written at once */
+  pass(message: readonly OutputLineJson[]): readonly string[] {
+    const failure = message[0]?.stream === 'log' ? FAILED_CALL.exec(message.map(({ text }) => text).join('\n')) : null;
+    const texts =
+      failure === null
+        ? message.filter((line) => !this.#isRepeated(line)).map(({ text }) => text)
+        : this.#once(failure);
+    const lines = texts.map(printable);
+    this.#recent = [...this.#recent, ...lines].slice(-RECENT_LINES);
+    return lines;
+  }
+
+  /** Shortens an error such as `exit 2: no such file` to its first part, if the rest is still on the screen. */
+  shorten(error: string): string {
+    const screen = comparable(this.#recent.join(' '));
+    const [, cause, message = ''] = /^(.+?): (?:stdout: )?(.+)$/s.exec(error) ?? [];
+    return cause !== undefined && screen.includes(comparable(message)) ? `${cause} (printed above)` : error;
+  }
+
+  #once([, start, end, error = '']: RegExpExecArray): readonly string[] {
+    const pattern = errorPattern(error);
+    if (this.#errorPatterns.has(pattern)) return [];
+    if (this.#errorPatterns.size === REMEMBERED_MAX) this.#errorPatterns.clear();
+    this.#errorPatterns.add(pattern);
+    const rows = countedName(this.#job, Number(start), end === undefined ? undefined : Number(end));
+    return `${rows}${error}`.split('\n');
+  }
+
+  #isRepeated({ start, attempt, epoch, text }: OutputLineJson): boolean {
+    const key = `${start} ${text}`;
+    if ((attempt ?? 1) > 1 && (this.#epochs.get(key) ?? epoch) !== epoch) return true;
+    if (this.#epochs.size === REMEMBERED_MAX) this.#epochs.clear();
+    this.#epochs.set(key, epoch);
+    return false;
+  }
+}
+
+/** The spaces at both ends make a search match whole words. */
+function comparable(text: string): string {
+  return ` ${text} `.replace(/\s+/g, ' ');
+}
