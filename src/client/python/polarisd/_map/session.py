@@ -17,9 +17,9 @@ from .._rerun.driver import Driver
 from ..client import PolarisClient
 from ..errors import PolarisError
 from ..process_local import ProcessLocal
+from .backends import Cluster, Folder, ScriptCall
 from .child import Child
 from .display import Display
-from .backends import Cluster, Folder, ScriptCall
 
 FIRST_LOOK_SECONDS = 0.02
 
@@ -28,7 +28,9 @@ _open: ProcessLocal[dict[str, Session]] = ProcessLocal(dict)
 _starting = ProcessLocal(threading.RLock)
 
 
-def answers(call: ScriptCall, child: Child | None, url: str | Sequence[str] | None, progress: bool | None, return_exceptions: bool) -> Generator[Any, None, None]:
+def answers(
+    call: ScriptCall, child: Child | None, url: str | Sequence[str] | None, progress: bool | None, return_exceptions: bool
+) -> Generator[Any, None, None]:
     """The first value is None, and says that the job has started."""
     if not call.items:
         if child is not None:

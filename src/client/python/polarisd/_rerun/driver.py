@@ -36,7 +36,7 @@ LABELS_MAX = 16
 """A node refuses a job with more labels."""
 CONTROLS = ("priority", "weight", "maxConcurrency", "parallel", "pointsPerSecond", "rate", "limits", "budget", "tolerate", "pauseAfter")
 """These options can change while a job is open."""
-SETTINGS = ("taskTimeoutMs", "memoryMb", "maxAttempts", "backoffMs", "backoffMaxMs", "taskSize", "commitEvery", "commitIntervalMs", "requires", "throttle")
+SETTINGS = ("taskTimeoutMs", "memoryMb", "maxAttempts", "backoffMs", "backoffMaxMs", "taskSize", "commitEvery", "commitIntervalMs")
 """These options can change while a job has rows left, from protocol version 9."""
 
 
@@ -194,8 +194,8 @@ class Driver:
         try:
             self._client.set(job["id"], metadata or None, **settings)
         except PolarisError as error:
-            # An older cluster cannot change them.
-            if error.code not in ("BAD_OPTION", "WRONG_STATE"):
+            # An older cluster cannot change them, and a token may lack the right.
+            if error.code not in ("BAD_OPTION", "NOT_UNDERSTOOD", "WRONG_STATE", "FORBIDDEN"):
                 raise
             self._backend.say(f"job {job['id']} keeps its {', '.join([*settings, *metadata])}: {error.detail}")
 
