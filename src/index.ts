@@ -120,6 +120,8 @@ export type {
   AnswersJson,
   FailuresJson,
   JobJson,
+  NamedJson,
+  NamedRequest,
   ProgressJson,
   RangeJson,
   RangesJson,

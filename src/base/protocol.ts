@@ -154,6 +154,8 @@ export const SINCE = {
 
   /** A program that exits with 1 and prints nothing does not count towards a shared failure. */
   filters: 9,
+  /** A job belongs to a named run, and keeps the rows of that run which its input lacks. */
+  namedRuns: 9,
 } as const;
 
 /**

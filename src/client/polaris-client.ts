@@ -29,6 +29,7 @@ import type {
   AnswersJson,
   FailuresJson,
   JobJson,
+  NamedRequest,
   RangeJson,
   RangesJson,
   ScheduleJson,
@@ -148,6 +149,8 @@ export interface SubmitRequest extends Omit<JobRequest, 'start' | 'end'> {
   readonly files?: string;
   /** With `reuse`, the spelling of numbers and dates does not count, nor do columns and files that only one of the jobs has. */
   readonly loose?: boolean;
+  /** Makes the job the newest one of a named run. */
+  readonly named?: NamedRequest;
 }
 
 /** A request whose code names the job: a file with a default export, `FILE.py:NAME`, or the folder of a job type. */

@@ -40,6 +40,8 @@ export interface PreviousJob {
   readonly done: number;
   readonly failed: number;
   readonly uncertain: number;
+  /** The rows of its named run that the job keeps although its input lacks them. */
+  readonly absentRows?: number;
   readonly isAtLeastOnce: boolean;
   /** A row that runs twice is known to do harm. */
   readonly hasEffects: boolean;

@@ -61,36 +61,40 @@ function wantsRows({ reuse, own }: Facts): boolean {
   return reuse || own?.isHandedOver === true;
 }
 
-/** The newest job of the name stands for all, since the user has accepted any change up to it. */
+/** The newest job of the name has all its rows, and the user has accepted any change up to that job. */
 function planNamed<Job extends PreviousJob>(facts: Facts<Job>): Decision<Job> {
   const job = facts.own ?? facts.otherRows[0];
   if (job === undefined) return { action: 'start-over', reason: { kind: 'first-run' } };
-  if (job === facts.own || job.state === 'deleted') return planSameRows(facts, job);
-  if (job.state === 'running') return { action: 'refuse', reason: { kind: 'running', job } };
-  if (isUnbegun(facts)) return { action: 'start-over', reason: { kind: 'other-rows', job } };
-  if (!facts.canReuse) return { action: 'refuse', reason: { kind: 'not-reusable', job } };
+  if (job.state === 'deleted') return { action: 'refuse', reason: { kind: 'deleted', job } };
   const conflict = conflictOf(facts, job);
   if (conflict !== null) return conflict;
-  if (job.hasEffects && job.comparison === undefined) return { action: 'compare', jobs: [job] };
-  return respelling(facts, job) ?? { action: 'reuse', reason: { kind: 'named', job } };
+  // A new job records the change, so that the next command does not ask again.
+  const needsNewJob = facts.canReuse && (job.changes.length > 0 || job.state === 'cancelled');
+  if (job === facts.own && !needsNewJob) return planSameRows(facts, job);
+  if (job.state === 'running') return { action: 'refuse', reason: { kind: 'running', job } };
+  if (facts.canReuse) return { action: 'reuse', reason: { kind: 'named', job } };
+  if (isUnbegun(job)) return { action: 'start-over', reason: { kind: 'other-rows', job } };
+  if (job.comparison === undefined) return { action: 'compare', jobs: [job] };
+  if (job.comparison?.isRepair) return { action: 'reuse', reason: { kind: 'repair', job } };
+  return { action: 'refuse', reason: { kind: 'not-reusable', job } };
 }
 
 /** Nothing is lost or repeated if such a run starts over, so its user need not choose. */
-function isUnbegun({ own, otherRows }: Facts): boolean {
-  return [own, ...otherRows].every((job) => job === null || (job.done === 0 && !job.hasEffects));
+function isUnbegun({ state, done, absentRows = 0, hasEffects }: PreviousJob): boolean {
+  return state !== 'running' && done === 0 && absentRows === 0 && !hasEffects;
 }
 
 function planSameRows<Job extends PreviousJob>(facts: Facts<Job>, job: Job): Decision<Job> {
-  const { amend, isNamed, canReuse, frontEnd } = facts;
+  const { amend, canReuse, frontEnd } = facts;
   if (job.state === 'deleted') return { action: 'refuse', reason: { kind: 'deleted', job } };
   const isCancelled = job.state === 'cancelled';
-  const isRevived = isCancelled && canReuse && (amend || isNamed);
+  const isRevived = isCancelled && canReuse && amend;
   if (isCancelled && !isRevived && CONVENTIONS[frontEnd].restartsCancelled) {
     return { action: 'start-over', reason: { kind: 'cancelled', job } };
   }
   const conflict = conflictOf(facts, job);
   if (conflict !== null) return conflict;
-  if (isRevived) return { action: 'reuse', reason: { kind: isNamed ? 'named' : 'requested', job } };
+  if (isRevived) return { action: 'reuse', reason: { kind: 'requested', job } };
   return { action: hasWorkLeft(job) ? 'continue' : 'print', reason: { kind: 'same-rows', job } };
 }
 
@@ -183,9 +187,9 @@ export function conflictOf<Job extends PreviousJob>(
 type Effect = 'keep' | 'refuse' | 'start-over';
 
 function effectUnderName(facts: Facts, job: PreviousJob, { kind }: Change): Effect {
-  if (kind === 'refused-token' || kind === 'mixed-versions') return 'keep';
-  if (job.state !== 'running' && isUnbegun(facts)) return 'start-over';
-  return facts.amend && kind !== 'delivery' && kind !== 'fixed-fields' ? 'keep' : 'refuse';
+  if (kind === 'refused-token') return 'keep';
+  if (facts.amend && kind !== 'delivery' && kind !== 'fixed-fields') return 'keep';
+  return isUnbegun(job) ? 'start-over' : 'refuse';
 }
 
 function effectOf(facts: Facts, job: PreviousJob, { kind }: Change): Effect {

@@ -22,6 +22,7 @@ export function knownJob(json: JobJson, changes: readonly Change[], isLocal: boo
     done: progress.done,
     failed: progress.failed + (partitions?.failed ?? 0),
     uncertain: progress.uncertain,
+    absentRows: json.named?.absentRows ?? 0,
     isAtLeastOnce: options.delivery === 'at-least-once',
     hasEffects: hasEffects(json),
     isHandedOver: continuedBy !== undefined,

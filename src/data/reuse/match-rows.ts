@@ -34,13 +34,15 @@ export interface MatchOptions {
   readonly rows: number;
   /** One for each earlier row. */
   readonly states: Uint8Array;
+  /** These earlier and new rows are not paired. */
+  readonly excluded?: { readonly [side in 'before' | 'after']: (point: Point) => boolean };
   readonly spoolPath: string;
   readonly signal: AbortSignal;
 }
 
 /** For each new row, the point of the earlier row that it equals, or NO_ROW. */
 export async function matchRows(stretches: AsyncIterable<Stretch>, options: MatchOptions): Promise<Int32Array> {
-  const { rows, states, spoolPath, signal } = options;
+  const { rows, states, excluded, spoolPath, signal } = options;
   const count = Math.max(1, Math.ceil((states.length + rows) / PARTITION_ROWS));
   await using old = new Partitions(`${spoolPath}.before`, count);
   await using now = new Partitions(`${spoolPath}.after`, count);
@@ -49,7 +51,9 @@ export async function matchRows(stretches: AsyncIterable<Stretch>, options: Matc
   for await (const stretch of stretches) {
     const stays: Uint8Array = mayStay ? stretch.equalRows() : new Uint8Array(0);
     for (let row = 0; row < stays.length; row++) {
-      if (mayStay && stays[row] === 1 && states[start + row] === DONE) sources[start + row] = start + row;
+      const point = start + row;
+      const isExcluded = excluded !== undefined && (excluded.before(point) || excluded.after(point));
+      if (mayStay && stays[row] === 1 && states[point] === DONE && !isExcluded) sources[point] = point;
       else {
         stays[row] = 0;
         // Behind a row that was added or removed, equal rows at one point may be different occurrences.
@@ -57,8 +61,8 @@ export async function matchRows(stretches: AsyncIterable<Stretch>, options: Matc
       }
     }
     const [before, after] = stretch.digests(stays);
-    await old.add(start, before, stays);
-    await now.add(start, after, stays);
+    await old.add(start, before, stays, excluded?.before);
+    await now.add(start, after, stays, excluded?.after);
     start += Math.max(before.length, after.length) / DIGEST_WORDS;
     await nextTurn(undefined, { signal });
   }
@@ -83,10 +87,10 @@ class Partitions implements AsyncDisposable {
     this.#lengths = new Int32Array(count);
   }
 
-  add(start: Point, digests: Int32Array, skipped: Uint8Array): Promise<void> {
+  add(start: Point, digests: Int32Array, skipped: Uint8Array, isExcluded?: (point: Point) => boolean): Promise<void> {
     const [staged, lengths] = [this.#staged, this.#lengths];
     for (let row = 0, at = 0; at < digests.length; row++, at += DIGEST_WORDS) {
-      if (skipped[row] === 1) continue;
+      if (skipped[row] === 1 || isExcluded?.(start + row)) continue;
       const number = (digests[at]! >>> 1) % lengths.length;
       const to = number * STAGED_WORDS + lengths[number]!;
       for (let word = 0; word < DIGEST_WORDS; word++) staged[to + word] = digests[at + word]!;

@@ -16,8 +16,8 @@ import { NO_ROW } from './match-rows.ts';
 import { BEGUN, DONE, LEFT } from './row-states.ts';
 
 /** Rows between two looks at the time. They cost about as much as one unit of `Steps`, each thousand. */
-const STEP_ROWS = 65_536;
-const STEP_COST = STEP_ROWS / 1_000;
+export const STEP_ROWS = 65_536;
+export const STEP_COST = STEP_ROWS / 1_000;
 /** In the answer to a comparison, which then has 200 KB. */
 const DONE_RANGES_MAX = 10_000;
 
@@ -81,17 +81,20 @@ export interface ReusePlan {
   readonly reexecuted: number;
 }
 
-type Earlier = Pick<JobView, 'spec' | 'uncertain' | 'returned'>;
+export type Earlier = Pick<JobView, 'spec' | 'uncertain' | 'returned'>;
 
 export interface Calls {
   /** Whether they have idempotency keys. */
   readonly hasKeys: boolean;
   /** How many rows take effect under one key. */
   readonly rowsPerKey: number;
+  /** Under a name, a row that the input lacks may come back, so no other row stands for it. */
+  readonly isNamed?: boolean;
 }
 
 /** @throws PolarisError WRONG_STATE */
-export function* planReuse(matched: Matched, earlier: Earlier, { hasKeys, rowsPerKey }: Calls): Steps<ReusePlan> {
+export function* planReuse(matched: Matched, earlier: Earlier, calls: Calls): Steps<ReusePlan> {
+  const { hasKeys, rowsPerKey, isNamed = false } = calls;
   const { states, sources } = matched;
   const targets = new Int32Array(states.length).fill(NO_ROW);
   const done: { start: Point; end: Point }[] = [];
@@ -112,16 +115,23 @@ export function* planReuse(matched: Matched, earlier: Earlier, { hasKeys, rowsPe
   // A row that was cut off may have taken effect with its former cells. One that has failed has not.
   for (const { start, touched } of earlier.returned) {
     for (let point = start; point < touched; point++) {
-      if (targets[point] === NO_ROW) reexecuted++;
-      else if ((targets[point]! - point) % rowsPerKey !== 0) throw movedToOtherChunk(earlier, point);
+      const isMissing = targets[point] === NO_ROW;
+      const leavesChunk = isMissing ? isNamed && rowsPerKey > 1 : (targets[point]! - point) % rowsPerKey !== 0;
+      if (leavesChunk) throw movedToOtherChunk(earlier, point);
+      if (isMissing && !isNamed) reexecuted++;
     }
   }
-  const uncertain = uncertainRows(matched, targets, earlier);
+  const uncertain = uncertainRows(matched, targets, earlier, isNamed);
   return { targets, done, uncertain, keys: hasKeys ? yield* keptKeys(matched, earlier) : [], reexecuted };
 }
 
 /** An uncertain row stays so if it is unchanged, or edited in its place. */
-function uncertainRows({ states, sources }: Matched, targets: Int32Array, earlier: Earlier): readonly Uncertain[] {
+function uncertainRows(
+  { states, sources }: Matched,
+  targets: Int32Array,
+  earlier: Earlier,
+  isNamed: boolean,
+): readonly Uncertain[] {
   const pairs: (readonly [point: Point, source: Point])[] = [];
   let gap: { readonly end: Point; readonly shift: number | null } = { end: 0, shift: null };
   for (const { start, end } of earlier.uncertain) {
@@ -130,6 +140,7 @@ function uncertainRows({ states, sources }: Matched, targets: Int32Array, earlie
         pairs.push([targets[source]!, source]);
         continue;
       }
+      if (isNamed) continue;
       if (source >= gap.end) gap = editedAround(source);
       if (gap.shift !== null) pairs.push([source + gap.shift, source]);
     }

@@ -45,7 +45,8 @@ const PLACE_FIELDS = ['start', 'end'].map((name) => new Field(`polaris.${name}`,
 
 export interface EarlierAnswers {
   readonly blobStore: Pick<ReplicatedBlobStore, 'open'>;
-  readonly outputs: readonly Output[];
+  /** The target of the point p of an output is at `offset + p`. */
+  readonly outputs: readonly (Output & { readonly offset?: Point })[];
   /** The columns that name the points of a row: none, its point, or the start and the end of its chunk. */
   readonly pointColumns: readonly string[];
 }
@@ -69,11 +70,11 @@ export async function reusedOutputs(
     earlier.blobStore,
     earlier.outputs.map(({ handle }) => handle),
   );
-  for (const { start, end, handle } of earlier.outputs) {
+  for (const { start, end, handle, offset = 0 } of earlier.outputs) {
     const whole = { start, end, rows: handle.rows };
     let placer: RowPlacer | undefined;
     const batches = batchesOf(earlier.blobStore, { handle, start: 0, end: handle.rows }, signal, ({ origins }) => {
-      placer = new RowPlacer(originsOf(origins, whole), targets, earlier.pointColumns, parts);
+      placer = new RowPlacer(originsOf(origins, whole), targets.subarray(offset), earlier.pointColumns, parts);
     });
     for await (const batch of batches) {
       signal.throwIfAborted();

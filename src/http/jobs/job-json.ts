@@ -27,6 +27,7 @@ import { SKIPPED_RANGES_MAX } from '../../state/job/skipped-rows.ts';
 import { IntervalSet } from '../../state/model/interval-set.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import type { JobState } from '../../state/model/job-types.ts';
+import { absentRowCount } from '../../state/model/named-run.ts';
 import { controlsOf, fillOptions } from '../../state/model/options.ts';
 import { unsettledOf } from '../../state/model/overtaken.ts';
 import { EVERYWHERE, firstOf, gapsOf } from '../../state/model/range-list.ts';
@@ -57,7 +58,7 @@ interface JobContext {
 
 export function jobJson(job: JobView, context: JobContext): JobJson {
   const { id, name, start, metadata, input, inputName, stream, options, namespace, traceparent = null } = job.spec;
-  const { awaits, submittedMetadata, code, reuses, files, continuedBy } = job.spec;
+  const { awaits, submittedMetadata, code, reuses, files, continuedBy, named } = job.spec;
   const versions = versionsIn(versionRanges(job));
   const selection = selectionOf(job.spec);
   return {
@@ -93,6 +94,9 @@ export function jobJson(job: JobView, context: JobContext): JobJson {
     ...(reuses !== undefined && { reused: { job: reuses.job, points: reuses.points } }),
     ...(files !== undefined && { hasFiles: true as const }),
     ...(continuedBy !== undefined && { continuedBy }),
+    ...(named && {
+      named: { name: named.name, rows: named.rows, isNewest: named.isNewest, absentRows: absentRowCount(named) },
+    }),
     run: job.run,
     createdAt: isoTime(job.createdAt),
     startedAt: job.startedAt === null ? null : isoTime(job.startedAt),

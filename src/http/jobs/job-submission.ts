@@ -19,11 +19,12 @@ import { SINCE } from '../../base/protocol.ts';
 import { isRunner } from '../../base/runner-id.ts';
 import { readTraceparent } from '../../base/traceparent.ts';
 import type { JobId } from '../../base/types.ts';
+import { runNameKey } from '../../protocol/api/named-run.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { isAnnotated } from '../../state/model/annotations.ts';
 import { needsHookSecrets } from '../../state/model/hooks.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
-import type { ScheduledSpec, StartStep } from '../../state/model/job-types.ts';
+import type { JobSpec, ScheduledSpec, StartStep } from '../../state/model/job-types.ts';
 import { offersPipeline } from '../../state/model/pipelines.ts';
 import { UNPLANNED, withFields } from '../../state/model/spec-changes.ts';
 import type { StateView } from '../../state/model/views.ts';
@@ -54,16 +55,20 @@ const IDEMPOTENCY_KEY_LENGTH_MAX = 255;
 export function readSubmission(context: HttpContext, body: unknown, idempotencyKey: unknown): CheckedSubmission {
   const submission = parseSubmission(body);
   const id = chooseId(context, submission.id, idempotencyKey);
-  const { points, reuse, files, loose } = submission;
+  const { points, reuse, files, loose, named } = submission;
   const reusing = {
     ...(reuse !== undefined && { reuse }),
     ...(files !== undefined && { files }),
     ...(loose && { loose }),
+    ...(named && { named: { ...named } }),
   };
+  if (named !== undefined) checkFeature(context.api, 'a named run', SINCE.namedRuns);
   const refusal = namesReuse(reusing) ? context.api.refusalBefore(SINCE.reuse) : null;
   if (refusal !== null) throw refusal;
   const sent = { id, ...requestBody(submission), ...reusing, ...(points && { points: points.text }) };
   const job = checkJob(submission);
+  if (named !== undefined && job.spec.options.dryRun)
+    throw new PolarisError('BAD_REQUEST', 'a dry run cannot be named');
   checkProtocol(context.api, job);
   return { id, job, body: sent, ...reusing, ...(points && { points: points.encoded }) };
 }
@@ -88,7 +93,13 @@ export async function submitOnLeader(
   // A repeated submit gets its job.
   if (full !== null && (await lacksJob())) throw full;
   const submit = async () => {
-    const admitted = { id, ...(await admitJob(context, job, id)), ...traced, ...(points && { points }) };
+    const admitted = {
+      id,
+      ...(await admitJob(context, job, id)),
+      ...traced,
+      ...namedRunOf(context, submission),
+      ...(points && { points }),
+    };
     const planned =
       admitted.awaits === 'plan' ? admitted : withFields(admitted, JSON.stringify(job.planned?.metadata ?? {}));
     const isNew = job.spec.options.pauseAfter !== null && (await lacksJob());
@@ -114,6 +125,13 @@ export async function submitOnLeader(
     if (!mayBeRace) throw thrown;
     return submit();
   }
+}
+
+function namedRunOf({ namespace }: HttpContext, { named }: ReuseFields): Pick<JobSpec, 'named'> {
+  if (named === undefined) return {};
+  const { name, rows, previous, again = false } = named;
+  const key = runNameKey(name, namespace);
+  return { named: { name, key, rows, previous, isAgain: again, isNewest: true, absent: null } };
 }
 
 function chooseId(context: HttpContext, id: JobId | null, idempotencyKey: unknown): JobId {
@@ -161,9 +179,13 @@ export function checkProtocol(api: NodeApi, { spec: { name, options }, metadata,
 
 /** @throws PolarisError NOT_UNDERSTOOD */
 export function checkCodeProtocol(api: NodeApi): void {
-  const refusal = api.refusalBefore(SINCE.code);
+  checkFeature(api, 'sent code', SINCE.code);
+}
+
+function checkFeature(api: NodeApi, feature: string, version: number): void {
+  const refusal = api.refusalBefore(version);
   if (refusal === null) return;
-  throw new PolarisError(refusal.code, `sent code needs protocol version ${SINCE.code}; ${refusal.detail}`);
+  throw new PolarisError(refusal.code, `${feature} needs protocol version ${version}; ${refusal.detail}`);
 }
 
 function refuseEmpty(api: NodeApi): never {

@@ -49,6 +49,8 @@ function checked(context: HttpContext, job: unknown, at: number): CheckedSubmiss
     const submission = readSubmission(context, job, undefined);
     if (submission.reuse !== undefined)
       throw new PolarisError('BAD_REQUEST', 'a job that reuses rows is submitted alone');
+    if (submission.named !== undefined)
+      throw new PolarisError('BAD_REQUEST', 'a job of a named run is submitted alone');
     if (!needsPlan(submission)) return submission;
     throw new PolarisError('BAD_RANGE', 'start and end are missing; a job that its Master plans is submitted alone');
   } catch (thrown) {

@@ -5,6 +5,7 @@
  *
  * Invariant: an earlier job with rows left is handed over before or with the submit, and only if it has not gone on meanwhile.
  */
+
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import { PolarisError } from '../../base/errors.ts';
@@ -12,12 +13,14 @@ import type { Handle } from '../../base/handle.ts';
 import { SINCE } from '../../base/protocol.ts';
 import { NO_UNITS } from '../../base/spending.ts';
 import type { JobId, Range } from '../../base/types.ts';
-import type { EarlierJob, NewRows } from '../../data/reuse/comparison.ts';
+import type { EarlierJob, Taken } from '../../data/reuse/comparison.ts';
+import type { NewRows } from '../../data/reuse/match-tables.ts';
 import { REUSE_WAIT_MS } from '../../protocol/api/reuse.ts';
 import { rangeList } from '../../state/codec/range-shapes.ts';
 import { handlesOf } from '../../state/job/checkpoints.ts';
 import { copyOfJob } from '../../state/job/job-fields.ts';
 import { UNKNOWN, unionOf } from '../../state/model/code-versions.ts';
+import { isFunction } from '../../state/model/job-code.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { gapsOf, joined, type RangeList } from '../../state/model/range-list.ts';
 import { hasRowsLeft, mayReuse, type ReusedRows } from '../../state/model/reuse.ts';
@@ -86,7 +89,7 @@ export async function withReuse(
   context: HttpContext,
   request: FastifyRequest,
   given: JobSpec,
-  { reuse, files: filesName, loose, signal }: ReuseFields & { readonly signal: AbortSignal },
+  { reuse, files: filesName, loose, named, signal }: ReuseFields & { readonly signal: AbortSignal },
 ): Promise<Reusing> {
   const { input } = given;
   if (input === null || !mayReuse(given)) throw new PolarisError('BAD_REQUEST', `reuse and files ${NEED_ROWS}`);
@@ -98,8 +101,7 @@ export async function withReuse(
     const { id } = job.spec;
     const isContinued = hasRowsLeft(job);
     checkTakeOver(request, spec, earlier);
-    const { takeRows } = await import('../../data/reuse/comparison.ts');
-    const { done, uncertain, keys, outputs, warnings, ...taken } = await takeRows(earlier, rows);
+    const { done, uncertain, keys, outputs, warnings, absent, ...taken } = await take(earlier, rows, named);
     const doneRanges = rangeList(done);
     const coverage = uncertain.reduce(joined, doneRanges);
     const before = isContinued ? job.reexecutedPoints + (job.spec.reuses?.reexecuted ?? 0) : 0;
@@ -111,6 +113,7 @@ export async function withReuse(
     return {
       spec: {
         ...spec,
+        ...(spec.named && absent && { named: { ...spec.named, absent } }),
         reuses: { job: id, points: doneRanges.width, reexecuted: before + taken.reexecuted, keys },
         ...(keys.length > 0 && { workerProtocol: SINCE.reuse }),
         // A repair continues the trial of its job, and a new job has one of its own.
@@ -127,13 +130,22 @@ export async function withReuse(
   });
 }
 
+async function take(earlier: EarlierJob, rows: NewRows, named: ReuseFields['named']): Promise<Taken> {
+  if (named === undefined) return (await import('../../data/reuse/comparison.ts')).takeRows(earlier, rows);
+  return (await import('../../data/reuse/named-rows.ts')).takeNamedRows(earlier, rows, named.amend === true);
+}
+
 const NEED_ROWS = 'need a job over all rows of a dataset, without a sink, a Master that collects, or partitions';
 
 /** @throws PolarisError BAD_REQUEST, BAD_OPTION, FORBIDDEN, WRONG_STATE */
 function checkTakeOver(request: FastifyRequest, spec: JobSpec, { job }: EarlierJob): void {
   const { id, name } = job.spec;
-  if (name !== spec.name) throw new PolarisError('BAD_REQUEST', `job ${id} is of another type than "${spec.name}"`);
-  if (job.uncertainPoints > 0 && spec.options.delivery !== 'at-most-once') {
+  // The type of a function has the name of its file, which the user of a named run may change.
+  const isRenamed = spec.named !== undefined && isFunction(spec.code) && isFunction(job.spec.code);
+  if (name !== spec.name && !isRenamed)
+    throw new PolarisError('BAD_REQUEST', `job ${id} is of another type than "${spec.name}"`);
+  const hasUncertain = job.uncertainPoints > 0 || (job.spec.named?.absent?.uncertain.length ?? 0) > 0;
+  if (hasUncertain && spec.options.delivery !== 'at-most-once') {
     throw new PolarisError(
       'BAD_OPTION',
       `job ${id} has uncertain points, so a job that reuses it must be at-most-once`,

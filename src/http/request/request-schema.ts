@@ -6,6 +6,7 @@
  * different job than was requested. JSON numbers are IEEE doubles: 9007199254740993 arrives as …992, which is not a safe
  * integer and is rejected, but 5.00000000000000000001 cannot be told from 5.
  */
+
 import { z } from 'zod';
 import { abridged } from '../../base/cut-text.ts';
 import { type ErrorCode, PolarisError } from '../../base/errors.ts';
@@ -13,7 +14,9 @@ import { ADDRESS_LENGTH_MAX, DATASET_NAME_LENGTH_MAX, NAME_LENGTH_MAX } from '..
 import { isRunner, RUNNER_NAME } from '../../base/runner-id.ts';
 import type { JobId, Json, LogIndex, NodeId, Point, Range } from '../../base/types.ts';
 import { CODE_VERSION, type CodeReferenceJson } from '../../protocol/api/code.ts';
+import type { NamedRequest } from '../../protocol/api/jobs.ts';
 import { JOBS_PER_REQUEST_MAX } from '../../protocol/api/jobs.ts';
+import { isRunName, RUN_NAME_RULE } from '../../protocol/api/named-run.ts';
 import { type PointList, readPointList } from '../../protocol/api/point-list.ts';
 import {
   type Annotations,
@@ -59,6 +62,7 @@ export interface ReuseFields {
   /** Name of the dataset that stands for the files of each row. */
   readonly files?: string;
   readonly loose?: boolean;
+  readonly named?: NamedRequest;
 }
 
 /** The body of `POST /v1/jobs`. */
@@ -179,6 +183,14 @@ export type JobPlan = z.infer<typeof planSchema>;
 const NAME_RULE = `may have 1 to ${DATASET_NAME_LENGTH_MAX} of A-Z a-z 0-9 . _ -, and must begin with a letter or a digit`;
 export const datasetName = z.string('must be the name of a dataset').refine(isDatasetName, NAME_RULE);
 
+const namedSchema = z.strictObject({
+  name: z.string(RUN_NAME_RULE).refine(isRunName, RUN_NAME_RULE),
+  rows: z.string(RUN_NAME_RULE).refine(isRunName, RUN_NAME_RULE),
+  previous: z.string('must be the id of a job, or null').nullable(),
+  again: z.boolean('must be true or false').exactOptional(),
+  amend: z.boolean('must be true or false').exactOptional(),
+});
+
 export const submissionSchema = jobSchema.extend({
   id: z.string('must be a UUIDv4').optional(),
   points: z.string('must be a text such as 1,5,9:100:10').optional(),
@@ -186,6 +198,7 @@ export const submissionSchema = jobSchema.extend({
   reuse: z.string('must be the id of a job').optional(),
   files: datasetName.optional(),
   loose: z.boolean('must be true or false').optional(),
+  named: namedSchema.optional(),
   from: z
     .union([z.literal(['first', 'end']), POINT.refine((row) => row >= 0)], 'must be first, end or the number of a row')
     .optional(),
@@ -215,6 +228,7 @@ export function parseSubmission(body: unknown): Submission {
     reuse,
     files,
     loose,
+    named,
     ...rest
   } = parse(submissionSchema, body, 'the body');
   const { metadata = {}, options = {}, name, code, title = null, labels = {} } = rest;
@@ -223,6 +237,9 @@ export function parseSubmission(body: unknown): Submission {
   if (list !== null) checkPoints(list, given, input);
   if (from !== null && input === null) throw new PolarisError('BAD_REQUEST', 'from needs a stream as input');
   if (loose === true && reuse === undefined) throw new PolarisError('BAD_REQUEST', 'loose needs reuse');
+  if (named !== undefined && reuse !== undefined && (reuse !== named.previous || loose === true)) {
+    throw new PolarisError('BAD_REQUEST', 'a job of a named run can only reuse named.previous, and without loose');
+  }
   const annotations = annotationsOf(title, labels);
   return {
     ...{ id: id === undefined ? null : parseJobId(id), name, metadata, options, annotations, input, from, planned },
@@ -230,6 +247,7 @@ export function parseSubmission(body: unknown): Submission {
     ...(reuse !== undefined && { reuse: parseJobId(reuse) }),
     ...(files !== undefined && { files }),
     ...(loose === true && { loose }),
+    ...(named && { named: { ...named, previous: named.previous === null ? null : parseJobId(named.previous) } }),
   };
 }
 

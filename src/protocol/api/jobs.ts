@@ -122,6 +122,8 @@ export interface JobJson {
   readonly hasFiles?: true;
   /** Present if a later job has taken over the rows that this one has left. */
   readonly continuedBy?: string;
+  /** Present if the job belongs to a named run. */
+  readonly named?: NamedJson;
   /** What its calls have cost in all runs, by unit. Absent: nothing. */
   readonly spent?: Units;
   /** The estimate for what is left of an unfinished job. Absent: there is none. */
@@ -398,4 +400,25 @@ export interface SubmitResultJson {
   readonly problem: Problem | null;
   /** As for a single submit. Absent: none. */
   readonly warnings?: readonly string[];
+}
+
+/** The place of a job in a named run. */
+export interface NamedJson {
+  readonly name: string;
+  /** The digest of the input or range that the submit gave. */
+  readonly rows: string;
+  /** Only the newest job of a run can get a successor. */
+  readonly isNewest: boolean;
+  /** The number of rows of the run that the job keeps although its input lacks them. */
+  readonly absentRows: number;
+}
+
+/** The field `named` of a submit. With `reuse`, the job takes over all rows of the run. Without it, the run starts over. */
+export interface NamedRequest extends Pick<NamedJson, 'name' | 'rows'> {
+  /** The id of the newest job of the run, or null if it has none. The submit is refused if that is no longer true. */
+  readonly previous: string | null;
+  /** Starts the run even if the cluster has deleted its record. */
+  readonly again?: boolean;
+  /** Accepts an input with other columns, or with another spelling of numbers and dates. */
+  readonly amend?: boolean;
 }

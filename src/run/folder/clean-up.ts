@@ -31,6 +31,8 @@ export interface UsedRun {
   readonly usedAt: number;
   /** The command of the run, if it has `--reuse`. Its last run does not expire by age. */
   readonly reusedBy?: string | undefined;
+  /** A named run never expires. */
+  readonly isNamed?: boolean;
 }
 
 /** The same command continues a job in any other state. */
@@ -42,7 +44,7 @@ export function isFinished(jobs: readonly JobJson[]): boolean {
 }
 
 export function expiredOf(finished: readonly UsedRun[], now: number): readonly string[] {
-  const newestFirst = finished.toSorted((left, right) => right.usedAt - left.usedAt);
+  const newestFirst = finished.filter(({ isNamed }) => !isNamed).toSorted((left, right) => right.usedAt - left.usedAt);
   const isNeeded = ({ reusedBy }: UsedRun, at: number) =>
     reusedBy !== undefined && newestFirst.findIndex((run) => run.reusedBy === reusedBy) === at;
   const isExpired = (run: UsedRun, at: number) =>
@@ -61,7 +63,8 @@ export async function cleanUp(folder: RunFolder, now: number): Promise<number> {
     const jobs = folder.read(id, 'jobs.json')?.jobs;
     const usedAt = modifiedAt(join(folder.dirOf(id), 'jobs.json'));
     if (jobs === undefined || usedAt === null || !isFinished(jobs)) return [];
-    const { reuses, command } = folder.read(id, 'run.json') ?? {};
+    const { name, reuses, command } = folder.read(id, 'run.json') ?? {};
+    if (name !== undefined) return [{ id, usedAt, isNamed: true }];
     // A run that was handed over is used at the same time as the one that continues it.
     return [{ id, usedAt, reusedBy: reuses === true && jobs[0]?.continuedBy === undefined ? command : undefined }];
   });

@@ -33,6 +33,8 @@ export interface RunOptions extends Pick<PrivateNodeOptions, 'expectsWorkers'> {
   readonly note?: Json;
   /** This has the same meaning as in `run.json`. */
   readonly command?: string | undefined;
+  /** This has the same meaning as in `run.json`. */
+  readonly name?: string | undefined;
   readonly settings?: Settings;
   /** This number replaces the setting. */
   readonly slots?: number | undefined;
@@ -65,11 +67,11 @@ export interface OpenRun extends Pick<PrivateNode, 'drain' | 'closeKept' | 'star
 
 /** @throws PolarisError ALREADY_RUNNING, FOLDER_UNUSABLE, RUN_REMOVED; as `startPrivateNode` */
 export async function openRun(host: RunHost, options: RunOptions): Promise<OpenRun> {
-  const { id, note = null, slots, again = false, isTemporary = false, folder = new RunFolder() } = options;
+  const { id, name, note = null, slots, again = false, isTemporary = false, folder = new RunFolder() } = options;
   folder.create();
   const stored = folder.read(id, 'run.json');
   const known = folder.read(id, 'jobs.json')?.jobs ?? [];
-  if (again && known.length >= JOBS_PER_RUN_MAX) await removeFinished(folder, id);
+  if (again && name === undefined && known.length >= JOBS_PER_RUN_MAX) await removeFinished(folder, id);
   const settings = { ...options.settings, ...(slots !== undefined && { slots }) };
   const expectedType = again || known[0]?.state !== 'done' ? options.jobType : undefined;
   let other: PrivateNode | null = null;
@@ -87,10 +89,17 @@ export async function openRun(host: RunHost, options: RunOptions): Promise<OpenR
   let stopped: Promise<void> | undefined;
   try {
     const isEmpty = node.jobs().length === 0;
-    if (isEmpty && !again) refuseCleanedUp(folder, id);
+    if (isEmpty && !again && name === undefined) refuseCleanedUp(folder, id);
     const { command, reuses = false } = options;
     if (isEmpty || JSON.stringify(stored?.note) !== JSON.stringify(note) || (reuses && stored?.reuses !== true))
-      folder.write(id, 'run.json', { note, isTemporary, command, createdAt: host.now(), ...(reuses && { reuses }) });
+      folder.write(id, 'run.json', {
+        note,
+        name,
+        isTemporary,
+        command,
+        createdAt: host.now(),
+        ...(reuses && { reuses }),
+      });
     const { url, token } = node.holder;
     const access = { token, ...(options.expectsWorkers && { timeoutMs: BUSY_NODE_MS }) };
     return {

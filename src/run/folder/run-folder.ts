@@ -50,6 +50,8 @@ interface RunFiles {
     readonly command?: string | undefined;
     /** The command has `--reuse`, so its next call will need this run, however long that takes. */
     readonly reuses?: boolean;
+    /** The name that the user has given the run. Such a run is kept until the user removes it. */
+    readonly name?: string | undefined;
     /** Epoch ms. */
     readonly createdAt?: number;
   };

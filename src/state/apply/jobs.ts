@@ -19,6 +19,7 @@ import { droppedRefusal } from '../streams/stream-registry.ts';
 import { changeCode, refusalOfCode } from './code.ts';
 import type { Handlers } from './handlers.ts';
 import { refusalOfLimits } from './limits.ts';
+import { evictOlderCopy, refusalOfName } from './named-run.ts';
 import { handOver, refusalOfHandOver, refusalOfReuse } from './reuse.ts';
 
 /** The submitter of a job that was submitted without an access token. */
@@ -166,7 +167,7 @@ export function submit(state: State, command: CommandOf<'submit-job'>): Outcome 
   const stream = state.streamOf(spec);
   const dropped = spec.stream === undefined ? null : droppedRefusal(stream, spec.start);
   if (dropped !== null) return dropped;
-  const outdated = reused === undefined ? null : refusalOfReuse(state, reused);
+  const outdated = refusalOfName(state, spec) ?? (reused === undefined ? null : refusalOfReuse(state, reused));
   if (outdated !== null) return outdated;
   const approval = approvalOf(state, command);
   // It may be the leader alone that has declared it, and the next one may lack the code.
@@ -185,6 +186,7 @@ export function submit(state: State, command: CommandOf<'submit-job'>): Outcome 
   if (reused?.handOver != null) handOver(state, reused.handOver.id, spec.id, at);
   job.startIfEmpty(at, state.emit);
   // Last, because it may evict the job that this one runs after.
+  if (spec.named !== undefined) evictOlderCopy(state, spec.named);
   state.jobs.evict(at, state.emit);
   return { kind: 'created', id: spec.id };
 }

@@ -89,18 +89,20 @@ import type {
 } from '../model/job-types.ts';
 import { DELIVERIES, NOTICE_FORMATS } from '../model/job-types.ts';
 import { LIMITS_PER_JOB_MAX, NO_LIMITS } from '../model/named-limits.ts';
+import { ABSENT_TABLES_MAX, type AbsentRows, type NamedRun, type RowTable } from '../model/named-run.ts';
 import { isTolerance, NUMBER_OPTIONS } from '../model/options.ts';
 import { LATE_HOWS, type LateOutcome, STORED_OVERTAKEN_MAX } from '../model/overtaken.ts';
 import { PARTITIONS_MAX, ROUTING_LENGTH } from '../model/partition-types.ts';
 import { isCheckpoints } from '../model/pipelines.ts';
 import type { Quotas } from '../model/quotas.ts';
 import type { Requester } from '../model/requester.ts';
+import { REUSED_OUTPUTS_MAX, REUSED_UNCERTAIN_MAX } from '../model/reuse.ts';
 import { decodeRuns, POINTS_BYTES_MAX, selectionOf } from '../model/selection.ts';
 import { SET_ASIDE_HOWS, type SetAside } from '../model/set-aside.ts';
 import { LOST_RANGES_MAX, type SinkAnswer, type SinkView } from '../model/sink-types.ts';
 import { OPEN_END } from '../model/stream-types.ts';
 import { clipText, isWellFormed, utf8Length } from '../model/text.ts';
-import type { Deferral } from '../model/views.ts';
+import type { Deferral, Uncertain } from '../model/views.ts';
 import { isWorkerLabel, WORKER_LABEL_LENGTH_MAX, WORKER_LABELS_MAX } from '../model/worker-labels.ts';
 import { DEFAULT_NAMESPACE, isNamespace, NAMESPACE_LENGTH_MAX, partsOf, qualified } from '../namespaces/namespace.ts';
 import { sinkDetails } from './sink-details.ts';
@@ -486,6 +488,26 @@ export const points = mapped<Uint8Array, Uint8Array>(
 export const keptKeys = list(struct<KeptKeys>({ ...range, job: id, from: point }), KEPT_KEYS_MAX);
 const reuse = struct<Reuse>({ job: id, points: natural, reexecuted: natural, keys: keptKeys });
 
+export const uncertainRange = struct<Uncertain>({ ...range, epoch: natural, worker: id, at: natural });
+
+const absentRows = struct<AbsentRows>({
+  tables: list(struct<RowTable>({ input: handle, files: nullable(handle) }), ABSENT_TABLES_MAX),
+  outputs: list(struct(output), REUSED_OUTPUTS_MAX),
+  uncertain: list(uncertainRange, REUSED_UNCERTAIN_MAX),
+  begun: list(struct(range), KEPT_KEYS_MAX),
+  keys: keptKeys,
+  stamp: natural,
+});
+const namedRun = struct<NamedRun>({
+  name: text(1, LABEL_VALUE_LENGTH_MAX),
+  key: id,
+  rows: text(1, LABEL_VALUE_LENGTH_MAX),
+  previous: nullable(id),
+  isAgain: bit,
+  isNewest: bit,
+  absent: nullable(absentRows),
+});
+
 export const jobSpec = checked(
   struct<JobSpec>({
     id,
@@ -507,6 +529,7 @@ export const jobSpec = checked(
     reuses: since(SINCE.reuse, optional(reuse), undefined),
     files: since(SINCE.reuse, optional(handle), undefined),
     continuedBy: since(SINCE.reuse, optional(id), undefined),
+    named: since(SINCE.namedRuns, optional(namedRun), undefined),
   }),
   (spec, name, version) => workComplaint(spec, name, version) ?? pointsComplaint(spec) ?? streamComplaint(spec),
 );

@@ -14,14 +14,11 @@ import {
   REUSED_UNCERTAIN_MAX,
   type ReusedRows,
 } from '../model/reuse.ts';
-import type { Uncertain } from '../model/views.ts';
-import { id, output, range, text } from './log-shapes.ts';
+import { id, output, text, uncertainRange } from './log-shapes.ts';
 import { coveredRanges } from './range-shapes.ts';
 import { unitsUpTo } from './spending-shapes.ts';
 
 export const comparedJob: Fields<ComparedJob> = { id, coveredPoints: natural, uncertainPoints: natural };
-
-export const uncertainRange = struct<Uncertain>({ ...range, epoch: natural, worker: id, at: natural });
 
 export const reusedRows = since(
   SINCE.reuse,

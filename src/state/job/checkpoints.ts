@@ -8,9 +8,11 @@
  * Invariants: only ranges without covered points have a checkpoint · stages only grow while the code stays the same ·
  * each checkpoint refers to its blob.
  */
+
 import type { Handle } from '../../base/handle.ts';
 import type { Point } from '../../base/types.ts';
 import type { StageCheckpoint } from '../model/job-types.ts';
+import { absentHandles } from '../model/named-run.ts';
 import type { JobView } from '../model/views.ts';
 import type { FailedLeaseSplit } from './failed-lease.ts';
 import type { Lease } from './lease.ts';
@@ -33,6 +35,7 @@ export function* handlesOf(job: Pick<JobView, 'spec'> & Collected): Generator<Ha
   if (job.spec.input !== null) yield job.spec.input;
   if (job.spec.files !== undefined) yield job.spec.files;
   if (job.spec.code !== undefined) yield job.spec.code.handle;
+  yield* absentHandles(job.spec.named);
   yield* handlesOfWork(job);
 }
 

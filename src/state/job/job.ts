@@ -49,6 +49,7 @@ import type { JobCode } from '../model/job-code.ts';
 import type { Controls, JobSpec, Output, OutputSchema, StampedOutput } from '../model/job-types.ts';
 import type { Ending, Headway, TaskEnding } from '../model/lease-types.ts';
 import { isMetered } from '../model/metering.ts';
+import { absentHandles } from '../model/named-run.ts';
 import { controlsOf, toleratedPoints } from '../model/options.ts';
 import { NOTHING, OK, type Outcome, type Refusal, refused } from '../model/outcomes.ts';
 import {
@@ -209,6 +210,7 @@ export class Job implements JobView, JobImage {
     this.#failures = new JobFailures(this.#points, room);
     if (spec.input !== null) blobs.hold(spec.input.hash);
     if (spec.files !== undefined) blobs.hold(spec.files.hash);
+    for (const { hash } of absentHandles(spec.named)) blobs.hold(hash);
     if (spec.code !== undefined) blobs.hold(spec.code.handle.hash);
     if (spec.partitions !== undefined) {
       this.#partitions = new PartitionTable(newPartitions(spec.partitions, spec.start), blobs);

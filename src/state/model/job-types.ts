@@ -10,6 +10,7 @@ import type { Units } from '../../base/spending.ts';
 import type { Epoch, JobId, LogIndex, Point, Range } from '../../base/types.ts';
 import type { Annotations } from './annotations.ts';
 import type { JobCode } from './job-code.ts';
+import type { NamedRun } from './named-run.ts';
 
 /**
  * How often a point may take effect.
@@ -224,6 +225,8 @@ export interface JobSpec {
   readonly files?: Handle;
   /** The job to which this one was handed over. Absent: none. */
   readonly continuedBy?: JobId;
+  /** The named run to which the job belongs. The blobs of its absent rows are held while the job exists. Absent: none. */
+  readonly named?: NamedRun;
 }
 
 /** What a job keeps of the earlier one whose rows it reuses. */
@@ -252,6 +255,7 @@ export type ScheduledSpec = Omit<
   | 'reuses'
   | 'files'
   | 'continuedBy'
+  | 'named'
 >;
 
 /** What a Master has planned at the start of its job. */

@@ -2,7 +2,7 @@
  * JobRegistry: the jobs of the state machine in order of submission, and the eviction of finished ones.
  *
  * Open jobs are never evicted; if there are too many, new ones are rejected. Finished jobs are kept until they are too
- * old, or their namespace holds too much (job-retention.ts).
+ * old, or their namespace holds too much (job-retention.ts). The newest job of a named run does not expire by age.
  *
  * Invariants: the numbers of open and of finished jobs and the size of their metadata are bounded, and so are the
  * outputs of finished jobs.
@@ -55,6 +55,8 @@ export class JobRegistry implements FailureRoom {
   readonly #index = new JobIndex<Job>();
   /** In the order in which they finished, with the sum of the corrections of the clock since then. */
   readonly #finished = new Map<JobId, number>();
+  /** The newest job of each named run, by the key of the run. */
+  readonly #newestOfRuns = new Map<string, Job>();
   #protocol = 1;
   #limits = DEFAULT_LIMITS;
   #retention = this.#countAll();
@@ -146,6 +148,10 @@ export class JobRegistry implements FailureRoom {
     return this.#byId.get(id);
   }
 
+  newestOfRun(key: string): JobId | null {
+    return this.#newestOfRuns.get(key)?.spec.id ?? null;
+  }
+
   /** The job, to change it. */
   change(id: JobId): Job | undefined {
     const job = this.#byId.get(id);
@@ -234,8 +240,8 @@ export class JobRegistry implements FailureRoom {
   }
 
   /** The texts whose length has only a high limit for each job. */
-  #sizeOf({ spec: { metadata, submittedMetadata = '', options, points, reuses }, annotations }: Sized): number {
-    const lists = (points?.length ?? 0) + (reuses?.keys.length ?? 0) * KEPT_KEYS_BYTES;
+  #sizeOf({ spec: { metadata, submittedMetadata = '', options, points, reuses, named }, annotations }: Sized): number {
+    const lists = (points?.length ?? 0) + (reuses?.keys.length ?? 0) * KEPT_KEYS_BYTES + sizeOfNamedRun(named);
     const bytes = utf8Length(metadata) + utf8Length(submittedMetadata) + lists;
     if (this.#protocol < SINCE.clusterLimits) return bytes;
     const throttle = options.throttle === null ? 0 : utf8Length(JSON.stringify(options.throttle));
@@ -275,6 +281,15 @@ export class JobRegistry implements FailureRoom {
     this.#encoded.changed(job.place);
     this.#retention.countBytes(job, this.#sizeOf(job));
     this.#retention.countOutputs(job, job.outputCount);
+    if (job.spec.named?.isNewest) this.#makeNewest(job.spec.named.key, job);
+  }
+
+  #makeNewest(key: string, job: Job): void {
+    const previous = this.#newestOfRuns.get(key);
+    this.#newestOfRuns.set(key, job);
+    if (previous === undefined) return;
+    const named = must(previous.spec.named, 'the job of a named run has its name');
+    this.changing(previous).replaceSpec({ ...previous.spec, named: { ...named, isNewest: false } });
   }
 
   finish(id: JobId, movedMs = 0): Job {
@@ -298,9 +313,14 @@ export class JobRegistry implements FailureRoom {
       const job = this.#finishedJob(id);
       const ageMs = at - must(job.view.finishedAt, 'a finished job has a time') - movedMs;
       if (ageMs <= this.#limits.finishedDays * DAY_MS) break;
-      this.#drop(job, emit);
+      if (!job.spec.named?.isNewest) this.#drop(job, emit);
     }
     this.#retention.evict((job) => this.#drop(job, emit));
+  }
+
+  /** Evicts a finished job ahead of its time. */
+  evictJob(id: JobId, emit: Emit): void {
+    if (this.#finished.has(id)) this.#drop(this.#finishedJob(id), emit);
   }
 
   #closeGaps(): void {
@@ -323,6 +343,7 @@ export class JobRegistry implements FailureRoom {
     emit({ kind: 'job-evicted', job: id, state });
     this.#finished.delete(id);
     this.#byId.delete(id);
+    if (job.spec.named?.isNewest) this.#newestOfRuns.delete(job.spec.named.key);
     this.#index.remove(job);
     this.#order[job.place] = null;
     this.#encoded.changed(job.place);
@@ -330,6 +351,14 @@ export class JobRegistry implements FailureRoom {
     this.#retention.remove(job, this.#sizeOf(job));
     job.evicted();
   }
+}
+
+/** Each item of a list counts like a range of kept keys. */
+function sizeOfNamedRun(named: JobSpec['named']): number {
+  if (named === undefined) return 0;
+  const { tables = [], outputs = [], uncertain = [], begun = [], keys = [] } = named.absent ?? {};
+  const items = tables.length + outputs.length + uncertain.length + begun.length + keys.length;
+  return utf8Length(named.name) + utf8Length(named.rows) + items * KEPT_KEYS_BYTES;
 }
 
 function sizeOfAnnotations({ title, labels }: Annotations): number {

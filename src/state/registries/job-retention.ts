@@ -2,7 +2,8 @@
  * JobRetention: what the jobs of each namespace hold of records, metadata, outputs and errors, and which finished job goes next.
  *
  * A namespace loses jobs only while it holds more than its share of one of the four (base/pool.ts). Its job that finished
- * first goes first, but jobs with undelivered completion notices after the others. Open jobs count, and are never evicted.
+ * first goes first, but jobs with undelivered completion notices and the newest jobs of named runs go after the others.
+ * Open jobs count, and are never evicted.
  *
  * All of it follows from the jobs and the order in which they finished, so no snapshot has it.
  */
@@ -14,8 +15,8 @@ import { FINISHED_FAILURE_BYTES_MAX } from '../job/failed-ranges.ts';
 import type { Job } from '../job/job.ts';
 import { accountOf } from '../namespaces/namespace.ts';
 
-/** The part of a namespace's finished jobs that may be kept longer because of undelivered notices, to leave space for others. */
-const UNDELIVERED_SHARE = 0.5;
+/** The part of a namespace's finished jobs that may be kept longer because they are needed, to leave space for others. */
+const NEEDED_SHARE = 0.5;
 
 /**
  * The part of the limit of metadata that a namespace keeps in finished jobs when others shrink its share. Its open jobs may
@@ -143,19 +144,19 @@ export class JobRetention {
     for (let job = next(); job !== undefined; job = next()) drop(job);
   }
 
-  /** Oldest first, but those with undelivered notices last, up to a half of the share. Each is dropped before the next is asked for. */
+  /** Oldest first, but the needed ones last, up to a half of the share. Each is dropped before the next is asked for. */
   *#inEvictionOrder(account: string, helps: (job: Job) => boolean): Generator<Job, undefined> {
     const jobs = must(this.#finished.get(account), 'a namespace that can lose a job has one');
     // Mostly the oldest job is the one to evict, which needs no list of all.
     for (const job of jobs.keys()) {
-      if (hasUndelivered(job)) break;
+      if (isNeeded(job)) break;
       if (helps(job)) yield job;
     }
     const rest = [...jobs.keys()];
-    let surplus = rest.filter(hasUndelivered).length - UNDELIVERED_SHARE * this.#records.shareOf(account);
+    let surplus = rest.filter(isNeeded).length - NEEDED_SHARE * this.#records.shareOf(account);
     const first: Job[] = [];
     const last: Job[] = [];
-    for (const job of rest) (hasUndelivered(job) && surplus-- <= 0 ? last : first).push(job);
+    for (const job of rest) (isNeeded(job) && surplus-- <= 0 ? last : first).push(job);
     yield* [...first, ...last].filter(helps);
   }
 
@@ -178,6 +179,6 @@ function hasOutputs({ outputCount }: Job): boolean {
   return outputCount > 0;
 }
 
-function hasUndelivered({ view }: Job): boolean {
-  return view.untold.length > 0;
+function isNeeded({ view }: Job): boolean {
+  return view.untold.length > 0 || view.spec.named?.isNewest === true;
 }

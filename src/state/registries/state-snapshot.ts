@@ -85,12 +85,12 @@ import {
   token,
   ttlMs,
   typeName,
+  uncertainRange,
   width,
   workerLabels,
 } from '../codec/log-shapes.ts';
 import { partition, partitionFailure, rowRange, runs } from '../codec/partition-shapes.ts';
 import { coveredRanges, failedRanges, NO_FAILURES } from '../codec/range-shapes.ts';
-import { uncertainRange } from '../codec/reuse-shapes.ts';
 import { limitSpec, spent, units, unitsUpTo } from '../codec/spending-shapes.ts';
 import { columnChange, readerName, retention, slice } from '../codec/stream-shapes.ts';
 import { versions } from '../codec/version-shapes.ts';

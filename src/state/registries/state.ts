@@ -249,6 +249,7 @@ export class State {
       this.code.evicted(spec);
       const account = accountOf(namespace, this.protocol);
       if (this.protocol >= SINCE.endedJobs) this.endedJobs.add(event.job, event.state, namespace, account);
+      if (spec.named?.isNewest) this.endedJobs.add(spec.named.key, event.state, namespace, account);
     } else if (event.kind === 'task-granted') {
       const job = must(this.jobs.change(event.job), 'the job of a lease exists');
       this.#link(job, must(job.lease(event.epoch), 'a granted lease is live'));

@@ -1,4 +1,5 @@
 /** The comparison of two inputs and the copy of the answers, over blobs in memory. */
+
 import { createHash } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +14,8 @@ import { bytesOf, sourceOf } from '../../../src/data/arrow/sources.ts';
 import { batchesOf, storeRows } from '../../../src/data/blobs/task-blobs.ts';
 import { formatOf } from '../../../src/data/formats.ts';
 import { Buckets } from '../../../src/data/reuse/buckets.ts';
-import { compareRows, type EarlierJob, type NewRows, takeRows } from '../../../src/data/reuse/comparison.ts';
+import { compareRows, type EarlierJob, takeRows } from '../../../src/data/reuse/comparison.ts';
+import type { NewRows } from '../../../src/data/reuse/match-tables.ts';
 import { ANY_TABLE } from '../../../src/data/table-limits.ts';
 import { readBody } from '../../../src/http/datasets/table-bytes.ts';
 import { failureList, NO_FAILURES, rangeList } from '../../../src/state/codec/range-shapes.ts';

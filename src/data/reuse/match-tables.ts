@@ -1,0 +1,149 @@
+/**
+ * Reads a stored table and a new input side by side, and pairs their equal rows.
+ */
+
+import { randomBytes, randomUUID } from 'node:crypto';
+import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { RecordBatch } from 'apache-arrow';
+import { must } from '../../base/assert.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { Handle } from '../../base/handle.ts';
+import { inTurns, type Steps } from '../../base/steps.ts';
+import type { Point } from '../../base/types.ts';
+import type { RowTable } from '../../state/model/named-run.ts';
+import type { ArrowFile } from '../arrow/arrow-file.ts';
+import { concatBatches } from '../arrow/row-copies.ts';
+import type { BatchSource } from '../arrow/sources.ts';
+import type { ReplicatedBlobStore } from '../blobs/replicated-blob-store.ts';
+import { batchesOf } from '../blobs/task-blobs.ts';
+import { type MatchOptions, matchRows, type Stretch } from './match-rows.ts';
+import { DIGEST_WORDS, RowDigester, type Rows } from './row-digests.ts';
+
+/** Rows of each input. Their comparison then takes 900 MB. */
+export const COMPARED_ROWS_MAX = 100_000_000;
+/** Rows that are read to see how a column writes its dates. */
+const SAMPLE_ROWS = 1_000;
+
+export type Readable = Pick<ReplicatedBlobStore, 'open'>;
+
+export interface StoredTable extends RowTable {
+  readonly blobStore: Readable;
+}
+
+export interface NewRows {
+  readonly input: Handle;
+  /** Without this handle, the content of files does not count, whatever the earlier job has. */
+  readonly files?: Handle | undefined;
+  /** This has the same meaning as in a `CompareRequest`. */
+  readonly loose?: boolean | undefined;
+  readonly blobStore: Readable & Pick<ReplicatedBlobStore, 'store'>;
+  readonly spoolDir: string;
+  readonly signal: AbortSignal;
+}
+
+/** @throws PolarisError BAD_REQUEST */
+export function checkRowCount(count: number): void {
+  if (count <= COMPARED_ROWS_MAX) return;
+  throw new PolarisError('BAD_REQUEST', `inputs of more than ${COMPARED_ROWS_MAX} rows cannot be compared`);
+}
+
+export async function digesterFor(earlier: StoredTable, rows: NewRows): Promise<RowDigester> {
+  checkRowCount(Math.max(earlier.input.rows, rows.input.rows));
+  const [before, after] = await Promise.all([
+    footerOf(earlier.blobStore, earlier.input, rows.signal),
+    footerOf(rows.blobStore, rows.input, rows.signal),
+  ]);
+  const key = new Int32Array(Uint8Array.from(randomBytes(4 * DIGEST_WORDS)).buffer);
+  const samples =
+    rows.loose === true
+      ? await Promise.all([
+          sampleOf(earlier.blobStore, earlier.input, rows.signal),
+          sampleOf(rows.blobStore, rows.input, rows.signal),
+        ])
+      : null;
+  return new RowDigester([before.schema, after.schema], key, samples);
+}
+
+async function sampleOf(blobStore: Readable, handle: Handle, signal: AbortSignal): Promise<RecordBatch | undefined> {
+  for await (const batch of batchesOf(blobStore, { handle, start: 0, end: Math.min(handle.rows, SAMPLE_ROWS) }, signal))
+    return batch;
+  return undefined;
+}
+
+export async function footerOf(blobStore: Readable, handle: Handle, signal: AbortSignal): Promise<ArrowFile> {
+  let footer: ArrowFile | undefined;
+  const opened = (file: ArrowFile): void => {
+    footer = file;
+  };
+  for await (const _ of batchesOf(blobStore, { handle, start: 0, end: 0 }, signal, opened));
+  return must(footer, 'a table that was read has a footer');
+}
+
+/** Returns, for each new row, the stored row that it equals, or NO_ROW. */
+export async function matchTables(
+  earlier: StoredTable,
+  rows: NewRows,
+  digester: RowDigester,
+  options: Pick<MatchOptions, 'states' | 'excluded'>,
+): Promise<Int32Array> {
+  const { signal } = rows;
+  const read = (blobStore: Readable, handle: Handle, start = 0, end = handle.rows) =>
+    batchesOf(blobStore, { handle, start, end }, signal);
+  async function withFiles(batch: RecordBatch, start: Point, blobStore: Readable, handle?: Handle): Promise<Rows> {
+    if (handle === undefined) return { batch, files: null };
+    const batches = [];
+    for await (const files of read(blobStore, handle, start, start + batch.numRows)) batches.push(files);
+    return { batch, files: concatBatches(batches).data.children[0]! };
+  }
+  const files = earlier.files ?? undefined;
+  const [oldFiles, newFiles] = [rows.files && files, rows.loose === true ? files && rows.files : rows.files];
+  async function* stretches(): AsyncGenerator<Stretch> {
+    let start = 0;
+    for await (const [old = null, now = null] of inStep(
+      read(earlier.blobStore, earlier.input),
+      read(rows.blobStore, rows.input),
+    )) {
+      const before = old && (await withFiles(old, start, earlier.blobStore, oldFiles));
+      const after = now && (await withFiles(now, start, rows.blobStore, newFiles));
+      const digestsOf = (side: Rows | null, skipped: Uint8Array) =>
+        side === null ? new Int32Array(0) : digester.digests(side, skipped);
+      yield {
+        equalRows: () => (before && after ? digester.equalRows(before, after) : new Uint8Array(0)),
+        digests: (skipped) => [digestsOf(before, skipped), digestsOf(after, skipped)],
+      };
+      start += (old ?? now)!.numRows;
+    }
+  }
+  return matchRows(stretches(), { ...options, rows: rows.input.rows, spoolPath: spoolPath(rows), signal });
+}
+
+/** The rows of two tables, in pairs of batches of the same length. Null stands for a table that has ended. */
+async function* inStep(...tables: [BatchSource, BatchSource]): AsyncGenerator<(RecordBatch | null)[]> {
+  const sources = tables.map((table) => table[Symbol.asyncIterator]());
+  let rests: (RecordBatch | null | undefined)[] = [];
+  try {
+    for (;;) {
+      const heads: (RecordBatch | null)[] = [];
+      for (const [at, source] of sources.entries()) {
+        let head = rests[at];
+        while (head === undefined || head?.numRows === 0) head = (await source.next()).value ?? null;
+        heads.push(head);
+      }
+      const count = Math.min(...heads.map((head) => head?.numRows ?? Number.POSITIVE_INFINITY));
+      if (!Number.isFinite(count)) return;
+      yield heads.map((head) => head?.slice(0, count) ?? null);
+      rests = heads.map((head) => head?.slice(count) ?? null);
+    }
+  } finally {
+    await Promise.all(sources.map((source) => source.return?.()));
+  }
+}
+
+export function spoolPath({ spoolDir }: NewRows): string {
+  return join(spoolDir, randomUUID());
+}
+
+export function runSteps<T>(steps: Steps<T>, { signal }: NewRows): Promise<T> {
+  return inTurns(steps, () => nextTurn(undefined, { signal }));
+}
