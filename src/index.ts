@@ -121,6 +121,8 @@ export type {
   AnswersJson,
   FailuresJson,
   JobJson,
+  NamedJson,
+  NamedRequest,
   ProgressJson,
   RangeJson,
   RangesJson,

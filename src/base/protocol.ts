@@ -156,6 +156,8 @@ export const SINCE = {
   filters: 9,
   /** Options such as `taskTimeoutMs` change after the submit, and so do the fields of functions and of programs that stay. */
   settings: 9,
+  /** A job belongs to a named run, and keeps the rows of that run which its input lacks. */
+  namedRuns: 9,
 } as const;
 
 /**
