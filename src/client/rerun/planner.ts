@@ -13,7 +13,7 @@ import type { Change, Changed, Comparison, Decision, Facts, FrontEnd, PreviousJo
 interface Conventions {
   /** `again` continues a job in these states, since another caller may be waiting for it. */
   readonly againJoins: readonly PreviousJob['state'][];
-  /** A cancelled job starts over. Otherwise its partial result is printed. */
+  /** A cancelled job starts over, unless `reuse` takes its rows. Otherwise its partial result is printed. */
   readonly restartsCancelled: boolean;
   /** Changed code starts an unfinished job over, unless that repeats effects. Otherwise the user chooses. */
   readonly restartsUnfinished: boolean;
@@ -85,11 +85,12 @@ function isUnbegun({ state, done, absentRows = 0, hasEffects }: PreviousJob): bo
 }
 
 function planSameRows<Job extends PreviousJob>(facts: Facts<Job>, job: Job): Decision<Job> {
-  const { amend, canReuse, frontEnd } = facts;
+  const { amend, reuse, canReuse, frontEnd } = facts;
+  const { restartsCancelled } = CONVENTIONS[frontEnd];
   if (job.state === 'deleted') return { action: 'refuse', reason: { kind: 'deleted', job } };
   const isCancelled = job.state === 'cancelled';
-  const isRevived = isCancelled && canReuse && amend;
-  if (isCancelled && !isRevived && CONVENTIONS[frontEnd].restartsCancelled) {
+  const isRevived = isCancelled && canReuse && (amend || (reuse && restartsCancelled));
+  if (isCancelled && !isRevived && restartsCancelled) {
     return { action: 'start-over', reason: { kind: 'cancelled', job } };
   }
   const conflict = conflictOf(facts, job);
@@ -205,7 +206,7 @@ function effectOf(facts: Facts, job: PreviousJob, { kind }: Change): Effect {
       return job.hasEffects ? 'refuse' : 'start-over';
     case 'code':
     case 'opened-files':
-      return mayRestart(facts, job) ? 'start-over' : 'refuse';
+      return mayRestart({ ...facts, reuse: wantsRows(facts) }, job) ? 'start-over' : 'refuse';
     // A program reads these again for each row, so an edit has always been the way to repair it.
     case 'script':
     case 'argument-files':
