@@ -3,6 +3,7 @@
  */
 
 import { PolarisError } from '../base/errors.ts';
+import { runNameKey } from '../protocol/api/named-run.ts';
 import { hasEffects } from '../protocol/api/reuse.ts';
 import type { RunClient } from './model/host.ts';
 import { keyOf } from './model/identity.ts';
@@ -11,7 +12,7 @@ import { sourceName } from './model/previous.ts';
 import { checkReusable } from './model/reusable.ts';
 import type { Scope, Work } from './model/work.ts';
 
-type GivenFields = 'request' | 'codePaths' | 'input' | 'machines' | 'unnumbered';
+type GivenFields = 'request' | 'codePaths' | 'input' | 'machines' | 'unnumbered' | 'runName';
 type Flags = 'isAgain' | 'isAmend' | 'isReuse' | 'isDryRun';
 
 export interface WorkOptions extends Pick<Work, GivenFields | Flags> {
@@ -25,19 +26,22 @@ export interface WorkOptions extends Pick<Work, GivenFields | Flags> {
 /** @param scope null for a run in the folder. @throws PolarisError USAGE, FILE_FAILED */
 export async function describeWork(scope: Scope | null, options: WorkOptions): Promise<Work> {
   const { request, codePaths, source, input, machines, unnumbered, isAgain, isAmend, isReuse, isDryRun } = options;
+  const runName = isDryRun ? undefined : options.runName;
   const stored = input !== null || source === null || scope === null ? null : await contentOf(scope.client, source);
   const name = input?.label ?? (stored?.startsWith('dataset ') === true ? source : null);
   if (isReuse) checkReusable('--reuse', request, name !== null);
   const isLocalProgram = scope === null && request.name === 'exec' && codePaths === null;
   const versions = isLocalProgram ? await import('./versions/program-version.ts') : null;
-  const programVersion = input === null ? null : ((await versions?.programVersion(request.metadata)) ?? null);
+  const programVersion =
+    input === null && runName === undefined ? null : ((await versions?.programVersion(request.metadata)) ?? null);
   const functionsVersion = versions?.functionsVersion(request.metadata) ?? null;
   const files = await filesOf(options);
   const content = files?.content ?? input?.hash ?? stored;
-  const key = keyOf(request, content, scope?.namespace);
+  const key = runName === undefined ? keyOf(request, content, scope?.namespace) : runNameKey(runName, scope?.namespace);
   return {
     ...{ request, codePaths, key, content, input, files, programVersion, source: name && sourceName(name) },
     ...{ functionsVersion, machines, isAgain, isAmend, isReuse, isOutdated: false, isDryRun },
+    runName,
     ...(unnumbered && { unnumbered }),
   };
 }

@@ -822,7 +822,23 @@ export function commandsOf(version: number): readonly Command[] {
     .filter(({ kind }) => version >= (SINCE[kind] ?? 1))
     .map((command) => (version === 1 ? command : withNewFields(version, command)))
     .map((command) => (version < 6 ? command : withFieldsOf6(command)))
-    .map((command) => (version < 8 ? command : withFieldsOf8(command)));
+    .map((command) => (version < 8 ? command : withFieldsOf8(command)))
+    .map((command) => (version < 9 ? command : withNamedRun(command)));
+}
+
+function withNamedRun(command: Command): Command {
+  if (command.kind !== 'submit-job') return command;
+  const { handle } = OUTPUTS[0]!;
+  const absent = {
+    tables: [{ input: handle, files: handle }],
+    outputs: [{ start: 0, end: 2, handle }],
+    uncertain: [{ start: 2, end: 3, epoch: 5, worker: 'w1', at: AT }],
+    begun: [{ start: 3, end: 4 }],
+    keys: KEPT_KEYS,
+    stamp: 7,
+  };
+  const named = { name: 'mails', key: JOB_2, rows: '1f', previous: JOB_1, isAgain: false, isNewest: true, absent };
+  return { ...command, spec: { ...command.spec, named } };
 }
 
 function withFieldsOf8(command: Command): Command {

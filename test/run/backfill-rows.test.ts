@@ -40,6 +40,18 @@ describe('a backfill', needs('postgres'), () => {
     expect(Number(busiest?.['count'])).toBeLessThanOrEqual(500);
   });
 
+  test('runs once under each name, also from another folder and with --catch-up', async () => {
+    await db.query('CREATE TABLE named (id int PRIMARY KEY, n int); INSERT INTO named VALUES (1, 0)');
+    const dir = testDirectory();
+    await backfill(dir, 'named', '--run-name', 'one');
+    await backfill(dir, 'named', '--run-name', 'two');
+    await db.query('INSERT INTO named VALUES (2, 0)');
+    expect(await backfill(testDirectory(), 'named', '--run-name', 'one', '--catch-up')).toMatchObject({ exit: 0 });
+    const changed = await backfill(dir, 'named', `statement=UPDATE named SET n = 9 ${RANGE}`, '--run-name', 'two');
+    expect(changed.stderr).toContain('this command has another statement');
+    expect(await db.query('SELECT n FROM named ORDER BY id')).toEqual([{ n: '2' }, { n: '1' }]);
+  });
+
   test('catches up with a UUID right behind the largest one of its plan', async () => {
     const row = (head: string) => `('${head.padEnd(32, '0')}', 0)`;
     await db.query(`CREATE TABLE v (id uuid PRIMARY KEY, n int); INSERT INTO v VALUES ${row('018')}, ${row('019')}`);

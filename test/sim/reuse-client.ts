@@ -3,13 +3,15 @@
  * job some time before its submit, while other requests resume, retry or take over the same job.
  *
  * Checked: a job reuses exactly what the earlier one had covered at its hand-over · a job is continued by at most one job, and gets no
- * lease afterwards · a reused point is not leased.
+ * lease afterwards · a reused point is not leased · the jobs of a named run form one chain.
  */
+
 import { v4 as uuidv4 } from 'uuid';
 import { must } from '../../src/base/assert.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import { SINCE } from '../../src/base/protocol.ts';
 import type { JobId, Range } from '../../src/base/types.ts';
+import { runNameKey } from '../../src/protocol/api/named-run.ts';
 import type { Change } from '../../src/state/commands/table.ts';
 import { UNKNOWN } from '../../src/state/model/code-versions.ts';
 import type { JobSpec } from '../../src/state/model/job-types.ts';
@@ -38,6 +40,8 @@ export class ReuseClient {
   readonly #successors = new Map<JobId, JobId>();
   /** By job: the points that no lease may have, unless they were uncertain. */
   readonly #reused = new Map<JobId, ReusedRows>();
+  /** By the key of a named run: its newest job. */
+  readonly #newest = new Map<string, JobId>();
   #isOn = true;
 
   constructor(world: World, prng: Prng, client: Client) {
@@ -62,7 +66,8 @@ export class ReuseClient {
 
   #act(random: number): void {
     const hasRoom = this.#jobs.length < JOBS_MAX;
-    if (this.#jobs.length === 0 || (random < 0.1 && hasRoom)) return this.#submit(this.#newSpec());
+    if (this.#jobs.length === 0 || (random < 0.1 && hasRoom))
+      return this.#submit(this.#sometimesNamed(this.#newSpec()));
     const spec = must(this.#jobs.at(-1 - this.#prng.integer(0, Math.min(2, this.#jobs.length))), 'a job');
     const { id } = spec;
     if (random < 0.4) return this.#change({ kind: 'control-job', id, action: 'pause' });
@@ -82,6 +87,12 @@ export class ReuseClient {
     };
   }
 
+  #sometimesNamed(spec: JobSpec): JobSpec {
+    if (this.#world.auditor.table.protocol < SINCE.namedRuns || spec.end % 2 === 0) return spec;
+    const run = { name: spec.id, key: runNameKey(spec.id), rows: 'rows' };
+    return { ...spec, named: { ...run, previous: null, isAgain: false, isNewest: true, absent: null } };
+  }
+
   /** The rows are unchanged, so each keeps its point and its key. */
   #continue(earlier: JobSpec): void {
     const { table } = this.#world.auditor;
@@ -92,7 +103,8 @@ export class ReuseClient {
     const keys = [{ start: 0, end: earlier.end, job: earlier.id, from: 0 }];
     const reuses = { job: earlier.id, points: coveredPoints - uncertainPoints, reexecuted: 0, keys };
     const end = earlier.end + this.#prng.integer(0, 2) * this.#prng.integer(0, 10);
-    const spec = { ...earlier, id: uuidv4({ random: this.#prng.bytes(16) }), end, reuses };
+    const named = earlier.named && { named: { ...earlier.named, previous: earlier.id } };
+    const spec = { ...earlier, ...named, id: uuidv4({ random: this.#prng.bytes(16) }), end, reuses };
     const reused = { coverage, uncertain, outputs: [], versions: UNKNOWN, spent, handOver };
     this.#world.scheduler.after(this.#prng.next() * COMPARISON_MS_MAX, () => this.#submit(spec, reused));
   }
@@ -124,6 +136,7 @@ export class ReuseClient {
     if (command?.kind === 'submit-job' && command.reused !== undefined && outcome.kind === 'created') {
       this.#tookOver(command.spec, command.reused);
     }
+    if (command?.kind === 'submit-job' && outcome.kind === 'created') this.#followed(command.spec);
     for (const event of events) {
       if (event.kind !== 'task-granted') continue;
       const successor = this.#successors.get(event.job);
@@ -132,6 +145,14 @@ export class ReuseClient {
       const isReused = (this.#reused.get(event.job)?.coverage.extentIn(task).count ?? 0) > 0;
       expectThat(!isReused, () => `epoch ${event.epoch} of job ${event.job} has a reused point`);
     }
+  }
+
+  #followed({ id, named }: JobSpec): void {
+    if (named === undefined) return;
+    const newest = this.#newest.get(named.key) ?? null;
+    expectThat(named.previous === newest, () => `job ${id} follows ${named.previous}, but its run was at ${newest}`);
+    this.#newest.set(named.key, id);
+    this.#world.trace.count('reuse: under a name');
   }
 
   #tookOver({ id, reuses }: JobSpec, reused: ReusedRows): void {

@@ -83,7 +83,7 @@ export function newJobText(
   const { reason, repeated } = decision;
   switch (reason.kind) {
     case 'again':
-      return null;
+      return facts.isNamed ? forgottenText(facts) : null;
     case 'first-run':
       return facts.reuse ? 'no earlier job of this command is known, so all rows run' : null;
     case 'concurrent':
@@ -105,6 +105,16 @@ export function newJobText(
     default:
       return unreachable(reason);
   }
+}
+
+/** `--again` with a few rows also drops the other rows of the name, which the user may not expect. */
+function forgottenText({ own, otherRows }: Facts<RunJob>): string | null {
+  const job = own ?? otherRows[0];
+  if (job === undefined || (job === own && !job.absentRows)) return null;
+  const rows = job.done + job.uncertain + (job.absentRows ?? 0);
+  return rows === 0
+    ? null
+    : `--again starts the run over, so it forgets all its rows (${countOf(rows)}), also those of other inputs`;
 }
 
 function restartText({ job, change }: Changed<RunJob>, facts: Facts<RunJob>, request: Submission): string | null {
@@ -163,12 +173,13 @@ function changeText({ kind, names = [] }: Change): string {
 }
 
 function conflictText({ job: { json }, change }: Changed<RunJob>, request: Submission): string {
-  const { id, code, options, progress } = json;
+  const { id, code, options, progress, named } = json;
+  const absent = named?.absentRows ? `, beside ${countOf(named.absentRows)} of earlier inputs` : '';
   const [before, now] = [code?.version ?? '', request.code?.version ?? ''].map(shortVersion);
   const versions = change.kind === 'code' ? ` from ${before} to ${now}` : '';
   const subject =
     change.kind !== 'code' || options.delivery === 'at-least-once' ? 'job' : `the ${options.delivery} job`;
-  return `${changeText(change)}${versions}, and ${subject} ${id} has ${countOf(progress.done)} of ${pointsOf(progress.total)} done`;
+  return `${changeText(change)}${versions}, and ${subject} ${id} has ${countOf(progress.done)} of ${pointsOf(progress.total)} done${absent}`;
 }
 
 function conflictAdvice({ kind }: Change): string {

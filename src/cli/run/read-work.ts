@@ -7,6 +7,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { SCRIPT_FILE } from '../../client/code/code-source.ts';
 import { isResultName } from '../../protocol/api/job-tables.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
+import { checkRunName } from '../../protocol/api/named-run.ts';
 import { countOf } from '../../protocol/api/point-names.ts';
 import { stdoutOf } from '../../protocol/api/program-result.ts';
 import { describeWork } from '../../run/describe-work.ts';
@@ -41,6 +42,7 @@ export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null)
   const id = textOf(args, 'id')?.toLowerCase();
   if (id !== undefined && isAgain) throw new PolarisError('USAGE', '--again needs a new id: leave out --id');
   if (id !== undefined && !UUID_V4.test(id)) throw new PolarisError('USAGE', '--id must be a UUIDv4');
+  const runName = runNameOf(args);
   checkOperands(args);
   const line = await programLineOf(io, args);
   const { args: named, lists } = line;
@@ -69,6 +71,7 @@ export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null)
     return await describeWork(scope, {
       ...{ request, codePaths, source, input, machines, isAgain, isAmend, isReuse, isDryRun },
       ...(numbered !== typed && { unnumbered: () => withDefaults(typed) }),
+      runName,
       fileTemplates: [named['files'] ?? []].flat().map(String),
       readLines: (bytes) => readInput({ ...io, stdin: () => bytes }, {}, '-'),
     });
@@ -76,6 +79,16 @@ export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null)
     await input?.dispose();
     throw thrown;
   }
+}
+
+/** @throws PolarisError USAGE */
+function runNameOf(args: CliArguments): string | undefined {
+  if (args['run-name'] === undefined) return undefined;
+  const name = textOf(args, 'run-name') ?? '';
+  checkRunName(name);
+  if (args['id'] !== undefined)
+    throw new PolarisError('USAGE', '--run-name needs a new id for each job: leave out --id');
+  return name;
 }
 
 /** @throws PolarisError USAGE */
@@ -157,7 +170,7 @@ export async function formerMetadataOf(
   work: Work,
 ): Promise<NonNullable<Submission['metadata']> | null> {
   const words = [args['fields'] ?? []].flat().map(String);
-  if (work.isAgain || !words.some((word) => FIRST_INDEX.test(word))) return null;
+  if (work.isAgain || work.runName !== undefined || !words.some((word) => FIRST_INDEX.test(word))) return null;
   const { withoutLists } = await import('../job/request/fields.ts');
   return withoutLists(work.request.metadata ?? {}, words);
 }

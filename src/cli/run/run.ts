@@ -24,6 +24,11 @@ export const run: CliCommand = {
       .options({
         ...REQUEST_OPTIONS,
         ...SUBMIT_OPTIONS,
+        'run-name': {
+          type: 'string',
+          requiresArg: true,
+          describe: 'Name of the run; a row that is done under it does not run again',
+        },
         again: { type: 'boolean', default: false, describe: 'Start anew, although the command has run before' },
         amend: {
           type: 'boolean',

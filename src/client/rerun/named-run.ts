@@ -13,6 +13,8 @@ const LISTED_JOBS_MAX = 100;
 /** A client that has lost a race joins the winner's job or is refused, unless that job has ended already. */
 const ATTEMPTS_MAX = 3;
 
+const NEEDS_UPGRADE = 'this cluster does not know named runs; nothing ran. Upgrade all its members first';
+
 interface JobLister {
   list(options: { readonly labels: Labels; readonly limit: number }): Promise<readonly JobJson[]>;
 }
@@ -28,6 +30,7 @@ export async function withNewestJob<T>(
     try {
       return await use(newest);
     } catch (thrown) {
+      if (isFromOlderNode(thrown)) throw new PolarisError('NOT_UNDERSTOOD', NEEDS_UPGRADE, { cause: thrown });
       const isConflict = thrown instanceof PolarisError && thrown.code === 'SPEC_CONFLICT';
       if (!isConflict || attempt === ATTEMPTS_MAX) throw thrown;
       const winner = await newestJob(client, name);
@@ -35,6 +38,11 @@ export async function withNewestJob<T>(
       newest = winner;
     }
   }
+}
+
+/** Releases up to protocol version 8 refuse the field as unknown. */
+function isFromOlderNode(thrown: unknown): boolean {
+  return thrown instanceof PolarisError && thrown.code === 'BAD_REQUEST' && thrown.detail.includes('"named"');
 }
 
 async function newestJob(client: JobLister, name: string): Promise<JobJson | null> {

@@ -174,6 +174,14 @@ export class BlobReconciler {
     return { pulled, deleted, condemned: await this.#condemn(garbage), dropped: await this.#dropExpired() };
   }
 
+  /** Ends the rounds, and deletes unreferenced copies without a grace period, for a node that runs too briefly to see one end. */
+  async collectNow(): Promise<void> {
+    await this.stop();
+    const entries = await this.#copies();
+    const { garbage } = await this.#deleteCondemned(entries, 0);
+    if ((await this.#condemn(garbage)) > 0) await this.#deleteCondemned(entries);
+  }
+
   /** Null when the last listing is recent enough. */
   async #listIfDue(): Promise<BlobEntry[] | null> {
     const { api, clock, isShared } = this.#options;
@@ -236,8 +244,9 @@ export class BlobReconciler {
   /** Deletes condemned copies, and returns the blobs that have been unreferenced for long enough to be condemned. */
   async #deleteCondemned(
     entries: readonly Pick<BlobEntry, 'hash' | 'stamp'>[],
+    graceMs = this.#options.graceMs ?? BLOB_GRACE_MS,
   ): Promise<{ readonly deleted: number; readonly garbage: readonly BlobHash[] }> {
-    const { api, clock, graceMs = BLOB_GRACE_MS } = this.#options;
+    const { api, clock } = this.#options;
     const checked = await readLocalState(api, (table) =>
       entries.map(({ hash, stamp }) => ({
         hash,

@@ -46,7 +46,7 @@ export async function clusterBackend(host: RunHost, settings: Settings): Promise
       ]);
       // The jobs of earlier releases have no label.
       const others = recent.filter(({ labels, input }) => INPUT_LABEL in labels || isInputName(input?.dataset ?? ''));
-      const jobs = new Map([...named, ...others].map((job) => [job.id, job]));
+      const jobs = new Map([...named, ...others].filter((job) => job.named === undefined).map((job) => [job.id, job]));
       return {
         jobs: Array.from(jobs.values(), (job) => ({
           job,

@@ -93,8 +93,8 @@ function runIdOf({ request, key }: Work): string {
 }
 
 /** Equal for commands that differ only in the content of their input. */
-function commandOf({ request, input, isDryRun }: Work): string | undefined {
-  return input === null || isDryRun ? undefined : keyOf(request, `from ${input.label}`);
+function commandOf({ request, input, isDryRun, runName }: Work): string | undefined {
+  return input === null || isDryRun || runName !== undefined ? undefined : keyOf(request, `from ${input.label}`);
 }
 
 async function openEngine(
@@ -115,6 +115,7 @@ async function openEngine(
     ...{ id, folder, settings, signal },
     note: isDryRun ? null : noteOf(work),
     command: commandOf(work),
+    name: work.runName ?? work.partOfRun,
     slots: remote === undefined ? localSlots(host, request, cores) : Math.max(remote.slotsMin, cores),
     again: isAgain,
     reuses: work.isReuse,

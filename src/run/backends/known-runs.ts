@@ -90,6 +90,7 @@ export function runsOfFolder(host: RunHost, folder: RunFolder): KnownRuns {
 }
 
 /** Equal for runs that may differ only in their fields: the table of a backfill, or else the job type with its input or range. */
-export function noteOf({ request, content }: Work): string {
+export function noteOf({ request, content, runName }: Work): string {
+  if (runName !== undefined) return tableOf(request) ?? 'named';
   return tableOf(request) ?? `rows ${keyOf({ ...request, metadata: {} }, content)}`;
 }

@@ -40,7 +40,7 @@ export async function askDatabase(invocation: Invocation, known: readonly JobJso
   ];
   const ask: FenceQuestion = {
     ...commandMarkOf(invocation),
-    otherKeys,
+    otherKeys: work.runName === undefined ? otherKeys : [],
     fields: fieldsHash(fields),
     statements: [fields['statement']].flat().filter((statement) => typeof statement === 'string'),
     takesTwin: work.isAmend || work.after !== undefined,
@@ -60,11 +60,15 @@ export async function askDatabase(invocation: Invocation, known: readonly JobJso
   }
 }
 
-export function commandMarkOf({ backend, work: { request, content } }: Invocation): CommandMark {
+export function commandMarkOf({ backend, work: { request, content, key, runName } }: Invocation): CommandMark {
   const { start = null, end = null, points = null, id = null, metadata = {}, options = {}, code } = request;
   return {
-    key: keyOf(request, content, backend.scope?.namespace),
-    range: derivedId('range of a backfill', JSON.stringify([start, end, points, content, id])),
+    key: runName === undefined ? keyOf(request, content, backend.scope?.namespace) : key,
+    // The same backfill under another name is no twin.
+    range: derivedId(
+      'range of a backfill',
+      JSON.stringify([start, end, points, content, runName === undefined ? id : key]),
+    ),
     code: code?.version ?? null,
     isFenced: metadata['statement'] !== undefined && (options.delivery ?? 'exactly-once') === 'exactly-once',
   };

@@ -89,9 +89,12 @@ export async function statusOf(invocation: Invocation, jobs: readonly JobJson[])
 export class RunOfOtherDatabase extends Error {}
 
 /** Before a new job. @throws RunOfOtherDatabase; PolarisError JOB_NOT_FOUND */
-function refuseChangeOfNothing({ adopted, isAmend, source, catchUp }: Work, unfinished: RecordedJob | null): void {
+function refuseChangeOfNothing(
+  { adopted, isAmend, source, catchUp, runName }: Work,
+  unfinished: RecordedJob | null,
+): void {
   if (adopted !== undefined) throw new RunOfOtherDatabase();
-  if (!isAmend || source !== null) return;
+  if (!isAmend || source !== null || runName !== undefined) return;
   if (unfinished === null) throw new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
   if (catchUp !== undefined) {
     const way = `run polaris job set ${unfinished.job} statement='…' where that job began, then the command as it was`;

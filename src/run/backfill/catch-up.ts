@@ -85,5 +85,7 @@ function roundAfter(job: JobJson, { adopted: _, formerKeys: __, ...work }: Work,
   return {
     ...{ ...work, request, key: keyOf(request, null, scope?.namespace), after: { edge: rows.edge, key } },
     ...{ isAgain: false, isAmend: false, isOutdated: false },
+    runName: undefined,
+    partOfRun: work.runName ?? work.partOfRun,
   };
 }

@@ -80,6 +80,7 @@ export async function openRun(host: RunHost, options: RunOptions): Promise<OpenR
   const own = { id, expectedType, expectsWorkers: options.expectsWorkers, earlierNode: () => other };
   const node = await takeNode(host, { ...nodeOptions, ...own }, options.signal);
   const stop = async (): Promise<void> => {
+    if (name !== undefined) await collectGarbage(host, node);
     await node.stop((jobs) => {
       if (jobs.length === 0 || isTemporary) discard(folder, id);
     });
@@ -177,6 +178,17 @@ function refuseCleanedUp(folder: RunFolder, id: string): void {
     'RUN_REMOVED',
     `this command was ${last.state} at ${last.finishedAt}, and its result was cleaned up; nothing ran`,
   );
+}
+
+/** A named run is never emptied, so it deletes the data of its evicted jobs. An interrupted run stops without that delay. */
+async function collectGarbage(host: RunHost, node: PrivateNode): Promise<void> {
+  const [newest] = node.jobs();
+  if (newest?.named?.isNewest !== true || newest.finishedAt === null) return;
+  try {
+    await node.started.data.copies?.reconciler.collectNow();
+  } catch (thrown) {
+    host.notify({ kind: 'clean-up-failed', error: errorText(thrown) });
+  }
 }
 
 /** The run itself has succeeded, so a failure is only a warning. */

@@ -17,6 +17,8 @@ export const PROGRAM_LABEL = 'polaris-program';
 export const SEVERAL_PROGRAMS = 'several';
 /** Has the version of the exported functions of bash with which a local job has last run. */
 export const FUNCTIONS_LABEL = 'polaris-functions';
+/** Has a digest of the fields and the code that the user of a named run has last accepted. */
+export const COMMAND_LABEL = 'polaris-command';
 /** Has a text such as `19 by ID`: that job had done so many of the rows, which this one has run again. */
 export const DONE_BEFORE_LABEL = 'polaris-done-before';
 

@@ -15,6 +15,10 @@ export interface Work {
   readonly codePaths: CodePaths | null;
   /** Equal for commands that are the same run. */
   readonly key: string;
+  /** The value of `--run-name`. The key then follows from it alone. */
+  readonly runName?: string | undefined;
+  /** A later round of `--catch-up` is found by its id, but is kept and removed with the run of this name. */
+  readonly partOfRun?: string | undefined;
   /** Set if `key` is that of a run which began with other fields: its job, and the key that the command has by itself. */
   readonly adopted?: { readonly job: string; readonly ownKey: string };
   /** The keys that the command had before dots made lists. The database of a backfill may know a job by one of them. */

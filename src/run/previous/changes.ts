@@ -67,7 +67,7 @@ export async function fieldChanges(
   return named(wasRefused ? 'refused-token' : 'token', names);
 }
 
-async function codeChanges(work: Work, stored: StoredJob): Promise<Change[]> {
+export async function codeChanges(work: Work, stored: StoredJob): Promise<Change[]> {
   const { job, run } = stored;
   return [
     ...flagged('code', hasOtherCode(job, work.request.code)),
@@ -79,7 +79,8 @@ async function codeChanges(work: Work, stored: StoredJob): Promise<Change[]> {
 
 /** A missing file that was supplied before the job finished is a repair. `--reuse` promises present answers, so it counts that, too. */
 async function openedFiles({ isReuse }: Work, { job, run }: StoredJob): Promise<readonly string[]> {
-  if (run === null || job.code === undefined || job.progress.done === 0) return [];
+  const keptRows = job.progress.done + (job.named?.absentRows ?? 0);
+  if (run === null || job.code === undefined || keptRows === 0) return [];
   const finishedAtMs = isContinuable(job) ? Infinity : Date.parse(job.finishedAt ?? '');
   return changedOpenedFiles(run, job.id, isReuse ? 0 : finishedAtMs);
 }
@@ -113,7 +114,7 @@ function misreadSyntax({ source, request }: Work, { job, run }: StoredJob): read
   return syntax !== undefined && isShDash() ? [syntax] : [];
 }
 
-function deliveryChange({ request }: Work, { options: { delivery } }: JobJson): Change[] {
+export function deliveryChange({ request }: Work, { options: { delivery } }: JobJson): Change[] {
   return flagged('delivery', (request.options?.delivery ?? delivery) !== delivery);
 }
 

@@ -20,6 +20,8 @@ import { historyOf, isSameJob, isSuperseded, type SimilarJob, similarJobs } from
 
 /** Returns the work with the key of its run, and with its previous jobs. @throws RunRefused */
 export async function findPrevious(host: RunHost, backend: Backend, work: Work): Promise<Work> {
+  // All jobs of a name are in one node, so the facts are gathered once that is open.
+  if (work.runName !== undefined) return work;
   const { runs, scope } = backend;
   const stored = await withStoredKey(host, backend, work);
   if (work.isAgain) return stored ?? work;

@@ -45,7 +45,7 @@ export function similarJobs(work: Compared, namespace: string | undefined, jobs:
 
 function similarityOf(work: Compared, namespace: string | undefined, job: JobJson): SimilarJob | null {
   const { request, content } = work;
-  if (job.name !== request.name || job.options.dryRun) return null;
+  if (job.name !== request.name || job.options.dryRun || job.named !== undefined) return null;
   const submitted = { ...request, metadata: submittedFields(job) };
   // The job of a second database has the key of the command that was amended in the first.
   const keys = [keyOfJob(job), runMarkOf(job)?.key];

@@ -11,10 +11,12 @@ import { randomUUID } from 'node:crypto';
 import { derivedId } from '../../base/derived-id.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { drive } from '../../client/rerun/driver.ts';
-import type { Keep, Reuse, StartOver } from '../../client/rerun/facts.ts';
+import type { Facts, Keep, Reuse, StartOver } from '../../client/rerun/facts.ts';
+import { withNewestJob } from '../../client/rerun/named-run.ts';
 import { isWanted, plan } from '../../client/rerun/planner.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isEarlierProgress } from '../../protocol/api/sink-text.ts';
+import { commandMarkOf } from '../backfill/ask-database.ts';
 import type { BackfillStatus } from '../backfill/backfill-start.ts';
 import { inThisDatabase, refuseSecondBackfill, statusOf, takenOver, withRunMark } from '../backfill/backfill-start.ts';
 import { tableOf } from '../backfill/backfills.ts';
@@ -29,9 +31,11 @@ import { defaultOptions } from '../model/submission.ts';
 import type { Work } from '../model/work.ts';
 import { ownJob } from '../previous/changes.ts';
 import { factsOf } from '../previous/find-previous.ts';
+import { factsUnderName } from '../previous/named-job.ts';
 import { acceptOpenedFiles } from '../versions/opened-files.ts';
 import { changeFields } from './change-fields.ts';
 import { continueJob, waitsForOthers } from './continue-job.ts';
+import { acceptCommand, namedRequest, refuseChangedTakeover } from './named-start.ts';
 import { compareRows, submitReusing } from './reuse-rows.ts';
 import { renewProgramLabel, withOwnLabels } from './run-labels.ts';
 
@@ -44,10 +48,51 @@ type NewJob = Reuse<RunJob> | StartOver<RunJob>;
 
 /** @throws RunRefused; as `statusOf` and a submit */
 export async function startJob(invocation: Invocation): Promise<Start> {
-  const { host, backend, engine, work } = invocation;
+  const { backend, engine, work } = invocation;
+  const { runName } = work;
+  if (runName !== undefined)
+    return withNewestJob(engine.client, runName, (newest) => startNamed(invocation, runName, newest));
   const status = await statusOf(invocation, engine.isNew === true ? [] : await jobsOf(engine.client, work));
-  for (const job of status.elsewhere) await pauseIfPossible(engine.client, job);
   const facts = factsOf(work, status.newest === undefined ? null : await ownJob(backend, work, status.newest));
+  return act(invocation, status, facts, work.request);
+}
+
+async function startNamed(invocation: Invocation, name: string, newest: JobJson | null): Promise<Start> {
+  const { work } = invocation;
+  const status = await statusUnderName(invocation, newest);
+  refuseChangedTakeover(status);
+  const facts = await factsUnderName(invocation, status.newest);
+  // The planner keeps a job with changes only if they are accepted, and the job then takes them all.
+  const hasChanges = facts.own !== null && facts.own.changes.length > 0;
+  const amending = { ...invocation, work: { ...work, isAmend: work.isAmend || hasChanges } };
+  const start = await act(amending, status, facts, namedRequest(work, name, newest));
+  if (hasChanges && start.how !== 'new') await acceptCommand(invocation, start.job);
+  return start;
+}
+
+/** A name has one job that counts, but that of a backfill has one for each database. */
+async function statusUnderName(invocation: Invocation, newest: JobJson | null): Promise<BackfillStatus> {
+  const { engine, work } = invocation;
+  if (work.request.name === 'sql' && (newest === null || newest.name === 'sql')) {
+    const jobs = await jobsOf(engine.client, work);
+    return statusOf(
+      invocation,
+      jobs.filter(({ name, deleted }) => name === 'sql' || deleted),
+    );
+  }
+  const status = await statusOf(invocation, []);
+  return newest === null ? status : { ...status, newest, known: [newest], lost: null };
+}
+
+/** @param newRequest is submitted if the planner decides on a new job */
+async function act(
+  invocation: Invocation,
+  status: BackfillStatus,
+  facts: Facts<RunJob>,
+  newRequest: Submission,
+): Promise<Start> {
+  const { host, engine, work } = invocation;
+  for (const job of status.elsewhere) await pauseIfPossible(engine.client, job);
   const driveWith = (request: Submission): Promise<Start> =>
     drive(facts, {
       compare: (job) => compareRows(invocation, job, request, isWanted(facts, job)),
@@ -61,7 +106,9 @@ export async function startJob(invocation: Invocation): Promise<Start> {
     });
   // A job that exists has its input, so a large one is not uploaded again.
   const needsInput = ['compare', 'reuse', 'start-over'].includes(plan(facts).action);
-  const start = await (needsInput ? withRequest(engine, work, driveWith) : driveWith(work.request));
+  const start = await (needsInput
+    ? withRequest(engine, { ...work, request: newRequest }, driveWith)
+    : driveWith(work.request));
   return { ...start, hidesTruncate: start.how !== 'new' && status.answer?.hidesTruncate === true };
 }
 
@@ -98,7 +145,7 @@ async function replaceJobs(
   const [{ host, engine }, { known, lost }] = [invocation, status];
   // The previous jobs are cancelled only once the new one is accepted.
   for (const job of known) await pauseIfPossible(engine.client, job);
-  const job = await withNewId(invocation.work, status, (id) =>
+  const job = await withNewId(invocation, status, (id) =>
     submitJob(invocation, decision, { ...withRunMark(invocation, status, id, request), id }),
   );
   forwardWarnings(host, job);
@@ -135,11 +182,15 @@ function laterId(key: string, id: string = randomUUID()): string {
  * `--again` never do, since a receiver would take their idempotency keys for repetitions.
  */
 async function withNewId(
-  { key, request, isAgain, isOutdated }: Work,
+  invocation: Invocation,
   { newest: last, elsewhere, lost, answer }: BackfillStatus,
   submit: (id: string) => Promise<JobJson>,
 ): Promise<JobJson> {
+  const { key, request, isAgain, isOutdated, runName } = invocation.work;
   if (lost !== null) return submit(lost.job);
+  // A name that was removed must not get its former idempotency keys. The leader accepts only one of two such submits.
+  const isFenced = tableOf(request) !== null && commandMarkOf(invocation).isFenced;
+  if (runName !== undefined && !isFenced) return submit(laterId(key));
   // Two machines that have the same change submit the same job.
   if (!isAgain && last !== undefined)
     return submit(laterId(key, derivedId('changed code', `${last.id} ${request.code?.version}`)));

@@ -95,12 +95,14 @@ export function submitReusing(
         `job ${job.id} has meanwhile done rows that have changed, and was paused; nothing ran. Add --reuse to run the changed rows and the rest`,
       );
     }
-    const options = isUnfinished(stopped) ? continuedOptions(invocation, stopped) : request.options;
+    const options = isUnfinished(stopped)
+      ? continuedOptions(invocation, stopped)
+      : successorOptions(invocation, stopped, request);
     await engine.inherit?.(job, must(request.id, 'the id is chosen first'));
     return submit({
       ...request,
       ...(options && { options }),
-      ...(job.comparison?.isLoose && { loose: true }),
+      ...(job.comparison?.isLoose && request.named === undefined && { loose: true }),
       reuse: job.id,
     });
   });
@@ -119,6 +121,13 @@ async function stop({ signal }: Invocation, client: RunClient, id: string): Prom
     job = await client.show(id);
   }
   return job;
+}
+
+/** A named run keeps its delivery, even if a later command leaves it out. */
+function successorOptions({ engine, work }: Invocation, job: JobJson, request: Submission): SubmitOptions | undefined {
+  if (work.runName === undefined) return request.options;
+  const options = { ...work.request.options, delivery: job.options.delivery };
+  return { ...defaultOptions({ ...request, options }, engine.cores), ...options };
 }
 
 /** As when a job is continued, what the command leaves out stays as it is. */

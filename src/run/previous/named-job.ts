@@ -1,0 +1,71 @@
+/**
+ * Gathers the facts about the job of a named run. The name has found that job, so all that differs from it is a change.
+ */
+import { derivedId } from '../../base/derived-id.ts';
+import type { Change, ChangeKind, Facts } from '../../client/rerun/facts.ts';
+import { namedFacts } from '../../client/rerun/named-run.ts';
+import type { FieldDifference } from '../../protocol/api/job-fields.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { isUnfinished } from '../../protocol/api/reuse.ts';
+import { isFunction } from '../../state/model/job-code.ts';
+import { stoppedAtCredentials } from '../backends/refused-token.ts';
+import { differencesOf, isAmendable, namesOf, needsConsent } from '../model/amendments.ts';
+import type { Invocation } from '../model/backend.ts';
+import { keyOf } from '../model/identity.ts';
+import { COMMAND_LABEL, type RunJob, type StoredJob } from '../model/previous.ts';
+import type { Work } from '../model/work.ts';
+import { codeChanges, deliveryChange, runJob } from './changes.ts';
+import { factsOf } from './find-previous.ts';
+
+/** The time of a file proves no change, and the leader compares the digests of `--files` with the rows. */
+const IGNORED: readonly ChangeKind[] = ['argument-files', 'file-digests'];
+
+export async function factsUnderName(invocation: Invocation, job: JobJson | undefined): Promise<Facts<RunJob>> {
+  const { backend, work } = invocation;
+  const facts = factsOf(work, null);
+  if (job === undefined) return { ...facts, isNamed: true };
+  const stored = { job, run: backend.scope === null ? work.key : null, isSameSource: true };
+  const hasRows =
+    job.input !== null && job.progress.total === job.input.handle.rows && job.options.delivery !== 'exactly-once';
+  const canReuse = facts.canReuse && hasRows;
+  const changes = work.isAgain || job.deleted === true ? [] : await changesOf(invocation, stored, canReuse);
+  const isComparable = hasRows && work.source !== null;
+  const previous: RunJob = { ...runJob(stored, changes), ...(!isComparable && { comparison: null }) };
+  return { ...facts, canReuse, ...namedFacts(previous, rowsDigest(work)) };
+}
+
+export function rowsDigest({ content, request: { start, end, points, from } }: Work): string {
+  return derivedId('rows of a run', JSON.stringify([content, start, end, points, from]));
+}
+
+export function commandDigest({ request }: Work): string {
+  return keyOf({ name: request.name, metadata: request.metadata ?? {} }, request.code?.version ?? null);
+}
+
+async function changesOf(invocation: Invocation, stored: StoredJob, canReuse: boolean): Promise<Change[]> {
+  const { work } = invocation;
+  const { job } = stored;
+  const areFunctions = canReuse && isFunction(job.code) && isFunction(work.request.code?.manifest);
+  if (job.name !== work.request.name && !areFunctions) return [{ kind: 'fixed-fields', names: ['job type'] }];
+  const isAccepted = job.labels[COMMAND_LABEL] === commandDigest(work);
+  const ofCode = (await codeChanges(work, stored)).filter(({ kind }) => !IGNORED.includes(kind));
+  return [
+    ...deliveryChange(work, job),
+    ...(isAccepted ? [] : await fieldChanges(invocation, job, areFunctions)),
+    ...ofCode.filter(({ kind }) => kind !== 'code' || !isAccepted),
+  ];
+}
+
+/** @param takesParams the rows would go into a new job of a function, which may have other `params` */
+async function fieldChanges({ engine, work }: Invocation, job: JobJson, takesParams: boolean): Promise<Change[]> {
+  const differences = differencesOf(job, work.request).filter(needsConsent);
+  if (differences.length === 0) return [];
+  const mayChange = (one: FieldDifference): boolean =>
+    isAmendable(job, one) || (takesParams && one.path[0] === 'params');
+  const fixed = differences.filter((one) => !mayChange(one));
+  if (fixed.length > 0) return [{ kind: 'fixed-fields', names: namesOf(fixed) }];
+  const names = namesOf(differences);
+  if (differences.some(({ kind }) => kind !== 'tokens')) return [{ kind: 'fields', names }];
+  const wasRefused = isUnfinished(job) && (await stoppedAtCredentials(engine.client, job));
+  return [{ kind: wasRefused ? 'refused-token' : 'token', names }];
+}

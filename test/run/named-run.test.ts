@@ -1,0 +1,70 @@
+// @module-tag process
+/** `polaris run --run-name`, in a folder and on a cluster. */
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { PROGRAM } from '../../chaos/cluster.ts';
+import { runNameKey } from '../../src/protocol/api/named-run.ts';
+import { cleanUp } from '../../src/run/folder/clean-up.ts';
+import { RunFolder } from '../../src/run/folder/run-folder.ts';
+import { shareCluster, voters } from '../cluster/harness.ts';
+import { testDirectory } from '../support/test-directory.ts';
+import { Call } from './calls.ts';
+
+const fixture = shareCluster(voters(1, ['n1']));
+
+function folder(...common: string[]) {
+  const dir = testDirectory();
+  const [log, script] = [join(dir, 'calls'), join(dir, 'work.sh')];
+  const edit = (version: string) => writeFileSync(script, `echo $1 >> ${log}; printf ${version}$1,`);
+  edit('old-');
+  return {
+    dir,
+    edit,
+    run(rows: string, ...words: string[]) {
+      const program = ['--', 'sh', script, rows === '' ? '{point}' : '{}'];
+      const stdin = [...rows].join('\n');
+      return new Call(dir, [process.execPath, PROGRAM, 'run', ...common, ...words, ...program], { stdin }).ended;
+    },
+    /** Returns the rows that have run since its last call, sorted. */
+    calls(): string {
+      const rows = existsSync(log) ? readFileSync(log, 'utf8').split('\n') : [];
+      rmSync(log, { force: true });
+      return rows.sort().join('');
+    },
+  };
+}
+
+test('a name keeps its rows across a trial, an amended script and the clean-up', async () => {
+  const { dir, run, edit, calls } = folder('--run-name', '../a b');
+  await run('abc');
+  edit('new-');
+  expect((await run('bd')).stderr).toContain('work.sh has changed');
+  await run('bd', '--amend');
+  const runs = new RunFolder(dir);
+  await cleanUp(runs, Number.MAX_SAFE_INTEGER);
+  expect(await run('dcbaa')).toMatchObject({ exit: 0, stdout: 'new-d,old-c,old-b,old-a,new-a,' });
+  expect(calls()).toBe('aabcd');
+  expect(runs.read(runNameKey('../a b'), 'jobs.json')?.jobs).toHaveLength(2);
+});
+
+test('a finished range asks once about a changed script', async () => {
+  const { run, edit, calls } = folder('--run-name', 'range', '--start', '0', '--end', '2');
+  await run('');
+  edit('new-');
+  expect((await run('')).stderr).toContain('work.sh has changed');
+  await run('', '--amend');
+  expect(await run('')).toMatchObject({ exit: 0, stdout: 'old-0,old-1,' });
+  expect(calls()).toBe('01');
+});
+
+test('two commands with one name share a job on a cluster, and a command without it has its own', async () => {
+  const { run, calls } = folder('--url', fixture().cluster.url('n1'));
+  const both = await Promise.all([run('ab', '--run-name', 'mails'), run('ab', '--run-name', 'mails')]);
+  expect(both.map(({ stdout }) => stdout)).toEqual(['old-a,old-b,', 'old-a,old-b,']);
+  expect(calls()).toBe('ab');
+  await run('abc', '--reuse');
+  expect(calls()).toBe('abc');
+  await run('bc', '--run-name', 'mails');
+  expect(calls()).toBe('c');
+});
