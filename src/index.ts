@@ -65,7 +65,7 @@ export type {
   StreamRows,
   Streams,
 } from './client/streams.ts';
-export type { SubmitOptions } from './client/submit-options.ts';
+export type { SubmitOptions } from './client/submit/submit-options.ts';
 export type { Columns, TableLike } from './client/table-like.ts';
 export { StoreBatchError, type StoreOptions } from './client/tables.ts';
 export type { Content, DatasetContent } from './client/transport/download.ts';

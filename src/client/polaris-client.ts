@@ -48,7 +48,6 @@ import { CodeSender, type NamingCode, packedFor, packedJob, packedJobs } from '.
 import type { CodeOptions, CodeSource } from './code/code-source.ts';
 import { Datasets, type KeepOptions, type ReadOptions } from './datasets.ts';
 import { type EventsOptions, followEvents } from './events.ts';
-import { checkExact } from './exact-metadata.ts';
 import { type Health, healthOf } from './health.ts';
 import { jobLogs, type LogOptions } from './job-logs.ts';
 import { Keys } from './keys.ts';
@@ -60,7 +59,8 @@ import { Queries, type QueryOptions } from './query.ts';
 import { Results } from './results.ts';
 import { isRowDone } from './row-wait.ts';
 import { Streams, type StreamsContext } from './streams.ts';
-import type { SubmitOptions } from './submit-options.ts';
+import { checkExact } from './submit/exact-metadata.ts';
+import type { SubmitOptions } from './submit/submit-options.ts';
 import type { TableLike } from './table-like.ts';
 import { type StoreOptions, Tables } from './tables.ts';
 import { errorIn, problemError, queryText, type Tried } from './transport/answers.ts';

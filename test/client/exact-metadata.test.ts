@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { checkExact } from '../../src/client/exact-metadata.ts';
+import { checkExact } from '../../src/client/submit/exact-metadata.ts';
 
 test.each([new Set([1]), new Map([[1, 2]]), /a/, new Error('x'), Int32Array.of(1), new URLSearchParams('a=1')])(
   'metadata with %o is refused, and does not arrive as another object',

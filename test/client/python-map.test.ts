@@ -156,12 +156,15 @@ check(call([2, 3]), ["a", "bb"], [], "keep their answers")`,
     const cwd = folderWith({});
     const runWith = (more: string) => {
       const call = `if __name__ == "__main__": list(polarisd.map(f, [1, 0], processes=1, ${more}))`;
-      writeFileSync(join(cwd, 'main.py'), `import polarisd\ndef f(n): return print(n) or 1 / n\n${call}`);
+      writeFileSync(
+        join(cwd, 'main.py'),
+        `import polarisd\ndef f(n): return open("calls", "a").write(str(n)) / n\n${call}`,
+      );
       return start(cwd).ended;
     };
     expect((await runWith('options={"maxAttempts": 1}')).stderr).toContain('pass amend=True');
-    const twice = await runWith('return_exceptions=True, options={"maxAttempts": 2, "backoffMs": 1}');
-    expect(twice).toMatchObject({ code: 0, stdout: '0\n0\n' });
+    const twice = await runWith('return_exceptions=True, options={"maxAttempts": 2, "backoffMs": 10}');
+    expect(readFileSync(join(cwd, 'calls'), 'utf8'), twice.stderr).toBe('1000');
     const refused = await runWith('amend=True, options={"delivery": "at-most-once"}');
     expect(refused.stderr).toContain('its delivery was at-least-once; nothing ran');
   });

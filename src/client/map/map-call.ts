@@ -4,6 +4,7 @@
  * Invariant: the labels of a call never change between releases, since they find the jobs of earlier ones.
  */
 import { createHash } from 'node:crypto';
+import type { RecordBatch } from 'apache-arrow';
 import { derivedId } from '../../base/derived-id.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Json } from '../../base/types.ts';
@@ -16,8 +17,7 @@ import type { Labels } from '../../state/model/annotations.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 import type { Controls, Settings } from '../../state/model/job-types.ts';
 import type { CodeOptions } from '../code/code-source.ts';
-import type { Results } from '../results.ts';
-import type { SubmitOptions } from '../submit-options.ts';
+import type { SubmitOptions } from '../submit/submit-options.ts';
 
 /** A call tries this many ids. Each of its jobs that was deleted or got other code has taken one, and so has each other namespace that made it. */
 export const MAP_IDS_MAX = 1_000;
@@ -73,7 +73,9 @@ export interface MapCall {
 }
 
 export interface MapClient {
-  readonly results: Results;
+  readonly results: {
+    follow(id: string, options: { stop: AbortSignal; signal?: AbortSignal }): AsyncIterable<RecordBatch>;
+  };
   store(name: string, table: { item: readonly string[] }, options: { ttlMs: number }): Promise<unknown>;
   submit(request: MapRequest, options: Pick<CodeOptions, 'onCode'>): Promise<JobJson>;
   list(options: { limit: number; labels: Labels }): Promise<readonly JobJson[]>;
@@ -81,6 +83,7 @@ export interface MapClient {
   show(id: string): Promise<JobJson>;
   retry(id: string): Promise<JobJson>;
   resume(id: string): Promise<JobJson>;
+  label(id: string, changes: { labels: Labels }): Promise<JobJson>;
   pause(id: string): Promise<JobJson>;
   cancel(id: string): Promise<JobJson>;
   set(id: string, options: Partial<Controls & Settings>, metadata?: Fields): Promise<JobJson>;

@@ -8,7 +8,7 @@ import { encodeValue } from '../../jobtype/code/map-values.ts';
 import { checkRunName } from '../../protocol/api/named-run.ts';
 import { packedFor } from '../code/code-sender.ts';
 import type { CodeSource } from '../code/code-source.ts';
-import { checkExact } from '../exact-metadata.ts';
+import { checkExact } from '../submit/exact-metadata.ts';
 import { answersOf } from './answers.ts';
 import type { MapClient, MapItemsOptions, MapNotice } from './map-call.ts';
 import { startJob } from './start-job.ts';

@@ -19,7 +19,7 @@ import type { Facts } from '../rerun/facts.ts';
 import { underName, withNewestJob } from '../rerun/named-run.ts';
 import { hasOtherCode, type KnownJob } from '../rerun/previous-job.ts';
 import { applySettings } from '../rerun/settings.ts';
-import type { SubmitOptions } from '../submit-options.ts';
+import type { SubmitOptions } from '../submit/submit-options.ts';
 import { amendedNotice, refusalError, startOverNotice, storedNotice } from './decision-text.ts';
 import {
   callLabel,
@@ -37,6 +37,8 @@ import { factsUnderName, unnamedFacts } from './previous-jobs.ts';
 const ITEMS_TTL_MS = 3_600_000;
 /** A job whose tasks are ending is polled at this interval. */
 const POLL_MS = 250;
+/** A call has given this job other controls than it was submitted with. */
+const TUNED_LABEL = 'map-tuned';
 
 type Submit = (request: Omit<MapRequest, 'id'>) => Promise<JobJson>;
 
@@ -155,11 +157,21 @@ async function continueJob(client: MapClient, call: MapCall, found: JobJson): Pr
   if (chunk !== undefined && chunk !== (job.metadata as Fields)['chunk']) await change(client.set(id, {}, { chunk }));
   if (job.progress.failed > 0) await change(client.retry(id));
   // The controls of a job can only change while it is open, so they follow the retry.
-  const [wanted, present] = [options as Fields, job.controls as object as Fields];
-  const names = CONTROLS.filter(
-    (name) => wanted[name] !== undefined && canonicalJson(wanted[name]) !== canonicalJson(present[name] ?? null),
-  );
-  if (names.length > 0) await change(client.set(id, Object.fromEntries(names.map((name) => [name, wanted[name]]))));
+  await change(applyControls(client, job, options as Fields));
   if (job.state === 'paused' && !hasCause(job.reason, 'request')) await change(client.resume(id));
   return job;
+}
+
+/** A call that was never edited sets only `parallel`, so that it does not undo what an operator has set. */
+async function applyControls(client: MapClient, job: JobJson, wanted: Fields): Promise<JobJson> {
+  const differingFrom = (present: object): string[] =>
+    CONTROLS.filter(
+      (name) =>
+        wanted[name] !== undefined && canonicalJson(wanted[name]) !== canonicalJson((present as Fields)[name] ?? null),
+    );
+  const isEdited = TUNED_LABEL in job.labels || differingFrom(job.options).some((name) => name !== 'parallel');
+  const names = differingFrom(job.controls).filter((name) => isEdited || name === 'parallel');
+  if (names.length === 0) return job;
+  if (isEdited) await client.label(job.id, { labels: { [TUNED_LABEL]: 'true' } }).catch(unless('BAD_LABEL'));
+  return client.set(job.id, Object.fromEntries(names.map((name) => [name, wanted[name]])));
 }

@@ -42,7 +42,7 @@ def started_over(decision: Decision, facts: Facts) -> str:
 def refusal(decision: Decision) -> PolarisError:
     job, change = decision.job, decision.change
     if job is not None and change is not None:
-        why = f"job {job.id} has done {job.done + job.absent_rows:,} rows, and {change.text}"
+        why = f"job {job.id} must not repeat its rows, and {change.text}"
         advice = f"{REMEDIES.get(change.kind, 'Pass amend=True to keep its answers')}, or {AGAIN}"
     elif job is not None and decision.reason == "running":
         why = f"job {job.id}, which may have done some of these rows, is still running"

@@ -36,6 +36,10 @@ LABELS_MAX = 16
 """A node refuses a job with more labels."""
 CONTROLS = ("priority", "weight", "maxConcurrency", "parallel", "pointsPerSecond", "rate", "limits", "budget", "tolerate", "pauseAfter")
 """These options can change while a job is open."""
+CALLER_CONTROLS = ("parallel", "maxConcurrency", "tolerate")
+"""Each call sets these. It sets the other controls only after an edit, so that it does not undo what an operator has set."""
+TUNED_LABEL = "map-tuned"
+"""A call has given this job other controls than it was submitted with."""
 SETTINGS = ("taskTimeoutMs", "memoryMb", "maxAttempts", "backoffMs", "backoffMaxMs", "taskSize", "commitEvery", "commitIntervalMs")
 """These options can change while a job has rows left, from protocol version 9."""
 
@@ -181,10 +185,19 @@ class Driver:
             if job["progress"]["failed"] > 0:
                 job = client.retry(id)
             # The controls of a job can only change while it is open, so they follow the retry.
-            if controls := _differing(CONTROLS, options, job["controls"]):
-                job = client.set(id, **controls)
+            job = self._apply_controls(job, options)
             if job["state"] == "paused" and (job["reason"] not in AWAITED_PAUSES or (owns_jobs and job["reason"] == "by request")):
                 client.resume(id)
+
+    def _apply_controls(self, job: Mapping[str, Any], options: Mapping[str, Any]) -> Mapping[str, Any]:
+        is_edited = TUNED_LABEL in job["labels"] or any(name not in CALLER_CONTROLS for name in _differing(CONTROLS, options, job["options"]))
+        controls = _differing(CONTROLS if is_edited else CALLER_CONTROLS, options, job["controls"])
+        if not controls:
+            return job
+        if is_edited:
+            with ignoring("BAD_LABEL"):
+                self._client.label(job["id"], **{TUNED_LABEL: "true"})
+        return self._client.set(job["id"], **controls)
 
     def _apply_settings(self, job: Mapping[str, Any]) -> None:
         fields = self._call.fields

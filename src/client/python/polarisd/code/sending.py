@@ -27,6 +27,8 @@ def with_code(nodes: Nodes, archive: Archive | None, request: Callable[[dict[str
         except PolarisError as error:
             if error.code == "BAD_REQUEST" and 'unknown fields: "code"' in error.detail:
                 raise PolarisError("NOT_UNDERSTOOD", "the node is of a release that takes no code: upgrade the nodes", status=error.status) from None
+            if error.code == "BAD_REQUEST" and 'unknown fields: "named"' in error.detail:
+                raise PolarisError("NOT_UNDERSTOOD", "the node is of a release without named runs: upgrade the nodes", status=error.status) from None
             if error.code != "CODE_MISSING" or uploads == CODE_UPLOADS_MAX:
                 raise
         uploads += 1

@@ -2,10 +2,10 @@
  * Refuses metadata that would not arrive as its author wrote it. JavaScript has rounded `1234567890123456789` before the SDK
  * gets it, so the node cannot tell.
  */
-import { PolarisError } from '../base/errors.ts';
-import { significantDigits } from '../base/json-numbers.ts';
-import { JSON_DEPTH_MAX } from '../base/limits.ts';
-import { className, isRecord } from '../base/object-kinds.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { significantDigits } from '../../base/json-numbers.ts';
+import { JSON_DEPTH_MAX } from '../../base/limits.ts';
+import { className, isRecord } from '../../base/object-kinds.ts';
 
 /** An integer beyond 2^53 with so few, such as 1e18, is meant as it is. A rounded id has more. */
 const ROUND_DIGITS_MAX = 12;

@@ -1,8 +1,8 @@
 /**
  * The options of a job as a program passes them.
  */
-import type { Json } from '../base/types.ts';
-import type { JobOptions } from '../state/model/job-types.ts';
+import type { Json } from '../../base/types.ts';
+import type { JobOptions } from '../../state/model/job-types.ts';
 
 /** Literals as their general types, since a variable such as `{ delivery: 'at-most-once' }` has the type `string`. */
 type Widened<T> = T extends string ? string : T extends object ? { readonly [key: string]: Json } | T : T;
