@@ -29,6 +29,8 @@ export const INTERNAL_NAMES: readonly string[] = [
   'HELD_REPORTS_MAX NAME_LENGTH_MAX QUOTED_MAX SAID_LINES_MAX SCRIPT_BYTES_MAX',
   // The reference of the job type sql has the rounds of --catch-up.
   'ROUNDS_MAX WORKED_ROUNDS_MAX',
+  // A client looks for the newest job of a named run.
+  'ATTEMPTS_MAX LISTED_JOBS_MAX',
   // These bound what a backfill reports, and the analysis of its statements.
   `BLOCKS_MAX DETAILED_STATEMENTS_MAX DETAIL_LIMITS JUDGED_JOBS_MAX KEYS_LENGTH_MAX
   BLOCKED_MS_MAX DETAIL_LENGTH_MAX LOOK_MS_MAX REPORTED_MAX PROCEDURES_MAX ROUNDS_MAX TIMEOUT_MS_MAX`,

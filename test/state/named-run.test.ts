@@ -1,7 +1,7 @@
 /** The jobs of a named run in the state machine. */
 import { expect, test } from 'vitest';
 import { PROTOCOL } from '../../src/base/protocol.ts';
-import type { NamedRun } from '../../src/state/model/named-run.ts';
+import type { NamedRun } from '../../src/state/model/job-types.ts';
 import { jobId, Pen, specOf } from './fixtures.ts';
 
 const YEAR_MS = 365 * 86_400_000;
@@ -42,7 +42,7 @@ test('only one job can follow the newest one', () => {
 test('the newest job and its absent rows outlive later jobs without a name', () => {
   const pen = newPen();
   pen.apply({ kind: 'set-limits', changes: { finishedJobs: 2 } });
-  const input = { hash: 'a'.repeat(64), bytes: 1, rows: 1, schema: 'b'.repeat(64) };
+  const input = { hash: 'a'.repeat(64), bytes: 1, rows: 1, schema: 'b'.repeat(16) };
   submit(pen, 1, {
     absent: { tables: [{ input, files: null }], outputs: [], uncertain: [], begun: [], keys: [], stamp: 1 },
   });

@@ -11,7 +11,7 @@ import { PolarisError } from '../../base/errors.ts';
 import type { Handle } from '../../base/handle.ts';
 import { inTurns, type Steps } from '../../base/steps.ts';
 import type { Point } from '../../base/types.ts';
-import type { RowTable } from '../../state/model/named-run.ts';
+import type { RowTable } from '../../state/model/job-types.ts';
 import type { ArrowFile } from '../arrow/arrow-file.ts';
 import { concatBatches } from '../arrow/row-copies.ts';
 import type { BatchSource } from '../arrow/sources.ts';

@@ -10,8 +10,9 @@ import { KEPT_KEYS_MAX, type KeptKeys, keyOfCall } from '../../base/kept-keys.ts
 import { firstAfter } from '../../base/search.ts';
 import type { Steps } from '../../base/steps.ts';
 import type { Point, Range } from '../../base/types.ts';
+import type { Uncertain } from '../../state/model/job-types.ts';
 import { REUSED_RANGES_MAX, REUSED_UNCERTAIN_MAX } from '../../state/model/reuse.ts';
-import type { JobView, Uncertain } from '../../state/model/views.ts';
+import type { JobView } from '../../state/model/views.ts';
 import { NO_ROW } from './match-rows.ts';
 import { BEGUN, DONE, LEFT } from './row-states.ts';
 

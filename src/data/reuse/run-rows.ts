@@ -4,7 +4,8 @@
 import type { Schema } from 'apache-arrow';
 import type { Point, Range } from '../../base/types.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
-import { absentRowCount, type RowTable } from '../../state/model/named-run.ts';
+import type { RowTable } from '../../state/model/job-types.ts';
+import { absentRowCount } from '../../state/model/named-run.ts';
 import { type EarlierJob, tableOf } from './comparison.ts';
 import { footerOf } from './match-tables.ts';
 import type { Earlier } from './reuse-plan.ts';

@@ -11,7 +11,7 @@ import type { KnownRuns } from '../model/backend.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
 import { keyOf, keyOfJob, RUN_LABEL } from '../model/identity.ts';
 import type { Work } from '../model/work.ts';
-import { stoppedAtCredentials } from './refused-token.ts';
+import { stoppedAtCredentials } from '../previous/refused-token.ts';
 
 /** Has the key of the last command that continued a job of another run. */
 const ADOPTED_LABEL = 'polaris-continued-by';

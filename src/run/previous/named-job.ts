@@ -8,7 +8,6 @@ import type { FieldDifference } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isUnfinished } from '../../protocol/api/reuse.ts';
 import { isFunction } from '../../state/model/job-code.ts';
-import { stoppedAtCredentials } from '../backends/refused-token.ts';
 import { differencesOf, isAmendable, namesOf, needsConsent } from '../model/amendments.ts';
 import type { Invocation } from '../model/backend.ts';
 import { keyOf } from '../model/identity.ts';
@@ -16,6 +15,7 @@ import { COMMAND_LABEL, type RunJob, type StoredJob } from '../model/previous.ts
 import type { Work } from '../model/work.ts';
 import { codeChanges, deliveryChange, runJob } from './changes.ts';
 import { factsOf } from './find-previous.ts';
+import { stoppedAtCredentials } from './refused-token.ts';
 
 /** The time of a file proves no change, and the leader compares the digests of `--files` with the rows. */
 const IGNORED: readonly ChangeKind[] = ['argument-files', 'file-digests'];

@@ -1,8 +1,8 @@
 /**
  * Applies the submit of a job of a named run, which is a compare-and-set on the newest job of that run.
  */
-import type { JobSpec } from '../model/job-types.ts';
-import { absentHandles, type NamedRun } from '../model/named-run.ts';
+import type { JobSpec, NamedRun } from '../model/job-types.ts';
+import { absentHandles } from '../model/named-run.ts';
 import { type Refusal, refused } from '../model/outcomes.ts';
 import type { State } from '../registries/state.ts';
 

@@ -71,14 +71,17 @@ import { isDatasetName } from '../model/dataset-registry.ts';
 import { olderThrottle, readThrottle } from '../model/hooks.ts';
 import { CODE_KINDS, type CodeTraits, isSentType, type JobCode, type StampedCode } from '../model/job-code.ts';
 import type {
+  AbsentRows,
   Checkpoints,
   Controls,
   JobOptions,
   JobSpec,
+  NamedRun,
   Offer,
   Output,
   PlacedPause,
   Reuse,
+  RowTable,
   ScheduledSpec,
   ScheduleSpec,
   StageCheckpoint,
@@ -86,10 +89,11 @@ import type {
   StartPlan,
   Throttle,
   Tolerance,
+  Uncertain,
 } from '../model/job-types.ts';
 import { DELIVERIES, NOTICE_FORMATS } from '../model/job-types.ts';
 import { LIMITS_PER_JOB_MAX, NO_LIMITS } from '../model/named-limits.ts';
-import { ABSENT_TABLES_MAX, type AbsentRows, type NamedRun, type RowTable } from '../model/named-run.ts';
+import { ABSENT_TABLES_MAX } from '../model/named-run.ts';
 import { isTolerance, NUMBER_OPTIONS } from '../model/options.ts';
 import { LATE_HOWS, type LateOutcome, STORED_OVERTAKEN_MAX } from '../model/overtaken.ts';
 import { PARTITIONS_MAX, ROUTING_LENGTH } from '../model/partition-types.ts';
@@ -102,7 +106,7 @@ import { SET_ASIDE_HOWS, type SetAside } from '../model/set-aside.ts';
 import { LOST_RANGES_MAX, type SinkAnswer, type SinkView } from '../model/sink-types.ts';
 import { OPEN_END } from '../model/stream-types.ts';
 import { clipText, isWellFormed, utf8Length } from '../model/text.ts';
-import type { Deferral, Uncertain } from '../model/views.ts';
+import type { Deferral } from '../model/views.ts';
 import { isWorkerLabel, WORKER_LABEL_LENGTH_MAX, WORKER_LABELS_MAX } from '../model/worker-labels.ts';
 import { DEFAULT_NAMESPACE, isNamespace, NAMESPACE_LENGTH_MAX, partsOf, qualified } from '../namespaces/namespace.ts';
 import { sinkDetails } from './sink-details.ts';

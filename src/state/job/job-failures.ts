@@ -16,12 +16,12 @@ import { FAILED_RANGES_MAX, UNCERTAIN_RANGES_MAX } from '../../base/limits.ts';
 import type { NodeId, Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
 import { failureList, NO_FAILURES } from '../codec/range-shapes.ts';
-import type { Controls } from '../model/job-types.ts';
+import type { Controls, Uncertain } from '../model/job-types.ts';
 import { toleratedPoints } from '../model/options.ts';
 import { EVERYWHERE, type RangeList } from '../model/range-list.ts';
 import { reasonFor } from '../model/reasons.ts';
 import { countIn, type JobPoints } from '../model/selection.ts';
-import type { FailedRange, Reexecuted, Uncertain } from '../model/views.ts';
+import type { FailedRange, Reexecuted } from '../model/views.ts';
 import {
   FAILURE_BYTES_STEP,
   MANY_FAILED_RANGES_MAX,

@@ -7,10 +7,9 @@
 import type { Handle, SchemaHash } from '../../base/handle.ts';
 import type { KeptKeys } from '../../base/kept-keys.ts';
 import type { Units } from '../../base/spending.ts';
-import type { Epoch, JobId, LogIndex, Point, Range } from '../../base/types.ts';
+import type { Epoch, JobId, LogIndex, NodeId, Point, Range } from '../../base/types.ts';
 import type { Annotations } from './annotations.ts';
 import type { JobCode } from './job-code.ts';
-import type { NamedRun } from './named-run.ts';
 
 /**
  * How often a point may take effect.
@@ -237,6 +236,45 @@ export interface Reuse {
   /** How often rows were repeated before, or will be because the earlier job had begun them. */
   readonly reexecuted: number;
   readonly keys: readonly KeptKeys[];
+}
+
+export interface NamedRun {
+  readonly name: string;
+  /** A UUID that stands for the name in its namespace. It is recorded among the ended jobs if the newest job is evicted. */
+  readonly key: string;
+  /** The client's digest of the input or range. */
+  readonly rows: string;
+  readonly previous: JobId | null;
+  /** The job may start a run whose rows were evicted. */
+  readonly isAgain: boolean;
+  readonly isNewest: boolean;
+  readonly absent: AbsentRows | null;
+}
+
+export interface RowTable {
+  readonly input: Handle;
+  /** This has the same meaning as in a `JobSpec`. */
+  readonly files: Handle | null;
+}
+
+/** The rows of all tables are numbered consecutively. A row is done unless it is listed as uncertain or begun. */
+export interface AbsentRows {
+  readonly tables: readonly RowTable[];
+  readonly outputs: readonly Output[];
+  readonly uncertain: readonly Uncertain[];
+  readonly begun: readonly Range[];
+  readonly keys: readonly KeptKeys[];
+  /** The lowest stamp of the copies of its blobs. */
+  readonly stamp: LogIndex;
+}
+
+/** Points that were claimed under this lease and not acknowledged: they ran once or not at all. */
+export interface Uncertain {
+  readonly start: Point;
+  readonly end: Point;
+  readonly epoch: Epoch;
+  readonly worker: NodeId;
+  readonly at: number;
 }
 
 /** The job of a schedule: each run gets its own id. */

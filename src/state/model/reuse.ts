@@ -9,9 +9,9 @@
 import type { Units } from '../../base/spending.ts';
 import type { JobId } from '../../base/types.ts';
 import type { Version } from './code-versions.ts';
-import type { JobSpec, StampedOutput } from './job-types.ts';
+import type { JobSpec, StampedOutput, Uncertain } from './job-types.ts';
 import type { RangeList } from './range-list.ts';
-import type { FailedRange, JobView, Uncertain } from './views.ts';
+import type { FailedRange, JobView } from './views.ts';
 
 /** With these bounds and that of kept keys, the entry of a submit has at most 3.5 MB, which fit into a frame. */
 export const REUSED_RANGES_MAX = 500_000;

@@ -41,6 +41,7 @@ import type {
   RunEnd,
   ScheduleSpec,
   StageCheckpoint,
+  Uncertain,
 } from './job-types.ts';
 import type { NamedLimit } from './named-limits.ts';
 import type { Outcome } from './outcomes.ts';
@@ -152,15 +153,6 @@ export interface FailedRange {
   readonly at: number;
   /** The operator has given up these rows of a stream: they never run again. */
   readonly skipped?: true | undefined;
-}
-
-/** Points that were claimed under this lease and not acknowledged: they ran once or not at all. */
-export interface Uncertain {
-  readonly start: Point;
-  readonly end: Point;
-  readonly epoch: Epoch;
-  readonly worker: NodeId;
-  readonly at: number;
 }
 
 /** Points that may have run again, at most `times` times. `workers` are the first REEXECUTED_WORKERS_MAX. */
