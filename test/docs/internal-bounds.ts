@@ -44,6 +44,7 @@ export const INTERNAL_NAMES: readonly string[] = [
   'MAP_IDS_MAX CODE_UPLOADS_MAX',
   // The Python client repeats these of the TypeScript one.
   'CODE_BYTES_MAX CODE_FILES_MAX CODE_UPLOADS_MAX LABEL_LENGTH_MAX MAP_IDS_MAX SEARCHED_ENTRIES_MAX',
+  'JOB_LABELS_MAX RUN_NAME_CHARACTERS_MAX',
   // Of metered calls: further ones wait for the next demand, and the leader looks again after this time.
   'CALLS_WAITING_MAX WAIT_MS_MAX',
   // The guide to workers has it.

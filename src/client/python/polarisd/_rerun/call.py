@@ -22,7 +22,7 @@ ROWS_LABEL = "map"
 CALL_LABEL = "map-call"
 """This label is equal for calls that differ only in their rows and the version of their code."""
 NAME_LABEL = "polaris-run-name"
-NAME_LENGTH_MAX = 128
+RUN_NAME_CHARACTERS_MAX = 128
 """The name of a run is the value of a label."""
 MAP_IDS_MAX = 1000
 """A call tries this many ids. Each of its jobs that was deleted or got other code has taken one, and so has each other namespace that made it."""
@@ -43,7 +43,7 @@ class Call:
 
     def __post_init__(self) -> None:
         if self.run_name is not None and not _is_name(self.run_name):
-            rule = f"one line of 1 to {NAME_LENGTH_MAX} characters, without a space at either end"
+            rule = f"one line of 1 to {RUN_NAME_CHARACTERS_MAX} characters, without a space at either end"
             raise PolarisError("BAD_OPTION", f"run_name must be {rule}, not {self.run_name!r:.80}")
 
     @property
@@ -91,6 +91,6 @@ def derived_id(text: str) -> str:
 
 
 def _is_name(name: object) -> bool:
-    if not isinstance(name, str) or not 0 < len(name) <= NAME_LENGTH_MAX:
+    if not isinstance(name, str) or not 0 < len(name) <= RUN_NAME_CHARACTERS_MAX:
         return False
     return name == name.strip() and all(unicodedata.category(one) not in ("Cc", "Cs", "Zl", "Zp") for one in name)

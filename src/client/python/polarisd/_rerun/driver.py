@@ -32,7 +32,7 @@ INPUT_SECONDS = 3600
 """A job keeps its rows, so their dataset only has to outlast the submit."""
 NAME_ATTEMPTS = 3
 """A call plans again if another client has submitted under its name meanwhile."""
-LABELS_MAX = 16
+JOB_LABELS_MAX = 16
 """A node refuses a job with more labels."""
 CONTROLS = ("priority", "weight", "maxConcurrency", "parallel", "pointsPerSecond", "rate", "limits", "budget", "tolerate", "pauseAfter")
 """These options can change while a job is open."""
@@ -130,7 +130,7 @@ class Driver:
     def _labels(self, own: Mapping[str, str]) -> dict[str, str]:
         """The user's labels come before the fingerprint if there is no room for all."""
         archive, labels = self._call.archive, {**self._call.fields["labels"], **own}
-        if len(labels) < LABELS_MAX:
+        if len(labels) < JOB_LABELS_MAX:
             labels[_fingerprint.LABEL] = _fingerprint.label_value(archive.version, archive.fingerprint)
         return labels
 
