@@ -29,6 +29,7 @@ import type {
   AnswersJson,
   FailuresJson,
   JobJson,
+  NamedRequest,
   RangeJson,
   RangesJson,
   ScheduleJson,
@@ -40,25 +41,26 @@ import type { OutputLineJson } from '../protocol/api/output-lines.ts';
 import type { PartitionJson, PartitionsJson } from '../protocol/api/partitions.ts';
 import { type CompareRequest, type ComparisonJson, REUSE_WAIT_MS } from '../protocol/api/reuse.ts';
 import type { ClusterLimits } from '../state/model/cluster-limits.ts';
-import type { Controls, JobState } from '../state/model/job-types.ts';
+import type { Controls, JobState, Settings } from '../state/model/job-types.ts';
 import { hasCause } from '../state/model/reasons.ts';
 import { AccessTokens, type AccessTokensContext } from './access-tokens.ts';
 import { CodeSender, type NamingCode, packedFor, packedJob, packedJobs } from './code/code-sender.ts';
 import type { CodeOptions, CodeSource } from './code/code-source.ts';
 import { Datasets, type KeepOptions, type ReadOptions } from './datasets.ts';
 import { type EventsOptions, followEvents } from './events.ts';
-import { checkExact } from './exact-metadata.ts';
 import { type Health, healthOf } from './health.ts';
 import { jobLogs, type LogOptions } from './job-logs.ts';
 import { Keys } from './keys.ts';
-import { type Items, isItems, type MapItemsOptions, mapItems } from './map-items.ts';
+import type { MapItemsOptions } from './map/map-call.ts';
+import { type Items, isItems, mapItems } from './map/map-items.ts';
 import { NamedLimits } from './named-limits.ts';
 import { Namespaces } from './namespaces.ts';
 import { Queries, type QueryOptions } from './query.ts';
 import { Results } from './results.ts';
 import { isRowDone } from './row-wait.ts';
 import { Streams, type StreamsContext } from './streams.ts';
-import type { SubmitOptions } from './submit-options.ts';
+import { checkExact } from './submit/exact-metadata.ts';
+import type { SubmitOptions } from './submit/submit-options.ts';
 import type { TableLike } from './table-like.ts';
 import { type StoreOptions, Tables } from './tables.ts';
 import { errorIn, problemError, queryText, type Tried } from './transport/answers.ts';
@@ -148,6 +150,8 @@ export interface SubmitRequest extends Omit<JobRequest, 'start' | 'end'> {
   readonly files?: string;
   /** With `reuse`, the spelling of numbers and dates does not count, nor do columns and files that only one of the jobs has. */
   readonly loose?: boolean;
+  /** Makes the job the newest one of a named run. */
+  readonly named?: NamedRequest;
 }
 
 /** A request whose code names the job: a file with a default export, `FILE.py:NAME`, or the folder of a job type. */
@@ -524,7 +528,7 @@ export class PolarisClient {
    */
   map(id: string, options?: MapOptions): Promise<JobMapJson>;
   map(first: CodeSource, second: Items | MapOptions = {}, options: MapItemsOptions = {}): unknown {
-    if (isItems(second)) return mapItems(this, first, second, options);
+    if (isItems(second)) return mapItems(this, first, second, options, this.#onWarning);
     const { signal, ...query } = second;
     return this.#call({ method: 'GET', path: `${jobPath(first as string)}/map${queryText({ ...query })}`, signal });
   }
@@ -700,7 +704,7 @@ export class PolarisClient {
 
   /**
    * Changes options of an unfinished job, such as `{ parallel: 4 }`, and fields of its metadata that its job type declares
-   * as settable. Null removes a field.
+   * as settable. Null removes a field. Fields, and settings such as `taskTimeoutMs`, can also change before the retry of a failed job.
    *
    * ```ts
    * await client.set(id, { priority: 5, pointsPerSecond: 50 });
@@ -709,7 +713,11 @@ export class PolarisClient {
    *
    * @throws PolarisError WRONG_STATE, BAD_OPTION, BAD_METADATA
    */
-  async set(id: string, options: Partial<Controls>, metadata?: { readonly [field: string]: Json }): Promise<JobJson> {
+  async set(
+    id: string,
+    options: Partial<Controls & Settings>,
+    metadata?: { readonly [field: string]: Json },
+  ): Promise<JobJson> {
     checkExact(metadata);
     const hasOptions = metadata === undefined || Object.keys(options).length > 0;
     const body = { ...(hasOptions && { options }), ...(metadata && { metadata }) };

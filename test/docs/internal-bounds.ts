@@ -29,6 +29,8 @@ export const INTERNAL_NAMES: readonly string[] = [
   'HELD_REPORTS_MAX NAME_LENGTH_MAX QUOTED_MAX SAID_LINES_MAX SCRIPT_BYTES_MAX',
   // The reference of the job type sql has the rounds of --catch-up.
   'ROUNDS_MAX WORKED_ROUNDS_MAX',
+  // A client looks for the newest job of a named run.
+  'ATTEMPTS_MAX LISTED_JOBS_MAX',
   // These bound what a backfill reports, and the analysis of its statements.
   `BLOCKS_MAX DETAILED_STATEMENTS_MAX DETAIL_LIMITS JUDGED_JOBS_MAX KEYS_LENGTH_MAX
   BLOCKED_MS_MAX DETAIL_LENGTH_MAX LOOK_MS_MAX REPORTED_MAX PROCEDURES_MAX ROUNDS_MAX TIMEOUT_MS_MAX`,
@@ -42,6 +44,7 @@ export const INTERNAL_NAMES: readonly string[] = [
   'MAP_IDS_MAX CODE_UPLOADS_MAX',
   // The Python client repeats these of the TypeScript one.
   'CODE_BYTES_MAX CODE_FILES_MAX CODE_UPLOADS_MAX LABEL_LENGTH_MAX MAP_IDS_MAX SEARCHED_ENTRIES_MAX',
+  'JOB_LABELS_MAX RUN_NAME_CHARACTERS_MAX',
   // Of metered calls: further ones wait for the next demand, and the leader looks again after this time.
   'CALLS_WAITING_MAX WAIT_MS_MAX',
   // The guide to workers has it.

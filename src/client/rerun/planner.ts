@@ -13,7 +13,7 @@ import type { Change, Changed, Comparison, Decision, Facts, FrontEnd, PreviousJo
 interface Conventions {
   /** `again` continues a job in these states, since another caller may be waiting for it. */
   readonly againJoins: readonly PreviousJob['state'][];
-  /** A cancelled job starts over. Otherwise its partial result is printed. */
+  /** A cancelled job starts over, unless `reuse` takes its rows. Otherwise its partial result is printed. */
   readonly restartsCancelled: boolean;
   /** Changed code starts an unfinished job over, unless that repeats effects. Otherwise the user chooses. */
   readonly restartsUnfinished: boolean;
@@ -61,36 +61,41 @@ function wantsRows({ reuse, own }: Facts): boolean {
   return reuse || own?.isHandedOver === true;
 }
 
-/** The newest job of the name stands for all, since the user has accepted any change up to it. */
+/** The newest job of the name has all its rows, and the user has accepted any change up to that job. */
 function planNamed<Job extends PreviousJob>(facts: Facts<Job>): Decision<Job> {
   const job = facts.own ?? facts.otherRows[0];
   if (job === undefined) return { action: 'start-over', reason: { kind: 'first-run' } };
-  if (job === facts.own || job.state === 'deleted') return planSameRows(facts, job);
-  if (job.state === 'running') return { action: 'refuse', reason: { kind: 'running', job } };
-  if (isUnbegun(facts)) return { action: 'start-over', reason: { kind: 'other-rows', job } };
-  if (!facts.canReuse) return { action: 'refuse', reason: { kind: 'not-reusable', job } };
+  if (job.state === 'deleted') return { action: 'refuse', reason: { kind: 'deleted', job } };
   const conflict = conflictOf(facts, job);
   if (conflict !== null) return conflict;
-  if (job.hasEffects && job.comparison === undefined) return { action: 'compare', jobs: [job] };
-  return respelling(facts, job) ?? { action: 'reuse', reason: { kind: 'named', job } };
+  // A new job records the change, so that the next command does not ask again.
+  const needsNewJob = facts.canReuse && (job.changes.length > 0 || job.state === 'cancelled');
+  if (job === facts.own && !needsNewJob) return planSameRows(facts, job);
+  if (job.state === 'running') return { action: 'refuse', reason: { kind: 'running', job } };
+  if (facts.canReuse) return { action: 'reuse', reason: { kind: 'named', job } };
+  if (isUnbegun(job)) return { action: 'start-over', reason: { kind: 'other-rows', job } };
+  if (job.comparison === undefined) return { action: 'compare', jobs: [job] };
+  if (job.comparison?.isRepair) return { action: 'reuse', reason: { kind: 'repair', job } };
+  return { action: 'refuse', reason: { kind: 'not-reusable', job } };
 }
 
 /** Nothing is lost or repeated if such a run starts over, so its user need not choose. */
-function isUnbegun({ own, otherRows }: Facts): boolean {
-  return [own, ...otherRows].every((job) => job === null || (job.done === 0 && !job.hasEffects));
+function isUnbegun({ state, done, absentRows = 0, hasEffects }: PreviousJob): boolean {
+  return state !== 'running' && done === 0 && absentRows === 0 && !hasEffects;
 }
 
 function planSameRows<Job extends PreviousJob>(facts: Facts<Job>, job: Job): Decision<Job> {
-  const { amend, isNamed, canReuse, frontEnd } = facts;
+  const { amend, reuse, canReuse, frontEnd } = facts;
+  const { restartsCancelled } = CONVENTIONS[frontEnd];
   if (job.state === 'deleted') return { action: 'refuse', reason: { kind: 'deleted', job } };
   const isCancelled = job.state === 'cancelled';
-  const isRevived = isCancelled && canReuse && (amend || isNamed);
-  if (isCancelled && !isRevived && CONVENTIONS[frontEnd].restartsCancelled) {
+  const isRevived = isCancelled && canReuse && (amend || (reuse && restartsCancelled));
+  if (isCancelled && !isRevived && restartsCancelled) {
     return { action: 'start-over', reason: { kind: 'cancelled', job } };
   }
   const conflict = conflictOf(facts, job);
   if (conflict !== null) return conflict;
-  if (isRevived) return { action: 'reuse', reason: { kind: isNamed ? 'named' : 'requested', job } };
+  if (isRevived) return { action: 'reuse', reason: { kind: 'requested', job } };
   return { action: hasWorkLeft(job) ? 'continue' : 'print', reason: { kind: 'same-rows', job } };
 }
 
@@ -183,9 +188,9 @@ export function conflictOf<Job extends PreviousJob>(
 type Effect = 'keep' | 'refuse' | 'start-over';
 
 function effectUnderName(facts: Facts, job: PreviousJob, { kind }: Change): Effect {
-  if (kind === 'refused-token' || kind === 'mixed-versions') return 'keep';
-  if (job.state !== 'running' && isUnbegun(facts)) return 'start-over';
-  return facts.amend && kind !== 'delivery' && kind !== 'fixed-fields' ? 'keep' : 'refuse';
+  if (kind === 'refused-token') return 'keep';
+  if (facts.amend && kind !== 'delivery' && kind !== 'fixed-fields') return 'keep';
+  return isUnbegun(job) ? 'start-over' : 'refuse';
 }
 
 function effectOf(facts: Facts, job: PreviousJob, { kind }: Change): Effect {
@@ -201,7 +206,7 @@ function effectOf(facts: Facts, job: PreviousJob, { kind }: Change): Effect {
       return job.hasEffects ? 'refuse' : 'start-over';
     case 'code':
     case 'opened-files':
-      return mayRestart(facts, job) ? 'start-over' : 'refuse';
+      return mayRestart({ ...facts, reuse: wantsRows(facts) }, job) ? 'start-over' : 'refuse';
     // A program reads these again for each row, so an edit has always been the way to repair it.
     case 'script':
     case 'argument-files':

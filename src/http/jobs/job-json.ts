@@ -26,13 +26,14 @@ import { shownPoints } from '../../protocol/api/point-list.ts';
 import { SKIPPED_RANGES_MAX } from '../../state/job/skipped-rows.ts';
 import { IntervalSet } from '../../state/model/interval-set.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
-import type { JobState } from '../../state/model/job-types.ts';
+import type { JobState, Uncertain } from '../../state/model/job-types.ts';
+import { absentRowCount } from '../../state/model/named-run.ts';
 import { controlsOf, fillOptions } from '../../state/model/options.ts';
 import { unsettledOf } from '../../state/model/overtaken.ts';
 import { EVERYWHERE, firstOf, gapsOf } from '../../state/model/range-list.ts';
 import { countPoints, pointsOf, selectionOf } from '../../state/model/selection.ts';
 import type { SinkView } from '../../state/model/sink-types.ts';
-import type { FailedRange, JobView, Uncertain } from '../../state/model/views.ts';
+import type { FailedRange, JobView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { codeJson } from '../code/sent-code.ts';
 import { codeChangeOf, versionRanges, versionsIn } from '../code/versions.ts';
@@ -57,7 +58,7 @@ interface JobContext {
 
 export function jobJson(job: JobView, context: JobContext): JobJson {
   const { id, name, start, metadata, input, inputName, stream, options, namespace, traceparent = null } = job.spec;
-  const { awaits, submittedMetadata, code, reuses, files, continuedBy } = job.spec;
+  const { awaits, submittedMetadata, code, reuses, files, continuedBy, named } = job.spec;
   const versions = versionsIn(versionRanges(job));
   const selection = selectionOf(job.spec);
   return {
@@ -93,6 +94,9 @@ export function jobJson(job: JobView, context: JobContext): JobJson {
     ...(reuses !== undefined && { reused: { job: reuses.job, points: reuses.points } }),
     ...(files !== undefined && { hasFiles: true as const }),
     ...(continuedBy !== undefined && { continuedBy }),
+    ...(named && {
+      named: { name: named.name, rows: named.rows, isNewest: named.isNewest, absentRows: absentRowCount(named) },
+    }),
     run: job.run,
     createdAt: isoTime(job.createdAt),
     startedAt: job.startedAt === null ? null : isoTime(job.startedAt),

@@ -11,7 +11,7 @@ import type { KnownRuns } from '../model/backend.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
 import { keyOf, keyOfJob, RUN_LABEL } from '../model/identity.ts';
 import type { Work } from '../model/work.ts';
-import { stoppedAtCredentials } from './refused-token.ts';
+import { stoppedAtCredentials } from '../previous/refused-token.ts';
 
 /** Has the key of the last command that continued a job of another run. */
 const ADOPTED_LABEL = 'polaris-continued-by';
@@ -90,6 +90,7 @@ export function runsOfFolder(host: RunHost, folder: RunFolder): KnownRuns {
 }
 
 /** Equal for runs that may differ only in their fields: the table of a backfill, or else the job type with its input or range. */
-export function noteOf({ request, content }: Work): string {
+export function noteOf({ request, content, runName }: Work): string {
+  if (runName !== undefined) return tableOf(request) ?? 'named';
   return tableOf(request) ?? `rows ${keyOf({ ...request, metadata: {} }, content)}`;
 }

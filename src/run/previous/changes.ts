@@ -5,7 +5,7 @@ import { statSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
 import type { Change, ChangeKind } from '../../client/rerun/facts.ts';
 import { hasOtherCode, knownJob } from '../../client/rerun/previous-job.ts';
-import { type FieldDifference, fieldDifferences } from '../../protocol/api/job-fields.ts';
+import { type FieldDifference, fieldDifferences, resizesChunks } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isContinuable, isUnfinished } from '../../protocol/api/reuse.ts';
 import { isShDash } from '../../worker/jobhost/process/bash-syntax.ts';
@@ -49,7 +49,10 @@ export async function jobOfOtherInput(backend: Backend, work: Work, stored: Stor
     ...named('fixed-fields', namesOf(fixed)),
     ...(await fieldChanges(backend, stored, differences, !work.isAmend)),
     ...(await codeChanges(work, stored)),
-    ...flagged('mixed-versions', (job.versions?.length ?? 0) > 1 || amended.some(({ kind }) => kind === 'work')),
+    ...flagged(
+      'mixed-versions',
+      (job.versions?.length ?? 0) > 1 || amended.some((one) => one.kind === 'work' && !resizesChunks(one)),
+    ),
     ...deliveryChange(work, job),
   ]);
 }
@@ -67,7 +70,7 @@ export async function fieldChanges(
   return named(wasRefused ? 'refused-token' : 'token', names);
 }
 
-async function codeChanges(work: Work, stored: StoredJob): Promise<Change[]> {
+export async function codeChanges(work: Work, stored: StoredJob): Promise<Change[]> {
   const { job, run } = stored;
   return [
     ...flagged('code', hasOtherCode(job, work.request.code)),
@@ -79,7 +82,8 @@ async function codeChanges(work: Work, stored: StoredJob): Promise<Change[]> {
 
 /** A missing file that was supplied before the job finished is a repair. `--reuse` promises present answers, so it counts that, too. */
 async function openedFiles({ isReuse }: Work, { job, run }: StoredJob): Promise<readonly string[]> {
-  if (run === null || job.code === undefined || job.progress.done === 0) return [];
+  const keptRows = job.progress.done + (job.named?.absentRows ?? 0);
+  if (run === null || job.code === undefined || keptRows === 0) return [];
   const finishedAtMs = isContinuable(job) ? Infinity : Date.parse(job.finishedAt ?? '');
   return changedOpenedFiles(run, job.id, isReuse ? 0 : finishedAtMs);
 }
@@ -113,7 +117,7 @@ function misreadSyntax({ source, request }: Work, { job, run }: StoredJob): read
   return syntax !== undefined && isShDash() ? [syntax] : [];
 }
 
-function deliveryChange({ request }: Work, { options: { delivery } }: JobJson): Change[] {
+export function deliveryChange({ request }: Work, { options: { delivery } }: JobJson): Change[] {
   return flagged('delivery', (request.options?.delivery ?? delivery) !== delivery);
 }
 

@@ -71,30 +71,37 @@ import { isDatasetName } from '../model/dataset-registry.ts';
 import { olderThrottle, readThrottle } from '../model/hooks.ts';
 import { CODE_KINDS, type CodeTraits, isSentType, type JobCode, type StampedCode } from '../model/job-code.ts';
 import type {
+  AbsentRows,
   Checkpoints,
   Controls,
   JobOptions,
   JobSpec,
+  NamedRun,
   Offer,
   Output,
   PlacedPause,
   Reuse,
+  RowTable,
   ScheduledSpec,
   ScheduleSpec,
+  Settings,
   StageCheckpoint,
   StampedOutput,
   StartPlan,
   Throttle,
   Tolerance,
+  Uncertain,
 } from '../model/job-types.ts';
 import { DELIVERIES, NOTICE_FORMATS } from '../model/job-types.ts';
 import { LIMITS_PER_JOB_MAX, NO_LIMITS } from '../model/named-limits.ts';
+import { ABSENT_TABLES_MAX } from '../model/named-run.ts';
 import { isTolerance, NUMBER_OPTIONS } from '../model/options.ts';
 import { LATE_HOWS, type LateOutcome, STORED_OVERTAKEN_MAX } from '../model/overtaken.ts';
 import { PARTITIONS_MAX, ROUTING_LENGTH } from '../model/partition-types.ts';
 import { isCheckpoints } from '../model/pipelines.ts';
 import type { Quotas } from '../model/quotas.ts';
 import type { Requester } from '../model/requester.ts';
+import { REUSED_OUTPUTS_MAX, REUSED_UNCERTAIN_MAX } from '../model/reuse.ts';
 import { decodeRuns, POINTS_BYTES_MAX, selectionOf } from '../model/selection.ts';
 import { SET_ASIDE_HOWS, type SetAside } from '../model/set-aside.ts';
 import { LOST_RANGES_MAX, type SinkAnswer, type SinkView } from '../model/sink-types.ts';
@@ -355,6 +362,17 @@ export const controls: Fields<Controls> = {
 };
 const { parallel, pauseAfter, rate, limits: jobLimits, budget, ...firstControls } = controls;
 
+export const settings: Fields<Settings> = {
+  taskTimeoutMs: nullable(numberOption('taskTimeoutMs')),
+  memoryMb: nullable(numberOption('memoryMb')),
+  maxAttempts: numberOption('maxAttempts'),
+  backoffMs: nullable(numberOption('backoffMs')),
+  backoffMaxMs: nullable(numberOption('backoffMaxMs')),
+  taskSize: nullable(numberOption('taskSize')),
+  commitEvery: numberOption('commitEvery'),
+  commitIntervalMs: numberOption('commitIntervalMs'),
+};
+
 /** Grants, leases and orders have a width. */
 export const width = since(SINCE.widths, optional(numberOption('parallel')), undefined);
 export const sharesSlot = since(SINCE.widths, optional(bit), undefined);
@@ -363,12 +381,12 @@ export const sharesSlot = since(SINCE.widths, optional(bit), undefined);
 export function jobOptions(tolerate: Shape<Tolerance> = toleranceText): Struct<JobOptions> {
   return struct<JobOptions>({
     delivery: oneOf(...DELIVERIES),
-    commitEvery: numberOption('commitEvery'),
-    commitIntervalMs: numberOption('commitIntervalMs'),
-    taskSize: nullable(numberOption('taskSize')),
-    taskTimeoutMs: nullable(numberOption('taskTimeoutMs')),
-    memoryMb: nullable(numberOption('memoryMb')),
-    maxAttempts: numberOption('maxAttempts'),
+    commitEvery: settings.commitEvery,
+    commitIntervalMs: settings.commitIntervalMs,
+    taskSize: settings.taskSize,
+    taskTimeoutMs: settings.taskTimeoutMs,
+    memoryMb: settings.memoryMb,
+    maxAttempts: settings.maxAttempts,
     ...firstControls,
     tolerate,
     throttle: nullable(throttle),
@@ -382,8 +400,8 @@ export function jobOptions(tolerate: Shape<Tolerance> = toleranceText): Struct<J
     resultMaxAgeMs: since(SINCE.partitions, nullable(numberOption('resultMaxAgeMs')), null),
     resultMaxBytes: since(SINCE.partitions, nullable(numberOption('resultMaxBytes')), null),
     checkpoints: since(SINCE.checkpoints, nullable(checkpoints), null),
-    backoffMs: since(SINCE.deferrals, nullable(numberOption('backoffMs')), null),
-    backoffMaxMs: since(SINCE.deferrals, nullable(numberOption('backoffMaxMs')), null),
+    backoffMs: since(SINCE.deferrals, settings.backoffMs, null),
+    backoffMaxMs: since(SINCE.deferrals, settings.backoffMaxMs, null),
     notifyPauses: since(SINCE.pauseNotices, nullable(bit), null),
     parallel,
     pauseAfter,
@@ -486,6 +504,26 @@ export const points = mapped<Uint8Array, Uint8Array>(
 export const keptKeys = list(struct<KeptKeys>({ ...range, job: id, from: point }), KEPT_KEYS_MAX);
 const reuse = struct<Reuse>({ job: id, points: natural, reexecuted: natural, keys: keptKeys });
 
+export const uncertainRange = struct<Uncertain>({ ...range, epoch: natural, worker: id, at: natural });
+
+const absentRows = struct<AbsentRows>({
+  tables: list(struct<RowTable>({ input: handle, files: nullable(handle) }), ABSENT_TABLES_MAX),
+  outputs: list(struct(output), REUSED_OUTPUTS_MAX),
+  uncertain: list(uncertainRange, REUSED_UNCERTAIN_MAX),
+  begun: list(struct(range), KEPT_KEYS_MAX),
+  keys: keptKeys,
+  stamp: natural,
+});
+const namedRun = struct<NamedRun>({
+  name: text(1, LABEL_VALUE_LENGTH_MAX),
+  key: id,
+  rows: text(1, LABEL_VALUE_LENGTH_MAX),
+  previous: nullable(id),
+  isAgain: bit,
+  isNewest: bit,
+  absent: nullable(absentRows),
+});
+
 export const jobSpec = checked(
   struct<JobSpec>({
     id,
@@ -507,6 +545,8 @@ export const jobSpec = checked(
     reuses: since(SINCE.reuse, optional(reuse), undefined),
     files: since(SINCE.reuse, optional(handle), undefined),
     continuedBy: since(SINCE.reuse, optional(id), undefined),
+    submittedSettings: since(SINCE.settings, optional(struct<Settings>(settings)), undefined),
+    named: since(SINCE.namedRuns, optional(namedRun), undefined),
   }),
   (spec, name, version) => workComplaint(spec, name, version) ?? pointsComplaint(spec) ?? streamComplaint(spec),
 );

@@ -7,7 +7,7 @@
 import type { Handle, SchemaHash } from '../../base/handle.ts';
 import type { KeptKeys } from '../../base/kept-keys.ts';
 import type { Units } from '../../base/spending.ts';
-import type { Epoch, JobId, LogIndex, Point, Range } from '../../base/types.ts';
+import type { Epoch, JobId, LogIndex, NodeId, Point, Range } from '../../base/types.ts';
 import type { Annotations } from './annotations.ts';
 import type { JobCode } from './job-code.ts';
 
@@ -65,6 +65,28 @@ export const CONTROLS = [
   'tolerate',
   'pauseAfter',
 ] as const satisfies readonly (keyof Controls)[];
+
+/** The options that decide how a task runs, and not what it yields. They can change as long as the job has points to run. */
+export const SETTINGS = [
+  'taskTimeoutMs',
+  'memoryMb',
+  'maxAttempts',
+  'backoffMs',
+  'backoffMaxMs',
+  'taskSize',
+  'commitEvery',
+  'commitIntervalMs',
+] as const satisfies readonly (keyof JobOptions)[];
+
+export type Settings = Pick<JobOptions, (typeof SETTINGS)[number]>;
+
+export function isControl(name: string): name is keyof Controls {
+  return CONTROLS.some((control) => control === name);
+}
+
+export function isSetting(name: string): name is keyof Settings {
+  return SETTINGS.some((setting) => setting === name);
+}
 
 /** An external check that can hold back new tasks of a job. */
 export type Throttle = { readonly intervalMs: number } & (
@@ -157,7 +179,7 @@ export type StartStep = 'preflight' | 'plan';
 
 /**
  * A job as it was submitted. A second submit with the same id must have an equal spec. A plan at the start of the job and a change
- * of its metadata or its code replace the spec (spec-changes.ts).
+ * of its metadata, its settings or its code replace the spec (spec-changes.ts).
  */
 export interface JobSpec {
   readonly id: JobId;
@@ -208,7 +230,9 @@ export interface JobSpec {
   readonly isUndeclared?: boolean;
   /** The metadata of the submit, by which a second submit is compared. Absent: `metadata` has not changed. */
   readonly submittedMetadata?: string;
-  /** Leases up to this epoch were granted before the last change of its metadata or its code. Absent: there was none. */
+  /** The settings of the submit, by which a second submit is compared. Absent: `options` has not changed. */
+  readonly submittedSettings?: Settings;
+  /** Leases up to this epoch were granted before the last change of its metadata, its settings or its code. Absent: there was none. */
   readonly setAtEpoch?: Epoch;
   /** The job ends only when its sink has confirmed its points (sink-types.ts). Absent: no. */
   readonly confirms?: boolean;
@@ -224,6 +248,8 @@ export interface JobSpec {
   readonly files?: Handle;
   /** The job to which this one was handed over. Absent: none. */
   readonly continuedBy?: JobId;
+  /** The named run to which the job belongs. The blobs of its absent rows are held while the job exists. Absent: none. */
+  readonly named?: NamedRun;
 }
 
 /** What a job keeps of the earlier one whose rows it reuses. */
@@ -236,6 +262,45 @@ export interface Reuse {
   readonly keys: readonly KeptKeys[];
 }
 
+export interface NamedRun {
+  readonly name: string;
+  /** A UUID that stands for the name in its namespace. It is recorded among the ended jobs if the newest job is evicted. */
+  readonly key: string;
+  /** The client's digest of the input or range. */
+  readonly rows: string;
+  readonly previous: JobId | null;
+  /** The job may start a run whose rows were evicted. */
+  readonly isAgain: boolean;
+  readonly isNewest: boolean;
+  readonly absent: AbsentRows | null;
+}
+
+export interface RowTable {
+  readonly input: Handle;
+  /** This has the same meaning as in a `JobSpec`. */
+  readonly files: Handle | null;
+}
+
+/** The rows of all tables are numbered consecutively. A row is done unless it is listed as uncertain or begun. */
+export interface AbsentRows {
+  readonly tables: readonly RowTable[];
+  readonly outputs: readonly Output[];
+  readonly uncertain: readonly Uncertain[];
+  readonly begun: readonly Range[];
+  readonly keys: readonly KeptKeys[];
+  /** The lowest stamp of the copies of its blobs. */
+  readonly stamp: LogIndex;
+}
+
+/** Points that were claimed under this lease and not acknowledged: they ran once or not at all. */
+export interface Uncertain {
+  readonly start: Point;
+  readonly end: Point;
+  readonly epoch: Epoch;
+  readonly worker: NodeId;
+  readonly at: number;
+}
+
 /** The job of a schedule: each run gets its own id. */
 export type ScheduledSpec = Omit<
   JobSpec,
@@ -245,6 +310,7 @@ export type ScheduledSpec = Omit<
   | 'stream'
   | 'columnChangeCount'
   | 'submittedMetadata'
+  | 'submittedSettings'
   | 'setAtEpoch'
   | 'isUndeclared'
   | 'submittedVersion'
@@ -252,6 +318,7 @@ export type ScheduledSpec = Omit<
   | 'reuses'
   | 'files'
   | 'continuedBy'
+  | 'named'
 >;
 
 /** What a Master has planned at the start of its job. */

@@ -1,0 +1,25 @@
+/**
+ * A named run is a sequence of jobs, of which the newest has all that the run has done. The rows that its input lacks are stored
+ * with it as absent rows, so a later job needs no older one.
+ *
+ * Invariants: a run has at most one newest job · a job is accepted only as the successor of that one · a row that the run has begun is
+ * either in the input of the newest job or among its absent rows, and never in both.
+ */
+
+import type { Handle } from '../../base/handle.ts';
+import type { NamedRun } from './job-types.ts';
+
+/** Absent rows with equal columns share a table. A submit reads its input at least once for each table. */
+export const ABSENT_TABLES_MAX = 64;
+
+export function* absentHandles(named: NamedRun | undefined): Generator<Handle> {
+  for (const { input, files } of named?.absent?.tables ?? []) {
+    yield input;
+    if (files !== null) yield files;
+  }
+  for (const { handle } of named?.absent?.outputs ?? []) yield handle;
+}
+
+export function absentRowCount(named: NamedRun | undefined): number {
+  return named?.absent?.tables.reduce((sum, { input }) => sum + input.rows, 0) ?? 0;
+}
