@@ -11,13 +11,13 @@ import type { CliIo } from '../../src/cli/terminal/io.ts';
 import { plan } from '../../src/client/rerun/planner.ts';
 import { type FieldKind, type Fields, fieldDifferences } from '../../src/protocol/api/job-fields.ts';
 import type { FailedJson, JobJson } from '../../src/protocol/api/jobs.ts';
-import { stoppedAtCredentials } from '../../src/run/backends/refused-token.ts';
 import { amendableFields, fieldsToSet, requestedChanges } from '../../src/run/model/amendments.ts';
 import type { Backend } from '../../src/run/model/backend.ts';
 import { formerKeyOf, keyOf } from '../../src/run/model/identity.ts';
 import { RunRefused } from '../../src/run/model/previous.ts';
 import type { Work } from '../../src/run/model/work.ts';
 import { factsOf, findPrevious } from '../../src/run/previous/find-previous.ts';
+import { stoppedAtCredentials } from '../../src/run/previous/refused-token.ts';
 import { fillOptions } from '../../src/state/model/options.ts';
 import { jobOf } from '../cli/fake-io.ts';
 
