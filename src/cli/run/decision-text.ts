@@ -24,7 +24,7 @@ export function refusalError({ reason, facts }: RunRefused, request: Submission)
   switch (reason.kind) {
     case 'changed':
       if (reason.change.kind === 'delivery') return deliveryError(reason.job.json);
-      return facts.otherFields.includes(reason.job)
+      return facts.otherFields.some((job) => job === reason.job)
         ? refused(similarText(reason.job, request), similarAdvice(reason, request))
         : refused(conflictText(reason, request), conflictAdvice(reason.change));
     case 'concurrent':
