@@ -245,6 +245,24 @@ describe('a backfill', needs('postgres'), () => {
     expect(await valuesOf('a')).toBe('1,1,5');
   });
 
+  test('takes a repaired transform and smaller chunks, and a time-out from job set', async () => {
+    const { dir, polaris } = await setUp('cluster');
+    await create('t');
+    const select = 'SELECT id FROM t WHERE id >= :start AND id < :end';
+    const statement = 'UPDATE t SET n = t.n + r.value FROM :rows AS r WHERE t.id = r.id';
+    const fields = { url: server.url, table: 't', select, statement, transform: join(dir, 'value.mjs') };
+    const call = (value: string, ...more: readonly string[]): Promise<Ended> => {
+      writeFileSync(fields.transform, `export default (rows) => rows.map(({ id }) => ({ value: ${value} }));`);
+      return polaris('run', 'sql', ...wordsOf(fields), '--option', 'backoffMs=10', ...more);
+    };
+    const failed = await call('id < 3 ? 1 : missing', 'chunk=2');
+    expect(await valuesOf('t'), failed.stderr).toBe('1,1,0');
+    const { stdout } = await polaris('job', 'set', idIn(failed), 'taskTimeoutMs=60000', '-o', 'json');
+    expect(JSON.parse(stdout).options.taskTimeoutMs).toBe(60_000);
+    const amended = await call('5', 'chunk=1', '--amend');
+    expect([amended.exit, await valuesOf('t')], amended.stderr).toEqual([0, '1,1,5']);
+  });
+
   test('with the key of an earlier release is found with another password, and by its fence', async () => {
     const [cluster, folder] = [await setUp('cluster'), await setUp('folder')];
     await create('b');

@@ -32,7 +32,17 @@ export function hasStep(metadata: ComputeMetadata): boolean {
 }
 
 /** What is done with a row. `job set` changes it for the rows that are left. */
-export const REPAIRABLE = ['select', 'http', 'chunk', 'match', 'params', 'statement', 'check', 'allow'] as const;
+export const REPAIRABLE = [
+  'select',
+  'http',
+  'chunk',
+  'match',
+  'params',
+  'python',
+  'statement',
+  'check',
+  'allow',
+] as const;
 
 /** Rows that one query returns. They are in memory with their answers. */
 export const READ_ROWS_MAX = 50_000;

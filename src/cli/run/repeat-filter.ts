@@ -9,7 +9,7 @@ import { type OutputLineJson, printable } from '../../protocol/api/output-lines.
 import { countedName } from '../../protocol/api/point-names.ts';
 
 /** The job host logs a failed call as its points, followed by a stack trace or by the word that they are uncertain. */
-const FAILED_CALL = /^points? (-?\d+)(?::(-?\d+))?(: .*\n\s+(?:at |File ").*| (?:is|are) uncertain: .*)$/s;
+const FAILED_CALL = /^points? (-?\d+)(?::(-?\d+))?(: (?=.*\n\s+(?:at |File "))| (?:is|are) uncertain: )(.*)$/s;
 /** The filter starts from scratch after so many lines or errors, so that a long run needs little memory. */
 const REMEMBERED_MAX = 4_096;
 /** About one screen. The summary repeats an error that other output has pushed further up. */
@@ -45,13 +45,13 @@ export class RepeatFilter {
     return cause !== undefined && screen.includes(comparable(message)) ? `${cause} (printed above)` : error;
   }
 
-  #once([, start, end, error = '']: RegExpExecArray): readonly string[] {
+  #once([, start, end, link, error = '']: RegExpExecArray): readonly string[] {
     const pattern = errorPattern(error);
     if (this.#errorPatterns.has(pattern)) return [];
     if (this.#errorPatterns.size === REMEMBERED_MAX) this.#errorPatterns.clear();
     this.#errorPatterns.add(pattern);
     const rows = countedName(this.#job, Number(start), end === undefined ? undefined : Number(end));
-    return `${rows}${error}`.split('\n');
+    return `${rows}${link}${this.shorten(error)}`.split('\n');
   }
 
   #isRepeated({ start, attempt, epoch, text }: OutputLineJson): boolean {

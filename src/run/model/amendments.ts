@@ -27,7 +27,19 @@ const FUNCTION_FIELDS = ['params', 'python'];
 const AMENDABLE = new Map([
   ['http', HTTP_FIELDS],
   ['exec', ['command', 'shell', 'env', 'cwd', 'line', 'linePoints']],
-  ['sql', ['statement', 'select', 'check', 'match', 'params', 'allow', ...HTTP_FIELDS.map((field) => `http.${field}`)]],
+  [
+    'sql',
+    [
+      'statement',
+      'select',
+      'check',
+      'match',
+      'params',
+      'python',
+      'allow',
+      ...HTTP_FIELDS.map((field) => `http.${field}`),
+    ],
+  ],
 ]);
 /** Leaving out other tuning keeps the value that the job has. */
 const REMOVABLE = ['expect', 'when', 'spend', 'newKeys'];

@@ -33,6 +33,13 @@ test("the user's own lines pass unchanged, unless an earlier attempt at their ro
   expect(filter.pass(message('new', { start: 1, attempt: 2, epoch: 3 }))).toEqual(['new']);
 });
 
+test('an uncertain row is named without what its program has printed', () => {
+  const filter = new RepeatFilter(OVER_ROWS);
+  filter.pass(message('no', { stream: 'stdout' }));
+  const printed = filter.pass(message('point 0 is uncertain: exit 2: stdout: no'));
+  expect(printed).toEqual(['row 1 is uncertain: exit 2 (printed above)']);
+});
+
 test('the summary leaves out the text of an error only while that is on the screen', () => {
   const filter = new RepeatFilter(OVER_ROWS);
   filter.pass(message('a.c:\n  unused', { stream: 'stderr' }));

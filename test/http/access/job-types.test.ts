@@ -123,6 +123,14 @@ describe('a token for *', () => {
     expect(answer).toMatchObject({ status: 403 });
   });
 
+  test('cannot change the settings of a job that it cannot submit', async () => {
+    addType('exec', { isBundled: true, metadataSchema: null });
+    node.pen.apply({ kind: 'set-protocol', protocol: 9 });
+    node.pen.submit({ name: 'exec' });
+    const set = (token: string) => ask(token, `PATCH /v1/jobs/${jobId(1)}`, { options: { maxAttempts: 9 } });
+    expect([await set('any'), await set('admin')]).toMatchObject([{ status: 403 }, { options: { maxAttempts: 9 } }]);
+  });
+
   test('does not find a job type that only a runner of another namespace offers', async () => {
     join('@team-b/py', 'resize');
     expect(await ask('any', 'POST /v1/jobs', jobOf('resize'))).toMatchObject({ code: 'UNKNOWN_JOB_TYPE' });
