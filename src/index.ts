@@ -138,4 +138,4 @@ export type { AppendJson, ColumnChangeJson, StreamJson } from './protocol/api/st
 export type { TableReading } from './protocol/api/table-reading.ts';
 export type { TokenJson } from './protocol/api/tokens.ts';
 export type { ClusterLimits } from './state/model/cluster-limits.ts';
-export type { Controls, Delivery, JobOptions, Throttle, Tolerance } from './state/model/job-types.ts';
+export type { Controls, Delivery, JobOptions, Settings, Throttle, Tolerance } from './state/model/job-types.ts';

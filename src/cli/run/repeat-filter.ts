@@ -1,15 +1,16 @@
 /**
  * RepeatFilter: keeps a run from printing the same error again, for another row, for another attempt, or in its summary.
  *
- * Invariant: what a user's code prints at its first attempt passes unchanged. `job logs` has all lines.
+ * Invariant: stdout and stderr of a first attempt pass unchanged. `job logs` has all lines.
  */
 import { errorPattern } from '../../protocol/api/error-groups.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { type OutputLineJson, printable } from '../../protocol/api/output-lines.ts';
 import { countedName } from '../../protocol/api/point-names.ts';
 
-/** The job host logs a failed call as its points, followed by a stack trace or by the word that they are uncertain. */
-const FAILED_CALL = /^points? (-?\d+)(?::(-?\d+))?(: (?=.*\n\s+(?:at |File "))| (?:is|are) uncertain: )(.*)$/s;
+/** The job host names the points of a failed call in front of its error. */
+const ABOUT_POINTS = /^points? (-?\d+)(?::(-?\d+))?(: | (?:is|are) uncertain: )(.*)$/s;
+const STACK_FRAME = /\n +(?:at |File ")/;
 /** The filter starts from scratch after so many lines or errors, so that a long run needs little memory. */
 const REMEMBERED_MAX = 4_096;
 /** About one screen. The summary repeats an error that other output has pushed further up. */
@@ -28,12 +29,7 @@ export class RepeatFilter {
 
   /** Returns the lines to print. @param message the lines that a task has written at once */
   pass(message: readonly OutputLineJson[]): readonly string[] {
-    const failure = message[0]?.stream === 'log' ? FAILED_CALL.exec(message.map(({ text }) => text).join('\n')) : null;
-    const texts =
-      failure === null
-        ? message.filter((line) => !this.#isRepeated(line)).map(({ text }) => text)
-        : this.#once(failure);
-    const lines = texts.map(printable);
+    const lines = this.#newLines(message).map(printable);
     this.#recent = [...this.#recent, ...lines].slice(-RECENT_LINES);
     return lines;
   }
@@ -45,13 +41,23 @@ export class RepeatFilter {
     return cause !== undefined && screen.includes(comparable(message)) ? `${cause} (printed above)` : error;
   }
 
-  #once([, start, end, link, error = '']: RegExpExecArray): readonly string[] {
-    const pattern = errorPattern(error);
-    if (this.#errorPatterns.has(pattern)) return [];
-    if (this.#errorPatterns.size === REMEMBERED_MAX) this.#errorPatterns.clear();
-    this.#errorPatterns.add(pattern);
+  #newLines(message: readonly OutputLineJson[]): readonly string[] {
+    const logged = message[0]?.stream === 'log' ? message.map(({ text }) => text).join('\n') : '';
+    const [, start, end, link = '', error = logged] = ABOUT_POINTS.exec(logged) ?? [];
+    const isError = link.includes('uncertain') || STACK_FRAME.test(error);
+    if (!isError) return message.filter((line) => !this.#isRepeated(line)).map(({ text }) => text);
+    if (!this.#isNewError(error)) return [];
+    if (start === undefined) return error.split('\n');
     const rows = countedName(this.#job, Number(start), end === undefined ? undefined : Number(end));
     return `${rows}${link}${this.shorten(error)}`.split('\n');
+  }
+
+  #isNewError(error: string): boolean {
+    const pattern = errorPattern(error);
+    if (this.#errorPatterns.has(pattern)) return false;
+    if (this.#errorPatterns.size === REMEMBERED_MAX) this.#errorPatterns.clear();
+    this.#errorPatterns.add(pattern);
+    return true;
   }
 
   #isRepeated({ start, attempt, epoch, text }: OutputLineJson): boolean {

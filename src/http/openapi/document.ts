@@ -9,8 +9,8 @@ import { packageVersion } from '../../base/package.ts';
 import { MIB } from '../../base/units.ts';
 import { TOKEN_COOKIE } from '../../protocol/api/tokens.ts';
 import { throttleSchema } from '../../state/model/hooks.ts';
+import { CONTROLS, SETTINGS } from '../../state/model/job-types.ts';
 import { NUMBER_OPTIONS } from '../../state/model/options.ts';
-import { CHANGEABLE_OPTIONS } from '../jobs/control-schema.ts';
 import { PROBLEM_TYPE } from '../request/problem.ts';
 import answers from './answers.json' with { type: 'json' };
 import { answersOf, type Media, type Operation } from './operation.ts';
@@ -124,7 +124,7 @@ function schemas(): Schema {
   return {
     ...Object.fromEntries(made),
     [OPTIONS.submitted]: optionsOf(Object.keys(answers.JobOptions.properties)),
-    [OPTIONS.changed]: optionsOf(CHANGEABLE_OPTIONS),
+    [OPTIONS.changed]: optionsOf([...SETTINGS, ...CONTROLS]),
   };
 }
 

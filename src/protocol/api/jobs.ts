@@ -96,7 +96,7 @@ export interface JobJson {
   readonly partitions?: PartitionSummaryJson;
   /** Present if the job ends only when its sink has confirmed it. */
   readonly sink?: SinkJson;
-  /** As submitted. */
+  /** As submitted, except for changed settings. */
   readonly options: JobOptions;
   /** The header `traceparent` of the submit (W3C Trace Context); null if it had none. */
   readonly traceparent: string | null;

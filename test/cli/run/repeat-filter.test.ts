@@ -21,6 +21,12 @@ test('each distinct error of a function is printed once, with its rows counted f
   expect(printed).toEqual(['row 2: Error: no user 7', FRAME, 'rows 5 to 8: Error: too long', FRAME]);
 });
 
+test('the trace of a job type is printed once for all its points', () => {
+  const filter = new RepeatFilter(OVER_ROWS);
+  const printed = [0, 1].flatMap((start) => filter.pass(message(`Error: no\n${FRAME}`, { start })));
+  expect(printed).toEqual(['Error: no', FRAME]);
+});
+
 test('the points of a range keep their values', () => {
   const [head] = new RepeatFilter({ input: null }).pass(message(`point -1: Error: no\n${FRAME}`));
   expect(head).toBe('point -1: Error: no');
