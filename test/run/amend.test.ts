@@ -249,7 +249,7 @@ describe('a backfill', needs('postgres'), () => {
     const { dir, polaris } = await setUp('cluster');
     await create('t');
     const select = 'SELECT id FROM t WHERE id >= :start AND id < :end';
-    const statement = 'UPDATE t SET n = t.n + r.value FROM :rows AS r WHERE t.id = r.id';
+    const statement = 'UPDATE t SET n = t.n + r.value::int FROM :rows AS r WHERE t.id = r.id';
     const fields = { url: server.url, table: 't', select, statement, transform: join(dir, 'value.mjs') };
     const call = (value: string, ...more: readonly string[]): Promise<Ended> => {
       writeFileSync(fields.transform, `export default (rows) => rows.map(({ id }) => ({ value: ${value} }));`);
