@@ -21,6 +21,12 @@ test('each distinct error of a function is printed once, with its rows counted f
   expect(printed).toEqual(['row 2: Error: no user 7', FRAME, 'rows 5 to 8: Error: too long', FRAME]);
 });
 
+test('the trace of a job type is printed once for all its points', () => {
+  const filter = new RepeatFilter(OVER_ROWS);
+  const printed = [0, 1].flatMap((start) => filter.pass(message(`Error: no\n${FRAME}`, { start })));
+  expect(printed).toEqual(['Error: no', FRAME]);
+});
+
 test('the points of a range keep their values', () => {
   const [head] = new RepeatFilter({ input: null }).pass(message(`point -1: Error: no\n${FRAME}`));
   expect(head).toBe('point -1: Error: no');
@@ -31,6 +37,13 @@ test("the user's own lines pass unchanged, unless an earlier attempt at their ro
   expect(filter.pass(message('point 0: ok\npoint 0: ok'))).toEqual(['point 0: ok', 'point 0: ok']);
   expect(filter.pass(message('point 0: ok\nnew', { attempt: 2, epoch: 2 }))).toEqual(['new']);
   expect(filter.pass(message('new', { start: 1, attempt: 2, epoch: 3 }))).toEqual(['new']);
+});
+
+test('an uncertain row is named without what its program has printed', () => {
+  const filter = new RepeatFilter(OVER_ROWS);
+  filter.pass(message('no', { stream: 'stdout' }));
+  const printed = filter.pass(message('point 0 is uncertain: exit 2: stdout: no'));
+  expect(printed).toEqual(['row 1 is uncertain: exit 2 (printed above)']);
 });
 
 test('the summary leaves out the text of an error only while that is on the screen', () => {
