@@ -3,14 +3,16 @@
  */
 
 import type { JobJson, VerifyJson } from '../protocol/api/jobs.ts';
+import { hasEffects } from '../protocol/api/reuse.ts';
 import { RunOfOtherDatabase } from './backfill/backfill-start.ts';
 import type { Backend, Invocation, Start } from './model/backend.ts';
 import type { RunClient, RunHost } from './model/host.ts';
+import { isReusable } from './model/reusable.ts';
 import type { Submission } from './model/submission.ts';
 import type { Work } from './model/work.ts';
 import { findPrevious } from './previous/find-previous.ts';
 import { withRequest } from './start/job-start.ts';
-import { checkProgram } from './start/run-labels.ts';
+import { checkProgram, renewProgramLabel } from './start/run-labels.ts';
 import { mixedFilesOf } from './versions/opened-files.ts';
 
 /** Calls `use` with the work as it continues previous jobs, and once more without them if they belong to another database. */
@@ -54,6 +56,21 @@ export async function withDryRun<T>(
   } finally {
     await engine.close();
   }
+}
+
+/** Reports the sources of done rows that have changed, and returns those that void the proof. Call it before `beginWork`. */
+export async function findStaleFiles(invocation: Invocation, start: Start): Promise<readonly string[]> {
+  const { host, engine, work } = invocation;
+  const changes = await engine.checkSources?.(start);
+  if (changes === undefined) return [];
+  // The planner compares this label, and must not ask again about a script that was accepted.
+  if (start.how === 'stored' && work.isAmend) await renewProgramLabel(invocation, start.job);
+  const { stale, touched, repaired } = changes;
+  if (stale.length + touched.length + repaired.length > 0) {
+    const canReuse = isReusable(work.request, work.input !== null);
+    host.notify({ kind: 'sources-changed', changes, hasEffects: hasEffects(start.job), canReuse });
+  }
+  return stale;
 }
 
 /** Lets the tasks of the job run, unless its result is stored. */

@@ -2,7 +2,6 @@
  * The last lines of a run, and its exit code: at the end of its job, or when it is stopped before.
  */
 
-import { statSync } from 'node:fs';
 import { ERRORS } from '../../base/errors.ts';
 import { pointsText } from '../../base/range-text.ts';
 import { runMarkOf } from '../../protocol/api/backfill-run.ts';
@@ -25,6 +24,7 @@ import type { CliInvocation } from './cli-host.ts';
 import type { Followed } from './follow-job.ts';
 import { sameCommand } from './notice-text.ts';
 import { proofLine, stoppedText } from './proof.ts';
+import { staleFilesText } from './source-text.ts';
 
 /** Ranges that fit into a line or two. */
 const RANGES_SHOWN = 20;
@@ -34,7 +34,12 @@ const TRUNCATE_UNCHECKED =
   'the privilege PROCESS, then and now. If it was, its rows lack the change, and --again runs over all of them.';
 
 /** Ends an invocation whose job has ended or paused itself. */
-export async function conclude(invocation: CliInvocation, followed: Followed, start: Start): Promise<number> {
+export async function conclude(
+  invocation: CliInvocation,
+  followed: Followed,
+  start: Start,
+  staleFiles: readonly string[],
+): Promise<number> {
   const [{ isWritten }, { how }] = [followed, start];
   // The database of a backfill may know an earlier end than the job that has taken it over.
   const job = how === 'stored' ? { ...followed.job, finishedAt: start.job.finishedAt } : followed.job;
@@ -56,13 +61,17 @@ export async function conclude(invocation: CliInvocation, followed: Followed, st
   else if (job.state === 'cancelled') say('The job was cancelled. --again starts anew.');
   // The clean-up of the folder may print a warning, and the proof is the last line.
   const mixedFiles = await finishWork(invocation, job, how, verified);
-  const mixed =
-    mixedFiles.length === 0
-      ? null
-      : `Not verified: ${changedFilesText(mixedFiles)} between two rows. ${AMEND_OR_AGAIN} (job ${job.id})`;
+  const objection = isProven(verified) ? objectionOf(mixedFiles, staleFiles) : null;
   if (start.hidesTruncate === true) say(TRUNCATE_UNCHECKED);
-  say(mixed ?? proofLine(job, verified, how === 'stored', answers));
-  return exitOf(job) || (isProven(verified) && isWritten && mixed === null ? 0 : ERRORS.FAILED_RANGES.exit);
+  if (objection === null) say(proofLine(job, verified, how === 'stored', answers));
+  else say(`Not verified: ${objection}. ${AMEND_OR_AGAIN} (job ${job.id})`);
+  return exitOf(job) || (isProven(verified) && isWritten && objection === null ? 0 : ERRORS.FAILED_RANGES.exit);
+}
+
+/** Says why a job is not verified although all its rows are done. Returns null if it is verified. */
+function objectionOf(mixedFiles: readonly string[], staleFiles: readonly string[]): string | null {
+  if (mixedFiles.length > 0) return `${changedFilesText(mixedFiles)} between two rows`;
+  return staleFiles.length > 0 ? staleFilesText(staleFiles) : null;
 }
 
 /** The next invocation begins with the failed points, so a job that pauses for them would pause there again. */
@@ -134,7 +143,7 @@ function namesOf({ count, ranges, rows }: CutOff): readonly string[] {
   return [`${count === 1 ? 'point' : 'points'} ${shown.join(', ')}${ranges.length > shown.length ? ', …' : ''}`];
 }
 
-function sayNothingRan({ io, backend }: CliInvocation, job: JobJson): void {
+function sayNothingRan({ io }: CliInvocation, job: JobJson): void {
   // The user has come to continue it, as after a kill, and `--again` would repeat what must not be repeated.
   if (job.progress.uncertain > 0) {
     io.stderr.write('No point is left to run: this is the stored result of the same command.\n');
@@ -142,24 +151,9 @@ function sayNothingRan({ io, backend }: CliInvocation, job: JobJson): void {
   }
   const endedAt = Date.parse(job.finishedAt ?? '');
   const ended = `${job.state === 'cancelled' ? 'was cancelled' : 'ended'} ${renderSeconds((io.now() - endedAt) / 1_000)} ago`;
-  const edited = backend.scope === null && job.code === undefined ? programEditedAfter(job, endedAt) : undefined;
-  const before = edited === undefined ? '' : `, before ${plainText(edited)} was edited`;
   const again = job.options.delivery === 'at-least-once' ? 'starts anew' : 'would repeat all of its effects';
-  const text = `NOTHING RAN: this is the stored result of the same command, which ${ended}${before}. --again ${again}.`;
+  const text = `NOTHING RAN: this is the stored result of the same command, which ${ended}. --again ${again}.`;
   io.stderr.write(`${colours(io, io.stderr) ? styled('yellow', text) : text}\n`);
-}
-
-/** The program itself, or the script of an interpreter. */
-function programEditedAfter({ metadata }: JobJson, at: number): string | undefined {
-  const { command } = metadata as { readonly command?: unknown };
-  return (Array.isArray(command) ? command.slice(0, 2).map(String) : []).find((word) => {
-    try {
-      const stat = statSync(word);
-      return stat.isFile() && stat.mtimeMs > at;
-    } catch {
-      return false;
-    }
-  });
 }
 
 /** The sentence for a run with failed rows; empty if its job cannot be amended. */

@@ -13,6 +13,7 @@ import type { Work } from '../../run/model/work.ts';
 import { REASONS } from '../../state/model/reasons.ts';
 import { renderCodeReport, renderSettings, shortId } from '../terminal/render.ts';
 import { newJobText, progressClause } from './decision-text.ts';
+import { sourcesChangedText } from './source-text.ts';
 
 const NAMES_SHOWN = 3;
 const STILL_INSERTING = 'Incomplete: the application still inserts rows beyond the plan';
@@ -75,6 +76,8 @@ export function noticeText(notice: Notice): string | null {
       return `polaris: -j ${notice.parallel} starts up to ${notice.slots} Python processes; if the function is thread-safe, --processes ${notice.cores} starts sooner and needs less memory`;
     case 'opened-files-changed':
       return warning(openedFilesText(notice));
+    case 'sources-changed':
+      return warning(sourcesChangedText(notice));
     case 'row-files-changed': {
       const { paths } = notice;
       const more = paths.length > NAMES_SHOWN ? ` and ${countOf(paths.length - NAMES_SHOWN)} more files` : '';
@@ -129,7 +132,7 @@ function backfillOrFolderText(notice: BackfillNotice | FolderNotice): string {
       return `polaris: waiting for ${holder}, which has this run open and may be suspended`;
     }
     case 'many-unfinished-runs':
-      return `polaris: ${RUNS} keeps ${notice.count} unfinished runs; to see them: polaris job list`;
+      return `polaris: ${RUNS} keeps ${notice.count} unfinished runs; polaris runs lists them, and polaris runs remove frees them`;
     case 'clean-up-failed':
       return `polaris: warning: old runs were not cleaned up: ${notice.error}`;
     case 'job-not-in-folder':

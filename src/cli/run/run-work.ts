@@ -14,7 +14,7 @@ import type { TableForm } from '../../run/model/input.ts';
 import { RunRefused } from '../../run/model/previous.ts';
 import type { Work } from '../../run/model/work.ts';
 import { withFormerBody } from '../../run/previous/former-keys.ts';
-import { beginWork, withDryRun, withEngine, withPreviousJobs } from '../../run/run-steps.ts';
+import { beginWork, findStaleFiles, withDryRun, withEngine, withPreviousJobs } from '../../run/run-steps.ts';
 import { startJob } from '../../run/start/job-start.ts';
 import { dryRun } from '../job/job-dry-run.ts';
 import { resultOptionsOf } from '../job/result-output.ts';
@@ -130,6 +130,7 @@ async function runJob(invocation: CliInvocation, screen: RunScreen, options: Fol
   const { io, engine, signal } = invocation;
   const beganAt = io.now();
   const start = await startJob(invocation);
+  const staleFiles = await findStaleFiles(invocation, start);
   if (signal.aborted)
     return { exit: await stop(invocation, start, causeOf(signal), (await engine.drain?.(start.job.id)) ?? null) };
   await beginWork(invocation, start);
@@ -151,7 +152,7 @@ async function runJob(invocation: CliInvocation, screen: RunScreen, options: Fol
   }
   if (typeof followed === 'string') return { exit: await stop(invocation, start, followed, cutOff) };
   return {
-    exit: await conclude(invocation, followed, start),
+    exit: await conclude(invocation, followed, start, staleFiles),
     ended: { job: followed.job, isStored: start.how === 'stored' },
   };
 }

@@ -126,11 +126,14 @@ async function openEngine(
       ? await openRun(host, options)
       : await (await import('../machines/run-machines.ts')).openRunOn(host, options, remote);
   watchOpenedFiles(id, work.codePaths, work.input?.label);
-  // There is no earlier job to change first, so the new one need not wait for the answer to its submit.
-  if (run.isNew) run.startWork();
+  if (work.adopted !== undefined) folder.write(id, 'amended.json', { key: work.adopted.ownKey });
   return {
     ...run,
     cores: remote === undefined ? cores : null,
+    async checkSources(start) {
+      const { checkSources } = await import('../versions/check-sources.ts');
+      return checkSources({ folder, id, started: run.started, work, now: () => host.now() }, start);
+    },
     checkOpenedFiles: (job, moment) => warnOfOpenedFiles(host, id, job, moment),
     withPrevious: (previous, use) => (previous.run === id ? use(run.client) : run.withOther(previous.run!, use)),
     async inherit({ json: job, run: runId }, jobId) {

@@ -29,6 +29,7 @@ import type { CutOff } from '../model/backend.ts';
 import type { RunHost } from '../model/host.ts';
 import { LogFile } from './log-file.ts';
 import { type Holder, type RunFolder, thisProcess } from './run-folder.ts';
+import { dropWrittenSources, lastLogWriteMs } from './written-sources.ts';
 
 const NODE_ID = 'local';
 /** The settings that mean the same for a run as for a node of a cluster. */
@@ -72,6 +73,7 @@ export async function startPrivateNode(host: RunHost, options: PrivateNodeOption
   const config = configOf(options);
   const file = new LogFile(join(config.dataDir, 'node.log'));
   const { log } = openLog({ level: config.logLevel, node: NODE_ID }, file);
+  const lastWriteMs = lastLogWriteMs(folder, id);
   // Ballast would take megabytes for each of many runs.
   const dir = await openDataDir(config.dataDir, log, null, { hasBallast: false });
   let isGranting = false;
@@ -79,6 +81,8 @@ export async function startPrivateNode(host: RunHost, options: PrivateNodeOption
   const fatal = (error: Error) => host.fatal(error, log);
   let started: StartedNode | null = null;
   try {
+    const wasKilled = folder.read(id, 'node.json') !== null;
+    if (wasKilled) dropWrittenSources(folder, id, lastWriteMs);
     folder.remove(id, 'jobs.json');
     started = await startNode(config, dir, {
       log,
@@ -159,8 +163,9 @@ function jobsOf({ replica }: Node): readonly JobJson[] {
 }
 
 /** Without the file, as on a full disk, the next command opens the node instead. */
-function storeJobs({ folder, id }: PrivateNodeOptions, jobs: readonly JobJson[], log: Logger): void {
+function storeJobs({ folder, id, isWorking }: PrivateNodeOptions, jobs: readonly JobJson[], log: Logger): void {
   try {
+    if (isWorking) dropWrittenSources(folder, id, Number.POSITIVE_INFINITY);
     folder.remove(id, 'node.json');
     folder.write(id, 'jobs.json', { jobs });
   } catch (thrown) {

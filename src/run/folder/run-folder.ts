@@ -3,7 +3,7 @@
  *
  * The log of that node is the truth. Beside it lie small JSON files, so that runs can be listed without starting their nodes.
  * A run also has `opened/JOB` (opened-record.ts). Beside the runs lie the tombstones `ended/ID` and the cache `file-digests`.
- * No file has a path, so the folder may be moved. A directory that POLARIS_RUNS_DIR names is the user's, and only its `runs` is private.
+ * Paths within the folder are relative, so the folder may be moved. A directory that POLARIS_RUNS_DIR names is the user's, and only its `runs` is private.
  *
  * Invariants: only a folder of this user is used, and never through a link · a file appears whole or not at all · a run that
  * was written by a later version is not opened.
@@ -16,6 +16,7 @@ import type { Json } from '../../base/types.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { syncDirectory } from '../../raft/store/sync-mark.ts';
 import { startTimeOf } from '../../worker/jobhost/protocol/processes.ts';
+import type { SourceRecord } from '../model/sources.ts';
 import { FOLDER, IS_MOVED, RUNS } from './local-runs.ts';
 
 /** Of the files of this module. Readers ignore fields that they do not know. */
@@ -50,15 +51,23 @@ interface RunFiles {
     readonly command?: string | undefined;
     /** The command has `--reuse`, so its next call will need this run, however long that takes. */
     readonly reuses?: boolean;
+    /** The name that the user has given the run. Such a run is kept until the user removes it. */
+    readonly name?: string | undefined;
     /** Epoch ms. */
     readonly createdAt?: number;
   };
   /** The jobs when the node last stopped, newest first. Absent while it runs, and after a crash. */
   'jobs.json': { readonly jobs: readonly JobJson[] };
+  'sources.json': SourceRecord;
+  /** The key of the last command that continued the run with other fields. */
+  'amended.json': { readonly key: string };
   'node.json': Holder;
   /** A `polaris run` that waits for the node. */
   'wanted.json': ProcessId;
 }
+
+/** These files cannot be derived from the log, so they are synced. */
+const DURABLE_FILES: readonly (keyof RunFiles)[] = ['run.json', 'sources.json', 'amended.json'];
 
 export interface StoredRun {
   readonly id: string;
@@ -152,7 +161,7 @@ export class RunFolder {
 
   /** @throws PolarisError FOLDER_UNUSABLE */
   write<Name extends keyof RunFiles>(id: string, name: Name, content: RunFiles[Name]): void {
-    writeVersioned(join(this.dirOf(id), name), content, { flush: name === 'run.json' });
+    writeVersioned(join(this.dirOf(id), name), content, { flush: DURABLE_FILES.includes(name) });
   }
 
   /** @throws PolarisError FOLDER_UNUSABLE */

@@ -8,6 +8,7 @@ import type { JobTraits } from '../../state/model/job-traits.ts';
 import type { RunClient, RunHost } from './host.ts';
 import type { MachineNotice } from './notices.ts';
 import type { RunJob, StoredJobs } from './previous.ts';
+import type { SourceChanges } from './sources.ts';
 import type { Scope, Work } from './work.ts';
 
 export type Interruption = StopCause | 'timeout';
@@ -39,9 +40,11 @@ export interface Engine {
   /** Whether it is known never to have had a job. */
   readonly isNew?: boolean;
   pageOf(id: string): string;
+  /** Compares and records the sources of the job, before `startWork`. The sources of a cluster's job are on its workers. */
+  checkSources?(start: Start): Promise<SourceChanges>;
   /** Warns if files that the job's function has read have changed. A cluster does not know them. */
   checkOpenedFiles?(job: JobJson, moment: 'continued' | 'ended' | 'stored'): Promise<void>;
-  /** A local node with earlier jobs grants nothing before, so that a job that was interrupted can first be changed or cancelled. */
+  /** A local node grants nothing before, so that a job that was interrupted can first be changed or cancelled. */
   startWork(): void;
   /** While `use` runs, `client` can compare and reuse the rows of the earlier job. `use` gets a client that has that job. */
   withPrevious<T>(previous: RunJob, use: (client: RunClient) => Promise<T>): Promise<T>;

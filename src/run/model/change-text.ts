@@ -9,10 +9,13 @@ const FILES_SHOWN = 5;
 
 export const AMEND_OR_AGAIN = 'Add --amend to keep the rows that are done, or --again to run all rows';
 
-export function changedFilesText(paths: readonly string[]): string {
+export function fileNamesText(paths: readonly string[]): string {
   const more = paths.length > FILES_SHOWN ? ` and ${countOf(paths.length - FILES_SHOWN)} more files` : '';
-  const names = plainText(paths.slice(0, FILES_SHOWN).join(', '));
-  return `${names}${more}, which the function has read, ${paths.length === 1 ? 'has' : 'have'} changed`;
+  return `${plainText(paths.slice(0, FILES_SHOWN).join(', '))}${more}`;
+}
+
+export function changedFilesText(paths: readonly string[]): string {
+  return `${fileNamesText(paths)}, which the function has read, ${paths.length === 1 ? 'has' : 'have'} changed`;
 }
 
 export function fieldsRefusedText(jobId: string, fields: readonly string[], detail: string): string {

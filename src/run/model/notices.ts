@@ -10,6 +10,7 @@ import type { Facts, Reuse, StartOver } from '../../client/rerun/facts.ts';
 import type { Archive } from '../../jobtype/code/archive.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { RunJob } from './previous.ts';
+import type { SourceChanges } from './sources.ts';
 import type { Submission } from './submission.ts';
 
 export type Notice =
@@ -59,6 +60,12 @@ export type FileNotice =
       readonly job: JobJson;
       readonly paths: readonly string[];
       readonly moment: 'continued' | 'ended' | 'stored';
+    }
+  | {
+      readonly kind: 'sources-changed';
+      readonly changes: SourceChanges;
+      readonly hasEffects: boolean;
+      readonly canReuse: boolean;
     }
   | { readonly kind: 'row-files-changed'; readonly paths: readonly string[] }
   | { readonly kind: 'program-edited' };

@@ -8,7 +8,17 @@
  * Invariants: a digest is returned only after the cache on disk says that the file is held · a generation only grows.
  */
 import { createHash } from 'node:crypto';
-import { type BigIntStats, constants, createReadStream, readdirSync, rmSync, statSync } from 'node:fs';
+import {
+  type BigIntStats,
+  closeSync,
+  constants,
+  createReadStream,
+  openSync,
+  readdirSync,
+  readSync,
+  rmSync,
+  statSync,
+} from 'node:fs';
 import { open } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -27,6 +37,8 @@ const READERS = 4;
 const READ_BYTES = 256 * 1_024;
 /** Files between two turns of the event loop, which take a few milliseconds. */
 const FILES_PER_TURN = 1_000;
+/** Without O_NONBLOCK, a FIFO that has just replaced the file would block the thread. */
+const READ_FLAGS = constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY;
 const NO_HOLDERS: readonly number[] = [];
 const THIS_HOLDER: readonly number[] = [process.pid];
 
@@ -180,6 +192,18 @@ export async function sha256OfFile(path: string): Promise<string> {
   }
 }
 
+/** Blocks the thread, since a small file is read sooner than a request passes through the thread pool. @throws if it is unreadable */
+export function sha256OfSmallFile(path: string, size: number): string {
+  const file = openSync(path, READ_FLAGS);
+  try {
+    const buffer = Buffer.allocUnsafe(size);
+    if (readSync(file, buffer, 0, size, 0) < size) throw new Error('the file has shrunk');
+    return createHash('sha256').update(buffer).digest('hex');
+  } finally {
+    closeSync(file);
+  }
+}
+
 /** Reads the file unless `known` describes it. @param now epoch ms */
 async function contentOf(
   path: string,
@@ -197,8 +221,7 @@ async function contentOf(
 }
 
 async function hashFile(path: string, size: number, signal: AbortSignal | undefined): Promise<string> {
-  // Without O_NONBLOCK, a FIFO that has just replaced the file would block the thread.
-  const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
+  const file = await open(path, READ_FLAGS);
   try {
     const hash = createHash('sha256');
     const buffer = Buffer.allocUnsafe(Math.min(size, READ_BYTES));

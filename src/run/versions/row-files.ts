@@ -64,7 +64,7 @@ export async function readRowFiles(
 }
 
 /** The path of a row; null if a cell of it is empty. @throws PolarisError USAGE */
-function pathReader(given: string, { schema, data }: RecordBatch): (row: number) => string | null {
+export function pathReader(given: string, { schema, data }: RecordBatch): (row: number) => string | null {
   const names = schema.fields.map(({ name }) => name);
   const template = placeholdersIn(given).length === 0 ? `{row.${given}}` : given;
   const readerOf = (placeholder: string): ((row: number) => unknown) => {

@@ -1,0 +1,45 @@
+/**
+ * Removes the files that a job has written from the record of its sources, so that `sed -i {}` does not make its own result stale.
+ *
+ * The file system does not say which process wrote a file. So every change while the job ran counts as a write of the job.
+ */
+import { readdirSync, type Stats, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { orNull } from '../../base/or-null.ts';
+import type { Source } from '../model/sources.ts';
+import type { RunFolder } from './run-folder.ts';
+
+/** Requires the lock of the run. @param endedAtMs a later change is not the job's. @throws PolarisError FOLDER_UNUSABLE */
+export function dropWrittenSources(folder: RunFolder, id: string, endedAtMs: number): void {
+  const record = folder.read(id, 'sources.json');
+  if (record === null || record.inUseCount === 0) return;
+  const isWritten = ({ path, stamp, state }: Source): boolean => {
+    // A file that was stale before the job went on stays stale.
+    if (state === 'changed') return false;
+    const stats = fileStats(path);
+    return stats === null || (stampOf(stats) !== stamp && stats.ctimeMs <= endedAtMs);
+  };
+  const files = record.files.filter((file, at) => at >= record.inUseCount || !isWritten(file));
+  folder.write(id, 'sources.json', { ...record, files, inUseCount: 0 });
+}
+
+/**
+ * Returns the time of the last write to the log of a run, which stands for the end of a job that was killed: each done row had
+ * written its files by then. Call it before the log is opened again.
+ */
+export function lastLogWriteMs(folder: RunFolder, id: string): number {
+  const directory = join(folder.dirOf(id), 'log');
+  const names = orNull(() => readdirSync(directory)) ?? [];
+  return Math.max(0, ...names.map((name) => fileStats(join(directory, name))?.mtimeMs ?? 0));
+}
+
+/** Returns null unless the text is the path of a regular file. */
+export function fileStats(path: string): Stats | null {
+  const stats = orNull(() => statSync(path, { throwIfNoEntry: false }));
+  return stats?.isFile() ? stats : null;
+}
+
+/** Every write sets the change time, and no program can set it back. */
+export function stampOf({ size, ctimeMs, ino }: Stats): string {
+  return `${size} ${ctimeMs} ${ino}`;
+}

@@ -1,0 +1,97 @@
+/**
+ * Checks the sources of a local job before its tasks start, and stores their record in its run.
+ */
+import { fstatSync } from 'node:fs';
+import { relative } from 'node:path';
+import { must } from '../../base/assert.ts';
+import { orNull } from '../../base/or-null.ts';
+import { ReadQueue } from '../../http/request/read-queue.ts';
+import { JobInput } from '../../http/results/job-input.ts';
+import type { StartedNode } from '../../node/start-node.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import type { RunFolder } from '../folder/run-folder.ts';
+import { fileStats } from '../folder/written-sources.ts';
+import type { Start } from '../model/backend.ts';
+import type { SourceChanges, SourceRecord } from '../model/sources.ts';
+import type { Work } from '../model/work.ts';
+import { compareSources, type PresentSources } from './compare-sources.ts';
+import { findNamedFiles, type NamedFile } from './named-files.ts';
+import { programFiles } from './program-version.ts';
+
+interface LocalRun {
+  readonly folder: RunFolder;
+  readonly id: string;
+  readonly started: StartedNode;
+  readonly work: Work;
+  readonly now: () => number;
+}
+
+/** @throws PolarisError FOLDER_UNUSABLE */
+export async function checkSources(run: LocalRun, start: Start): Promise<SourceChanges> {
+  const { folder, id, work, now } = run;
+  const { job, how } = start;
+  const recorded = recordOf(run, job);
+  const present = { scripts: scriptsOf(work, start), files: await filesOf(run, job), isAmend: work.isAmend };
+  const { next, changes } = compareSources(recorded, present, now);
+  if (how === 'stored' && !work.isAmend) return changes;
+  if (next.scripts.length + next.files.length === 0) folder.remove(id, 'sources.json');
+  else folder.write(id, 'sources.json', { jobId: job.id, ...next });
+  return changes;
+}
+
+/** A job that has reused rows starts with the record of the run that had them. */
+function recordOf({ folder, id, work }: LocalRun, { id: jobId, reused }: JobJson): SourceRecord | null {
+  const own = folder.read(id, 'sources.json');
+  if (own?.jobId === jobId) return own;
+  if (reused === undefined) return null;
+  const isReused = (job: { readonly id: string }): boolean => job.id === reused.job;
+  // The folder is searched if the command that submitted the job was killed before it stored the record.
+  const run =
+    work.previous?.otherRows?.find(isReused)?.run ??
+    folder.ids().find((other) => orNull(() => folder.read(other, 'jobs.json'))?.jobs.some(isReused));
+  if (run === undefined || run === id) return own;
+  const inherited = folder.read(run, 'sources.json');
+  return inherited?.jobId === reused.job ? inherited : null;
+}
+
+/** A script that is sent with the job is part of its code, which the planner compares. */
+function scriptsOf({ request, codePaths }: Work, { job, how }: Start): PresentSources['scripts'] {
+  if (request.name !== 'exec' || codePaths !== null) return [];
+  return programFiles(request.metadata).flatMap((file) => {
+    const stats = fileStats(file);
+    if (stats === null) return [];
+    const inner = relative('.', file);
+    const path = inner.startsWith('../') ? file : inner;
+    return { path, stats, isDone: job.progress.done > 0, isLeft: how !== 'stored' };
+  });
+}
+
+/** With `--files`, the user has said which files count, and their content is part of the rows. */
+async function filesOf({ started: { node, data }, work, now }: LocalRun, { id }: JobJson): Promise<NamedFile[]> {
+  if (work.input === null || work.files !== null) return [];
+  const { spec, end, coverage } = must(node.replica?.table.job(id), 'the node of a run has its job');
+  const { command = [], cwd } = work.request.name === 'exec' ? (work.request.metadata ?? {}) : {};
+  const input = new JobInput({ api: node.api, data, readQueue: new ReadQueue() }, id);
+  try {
+    const files = await findNamedFiles(
+      {
+        start: spec.start,
+        end,
+        command: [command].flat().join(' '),
+        cwd: typeof cwd === 'string' ? cwd : '',
+        batchWith: (point) => input.batchWith(point),
+        isDone: (point) => coverage.extentIn({ start: point, end: point + 1 }).width > 0,
+      },
+      now,
+    );
+    return withoutOwnOutput(files);
+  } finally {
+    await input.close();
+  }
+}
+
+/** The list of `ls | polaris run … > sums` has `sums`. */
+function withoutOwnOutput(files: readonly NamedFile[]): NamedFile[] {
+  const outputs = [1, 2].flatMap((descriptor) => orNull(() => fstatSync(descriptor)) ?? []);
+  return files.filter(({ stats }) => !outputs.some(({ dev, ino }) => dev === stats.dev && ino === stats.ino));
+}

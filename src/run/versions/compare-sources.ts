@@ -1,0 +1,112 @@
+/**
+ * Compares the sources of a job with their record, and makes the next record.
+ *
+ * Invariants: a file is recorded only before a row that names it runs, so the outputs of done rows and the rows of older releases
+ * never count · a file is stale only if its size or its digest differs · it stays stale until it is restored or accepted.
+ */
+import { orNull } from '../../base/or-null.ts';
+import { MIB } from '../../base/units.ts';
+import { stampOf } from '../folder/written-sources.ts';
+import type { Source, SourceChanges, SourceRecord, SourceState } from '../model/sources.ts';
+import { sha256OfSmallFile } from './file-digests.ts';
+import { NAMED_FILES_MAX, type NamedFile } from './named-files.ts';
+
+/** The job waits while its sources are hashed. On a local disk, either bound is reached in about a tenth of a second. */
+export const HASHED_SOURCES_MAX = 5_000;
+export const HASHED_SOURCE_BYTES_MAX = 64 * MIB;
+/** On a network disk this bound is reached first. */
+export const SOURCE_HASHING_MS = 2_000;
+
+type PresentFile = Omit<NamedFile, 'template'>;
+type Sources = Omit<SourceRecord, 'jobId'>;
+type Hasher = (file: PresentFile) => string | null;
+
+export interface PresentSources {
+  readonly scripts: readonly PresentFile[];
+  readonly files: readonly NamedFile[];
+  /** The user accepts the done rows, whatever has changed. */
+  readonly isAmend: boolean;
+}
+
+export function compareSources(
+  recorded: Sources | null,
+  { scripts, files, isAmend }: PresentSources,
+  now: () => number,
+): { readonly next: Sources; readonly changes: SourceChanges } {
+  const hash = boundedHasher(now);
+  const renewed = (file: PresentFile, source: Source | undefined): Source | null => {
+    if (source === undefined) return file.isLeft ? sourceOf(file, hash) : null;
+    const stamp = stampOf(file.stats);
+    if (stamp === source.stamp && source.state === 'same') return source;
+    if (isAmend || !file.isDone) return sourceOf(file, hash);
+    if (stamp === source.stamp && source.state === 'changed') return source;
+    return { ...source, stamp, state: stateOf(file, source, hash) };
+  };
+
+  const repaired: string[] = [];
+  const formerScripts = byPath(recorded?.scripts);
+  const ownScripts = scripts.flatMap((script) => {
+    const source = renewed(script, formerScripts.get(script.path));
+    if (source?.state !== 'changed' || !script.isLeft) return source ?? [];
+    repaired.push(script.path);
+    return sourceOf(script, hash);
+  });
+
+  const templates = new Set<string>();
+  const otherFiles = byPath(recorded?.files);
+  const ownFiles = files.flatMap((file) => {
+    const source = renewed(file, otherFiles.get(file.path));
+    otherFiles.delete(file.path);
+    if (source !== null && source.state !== 'same') templates.add(file.template);
+    return source ?? [];
+  });
+
+  const pathsIn = (wanted: SourceState): string[] => {
+    const sources = [...ownScripts, ...ownFiles].filter(({ state }) => state === wanted);
+    return [...new Set(sources.map(({ path }) => path))];
+  };
+  return {
+    next: {
+      scripts: ownScripts,
+      files: [...ownFiles, ...otherFiles.values()].slice(0, NAMED_FILES_MAX),
+      inUseCount: files.some(({ isLeft }) => isLeft) ? ownFiles.length : 0,
+    },
+    changes: { stale: pathsIn('changed'), touched: pathsIn('touched'), repaired, templates: [...templates] },
+  };
+}
+
+function stateOf(file: PresentFile, source: Source, hash: Hasher): SourceState {
+  if (file.stats.size !== source.bytes) return 'changed';
+  const sha256 = source.sha256 === null ? null : hash(file);
+  if (sha256 !== null) return sha256 === source.sha256 ? 'same' : 'changed';
+  return file.stats.mtimeMs === source.modifiedMs ? 'same' : 'touched';
+}
+
+function sourceOf(file: PresentFile, hash: Hasher): Source {
+  const { path, stats } = file;
+  return {
+    path,
+    bytes: stats.size,
+    modifiedMs: stats.mtimeMs,
+    sha256: hash(file),
+    stamp: stampOf(stats),
+    state: 'same',
+  };
+}
+
+/** The hasher returns null for a file that is unreadable or exceeds what is left of the bounds. */
+function boundedHasher(now: () => number): Hasher {
+  const deadline = now() + SOURCE_HASHING_MS;
+  let filesLeft = HASHED_SOURCES_MAX;
+  let bytesLeft = HASHED_SOURCE_BYTES_MAX;
+  return ({ path, stats: { size } }) => {
+    if (filesLeft === 0 || size > bytesLeft || now() > deadline) return null;
+    filesLeft -= 1;
+    bytesLeft -= size;
+    return orNull(() => sha256OfSmallFile(path, size));
+  };
+}
+
+function byPath(sources: readonly Source[] = []): Map<string, Source> {
+  return new Map(sources.map((source) => [source.path, source]));
+}

@@ -1,0 +1,155 @@
+/** Which changes of scripts and of the files that rows name make a result stale. */
+import { readFileSync, rmSync, statSync, truncateSync, utimesSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { tableFromArrays } from 'apache-arrow';
+import { describe, expect, test } from 'vitest';
+import { PROGRAM } from '../../chaos/cluster.ts';
+import { RunFolder } from '../../src/run/folder/run-folder.ts';
+import { dropWrittenSources } from '../../src/run/folder/written-sources.ts';
+import { compareSources, HASHED_SOURCE_BYTES_MAX } from '../../src/run/versions/compare-sources.ts';
+import { findNamedFiles, ROWS_WITHOUT_FILE_MAX } from '../../src/run/versions/named-files.ts';
+import { testDirectory } from '../support/test-directory.ts';
+import { Call, lastLine, writeScript } from './calls.ts';
+
+const SILENT = { stale: [], touched: [] };
+
+/** A run over the files `a` and `b`, without a node. */
+function recordedRun() {
+  const dir = testDirectory();
+  const folder = new RunFolder(dir);
+  folder.create();
+  folder.createRun('run');
+  const path = (name: string) => join(dir, name);
+  for (const name of ['a', 'b']) writeFileSync(path(name), 'one');
+  return {
+    path,
+    /** Each letter of `done` and `left` is a row. */
+    async begin({ done = '', left = '', isAmend = false }) {
+      const [batch] = tableFromArrays({ line: [...done, ...left] }).batches;
+      const rows = {
+        ...{ start: 0, end: batch!.numRows, command: '', cwd: dir },
+        batchWith: async () => ({ batch: batch!, start: 0 }),
+        isDone: (point: number) => point < done.length,
+      };
+      const present = { scripts: [], files: await findNamedFiles(rows, () => 0), isAmend };
+      const { next, changes } = compareSources(folder.read('run', 'sources.json'), present, () => 0);
+      folder.write('run', 'sources.json', { jobId: 'job', ...next });
+      return { stale: changes.stale.map((one) => basename(one)), touched: changes.touched.map((one) => basename(one)) };
+    },
+    end: () => dropWrittenSources(folder, 'run', Number.POSITIVE_INFINITY),
+    /** Waits until the clock of the file system shows the write. */
+    edit(name: string, text: string) {
+      const before = statSync(path(name), { throwIfNoEntry: false })?.ctimeMs;
+      do writeFileSync(path(name), text);
+      while (statSync(path(name)).ctimeMs === before);
+    },
+  };
+}
+
+test('other content is stale until it is restored or accepted, and a later edit is stale again', async () => {
+  const { begin, end, edit } = recordedRun();
+  await begin({ left: 'ab' });
+  end();
+  edit('a', 'two');
+  edit('b', 'two');
+  expect((await begin({ done: 'ab' })).stale).toEqual(['a', 'b']);
+  edit('b', 'one');
+  expect(await begin({ done: 'ab' })).toEqual({ stale: ['a'], touched: [] });
+  expect(await begin({ done: 'ab', isAmend: true })).toEqual(SILENT);
+  expect(await begin({ done: 'ab' })).toEqual(SILENT);
+  edit('a', 'one');
+  expect((await begin({ done: 'ab' })).stale).toEqual(['a']);
+});
+
+test('an edit is a repair only if no done row names the file', async () => {
+  const { begin, end, edit } = recordedRun();
+  await begin({ left: 'aab' });
+  end();
+  edit('a', 'two');
+  edit('b', 'two');
+  expect((await begin({ done: 'a', left: 'ab' })).stale).toEqual(['a']);
+});
+
+test('files that the job has rewritten, removed or created never count', async () => {
+  const { begin, end, edit, path } = recordedRun();
+  await begin({ left: 'abc' });
+  edit('a', 'rewritten');
+  rmSync(path('b'));
+  edit('c', 'created');
+  end();
+  expect(await begin({ done: 'abc' })).toEqual(SILENT);
+  for (const name of 'abc') edit(name, 'edited later');
+  expect(await begin({ done: 'abc' })).toEqual(SILENT);
+});
+
+test('the record keeps the file of a row that one input has left out', async () => {
+  const { begin, end, edit } = recordedRun();
+  await begin({ left: 'a' });
+  end();
+  edit('a', 'two');
+  expect(await begin({ left: 'b' })).toEqual(SILENT);
+  end();
+  expect((await begin({ done: 'ab' })).stale).toEqual(['a']);
+});
+
+test('a file that is too large to hash warns for a new time, and is stale with a new size', async () => {
+  const { begin, end, path } = recordedRun();
+  truncateSync(path('a'), HASHED_SOURCE_BYTES_MAX + 1);
+  await begin({ left: 'a' });
+  end();
+  const before = statSync(path('a')).ctimeMs;
+  while (statSync(path('a')).ctimeMs === before) utimesSync(path('a'), 1, 1);
+  expect(await begin({ done: 'a' })).toEqual({ stale: [], touched: ['a'] });
+  truncateSync(path('a'), 1);
+  expect(await begin({ done: 'a' })).toEqual({ stale: ['a'], touched: [] });
+});
+
+test('the search finds a path in a word of the command, and soon leaves rows that name no files', async () => {
+  const cwd = testDirectory();
+  writeFileSync(join(cwd, '7.jpg'), '');
+  const [batch] = tableFromArrays({ id: Int32Array.from({ length: 50_000 }, (_, id) => id) }).batches;
+  let lastPoint = 0;
+  const batchWith = async (point: number) => {
+    lastPoint = point;
+    return { batch: batch!, start: 0 };
+  };
+  const rows = { start: 0, end: 50_000, command: 'show --in="{row.id}.jpg"', cwd, batchWith, isDone: () => true };
+  expect(await findNamedFiles(rows, () => 0)).toMatchObject([{ path: join(cwd, '7.jpg'), template: '{row.id}.jpg' }]);
+  expect(lastPoint).toBeLessThan(2 * ROWS_WITHOUT_FILE_MAX);
+});
+
+describe('polaris run', { tags: 'process' }, () => {
+  const start = (dir: string, words: readonly string[], stdin = '') =>
+    new Call(dir, [process.execPath, PROGRAM, 'run', '-j', '1', ...words], { stdin });
+
+  test('a script over a range may be repaired, and an edit after the end is stale until --amend', async () => {
+    const dir = testDirectory();
+    const run = (...flags: string[]) =>
+      start(dir, [...flags, '--start', '0', '--end', '2', '--', './work', '{point}']).ended;
+    writeScript(dir, 'work', 'test $1 = 0 && echo first');
+    await run();
+    writeScript(dir, 'work', 'echo second');
+    expect(await run()).toMatchObject({ exit: 0, stderr: expect.stringContaining('work has changed') });
+    writeScript(dir, 'work', 'echo third');
+    const stale = await run();
+    expect(stale).toMatchObject({ exit: 3, stdout: 'first\nsecond\n' });
+    expect(lastLine(stale.stderr)).toMatch(/^Not verified: work has changed.*--amend.*--again/);
+    expect((await run('--amend')).exit).toBe(0);
+    expect(await run()).toMatchObject({ exit: 0, stderr: expect.not.stringContaining('changed') });
+  });
+
+  test('rows that are reused from a killed job are stale for a later edit, and not for what that job wrote', async () => {
+    const dir = testDirectory();
+    for (const name of ['read', 'written']) writeFileSync(join(dir, name), 'one');
+    writeScript(dir, 'work', 'case $1 in written) echo more >> $1;; held) sleep 60;; esac; echo $1');
+    const words = ['--option', 'commitEvery=1', '--option', 'taskSize=1', '--', './work', '{}'];
+    const killed = start(dir, words, 'read\nwritten\nheld\n');
+    await killed.until(() => killed.stdout.includes('written'));
+    await killed.signalGroup('SIGKILL');
+    const killedAtMs = Date.now();
+    while (statSync(join(dir, 'read')).ctimeMs <= killedAtMs + 1) writeFileSync(join(dir, 'read'), 'two');
+    const { exit, stderr } = await start(dir, words, 'read\nwritten\nrepaired\n').ended;
+    expect([exit, lastLine(stderr)]).toEqual([3, expect.stringMatching(/^Not verified: read has changed/)]);
+    expect(readFileSync(join(dir, 'written'), 'utf8')).toBe('onemore\n');
+  });
+});
