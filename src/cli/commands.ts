@@ -41,6 +41,7 @@ import { scheduleList, schedulePut, scheduleRemove, scheduleShow } from './job/s
 import { dev } from './node/dev.ts';
 import { node } from './node/node.ts';
 import { run } from './run/run.ts';
+import { runsList, runsRemove } from './runs/runs.ts';
 import { streamAppend } from './stream/stream-append.ts';
 import { streamGet } from './stream/stream-get.ts';
 import { streamList, streamRemove, streamSeal, streamSet, streamShow } from './stream/stream-list.ts';
@@ -51,6 +52,7 @@ type Commands = readonly (CliCommand | CommandGroup)[];
 
 const JOBS: Commands = [
   run,
+  { noun: 'runs', describe: 'List and remove the runs of this folder', verbs: [runsList, runsRemove] },
   {
     noun: 'job',
     describe: 'Submit, follow and control jobs',

@@ -68,7 +68,8 @@ export function createParser(commands: Commands, io: Pick<CliIo, 'stdout'>, run:
       if (isHelp === true) for (const flag of connectionFlagsOf(declaredBy(command).options)) sub.hide(flag);
       return sub;
     };
-    to.command(command.command, command.describe, build, (args) => run(command, args));
+    const spellings = command.isDefault ? [command.command, '$0'] : command.command;
+    to.command(spellings, command.describe, build, (args) => run(command, args));
   };
   for (const command of commands) {
     if (!('noun' in command)) add(parser, command);
@@ -76,7 +77,7 @@ export function createParser(commands: Commands, io: Pick<CliIo, 'stdout'>, run:
       const { noun, describe, verbs } = command;
       parser.command(noun, describe, (sub) => {
         for (const verb of verbs) add(sub, verb);
-        return sub.demandCommand(1, missingCommand(verbs));
+        return verbs.some(({ isDefault }) => isDefault) ? sub : sub.demandCommand(1, missingCommand(verbs));
       });
     }
   }

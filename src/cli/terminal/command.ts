@@ -37,6 +37,8 @@ export interface CliCommand {
   readonly takesProgram?: true;
   /** Its `--help` with a job type as `name` describes that type. */
   readonly describesType?: true;
+  /** The noun of its group selects it even without the verb. */
+  readonly isDefault?: true;
   readonly build: (parser: Argv) => Argv;
   /** Resolves with the exit code. Throws a PolarisError, which `main` prints. */
   readonly run: (io: CliIo, args: CliArguments) => Promise<number>;

@@ -19,9 +19,13 @@ export interface Column<T> {
 }
 
 export function renderFitted<T>(output: Output, columns: readonly Column<T>[], items: readonly T[]): string {
-  const width = output.columns ?? COLUMNS_DEFAULT;
+  if (output.isTTY !== true) return tableOf(columns, items);
+  return renderWithin(output.columns ?? COLUMNS_DEFAULT, columns, items);
+}
+
+export function renderWithin<T>(width: number, columns: readonly Column<T>[], items: readonly T[]): string {
   const full = tableOf(columns, items);
-  if (output.isTTY !== true || fits(full, width)) return full;
+  if (fits(full, width)) return full;
   let shown = columns.map((column) => {
     const { title, cell, short = cell, shortTitle = title } = column;
     return { ...column, title: shortTitle, cell: short };

@@ -12,7 +12,7 @@ import { systemPrng } from '../../node/system-env.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { openLevelStore } from '../../raft/store/level-store.ts';
 import { syncDirectory } from '../../raft/store/sync-mark.ts';
-import { type RunFolder, usable } from './run-folder.ts';
+import { type RunFolder, type Tombstone, usable } from './run-folder.ts';
 import { unlessBusy } from './visit-run.ts';
 
 /** Finished runs that keep their data, and for how long after their last use. `job list` reads a file for each. */
@@ -68,10 +68,15 @@ export async function cleanUp(folder: RunFolder, now: number): Promise<number> {
   const expired = expiredOf(finished, now);
   for (const id of expired) await removeFinished(folder, id);
   if (expired.length > 0) trimTombstones(folder);
-  for (const name of readdirSync(folder.runsDir)) {
-    if (name.startsWith(TRASH)) await rm(join(folder.runsDir, name), { recursive: true, force: true });
-  }
+  await emptyTrash(folder);
   return ids.length - finished.length;
+}
+
+/** Frees the space of the runs that were discarded. */
+export async function emptyTrash({ runsDir }: RunFolder): Promise<void> {
+  for (const name of readdirSync(runsDir)) {
+    if (name.startsWith(TRASH)) await rm(join(runsDir, name), { recursive: true, force: true });
+  }
 }
 
 /** Has no effect on a run that is open or unfinished. `cleanUp` frees the space. */
@@ -80,21 +85,22 @@ export async function removeFinished(folder: RunFolder, id: string): Promise<voi
   await whileLocked(folder, id, () => {
     const jobs = folder.read(id, 'jobs.json')?.jobs;
     if (jobs === undefined || !isFinished(jobs)) return;
-    if (jobs[0] !== undefined) {
-      folder.writeTombstone(id, jobs[0]);
-      // `--reuse` must not take the loss of the last job of a command for its first call.
-      const { command } = folder.read(id, 'run.json') ?? {};
-      const isLast =
-        command !== undefined && (folder.tombstoneOf(command)?.finishedAt ?? '') < (jobs[0].finishedAt ?? '');
-      if (isLast) folder.writeTombstone(command, jobs[0]);
-      syncDirectory(folder.tombstonesDir);
-    }
+    if (jobs[0] !== undefined) writeTombstones(folder, id, jobs[0]);
     discard(folder, id);
   });
 }
 
+export function writeTombstones(folder: RunFolder, id: string, last: Tombstone): void {
+  folder.writeTombstone(id, last);
+  // `--reuse` must not take the loss of the last job of a command for its first call.
+  const { command } = folder.read(id, 'run.json') ?? {};
+  const isLast = command !== undefined && (folder.tombstoneOf(command)?.finishedAt ?? '') < (last.finishedAt ?? '');
+  if (isLast) folder.writeTombstone(command, last);
+  syncDirectory(folder.tombstonesDir);
+}
+
 /** Does nothing if another process has the run. */
-async function whileLocked(folder: RunFolder, id: string, change: () => void): Promise<void> {
+export async function whileLocked(folder: RunFolder, id: string, change: () => void): Promise<void> {
   const opened = await openLevelStore(folder.dirOf(id), { prng: systemPrng }).catch(unlessBusy);
   if (opened === null) return;
   try {
@@ -109,7 +115,7 @@ export function discard(folder: RunFolder, id: string): void {
   usable(folder.dirOf(id), () => renameSync(folder.dirOf(id), join(folder.runsDir, `${TRASH}${randomUUID()}`)));
 }
 
-function trimTombstones({ tombstonesDir }: RunFolder): void {
+export function trimTombstones({ tombstonesDir }: RunFolder): void {
   const names = modifiedAt(tombstonesDir) === null ? [] : readdirSync(tombstonesDir);
   if (names.length <= TOMBSTONES_MAX) return;
   const dated = names.map((name) => join(tombstonesDir, name)).map((path) => ({ path, at: modifiedAt(path) ?? 0 }));

@@ -166,7 +166,7 @@ function refuseCleanedUp(folder: RunFolder, id: string): void {
   if (last === null) return;
   throw new PolarisError(
     'RUN_REMOVED',
-    `this command was ${last.state} at ${last.finishedAt}, and its result was cleaned up; nothing ran`,
+    `this command ${last.state === 'failed' ? 'failed' : `was ${last.state}`} at ${last.finishedAt}, and its result was cleaned up; nothing ran`,
   );
 }
 

@@ -1,0 +1,84 @@
+/**
+ * Lists the runs of a folder. A run that is damaged, or whose process is suspended, neither hides the others nor delays them for long.
+ */
+import { lstatSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { PolarisError } from '../../base/errors.ts';
+import { orNull } from '../../base/or-null.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import type { Holder, RunFolder } from '../folder/run-folder.ts';
+import { jobsOfRun } from '../folder/visit-run.ts';
+import type { RunHost } from '../model/host.ts';
+
+/** A live run answers within milliseconds, unless it is suspended. */
+const LIVE_ANSWER_MS = 1_000;
+/** The log of a killed run is replayed once to learn its progress. Runs that are not reached in this time wait for the next list. */
+const RECOVERY_MS = 3_000;
+
+/** A `replaced` run has handed its rows over to a run with a repaired input. */
+export type RunState = 'running' | 'stopped' | 'failed' | 'uncertain' | 'done' | 'cancelled' | 'replaced' | 'damaged';
+
+export interface ListedRun {
+  readonly id: string;
+  readonly name: string | null;
+  readonly state: RunState;
+  /** The newest job of the run, or null if it is unknown. */
+  readonly job: JobJson | null;
+  /** When that job ended, or else when it began, in epoch ms. */
+  readonly updatedAt: number;
+  readonly bytes: number;
+}
+
+type Status = Pick<ListedRun, 'state' | 'job'>;
+
+/** Returns the newest run first. @throws PolarisError FOLDER_UNUSABLE */
+export async function listRuns(host: RunHost, folder: RunFolder): Promise<ListedRun[]> {
+  const recoversUntil = host.now() + RECOVERY_MS;
+  const runs: ListedRun[] = [];
+  for (const id of folder.ids()) {
+    const directory = lstatSync(folder.dirOf(id), { throwIfNoEntry: false });
+    if (directory === undefined) continue;
+    const stored = orNull(() => folder.read(id, 'run.json'));
+    const { state, job } = await statusOf(host, folder, id, host.now() < recoversUntil).catch(asUnreadable);
+    const updatedAt = job ? Date.parse(job.finishedAt ?? job.createdAt) : (stored?.createdAt ?? directory.mtimeMs);
+    runs.push({ id, name: stored?.name ?? null, state, job, updatedAt, bytes: bytesBelow(folder.dirOf(id)) });
+  }
+  return runs.sort((one, other) => other.updatedAt - one.updatedAt);
+}
+
+async function statusOf(host: RunHost, folder: RunFolder, id: string, mayRecover: boolean): Promise<Status> {
+  const holder = folder.holderOf(id);
+  if (holder !== null) {
+    const job = await newestJobAt(host, holder);
+    return { state: holder.isWorking ? 'running' : stateOf(job), job };
+  }
+  const [job = null] = mayRecover ? await jobsOfRun(host, folder, id) : (folder.read(id, 'jobs.json')?.jobs ?? []);
+  return { state: stateOf(job), job };
+}
+
+async function newestJobAt(host: RunHost, { url, token }: Holder): Promise<JobJson | null> {
+  const client = await host.connect([url], { token, timeoutMs: LIVE_ANSWER_MS });
+  const [job = null] = await client.list({ limit: 1 }).catch(() => []);
+  return job;
+}
+
+/** A run that is locked without a holder here belongs to a process on another host. */
+function asUnreadable(thrown: unknown): Status {
+  if (!(thrown instanceof PolarisError)) throw thrown;
+  return { state: thrown.code === 'DATA_DIR_BUSY' ? 'running' : 'damaged', job: null };
+}
+
+function stateOf(job: JobJson | null): RunState {
+  if (job === null) return 'stopped';
+  if (job.continuedBy !== undefined) return 'replaced';
+  if (job.state === 'done') return job.progress.uncertain > 0 ? 'uncertain' : 'done';
+  return job.state === 'failed' || job.state === 'cancelled' ? job.state : 'stopped';
+}
+
+/** Links are not followed. A live run may delete a file at any moment. */
+function bytesBelow(path: string): number {
+  const stats = orNull(() => lstatSync(path));
+  if (!stats?.isDirectory()) return stats?.size ?? 0;
+  const names = orNull(() => readdirSync(path)) ?? [];
+  return names.reduce((sum, name) => sum + bytesBelow(join(path, name)), 0);
+}

@@ -1,0 +1,61 @@
+/**
+ * Removes a run at the user's request, whether it is finished or not.
+ *
+ * Any program may send mail, and its command may still be in a crontab. So a run without a name leaves a tombstone, as after the
+ * clean-up. To remove a name is to ask for a fresh start, so that leaves none.
+ *
+ * Invariants: a run that a process has open is never removed · its tombstones are on disk before its data goes.
+ */
+import { PolarisError } from '../../base/errors.ts';
+import { discard, whileLocked, writeTombstones } from '../folder/clean-up.ts';
+import type { RunFolder } from '../folder/run-folder.ts';
+import { jobsOfRun } from '../folder/visit-run.ts';
+import type { RunHost } from '../model/host.ts';
+
+/** What the command of a removed run does when it is repeated. */
+export type NextCommand = 'starts-fresh' | 'needs-again' | 'asks-database' | 'map-starts-over';
+
+/** `emptyTrash` frees the space. @throws PolarisError ALREADY_RUNNING, FOLDER_UNUSABLE */
+export async function removeRun(host: RunHost, folder: RunFolder, id: string): Promise<NextCommand> {
+  const holder = folder.holderOf(id);
+  if (holder !== null) throw new PolarisError('ALREADY_RUNNING', `process ${holder.pid} is using it`);
+  // This restores `jobs.json` after a kill. A run that cannot be read is removed without it.
+  await jobsOfRun(host, folder, id).catch(() => {});
+  let next: NextCommand | null = null;
+  const remove = (): void => {
+    next = nextCommandOf(folder, id);
+    if (next === 'needs-again' || next === 'map-starts-over') leaveTombstones(host, folder, id);
+    discard(folder, id);
+  };
+  try {
+    await whileLocked(folder, id, remove);
+  } catch (thrown) {
+    // No process can open a damaged log, so it needs no lock.
+    if (!(thrown instanceof PolarisError) || thrown.code !== 'LOG_DAMAGED') throw thrown;
+    remove();
+  }
+  if (next === null) throw new PolarisError('ALREADY_RUNNING', 'another process is using it');
+  return next;
+}
+
+function nextCommandOf(folder: RunFolder, id: string): NextCommand {
+  const stored = folder.read(id, 'run.json');
+  if (stored?.name !== undefined) return 'starts-fresh';
+  if (stored?.note === 'map') return 'map-starts-over';
+  // A tombstone would lead to `--again`, which changes the rows twice that the database knows as done.
+  const [job] = folder.read(id, 'jobs.json')?.jobs ?? [];
+  const isFenced = job?.name === 'sql' && job.input === null && job.options.delivery === 'exactly-once';
+  return isFenced && folder.tombstoneOf(id) === null ? 'asks-database' : 'needs-again';
+}
+
+function leaveTombstones(host: RunHost, folder: RunFolder, id: string): void {
+  const [job] = folder.read(id, 'jobs.json')?.jobs ?? [];
+  // The time orders the runs of a command, so an old run must not get the time of its removal.
+  const createdAt = new Date(folder.read(id, 'run.json')?.createdAt ?? host.now()).toISOString();
+  const last = job?.finishedAt
+    ? job
+    : { id: job?.id ?? id, state: 'running' as const, finishedAt: job?.createdAt ?? createdAt };
+  const amended = folder.read(id, 'amended.json');
+  if (amended !== null) folder.writeTombstone(amended.key, last);
+  writeTombstones(folder, id, last);
+}
