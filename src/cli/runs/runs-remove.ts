@@ -35,7 +35,7 @@ export async function removeRuns(io: CliIo, args: CliArguments): Promise<number>
     throw new PolarisError('USAGE', 'either name the runs, or select them with --finished, --older-than or --all');
   }
   const runs = await listRuns(host, folder);
-  const selected = new Set(filter === null ? words.map((word) => findRun(runs, word)) : runs.filter(filter));
+  const selected = new Set(filter === null ? words.flatMap((word) => findRuns(runs, word)) : runs.filter(filter));
   if (selected.size === 0) io.stderr.write(`No run in ${FOLDER}/ matches.\n`);
 
   const removed: (RunJson & { readonly next: NextCommand })[] = [];
@@ -70,14 +70,16 @@ function filterOf(args: CliArguments, now: number): ((run: ListedRun) => boolean
 }
 
 /** An id needs all the digits that the list shows, so that a mistyped name removes nothing. @throws PolarisError NOT_FOUND, AMBIGUOUS_ID */
-function findRun(runs: readonly ListedRun[], word: string): ListedRun {
+function findRuns(runs: readonly ListedRun[], word: string): readonly ListedRun[] {
   const hasId = ({ id, job }: ListedRun): boolean =>
     word.length >= UNIQUE_ID_LENGTH && [id, job?.id].some((one) => one?.startsWith(word.toLowerCase()));
+  // The rounds of a backfill with `--catch-up` share its name.
   const named = runs.filter(({ name }) => name === word);
-  const found = named.length > 0 ? named : runs.filter(hasId);
+  if (named.length > 0) return named;
+  const found = runs.filter(hasId);
   if (found.length > 1) {
     throw new PolarisError('AMBIGUOUS_ID', `"${word}" matches several runs: ${found.map(({ id }) => id).join(', ')}`);
   }
-  if (found[0] !== undefined) return found[0];
+  if (found.length === 1) return found;
   throw new PolarisError('NOT_FOUND', `no run in ${FOLDER}/ has the name or id "${word}"; polaris runs lists them`);
 }

@@ -9,6 +9,9 @@ import { orNull } from '../../base/or-null.ts';
 import type { Source } from '../model/sources.ts';
 import type { RunFolder } from './run-folder.ts';
 
+/** The whole of `Stats` would take several times the memory, for each file of a large input. */
+export type FileStats = Pick<Stats, 'size' | 'mtimeMs' | 'ctimeMs' | 'dev' | 'ino'>;
+
 /** Requires the lock of the run. @param endedAtMs a later change is not the job's. @throws PolarisError FOLDER_UNUSABLE */
 export function dropWrittenSources(folder: RunFolder, id: string, endedAtMs: number): void {
   const record = folder.read(id, 'sources.json');
@@ -34,12 +37,14 @@ export function lastLogWriteMs(folder: RunFolder, id: string): number {
 }
 
 /** Returns null unless the text is the path of a regular file. */
-export function fileStats(path: string): Stats | null {
+export function fileStats(path: string): FileStats | null {
   const stats = orNull(() => statSync(path, { throwIfNoEntry: false }));
-  return stats?.isFile() ? stats : null;
+  if (!stats?.isFile()) return null;
+  const { size, mtimeMs, ctimeMs, dev, ino } = stats;
+  return { size, mtimeMs, ctimeMs, dev, ino };
 }
 
 /** Every write sets the change time, and no program can set it back. */
-export function stampOf({ size, ctimeMs, ino }: Stats): string {
+export function stampOf({ size, ctimeMs, ino }: FileStats): string {
   return `${size} ${ctimeMs} ${ino}`;
 }

@@ -57,7 +57,8 @@ async function statusOf(host: RunHost, folder: RunFolder, id: string, mayRecover
 }
 
 async function newestJobAt(host: RunHost, { url, token }: Holder): Promise<JobJson | null> {
-  const client = await host.connect([url], { token, timeoutMs: LIVE_ANSWER_MS });
+  const options = { token, timeoutMs: LIVE_ANSWER_MS };
+  const client = await host.connect([url], options);
   const [job = null] = await client.list({ limit: 1 }).catch(() => []);
   return job;
 }

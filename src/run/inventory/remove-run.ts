@@ -39,13 +39,13 @@ export async function removeRun(host: RunHost, folder: RunFolder, id: string): P
 }
 
 function nextCommandOf(folder: RunFolder, id: string): NextCommand {
-  const stored = folder.read(id, 'run.json');
-  if (stored?.name !== undefined) return 'starts-fresh';
-  if (stored?.note === 'map') return 'map-starts-over';
   // A tombstone would lead to `--again`, which changes the rows twice that the database knows as done.
   const [job] = folder.read(id, 'jobs.json')?.jobs ?? [];
   const isFenced = job?.name === 'sql' && job.input === null && job.options.delivery === 'exactly-once';
-  return isFenced && folder.tombstoneOf(id) === null ? 'asks-database' : 'needs-again';
+  if (isFenced && folder.tombstoneOf(id) === null) return 'asks-database';
+  const stored = folder.read(id, 'run.json');
+  if (stored?.name !== undefined) return 'starts-fresh';
+  return stored?.note === 'map' ? 'map-starts-over' : 'needs-again';
 }
 
 function leaveTombstones(host: RunHost, folder: RunFolder, id: string): void {

@@ -11,7 +11,7 @@ import type { Source, SourceChanges, SourceRecord, SourceState } from '../model/
 import { sha256OfSmallFile } from './file-digests.ts';
 import { NAMED_FILES_MAX, type NamedFile } from './named-files.ts';
 
-/** The job waits while its sources are hashed. On a local disk, either bound is reached in about a tenth of a second. */
+/** The job waits while its sources are hashed. On a local disk, either bound is reached in a fraction of a second. */
 export const HASHED_SOURCES_MAX = 5_000;
 export const HASHED_SOURCE_BYTES_MAX = 64 * MIB;
 /** On a network disk this bound is reached first. */

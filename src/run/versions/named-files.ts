@@ -1,7 +1,6 @@
 /**
  * Finds the files that the rows of a job name: in a text column, or through a word of the command line such as `in/{row.id}.jpg`.
  */
-import type { Stats } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { DataType, type RecordBatch } from 'apache-arrow';
@@ -9,7 +8,7 @@ import { orNull } from '../../base/or-null.ts';
 import type { Point } from '../../base/types.ts';
 import type { InputBatch } from '../../http/results/job-input.ts';
 import { isOfData, placeholdersIn } from '../../protocol/api/program-placeholders.ts';
-import { fileStats } from '../folder/written-sources.ts';
+import { type FileStats, fileStats } from '../folder/written-sources.ts';
 import { pathReader } from './row-files.ts';
 
 /** The search ends after this many rows or files. Each file costs two system calls per command, and 150 bytes in the record. */
@@ -27,7 +26,7 @@ const WORD = /(?:\{row\.[^{}]+\}|[^\s'"=<>|;&()])+/g;
 
 export interface NamedFile {
   readonly path: string;
-  readonly stats: Stats;
+  readonly stats: FileStats;
   /** This value of `--files` yields the path. */
   readonly template: string;
   /** At least one of the rows that name the file is done. */
