@@ -70,6 +70,5 @@ test('commands have no other way to the terminal', () => {
   const direct = files.filter((name) =>
     /process\.std(out|err)|console\.\w+\(/.test(readFileSync(join(folder, name), 'utf8')),
   );
-  // The stdout of a worker of `--on` is its channel.
-  expect(direct.sort()).toEqual(['run/machines/piped-worker.ts', 'terminal/io.ts']);
+  expect(direct.sort()).toEqual(['terminal/io.ts']);
 });

@@ -2,10 +2,8 @@
  * The last lines of a run, and its exit code: at the end of its job, or when it is stopped before.
  */
 
-import { statSync } from 'node:fs';
 import { ERRORS } from '../../base/errors.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
-import { plainText } from '../../protocol/api/message-text.ts';
 import type { CutOff, Interruption, Start } from '../../run/model/backend.ts';
 import { AMEND_OR_AGAIN, changedFilesText } from '../../run/model/change-text.ts';
 import { finishWork, isProven } from '../../run/run-steps.ts';
@@ -21,6 +19,7 @@ import type { Followed } from './follow-job.ts';
 import { sameCommand } from './notice-text.ts';
 import { proofLine, stoppedText } from './proof.ts';
 import type { RepeatFilter } from './repeat-filter.ts';
+import { staleFilesText } from './source-text.ts';
 
 const STOP_COUNT_MS = 2_000;
 const TRUNCATE_UNCHECKED =
@@ -33,6 +32,7 @@ export async function conclude(
   followed: Followed,
   start: Start,
   filter: RepeatFilter,
+  staleFiles: readonly string[],
 ): Promise<number> {
   const [{ isWritten }, { how }] = [followed, start];
   // The database of a backfill may know an earlier end than the job that has taken it over.
@@ -52,13 +52,17 @@ export async function conclude(
   else if (job.state === 'cancelled') say('The job was cancelled. --again starts anew.');
   // The clean-up of the folder may print a warning, and the proof is the last line.
   const mixedFiles = await finishWork(invocation, job, how, verified);
-  const mixed =
-    mixedFiles.length === 0
-      ? null
-      : `Not verified: ${changedFilesText(mixedFiles)} between two rows. ${AMEND_OR_AGAIN} (job ${job.id})`;
+  const objection = isProven(verified) ? objectionOf(mixedFiles, staleFiles) : null;
   if (start.hidesTruncate === true) say(TRUNCATE_UNCHECKED);
-  say(mixed ?? proofLine(job, verified, how === 'stored', answers));
-  return exitOf(job) || (isProven(verified) && isWritten && mixed === null ? 0 : ERRORS.FAILED_RANGES.exit);
+  if (objection === null) say(proofLine(job, verified, how === 'stored', answers));
+  else say(`Not verified: ${objection}. ${AMEND_OR_AGAIN} (job ${job.id})`);
+  return exitOf(job) || (isProven(verified) && isWritten && objection === null ? 0 : ERRORS.FAILED_RANGES.exit);
+}
+
+/** Says why a job is not verified although all its rows are done. Returns null if it is verified. */
+function objectionOf(mixedFiles: readonly string[], staleFiles: readonly string[]): string | null {
+  if (mixedFiles.length > 0) return `${changedFilesText(mixedFiles)} between two rows`;
+  return staleFiles.length > 0 ? staleFilesText(staleFiles) : null;
 }
 
 /** Ends an invocation before its job has ended. */
@@ -94,7 +98,7 @@ async function answersBeforeStop(client: CliClient, id: string): Promise<readonl
   return counting().catch(() => ['answers not counted']);
 }
 
-function sayNothingRan({ io, backend }: CliInvocation, job: JobJson): void {
+function sayNothingRan({ io }: CliInvocation, job: JobJson): void {
   // The user has come to continue it, as after a kill, and `--again` would repeat what must not be repeated.
   if (job.progress.uncertain > 0) {
     io.stderr.write('No point is left to run: this is the stored result of the same command.\n');
@@ -102,22 +106,7 @@ function sayNothingRan({ io, backend }: CliInvocation, job: JobJson): void {
   }
   const endedAt = Date.parse(job.finishedAt ?? '');
   const ended = `${job.state === 'cancelled' ? 'was cancelled' : 'ended'} ${renderSeconds((io.now() - endedAt) / 1_000)} ago`;
-  const edited = backend.scope === null && job.code === undefined ? programEditedAfter(job, endedAt) : undefined;
-  const before = edited === undefined ? '' : `, before ${plainText(edited)} was edited`;
   const again = job.options.delivery === 'at-least-once' ? 'starts anew' : 'would repeat all of its effects';
-  const text = `NOTHING RAN: this is the stored result of the same command, which ${ended}${before}. --again ${again}.`;
+  const text = `NOTHING RAN: this is the stored result of the same command, which ${ended}. --again ${again}.`;
   io.stderr.write(`${colours(io, io.stderr) ? styled('yellow', text) : text}\n`);
-}
-
-/** The program itself, or the script of an interpreter. */
-function programEditedAfter({ metadata }: JobJson, at: number): string | undefined {
-  const { command } = metadata as { readonly command?: unknown };
-  return (Array.isArray(command) ? command.slice(0, 2).map(String) : []).find((word) => {
-    try {
-      const stat = statSync(word);
-      return stat.isFile() && stat.mtimeMs > at;
-    } catch {
-      return false;
-    }
-  });
 }
