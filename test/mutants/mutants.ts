@@ -1,5 +1,5 @@
 /**
- * All mutants: at least one for each row of the classic bugs, and for each rule of the contract of calls.
+ * All mutants: at least one for each row of the classic bugs, and for each rule of the contract of calls and of the planner.
  */
 import { ADMISSION } from './admission.ts';
 import { CALLS } from './calls.ts';
@@ -11,6 +11,7 @@ import { PARTITIONS } from './partitions.ts';
 import { POINTS } from './points.ts';
 import { READS } from './reads.ts';
 import { REPLICATION } from './replication.ts';
+import { RERUNS } from './reruns.ts';
 import { SNAPSHOTS } from './snapshots.ts';
 import { SPACE } from './space.ts';
 import { STREAMS } from './streams.ts';
@@ -35,4 +36,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...THROUGHPUT,
   ...SPACE,
   ...CALLS,
+  ...RERUNS,
 ].sort((left, right) => left.row - right.row);
