@@ -125,7 +125,7 @@ function without(all: readonly Source[], ...paths: string[]): Source[] {
   return all.filter((source) => !excepted.includes(source));
 }
 
-const pure = productAt('src/raft/core/', 'src/state/');
+const pure = productAt('src/raft/core/', 'src/state/', 'src/client/rerun/planner.ts');
 /** These run in the simulator. */
 const daemon = productAt(
   'src/protocol/interfaces/',

@@ -43,3 +43,7 @@ test('its recovery times are the session timeout and the worst of the chaos test
   expect(README).toContain(`loses its leases after ${SESSION_TTL_MS / 1_000} s`);
   expect(README).toContain(`took up to ${worstSeconds.toFixed(1)} s`);
 });
+
+test('the guide to the second command has at most 600 words', () => {
+  expect(read('docs/guides/reruns.md').match(/\S+/g)?.length).toBeLessThanOrEqual(600);
+});

@@ -58,6 +58,19 @@ test('a finished range asks once about a changed script', async () => {
   expect(calls()).toBe('01');
 });
 
+test('the rest of a range does not run with code that an amended trial has replaced', async () => {
+  const dir = testDirectory();
+  const run = (version: string, ...words: string[]) => {
+    writeFileSync(join(dir, 'f.mjs'), `export default () => '${version}';`);
+    const range = ['--run-name', 'trial', '--start', '0', '--end', '2'];
+    return new Call(dir, [process.execPath, PROGRAM, 'run', './f.mjs', ...range, ...words]).ended;
+  };
+  await run('old', '--option', 'pauseAfter=1');
+  await run('new', '--option', 'pauseAfter=1', '--amend');
+  expect((await run('new')).stderr).toContain('the code has changed');
+  expect((await run('new', '--amend')).stdout.match(/old|new/g)).toEqual(['old', 'new']);
+});
+
 test('two commands with one name share a job on a cluster, and a command without it has its own', async () => {
   const { run, calls } = folder('--url', fixture().cluster.url('n1'));
   const both = await Promise.all([run('ab', '--run-name', 'mails'), run('ab', '--run-name', 'mails')]);

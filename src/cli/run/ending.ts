@@ -44,25 +44,29 @@ export async function conclude(
     answerParts(engine.client, job, signal),
   ]);
   await explainFailures(invocation, job, filter);
-  if (isProven(verified) && !isWritten) {
-    say(`stdout lacks the rows of points that were retried meanwhile; ${sameCommand(invocation)} prints all.`);
-  }
   const goesOn = invocation.work.catchUp !== undefined && Boolean(verified.sink?.details?.beyond?.rows);
   if (how === 'stored' && !goesOn) sayNothingRan(invocation, job);
   else if (job.state === 'cancelled') say('The job was cancelled. --again starts anew.');
   // The clean-up of the folder may print a warning, and the proof is the last line.
   const mixedFiles = await finishWork(invocation, job, how, verified);
-  const objection = isProven(verified) ? objectionOf(mixedFiles, staleFiles) : null;
+  const objection = isProven(verified) ? objectionOf(invocation, { mixedFiles, staleFiles, isWritten }) : null;
   if (start.hidesTruncate === true) say(TRUNCATE_UNCHECKED);
   if (objection === null) say(proofLine(job, verified, how === 'stored', answers));
-  else say(`Not verified: ${objection}. ${AMEND_OR_AGAIN} (job ${job.id})`);
-  return exitOf(job) || (isProven(verified) && isWritten && objection === null ? 0 : ERRORS.FAILED_RANGES.exit);
+  else say(`Not verified: ${objection} (job ${job.id})`);
+  return exitOf(job) || (isProven(verified) && objection === null ? 0 : ERRORS.FAILED_RANGES.exit);
 }
 
-/** Says why a job is not verified although all its rows are done. Returns null if it is verified. */
-function objectionOf(mixedFiles: readonly string[], staleFiles: readonly string[]): string | null {
-  if (mixedFiles.length > 0) return `${changedFilesText(mixedFiles)} between two rows`;
-  return staleFiles.length > 0 ? staleFilesText(staleFiles) : null;
+interface Findings extends Pick<Followed, 'isWritten'> {
+  readonly mixedFiles: readonly string[];
+  readonly staleFiles: readonly string[];
+}
+
+/** Says why a job is not verified although all its rows are done, and what helps. Returns null if it is verified. */
+function objectionOf(invocation: CliInvocation, { mixedFiles, staleFiles, isWritten }: Findings): string | null {
+  if (mixedFiles.length > 0) return `${changedFilesText(mixedFiles)} between two rows. ${AMEND_OR_AGAIN}`;
+  if (staleFiles.length > 0) return `${staleFilesText(staleFiles)}. ${AMEND_OR_AGAIN}`;
+  if (isWritten) return null;
+  return `stdout lacks the rows of points that were retried meanwhile; ${sameCommand(invocation)} prints all`;
 }
 
 /** Ends an invocation before its job has ended. */

@@ -29,11 +29,11 @@ export const run: CliCommand = {
           requiresArg: true,
           describe: 'Name of the run; a row that is done under it does not run again',
         },
-        again: { type: 'boolean', default: false, describe: 'Start anew, although the command has run before' },
+        again: { type: 'boolean', default: false, describe: 'Run all rows, although the command has run before' },
         amend: {
           type: 'boolean',
           default: false,
-          describe: 'Apply changed fields to the rows that an unfinished job has left',
+          describe: 'Keep what is done, and do the rest with the present code and command',
         },
         reuse: {
           type: 'boolean',

@@ -49,10 +49,12 @@ async function changesOf(invocation: Invocation, stored: StoredJob, canReuse: bo
   if (job.name !== work.request.name && !areFunctions) return [{ kind: 'fixed-fields', names: ['job type'] }];
   const isAccepted = job.labels[COMMAND_LABEL] === commandDigest(work);
   const ofCode = (await codeChanges(work, stored)).filter(({ kind }) => !IGNORED.includes(kind));
+  // A job that is paused after its trial has kept the old code, with which the rest must not run.
+  const isCodeAccepted = isAccepted && job.state === 'done';
   return [
     ...deliveryChange(work, job),
     ...(isAccepted ? [] : await fieldChanges(invocation, job, areFunctions)),
-    ...ofCode.filter(({ kind }) => kind !== 'code' || !isAccepted),
+    ...ofCode.filter(({ kind }) => kind !== 'code' || !isCodeAccepted),
   ];
 }
 
