@@ -30,11 +30,7 @@ export async function describeWork(scope: Scope | null, options: WorkOptions): P
   const stored = input !== null || source === null || scope === null ? null : await contentOf(scope.client, source);
   const name = input?.label ?? (stored?.startsWith('dataset ') === true ? source : null);
   if (isReuse) checkReusable('--reuse', request, name !== null);
-  const isLocalProgram = scope === null && request.name === 'exec' && codePaths === null;
-  const versions = isLocalProgram ? await import('./versions/program-version.ts') : null;
-  const programVersion =
-    input === null && runName === undefined ? null : ((await versions?.programVersion(request.metadata)) ?? null);
-  const functionsVersion = versions?.functionsVersion(request.metadata) ?? null;
+  const { programVersion, functionsVersion } = await versionsOf(scope, { ...options, runName });
   const files = await filesOf(options);
   const content = files?.content ?? input?.hash ?? stored;
   const key = runName === undefined ? keyOf(request, content, scope?.namespace) : runNameKey(runName, scope?.namespace);
@@ -43,6 +39,22 @@ export async function describeWork(scope: Scope | null, options: WorkOptions): P
     ...{ functionsVersion, machines, isAgain, isAmend, isReuse, isOutdated: false, isDryRun },
     runName,
     ...(unnumbered && { unnumbered }),
+  };
+}
+
+/** The workers of a cluster may share a script with this machine, but neither its right to read it nor its exported functions. */
+async function versionsOf(
+  scope: Scope | null,
+  { request, codePaths, input, runName }: WorkOptions,
+): Promise<Pick<Work, 'programVersion' | 'functionsVersion'>> {
+  if (request.name !== 'exec' || codePaths !== null) return { programVersion: null, functionsVersion: null };
+  const { programVersion, functionsVersion } = await import('./versions/program-version.ts');
+  if (scope !== null)
+    return { programVersion: await programVersion(request.metadata).catch(() => null), functionsVersion: null };
+  const isCompared = input !== null || runName !== undefined;
+  return {
+    programVersion: isCompared ? await programVersion(request.metadata) : null,
+    functionsVersion: functionsVersion(request.metadata),
   };
 }
 

@@ -7,6 +7,7 @@ import { hasEffects } from '../protocol/api/reuse.ts';
 import { RunOfOtherDatabase } from './backfill/backfill-start.ts';
 import type { Backend, Invocation, Start } from './model/backend.ts';
 import type { RunClient, RunHost } from './model/host.ts';
+import { PROGRAM_LABEL } from './model/previous.ts';
 import { isReusable } from './model/reusable.ts';
 import type { Submission } from './model/submission.ts';
 import type { Work } from './model/work.ts';
@@ -62,15 +63,28 @@ export async function withDryRun<T>(
 export async function findStaleFiles(invocation: Invocation, start: Start): Promise<readonly string[]> {
   const { host, engine, work } = invocation;
   const changes = await engine.checkSources?.(start);
-  if (changes === undefined) return [];
   // The planner compares this label, and must not ask again about a script that was accepted.
   if (start.how === 'stored' && work.isAmend) await renewProgramLabel(invocation, start.job);
+  if (changes === undefined) {
+    await warnOfEditedScript(invocation, start);
+    return [];
+  }
   const { stale, touched, repaired } = changes;
   if (stale.length + touched.length + repaired.length > 0) {
     const canReuse = isReusable(work.request, work.input !== null);
     host.notify({ kind: 'sources-changed', changes, hasEffects: hasEffects(start.job), canReuse });
   }
   return stale;
+}
+
+/** The workers of a cluster may have their own copy of the script, so an edit on this machine does not void the proof. */
+async function warnOfEditedScript({ host, work }: Invocation, { job }: Start): Promise<void> {
+  const { programVersion, request, isAmend } = work;
+  const isEdited = programVersion !== null && (job.labels[PROGRAM_LABEL] ?? programVersion) !== programVersion;
+  if (!isEdited || isAmend || job.progress.done === 0) return;
+  const { programFiles } = await import('./versions/program-version.ts');
+  const changes = { stale: [], touched: [], repaired: programFiles(request.metadata), templates: [] };
+  host.notify({ kind: 'sources-changed', changes, hasEffects: hasEffects(job), canReuse: false });
 }
 
 /** Lets the tasks of the job run, unless its result is stored. */

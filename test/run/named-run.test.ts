@@ -72,7 +72,7 @@ test('the rest of a range does not run with code that an amended trial has repla
 });
 
 test('two commands with one name share a job on a cluster, and a command without it has its own', async () => {
-  const { run, calls } = folder('--url', fixture().cluster.url('n1'));
+  const { run, edit, calls } = folder('--url', fixture().cluster.url('n1'));
   const both = await Promise.all([run('ab', '--run-name', 'mails'), run('ab', '--run-name', 'mails')]);
   expect(both.map(({ stdout }) => stdout)).toEqual(['old-a,old-b,', 'old-a,old-b,']);
   expect(calls()).toBe('ab');
@@ -80,4 +80,23 @@ test('two commands with one name share a job on a cluster, and a command without
   expect(calls()).toBe('abc');
   await run('bc', '--run-name', 'mails');
   expect(calls()).toBe('c');
+  edit('new-');
+  expect((await run('bc', '--run-name', 'mails')).stderr).toMatch(/work.sh has changed.*nothing ran/);
+  expect(await run('abc')).toMatchObject({ exit: 0, stderr: expect.stringContaining('work.sh has changed') });
+  expect(calls()).toBe('');
+});
+
+test('rows from an older content of a file on the command line are not verified, unless the job writes that file', async () => {
+  const dir = testDirectory();
+  const words = ['run', '--run-name', 'n', '--', 'grep {} settings | tee -a log'];
+  const run = (stdin: string, settings: string) => {
+    writeFileSync(join(dir, 'settings'), settings);
+    writeFileSync(join(dir, 'log'), settings);
+    return new Call(dir, [process.execPath, PROGRAM, ...words], { stdin }).ended;
+  };
+  expect((await run('a', 'a=1\nb=1\n')).exit).toBe(0);
+  expect(await run('a\nb', 'a=2\nb=2\n')).toMatchObject({
+    exit: 3,
+    stderr: expect.stringContaining('Not verified: settings has changed'),
+  });
 });

@@ -44,7 +44,7 @@ export function refusalError({ reason, facts }: RunRefused, request: Submission)
       );
     case 'deleted': {
       const detail = `this command has run before: job ${reason.job.id} ended as ${reason.job.json.state}, and its result has been deleted since`;
-      return new PolarisError('JOB_NOT_FOUND', `${detail}. Add --again to start anew`);
+      return new PolarisError('JOB_NOT_FOUND', `${detail}. Add --again to start over`);
     }
     case 'nothing-to-amend':
       return new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
@@ -192,7 +192,7 @@ function deliveryError({ id, options }: JobJson): PolarisError {
   const detail = `job ${id} of this command is ${options.delivery}, which cannot change`;
   return new PolarisError(
     'SPEC_CONFLICT',
-    `${detail}. Leave out --delivery to continue it, or start anew with --again`,
+    `${detail}. Leave out --delivery to continue it, or start over with --again`,
   );
 }
 

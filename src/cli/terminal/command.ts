@@ -99,11 +99,15 @@ export function outputOption(): { readonly output: Options } {
   return { output: { alias: 'o', choices: ['table', 'json'], default: 'table', describe: 'Output format' } };
 }
 
+/** A command may read its settings several times, and warns only once. */
+const warned = new WeakSet<CliIo>();
+
 export function settingsOf(io: CliIo, args: CliArguments): Settings {
   const path = textOf(args, 'config') ?? (io.environment['POLARIS_CONFIG'] || null);
-  for (const name of unknownVariables(io.environment)) {
+  for (const name of warned.has(io) ? [] : unknownVariables(io.environment)) {
     io.stderr.write(`polaris: warning: ${plainText(name)} is not a setting and has no effect\n`);
   }
+  warned.add(io);
   const flags = Object.fromEntries(SETTING_KEYS.map((key) => [key, args[SETTINGS[key].flag]]));
   return resolveSettings({
     flags,

@@ -36,7 +36,7 @@ export function unpairedColumns([before, after]: Schemas): readonly string[] {
 /** Describes the change in words. Returns null if the code of the job gets an equal row as it did before. */
 export function changeOfColumns(spec: JobSpec, schemas: Schemas): string | null {
   const unpaired = unpairedColumns(schemas);
-  if (unpaired.length > 0) return `${listed(unpaired)} came or went`;
+  if (unpaired.length > 0) return `${listed(unpaired)} ${unpaired.length === 1 ? 'was' : 'were'} added or removed`;
   const [old, now] = [columnsOf(schemas[0]), columnsOf(schemas[1])];
   const pairs = Array.from(old, ([key, one]) => [one, now.get(key)!] as const);
   if (pairs.some(([one, other]) => one.at !== other.at)) return 'the order of the columns has changed';
@@ -47,7 +47,7 @@ export function changeOfColumns(spec: JobSpec, schemas: Schemas): string | null 
     ([one, other]) => valueKind(one.field, hasIntegers) !== valueKind(other.field, hasIntegers),
   );
   if (retyped.length === 0) return null;
-  return `the type of ${listed(retyped.map(([{ field }]) => field.name))}, which --types can fix, has changed`;
+  return `the type of ${listed(retyped.map(([{ field }]) => field.name))}, which --types can set, has changed`;
 }
 
 export function listed(names: readonly string[]): string {

@@ -2,7 +2,7 @@
  * Opens the node on which a local `polaris run` works, in `.polaris/runs/ID` of the current folder.
  *
  * Invariants: one process at a time works on a run · a command that only visits the run gives way · a run that was cleaned up
- * starts anew only on request.
+ * starts over only on request.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, PolarisError } from '../../base/errors.ts';

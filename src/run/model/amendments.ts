@@ -2,7 +2,7 @@
  * Amendments: the fields that a command gives to a job which has begun with others.
  *
  * Three versions are compared: the submit, the job as it is now, and the command. A field that the command has as in the submit is
- * not a wish to change it back, so the first command continues a job after `job set` or `--amend`.
+ * not a request to change it back, so the first command continues a job after `job set` or `--amend`.
  */
 
 import type { Json } from '../../base/types.ts';

@@ -1,5 +1,6 @@
 /**
- * The sources of a local job are the files from which its answers came: the scripts of its program, and the files that its rows name.
+ * The sources of a local job are the files from which its answers came: the scripts of its program, and the files that its command
+ * line or its rows name.
  */
 
 /** `touched` means that the file has another modification time, and that its content could not be compared. */
@@ -31,7 +32,7 @@ export interface SourceChanges {
   /** These files are known to have other content, so the result is not verified. */
   readonly stale: readonly string[];
   readonly touched: readonly string[];
-  /** These scripts were edited while rows were left, which is how a program is repaired. */
+  /** These files of the command line were edited while rows were left, which is how a program is repaired. */
   readonly repaired: readonly string[];
   /** With these values, `--files` would cover the files among `stale` and `touched` that rows name. */
   readonly templates: readonly string[];

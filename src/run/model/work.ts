@@ -33,7 +33,7 @@ export interface Work {
   readonly source: string | null;
   /** Null without `--files`. */
   readonly files: RowFiles | null;
-  /** The version of the script that a local program runs for each row; null if there is none. */
+  /** The version of the program's script on this machine; null if there is none. */
   readonly programVersion: string | null;
   /** The version of the exported functions of bash that a local program calls; null if there are none. */
   readonly functionsVersion: string | null;

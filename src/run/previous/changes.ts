@@ -72,11 +72,13 @@ export async function fieldChanges(
 
 export async function codeChanges(work: Work, stored: StoredJob): Promise<Change[]> {
   const { job, run } = stored;
+  // The workers of a cluster may have another script than this machine, so only a name asks the user about an edit.
+  const comparesProgram = run !== null || (work.runName !== undefined && PROGRAM_LABEL in job.labels);
   return [
     ...flagged('code', hasOtherCode(job, work.request.code)),
     ...flagged('file-digests', work.files !== null && job.hasFiles !== true),
     ...named('opened-files', await openedFiles(work, stored)),
-    ...(run !== null && work.request.name === 'exec' ? await programChanges(work, job) : []),
+    ...(comparesProgram && work.request.name === 'exec' ? await programChanges(work, job) : []),
   ];
 }
 

@@ -17,7 +17,7 @@ import { codeChanges, deliveryChange, runJob } from './changes.ts';
 import { factsOf } from './find-previous.ts';
 import { stoppedAtCredentials } from './refused-token.ts';
 
-/** The time of a file proves no change, and the leader compares the digests of `--files` with the rows. */
+/** check-sources.ts compares the files of the command line by their content, and the leader compares the digests of `--files` with the rows. */
 const IGNORED: readonly ChangeKind[] = ['argument-files', 'file-digests'];
 
 export async function factsUnderName(invocation: Invocation, job: JobJson | undefined): Promise<Facts<RunJob>> {

@@ -52,7 +52,7 @@ function functionsLabel({ work }: Invocation): { readonly [FUNCTIONS_LABEL]?: st
   return work.functionsVersion === null ? {} : { [FUNCTIONS_LABEL]: work.functionsVersion };
 }
 
-/** At the end of a job. Each program has read the script anew, so an edit has reached the rows after it. */
+/** At the end of a job. Each program has read the script again, so an edit has reached the rows after it. */
 export async function checkProgram({ host, engine, work }: Invocation, job: JobJson): Promise<void> {
   if (work.programVersion === null) return;
   const { programVersion } = await import('../versions/program-version.ts');

@@ -2,7 +2,7 @@
  * Checks the sources of a local job before its tasks start, and stores their record in its run.
  */
 import { fstatSync } from 'node:fs';
-import { relative } from 'node:path';
+import { relative, resolve } from 'node:path';
 import { must } from '../../base/assert.ts';
 import { orNull } from '../../base/or-null.ts';
 import { ReadQueue } from '../../http/request/read-queue.ts';
@@ -14,9 +14,9 @@ import { fileStats } from '../folder/written-sources.ts';
 import type { Start } from '../model/backend.ts';
 import type { SourceChanges, SourceRecord } from '../model/sources.ts';
 import type { Work } from '../model/work.ts';
-import { compareSources, type PresentSources } from './compare-sources.ts';
+import { compareSources, type PresentFile } from './compare-sources.ts';
 import { findNamedFiles, type NamedFile } from './named-files.ts';
-import { programFiles } from './program-version.ts';
+import { argumentFiles, programFiles } from './program-version.ts';
 
 interface LocalRun {
   readonly folder: RunFolder;
@@ -31,7 +31,11 @@ export async function checkSources(run: LocalRun, start: Start): Promise<SourceC
   const { folder, id, work, now } = run;
   const { job, how } = start;
   const recorded = recordOf(run, job);
-  const present = { scripts: scriptsOf(work, start), files: await filesOf(run, job), isAmend: work.isAmend };
+  const scripts = commandFiles(work, start, programFiles);
+  // Unlike a script, another file of the command line may be an output, as the files of rows may.
+  const others = commandFiles(work, start, argumentFiles);
+  const ofRows = (await filesOf(run, job)).filter(({ path }) => !others.some((other) => other.path === path));
+  const present = { scripts, files: withoutOwnOutput([...others, ...ofRows]), isAmend: work.isAmend };
   const { next, changes } = compareSources(recorded, present, now);
   if (how === 'stored' && !work.isAmend) return changes;
   if (next.scripts.length + next.files.length === 0) folder.remove(id, 'sources.json');
@@ -54,15 +58,27 @@ function recordOf({ folder, id, work }: LocalRun, { id: jobId, reused }: JobJson
   return inherited?.jobId === reused.job ? inherited : null;
 }
 
-/** A script that is sent with the job is part of its code, which the planner compares. */
-function scriptsOf({ request, codePaths }: Work, { job, how }: Start): PresentSources['scripts'] {
+/** A file that is sent with the job is part of its code, which the planner compares. The input is compared by its rows. */
+function commandFiles(
+  { request, codePaths, input, runName }: Work,
+  { job, how }: Start,
+  find: typeof programFiles,
+): PresentFile[] {
   if (request.name !== 'exec' || codePaths !== null) return [];
-  return programFiles(request.metadata).flatMap((file) => {
+  const isLeft = how !== 'stored';
+  return find(request.metadata).flatMap((file) => {
     const stats = fileStats(file);
-    if (stats === null) return [];
+    if (stats === null || file === resolve(input?.label ?? '')) return [];
     const inner = relative('.', file);
     const path = inner.startsWith('../') ? file : inner;
-    return { path, stats, isDone: job.progress.done > 0, isLeft: how !== 'stored' };
+    // Under a name, only `--amend` accepts a change.
+    return {
+      path,
+      stats,
+      isDone: job.progress.done > 0 || Boolean(job.named?.absentRows),
+      isLeft,
+      isRepairable: isLeft && runName === undefined,
+    };
   });
 }
 
@@ -73,7 +89,7 @@ async function filesOf({ started: { node, data }, work, now }: LocalRun, { id }:
   const { command = [], cwd } = work.request.name === 'exec' ? (work.request.metadata ?? {}) : {};
   const input = new JobInput({ api: node.api, data, readQueue: new ReadQueue() }, id);
   try {
-    const files = await findNamedFiles(
+    return await findNamedFiles(
       {
         start: spec.start,
         end,
@@ -84,14 +100,13 @@ async function filesOf({ started: { node, data }, work, now }: LocalRun, { id }:
       },
       now,
     );
-    return withoutOwnOutput(files);
   } finally {
     await input.close();
   }
 }
 
 /** The list of `ls | polaris run … > sums` has `sums`. */
-function withoutOwnOutput(files: readonly NamedFile[]): NamedFile[] {
+function withoutOwnOutput(files: readonly PresentFile[]): PresentFile[] {
   const outputs = [1, 2].flatMap((descriptor) => orNull(() => fstatSync(descriptor)) ?? []);
   return files.filter(({ stats }) => !outputs.some(({ dev, ino }) => dev === stats.dev && ino === stats.ino));
 }

@@ -17,13 +17,19 @@ export const HASHED_SOURCE_BYTES_MAX = 64 * MIB;
 /** On a network disk this bound is reached first. */
 export const SOURCE_HASHING_MS = 2_000;
 
-type PresentFile = Omit<NamedFile, 'template'>;
+export interface PresentFile extends Omit<NamedFile, 'template'> {
+  /** Absent for a file of the command line, which all rows use. */
+  readonly template?: string;
+  /** An edit of the file repairs the rows that are left. */
+  readonly isRepairable?: boolean;
+}
+
 type Sources = Omit<SourceRecord, 'jobId'>;
 type Hasher = (file: PresentFile) => string | null;
 
 export interface PresentSources {
   readonly scripts: readonly PresentFile[];
-  readonly files: readonly NamedFile[];
+  readonly files: readonly PresentFile[];
   /** The user accepts the done rows, whatever has changed. */
   readonly isAmend: boolean;
 }
@@ -44,20 +50,21 @@ export function compareSources(
   };
 
   const repaired: string[] = [];
+  const checked = (file: PresentFile, former: Source | undefined): Source | null => {
+    const source = renewed(file, former);
+    if (source?.state !== 'changed' || !file.isRepairable) return source;
+    repaired.push(file.path);
+    return sourceOf(file, hash);
+  };
   const formerScripts = byPath(recorded?.scripts);
-  const ownScripts = scripts.flatMap((script) => {
-    const source = renewed(script, formerScripts.get(script.path));
-    if (source?.state !== 'changed' || !script.isLeft) return source ?? [];
-    repaired.push(script.path);
-    return sourceOf(script, hash);
-  });
+  const ownScripts = scripts.flatMap((script) => checked(script, formerScripts.get(script.path)) ?? []);
 
   const templates = new Set<string>();
   const otherFiles = byPath(recorded?.files);
   const ownFiles = files.flatMap((file) => {
-    const source = renewed(file, otherFiles.get(file.path));
+    const source = checked(file, otherFiles.get(file.path));
     otherFiles.delete(file.path);
-    if (source !== null && source.state !== 'same') templates.add(file.template);
+    if (source !== null && source.state !== 'same' && file.template !== undefined) templates.add(file.template);
     return source ?? [];
   });
 

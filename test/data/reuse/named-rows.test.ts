@@ -96,7 +96,7 @@ test('each row keeps its answer, its uncertainty or its key, whatever the inputs
 });
 
 test.each([
-  ['a further column', 'id,city\n007,Rome\nb,Oslo\n', 'the column "city" came or went', 1],
+  ['a further column', 'id,city\n007,Rome\nb,Oslo\n', 'the column "city" was added or removed', 1],
   ['a renamed column', 'key\n007\n', 'no row equals', 0],
   ['a respelled number', 'id\n7\nb\n', 'has otherwise done 1 of these rows', 1],
 ])('%s is refused until it is amended', async (_, input, why, doneRanges) => {
