@@ -1,7 +1,7 @@
 /**
  * MapNode: the node of a run for a script, whose `map` submits the job over HTTP. It answers the requests that HTTP does not offer.
  */
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { must, unreachable } from '../base/assert.ts';
 import { availableCores } from '../base/available-cores.ts';
@@ -30,8 +30,8 @@ interface OpenRequest extends Pick<Watch, 'folders' | 'ignored'> {
   readonly id: string;
   /** This has the same meaning as in `run.json`. */
   readonly command: string;
-  /** The same call has these commands with another delivery. */
-  readonly similarCommands?: readonly string[];
+  /** This key is equal for the calls of one function over the same rows, whatever their options are. */
+  readonly work?: string;
   /** The name of the run replaces `id` and `command`. */
   readonly name?: string | null;
   readonly code: CodePaths;
@@ -60,7 +60,10 @@ type MapRequest =
   | { readonly type: 'machines'; readonly jobId: string }
   | { readonly type: 'drain'; readonly jobId: string };
 
-type LatestJobs = { [command: string]: { readonly runId: string; readonly job: JobJson } };
+interface NewestJob {
+  readonly runId: string;
+  readonly job: JobJson;
+}
 
 export interface MapNodeOptions {
   /** Reads the user's settings. The slots of the script override theirs. */
@@ -141,7 +144,7 @@ export class MapNode {
   }
 
   async #open(request: OpenRequest): Promise<object> {
-    const { name = null, command, similarCommands = [], reuses, isTemporary, on = [], env = [], usedEnv } = request;
+    const { name = null, command, work, reuses, isTemporary, on = [], env = [], usedEnv } = request;
     const id = name === null ? request.id : runNameKey(name);
     const [host, folder] = [this.#host, this.#folder];
     this.#id = id;
@@ -170,35 +173,34 @@ export class MapNode {
     writeFileSync(file, JSON.stringify({ ...watch, ...wider }));
     const { isNew } = this.#run;
     const wasRemoved = folder.tombstoneOf(id) !== null;
-    const latest = isTemporary || name !== null ? {} : await this.#latestOfOtherRuns([command, ...similarCommands]);
-    // The Python package of an earlier release reads `earlier`.
-    return {
-      ...folder.holderOf(id),
-      runId: id,
-      runsDir: folder.runsDir,
-      isNew,
-      wasRemoved,
-      latest,
-      earlier: latest[command] ?? null,
-    };
+    const isAlone = isTemporary || name !== null;
+    const hasCommand = (runId: string): boolean => folder.read(runId, 'run.json')?.command === command;
+    const [earlier = null] = isAlone ? [] : await this.#jobsOfOtherRuns(hasCommand);
+    const similar = isAlone || work === undefined ? [] : await this.#similarJobs(work);
+    return { ...folder.holderOf(id), runId: id, runsDir: folder.runsDir, isNew, wasRemoved, earlier, similar };
   }
 
-  /** Returns the newest job of each command. A run that is in use or damaged is passed over. */
-  async #latestOfOtherRuns(commands: readonly string[]): Promise<LatestJobs> {
+  /** An empty file marks the runs with this key. The labels of a killed run could only be read by starting its node. */
+  #similarJobs(work: string): Promise<NewestJob[]> {
+    const markerOf = (runId: string): string => join(this.#folder.dirOf(runId), `work-${work}`);
+    writeFileSync(markerOf(this.#id), '', { mode: 0o600 });
+    return this.#jobsOfOtherRuns((runId) => existsSync(markerOf(runId)));
+  }
+
+  /** Returns the newest job of each matching run, the latest one first. A run that is in use or damaged is passed over. */
+  async #jobsOfOtherRuns(matches: (runId: string) => boolean): Promise<NewestJob[]> {
     const folder = this.#folder;
-    const latest: LatestJobs = {};
+    const found: NewestJob[] = [];
     for (const runId of folder.ids()) {
       try {
-        const command = folder.read(runId, 'run.json')?.command;
-        if (runId === this.#id || command === undefined || !commands.includes(command)) continue;
+        if (runId === this.#id || !matches(runId)) continue;
         const [job] = folder.holderOf(runId)?.isWorking === true ? [] : await jobsOfRun(this.#host, folder, runId);
-        if (job !== undefined && job.createdAt > (latest[command]?.job.createdAt ?? ''))
-          latest[command] = { runId, job };
+        if (job !== undefined) found.push({ runId, job });
       } catch (thrown) {
         if (!(thrown instanceof PolarisError)) throw thrown;
       }
     }
-    return latest;
+    return found.sort((one, other) => Date.parse(other.job.createdAt) - Date.parse(one.job.createdAt));
   }
 
   /** Resolves with the address of that run, which stays open until the work starts. */

@@ -218,6 +218,58 @@ test('a call that continues its job gives it new options, but no other delivery'
   expect(notices).toEqual([`starting over, since job ${job} has the delivery at-least-once`]);
 });
 
+test('an unfinished job takes another chunk size, and never answers for other params', async () => {
+  const folder = project({
+    'scale.js': `import { appendFileSync } from 'node:fs';
+      export default (items, { params, nonRetryable }) => {
+        appendFileSync(params.log, items.join('') + ' ');
+        if (items.includes(3) && items.length === 1) throw nonRetryable('alone');
+        return items.map((item) => item * params.factor);
+      };`,
+  });
+  const [client, log] = [connect(), join(folder, 'calls')];
+  async function call(chunk: number, factor: number, options: MapItemsOptions['options'] = {}) {
+    writeFileSync(log, '');
+    const notices: string[] = [];
+    const given = { chunk, params: { log, factor }, amend: true, parallel: 1, options: { taskSize: 4, ...options } };
+    const { answers, thrown } = await collect(
+      client.map(join(folder, 'scale.js'), [1, 2, 3, 3], { ...given, onNotice: ({ text }) => notices.push(text) }),
+    );
+    if (thrown instanceof RowFailedError) await client.wait(thrown.job);
+    return [answers.join(), readFileSync(log, 'utf8').trim(), ...notices];
+  }
+  expect(await call(1, 1)).toEqual(['1,2', '1 2 3 3']);
+  expect(await call(1, 1, { requires: ['gpu'], throttle: { kind: 'command', command: ['true'] } })).toEqual([
+    '1,2',
+    '3 3',
+    expect.stringMatching(/keeps its requires, throttle$/),
+  ]);
+  expect(await call(2, 2)).toEqual(['2,4,6,6', '12 33', expect.stringContaining('differs in params')]);
+  expect(await call(2, 3)).toEqual(['3,6,9,9', '12 33']);
+  expect(await call(2, 1)).toEqual(['1,2,3,3', '33']);
+  expect(await call(1, 1)).toEqual(['1,2,3,3', '']);
+  expect(await call(4, 1)).toEqual(['1,2,3,3', '1233', expect.stringMatching(/differs in chunk$/)]);
+});
+
+test('a call with another chunk size joins a running job, unless it has other params', async () => {
+  const code = join(project({ 'waits.js': 'export default (items) => items;' }), 'waits.js');
+  const client = connect();
+  const jobs: string[] = [];
+  const notices: unknown[] = [];
+  for (const options of [{ chunk: 2 }, { chunk: 1 }, { chunk: 3 }, { chunk: 3, params: { a: 1 } }]) {
+    const left = new AbortController();
+    const onJob = ({ id }: JobJson): void => {
+      jobs.push(id);
+      left.abort();
+    };
+    const waiting = { ...options, options: { requires: ['absent'] }, signal: left.signal };
+    await collect(client.map(code, [1, 2], { ...waiting, onJob, onNotice: (notice) => notices.push(notice) }));
+  }
+  expect([jobs.map((id) => jobs.indexOf(id)), notices]).toEqual([[0, 0, 0, 3], []]);
+  expect((await client.show(jobs[0]!)).metadata).toMatchObject({ chunk: 3 });
+  for (const id of new Set(jobs)) await client.cancel(id);
+});
+
 test('Python repairs and reuses the same way', needs('python3'), () => {
   const cwd = project({
     'f.py': 'def f(item, context):\n    open(context.params["log"], "a").write(str(item))\n    return 10 // item\n',

@@ -130,6 +130,23 @@ check(run(f, "abcd"), [1, 2, 3, 4], ["d"], "keep their answers")
 check(run(f, "eab", reuse=True, progress=True), [5, 1, 2], ["e"], "#] 3/3")`,
     }));
 
+  test('continues with another chunk size, and never gets the answers for other params', () =>
+    passes({
+      'work.py': `def f(rows, factor):
+    print(*rows, sep="")
+    assert rows != [3]
+    return [row * factor for row in rows]`,
+      'main.py': `from tools import *
+def call(chunk, factor, **more):
+    options = {"maxAttempts": 1, "taskSize": 4, **more}
+    return run("work.py:f", [1, 2, 3, 3], chunk=chunk, params={"factor": factor}, options=options, amend=True, return_exceptions=True)
+call(1, 1)
+assert "keeps its requires, throttle\\n" in call(1, 1, requires=["gpu"], throttle={"kind": "command", "command": ["true"]})[2]
+check(call(2, 2), [2, 4, 6, 6], ["12", "33"], "differs in params")
+check(call(2, 1), [1, 2, 3, 3], ["33"], "keep their answers")
+check(call(1, 1), [1, 2, 3, 3], [], "keep their answers")`,
+    }));
+
   test('raises if its answers come from two contents of a file, unless amend=True keeps them', () =>
     passes({
       model: 'one',

@@ -34,13 +34,22 @@ export function startOverNotice({ reason }: StartOver<KnownJob>, isWanted: boole
   if (reason.kind === 'cancelled') return notice(`job ${id} was cancelled; amend: true would have kept its answers`);
   if (reason.kind === 'changed' && !isUnrelated) {
     const advice =
-      reason.change.kind === 'delivery' || (isLatest && state === 'running')
+      reason.change.kind === 'delivery' || reason.change.kind === 'fields' || (isLatest && state === 'running')
         ? ''
         : '; amend: true would have kept its answers';
     return notice(changeText(reason.job, reason.change) + advice);
   }
   const advice = state === 'running' ? ', which is still running' : '; reuse: true runs only new and changed items';
   return notice(`the items differ from those of job ${id}${advice}`);
+}
+
+/** Returns null if the job has no answers. */
+export function otherCallNotice(job: KnownJob): MapNotice | null {
+  const [change] = job.changes;
+  if (change === undefined || job.done === 0) return null;
+  const advice = 'Its own call continues it. amend: true keeps answers across such a change only under a runName';
+  const text = `starting over, since the unfinished ${changeText(job, change)}. ${advice}`;
+  return { kind: 'started-over', job: job.id, text };
 }
 
 export function refusalError(refusal: Refusal<KnownJob>): PolarisError {

@@ -118,8 +118,17 @@ export function callLabel(call: MapCall, delivery = deliveryOf(call)): Labels {
 }
 
 /** This label is equal for calls that differ only in their code and their title. */
-export function itemsLabel(call: MapCall, delivery = deliveryOf(call)): { readonly map: string } {
-  return { map: itemsDigest(call, canonicalJson([call.metadata, delivery])) };
+export function itemsLabel(call: MapCall): { readonly map: string } {
+  return { map: itemsDigest(call, canonicalJson([call.metadata, deliveryOf(call)])) };
+}
+
+/** This label is equal for calls of one function over the same items and with the same title, whatever their options are. */
+export function workLabel(call: MapCall): Labels {
+  return { 'map-work': itemsDigest(call, canonicalJson([call.code.manifest.label, call.options.title ?? null])) };
+}
+
+export function hasLabels(labels: Labels): (job: JobJson) => boolean {
+  return (job) => Object.entries(labels).every(([key, value]) => job.labels[key] === value);
 }
 
 export function itemsDigest({ items }: MapCall, prefix = ''): string {

@@ -5,35 +5,44 @@
 import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isContinuable } from '../../protocol/api/reuse.ts';
-import type { Labels } from '../../state/model/annotations.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
-import { DELIVERIES } from '../../state/model/job-types.ts';
 import type { Change, Facts } from '../rerun/facts.ts';
 import { namedFacts } from '../rerun/named-run.ts';
 import { hasOtherCode, type KnownJob, knownJob } from '../rerun/previous-job.ts';
-import { callLabel, deliveryOf, itemsLabel, type MapCall, type MapClient } from './map-call.ts';
+import { callLabel, deliveryOf, hasLabels, type MapCall, type MapClient, workLabel } from './map-call.ts';
 
 /** This many jobs of a call are listed. Only the latest one counts, and those that are running at the same time. */
 const CALLS_SEEN = 20;
 
+export interface MapFacts extends Facts<KnownJob> {
+  /**
+   * The latest job over these items has stopped with rows left, and has other fields, such as `params`. It only gets a notice, even
+   * with `amend`: a repair cannot be told from the next step of a parameter sweep, which must not get these answers.
+   */
+  readonly otherCall?: KnownJob | undefined;
+}
+
 /** @param sameItems the jobs over the items of the call, the newest first */
-export async function unnamedFacts(
-  client: MapClient,
-  call: MapCall,
-  sameItems: readonly JobJson[],
-): Promise<Facts<KnownJob>> {
+export async function unnamedFacts(client: MapClient, call: MapCall, sameItems: readonly JobJson[]): Promise<MapFacts> {
   // A job with the present code comes first, so that undoing an edit continues it.
   const found = sameItems.find((job) => !hasOtherCode(job, call.code)) ?? sameItems.find(hasLabels(callLabel(call)));
   const own = found === undefined ? null : knownJob(found, codeChanges(call, found), false);
   const facts = { ...factsWithoutJobs(call), own };
   if (facts.again) return facts;
-  if (own === null) {
-    const [otherRows, otherFields] = await Promise.all([laterJobs(client, call, null), otherDeliveries(client, call)]);
-    return { ...facts, otherRows, otherFields };
-  }
-  const isUsable = own.changes.length === 0 && own.state !== 'cancelled' && !own.isHandedOver;
+  const isUsable = own?.changes.length === 0 && own.state !== 'cancelled' && !own.isHandedOver;
   if (isUsable && (!facts.reuse || own.json.finishedAt === null)) return facts;
-  const otherRows = await laterJobs(client, call, own);
+  const [otherRows, similar] = await Promise.all([
+    laterJobs(client, call, own),
+    isUsable ? [] : client.list({ limit: CALLS_SEEN, labels: workLabel(call) }),
+  ]);
+  const sameCall = similar.filter((job) => job.continuedBy === undefined && isSameCall(call, job));
+  const resized = sameCall.find((job) => job.options.delivery === deliveryOf(call));
+  if (resized !== undefined && replacesOwn(resized, own, otherRows)) {
+    return { ...facts, own: knownJob(resized, codeChanges(call, resized), false) };
+  }
+  if (own === null) {
+    return { ...facts, otherRows, otherFields: otherOptions(call, sameCall), otherCall: otherCall(call, similar[0]) };
+  }
   // An outdated job over these items must not hide a later one that they may repair.
   const mayRepair = otherRows.some((job) => job.isLatest && job.changes.length === 0 && isContinuable(job.json));
   const isHidden = mayRepair && !isUsable && !own.isHandedOver && !own.hasEffects && !facts.amend;
@@ -65,17 +74,38 @@ async function laterJobs(client: MapClient, call: MapCall, own: KnownJob | null)
   return running.map((job, at) => ({ ...job, isLatest: own === null && at === 0 }));
 }
 
-/** The labels depend on the delivery, so each other delivery needs a request. */
-async function otherDeliveries(client: MapClient, call: MapCall): Promise<KnownJob[]> {
-  const others = DELIVERIES.filter((delivery) => delivery !== deliveryOf(call));
-  const lists = await Promise.all(
-    others.map(async (delivery) => {
-      const jobs = await client.list({ limit: CALLS_SEEN, labels: callLabel(call, delivery) });
-      return jobs.length === 0 ? [] : jobs.filter(hasLabels(itemsLabel(call, delivery))).slice(0, 1);
-    }),
-  );
-  const jobs = lists.flat().map((job) => knownJob(job, [{ kind: 'delivery' }], false));
-  return jobs.filter(({ done, uncertain, isHandedOver }) => !isHandedOver && done + uncertain > 0);
+/** Whether the call would have the labels of the job if it had its chunk size and its delivery. */
+function isSameCall(call: MapCall, job: JobJson): boolean {
+  const chunk = (job.metadata as Fields | null)?.['chunk'] ?? null;
+  const metadata = { ...call.metadata, ...('chunk' in call.metadata && { chunk }) };
+  return hasLabels(callLabel({ ...call, metadata }, job.options.delivery))(job);
+}
+
+/** The latest job counts whatever its chunk size is, if it has rows left or has taken over those of the call's own job. */
+function replacesOwn(job: JobJson, own: KnownJob | null, otherRows: readonly KnownJob[]): boolean {
+  const isLatest = [own, ...otherRows].every((other) => other === null || other.createdAt < job.createdAt);
+  return isLatest && (!hasEnded(job) || own?.isHandedOver === true);
+}
+
+function hasEnded({ state, progress }: JobJson): boolean {
+  return state === 'cancelled' || (state === 'done' && progress.uncertain === 0);
+}
+
+/** Returns the newest job of each delivery, if it has answers that the call cannot continue. */
+function otherOptions(call: MapCall, sameCall: readonly JobJson[]): KnownJob[] {
+  return sameCall.flatMap((job) => {
+    const { delivery } = job.options;
+    const isNewest = job === sameCall.find(({ options }) => options.delivery === delivery);
+    if (!isNewest || job.progress.done + job.progress.uncertain === 0) return [];
+    if (delivery !== deliveryOf(call)) return knownJob(job, [{ kind: 'delivery' }], false);
+    return hasEnded(job) ? knownJob(job, [{ kind: 'fields', names: ['chunk'] }], false) : [];
+  });
+}
+
+function otherCall(call: MapCall, latest: JobJson | undefined): KnownJob | undefined {
+  const isStopped = latest?.state === 'failed' || latest?.state === 'paused';
+  if (!isStopped || latest.continuedBy !== undefined || isSameCall(call, latest)) return undefined;
+  return knownJob(latest, fieldChanges(call, latest), false);
 }
 
 function codeChanges({ code }: MapCall, job: JobJson): Change[] {
@@ -93,8 +123,4 @@ function fieldChanges({ metadata, options }: MapCall, job: JobJson): Change[] {
     (name) => textOf(former, name) !== textOf(metadata, name),
   );
   return names.length > 0 ? [{ kind: 'fields', names }] : [];
-}
-
-function hasLabels(labels: Labels): (job: JobJson) => boolean {
-  return (job) => Object.entries(labels).every(([key, value]) => job.labels[key] === value);
 }

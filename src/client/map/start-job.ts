@@ -2,10 +2,11 @@
  * The actions of `map` for the driver of the planner: it continues the job of a call, or submits a new one.
  *
  * A change that `amend` accepts always gets a new job, which takes over the answers. So a job has one version of the code, and the
- * next call finds no change.
+ * next call finds no change. So does another chunk size without a name, unless the job is running: other callers may wait for it.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import { derivedId } from '../../base/derived-id.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
@@ -13,16 +14,17 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 import { CONTROLS } from '../../state/model/job-types.ts';
 import { hasCause } from '../../state/model/reasons.ts';
+import { readWorkerLabels } from '../../state/model/worker-labels.ts';
 import { fingerprintLabel } from '../code/fingerprint.ts';
 import { drive } from '../rerun/driver.ts';
-import type { Facts } from '../rerun/facts.ts';
 import { underName, withNewestJob } from '../rerun/named-run.ts';
 import { hasOtherCode, type KnownJob } from '../rerun/previous-job.ts';
-import { applySettings } from '../rerun/settings.ts';
+import { applySettings, isAccepted } from '../rerun/settings.ts';
 import type { SubmitOptions } from '../submit/submit-options.ts';
-import { amendedNotice, refusalError, startOverNotice, storedNotice } from './decision-text.ts';
+import { amendedNotice, otherCallNotice, refusalError, startOverNotice, storedNotice } from './decision-text.ts';
 import {
   callLabel,
+  hasLabels,
   itemsDigest,
   itemsLabel,
   MAP_IDS_MAX,
@@ -30,8 +32,9 @@ import {
   type MapClient,
   type MapRequest,
   unless,
+  workLabel,
 } from './map-call.ts';
-import { factsUnderName, unnamedFacts } from './previous-jobs.ts';
+import { factsUnderName, type MapFacts, unnamedFacts } from './previous-jobs.ts';
 
 /** The job keeps its rows, so the dataset only has to outlast the submit. */
 const ITEMS_TTL_MS = 3_600_000;
@@ -54,7 +57,7 @@ async function startUnnamed(client: MapClient, call: MapCall): Promise<JobJson> 
   const hasCode = (job: JobJson): boolean => !hasOtherCode(job, call.code);
   const sameItems = await listJobs();
   return act(client, call, await unnamedFacts(client, call, sameItems), label.map, async (request) => {
-    const labels = { ...request.labels, ...label, ...callLabel(call) };
+    const labels = { ...request.labels, ...label, ...callLabel(call), ...workLabel(call) };
     // The id follows from that of the previous job, so that concurrent calls submit one job.
     let id = sameItems.find(hasCode)?.id ?? '';
     for (let attempts = 0; attempts < MAP_IDS_MAX; attempts++) {
@@ -84,13 +87,7 @@ function startNamed(client: MapClient, call: MapCall, name: string): Promise<Job
 }
 
 /** @param digest stands for the items in the name of their dataset */
-function act(
-  client: MapClient,
-  call: MapCall,
-  facts: Facts<KnownJob>,
-  digest: string,
-  submit: Submit,
-): Promise<JobJson> {
+function act(client: MapClient, call: MapCall, facts: MapFacts, digest: string, submit: Submit): Promise<JobJson> {
   const { code, metadata, items } = call;
   const { title, signal } = call.options;
   signal?.throwIfAborted();
@@ -116,14 +113,17 @@ function act(
       return client.compare(id, { input }, { ...(signal && { signal }) }).catch(unless('NOT_UNDERSTOOD', 'NOT_FOUND'));
     },
     async keep({ action, reason: { job } }) {
-      if (job.changes.length > 0) return submitJob(job);
+      const isResized = !facts.isNamed && !hasLabels({ map: digest })(job.json);
+      if (job.changes.length > 0 || (isResized && job.state !== 'running')) return submitJob(job);
       if (action === 'continue') return continueJob(client, call, job.json);
       call.notify(storedNotice(job));
       return job.json;
     },
     submit(decision) {
       if (decision.action === 'reuse') return submitJob(decision.reason.job);
-      const notice = startOverNotice(decision, facts.reuse || facts.own !== null);
+      const notice =
+        (facts.otherCall && otherCallNotice(facts.otherCall)) ??
+        startOverNotice(decision, facts.reuse || facts.own !== null);
       if (notice !== null) call.notify(notice);
       return submitJob(null);
     },
@@ -145,7 +145,8 @@ async function drain(client: MapClient, { id, state }: KnownJob, signal: AbortSi
 async function continueJob(client: MapClient, call: MapCall, found: JobJson): Promise<JobJson> {
   const { id } = found;
   const options = jobOptions(call);
-  const kept = Object.keys(await applySettings(client, found, options));
+  const kept = [...Object.keys(await applySettings(client, found, options)), ...ignoredOptions(found, options)];
+  if (!(await applyChunk(client, call, found))) kept.push('chunk');
   if (kept.length > 0) call.notify({ kind: 'options-kept', job: id, text: `job ${id} keeps its ${kept.join(', ')}` });
 
   let job = found;
@@ -153,13 +154,31 @@ async function continueJob(client: MapClient, call: MapCall, found: JobJson): Pr
   const change = async (changed: Promise<JobJson>): Promise<void> => {
     job = (await changed.catch(unless('WRONG_STATE'))) ?? (await client.show(id));
   };
-  const { chunk } = call.options;
-  if (chunk !== undefined && chunk !== (job.metadata as Fields)['chunk']) await change(client.set(id, {}, { chunk }));
   if (job.progress.failed > 0) await change(client.retry(id));
   // The controls of a job can only change while it is open, so they follow the retry.
   await change(applyControls(client, job, options as Fields));
   if (job.state === 'paused' && !hasCause(job.reason, 'request')) await change(client.resume(id));
   return job;
+}
+
+/** Returns the options that differ and cannot change. The node fills in the defaults of a throttle. */
+function ignoredOptions({ options }: JobJson, { requires, throttle }: SubmitOptions): string[] {
+  const names: string[] = [];
+  const hasRequires =
+    requires === undefined || isDeepStrictEqual(readWorkerLabels(requires), { labels: options.requires });
+  if (!hasRequires) names.push('requires');
+  const filled = throttle && { ...options.throttle, ...throttle };
+  if (filled !== undefined && !isDeepStrictEqual(filled, options.throttle)) names.push('throttle');
+  return names;
+}
+
+/** Resolves with false if the job keeps another chunk size. The labels of a job without a name depend on that size. */
+async function applyChunk(client: MapClient, call: MapCall, { id, metadata }: JobJson): Promise<boolean> {
+  const { chunk, runName } = call.options;
+  if (chunk === undefined || chunk === (metadata as Fields)['chunk']) return true;
+  if (!(await isAccepted(client.set(id, {}, { chunk })))) return false;
+  if (runName === undefined) await client.label(id, { labels: { ...itemsLabel(call), ...callLabel(call) } });
+  return true;
 }
 
 /** A call that was never edited sets only `parallel`, so that it does not undo what an operator has set. */

@@ -64,15 +64,15 @@ class ScriptCall(Call):
         # The node derives the id of a named run itself, so that it is the same as for `polaris run`.
         self.run_id = str(uuid.UUID(self.rows_key)) if run_name is None else derived_id(f"name {run_name}")
 
-    def key_with(self, delivery: str | None) -> str:
-        key = super().key_with(delivery)
+    def _key_with(self, metadata: Mapping[str, Any], delivery: str | None) -> str:
+        key = super()._key_with(metadata, delivery)
         # Equal code in two folders may have different models beside it.
         return key if self._local_entry is None else derived_id(ascii([key, self._local_entry]))
 
-    def rows_key_with(self, delivery: str | None) -> str:
+    def _unnamed_rows_key(self) -> str:
         if self.is_temporary:
             return uuid.uuid4().hex
-        return derived_id(f"{self.key_with(delivery)} {super().rows_key_with(delivery)}").replace("-", "")
+        return derived_id(f"{self.key} {super()._unnamed_rows_key()}").replace("-", "")
 
 
 class Cluster(Backend):
@@ -137,20 +137,19 @@ class Cluster(Backend):
 class Folder(Cluster):
     def __init__(self, call: ScriptCall, child: Child) -> None:
         self._child, self._opened = child, child.ask("open", _open_request(call, child.cwd))
-        if "latest" not in self._opened:
+        if "similar" not in self._opened:
             # The program on the PATH is of an earlier release.
             if call.run_name is not None:
                 raise PolarisError("NOT_UNDERSTOOD", "run_name= needs a later release of the program `polaris`")
-            earlier = self._opened["earlier"]
-            self._opened.update(runId=call.run_id, latest={derived_id(call.key): earlier} if earlier else {})
+            self._opened.update(runId=call.run_id, similar=[])
         super().__init__(call, self._connect(self._opened))
         self._reused: str | None = None
         self._watched: str | None = None
         """The machines of `on` work on this job."""
         self._own = set() if self._opened["isNew"] else _pause_all(self.client)
         """The ids of the jobs of this run. Any other job is in `_latest`."""
-        self._latest: dict[str, Any] = self._opened["latest"]
-        """For each command of the request, this has the newest job among the other runs, with the id of its run."""
+        self._latest = {other["job"]["id"]: other for other in (self._opened["earlier"], *self._opened["similar"]) if other}
+        """The newest jobs of related runs by their ids, each with the id of its run."""
         self._others: dict[str, PolarisClient] = {}
         """The client of the other run that is open, by the id of its job."""
 
@@ -159,10 +158,9 @@ class Folder(Cluster):
         client._nodes = _ChildNode(self._child, holder)
         return client
 
-    def jobs_of(self, key: str) -> Sequence[Mapping[str, Any]]:
-        jobs = list(super().jobs_of(key)) if self._own else []
-        if (other := self._latest.get(derived_id(key))) is not None:
-            job = other["job"]
+    def jobs_of(self, label: str, key: str) -> Sequence[Mapping[str, Any]]:
+        jobs = list(super().jobs_of(label, key)) if self._own else []
+        for job in (other["job"] for other in self._latest.values() if other["job"]["labels"].get(label) == key):
             # No process works on that run, even if its script was killed.
             jobs.append({**job, "state": "paused"} if job["state"] in ("pending", "running") else job)
         return sorted(jobs, key=lambda job: job["createdAt"], reverse=True)
@@ -176,8 +174,7 @@ class Folder(Cluster):
         return self._others[id]
 
     def _of_run(self, id: str) -> dict[str, str]:
-        others = (other["runId"] for other in self._latest.values() if other["job"]["id"] == id)
-        return {"runId": next(others, self._opened["runId"]), "jobId": id}
+        return {"runId": self._latest.get(id, self._opened)["runId"], "jobId": id}
 
     def _record(self, id: str) -> str:
         return os.path.join(self._opened["runsDir"], self._of_run(id)["runId"], "opened", id)
@@ -205,9 +202,10 @@ class Folder(Cluster):
         return sorted({*self._child.ask("changed", self._of_run(id)), *data})
 
     def _without_repairs(self, job: Mapping[str, Any], paths: list[str]) -> list[str]:
-        if paths and self.call.has_rows_of(job) and not (ranges := self.client.request("GET", f"/v1/jobs/{job['id']}/ranges")).get("hasMoreRanges"):
-            return row_files.without_repairs(paths, self.call.items, ranges["done"])
-        return paths
+        if not paths or not self.call.has_rows_of(job):
+            return paths
+        ranges = self.client_of(job["id"]).request("GET", f"/v1/jobs/{job['id']}/ranges")
+        return paths if ranges.get("hasMoreRanges") else row_files.without_repairs(paths, self.call.items, ranges["done"])
 
     def on_decision(self, decision: Decision, facts: Facts) -> None:
         self._reused = decision.job.id if decision.job is not None and decision.action == "reuse" else None
@@ -298,7 +296,7 @@ def _open_request(call: ScriptCall, cwd: str) -> dict[str, Any]:
         "id": call.run_id,
         "name": call.run_name,
         "command": derived_id(call.key),
-        "similarCommands": [derived_id(call.key_with(delivery)) for delivery in call.other_deliveries],
+        "work": call.work_key,
         "code": call.code.paths,
         "version": call.archive.version,
         "fingerprint": call.archive.fingerprint,

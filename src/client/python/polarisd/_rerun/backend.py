@@ -6,7 +6,7 @@ import logging
 from typing import TYPE_CHECKING, Any, Mapping, Sequence
 
 from . import decision_text
-from .call import CALL_LABEL, Call
+from .call import Call
 from .facts import Change, Decision, Facts
 
 if TYPE_CHECKING:
@@ -25,9 +25,9 @@ class Backend:
     def __init__(self, call: Call, client: PolarisClient) -> None:
         self.call, self.client = call, client
 
-    def jobs_of(self, key: str) -> Sequence[Mapping[str, Any]]:
-        """Returns the jobs of the call with this key, the newest first."""
-        return self.client.list(limit=CALLS_SEEN, labels={CALL_LABEL: key})
+    def jobs_of(self, label: str, key: str) -> Sequence[Mapping[str, Any]]:
+        """Returns the jobs that have this key as their label, the newest first."""
+        return self.client.list(limit=CALLS_SEEN, labels={label: key})
 
     def client_of(self, id: str) -> PolarisClient:
         """Returns the client that has the job. From then on, `client` can compare and reuse its rows."""

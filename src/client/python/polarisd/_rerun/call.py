@@ -21,13 +21,13 @@ ROWS_LABEL = "map"
 """This label is equal for calls that differ only in their code."""
 CALL_LABEL = "map-call"
 """This label is equal for calls that differ only in their rows and the version of their code."""
+WORK_LABEL = "map-work"
+"""This label is equal for calls of one function over the same rows and with the same title, whatever their options are."""
 NAME_LABEL = "polaris-run-name"
 RUN_NAME_CHARACTERS_MAX = 128
 """The name of a run is the value of a label."""
 MAP_IDS_MAX = 1000
 """A call tries this many ids. Each of its jobs that was deleted or got other code has taken one, and so has each other namespace that made it."""
-DELIVERIES = (None, "at-least-once", "at-most-once", "exactly-once")
-"""A call that leaves its delivery out has other labels than one that states the default."""
 
 
 @dataclass
@@ -50,34 +50,40 @@ class Call:
     def delivery(self) -> str | None:
         return self.fields["options"].get("delivery")
 
-    @property
-    def other_deliveries(self) -> list[str | None]:
-        return [one for one in DELIVERIES if one != self.delivery]
-
     @cached_property
     def key(self) -> str:
-        return self.key_with(self.delivery)
+        return self._key_with(self.fields["metadata"], self.delivery)
 
     @cached_property
     def rows_key(self) -> str:
         """Under a name, this key depends on the rows alone."""
-        return self.rows_key_with(self.delivery) if self.run_name is None else self._digest_of_rows(b"")
+        return self._unnamed_rows_key() if self.run_name is None else self._digest_of_rows(b"")
 
-    def key_with(self, delivery: str | None) -> str:
-        settings = hashlib.sha256(self._settings(delivery)).hexdigest()
-        return hashlib.sha256(json.dumps([settings, self.archive.name, self.fields["title"]]).encode()).hexdigest()[:32]
+    @cached_property
+    def work_key(self) -> str:
+        return self._digest_of_rows(self._key_with({}, None).encode())
 
-    def rows_key_with(self, delivery: str | None) -> str:
-        return self._digest_of_rows(self._settings(delivery))
+    def is_call_of(self, job: Mapping[str, Any]) -> bool:
+        """Whether the call would have the key of the job if it had its chunk size and its delivery, which it may have left out."""
+        metadata = dict(self.fields["metadata"])
+        if "chunk" in metadata:
+            metadata["chunk"] = (job["metadata"] or {}).get("chunk")
+        return any(job["labels"].get(CALL_LABEL) == self._key_with(metadata, delivery) for delivery in (None, job["options"]["delivery"]))
 
     def has_code_of(self, job: Mapping[str, Any]) -> bool:
         return has_code(job, self.archive.version, self.archive.fingerprint)
 
     def has_rows_of(self, job: Mapping[str, Any]) -> bool:
-        return self.rows_key == (job["named"]["rows"] if "named" in job else job["labels"].get(ROWS_LABEL))
+        if "named" in job:
+            return self.rows_key == job["named"]["rows"]
+        return self.rows_key == job["labels"].get(ROWS_LABEL) or self.work_key == job["labels"].get(WORK_LABEL)
 
-    def _settings(self, delivery: str | None) -> bytes:
-        return json.dumps([self.fields["metadata"], delivery], sort_keys=True).encode()
+    def _key_with(self, metadata: Mapping[str, Any], delivery: str | None) -> str:
+        settings = hashlib.sha256(_settings(metadata, delivery)).hexdigest()
+        return hashlib.sha256(json.dumps([settings, self.archive.name, self.fields["title"]]).encode()).hexdigest()[:32]
+
+    def _unnamed_rows_key(self) -> str:
+        return self._digest_of_rows(_settings(self.fields["metadata"], self.delivery))
 
     def _digest_of_rows(self, prefix: bytes) -> str:
         digest = hashlib.sha256(prefix)
@@ -88,6 +94,10 @@ class Call:
 
 def derived_id(text: str) -> str:
     return str(uuid.UUID(bytes=hashlib.sha256(text.encode()).digest()[:16], version=4))
+
+
+def _settings(metadata: Mapping[str, Any], delivery: str | None) -> bytes:
+    return json.dumps([metadata, delivery], sort_keys=True).encode()
 
 
 def _is_name(name: object) -> bool:

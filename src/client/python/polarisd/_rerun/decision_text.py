@@ -39,6 +39,11 @@ def started_over(decision: Decision, facts: Facts) -> str:
     return f"starting over, since {why}"
 
 
+def other_call(job: PreviousJob) -> str:
+    advice = "Its own call continues it. amend=True keeps answers across such a change only under a run_name"
+    return f"starting over beside the unfinished job {job.id}, since {job.changes[-1].text}. {advice}"
+
+
 def refusal(decision: Decision) -> PolarisError:
     job, change = decision.job, decision.change
     if job is not None and change is not None:

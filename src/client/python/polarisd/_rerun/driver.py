@@ -1,7 +1,7 @@
 """The driver acts on the decision of the planner: it continues the job of a call, or submits a new one.
 
 A change that `amend` accepts always gets a new job, which takes over the answers. So a job has one version of the code, and the
-next call finds no change.
+next call finds no change. So does another chunk size without a name, unless the job is running: other callers may wait for it.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ from ..errors import PolarisError
 from ..transport import BYTES_PER_SECOND
 from . import decision_text
 from .backend import Backend
-from .call import CALL_LABEL, MAP_IDS_MAX, NAME_LABEL, ROWS_LABEL, derived_id
+from .call import CALL_LABEL, MAP_IDS_MAX, NAME_LABEL, ROWS_LABEL, WORK_LABEL, derived_id
 from .facts import Comparison, Facts, PreviousJob
 from .planner import plan
-from .previous import facts_under_name, unnamed_facts
+from .previous import facts_under_name, json_form, unnamed_facts
 
 REUSE_SECONDS = 3600
 """The leader compares the rows of two jobs, and copies the answers, before it responds."""
@@ -85,8 +85,11 @@ class Driver:
         if decision.action == "refuse":
             raise decision_text.refusal(decision)
         job = None if decision.action == "start-over" else decision.job
-        if job is not None and (job.changes or job is not facts.own):
+        if job is not None and (job.changes or (self._has_other_labels(job.json) and job.state != "running")):
             decision = decision._replace(action="reuse")
+        if job is None and facts.other_call is not None:
+            self._backend.say(decision_text.other_call(facts.other_call))
+            decision = decision._replace(job=None)
         self._backend.on_decision(decision, facts)
         if job is None:
             return submit(None)
@@ -96,6 +99,10 @@ class Driver:
         if decision.action == "continue":
             self._continue(job.json)
         return job.id
+
+    def _has_other_labels(self, job: Mapping[str, Any]) -> bool:
+        """The labels of a job without a name depend on its chunk size, and on whether its call has stated the default delivery."""
+        return self._call.run_name is None and job["labels"].get(ROWS_LABEL) != self._call.rows_key
 
     def _list(self, label: str, value: str) -> list[Mapping[str, Any]]:
         return list(self._client.list(limit=MAP_IDS_MAX, labels={label: value}))
@@ -128,10 +135,12 @@ class Driver:
             time.sleep(LOOK_SECONDS)
 
     def _labels(self, own: Mapping[str, str]) -> dict[str, str]:
-        """The user's labels come before the fingerprint if there is no room for all."""
+        """The user's labels come before the optional ones if there is no room for all."""
         archive, labels = self._call.archive, {**self._call.fields["labels"], **own}
         if len(labels) < JOB_LABELS_MAX:
             labels[_fingerprint.LABEL] = _fingerprint.label_value(archive.version, archive.fingerprint)
+        if len(labels) < JOB_LABELS_MAX and self._call.run_name is None:
+            labels[WORK_LABEL] = self._call.work_key
         return labels
 
     def _submit_unnamed(self, same_rows: list[Mapping[str, Any]], reused: str | None) -> str:
@@ -179,7 +188,11 @@ class Driver:
         """Uncertain rows may have taken effect, so only a user runs them again."""
         client, id, owns_jobs = self._client, job["id"], self._backend.owns_jobs
         options = {**({"parallel": None, "maxConcurrency": None} if owns_jobs else {}), **self._call.fields["options"]}
-        self._apply_settings(job)
+        if self._apply_settings(job) and self._has_other_labels(job):
+            with ignoring("FORBIDDEN"):
+                client.label(id, **{ROWS_LABEL: self._call.rows_key, CALL_LABEL: self._call.key})
+        if ignored := _ignored_options(options, job["options"]):
+            self._backend.say(f"job {id} keeps its {', '.join(ignored)}")
         # The job may end meanwhile, and the same call of another process may be first.
         with ignoring("WRONG_STATE"):
             if job["progress"]["failed"] > 0:
@@ -199,11 +212,12 @@ class Driver:
                 self._client.label(job["id"], **{TUNED_LABEL: "true"})
         return self._client.set(job["id"], **controls)
 
-    def _apply_settings(self, job: Mapping[str, Any]) -> None:
+    def _apply_settings(self, job: Mapping[str, Any]) -> bool:
+        """Returns whether the job has the settings and the chunk size of the call."""
         fields = self._call.fields
         settings, metadata = _differing(SETTINGS, fields["options"], job["options"]), _differing(("chunk",), fields["metadata"], job["metadata"])
         if not settings and not metadata:
-            return
+            return True
         try:
             self._client.set(job["id"], metadata or None, **settings)
         except PolarisError as error:
@@ -211,6 +225,22 @@ class Driver:
             if error.code not in ("BAD_OPTION", "NOT_UNDERSTOOD", "WRONG_STATE", "FORBIDDEN"):
                 raise
             self._backend.say(f"job {job['id']} keeps its {', '.join([*settings, *metadata])}: {error.detail}")
+            return False
+        return True
+
+
+def _ignored_options(wanted: Mapping[str, Any], present: Mapping[str, Any]) -> list[str]:
+    """Returns the options that differ and cannot change. The node fills in the defaults of a throttle."""
+    names = []
+    requires = wanted.get("requires", present["requires"]) or ()
+    labels = requires.split(",") if isinstance(requires, str) else requires
+    if {label.strip() for label in labels} - {""} != set(present["requires"]):
+        names.append("requires")
+    if "throttle" in wanted:
+        throttle = wanted["throttle"] and {**(present["throttle"] or {}), **wanted["throttle"]}
+        if json_form(throttle) != json_form(present["throttle"]):
+            names.append("throttle")
+    return names
 
 
 def _differing(names: tuple[str, ...], wanted: Mapping[str, Any], present: Mapping[str, Any]) -> dict[str, Any]:

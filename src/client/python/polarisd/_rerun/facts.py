@@ -64,6 +64,8 @@ class Facts(NamedTuple):
     has_database: bool = False
     is_latest_removed: bool = False
     concurrent: Concurrent | None = None
+    other_call: PreviousJob | None = None
+    """The planner does not read this. `MapFacts` in src/client/map/previous-jobs.ts describes it."""
 
 
 class Repetition(NamedTuple):

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any, Iterator, Mapping, Sequence
 
 from .backend import Backend
-from .call import CALL_LABEL, ROWS_LABEL, Call
+from .call import CALL_LABEL, WORK_LABEL, Call
 from .facts import Change, Facts, PreviousJob
 from .planner import is_unfinished, wants_rows
 
@@ -22,12 +22,18 @@ def unnamed_facts(backend: Backend, same_rows: Sequence[Mapping[str, Any]]) -> F
     facts = Facts(backend.front_end, call.again, call.amend, call.reuse, own=own)
     if call.again:
         return facts
-    if own is None:
-        return facts._replace(other_rows=_later_jobs(backend, facts), other_fields=list(_other_deliveries(backend)))
-    is_usable = all(change.kind == "objects" for change in own.changes) and own.state != "cancelled" and not own.is_handed_over
-    if is_usable and (not call.reuse or own.state in ("running", "paused")):
+    is_usable = own is not None and all(change.kind == "objects" for change in own.changes) and own.state != "cancelled" and not own.is_handed_over
+    if own is not None and is_usable and (not call.reuse or own.state in ("running", "paused")):
         return facts
     other_rows = _later_jobs(backend, facts)
+    similar = [] if is_usable else backend.jobs_of(WORK_LABEL, call.work_key)
+    same_call = [job for job in similar if "continuedBy" not in job and call.is_call_of(job)]
+    resized = next((job for job in same_call if job["options"]["delivery"] == (call.delivery or "at-least-once")), None)
+    if resized is not None and _replaces_own(_known(resized, []), own, other_rows):
+        return facts._replace(own=_known(resized, _changes(backend, resized)))
+    if own is None:
+        other_call = _other_call(call, similar[0]) if similar else None
+        return facts._replace(other_rows=other_rows, other_fields=list(_other_options(call, same_call)), other_call=other_call)
     # An outdated job over these rows must not hide a later one that they may repair.
     may_repair = any(job.is_latest and not job.changes and is_unfinished(job) and not job.is_handed_over for job in other_rows)
     is_hidden = may_repair and not (is_usable or own.is_handed_over or own.has_effects or call.amend)
@@ -47,7 +53,7 @@ def _later_jobs(backend: Backend, facts: Facts) -> list[PreviousJob]:
     """Returns the latest job of the call that is not running, and then those that were started after it."""
     own = facts.own
     running: list[PreviousJob] = []
-    for json in backend.jobs_of(backend.call.key):
+    for json in backend.jobs_of(CALL_LABEL, backend.call.key):
         # A job that was handed over still has its answers if its successor is gone.
         if own is not None and not own.is_handed_over and json["createdAt"] <= own.created_at:
             break
@@ -65,20 +71,25 @@ def _later_jobs(backend: Backend, facts: Facts) -> list[PreviousJob]:
     return running
 
 
-def _other_deliveries(backend: Backend) -> Iterator[PreviousJob]:
-    """The labels depend on the delivery, so each other delivery needs a request."""
-    call = backend.call
-    for delivery in call.other_deliveries:
-        jobs = backend.jobs_of(call.key_with(delivery))
-        key = call.rows_key_with(delivery) if jobs else None
-        job = next((one for one in jobs if one["labels"].get(ROWS_LABEL) == key), None)
-        if job is None or "continuedBy" in job or job["progress"]["done"] + job["progress"]["uncertain"] == 0:
-            continue
-        if changes := _delivery_changes(job, call.delivery or "at-least-once"):
-            yield _known(job, changes)
-        elif job["state"] not in ("pending", "running"):
-            # Only one of the two calls states the default, and no other caller waits for the job.
-            yield _known(job, _changes(backend, job))
+def _replaces_own(job: PreviousJob, own: PreviousJob | None, other_rows: Sequence[PreviousJob]) -> bool:
+    """The latest job counts whatever its chunk size is, if it has rows left or has taken over those of the call's own job."""
+    is_latest = all(other is None or other.created_at < job.created_at for other in (own, *other_rows))
+    return is_latest and (is_unfinished(job) or (own is not None and own.is_handed_over))
+
+
+def _other_options(call: Call, same_call: Sequence[Mapping[str, Any]]) -> Iterator[PreviousJob]:
+    """Yields the newest job of each delivery, if it has answers that the call cannot continue."""
+    for json in {json["options"]["delivery"]: json for json in reversed(same_call)}.values():
+        job = _known(json, _delivery_changes(json, call.delivery or "at-least-once"))
+        if job.done + job.uncertain > 0 and (job.changes or not is_unfinished(job)):
+            yield job
+
+
+def _other_call(call: Call, latest: Mapping[str, Any]) -> PreviousJob | None:
+    if latest["state"] not in ("failed", "paused") or "continuedBy" in latest or call.is_call_of(latest):
+        return None
+    job = _known(latest, _field_changes(call, latest))
+    return job if job.changes and job.done > 0 else None
 
 
 def _changes(backend: Backend, job: Mapping[str, Any]) -> list[Change]:
@@ -94,18 +105,18 @@ def _field_changes(call: Call, job: Mapping[str, Any]) -> list[Change]:
     former, present = job["metadata"], call.fields["metadata"]
     if not former.get("map"):
         return [Change("fixed-fields", "it was not submitted by map")]
-    names = [name for name in ("params", "match", "python", "chunkAs") if _typed(former.get(name)) != _typed(present.get(name))]
+    names = [name for name in ("params", "match", "python", "chunkAs") if json_form(former.get(name)) != json_form(present.get(name))]
     # The size of a chunk only decides how the rows run.
     if ("chunk" in former) != ("chunk" in present):
         names.append("chunk")
     return [*_delivery_changes(job, call.delivery), *([Change("fields", f"this call differs in {', '.join(names)}")] if names else [])]
 
 
-def _typed(value: Any) -> Any:
+def json_form(value: Any) -> Any:
     """Returns a form in which values compare as their JSON does: a tuple equals a list, and True differs from 1."""
     if isinstance(value, Mapping):
-        return {key: _typed(one) for key, one in value.items()}
-    return list(map(_typed, value)) if isinstance(value, (list, tuple)) else (isinstance(value, bool), value)
+        return {key: json_form(one) for key, one in value.items()}
+    return list(map(json_form, value)) if isinstance(value, (list, tuple)) else (isinstance(value, bool), value)
 
 
 def _known(job: Mapping[str, Any], changes: Sequence[Change]) -> PreviousJob:
