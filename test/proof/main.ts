@@ -153,6 +153,12 @@ function measurements(seeds: string): readonly Measurement[] {
       command: ['npx', 'tsx', 'test/proof/old-leader.ts'],
     },
     {
+      title: 'Old runs',
+      description:
+        'Earlier releases leave finished, failed and killed runs of a program, of functions, of `http` and of `polarisd.map`. The present build repeats each command, and must call only the rows that are not done.',
+      command: ['npx', 'tsx', 'test/proof/old-runs.ts'],
+    },
+    {
       title: 'Last release',
       description:
         'The tests and doc examples of the last release that need only the command or the exports run against the present build. `differences.ts` beside the program lists the tests that may differ, each with its reason.',
