@@ -143,7 +143,7 @@ polaris.resume(id, code="f.py:f")
 assert start(pack("f.py:f")) == id != start(old)
 class Paused:
     def resume(self, id): raise AssertionError("resumed")
-Driver(Backend(Call(old, [], {"metadata": {}, "options": {}}, False, False, False, None), Paused()))._continue({**polaris.show(id), "state": "paused", "reason": "by request"})
+Driver(Backend(Call(old, ["0", "1"], {"metadata": {"map": True, "python": "absent"}, "options": {}}, False, False, False, None), Paused()))._continue({**polaris.show(id), "state": "paused", "reason": "by request"})
 try: start(old, dryRun=True)
 except Exception as error: print(error.code)`;
   const [python, ...flags] = barePython();
