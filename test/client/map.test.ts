@@ -299,3 +299,23 @@ call([1, 2], once, reuse=True, amend=True)`;
     '[10, 5, 2] 5\n[2, 3, 10] 3\n[10, 5, 2] 2\n[10] 1\nWRONG_STATE\n[10, 10] 2\n',
   );
 });
+
+test('in Python, another chunk size repeats no row of an at-most-once job', needs('python3'), () => {
+  const cwd = project({
+    'sizes.py': `import polarisd
+def f(rows):
+    if rows == [3]: raise polarisd.NonRetryable("alone")
+    return [len(rows)] * len(rows)`,
+  });
+  const program = `
+from polarisd import PolarisClient
+polaris, options = PolarisClient(${JSON.stringify(urls()[0])}), {"delivery": "at-most-once", "taskSize": 4}
+for chunk in 1, 2:
+    answers = list(polaris.map("sizes.py:f", [1, 2, 3, 3], chunk=chunk, options=options, return_exceptions=True))
+    print(*("uncertain" if "may or may not" in str(one) else one for one in answers))`;
+  const [python, ...flags] = barePython();
+  const env = { PYTHONPATH: join(PACKAGE_DIR, 'src/client/python'), PYTHONDONTWRITEBYTECODE: '1' };
+  expect(execFileSync(python, [...flags, '-c', program], { cwd, env, encoding: 'utf8' })).toBe(
+    '1 1 uncertain uncertain\n'.repeat(2),
+  );
+});
