@@ -170,10 +170,15 @@ export class CallAttempt extends Attempt {
       const range = { start, end: start + Math.min(this.#chunk, left) };
       if (left <= 0) this.#window.declined(next);
       else if (range.end > this.allowed) return true;
-      else if (next.end !== null && this.#host.prng.chance(0.3)) this.#window.giveBack();
+      else if (next.end !== null && this.#givesBack()) this.#window.giveBack();
       else this.#begin(range, now);
     }
     return false;
+  }
+
+  /** Points go back by being set aside. Only functions do that, and every leader that knows functions can set points aside. */
+  #givesBack(): boolean {
+    return this.#settling !== 'in-order' && this.#host.prng.chance(0.3);
   }
 
   #begin(range: Range, now: number): void {

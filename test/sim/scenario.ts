@@ -149,6 +149,7 @@ export class Scenario {
     /** Its tasks then get widths. */
     parallel?: number;
     name?: string;
+    metadata?: string;
     callee?: Partial<CalleeModel>;
     data?: DataModel;
     calls?: CallModel;
@@ -166,7 +167,7 @@ export class Scenario {
       name: job.name ?? (job.parallel === undefined ? 'points' : WIDE_TYPE),
       start: 0,
       end: job.points - ((job.points - 1) % step),
-      metadata: '{}',
+      metadata: job.metadata ?? '{}',
       options: fillOptions({
         commitEvery: job.commitEvery ?? COMMIT_EVERY_DEFAULT,
         taskSize: job.taskSize ?? null,

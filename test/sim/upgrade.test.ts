@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { PROTOCOL } from '../../src/base/protocol.ts';
 import { seedsOfTier } from '../support/tiers.ts';
 import { Scenario } from './scenario.ts';
+import { WIDE_TYPE } from './widths.ts';
 
 const VOTERS = ['n1', 'n2', 'n3'];
 
@@ -59,4 +60,21 @@ test('scattered points are leased one by one until their worker is upgraded, too
   scenario.untilState(job, 'done');
   expect(hasGaps()).toBe(true);
   expect(world.trace.counts.get('log state-differs') ?? 0).toBe(0);
+});
+
+test('under a leader that cannot set points aside, a task works the points that a call did not reach', () => {
+  const scenario = new Scenario({ seed: 1, voterCount: 1, workerSlots: [1], oldLives: 1, oldProtocol: 6 });
+  scenario.untilLeader();
+  scenario.untilJoined();
+  const job = scenario.submit({
+    name: WIDE_TYPE,
+    metadata: '{"chunk":10}',
+    points: 2_000,
+    pointMs: 1,
+    commitEvery: 10,
+    callee: { isSeries: true, troubleChance: 0.2 },
+    options: { maxAttempts: 10 },
+  });
+  scenario.untilState(job, 'done');
+  expect(scenario.world.trace.counts.get('calls: settled in-order')).toBeGreaterThan(0);
 });
