@@ -47,13 +47,10 @@ test('a failed row leaves the others printed, and only it runs again after the s
   expect(lastLine(failed.stderr)).toMatch(/^Incomplete: 2 of 3 points done, 1 failed/);
   work.write('');
   const repaired = await work.run(['-j', '3', '--option', 'taskTimeoutMs=9000', '--option', 'maxAttempts=5']);
-  expect(repaired).toMatchObject({
-    exit: 0,
-    stdout: ALL,
-    stderr: expect.stringMatching(/keeps .*maxAttempts=1.*--again/),
-  });
+  expect(repaired).toMatchObject({ exit: 0, stdout: ALL });
   expect([work.calls(), idIn(repaired)]).toEqual(['abbc', idIn(failed)]);
-  expect((await clientOf().show(idIn(failed))).controls.parallel).toBe(3);
+  const { controls, options } = await clientOf().show(idIn(failed));
+  expect([controls.parallel, options.taskTimeoutMs, options.maxAttempts]).toEqual([3, 9_000, 5]);
 });
 
 test('-j runs more programs for ranges than there are slots', async () => {

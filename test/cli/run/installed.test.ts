@@ -72,9 +72,11 @@ test('a list of files gives the output of sha256sum, and a second call says that
   const { dir, sums } = filesToHash(20);
   expect((await succeed(dir, SUMS_LINE)).stderr).toMatch(/http:\/\/127\.0\.0\.1:\d+\//);
   expect(readFileSync(join(dir, 'sums'), 'latin1')).toBe(sums);
-  writeFileSync(join(dir, 'in/007'), 'changed');
   expect((await succeed(dir, SUMS_LINE)).stderr).toMatch(/^NOTHING RAN: .*--again/);
   expect(readFileSync(join(dir, 'sums'), 'latin1')).toBe(sums);
+  writeFileSync(join(dir, 'in/007'), 'changed');
+  const stale = await new Call(dir, ['sh', '-c', SUMS_LINE], { bin }).ended;
+  expect([stale.exit, lastLine(stale.stderr)]).toEqual([3, expect.stringMatching(/^Not verified: in\/007/)]);
 });
 
 test(`the sums are the same after ${KILLS} kills`, async () => {

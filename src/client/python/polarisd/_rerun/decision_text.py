@@ -47,7 +47,8 @@ def other_call(job: PreviousJob) -> str:
 def refusal(decision: Decision) -> PolarisError:
     job, change = decision.job, decision.change
     if job is not None and change is not None:
-        why = f"job {job.id} must not repeat its rows, and {change.text}"
+        status = "must not repeat its rows" if job.has_effects else "has done rows"
+        why = f"job {job.id} {status}, and {change.text}"
         advice = f"{REMEDIES.get(change.kind, 'Pass amend=True to keep its answers')}, or {AGAIN}"
     elif job is not None and decision.reason == "running":
         why = f"job {job.id}, which may have done some of these rows, is still running"
