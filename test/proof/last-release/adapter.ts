@@ -31,6 +31,14 @@ export function adapt(root: string, present: string): void {
   replace(root, 'test/cli/job-init.test.ts', 'dist/src/testing/index.js', testing);
   // This file waits until a new cluster has raised its protocol version, which may now be above 8.
   replace(root, 'test/cluster/hooks.test.ts', /\$\{PROTOCOL\}/, '([89]|[1-9][0-9])');
+  // This file mounts the package on its hosts, where the links would lead nowhere.
+  replace(root, 'test/cli/run/hosts/ssh-hosts.ts', 'quoted(ROOT)', `quoted(${JSON.stringify(present)})`);
+  // A process needs the address of the cluster in place of its client.
+  const withUrl = '{ client, environment: { POLARIS_URL } }';
+  replace(root, 'test/cluster/sent-code.test.ts', /(?<=run\(\w+, )\{ client \}/g, withUrl);
+  // This file finds the commands on the first page of the help, which lists them under several titles.
+  const listed = "(words.length > 0 ? sectionOf(text, 'Commands') : text.split('\\nOptions:')[0].split('\\n'))";
+  replace(root, 'test/golden/public-commands.ts', "sectionOf(text, 'Commands')", listed);
   writeFileSync(join(root, 'vitest.config.ts'), vitestConfig(present));
 }
 
