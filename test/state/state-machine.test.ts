@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { OFFERED_NAMES_MAX } from '../../src/base/limits.ts';
+import { PROTOCOL } from '../../src/base/protocol.ts';
 import type { Command } from '../../src/state/commands/table.ts';
 import { encodeCommand } from '../../src/state/commands/table.ts';
 import { copyOfJob } from '../../src/state/job/job-fields.ts';
@@ -390,7 +391,7 @@ describe('a restored state', () => {
     for (const bytes of bad) {
       expect(() => pen.table.restore(99, bytes)).toThrow(expect.objectContaining({ code: 'LOG_DAMAGED' }));
     }
-    const newer = Uint8Array.of(0x95, 9, 0x90, 0x90, 0x90, 0x90);
+    const newer = Uint8Array.of(0x95, PROTOCOL + 1, 0x90, 0x90, 0x90, 0x90);
     expect(() => pen.table.restore(99, newer)).toThrow(expect.objectContaining({ code: 'PROTOCOL_MISMATCH' }));
     // An epoch above the index of the snapshot cannot exist.
     expect(() => pen.table.restore(2, good)).toThrow(expect.objectContaining({ code: 'LOG_DAMAGED' }));

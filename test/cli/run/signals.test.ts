@@ -67,9 +67,8 @@ test.each([
   const { exit, stderr } = await call.signalGroup('SIGTERM');
   expect(exit).toBe(143);
   expect(stderr).toContain('\ncleaned\n');
-  expect(stderr).toContain(
-    `${opening} any files of this point may be half written:\n  lecture (row 2)\nStopped: 1 of 3`,
-  );
+  expect(stderr).toContain(`${opening} any files of this point may be half written:\n  lecture (row 2)\n`);
+  expect(lastLine(stderr)).toMatch(/^Stopped: 1 of 3/);
   expect(lastLine(stderr)).toMatch(
     delivery === 'at-most-once' ? /done, 1 uncertain, 1 left;/ : /done, 1 cut off, 1 left;/,
   );
