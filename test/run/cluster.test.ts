@@ -49,6 +49,7 @@ test('a failed row leaves the others printed, and only it runs again after the s
   const repaired = await work.run(['-j', '3', '--option', 'taskTimeoutMs=9000', '--option', 'maxAttempts=5']);
   expect(repaired).toMatchObject({ exit: 0, stdout: ALL });
   expect([work.calls(), idIn(repaired)]).toEqual(['abbc', idIn(failed)]);
+  expect(lastLine(repaired.stderr)).toContain('the program was edited on the way');
   const { controls, options } = await clientOf().show(idIn(failed));
   expect([controls.parallel, options.taskTimeoutMs, options.maxAttempts]).toEqual([3, 9_000, 5]);
 });

@@ -8,7 +8,7 @@ import { fieldChangesText, type JobJson, type VerifyJson } from '../../protocol/
 import { doneText, plainText } from '../../protocol/api/message-text.ts';
 import { aboutOf, countOf, inputNameOf, pointUnitOf, shownProgress, unitOf } from '../../protocol/api/point-names.ts';
 import { changedText, newRowsTexts, sinkName } from '../../protocol/api/sink-text.ts';
-import { DONE_BEFORE_LABEL } from '../../run/model/previous.ts';
+import { DONE_BEFORE_LABEL, PROGRAM_LABEL, SEVERAL_PROGRAMS } from '../../run/model/previous.ts';
 import { isProven } from '../../run/run-steps.ts';
 import { traitsOf, traitsOfName } from '../../state/model/job-traits.ts';
 import { shortId } from '../terminal/render.ts';
@@ -28,6 +28,7 @@ export function proofLine(
   const notes = [
     ...emptyNote(job),
     ...doneBeforeNote(job),
+    ...(job.labels[PROGRAM_LABEL] === SEVERAL_PROGRAMS ? ['; the program was edited on the way'] : []),
     ...(verified.fieldChanges === undefined ? [] : [`; changed on the way: ${plainText(fieldChangesText(verified))}`]),
     ...(!isStored && job.reused?.points === total ? ['; nothing ran now, all rows are from that job'] : []),
     ...(isStored ? [`; nothing ran now, the result is from ${job.finishedAt?.replace(/\.\d+Z$/, 'Z')}`] : []),
