@@ -38,7 +38,9 @@ async function rowsOf(fixture: ClusterFixture, submission: Submission): Promise<
 test('hash-files, csv-clean and trades return the same as a simple loop', async () => {
   const fixture = await startCluster(voters(2, ['n1']));
 
-  const files = readdirSync(BASE).map((name) => `${BASE}${name}`);
+  const files = readdirSync(BASE)
+    .filter((name) => name.endsWith('.ts'))
+    .map((name) => `${BASE}${name}`);
   await put(fixture, 'manifest', ['path', ...files].join('\n'));
   const hashed = await rowsOf(fixture, { name: 'hash-files', metadata: { dataset: 'manifest' } });
   const contents = files.map((path) => ({ path, content: readFileSync(path) }));
