@@ -82,8 +82,8 @@ const V8_FLAGS = [
 /** The simulator stays hot, so it has no flags. It never waits, and each further process would load and optimize it again. */
 const HOT = testFilesAt(['test/sim/']);
 
-/** Most other tests wait for processes: five files at once keep two cores busy. */
-const AFTER_HOT = { maxWorkers: 5, sequence: { groupOrder: 1 } };
+/** Most other tests wait for processes: four files at once keep two cores busy. With more, slow cores starve Raft's leaders. */
+const AFTER_HOT = { maxWorkers: 4, sequence: { groupOrder: 1 } };
 /** The core tier has one file of the simulator, which would leave a core idle if it ran before the others. */
 const HOT_SCHEDULE = TIER === 'core' ? AFTER_HOT : { maxWorkers: 2 };
 

@@ -221,8 +221,11 @@ from polarisd import PolarisClient
 polaris = PolarisClient()
 command = {"name": "exec", "metadata": {"command": ["true"]}}
 empty, two, odd = {**command, "start": 0, "end": 0}, {**command, "points": "1,5"}, {"name": "odd", "start": 0, "end": 1}
+term = polaris.request("GET", "/v1/cluster")["term"]
 *done, odd = polaris.submit_batch([empty] * 100 + [two, odd])
-assert len(done) == 101 and all(one["created"] and one["error"] is None for one in done)
+assert len(done) == 101 and all(one["error"] is None for one in done), done
+# After an election the client repeats its request, which finds the jobs of the first one.
+assert all(one["created"] for one in done) or polaris.request("GET", "/v1/cluster")["term"] > term
 assert (odd["created"], odd["error"].code) == (False, "UNKNOWN_JOB_TYPE")
 last, seen = done[-1]["id"], []
 for event in polaris.events(job=last, topics=["jobs", "cluster"], since=1):

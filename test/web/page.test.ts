@@ -47,6 +47,8 @@ describe('the web page', needs('chromium'), () => {
     await page().getByRole('link', { name: 'Submit the first job' }).click();
     await page().getByRole('button', { name: 'Submit', exact: true }).click();
     await expect.poll(() => page().getByRole('alert').count()).toBe(3);
+    // The page moves the focus in its next frame, which must not happen while a field is filled.
+    await page().locator('[aria-invalid="true"]:focus').waitFor();
     const command = [
       `[ {start} -ne 50 ] || [ -e ${file('open')} ] || { echo "page {start} is locked" >&2; exit 1; }`,
       `while [ {start} -ge 100 ] && [ ! -e ${file('go')} ]; do sleep 0.1; done`,
@@ -69,7 +71,15 @@ describe('the web page', needs('chromium'), () => {
     await page()
       .getByRole('textbox', { name: /^Points of a task/ })
       .fill('10');
-    await page().getByRole('button', { name: 'Submit', exact: true }).click();
+    // A busy machine may elect another leader during the submit. The user then clicks again, and the form keeps its job id.
+    const submit = async (): Promise<boolean> => {
+      const answered = page().waitForResponse(
+        (response) => response.request().method() === 'POST' && response.url().includes('/v1/jobs'),
+      );
+      await page().getByRole('button', { name: 'Submit', exact: true }).click();
+      return (await answered).ok();
+    };
+    await expect.poll(submit).toBe(true);
     await page().getByRole('heading', { name: 'Unlock pages running' }).waitFor();
     await page().getByText('there seems to be a password in metadata.command').waitFor();
   });
