@@ -277,6 +277,7 @@ export const FIELD_WAYS: Readonly<Record<string, FieldWay>> = {
   metadata: field({ metadata: { size: 1 } }),
   title: field({ title: 'a title' }),
   labels: field({ labels: { a: 'b' } }),
+  named: field({ named: { name: 'a run', rows: 'a digest', previous: null } }),
   code: { effect: 'sends', job: () => CODE_JOB },
   id: refers(({ job }) => ({ ...TEAM_JOB, id: job, input: NAMES.dataset })),
   input: refers(() => ({ name: MAIL, input: NAMES.dataset })),
