@@ -624,7 +624,7 @@ describe('an invalid command line', () => {
   test.each([
     [
       [],
-      'Missing command, one of run, job, schedule, limit, dataset, stream, query, dev, node, worker, cluster, doctor, events, chaos, token, audit, namespace',
+      'Missing command, one of run, runs, job, schedule, limit, dataset, stream, query, dev, node, worker, cluster, doctor, events, chaos, token, audit, namespace',
     ],
     [['job', 'submit'], 'Missing: <name>'],
     [['job', 'verify'], 'Missing: <id>'],
