@@ -12,7 +12,7 @@ export const OPTIONAL_JOB_ID = {
   describe: 'Id of the job, or its first characters; a failed run of this folder needs none',
 } as const;
 
-/** Of several runs, the one that was used last is listed. @throws PolarisError USAGE */
+/** If several runs have failures, the command lists the one that was used last. @throws PolarisError USAGE */
 export async function listedJobId(io: CliIo, args: CliArguments): Promise<string> {
   const [last, ...others] = await candidatesOf(io, args);
   if (last === undefined) return positionalOf(args, 'id');

@@ -9,7 +9,7 @@ import type { Archive } from '../../jobtype/code/archive.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { Labels } from '../../state/model/annotations.ts';
 
-/** Its value begins with the version that it describes, since `retry` and `resume` replace the code of a job and keep its labels. */
+/** The label begins with the version that it describes, since `retry` and `resume` replace the code of a job and keep its labels. */
 const FINGERPRINT_LABEL = 'polaris-code';
 /** Version and fingerprint are shortened to this many hex digits, which rule out a collision by chance. */
 const LABEL_DIGITS = 16;

@@ -49,7 +49,7 @@ export interface PreviousJob {
   readonly isHandedOver: boolean;
   /** How the command differs from the job, apart from its rows. */
   readonly changes: readonly Change[];
-  /** It is the last job of the command with an input of the same name. */
+  /** The job is the last one of the command with an input of the same name. */
   readonly isLatest?: boolean;
   /** Absent until the rows were compared, and null if they cannot be. */
   readonly comparison?: Comparison | null;

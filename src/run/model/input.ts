@@ -10,7 +10,7 @@ import type { RunClient, RunHost } from './host.ts';
 export interface Input {
   /** SHA-256 in hex, of the content and of how it is read. */
   readonly hash: string;
-  /** Of its dataset. */
+  /** The name of the dataset that stores the input. */
   readonly name: string;
   /** The file as it was given, or `stdin`. */
   readonly label: string;

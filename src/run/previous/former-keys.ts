@@ -30,7 +30,7 @@ export async function withStoredKey(host: RunHost, { runs, scope }: Backend, wor
   return { ...work, request, key };
 }
 
-/** Those releases passed `{#}` on as text. Returns undefined if they refused the command, or if it lacks that placeholder. */
+/** Releases up to protocol version 7 passed `{#}` on as text. Returns undefined if they refused the command, or if it lacks that placeholder. */
 function unnumberedRequest(work: Work): Submission | undefined {
   try {
     return work.unnumbered?.();
@@ -40,7 +40,7 @@ function unnumberedRequest(work: Work): Submission | undefined {
   }
 }
 
-/** Those releases read `body.items.0=a` as an object with the key "0". @param metadata as they read the fields */
+/** Releases up to protocol version 7 read `body.items.0=a` as an object with the key "0". @param metadata as they read the fields */
 export async function withFormerBody(
   host: RunHost,
   { scope, runs }: Backend,

@@ -13,7 +13,7 @@ from ..source_check import _syntax_digests
 from .files import File
 
 LABEL = "polaris-code"
-"""Its value begins with the version that it describes, since `retry` and `resume` replace the code of a job and keep its labels."""
+"""The label begins with the version that it describes, since `retry` and `resume` replace the code of a job and keep its labels."""
 LABEL_DIGITS = 16
 """Version and fingerprint are shortened to this many hex digits, which rule out a collision by chance."""
 
