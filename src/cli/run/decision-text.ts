@@ -152,6 +152,7 @@ function changeText({ kind, names = [] }: Change): string {
     case 'objects':
       return 'the code has changed';
     case 'opened-files':
+    case 'emptied-files':
       return changedFilesText(names);
     case 'script':
       return `${files} has changed`;

@@ -54,7 +54,8 @@ function textOf(notice: Exclude<LoopNotice, { kind: 'progress' }>): string {
 function changeOf({ change: { kind, names = [] }, variables }: Extract<LoopNotice, { kind: 'choice' }>): string {
   const reads = variables.length === 0 ? '' : ` (${listed(variables)})`;
   if (kind === 'delivery') return 'it had another delivery, so its rows cannot be kept';
-  if (kind === 'opened-files') {
+  if (kind === 'opened-files') return `${listed(names)} ${names.length === 1 ? 'has' : 'have'} changed since`;
+  if (kind === 'emptied-files') {
     return `what they wrote to ${listed(names)} is gone. Only again writes it once more, and a script that empties its output should return the data instead`;
   }
   if (kind === 'code')

@@ -1,7 +1,7 @@
 /**
  * What tells a mapper from the others of its script. Its code is the calling file, and the functions and data that it reaches.
  */
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { orNull } from '../../base/or-null.ts';
@@ -59,6 +59,22 @@ export function identityOf(mapper: (...args: never[]) => unknown, reach: Reach, 
       .slice(0, PATHS_MAX)
       .map((text) => resolve(text)),
   };
+}
+
+/** The first, the middle and the last row show whether the rows, or one of their fields, are paths. */
+export function rowFilesOf(rows: readonly unknown[]): OpenCall['rowFiles'] {
+  const partOf = (row: unknown, key: string | null): string => {
+    const part = key === null ? row : Object.getOwnPropertyDescriptor(Object(row), key)?.value;
+    return typeof part === 'string' && PATH.test(part) ? part : '';
+  };
+  for (const row of [rows[0], rows[rows.length >> 1], rows.at(-1)]) {
+    const isRecord = typeof row === 'object' && row !== null && !ArrayBuffer.isView(row);
+    for (const key of isRecord ? Object.keys(row).slice(0, PATHS_MAX) : [null]) {
+      if (!orNull(() => statSync(partOf(row, key), { throwIfNoEntry: false })?.isFile())) continue;
+      return { folder: process.cwd(), names: rows.map((one) => partOf(one, key)) };
+    }
+  }
+  return null;
 }
 
 function sourceOfFile(path: string): string | null {

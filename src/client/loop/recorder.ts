@@ -12,7 +12,7 @@ import { MIB } from '../../base/units.ts';
 import type { RangeJson } from '../../protocol/api/jobs.ts';
 import { decodeAnswer, encodeAnswer, restoresRow } from './answer-codec.ts';
 import { classNameOf, Digester } from './digests.ts';
-import type { Identity } from './identity.ts';
+import { type Identity, rowFilesOf } from './identity.ts';
 import { type Link, programKind, type Receiver, sharedLink } from './link.ts';
 import type { Mutations } from './mutations.ts';
 import {
@@ -86,7 +86,7 @@ export class Recorder implements Receiver {
     const script = JSON.stringify(process.argv[1] === undefined ? process.execArgv : process.argv.slice(1));
     const request = {
       ...{ type: 'open', ...identity, rows: createHash('sha256').update(digests).digest('hex'), total, width },
-      ...{ script, pid: process.pid, program: this.#program, trustsOrder: false },
+      ...{ script, pid: process.pid, program: this.#program, trustsOrder: false, rowFiles: rowFilesOf(rows) },
       ...{ name, delivery, rate, progress, hasBar: progress ?? process.stderr.isTTY === true },
     } as const;
     const rerun = checkedRerun(process.env[RERUN_VARIABLE], RERUN_VARIABLE) ?? this.#options.rerun ?? this.#link.choice;

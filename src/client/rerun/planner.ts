@@ -220,6 +220,7 @@ function effectOf(facts: Facts, job: PreviousJob, { kind }: Change): Effect {
       return isDisposable && facts.reuse ? 'start-over' : 'keep';
     case 'shell':
     case 'objects':
+    case 'emptied-files':
       return 'refuse';
     default:
       return unreachable(kind);

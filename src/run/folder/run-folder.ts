@@ -78,6 +78,8 @@ interface RunFiles {
   'wanted.json': ProcessId;
   /** The script whose loops the run records, and the process of its node. */
   'script.json': { readonly key: string; readonly script: ProcessId; readonly node: ProcessId };
+  /** For each call of a script, the last time at which the script is known to have run, in epoch ms. */
+  'seen.json': { readonly calls: Record<string, number> };
   /** A script may have begun so many rows of a function before any lease had them. */
   'unleased.json': { readonly title: string; readonly rows: number };
 }

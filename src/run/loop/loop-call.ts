@@ -22,7 +22,7 @@ import { LABEL_VALUE_LENGTH_MAX } from '../../state/model/annotations.ts';
 import { isPausedFor } from '../../state/model/reasons.ts';
 import type { LoopNotice } from './loop-notices.ts';
 import { type LoopRun, MUTATED_LABEL } from './loop-run.ts';
-import { GROWN_LABEL, NamedFiles } from './named-files.ts';
+import { NamedFiles } from './named-files.ts';
 import { RowLedger } from './row-ledger.ts';
 import { startCall, WINDOW_ROWS } from './start-call.ts';
 
@@ -43,7 +43,8 @@ export class LoopCall {
   readonly #job = deferred<string>();
   readonly #closed = deferred<Omit<CloseCall, 'type' | 'call'>>();
   readonly #files: NamedFiles;
-  #grown = '';
+  /** The labels that this call has set. */
+  readonly #labels = new Map<string, string>();
   #answeredCount = 0;
   #isEarly = false;
   /** The rows that an earlier process may have begun without a lease. */
@@ -95,6 +96,7 @@ export class LoopCall {
     };
     const { id } = await startCall(run, { call, digests, occurrence, files: this.#files, attach, notify });
     this.#job.resolve(id);
+    this.#noteFiles(false);
     if (!wasEarly) {
       const unleased = run.isNew ? null : run.folder.read(run.id, 'unleased.json');
       if (unleased?.title === call.title) this.#unleased = Math.min(unleased.rows, call.total);
@@ -122,7 +124,7 @@ export class LoopCall {
   }
 
   close(how: Omit<CloseCall, 'type' | 'call'>): void {
-    if (this.#answeredCount > 0) this.#noteFiles(true);
+    this.#noteFiles(true);
     this.#closed.resolve(how);
   }
 
@@ -161,9 +163,10 @@ export class LoopCall {
   }
 
   #noteFiles(isLast: boolean): void {
-    const grown = this.#files.grown(this.#answeredCount, isLast) ?? this.#grown;
-    if (grown !== this.#grown) this.#label(GROWN_LABEL, grown);
-    this.#grown = grown;
+    for (const [name, text] of Object.entries(this.#files.labels(this.#answeredCount, isLast) ?? {})) {
+      if (text !== (this.#labels.get(name) ?? '')) this.#label(name, text);
+      this.#labels.set(name, text);
+    }
   }
 
   /** The label is committed before the answers that follow. An empty text removes it. */

@@ -54,6 +54,8 @@ export class LoopNode {
   readonly #used = new Set<string>();
   /** By name and function, the code and objects with which this process has run each row. */
   readonly #versions = new Map<string, Map<string, string>>();
+  /** By the id of their run, the calls of a script that have ended. */
+  readonly #ended = new Map<string, { readonly run: LoopRun; readonly calls: string[] }>();
   #closing: Promise<unknown> = Promise.resolve();
   #hasStartedOver = false;
 
@@ -80,9 +82,11 @@ export class LoopNode {
 
   /** The script is gone. What it has reported is committed. */
   async close(hasEndedWell: boolean): Promise<void> {
+    const endedAt = Date.now();
     const open = [...this.#calls.values()];
     for (const { call } of open) call.close(CUT_SHORT);
     await Promise.all(open.map(({ ended }) => ended));
+    for (const { run, calls } of this.#ended.values()) run.noteSeen(calls, endedAt);
     for (const key of [...this.#runs.keys()]) this.#closeRun(key, hasEndedWell && this.#incomplete.size === 0);
     await this.#closing;
   }
@@ -154,6 +158,8 @@ export class LoopNode {
       await run.inTurn(() => call.start(digests, occurrence));
       const { job, isComplete } = await call.finish();
       run.record(job, program !== 'notebook');
+      if (program === 'script') this.#addEnded(run, rowsNameOf(job));
+      else run.noteSeen([rowsNameOf(job)], Date.now());
       if (isComplete) this.#incomplete.delete(instance);
       if (program !== 'notebook' && (name !== null || !isComplete)) this.#used.add(rowsNameOf(job));
       await this.#channel.send({ type: 'closed', call: number });
@@ -162,6 +168,12 @@ export class LoopNode {
       if (isOfScript) this.#occurrences.set(identity, occurrence);
       await this.#channel.send({ type: 'ask', call: number, text: this.#channel.textOf(thrown.notice) });
     }
+  }
+
+  #addEnded(run: LoopRun, rowsName: string): void {
+    const calls = this.#ended.get(run.id)?.calls ?? [];
+    calls.push(rowsName);
+    this.#ended.set(run.id, { run, calls });
   }
 
   async #report(report: RowReport, body: Uint8Array): Promise<void> {

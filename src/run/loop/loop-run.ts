@@ -13,6 +13,7 @@ import { must } from '../../base/assert.ts';
 import { derivedId } from '../../base/derived-id.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { SLOTS_MAX } from '../../base/limits.ts';
+import { orNull } from '../../base/or-null.ts';
 import type { OpenCall } from '../../client/loop/protocol.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { runNameKey } from '../../protocol/api/named-run.ts';
@@ -59,6 +60,7 @@ export class LoopRun {
   #ready: Promise<void> | undefined;
   #turn: Promise<unknown> = Promise.resolve();
   #orders = 0;
+  #seenAt: Record<string, number> = {};
   /** The node of a script that has died may still have the run. */
   readonly #formerNode: ProcessId | null;
 
@@ -113,6 +115,21 @@ export class LoopRun {
     this.#orders = Math.max(this.#orders, metadata.order + 1);
   }
 
+  /** Returns the last time at which the script of the job is known to have run, in epoch ms. */
+  seenAt(job: JobJson): number {
+    return Math.max(this.#seenAt[rowsNameOf(job)] ?? 0, Date.parse(job.createdAt));
+  }
+
+  /** Notes that the script of these calls has run until this time. The run may be closed. */
+  noteSeen(rowsNames: readonly string[], time: number): void {
+    const calls = this.folder.read(this.id, 'seen.json')?.calls ?? {};
+    // The times of files have fractions of a millisecond.
+    for (const name of rowsNames) calls[name] = time + 1;
+    this.#seenAt = calls;
+    // Without the file, the next run only asks more often.
+    orNull(() => this.folder.write(this.id, 'seen.json', { calls }));
+  }
+
   job(id: string): JobView | undefined {
     return this.node.started.node.replica?.table.job(id);
   }
@@ -156,6 +173,7 @@ export class LoopRun {
     const run = await openRun(this.#host, { id, name, folder, note: LOOP_NOTE, slots: SLOTS_MAX, executorOf });
     this.#opened = { run, executor };
     if (name !== undefined) this.#claim();
+    this.#seenAt = folder.read(id, 'seen.json')?.calls ?? {};
     for (const job of run.jobs()) {
       if (job.name !== LOOP_TYPE || job.named?.isNewest !== true) continue;
       if (isActive(job)) await this.halt(job.id);

@@ -9,6 +9,8 @@ import type { Change } from '../../client/rerun/facts.ts';
 
 /** The metadata of a job of a loop. */
 export interface CallMetadata extends CallIdentity {
+  /** The digests of the files that the function names. */
+  readonly files: { readonly [key: string]: string };
   /** The number of equal calls that its script had made before. */
   readonly occurrence: number;
   /** The position of the call in its run. A job that reuses the rows of another inherits its position. */

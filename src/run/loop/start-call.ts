@@ -5,6 +5,7 @@
  * user's name, and the leader pairs their rows by content.
  */
 import { randomUUID } from 'node:crypto';
+import { resolve } from 'node:path';
 import { COMMIT_EVERY_MAX, SLOTS_MAX } from '../../base/limits.ts';
 import { parseRate, perSecond } from '../../base/spending.ts';
 import type { OpenCall } from '../../client/loop/protocol.ts';
@@ -20,7 +21,7 @@ import type { JobOptions } from '../../state/model/job-types.ts';
 import { MAX_ATTEMPTS_MAX } from '../../state/model/options.ts';
 import type { LoopNotice } from './loop-notices.ts';
 import { type LoopRun, type RecordedJob, rowsNameOf, unlessFinished } from './loop-run.ts';
-import { GROWN_LABEL, type NamedFiles } from './named-files.ts';
+import { type FormerFiles, type NamedFiles, newerFiles } from './named-files.ts';
 import { type CallMetadata, type Pairing, pairNamed, pairUnnamed } from './previous-call.ts';
 
 /** The window of a lease. The cheapest functions do so many rows while one commit is under way. */
@@ -80,15 +81,17 @@ class Starter {
     const { title, name, rerun } = call;
     const pairing = await this.#pairing();
     const previous = pairing?.recorded;
-    const changes = pairing === undefined ? [] : this.#changesOf(pairing);
+    const changes = pairing === undefined ? [] : await this.#changesOf(pairing);
     const variables = Object.entries(previous?.variables ?? {}).flatMap(([variable, digest]) =>
       call.variables[variable]?.startsWith(digest) === false ? variable : [],
     );
     const known = previous === undefined ? null : knownJob(previous.json, changes, true);
+    // No answer came from the old files. A job that starts over would forget the rows that may have run.
+    const isHarmless = known?.done === 0 && !known.absentRows && changes.every(({ kind }) => kind === 'opened-files');
     // A script may use a name for many calls, and only the first one starts it over.
     const flags = {
       again: rerun === 'again' && previous?.isUsed !== true,
-      amend: rerun === 'amend',
+      amend: rerun === 'amend' || isHarmless,
       reuse: false,
       canReuse: true,
     };
@@ -107,6 +110,7 @@ class Starter {
     );
     this.#run.record(job, true);
     const { done, uncertain } = job.progress;
+    if (previous !== undefined && !flags.again) this.#start.files.inherit(this.#filesOf(previous));
     if (done + uncertain > 0) notify({ kind: 'continued', title, job, name });
     return job;
   }
@@ -139,16 +143,40 @@ class Starter {
     return undefined;
   }
 
-  #changesOf({ recorded: { json, isUsed }, changes }: Pairing<RecordedJob>): Change[] {
+  async #changesOf({ recorded, changes }: Pairing<RecordedJob>): Promise<Change[]> {
     const { call, files } = this.#start;
-    const emptied = isUsed ? [] : files.emptied(json.labels[GROWN_LABEL]);
+    const { json, isUsed } = recorded;
+    const emptied = isUsed ? [] : files.emptied(this.#filesOf(recorded));
+    const edited = isUsed ? [] : await this.#editedFiles(recorded);
     return [
       ...(json.options.delivery === call.delivery ? [] : [{ kind: 'delivery' } as const]),
-      ...(emptied.length === 0 ? [] : [{ kind: 'opened-files', names: emptied } as const]),
+      ...(emptied.length === 0 ? [] : [{ kind: 'emptied-files', names: emptied } as const]),
       // What the user must know before `amend` comes first.
       ...changes.filter(({ kind }) => kind === 'objects'),
       ...changes.filter(({ kind }) => kind !== 'objects'),
+      ...(edited.length === 0 ? [] : [{ kind: 'opened-files', names: edited } as const]),
     ];
+  }
+
+  #filesOf({ json, files }: RecordedJob): FormerFiles {
+    return { labels: json.labels, digests: files, seenAt: this.#run.seenAt(json) };
+  }
+
+  /** The edit of a file that only unfinished rows name is a repair. */
+  async #editedFiles(recorded: RecordedJob): Promise<string[]> {
+    const { call, files } = this.#start;
+    const former = this.#filesOf(recorded);
+    const ofFunction = await files.edited(former);
+    const ofRows = call.rowFiles?.names.map((name) => resolve(call.rowFiles!.folder, name)) ?? [];
+    const newer = await newerFiles(ofRows, former.seenAt);
+    if (newer.length === 0) return ofFunction;
+    await this.#storeDigests();
+    const { doneRanges = [[0, call.total]] } = await this.#run.node.client.compare(recorded.json.id, {
+      input: this.#input,
+    });
+    const ofDoneRows = new Set(doneRanges.flatMap(([start, end]) => ofRows.slice(start, end)));
+    const repaired = new Set(newer.filter((path) => !ofDoneRows.has(path) && !call.paths.includes(path)));
+    return [...new Set([...ofFunction, ...newer])].filter((path) => !repaired.has(path));
   }
 
   #hasOptionsOf({ options }: JobJson): boolean {
@@ -166,13 +194,14 @@ class Starter {
   }
 
   async #submit(previous: RecordedJob | undefined, reuses: boolean): Promise<JobJson> {
-    const { call, occurrence, attach } = this.#start;
+    const { call, occurrence, files, attach } = this.#start;
     const { client } = this.#run.node;
     const { title, text, file, values, code, rows } = call;
     const order = previous?.order ?? this.#run.nextOrder();
     const digests = Object.entries(call.variables).slice(0, NAMED_VARIABLES);
     const variables = Object.fromEntries(digests.map(([name, digest]) => [name, digest.slice(0, VARIABLE_DIGITS)]));
-    const metadata = { title, text, file, values, code, rows, variables, occurrence, order } satisfies CallMetadata;
+    const identity = { title, text, file, values, code, rows, variables };
+    const metadata = { ...identity, files: files.digests, occurrence, order } satisfies CallMetadata;
     const [id, former] = [randomUUID(), previous?.json];
     const named = {
       name: former ? rowsNameOf(former) : id,

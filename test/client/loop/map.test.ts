@@ -65,6 +65,7 @@ function project(script: string) {
       }),
     edit: (from: string, to: string) =>
       writeFileSync(path('main.mjs'), readFileSync(path('main.mjs'), 'utf8').replace(from, to)),
+    write: (name: string, text: string) => writeFileSync(path(name), text),
     hasRecord: () => existsSync(path('.polaris')),
     processes: () => readdirSync('/proc').filter((pid) => orNull(() => readlinkSync(`/proc/${pid}/cwd`)) === cwd),
   };
@@ -207,6 +208,25 @@ test('rows whose output the script has emptied are not skipped unasked', async (
     await map([1, 2, 3], (row) => (called(row), fs.appendFileSync('out.csv', String(row))), { concurrency: 1 });`);
   await run({ CRASH: '3' });
   expect(await run()).toMatchObject({ code: 1, calls: [], stderr: expect.stringContaining('out.csv is gone') });
+});
+
+test('an edit of a file that the mapper or a done row names needs a choice', async () => {
+  const { run, write } = project(`
+    import fs from 'node:fs';
+    const read = (path) => fs.readFileSync(path, 'utf8');
+    const rated = ({ path }) => (called(path), read('rate') + JSON.parse(read(path)));
+    console.log((await map([{ path: 'a' }, { path: 'b' }], rated, { concurrency: 1 })).join());`);
+  for (const [name, text] of Object.entries({ rate: 'old', a: '1', b: 'bad' })) write(name, text);
+  await run();
+  write('b', 'worse');
+  expect(await run()).toMatchObject({ code: 1, calls: ['b'] });
+  write('a', '3');
+  expect(await run()).toMatchObject({ code: 1, calls: [], stderr: expect.stringContaining('/a has changed since') });
+  expect(await run({ POLARIS_RERUN: 'amend' })).toMatchObject({ code: 1, calls: ['b'] });
+  write('rate', 'new');
+  write('b', '2');
+  expect(await run()).toMatchObject({ code: 1, calls: [], stderr: expect.stringContaining('/rate has changed since') });
+  expect(await run({ POLARIS_RERUN: 'again' })).toMatchObject({ code: 0, stdout: 'new3,new2' });
 });
 
 test('a job that is paused on its page stops the script until it is resumed', async () => {

@@ -17,13 +17,10 @@ from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 import polarisd
 
 def called(row):
-    "Notes the call. The file `crash` names a row at which the script dies, and how."
+    "Notes the call. CRASH names a row at which the script dies, and how."
     with open("calls", "a") as calls:
         calls.write(f"{row}\\n")
-    try:
-        at, *how = open("crash").read().split()
-    except FileNotFoundError:
-        return
+    at, *how = os.environ.get("CRASH", "").split(" ")
     if at != str(row):
         return
     while "leased" in how and (glob.glob(".polaris/runs/*/unleased.json") or not glob.glob(".polaris/runs/*/node.json")):
@@ -66,12 +63,11 @@ class Project:
 
     def run(self, *args, crash=None, **variables):
         """Returns when the node has ended too, since it has the same stderr."""
-        calls, marker = self.folder / "calls", self.folder / "crash"
+        calls = self.folder / "calls"
         calls.touch()
         before = len(calls.read_text())
-        marker.unlink(missing_ok=True)
         if crash is not None:
-            marker.write_text(str(crash))
+            variables["CRASH"] = str(crash)
         process = self.start(*args, **variables)
         try:
             stdout, stderr = process.communicate(timeout=300)

@@ -85,7 +85,7 @@ def test_a_script_on_a_cluster_of_dask_continues(project):
             executor = distributed.Client(sys.argv[1]).get_executor()
             for row, answer in enumerate(polarisd.resumable(executor, parallel=4).map(score, range(200))):
                 assert answer == collections.Counter(str(row))
-                if row == 60 and os.path.exists("crash"):
+                if row == 60 and "CRASH" in os.environ:
                     os.kill(os.getpid(), signal.SIGKILL)
             print(row)
         """)

@@ -163,6 +163,36 @@ def test_what_a_pool_of_processes_depends_on_or_changes_needs_a_choice(project, 
     assert (refused.code, refused.calls) == (1, []) and said in refused.stderr, refused
 
 
+FILES = """
+import argparse, pathlib
+settings = argparse.Namespace(rate="rate.txt", result="result.txt")
+def rated(path):
+    called(path)
+    with open("log.txt", "a") as log:
+        log.write(path)
+    return open(settings.rate).read() + open(f"units/{path}").read() + str(int(open(path).read()))
+with open("log.txt", "a") as log:
+    log.write("begun")
+answers = polarisd.resumable(multiprocessing.Pool(1), parallel=1, return_exceptions=True).map(rated, ["a", "b", "c"])
+pathlib.Path(settings.result).write_text(f"{answers} {os.getpid()}")
+print(answers)
+"""
+
+
+@pytest.mark.parametrize("crash", [None, "c"])
+@pytest.mark.parametrize("edited, text, is_asked", [("rate.txt", "new", True), ("units/a", "g", True), ("a", "7", True), ("rate.txt", "old", False), ("c", "4", False)])
+def test_only_the_edit_of_a_file_that_a_done_row_may_have_read_needs_a_choice(project, crash, edited, text, is_asked):
+    project.write(FILES)
+    (project.folder / "units").mkdir()
+    for name, content in {"rate.txt": "old", "a": "1", "b": "2", "c": "bad", **{f"units/{row}": "kg" for row in "abc"}}.items():
+        (project.folder / name).write_text(content)
+    project.run(crash=crash)
+    (project.folder / "c").write_text("3")
+    (project.folder / edited).write_text(text)
+    last = project.run()
+    assert (last.code, last.calls, f"/{edited} has changed since" in last.stderr) == ((1, [], True) if is_asked else (0, ["c"], False)), last
+
+
 @pytest.mark.parametrize("is_written", [True, False])
 def test_a_mapped_file_in_the_rows_needs_a_choice_only_if_the_function_writes_it(project, is_written):
     project.write(f"""

@@ -24,7 +24,7 @@ from typing import Any, Callable, Iterator, Mapping, NamedTuple, Sequence
 from ..errors import PolarisError
 from . import answers, link, program, terminal
 from .digests import Digester
-from .identity import Identity
+from .identity import Identity, row_files
 from .mutations import Mutations
 
 ATTEMPTS_MAX = 100
@@ -292,6 +292,7 @@ class Call:
             **{"type": "open", "script": program.command(self._kind), "pid": os.getpid(), "program": self._kind, "trustsOrder": True},
             **{"rows": hashlib.sha256(digests).hexdigest(), "total": self.total, "width": self._work.width, "hasBar": self._bar.is_shown},
             **{"name": options.name, "delivery": options.delivery, "rate": options.rate, "progress": options.progress},
+            "rowFiles": row_files(self._work.rows),
         }
         # This call may continue one whose pool has not reported its last rows.
         if self._kind == "notebook" or options.name is not None:

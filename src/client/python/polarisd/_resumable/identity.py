@@ -11,7 +11,7 @@ import re
 import weakref
 from contextlib import suppress
 from pathlib import PurePath
-from typing import Any, Iterable
+from typing import Any, Iterable, Sequence
 
 from ..code._reach import SCALARS, Reach, kind_of
 from .digests import Digester
@@ -59,6 +59,25 @@ class Identity:
         function, (_, arguments) = self._functions[:2]
         read = ((name, value) for (_, name), value in reach._read.items())
         return _without_code([*read, *reach.enclosed, *_unbound(function)[1], *([("initargs", arguments)] if arguments else [])])
+
+
+def row_files(rows: Sequence[Any]) -> dict[str, Any] | None:
+    """The first, the middle and the last row show whether the rows, or one of their parts, are paths."""
+    for row in (rows[0], rows[len(rows) // 2], rows[-1]):
+        for at, part in enumerate(_parts_of(row)):
+            if os.path.isfile(_path_of(part)):
+                return {"folder": os.getcwd(), "names": ["".join(map(_path_of, _parts_of(one)[at : at + 1])) for one in rows]}
+    return None
+
+
+def _parts_of(row: Any) -> list[Any]:
+    parts = row.values() if isinstance(row, dict) else row if isinstance(row, (tuple, list)) else [row]
+    return list(itertools.islice(parts, PATHS_MAX))
+
+
+def _path_of(value: Any) -> str:
+    text = os.fsdecode(value) if isinstance(value, (str, PurePath, os.DirEntry)) else ""
+    return text if PATH.fullmatch(text) else ""
 
 
 def _paths_of(reach: Reach, variables: dict[str, Any]) -> list[str]:
