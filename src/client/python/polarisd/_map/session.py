@@ -25,7 +25,8 @@ from .backends import Cluster, Folder, ScriptCall, _listed
 from .child import Child, close_idle
 from .display import Display
 
-FIRST_LOOK_SECONDS = 0.01
+FIRST_LOOK_SECONDS = 0.04
+"""A job needs longer than this for its first answer, and each look takes milliseconds from its start."""
 WARNINGS_REMEMBERED = 1000
 """A process forgets its warnings at this number, which only repeats them."""
 

@@ -5,6 +5,7 @@ src/client/code/fingerprint.ts has the same label. Invariant: a file that may be
 
 from __future__ import annotations
 
+import functools
 import hashlib
 import json
 from typing import Any, Collection, Mapping
@@ -16,12 +17,14 @@ LABEL = "polaris-code"
 """The label begins with the version that it describes, since `retry` and `resume` replace the code of a job and keep its labels."""
 LABEL_DIGITS = 16
 """Version and fingerprint are shortened to this many hex digits, which rule out a collision by chance."""
+_cached_digests = functools.lru_cache(maxsize=1)(_syntax_digests)
+"""The calls in a loop have the same sources."""
 
 
 def fingerprint_of(manifest: Mapping[str, object], files: Mapping[str, File], modules: Collection[str]) -> str:
     """@param modules the paths of the function's file and of those that it imports"""
     sources = {path: file.content for path, file in files.items() if path.endswith(".py")}
-    syntax = _syntax_digests([sources[path] for path in modules if path in sources], [sources[path] for path in sources if path not in modules])
+    syntax = _cached_digests(tuple(sources[path] for path in modules if path in sources), tuple(sources[path] for path in sources if path not in modules))
     normalized = {}
     for path, file in files.items():
         digest = hashlib.sha256(file.content).hexdigest()

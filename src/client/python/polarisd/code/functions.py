@@ -17,6 +17,8 @@ from .script_globals import Script
 _AT_TOP = "define it with `def` at the top level of a file"
 _FITS_ANEW = frozenset("clone cross_val_predict cross_val_score cross_validate fit fit_predict fit_transform get_params load_state_dict load_weights".split())
 _PARAMS = "pass the values that it needs as params={…}"
+_shared_script = functools.lru_cache(maxsize=16)(Script)
+"""Each call of `map` looks at the same few sources several times."""
 
 
 def entry_of(function: Callable[..., Any]) -> str:
@@ -70,7 +72,8 @@ def _require_unchanged(module: ModuleType, name: str, *, has_environment: bool =
     @param is_lenient a model may be fitted after this call, or at any time if the function fits its own, as in a search for parameters
     """
     main = sys.modules["__main__"]
-    script, own = _script_of(main), _script_of(module)
+    # `_ignore_training` changes the tree.
+    script, own = _script_of(main, Script if is_lenient else _shared_script), _script_of(module)
     if script is None or own is None:
         return
     read = own.reached([name])
@@ -112,9 +115,9 @@ def _attributes_of(namespace: dict[str, Any], names: set[str]) -> set[str]:
     return {name for code in codes for name in code.co_names}
 
 
-def _script_of(module: ModuleType) -> Script | None:
+def _script_of(module: ModuleType, parse: Callable[[bytes], Script] = _shared_script) -> Script | None:
     try:
         with open(getattr(module, "__file__", None) or "", "rb") as file:
-            return Script(file.read())
+            return parse(file.read())
     except (OSError, SyntaxError, ValueError, RecursionError):
         return None
