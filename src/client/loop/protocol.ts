@@ -108,7 +108,8 @@ export type NodeMessage = { readonly call: number } & (
 export type Answer = readonly [row: number, bytes: Uint8Array | null];
 
 const NO_BODY = new Uint8Array(0);
-const UNRECORDED = -1;
+/** The length of an answer that could not be recorded. */
+export const UNRECORDED = -1;
 
 export function encodeFrame(header: ScriptMessage | NodeMessage, body: Uint8Array = NO_BODY): Buffer {
   const text = Buffer.from(JSON.stringify(header));

@@ -29,7 +29,7 @@ export interface LoopTaskOptions {
   readonly order: TaskOrder;
   readonly ledger: RowLedger;
   readonly handler: ExecutorHandler;
-  readonly store: (range: Range, answers: Answers['answers']) => Promise<StampedOutput>;
+  readonly store: (range: Range, runs: Answers['runs']) => Promise<StampedOutput>;
 }
 
 export class LoopTask {
@@ -157,8 +157,8 @@ export class LoopTask {
     const bytes = results.reduce((sum, result) => sum + result.bytes, 0);
     storing.count++;
     storing.bytes += bytes;
-    const answers = results.flatMap((result) => result.answers);
-    this.#emitted = this.#options.store(range, answers);
+    const runs = results.flatMap((result) => result.runs);
+    this.#emitted = this.#options.store(range, runs);
     // `#report` handles the failure in its turn.
     void Promise.allSettled([this.#emitted]).then(() => {
       storing.count--;

@@ -8,15 +8,16 @@
  */
 import type { Point, Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
-import { type Answer, decodeAnswers, type RowReport } from '../../client/loop/protocol.ts';
+import type { RowReport } from '../../client/loop/protocol.ts';
 import { CUT_OFF, type Ended, type Failed, NOT_MADE, type Stopped } from '../../jobtype/calls/outcome.ts';
+import { type AnswerRun, partOf, runsOf } from './answer-run.ts';
 
 /** A row is REVOKED until the script has confirmed that it will not begin it. */
 const [IDLE, CREDITED, REVOKED, BEGUN, ENDED] = [0, 1, 2, 3, 4];
 
 /** The answers of consecutive rows. */
 export interface Answers {
-  readonly answers: readonly Answer[];
+  readonly runs: readonly AnswerRun[];
   readonly bytes: number;
 }
 
@@ -33,7 +34,8 @@ export class RowLedger {
   /** The bytes of the answers that no task has taken. */
   heldBytes = 0;
   readonly #states: Uint8Array;
-  readonly #outcomes = new Map<Point, Answer[1] | Failed | Stopped>();
+  /** All rows of a run refer to it. */
+  readonly #outcomes: (AnswerRun | Failed | Stopped | undefined)[];
   /** No row from here on has an outcome. */
   #endedBelow = 0;
   readonly #send: (type: 'run' | 'revoke', range: Range) => void;
@@ -41,6 +43,7 @@ export class RowLedger {
 
   constructor(total: number, send: (type: 'run' | 'revoke', range: Range) => void) {
     this.#states = new Uint8Array(total);
+    this.#outcomes = new Array(total);
     this.#send = send;
   }
 
@@ -79,9 +82,9 @@ export class RowLedger {
   receive({ begun, failed, count }: RowReport, body: Uint8Array): void {
     for (const [start, end] of begun) this.#states.fill(BEGUN, start, end);
     for (const [row, error, isFinal] of failed) this.#end(row, { kind: 'failed', error, isFinal, effect: 'unknown' });
-    for (const [row, bytes] of decodeAnswers(body, count)) {
-      this.#end(row, bytes);
-      this.heldBytes += bytes?.length ?? 0;
+    for (const run of runsOf(body, count, ANSWERS_BYTES_MAX)) {
+      this.#end(run.start, run, run.end);
+      this.heldBytes += run.bytes.length;
     }
     this.#notify();
   }
@@ -104,33 +107,35 @@ export class RowLedger {
     const parts: Ended<Answers>[] = [];
     for (let row = start; row < end; ) {
       const first = row;
-      const outcome = this.#outcomes.get(row)!;
-      if (isAnswer(outcome)) {
+      const outcome = this.#outcomes[row]!;
+      if (outcome.kind === 'answers') {
         const result = this.#answersFrom(row, end);
-        row += result.answers.length;
+        row = result.runs.at(-1)!.end;
         parts.push({ range: { start: first, end: row }, outcome: { kind: 'done', result } });
       } else {
-        do row++;
-        while (row < end && this.#outcomes.get(row) === outcome);
+        while (row < end && this.#outcomes[row] === outcome) row++;
         parts.push({ range: { start: first, end: row }, outcome });
       }
     }
-    for (let row = start; row < end; row++) this.#outcomes.delete(row);
+    this.#outcomes.fill(undefined, start, end);
     this.#states.fill(IDLE, start, end);
     return parts;
   }
 
   #answersFrom(start: Point, end: Point): Answers {
-    const answers: Answer[] = [];
+    const runs: AnswerRun[] = [];
     let bytes = 0;
-    for (let row = start; row < end && bytes < ANSWERS_BYTES_MAX; row++) {
-      const outcome = this.#outcomes.get(row)!;
-      if (!isAnswer(outcome)) break;
-      answers.push([row, outcome]);
-      bytes += outcome?.length ?? 0;
+    for (let row = start; row < end && bytes < ANSWERS_BYTES_MAX; ) {
+      const outcome = this.#outcomes[row]!;
+      if (outcome.kind !== 'answers') break;
+      const first = row;
+      while (row < end && this.#outcomes[row] === outcome) row++;
+      const run = partOf(outcome, { start: first, end: row });
+      runs.push(run);
+      bytes += run.bytes.length;
     }
     this.heldBytes -= bytes;
-    return { answers, bytes };
+    return { runs, bytes };
   }
 
   #giveUp({ start, end }: Range): void {
@@ -138,17 +143,13 @@ export class RowLedger {
     this.#notify();
   }
 
-  #end(row: Point, outcome: Answer[1] | Failed | Stopped): void {
-    this.#states[row] = ENDED;
-    this.#outcomes.set(row, outcome);
-    this.#endedBelow = Math.max(this.#endedBelow, row + 1);
+  #end(start: Point, outcome: AnswerRun | Failed | Stopped, end = start + 1): void {
+    this.#states.fill(ENDED, start, end);
+    this.#outcomes.fill(outcome, start, end);
+    this.#endedBelow = Math.max(this.#endedBelow, end);
   }
 
   #notify(): void {
     for (const listener of this.listeners) listener();
   }
-}
-
-function isAnswer(outcome: Answer[1] | Failed | Stopped): outcome is Answer[1] {
-  return outcome === null || outcome instanceof Uint8Array;
 }

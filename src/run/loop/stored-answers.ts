@@ -4,13 +4,15 @@
  */
 import { Binary, Field, Int32, type RecordBatch, Schema } from 'apache-arrow';
 import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
-import { encodeOrigins, oneRowEach } from '../../base/row-origins.ts';
+import { encodeOrigins, type Origin, oneRowEach } from '../../base/row-origins.ts';
 import type { Range } from '../../base/types.ts';
-import type { Answer } from '../../client/loop/protocol.ts';
-import { batchOf, dataOf } from '../../data/arrow/column-builder.ts';
+import { type Answer, UNRECORDED } from '../../client/loop/protocol.ts';
+import { setBit } from '../../data/arrow/bits.ts';
+import { batchOf, makeColumn } from '../../data/arrow/column-builder.ts';
 import type { ReplicatedBlobStore } from '../../data/blobs/replicated-blob-store.ts';
 import { batchesOf, storeRows } from '../../data/blobs/task-blobs.ts';
 import type { Output, StampedOutput } from '../../state/model/job-types.ts';
+import type { AnswerRun } from './answer-run.ts';
 
 export type AnswerStore = Pick<ReplicatedBlobStore, 'open' | 'store' | 'retain'>;
 
@@ -19,16 +21,11 @@ const SCHEMA = new Schema([POINT, ANSWER]);
 /** A longer answer is stored as several rows of its point, so that it fits into batches. */
 const PIECE_BYTES = BATCH_BYTES_TARGET;
 
-/** @param answers one for each row of the range, in order */
-export async function storeAnswers(
-  blobs: AnswerStore,
-  range: Range,
-  answers: readonly Answer[],
-): Promise<StampedOutput> {
-  const isSplit = answers.some((answer) => pieceCountOf(answer) > 1);
-  const originOf = (answer: Answer) => ({ start: answer[0], end: answer[0] + 1, rows: pieceCountOf(answer) });
-  const origins = isSplit ? encodeOrigins(range.start, answers.map(originOf)) : oneRowEach(answers.length);
-  return { ...range, ...(await storeRows(blobs, batchesOfAnswers(answers), () => origins)) };
+/** @param runs cover the range, in order */
+export async function storeAnswers(blobs: AnswerStore, range: Range, runs: readonly AnswerRun[]): Promise<StampedOutput> {
+  const maySplit = runs.some(({ bytes }) => bytes.length > PIECE_BYTES);
+  const origins = maySplit ? encodeOrigins(range.start, runs.flatMap(originsOf)) : oneRowEach(range.end - range.start);
+  return { ...range, ...(await storeRows(blobs, batchesOfAnswers(runs), () => origins)) };
 }
 
 /** Yields the answers in groups of about one batch. */
@@ -61,28 +58,50 @@ export async function* loadAnswers(blobs: AnswerStore, outputs: readonly Output[
   }
 }
 
-function pieceCountOf([, bytes]: Answer): number {
-  return Math.max(1, Math.ceil((bytes?.length ?? 0) / PIECE_BYTES));
+function originsOf({ start, end, index }: AnswerRun): Origin[] {
+  return Array.from({ length: end - start }, (_, at) => ({
+    start: start + at,
+    end: start + at + 1,
+    rows: Math.max(1, Math.ceil(index[2 * at + 1]! / PIECE_BYTES)),
+  }));
 }
 
-async function* batchesOfAnswers(answers: readonly Answer[]): AsyncGenerator<RecordBatch> {
-  const points: number[] = [];
-  const pieces: (Uint8Array | null)[] = [];
-  let bytes = 0;
-  const take = (): RecordBatch => {
-    bytes = 0;
-    return batchOf(SCHEMA, [dataOf(POINT.type, points.splice(0)), dataOf(ANSWER.type, pieces.splice(0))]);
-  };
-  for (const answer of answers) {
-    const [point, whole] = answer;
-    const count = pieceCountOf(answer);
-    for (let at = 0; at < count; at++) {
-      const piece = count === 1 ? whole : whole!.subarray(at * PIECE_BYTES, (at + 1) * PIECE_BYTES);
-      points.push(point);
-      pieces.push(piece);
-      bytes += piece?.length ?? 0;
-      if (points.length === BATCH_ROWS || bytes >= BATCH_BYTES_TARGET) yield take();
+async function* batchesOfAnswers(runs: readonly AnswerRun[]): AsyncGenerator<RecordBatch> {
+  const [points, lengths, parts] = [[] as number[], [] as number[], [] as Uint8Array[]];
+  let batchBytes = 0;
+  for (const { index, bytes } of runs) {
+    let [start, end] = [0, 0];
+    for (let at = 0; at < index.length; at += 2) {
+      let rest = index[at + 1]!;
+      do {
+        const length = Math.min(rest, PIECE_BYTES);
+        points.push(index[at]!);
+        lengths.push(length);
+        rest -= length;
+        end += Math.max(0, length);
+        if (points.length < BATCH_ROWS && batchBytes + end - start < BATCH_BYTES_TARGET) continue;
+        yield batchOfPieces(points.splice(0), lengths.splice(0), [...parts.splice(0), bytes.subarray(start, end)]);
+        [start, batchBytes] = [end, 0];
+      } while (rest > 0);
     }
+    parts.push(bytes.subarray(start));
+    batchBytes += end - start;
   }
-  if (points.length > 0) yield take();
+  if (points.length > 0) yield batchOfPieces(points, lengths, parts);
+}
+
+/** @param parts the bytes of all pieces, divided in any way */
+function batchOfPieces(points: number[], lengths: number[], parts: Uint8Array[]): RecordBatch {
+  const { length } = points;
+  const [valueOffsets, nullBitmap] = [new Int32Array(length + 1), new Uint8Array((length + 7) >> 3)];
+  let nullCount = 0;
+  for (let at = 0; at < length; at++) {
+    valueOffsets[at + 1] = valueOffsets[at]! + Math.max(0, lengths[at]!);
+    if (lengths[at] === UNRECORDED) nullCount++;
+    else setBit(nullBitmap, at);
+  }
+  return batchOf(SCHEMA, [
+    makeColumn({ type: POINT.type, length, nullCount: 0, data: new Int32Array(points) }),
+    makeColumn({ type: ANSWER.type, length, nullCount, nullBitmap, valueOffsets, data: Buffer.concat(parts) }),
+  ]);
 }

@@ -77,8 +77,8 @@ test('each row is settled once, as the script has left it, and a done row has it
       };
       const task = new LoopTask({
         ...{ ledger, order: order as TaskOrder, handler: handler as ExecutorHandler },
-        async store(range, answers) {
-          for (const [row, bytes] of answers) stored.set(row, bytes![0]!);
+        async store(range, runs) {
+          for (const run of runs) for (const row of rowsOf(run)) stored.set(row, run.bytes[row - run.start]!);
           return range as StampedOutput;
         },
       });

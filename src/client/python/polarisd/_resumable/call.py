@@ -13,12 +13,15 @@ import hashlib
 import heapq
 import math
 import os
+import pickle
 import threading
 import time
 import traceback
 import uuid
 from array import array
-from itertools import chain
+from contextlib import suppress
+from itertools import chain, repeat
+from operator import is_
 from typing import Any, Callable, Iterator, Mapping, NamedTuple, Sequence
 
 from ..errors import PolarisError
@@ -149,7 +152,7 @@ class Call:
             if self.is_closing:
                 return
             self._mutations.ended(start, is_restored=is_restored)
-            if not errors and not self._unrecorded and all(one is _PENDING for one in self._answers[start : rows.stop]):
+            if not errors and not self._unrecorded and all(map(is_, self._answers[start : rows.stop], repeat(_PENDING))):
                 self._report.add(rows, encoded)
                 self._publish(rows, values)
             else:
@@ -358,8 +361,12 @@ class Call:
 
     def _encoded(self, rows: range, values: list[Any]) -> tuple[list[bytes | None], bool]:
         """Also returns whether the first answer restores its row."""
-        encoded: list[bytes | None] = []
         given, is_restored = self._work.live_rows, False
+        # The loop below costs as much as the pickles of small answers. It finds the one that fails here.
+        with suppress(Exception):
+            if given is None and max(map(len, pickles := list(map(pickle.dumps, values, repeat(5))))) <= ANSWER_BYTES_MAX:
+                return [*pickles], False
+        encoded: list[bytes | None] = []
         for row, value in zip(rows, values):
             try:
                 answer, restores = answers.encode(value, None if given is None else given[row])

@@ -8,10 +8,11 @@ Invariant: rows that differ only in objects without a pickle are reported, since
 
 from __future__ import annotations
 
+import gc
 import hashlib
 import inspect
+import marshal
 import pickle
-from itertools import chain
 from operator import length_hint
 from types import CodeType, FunctionType, MethodType, ModuleType, SimpleNamespace
 from typing import Any, Sequence
@@ -20,8 +21,11 @@ INLINE_ITEMS = 256
 """A longer text or container gets a digest of its own, since all rows may share it."""
 BLOCK_ROWS = 512
 _SCALARS = frozenset({type(None), bool, int, float, pickle.PickleBuffer})
-_PRINTABLE = frozenset({type(None), bool, int, float, str, bytes})
+_PLAIN = frozenset({type(None), bool, int, float, str, bytes})
 _SIZED = frozenset({str, bytes, bytearray, list, tuple, dict})
+_EMPTY_DIGEST = hashlib.blake2s(digest_size=16)
+_MARSHAL_VERSION = 2
+"""Later versions record which objects are shared or interned."""
 
 
 class Digester:
@@ -115,20 +119,23 @@ class Digester:
 
 
 def _flat_lines(rows: Sequence[Any]) -> list[str] | None:
-    """Most rows are texts or small records, whose `repr` takes a fraction of the time of a pickler. Returns None unless all are."""
+    """Most rows are texts or small records, for which `marshal` takes a fraction of the time of a pickler. Returns None unless all are."""
     kinds = set(map(type, rows))
     if kinds == {str}:
         parts = rows
     elif kinds in ({dict}, {tuple}, {list}) and max(map(len, rows)) <= INLINE_ITEMS:
-        parts = list(chain.from_iterable(chain(rows, map(dict.values, rows)) if dict in kinds else rows))
+        # These are all items and keys, except the keys of a dictionary that has only texts as keys.
+        parts = gc.get_referents(*rows)
     else:
         return None
-    if not _PRINTABLE.issuperset(map(type, parts)) or max(map(length_hint, parts), default=0) > INLINE_ITEMS:
+    if not _PLAIN.issuperset(map(type, parts)) or max(map(length_hint, parts), default=0) > INLINE_ITEMS:
         return None
-    try:
-        return ["f" + hashlib.blake2s(repr(row).encode(), digest_size=16).hexdigest() for row in rows]
-    except ValueError:  # An integer has too many digits.
-        return None
+    lines = []
+    for row in rows:
+        digest = _EMPTY_DIGEST.copy()
+        digest.update(marshal.dumps(row, _MARSHAL_VERSION))
+        lines.append(digest.hexdigest())
+    return lines
 
 
 class _Pickler(pickle.Pickler):
