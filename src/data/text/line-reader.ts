@@ -25,17 +25,20 @@ export interface Lines {
 
 export async function* readLines(source: ByteSource): AsyncGenerator<Lines> {
   let number = 1;
-  let held: Uint8Array[] = [];
+  const held: Uint8Array[] = [];
   let heldBytes = 0;
   for await (const piece of withLineFeeds(requireUtf8(withoutByteOrderMark(source)))) {
     const lines: Uint8Array[] = [];
+    // A Buffer searches faster, and a plain array creates its views faster.
+    const plain = new Uint8Array(piece.buffer, piece.byteOffset, piece.byteLength);
     let start = 0;
     for (let end = piece.indexOf(LF); end >= 0; end = piece.indexOf(LF, start)) {
-      const tail = piece.subarray(start, end);
-      const line = held.length === 0 ? tail : Buffer.concat([...held, tail]);
-      requireLineBytes(line.byteLength, number + lines.length);
-      lines.push(line.at(-1) === CR ? line.subarray(0, -1) : line);
-      [held, heldBytes, start] = [[], 0, end + 1];
+      const tail = plain.subarray(start, end);
+      const line = held.length === 0 ? tail : Buffer.concat([...held.splice(0), tail]);
+      requireLineBytes(line.length, number + lines.length);
+      lines.push(line[line.length - 1] === CR ? line.subarray(0, -1) : line);
+      heldBytes = 0;
+      start = end + 1;
     }
     if (start < piece.byteLength) {
       held.push(piece.subarray(start));

@@ -22,7 +22,11 @@ const SCHEMA = new Schema([POINT, ANSWER]);
 const PIECE_BYTES = BATCH_BYTES_TARGET;
 
 /** @param runs cover the range, in order */
-export async function storeAnswers(blobs: AnswerStore, range: Range, runs: readonly AnswerRun[]): Promise<StampedOutput> {
+export async function storeAnswers(
+  blobs: AnswerStore,
+  range: Range,
+  runs: readonly AnswerRun[],
+): Promise<StampedOutput> {
   const maySplit = runs.some(({ bytes }) => bytes.length > PIECE_BYTES);
   const origins = maySplit ? encodeOrigins(range.start, runs.flatMap(originsOf)) : oneRowEach(range.end - range.start);
   return { ...range, ...(await storeRows(blobs, batchesOfAnswers(runs), () => origins)) };

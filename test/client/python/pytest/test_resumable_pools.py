@@ -168,15 +168,17 @@ def test_equal_rows_have_equal_digests_and_others_do_not():
     text, cycle = "x" * 9, []
     cycle.append(Point(cycle, 1))
     equal = [([text, text], [text, "".join(text)]), ({8, 16, 24}, {24, 16, 8}), (pandas.Series([1]), pandas.Series([1])), (cycle, cycle)]
+    equal.append(({"name": text}, {"".join("name"): "".join(text)}))
     for one, other in equal:
         assert Digester().line(one) == Digester().line(other)
     distinct = [1, 1.0, True, "1", b"1", (1,), [1], {1}, frozenset({1}), Point(1, 2), (1, 2), 2**70, pandas.Series([1]), pandas.Series([2]), abs, min]
+    distinct += [record for one in (1, 1.0, True, "1", b"1", "\ud800") for record in ({one: None}, {"key": one})]
     assert len(set(Digester().lines(distinct))) == len(distinct)
 
 
 def test_the_digest_of_a_row_does_not_depend_on_the_rows_beside_it():
     records = [{"id": at, "name": str(at)} for at in range(5)]
-    others = [{"id": 10**5000}, {"text": "x" * 1000}, {"nested": [1]}, "text", ("a", 1)]
+    others = [{"id": 10**5000}, {"text": "x" * 1000}, {"nested": [1]}, {Point: 1}, "text", ("a", 1)]
     alone = Digester().lines(records)
     for other in others:
         assert Digester().lines([*records, other]) == [*alone, Digester().line(other)]

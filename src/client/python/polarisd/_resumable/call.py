@@ -20,7 +20,7 @@ import traceback
 import uuid
 from array import array
 from contextlib import suppress
-from itertools import chain, repeat
+from itertools import repeat
 from operator import is_
 from typing import Any, Callable, Iterator, Mapping, NamedTuple, Sequence
 
@@ -454,7 +454,9 @@ class _Report:
         return not (self.begun or self.failed or self.index)
 
     def add(self, rows: range, encoded: list[bytes | None]) -> None:
-        self.index.extend(chain.from_iterable(zip(rows, [-1 if answer is None else len(answer) for answer in encoded])))
+        index = [0] * (2 * len(rows))
+        index[::2], index[1::2] = rows, [-1 if answer is None else len(answer) for answer in encoded]
+        self.index.fromlist(index)
         recorded = [answer for answer in encoded if answer is not None]
         self.answers += recorded
         self.bytes += sum(map(len, recorded))
