@@ -1,4 +1,6 @@
-/** The answers of consecutive rows, as views of the frame that brought them. An object per answer would cost more than a cheap call. */
+/**
+ * The answers of consecutive rows, as views of the frame that brought them. An object per answer would cost more than a cheap call.
+ */
 import type { Range } from '../../base/types.ts';
 
 export interface AnswerRun extends Range {

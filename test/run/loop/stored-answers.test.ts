@@ -32,7 +32,7 @@ async function expectStored(reports: readonly (readonly Answer[])[], cut: number
   };
   const parts = [...ledger.take({ start: cut, end: answers.length }), ...ledger.take({ start: 0, end: cut })];
   for (const { range, outcome } of parts) {
-    if (outcome.kind === 'done') await storeAnswers({ store } as unknown as AnswerStore, range, outcome.result.runs);
+    if (outcome.kind === 'done') await storeAnswers({ store } as unknown as AnswerStore, range, outcome.result!.runs);
   }
   expect(stored.size).toBe(answers.length);
   expect(answers.map(textOf).filter(([row, text]) => stored.get(row) !== text)).toHaveLength(0);
