@@ -7,7 +7,7 @@ import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
 import { elementOf, kindOf, typeText, type Unit, unitOf } from '../../../data/arrow/column-type.ts';
 import { reader, type StructValue, type Value } from '../../../data/arrow/column-values.ts';
 import { plainReader, writtenKind } from '../../../data/rows/input-values.ts';
-import { type ItemType, TYPED_ARRAYS, withItemType } from '../../../data/rows/typed-lists.ts';
+import { type ItemType, vectorOf } from '../../../data/rows/typed-lists.ts';
 import { decimalCell, floatCell, floatText, momentCell } from '../../../data/text/spelled-cell.ts';
 import { shortestOf, textOf } from '../../../data/text/value-text.ts';
 
@@ -39,15 +39,6 @@ export function dtypesOf(batches: readonly RecordBatch[] | null): Record<string,
     return isNumeric ? [[name, `${typeText(item)}${isList ? '[]' : ''}`]] : [];
   });
   return Object.fromEntries(dtypes);
-}
-
-function vectorOf([type, base64]: readonly [ItemType, string], keepsKinds: boolean): readonly unknown[] {
-  // The copy is aligned.
-  const numbers = new TYPED_ARRAYS[type](new Uint8Array(Buffer.from(base64, 'base64')).buffer);
-  const areFloats = keepsKinds && type.startsWith('float');
-  const items: unknown[] = [];
-  for (const number of numbers) items.push(areFloats ? floatCell(number) : number);
-  return withItemType(items, keepsKinds && type !== 'float64' ? type : null);
 }
 
 function cellsJson(field: Field, data: Data): string {
@@ -179,8 +170,10 @@ export function untagged(value: unknown, keepsKinds: boolean): unknown {
       return keepsKinds ? decimalCell(content) : content;
     case '$bytes':
       return Buffer.from(content, 'base64');
-    case '$vector':
-      return vectorOf(items[tag] as [ItemType, string], keepsKinds);
+    case '$vector': {
+      const [type, base64] = items[tag] as [ItemType, string];
+      return vectorOf(type, Buffer.from(base64, 'base64'), keepsKinds);
+    }
     case '$dict':
       return Object.fromEntries(untagged(content, keepsKinds) as [string, unknown][]);
     default:
