@@ -235,8 +235,12 @@ export const QUERY_TASK_BYTES_MAX = 256 * MIB;
 export const BLOB_PIECE_BYTES = 1 * MIB;
 /** One blob. Its list of digests still fits into a few MiB (32 bytes per piece). */
 export const BLOB_BYTES_MAX = 64 * GIB;
-/** One record batch: a task, a thread and a socket each hold one at a time. */
-export const BATCH_BYTES_MAX = 64 * MIB;
+/** The values of one row or one answer: a video or a large array fits, and its base64 still fits into a string of V8. */
+export const ROW_VALUES_BYTES_MAX = 256 * MIB;
+/** One record batch: the largest row beside ordinary ones. A task, a thread and a socket each hold one at a time. */
+export const BATCH_BYTES_MAX = ROW_VALUES_BYTES_MAX + 16 * MIB;
+/** A larger batch is read in slices, from a file, and is split unless it has a single row. */
+export const WHOLE_BATCH_BYTES_MAX = 64 * MIB;
 /** Rows of one record batch that Polaris makes, from any format. */
 export const BATCH_ROWS = 8_192;
 /** Target size of a batch that Polaris makes: some milliseconds of work, and several fit into memory. */
@@ -247,8 +251,8 @@ export const BATCH_ROWS_MAX = 64 * 1024 * KIB;
 export const COLUMNS_MAX = 4_096;
 /** Nesting of columns: far beyond any sensible schema, far below a stack overflow. */
 export const SCHEMA_DEPTH_MAX = 32;
-/** A line of text, a row of CSV or JSON: a large document fits, a file without line ends does not. */
-export const LINE_BYTES_MAX = 8 * MIB;
+/** A line of text, a row of CSV or JSON. */
+export const LINE_BYTES_MAX = ROW_VALUES_BYTES_MAX;
 /** One part of an upload to S3, and one request of a read: above the 5 MiB that S3 requires of a part, small enough for memory. */
 export const S3_PART_BYTES = 8 * MIB;
 /** Attempts to name an uploaded dataset whose blobs were garbage-collected before the commit. */

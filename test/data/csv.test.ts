@@ -369,10 +369,10 @@ describe('reading CSV', () => {
     });
   });
 
-  test('a row above the maximum length is refused, also inside a quoted cell', async () => {
-    const long = 'x'.repeat(LINE_BYTES_MAX);
-    await expect(read(`a\n${long}x\n`, {}, 1 << 16)).rejects.toMatchObject({ code: 'BAD_DATA' });
-    await expect(read(`a\n"${'x\n'.repeat(LINE_BYTES_MAX)}`, {}, 1 << 16)).rejects.toMatchObject({
+  test('a quoted cell above the maximum length of a row is refused', async () => {
+    await expect(
+      read(`a\n"${`${'x'.repeat(1_023)}\n`.repeat(LINE_BYTES_MAX / 1_000)}`, {}, 1 << 20),
+    ).rejects.toMatchObject({
       code: 'BAD_DATA',
       detail: expect.stringMatching(/^Line 2: .* a closing quote may be missing, or add --no-quotes/),
     });

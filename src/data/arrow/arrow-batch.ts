@@ -12,7 +12,7 @@
 import { isUtf8 } from 'node:buffer';
 import { type Data, type DataType, type FixedSizeBinary, type FixedSizeList, RecordBatch, Struct } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
-import { BATCH_BYTES_MAX } from '../../base/limits.ts';
+import { WHOLE_BATCH_BYTES_MAX } from '../../base/limits.ts';
 import { MIB } from '../../base/units.ts';
 import type { ArrowMessage } from './arrow-message.ts';
 import type { WireColumn, WireSchema } from './arrow-schema.ts';
@@ -29,15 +29,12 @@ const DICTIONARY = { id: 0, data: 1, isDelta: 2 } as const;
 /** Reads the batches of one stream or file, and holds its dictionaries. */
 export class BatchReader {
   readonly wire: WireSchema;
-  /** Memory that decoding one batch may take. */
-  readonly #decodedBytesMax: number;
   readonly #dictionaries = new Map<bigint, Data[]>();
   readonly #dictionaryColumns = new Map<bigint, WireColumn>();
   #dictionaryBytes = 0;
 
-  constructor(wire: WireSchema, decodedBytesMax: number = BATCH_BYTES_MAX) {
+  constructor(wire: WireSchema) {
     this.wire = wire;
-    this.#decodedBytesMax = decodedBytesMax;
     this.#findDictionaries(wire.columns);
   }
 
@@ -48,18 +45,18 @@ export class BatchReader {
     }
   }
 
-  readBatch(message: ArrowMessage, body: Uint8Array, decodedBytesMax: number = this.#decodedBytesMax): RecordBatch {
-    const budget = { bytes: decodedBytesMax };
+  readBatch(message: ArrowMessage, body: Uint8Array): RecordBatch {
+    const budget = batchBudget();
     return this.#batchOf(message, new MessageParts(message.header, body, budget), budget);
   }
 
   /** Reads the rows `[from, to)` of an uncompressed batch whose body is not in memory, in slices of batch size. */
   async *readSlices(message: ArrowMessage, body: LargeBody, from = 0, to?: number): AsyncGenerator<RecordBatch> {
     const rows = rowsOf(message.header, body.bytes);
-    // Bitmaps are read by bytes.
-    const step = Math.max(8, 8 * Math.floor((rows * SLICE_BYTES) / body.bytes / 8));
+    // Bitmaps are cheapest by whole bytes, but eight large rows would not fit.
+    const step = Math.max(1, 8 * Math.floor((rows * SLICE_BYTES) / body.bytes / 8));
     for (let start = from; start < (to ?? rows); start += step) {
-      const budget = { bytes: this.#decodedBytesMax };
+      const budget = batchBudget();
       const end = Math.min(to ?? rows, start + step);
       const parts = await sliceParts({ table: message.header, body, columns: this.wire.columns }, [start, end], budget);
       yield this.#batchOf(message, parts, budget);
@@ -94,10 +91,10 @@ export class BatchReader {
     const before = header.flag(DICTIONARY.isDelta) ? (this.#dictionaries.get(id) ?? []) : [];
     // Each chunk has an overhead, and a delta may be empty.
     this.#dictionaryBytes += body.byteLength + CHUNK_BYTES;
-    if (this.#dictionaryBytes > BATCH_BYTES_MAX) {
+    if (this.#dictionaryBytes > WHOLE_BATCH_BYTES_MAX) {
       throw new PolarisError(
         'BATCH_TOO_LARGE',
-        `${message.what}: the dictionaries have more than ${BATCH_BYTES_MAX} bytes.`,
+        `${message.what}: the dictionaries have more than ${WHOLE_BATCH_BYTES_MAX} bytes.`,
       );
     }
     this.#dictionaries.set(id, [...before, values]);

@@ -13,7 +13,7 @@
 import { Schema } from 'apache-arrow';
 import { assert } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { BATCH_BYTES_MAX } from '../../base/limits.ts';
+import { WHOLE_BATCH_BYTES_MAX } from '../../base/limits.ts';
 import { ORIGINS_KEY, ORIGINS_LENGTH_MAX } from '../../base/row-origins.ts';
 import { firstIndex } from '../../base/search.ts';
 import { MIB } from '../../base/units.ts';
@@ -25,7 +25,7 @@ import { cutBatch, sliceRows } from './batch-cutter.ts';
 import { rowsOf } from './batch-parts.ts';
 import { emptyBatch } from './column-builder.ts';
 import { FlatBuffer } from './flatbuffer.ts';
-import { COMPRESSED_BATCH_BYTES_MAX, readLargeBatch } from './large-batches.ts';
+import { readLargeBatch } from './large-batches.ts';
 import { plainBatch } from './plain-columns.ts';
 import { type BatchSource, type ByteSource, type RangeRead, readRange } from './sources.ts';
 import { requireSameSchema } from './table-schema.ts';
@@ -122,7 +122,7 @@ export async function readArrowFile(read: RangeRead, bytes: number): Promise<Arr
   if (schemaTable === null) throw footer.error('it has no schema');
   const wire = readSchema(schemaTable);
   const schema = withoutIndexes(wire.schema);
-  const reader = new BatchReader({ schema, columns: wire.columns }, COMPRESSED_BATCH_BYTES_MAX);
+  const reader = new BatchReader({ schema, columns: wire.columns });
   for (const block of readBlocks(footer, FOOTER.dictionaries, end)) {
     const { message, body } = await readBlock(read, block);
     if (message.kind !== 'dictionary') throw message.header.buffer.error('it is not a dictionary');
@@ -189,7 +189,7 @@ class OpenFile implements ArrowFile {
   async *#readBatch(at: number, from: number, to: number): BatchSource {
     const { read, reader, blocks, rowsOfBatches } = this.#opened;
     const block = blocks[at]!;
-    const isLarge = block.bodyBytes > BATCH_BYTES_MAX;
+    const isLarge = block.bodyBytes > WHOLE_BATCH_BYTES_MAX;
     const { message, body } = await readBlock(read, isLarge ? { ...block, bodyBytes: 0 } : block, block.bodyBytes);
     if (message.kind !== 'batch') throw message.header.buffer.error('it is not a batch');
     const rows = rowsOf(message.header, block.bodyBytes);
@@ -235,10 +235,10 @@ function readBlocks(footer: FlatBuffer, slot: number, end: number): Block[] {
     const metadataBytes = footer.view.getInt32(block + 8, true);
     const bodyBytes = footer.size(block + 16);
     requireMetadataBytes(metadataBytes, `Block ${at + 1} of the file`);
-    if (slot === FOOTER.dictionaries && bodyBytes > BATCH_BYTES_MAX) {
+    if (slot === FOOTER.dictionaries && bodyBytes > WHOLE_BATCH_BYTES_MAX) {
       throw new PolarisError(
         'BATCH_TOO_LARGE',
-        `Dictionary ${at + 1} of the file has ${bodyBytes} bytes; at most ${BATCH_BYTES_MAX} are allowed.`,
+        `Dictionary ${at + 1} of the file has ${bodyBytes} bytes; at most ${WHOLE_BATCH_BYTES_MAX} are allowed.`,
       );
     }
     if (start < before || start + metadataBytes + bodyBytes > end) {

@@ -9,7 +9,7 @@
  */
 import type { Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
-import { BATCH_BYTES_MAX, BLOB_BYTES_MAX } from '../../base/limits.ts';
+import { BATCH_BYTES_MAX, BLOB_BYTES_MAX, WHOLE_BATCH_BYTES_MAX } from '../../base/limits.ts';
 import { BatchReader } from './arrow-batch.ts';
 import { type ArrowMessage, CONTINUATION, readMessage, requireMetadataBytes } from './arrow-message.ts';
 import { readSchema } from './arrow-schema.ts';
@@ -25,7 +25,7 @@ import { requireSameSchema } from './table-schema.ts';
 export interface StreamOptions {
   /** Keep empty batches, which followers of a result receive as heartbeats. Default: false. */
   readonly keepsEmpty?: boolean;
-  /** Writes the body of a batch above BATCH_BYTES_MAX to a file. Without it, such batches are refused. */
+  /** Writes the body of a batch above WHOLE_BATCH_BYTES_MAX to a file. Without it, a batch has at most BATCH_BYTES_MAX. */
   readonly spool?: (body: ByteSource) => Promise<SpooledBody>;
 }
 
@@ -51,7 +51,7 @@ export async function* readArrowStream(
       const what = `Message ${number} at byte ${bytes.position}`;
       const message = await nextMessage(bytes, what, spool === undefined ? BATCH_BYTES_MAX : BLOB_BYTES_MAX);
       if (message === null) break;
-      if (message.bodyBytes > BATCH_BYTES_MAX && spool !== undefined) {
+      if (message.bodyBytes > WHOLE_BATCH_BYTES_MAX && spool !== undefined) {
         hasYielded = true;
         yield* readSpooled(reader, message, bytes, spool);
         continue;
@@ -63,7 +63,7 @@ export async function* readArrowStream(
         reader.readDictionary(message, body);
         continue;
       }
-      if (plainBytesOf(message.header, body) > BATCH_BYTES_MAX) {
+      if (plainBytesOf(message.header, body) > WHOLE_BATCH_BYTES_MAX) {
         hasYielded = true;
         const read = async (start: number, end: number) => body.subarray(start, end);
         yield* readLargeBatch(reader, message, { bytes: body.byteLength, read });

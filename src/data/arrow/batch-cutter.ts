@@ -8,7 +8,7 @@
  */
 import type { Data, FixedSizeBinary, FixedSizeList, RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
-import { BATCH_BYTES_MAX, BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
+import { BATCH_BYTES_MAX, BATCH_BYTES_TARGET, BATCH_ROWS, WHOLE_BATCH_BYTES_MAX } from '../../base/limits.ts';
 import { bitsOf, kindOf } from './column-type.ts';
 
 /** Bytes of the rows in this slice, without the rest of the shared buffers. */
@@ -61,8 +61,8 @@ export function* cutBatch(batch: RecordBatch): Generator<RecordBatch> {
   }
   for (let start = 0; start < rows; start += step) {
     const slice = sliceRows(batch, start, Math.min(rows, start + step));
-    requireBatchSize(batchBytes(slice));
-    yield slice;
+    if (batchBytes(slice) > WHOLE_BATCH_BYTES_MAX) yield* cutBatch(slice);
+    else yield slice;
   }
 }
 
@@ -70,7 +70,7 @@ function requireBatchSize(bytes: number): void {
   if (bytes <= BATCH_BYTES_MAX) return;
   throw new PolarisError(
     'BATCH_TOO_LARGE',
-    `A record batch has ${bytes} bytes; at most ${BATCH_BYTES_MAX} are allowed.`,
+    `A row has ${bytes} bytes; at most ${BATCH_BYTES_MAX} are allowed. Keep such a value in a file, and its path in the row.`,
   );
 }
 

@@ -5,16 +5,13 @@
  * decompressed as a whole, so such batches have a limit, and are in memory one at a time.
  */
 import { PolarisError } from '../../base/errors.ts';
-import { MIB } from '../../base/units.ts';
+import { BATCH_BYTES_MAX } from '../../base/limits.ts';
 import type { BatchReader } from './arrow-batch.ts';
 import type { ArrowMessage } from './arrow-message.ts';
 import { cutBatch, sliceRows } from './batch-cutter.ts';
 import { isCompressed } from './batch-parts.ts';
 import type { LargeBody } from './batch-slicer.ts';
 import type { BatchSource } from './sources.ts';
-
-/** One compressed batch, also after decompression. */
-export const COMPRESSED_BATCH_BYTES_MAX = 256 * MIB;
 
 /** Yields the rows `[from, to)`; all by default. */
 export async function* readLargeBatch(
@@ -27,15 +24,15 @@ export async function* readLargeBatch(
     for await (const slice of reader.readSlices(message, body, from, to)) yield* cutBatch(slice);
     return;
   }
-  if (body.bytes > COMPRESSED_BATCH_BYTES_MAX) {
+  if (body.bytes > BATCH_BYTES_MAX) {
     throw new PolarisError(
       'BATCH_TOO_LARGE',
-      `${message.what}: its compressed body has ${body.bytes} bytes; at most ${COMPRESSED_BATCH_BYTES_MAX} are allowed. Write smaller batches, or no compression.`,
+      `${message.what}: its compressed body has ${body.bytes} bytes; at most ${BATCH_BYTES_MAX} are allowed. Write smaller batches, or no compression.`,
     );
   }
   const endTurn = await takeTurn();
   try {
-    const batch = reader.readBatch(message, await body.read(0, body.bytes), COMPRESSED_BATCH_BYTES_MAX);
+    const batch = reader.readBatch(message, await body.read(0, body.bytes));
     yield* cutBatch(sliceRows(batch, from, to ?? batch.numRows));
   } finally {
     endTurn();

@@ -5,9 +5,10 @@
  * Invariant: each value of a copy can be stored, whatever other rows have.
  */
 import { PolarisError } from '../../base/errors.ts';
-import { BATCH_BYTES_MAX, COLUMNS_MAX, SCHEMA_DEPTH_MAX } from '../../base/limits.ts';
+import { COLUMNS_MAX, ROW_VALUES_BYTES_MAX, SCHEMA_DEPTH_MAX } from '../../base/limits.ts';
 import { className, classOf, hidesContent } from '../../base/object-kinds.ts';
 import { pauseText } from '../../base/task-pause.ts';
+import { MIB } from '../../base/units.ts';
 import { GROWING_KEYS, KeyGrowth } from '../text/key-growth.ts';
 import { momentCell, Spelled, type SpelledCell } from '../text/spelled-cell.ts';
 import { itemTypeOf, withItemType } from './typed-lists.ts';
@@ -44,8 +45,8 @@ export interface PackedRows {
  */
 export const CLEARED_COLUMN = 'polaris.cleared';
 
-/** A row must fit into a batch, also if its values are stored as text. */
-const PLAIN_ROW_BYTES_MAX = BATCH_BYTES_MAX / 2;
+/** The largest value has room for its name and for small ones beside it. */
+const PLAIN_ROW_BYTES_MAX = ROW_VALUES_BYTES_MAX + MIB;
 /** About what V8 needs for a Map, and for a reference or a number. */
 const OBJECT_BYTES = 128;
 const CELL_BYTES = 8;
@@ -174,7 +175,10 @@ export class PlainRows implements PackedRows {
   #push(keys: readonly string[], bytesBefore: number): void {
     const size = this.#bytes - bytesBefore;
     if (size > PLAIN_ROW_BYTES_MAX) {
-      throw new PolarisError('BATCH_TOO_LARGE', `a row has ${size} bytes; ${PLAIN_ROW_BYTES_MAX} are allowed`);
+      throw new PolarisError(
+        'BATCH_TOO_LARGE',
+        `a row has ${size} bytes; ${PLAIN_ROW_BYTES_MAX} are allowed. Write such a value to a file, and return its path`,
+      );
     }
     this.keys.push(sharedKeys(keys));
     this.sizes.push(size);

@@ -20,7 +20,7 @@ import {
 } from 'apache-arrow';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { must } from '../../../src/base/assert.ts';
-import { BATCH_BYTES_MAX, BATCH_BYTES_TARGET } from '../../../src/base/limits.ts';
+import { BATCH_BYTES_MAX, BATCH_BYTES_TARGET, WHOLE_BATCH_BYTES_MAX } from '../../../src/base/limits.ts';
 import { batchBytes } from '../../../src/data/arrow/batch-cutter.ts';
 import type { Batches } from '../../../src/jobtype/master.ts';
 import { restoreState, saveState } from '../../../src/worker/jobhost/masters/master-files.ts';
@@ -58,7 +58,7 @@ async function restored(state: Batches): Promise<readonly RecordBatch[]> {
 
 test('a state in one large batch is split, and no row is lost', async () => {
   const batch = blobs(65, MIB);
-  expect(batchBytes(batch)).toBeGreaterThan(BATCH_BYTES_MAX);
+  expect(batchBytes(batch)).toBeGreaterThan(WHOLE_BATCH_BYTES_MAX);
   const pieces = await restored(batch);
   for (const piece of pieces) expect(batchBytes(piece)).toBeLessThanOrEqual(BATCH_BYTES_TARGET);
   const firstBytes = pieces.flatMap((piece) => Array.from(piece.getChild('blob') ?? [], ([byte]) => byte));
@@ -66,7 +66,7 @@ test('a state in one large batch is split, and no row is lost', async () => {
 });
 
 test('a batch that is only large when its dictionary is decoded is split', async () => {
-  const rows = BATCH_BYTES_MAX / 4_096 + 1;
+  const rows = WHOLE_BATCH_BYTES_MAX / 4_096 + 1;
   const words = vectorFromArray(['a'.repeat(4_096), 'b'], new Utf8());
   const type = new Dictionary(words.type, new Int32());
   const data = new Int32Array(rows);
