@@ -1,24 +1,24 @@
-/** A table, a function that does nothing with its rows, and edits of ten of them, for the rows about `--reuse`. */
+/** A table, a function that does nothing with its rows, and edits of some of them, for the rows about `--reuse`. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, createWriteStream, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import { POLARIS } from './local-run.ts';
+import { always, type Contender } from './benchmark.ts';
+import { newFolder, POLARIS } from './local-run.ts';
 
 export const CHANGED_ROWS = 10;
 const PIECE_ROWS = 10_000;
 const LOOK_MS = 20;
 
-/** In each version, other values stand in ten rows that are spread over the table. */
-export async function writeTable(dir: string, rows: number, version: number): Promise<void> {
+/** In each version, other values stand in rows that are spread over the table. */
+export async function writeTable(dir: string, rows: number, version: number, changed = CHANGED_ROWS): Promise<void> {
   writeFileSync(join(dir, 'nothing.js'), 'export default () => ({ ok: true });\n');
   function* pieces(): Generator<string> {
     yield 'id,email,orders\n';
     for (let first = 0; first < rows; first += PIECE_ROWS) {
-      const lineOf = (id: number) =>
-        `${id},user${id}@example.org,${id % (rows / CHANGED_ROWS) === 7 ? version : id % 50}\n`;
+      const lineOf = (id: number) => `${id},user${id}@example.org,${id % (rows / changed) === 7 ? version : id % 50}\n`;
       yield Array.from({ length: PIECE_ROWS }, (_, at) => lineOf(first + at)).join('');
     }
   }
@@ -52,13 +52,25 @@ export async function runOverTable(dir: string, flags: readonly string[], expect
   return { ms: performance.now() - begun, peakMib: peakKib / 1_024 };
 }
 
-/** After a first run over all rows, each call changes ten of them and runs the command with `--reuse`. */
-export async function reruns(dir: string, rows: number): Promise<() => Promise<Finished>> {
+/** After a first run over all rows, each call changes some of them and runs the command with `--reuse`. */
+export async function reruns(dir: string, rows: number, changed = CHANGED_ROWS): Promise<() => Promise<Finished>> {
   let version = 0;
-  await writeTable(dir, rows, version);
+  await writeTable(dir, rows, version, changed);
   await runOverTable(dir, [], 'Verified');
   return async () => {
-    await writeTable(dir, rows, ++version);
-    return runOverTable(dir, ['--reuse'], ` ${CHANGED_ROWS} ran, `);
+    await writeTable(dir, rows, ++version, changed);
+    return runOverTable(dir, ['--reuse'], ` ${changed.toLocaleString('en')} ran, `);
   };
+}
+
+export function freshRuns(rows: number): Contender {
+  const open = async (dir: string) => {
+    const sample = async (): Promise<number> => {
+      const folder = newFolder(dir);
+      await writeTable(folder, rows, 0);
+      return (await runOverTable(folder, [], 'Verified')).ms;
+    };
+    return { sample, close: async () => undefined };
+  };
+  return { name: 'a fresh run of a function that does nothing', missing: always, open };
 }

@@ -87,8 +87,21 @@ export const TOPICS: readonly Topic[] = [
     ],
   },
   {
+    title: 'Documents, images and vectors',
+    rows: [
+      'real-parquet',
+      'real-jsonl',
+      ...['map', 'resumable'].flatMap((way) =>
+        ['image', 'array', 'numbers', 'text', 'large'].map((name) => `real-${way}-${name}`),
+      ),
+    ],
+    notes: [
+      'Each sample is a whole command or script on two processes. The peers keep nothing for a crash, and the pool for Parquet has the whole table in memory.',
+    ],
+  },
+  {
     title: 'The second command',
-    rows: ['reuse-rows', 'reuse-memory', 'reuse-files'],
+    rows: ['reuse-rows', 'reuse-scattered', 'reuse-memory', 'reuse-files'],
     notes: [
       'Each sample is a whole `polaris run` of a JavaScript function, which reads all rows and writes the whole result. The memory is that of the process of the command, which has the nodes of both runs. All files are in the page cache.',
     ],

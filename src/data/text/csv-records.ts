@@ -202,7 +202,7 @@ export class CsvRecords {
     if (end === UNFINISHED) {
       this.cells = first;
       this.#requireLength(this.#filled - start);
-      this.#searchFrom = 2 * this.#filled - start;
+      this.#searchFrom = Math.min(2 * this.#filled - start, start + ROW_BYTES_MAX + 1);
       return false;
     }
     this.#requireLength(end - start);

@@ -1,7 +1,6 @@
 /** The second command must not cost more than the cheapest first one. */
 import { always, type Benchmark } from '../benchmark.ts';
-import { reruns, runOverTable, writeTable } from '../changed-rows.ts';
-import { newFolder } from '../local-run.ts';
+import { freshRuns, reruns } from '../changed-rows.ts';
 
 const ROWS = 1_000_000;
 
@@ -17,16 +16,5 @@ export const benchmark: Benchmark = {
       return { sample: async () => (await rerun()).ms, close: async () => undefined };
     },
   },
-  peer: {
-    name: 'a fresh run of a function that does nothing',
-    missing: always,
-    async open(dir) {
-      const sample = async (): Promise<number> => {
-        const folder = newFolder(dir);
-        await writeTable(folder, ROWS, 0);
-        return (await runOverTable(folder, [], 'Verified')).ms;
-      };
-      return { sample, close: async () => undefined };
-    },
-  },
+  peer: freshRuns(ROWS),
 };

@@ -1,0 +1,2 @@
+def count(row):
+    return {"words": len(row["text"].split())}

@@ -1,0 +1,3 @@
+import { valuesBesideJoblib } from '../real-data.ts';
+
+export const benchmark = valuesBesideJoblib('resumable', 'text');
