@@ -158,6 +158,8 @@ export const SINCE = {
   settings: 9,
   /** A job belongs to a named run, and keeps the rows of that run which its input lacks. */
   namedRuns: 9,
+  /** The reason with which a task pauses its job replaces one that only counts failures. */
+  pauseCauses: 9,
 } as const;
 
 /**

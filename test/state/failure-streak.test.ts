@@ -186,6 +186,16 @@ describe('a failure that all rows share', () => {
     expect(pen.job().sharedCalls).toBe(2 * SHARED_CALLS);
   });
 
+  test('that a task explains keeps its reason, even if the count of failures has paused the job first', () => {
+    const { pen, grant } = submitted({ options: { tolerate: 1 } }, SINCE.pauseCauses);
+    const { epoch } = grant(100)!;
+    const setAside = [{ start: 0, end: 10, how: 'reject', error: 'too large' } as const];
+    pen.apply({ kind: 'progress', cursors: [{ epoch, cursor: 10, claimed: 10, outputs: [], setAside }] });
+    expect(pen.job().reason).toContain('more than it tolerates');
+    pen.apply({ kind: 'task-paused', epoch, reason: 'use a smaller chunk' });
+    expect(pen.job()).toMatchObject({ state: 'paused', reason: 'use a smaller chunk', failedPoints: 10 });
+  });
+
   test('is found by a replica that started from a snapshot, at any moment', () => {
     const { pen, work, resume } = submitted();
     const service: Service = (call) => {

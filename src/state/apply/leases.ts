@@ -55,6 +55,7 @@ export const LEASE_HANDLERS: Handlers<typeof LEASE_COMMANDS> = {
     if (job === undefined) return ended(epoch);
     // The job may have got its new code for this very reason.
     if (job.lease(epoch)?.formerCode !== undefined) return NOTHING;
+    if (state.protocol >= SINCE.pauseCauses) job.explainPause(reason, state.emit);
     job.pauseFor(reason, state.emit);
     return OK;
   },

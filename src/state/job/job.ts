@@ -961,6 +961,12 @@ export class Job implements JobView, JobImage {
     if (this.#isPausedForStreak) this.#refundStreak();
   }
 
+  /** A task commits its failures before it ends with their cause, so they may have paused the job already. */
+  explainPause(reason: string, emit: Emit): void {
+    const isCounted = isPausedFor(this.#lifecycle.now, 'failures', 'firstFailures');
+    if (isCounted && !hasCause(reason, 'sharedFailure')) this.#lifecycle.pauseFor(reason, emit);
+  }
+
   /** Also when the job is finished. */
   annotate(annotations: Annotations, emit: Emit): void {
     this.#annotations = annotations;
