@@ -20,6 +20,8 @@ const [POINT, ANSWER] = [new Field('point', new Int32(), false), new Field('answ
 const SCHEMA = new Schema([POINT, ANSWER]);
 /** A longer answer is stored as several rows of its point, so that it fits into batches. */
 const PIECE_BYTES = BATCH_BYTES_TARGET;
+/** A run of this size ends its batch, since a batch of one run needs no copy. */
+const OWN_BATCH_BYTES = BATCH_BYTES_TARGET / 8;
 
 /** @param runs cover the range, in order */
 export async function storeAnswers(
@@ -88,8 +90,11 @@ async function* batchesOfAnswers(runs: readonly AnswerRun[]): AsyncGenerator<Rec
         [start, batchBytes] = [end, 0];
       } while (rest > 0);
     }
-    parts.push(bytes.subarray(start));
+    if (end > start) parts.push(bytes.subarray(start));
     batchBytes += end - start;
+    if (batchBytes < OWN_BATCH_BYTES) continue;
+    yield batchOfPieces(points.splice(0), lengths.splice(0), parts.splice(0));
+    batchBytes = 0;
   }
   if (points.length > 0) yield batchOfPieces(points, lengths, parts);
 }
@@ -104,8 +109,9 @@ function batchOfPieces(points: number[], lengths: number[], parts: Uint8Array[])
     if (lengths[at] === UNRECORDED) nullCount++;
     else setBit(nullBitmap, at);
   }
+  const data = parts.length === 1 ? parts[0]! : Buffer.concat(parts);
   return batchOf(SCHEMA, [
     makeColumn({ type: POINT.type, length, nullCount: 0, data: new Int32Array(points) }),
-    makeColumn({ type: ANSWER.type, length, nullCount, nullBitmap, valueOffsets, data: Buffer.concat(parts) }),
+    makeColumn({ type: ANSWER.type, length, nullCount, nullBitmap, valueOffsets, data }),
   ]);
 }
