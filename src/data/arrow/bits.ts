@@ -9,3 +9,17 @@ export function isBitSet(bits: Uint8Array, at: number): boolean {
 export function setBit(bits: Uint8Array, at: number): void {
   bits[at >> 3]! |= 1 << (at & 7);
 }
+
+export function clearBit(bits: Uint8Array, at: number): void {
+  bits[at >> 3]! &= ~(1 << (at & 7));
+}
+
+export function setBits(bits: Uint8Array, start: number, count: number): void {
+  for (let at = start; at < start + count; at++) setBit(bits, at);
+}
+
+/** The bits from `at` on must not be set yet. */
+export function copyBits(source: Uint8Array, start: number, count: number, bits: Uint8Array, at: number): void {
+  for (let from = start, to = at; from < start + count; from++, to++)
+    bits[to >> 3]! |= ((source[from >> 3]! >> (from & 7)) & 1) << (to & 7);
+}

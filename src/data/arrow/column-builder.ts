@@ -1,6 +1,6 @@
 /**
  * Builds columns from JavaScript values: the inverse of `column-values.ts`, with the same representation of values.
- * `undefined` counts as null.
+ * `undefined` counts as null, and a list of float64 may be a typed array.
  *
  * apache-arrow's builders take timestamps as floating-point milliseconds, which loses precision. Here a column is built
  * from all values of a batch at once, so its size is known before memory is allocated.
@@ -17,8 +17,8 @@ import {
   Struct,
 } from 'apache-arrow';
 import { assert, InvariantError } from '../../base/assert.ts';
-import { setBit } from './bits.ts';
-import { bitsOf, elementOf, isLarge, kindOf } from './column-type.ts';
+import { clearBit, setBit, setBits } from './bits.ts';
+import { bitsOf, elementOf, isLarge, kindOf, typeText } from './column-type.ts';
 import type { StructValue, Value } from './column-values.ts';
 
 type Values = readonly (Value | undefined)[];
@@ -200,18 +200,47 @@ function fixedBytes(width: number, values: Values): Uint8Array {
 }
 
 function listColumn(base: Parts, values: Values): Data {
-  const valueOffsets = offsetsFor(base.type, values.length);
-  const elements: Value[] = [];
-  const map = kindOf(base.type) === 'map';
-  const element = elementOf(base.type).type as DataType;
-  const [key, entry] = map ? (element.children as Field[]).map((field) => field.name) : [];
-  values.forEach((value, at) => {
-    for (const item of (value ?? []) as readonly Value[]) {
-      elements.push(map ? { [key!]: (item as Value[])[0]!, [entry!]: (item as Value[])[1]! } : item);
-    }
-    setOffset(valueOffsets, at + 1, elements.length);
+  const lists = values.map((value) => (value ?? []) as readonly Value[]);
+  const valueOffsets = offsetsFor(base.type, lists.length);
+  let count = 0;
+  lists.forEach((list, at) => {
+    count += list.length;
+    setOffset(valueOffsets, at + 1, count);
   });
-  return makeColumn({ ...base, valueOffsets, child: dataOf(element, elements) });
+  const element = elementOf(base.type).type as DataType;
+  const hasArrays = typeText(element) === 'float64' && lists.some(ArrayBuffer.isView);
+  const child = hasArrays ? floatItems(element, lists, count) : listItems(base.type, lists);
+  return makeColumn({ ...base, valueOffsets, child });
+}
+
+function listItems(type: DataType, lists: readonly (readonly Value[])[]): Data {
+  const elements: Value[] = [];
+  const map = kindOf(type) === 'map';
+  const element = elementOf(type).type as DataType;
+  const [key, entry] = map ? (element.children as Field[]).map((field) => field.name) : [];
+  for (const list of lists) {
+    for (const item of list)
+      elements.push(map ? { [key!]: (item as Value[])[0]!, [entry!]: (item as Value[])[1]! } : item);
+  }
+  return dataOf(element, elements);
+}
+
+/** Copies each list at once. Only those that are no typed arrays may have nulls. */
+function floatItems(type: DataType, lists: readonly Values[], length: number): Data {
+  const data = new Float64Array(length);
+  const nulls: number[] = [];
+  let end = 0;
+  for (const list of lists) {
+    data.set(list as readonly number[], end);
+    for (let at = 0; Array.isArray(list) && at < list.length; at++)
+      if ((list[at] ?? null) === null) nulls.push(end + at);
+    end += list.length;
+  }
+  if (nulls.length === 0) return makeColumn({ type, length, nullCount: 0, data });
+  const nullBitmap = new Uint8Array((length + 7) >> 3);
+  setBits(nullBitmap, 0, length);
+  for (const at of nulls) clearBit(nullBitmap, at);
+  return makeColumn({ type, length, nullCount: nulls.length, nullBitmap, data });
 }
 
 /** A null list still occupies its elements. */

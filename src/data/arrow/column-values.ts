@@ -152,8 +152,9 @@ function nestedReader(data: Data): ReadAt {
   const size = kindOf(type) === 'fixed-list' ? (type as FixedSizeList).listSize : null;
   const start = (index: number) => (size === null ? Number(valueOffsets[index]) : index * size);
   const list = (index: number) => {
-    const first = start(index);
-    return Array.from({ length: start(index + 1) - first }, (_, at) => read(first + at));
+    const items: Value[] = [];
+    for (let at = start(index), end = start(index + 1); at < end; at++) items.push(read(at));
+    return items;
   };
   if (kindOf(type) !== 'map') return list;
   const [key, value] = (elementOf(type).type as DataType).children!.map((field) => field.name);

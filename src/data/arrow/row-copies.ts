@@ -1,122 +1,192 @@
 /**
- * Copies rows into new batches: some rows of one batch, or all rows of several.
+ * Copies rows into new batches: some rows of one batch, or rows of several. Columns of all plain types are copied as ranges of their
+ * buffers, and no value is decoded.
  *
- * Text, binary, number and boolean columns without nulls are copied as bytes, without decoding their values. Invariant: the
- * bytes of a copy depend on its values alone, not on the batches that they came from.
+ * Invariant: the bytes of a copy depend on its values alone, not on the batches that they came from. So what a null hides is left out.
  */
-import type { Data, DataType, RecordBatch } from 'apache-arrow';
+import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
-import { batchOf, dataOf, makeColumn, nullColumn } from './column-builder.ts';
-import { isLarge, kindOf } from './column-type.ts';
-import { reader, type Value, valuesOf } from './column-values.ts';
+import { copyBits, isBitSet, setBits } from './bits.ts';
+import { batchOf, makeColumn } from './column-builder.ts';
+import { elementOf, isLarge, kindOf } from './column-type.ts';
 
 /** Below this length a loop is faster than a view and a call. */
-const LOOP_BYTES_MAX = 48;
-const NUMBER_KINDS: ReadonlySet<unknown> = new Set(['int', 'float', 'date', 'time', 'timestamp', 'duration']);
+const LOOP_LENGTH_MAX = 48;
+
+/**
+ * Each run of consecutive rows has three numbers: its first row in the source, its first row in the copy, and its length. Runs ascend
+ * in the copy, and a row that no run fills is null.
+ */
+type Runs = number[];
+
+interface Source {
+  readonly data: Data;
+  readonly runs: Runs;
+}
+
+/** One row of a batch. */
+export interface BatchRow {
+  readonly batch: RecordBatch;
+  readonly row: number;
+}
 
 /** The rows at these places of a batch with plain types. */
 export function takeRows(batch: RecordBatch, rows: readonly number[]): RecordBatch {
-  const { length, 0: first = 0 } = rows;
-  const areConsecutive = length > 0 && rows.every((row, at) => row === first + at);
-  const columns = batch.data.children.map((data) =>
-    areConsecutive ? concat(data.type, [data.slice(first, length)], length) : take(data, rows),
+  const runs: Runs = [];
+  for (let at = 0; at < rows.length; at++) addRun(runs, rows[at]!, at, 1);
+  return batchOf(
+    batch.schema,
+    copyColumns(batch.schema.fields, [{ data: batch.data, runs }], rows.length),
+    rows.length,
   );
-  return batchOf(batch.schema, columns, length);
 }
 
 /** All batches have the same plain columns. */
 export function concatBatches(batches: readonly RecordBatch[]): RecordBatch {
   const { schema } = must(batches[0], 'at least one batch is joined');
-  const length = batches.reduce((sum, { numRows }) => sum + numRows, 0);
-  const columns = schema.fields.map(({ type }, at) => {
-    const parts = batches.map(({ data }) => must(data.children[at], 'all batches have the same columns'));
-    return concat(
-      type,
-      parts.filter((part) => part.length > 0),
-      length,
-    );
+  const sources: Source[] = [];
+  let length = 0;
+  for (const { data, numRows } of batches) {
+    if (numRows > 0) sources.push({ data, runs: [0, length, numRows] });
+    length += numRows;
+  }
+  return batchOf(schema, copyColumns(schema.fields, sources, length), length);
+}
+
+/** The columns of these rows, whose batches all have these fields. Null stands for a row of nulls. */
+export function gatherRows(fields: readonly Field[], rows: readonly (BatchRow | null)[]): Data[] {
+  const sources: Source[] = [];
+  for (const [at, picked] of rows.entries()) {
+    if (picked === null) continue;
+    const { data } = picked.batch;
+    if (sources.at(-1)?.data !== data) sources.push({ data, runs: [] });
+    addRun(sources.at(-1)!.runs, picked.row, at, 1);
+  }
+  return copyColumns(fields, sources, rows.length);
+}
+
+function addRun(runs: Runs, from: number, to: number, count: number): void {
+  if (count === 0) return;
+  const last = runs.length - 3;
+  const continues = last >= 0 && runs[last]! + runs[last + 2]! === from && runs[last + 1]! + runs[last + 2]! === to;
+  if (continues) runs[last + 2]! += count;
+  else runs.push(from, to, count);
+}
+
+/** The sources are structs with these fields. */
+function copyColumns(fields: readonly Field[], sources: readonly Source[], length: number): Data[] {
+  return fields.map(({ type }, at) => {
+    const columns = sources.map(({ data, runs }) => ({
+      data: must(data.children[at], 'all batches have the same columns'),
+      runs,
+    }));
+    return copyColumn(type, columns, length);
   });
-  return batchOf(schema, columns, length);
 }
 
-function layoutOf(type: DataType, parts: readonly Data[]): 'numbers' | 'bits' | 'bytes' | 'values' {
-  if (parts.some(({ nullCount }) => nullCount > 0)) return 'values';
+function copyColumn(type: DataType, given: readonly Source[], length: number): Data {
   const kind = kindOf(type);
-  if (NUMBER_KINDS.has(kind)) return 'numbers';
-  if (kind === 'bool') return 'bits';
-  return (kind === 'utf8' || kind === 'binary') && !isLarge(type) ? 'bytes' : 'values';
-}
-
-function take(source: Data, rows: readonly number[]): Data {
-  const { type, values, offset } = source;
-  const { length } = rows;
-  const layout = layoutOf(type, [source]);
-  if (layout === 'values') return dataOf(type, rows.map(reader(source)));
-  if (layout === 'bytes') return takeBytes(source, rows);
-  if (layout === 'bits') {
-    const data = new Uint8Array((length + 7) >> 3);
-    for (let at = 0; at < length; at++) copyBits(values, offset + rows[at]!, 1, data, at);
-    return makeColumn({ type, length, nullCount: 0, data });
+  if (kind === 'null') return makeColumn({ type, length, nullCount: length });
+  const sources = given.map(withoutNulls);
+  const base = { type, length, ...validityOf(sources, length) };
+  switch (kind) {
+    case 'bool':
+      return makeColumn({ ...base, data: copyBooleans(sources, length) });
+    case 'utf8':
+    case 'binary': {
+      const { valueOffsets, items, count } = copyOffsets(type, sources, length);
+      return makeColumn({ ...base, valueOffsets, data: copyValues(new Uint8Array(count), items) });
+    }
+    case 'list':
+    case 'map': {
+      const { valueOffsets, items, count } = copyOffsets(type, sources, length);
+      return makeColumn({ ...base, valueOffsets, child: copyItems(type, items, count) });
+    }
+    case 'struct':
+      return makeColumn({ ...base, children: copyColumns(type.children ?? [], sources, length) });
+    default: {
+      // A decimal has several words, and bytes and lists of a fixed size have several items.
+      const { stride } = makeColumn({ type, length: 0, nullCount: 0 });
+      const items = stride === 1 ? sources : sources.map((source) => scaled(source, stride));
+      if (kind === 'fixed-list') return makeColumn({ ...base, child: copyItems(type, items, length * stride) });
+      return makeColumn({ ...base, data: copyValues(new type.ArrayType(length * stride), items) });
+    }
   }
-  const data = new type.ArrayType(length);
-  for (let at = 0; at < length; at++) data[at] = values[rows[at]!];
-  return makeColumn({ type, length, nullCount: 0, data });
 }
 
-function copyBits(source: Uint8Array, start: number, count: number, bits: Uint8Array, at: number): void {
-  for (let from = start, to = at; from < start + count; from++, to++)
-    bits[to >> 3]! |= ((source[from >> 3]! >> (from & 7)) & 1) << (to & 7);
+function copyItems(list: DataType, sources: readonly Source[], length: number): Data {
+  const items = sources.map(({ data, runs }) => ({ data: data.children[0]!, runs }));
+  return copyColumn(elementOf(list).type, items, length);
 }
 
-function takeBytes(source: Data, rows: readonly number[]): Data {
-  const offsets = source.valueOffsets as Int32Array;
-  const values = source.values as Uint8Array;
-  const { length } = rows;
-  const valueOffsets = new Int32Array(length + 1);
-  for (let at = 0; at < length; at++)
-    valueOffsets[at + 1] = valueOffsets[at]! + offsets[rows[at]! + 1]! - offsets[rows[at]!]!;
-  const data = new Uint8Array(valueOffsets[length]!);
-  for (let at = 0; at < length; at++) {
-    let from = offsets[rows[at]!]!;
-    let to = valueOffsets[at]!;
-    const end = valueOffsets[at + 1]!;
-    if (end - to > LOOP_BYTES_MAX) data.set(values.subarray(from, from + end - to), to);
-    else while (to < end) data[to++] = values[from++]!;
+function scaled({ data, runs }: Source, factor: number): Source {
+  return { data, runs: runs.map((number) => number * factor) };
+}
+
+function withoutNulls(source: Source): Source {
+  const { data, runs } = source;
+  if (data.nullCount === 0) return source;
+  const valid: Runs = [];
+  if (data.nullCount === data.length) return { data, runs: valid };
+  const { nullBitmap, offset } = data;
+  for (let run = 0; run < runs.length; run += 3) {
+    const from = runs[run]!;
+    for (let at = 0; at < runs[run + 2]!; at++)
+      if (isBitSet(nullBitmap, offset + from + at)) addRun(valid, from + at, runs[run + 1]! + at, 1);
   }
-  return makeColumn({ type: source.type, length, nullCount: 0, data, valueOffsets });
+  return { data, runs: valid };
 }
 
-function concat(type: DataType, parts: readonly Data[], length: number): Data {
-  if (length > 0 && parts.every((part) => part.nullCount === part.length)) return nullColumn(type, length);
-  const layout = layoutOf(type, parts);
-  if (layout === 'values') return concatValues(type, parts);
-  if (layout === 'bytes') return concatBytes(type, parts, length);
-  const data = layout === 'bits' ? new Uint8Array((length + 7) >> 3) : new type.ArrayType(length);
-  let at = 0;
-  for (const part of parts) {
-    if (layout === 'bits') copyBits(part.values, part.offset, part.length, data, at);
-    else data.set(part.values.subarray(0, part.length), at);
-    at += part.length;
+function validityOf(sources: readonly Source[], length: number): { nullCount: number; nullBitmap?: Uint8Array } {
+  let nullCount = length;
+  for (const { runs } of sources) for (let run = 0; run < runs.length; run += 3) nullCount -= runs[run + 2]!;
+  if (nullCount === 0) return { nullCount };
+  const nullBitmap = new Uint8Array((length + 7) >> 3);
+  for (const { runs } of sources)
+    for (let run = 0; run < runs.length; run += 3) setBits(nullBitmap, runs[run + 1]!, runs[run + 2]!);
+  return { nullCount, nullBitmap };
+}
+
+function copyBooleans(sources: readonly Source[], length: number): Uint8Array {
+  const bits = new Uint8Array((length + 7) >> 3);
+  for (const { data, runs } of sources)
+    for (let run = 0; run < runs.length; run += 3)
+      copyBits(data.values, data.offset + runs[run]!, runs[run + 2]!, bits, runs[run + 1]!);
+  return bits;
+}
+
+/** The type stands for any typed array, which is of the same class as those of the sources. */
+function copyValues(copy: Uint8Array, sources: readonly Source[]): Uint8Array {
+  for (const { data, runs } of sources) {
+    const values: Uint8Array = data.values;
+    for (let run = 0; run < runs.length; run += 3) {
+      let from = runs[run]!;
+      let to = runs[run + 1]!;
+      const end = from + runs[run + 2]!;
+      if (end - from > LOOP_LENGTH_MAX) copy.set(values.subarray(from, end), to);
+      else while (from < end) copy[to++] = values[from++]!;
+    }
   }
-  return makeColumn({ type, length, nullCount: 0, data });
+  return copy;
 }
 
-/** `flatMap` would take several times as long as reading the values. */
-function concatValues(type: DataType, parts: readonly Data[]): Data {
-  const values: Value[] = [];
-  for (const part of parts) for (const value of valuesOf(part)) values.push(value);
-  return dataOf(type, values);
-}
-
-function concatBytes(type: DataType, parts: readonly Data[], length: number): Data {
-  const valueOffsets = new Int32Array(length + 1);
-  const pieces: Uint8Array[] = [];
-  let row = 0;
-  for (const { valueOffsets: offsets, values, length: count } of parts) {
-    const shift = valueOffsets[row]! - offsets[0]!;
-    for (let at = 1; at <= count; at++) valueOffsets[++row] = offsets[at]! + shift;
-    pieces.push(values.subarray(offsets[0], offsets[count]));
-  }
-  const { buffer, byteOffset, byteLength } = Buffer.concat(pieces);
-  return makeColumn({ type, length, nullCount: 0, data: new Uint8Array(buffer, byteOffset, byteLength), valueOffsets });
+/** Returns the offsets of the copy, and the runs and the number of the bytes or items that they refer to. */
+function copyOffsets(type: DataType, sources: readonly Source[], length: number) {
+  const ends = new Int32Array(length + 1);
+  let [row, count] = [0, 0];
+  const items = sources.map(({ data, runs }): Source => {
+    const offsets = data.valueOffsets;
+    const itemRuns: Runs = [];
+    for (let run = 0; run < runs.length; run += 3) {
+      const from = runs[run]!;
+      while (row < runs[run + 1]!) ends[++row] = count;
+      const start = Number(offsets[from]);
+      for (let at = 1; at <= runs[run + 2]!; at++) ends[++row] = count + Number(offsets[from + at]) - start;
+      addRun(itemRuns, start, count, ends[row]! - count);
+      count = ends[row]!;
+    }
+    return { data, runs: itemRuns };
+  });
+  ends.fill(count, row + 1);
+  return { valueOffsets: isLarge(type) ? BigInt64Array.from(ends, BigInt) : ends, items, count };
 }

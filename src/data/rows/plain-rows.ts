@@ -10,7 +10,7 @@ import { className, classOf, hidesContent } from '../../base/object-kinds.ts';
 import { pauseText } from '../../base/task-pause.ts';
 import { GROWING_KEYS, KeyGrowth } from '../text/key-growth.ts';
 import { momentCell, Spelled, type SpelledCell } from '../text/spelled-cell.ts';
-import { itemTypeOf, withItemType } from './typed-lists.ts';
+import { itemsOf, NumberList, type NumberListCell, packedList } from './typed-lists.ts';
 
 /** One row, such as `{ id: 7, name: 'Ada' }`, or a list of rows. */
 export type Rows = object | readonly object[];
@@ -24,6 +24,7 @@ export type Cell =
   | Date
   | Uint8Array
   | SpelledCell
+  | NumberListCell
   | readonly Cell[]
   | CopiedRow;
 export type CopiedRow = ReadonlyMap<string, Cell>;
@@ -63,9 +64,9 @@ export function isRow(value: unknown): value is object {
   return isObject && typeof (value as { readonly toJSON?: unknown }).toJSON !== 'function';
 }
 
-/** The checked copy of one value. @throws PolarisError BAD_DATA */
+/** The checked copy of one value, in which each list is an array. @throws PolarisError BAD_DATA */
 export function cellOf(value: unknown): Cell {
-  return new PlainRows({ value }).cells[0] ?? null;
+  return new PlainRows({ value }, false).cells[0] ?? null;
 }
 
 /** Each row as a Map. */
@@ -93,9 +94,11 @@ export class PlainRows implements PackedRows {
   readonly #path: string[] = [];
   /** Only the rows of a function have dates of an input, which keep their kind. */
   #areOfFunction = false;
+  readonly #packsNumbers: boolean;
 
   /** @throws PolarisError BAD_DATA, BATCH_TOO_LARGE */
-  constructor(given: Rows) {
+  constructor(given: Rows, packsNumbers = true) {
+    this.#packsNumbers = packsNumbers;
     for (const row of Array.isArray(given) ? given : [given]) {
       if (!isPlainRows(row)) throw notARow(row);
       if (isRow(row)) this.#addRow(row, null, []);
@@ -205,6 +208,8 @@ export class PlainRows implements PackedRows {
       return value;
     }
     if (depth >= SCHEMA_DEPTH_MAX) throw this.#refusal(`more than ${SCHEMA_DEPTH_MAX} levels of nesting, or a cycle`);
+    if (value instanceof NumberList)
+      return this.#packsNumbers ? this.#counted(value) : this.#copyObject(itemsOf(value), depth);
     const name = classOf(value);
     const { toJSON } = value as { readonly toJSON?: unknown };
     if (name === 'Date') {
@@ -220,8 +225,9 @@ export class PlainRows implements PackedRows {
     }
     const isView = ArrayBuffer.isView(value);
     if (Array.isArray(value) || (isView && name !== 'DataView' && toJSON === undefined)) {
-      const items = Array.from(value as Iterable<unknown>, (item) => this.#copy(item, depth + 1));
-      return withItemType(items, itemTypeOf(value));
+      const packed = this.#packsNumbers ? packedList(value as ArrayLike<unknown>) : null;
+      if (packed !== null) return this.#counted(packed);
+      return Array.from(value as Iterable<unknown>, (item) => this.#copy(item, depth + 1));
     }
     // As in JSON: URLs and decimals, and the rows and lists of apache-arrow.
     if (typeof toJSON === 'function' && !isView) return this.#copy(toJSON.call(value), depth + 1);
@@ -233,6 +239,11 @@ export class PlainRows implements PackedRows {
     const copy = new Map<string, Cell>();
     for (const key of Object.keys(value)) copy.set(key, this.#copyField(value, key, depth));
     return copy;
+  }
+
+  #counted(list: NumberList): NumberList {
+    this.#bytes += list.numbers.length * CELL_BYTES;
+    return list;
   }
 
   #copyField(value: object, key: string, depth: number): Cell {

@@ -10,6 +10,7 @@ import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
 import { batchOf, dataOf, nullColumn } from '../arrow/column-builder.ts';
 import { elementOf, kindOf, typeText } from '../arrow/column-type.ts';
 import { type StructValue, structOf, type Value, valuesOf } from '../arrow/column-values.ts';
+import { sameNumbers, withChildren, withItems } from '../arrow/retyped-columns.ts';
 import { INFERRED_KEY } from '../arrow/table-schema.ts';
 import { isJson } from '../text/json-parser.ts';
 import { floatCell, isSpelled, Spelled } from '../text/spelled-cell.ts';
@@ -18,6 +19,7 @@ import { exactValue } from './exact-values.ts';
 import { type Cell, CLEARED_COLUMN, type CopiedRow, type PackedRows } from './plain-rows.ts';
 import { kindOfField, leafField, markedItemType, RowShape } from './row-shape.ts';
 import { typedField } from './shown-fields.ts';
+import { isNumberList, itemsOf } from './typed-lists.ts';
 
 /** A null takes as many bytes as a number. */
 const NULL_BYTES = 8;
@@ -138,9 +140,27 @@ export function fitted({ schema, data, numRows }: RecordBatch, common: Schema): 
     if (own === undefined || column === undefined || (kindOfField(own) === 'none' && field.nullable))
       return nullColumn(field.type, numRows);
     if (!holds(field, own, isInferred(common) ? 'output' : 'result')) return exactNumbers(column, field);
-    return dataOf(field.type, valuesOf(column).map(loaderFor(own)).map(storerFor(field)));
+    return widened(column, own, field);
   });
   return batchOf(common, columns, numRows);
+}
+
+/** Only values that change their kind are decoded, such as numbers that become text. */
+function widened(column: Data, own: Field, field: Field): Data {
+  if (isStoredAlike(own, field)) return column;
+  const { type } = field;
+  const [from, to] = [kindOf(own.type), kindOf(type)];
+  if (from === 'list' && to === 'list')
+    return withItems(column, type, (items) => widened(items, elementOf(own.type), elementOf(type)));
+  if (from === 'struct' && to === 'struct') {
+    const stored: readonly Field[] = own.type.children;
+    const children = (type.children as Field[]).map((child) => {
+      const at = stored.findIndex(({ name }) => name === child.name);
+      return at < 0 ? nullColumn(child.type, column.length) : widened(column.children[at]!, stored[at]!, child);
+    });
+    return withChildren(column, type, children);
+  }
+  return sameNumbers(column, type) ?? dataOf(type, valuesOf(column).map(loaderFor(own)).map(storerFor(field)));
 }
 
 /** Whether each value of `own` is stored in the same way in `field`. */
@@ -224,7 +244,11 @@ export function storerFor(field: Field): (cell: Cell) => Value {
       return nullOr((cell) => BigInt(Number(cell)));
     case 'list': {
       const store = storerFor(elementOf(field.type));
-      return nullOr((cell) => (cell as readonly Cell[]).map(store));
+      const takesArrays = kindOf(elementOf(field.type).type) === 'float';
+      return nullOr((cell) => {
+        if (!isNumberList(cell)) return (cell as readonly Cell[]).map(store);
+        return takesArrays ? (cell.numbers as unknown as readonly number[]) : itemsOf(cell).map(store);
+      });
     }
     case 'struct': {
       const fields: readonly Field[] = field.type.children;
@@ -299,6 +323,7 @@ export function cellText(cell: Cell): string {
 
 /** Keys without a value are left out: a struct has them for the keys of all other rows. */
 export function jsonText(cell: Cell): string {
+  if (isNumberList(cell)) return jsonText(itemsOf(cell));
   if (Array.isArray(cell)) return `[${cell.map(jsonText).join(',')}]`;
   if (cell instanceof Map) {
     const present = [...(cell as CopiedRow)].filter(([, item]) => item !== null);

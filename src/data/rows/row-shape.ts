@@ -30,7 +30,7 @@ import { computedField, fieldOf, floatsField, jsonField } from '../text/as-writt
 import { isSpelled, type SpelledCell } from '../text/spelled-cell.ts';
 import { DECIMAL_DIGITS_MAX } from '../text/text-cells.ts';
 import { type Cell, type PackedRows, tooManyColumns } from './plain-rows.ts';
-import { asItemType, ITEM_TYPE, type ItemType, itemTypeOf } from './typed-lists.ts';
+import { asItemType, hasFloats, ITEM_TYPE, type ItemType, isNumberList, type NumberListCell } from './typed-lists.ts';
 
 /** A nested object with more keys is a dictionary of data. As columns, nearly all its cells would be null, so it is JSON text. */
 const NESTED_KEYS_MAX = 256;
@@ -101,15 +101,23 @@ export class RowShape {
     if (value === null) return;
     const kind = this.#widen(kindOfCell(value));
     if (kind === 'list') {
-      const element = this.#child(ELEMENT);
-      for (const item of value as readonly Cell[]) element.#add(item);
-      if ((value as readonly Cell[]).some((item) => item !== null)) element.#addItemType(itemTypeOf(value as object));
+      this.#child(ELEMENT).#addItems(value as readonly Cell[] | NumberListCell);
     } else if (kind === 'object') {
       for (const [name, item] of value as ReadonlyMap<string, Cell>) this.#child(name).#add(item);
       this.#bound();
     } else if (kind === 'decimal') {
       this.#scale = Math.max(this.#scale, (value as SpelledCell).text.split('.')[1]?.length ?? 0);
     }
+  }
+
+  #addItems(list: readonly Cell[] | NumberListCell): void {
+    if (isNumberList(list)) {
+      this.#widen(kindOfNumbers(list));
+      this.#addItemType(list.dtype === 'float64' ? null : list.dtype);
+      return;
+    }
+    for (const item of list) this.#add(item);
+    if (list.some((item) => item !== null)) this.#addItemType(null);
   }
 
   /** Takes in the rows of another output. @throws PolarisError BAD_SCHEMA, before further outputs are read in vain */
@@ -277,6 +285,18 @@ function kindOfCell(value: NonNullable<Cell>): Kind {
       if (isSpelled(value)) return value.kind === 'json' ? 'mixed' : value.kind;
       return value instanceof Uint8Array ? 'bytes' : 'list';
   }
+}
+
+/** The common kind of the items. */
+function kindOfNumbers(list: NumberListCell): Kind {
+  const { numbers, dtype } = list;
+  if (dtype !== null && !hasFloats(list)) return 'whole';
+  let at = 0;
+  while (at < numbers.length && !Number.isInteger(numbers[at])) at++;
+  if (at === numbers.length) return 'fraction';
+  if (dtype !== null) return 'float';
+  for (at = 0; at < numbers.length; at++) if (kindOfCell(numbers[at]!) !== 'whole') return 'number';
+  return 'whole';
 }
 
 /** Job code may write any file, so the metadata counts only with its type. Types that no plain value has become text. */

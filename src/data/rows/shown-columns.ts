@@ -3,11 +3,12 @@
  *
  * Invariant: only columns that row-shape.ts or replaced-column.ts has marked are changed, so any table may pass.
  */
-import { Bool, Field, Float64, type RecordBatch, Schema } from 'apache-arrow';
+import { Bool, type Data, Field, Float64, type RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { batchOf, dataOf } from '../arrow/column-builder.ts';
-import { elementOf, kindOf, typeText } from '../arrow/column-type.ts';
-import { type StructValue, structOf, type Value, valuesOf } from '../arrow/column-values.ts';
+import { kindOf, typeText } from '../arrow/column-type.ts';
+import { type Value, valuesOf } from '../arrow/column-values.ts';
+import { sameNumbers, withChildren, withItems } from '../arrow/retyped-columns.ts';
 import type { BatchSource } from '../arrow/sources.ts';
 import { hasTypedValues } from '../text/as-written.ts';
 import { exactValue } from './exact-values.ts';
@@ -79,26 +80,22 @@ function converted(batch: RecordBatch, shownField: (field: Field) => Field): Rec
   const { schema, data, numRows } = batch;
   const fields = schema.fields.map(shownField);
   if (fields.every((field, at) => field === schema.fields[at])) return batch;
-  const columns = schema.fields.map((stored, at) => {
-    const [field, column] = [fields[at]!, data.children[at]!];
-    return field === stored ? column : dataOf(field.type, valuesOf(column).map(converter(stored)));
-  });
+  const columns = schema.fields.map((stored, at) => convertedColumn(data.children[at]!, stored, fields[at]!));
   return batchOf(new Schema(fields, schema.metadata), columns, numRows);
 }
 
-function converter(stored: Field): (value: Value) => Value {
-  const typed = typedField(stored);
+/** @param typed is `typedField(stored)`, or `stored` for a column that stays as it is */
+function convertedColumn(column: Data, stored: Field, typed: Field): Data {
+  if (typed === stored) return column;
+  const { type } = typed;
+  const child = (data: Data, at: number) => convertedColumn(data, stored.type.children[at], type.children[at]);
+  if (kindOf(type) === 'list') return withItems(column, type, (items) => child(items, 0));
+  if (kindOf(type) === 'struct') return withChildren(column, type, column.children.map(child));
+  return sameNumbers(column, type) ?? dataOf(type, valuesOf(column).map(converter(stored, typed)));
+}
+
+function converter(stored: Field, typed: Field): (value: Value) => Value {
   const nullOr = (convert: (value: Value) => Value) => (value: Value) => (value === null ? null : convert(value));
-  if (typed === stored) return (value) => value;
-  if (kindOf(stored.type) === 'list') {
-    const item = converter(elementOf(stored.type));
-    return nullOr((value) => (value as readonly Value[]).map(item));
-  }
-  if (kindOf(stored.type) === 'struct') {
-    const fields: readonly Field[] = stored.type.children;
-    const [names, converters] = [fields.map(({ name }) => name), fields.map(converter)];
-    return nullOr((value) => structOf(names, (at) => converters[at]!((value as StructValue)[names[at]!]!)));
-  }
   if (kindOfField(stored) === 'mixed')
     return nullOr((text) => ((text as string).startsWith('"') ? cellText(mixedCell(text as string)) : text));
   const [load, exact] = [loaderFor(stored), exactValue(typed)];

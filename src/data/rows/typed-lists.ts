@@ -1,7 +1,9 @@
 /**
- * Lists that were arrays of numpy. Outputs store their items as any other numbers, and Parquet and Arrow get their type again.
+ * Lists of numbers that stay one buffer from `emit` to their column: arrays of numpy, typed arrays, and long plain lists.
+ *
+ * Outputs store their items as any other numbers. A mark gives those of numpy their type again in Parquet and Arrow.
  */
-import { floatCell } from '../text/spelled-cell.ts';
+import { floatCell, type Spelled } from '../text/spelled-cell.ts';
 
 export const TYPED_ARRAYS = {
   float32: Float32Array,
@@ -15,26 +17,69 @@ export const TYPED_ARRAYS = {
 } as const;
 
 export type ItemType = keyof typeof TYPED_ARRAYS;
+export type NumberArray = InstanceType<(typeof TYPED_ARRAYS)[ItemType]>;
 
-/** This is the name of a property of the list, which survives a spill to disk, and of a mark in the metadata of its items. */
+/** This is the name of the mark in the metadata of the items. */
 export const ITEM_TYPE = 'polaris.dtype';
 
-export function withItemType<List extends readonly unknown[]>(list: List, type: ItemType | null): List {
-  return type === null ? list : Object.assign(list, { [ITEM_TYPE]: type });
+/** Rows that were spilled to disk come back without their class, so readers use `isNumberList`. */
+export interface NumberListCell {
+  /** It is never empty, and never modified. */
+  readonly numbers: NumberArray;
+  /** This is null for the numbers of JavaScript, which has no whole floats. */
+  readonly dtype: ItemType | null;
+}
+
+export class NumberList implements NumberListCell {
+  readonly numbers: NumberArray;
+  readonly dtype: ItemType | null;
+
+  constructor(numbers: NumberArray, dtype: ItemType | null) {
+    this.numbers = numbers;
+    this.dtype = dtype;
+  }
+
+  toJSON(): number[] {
+    return Array.from(this.numbers);
+  }
+}
+
+export function isNumberList(cell: unknown): cell is NumberListCell {
+  return typeof cell === 'object' && cell !== null && 'numbers' in cell;
 }
 
 /** Returns the value that `emit` takes for these bytes of an array. @param keepsKinds false for a backfill, whose database has its own types */
 export function vectorOf(type: ItemType, bytes: Uint8Array, keepsKinds: boolean): unknown {
   // The copy is aligned.
   const numbers = new TYPED_ARRAYS[type](new Uint8Array(bytes).buffer);
-  const areFloats = keepsKinds && type.startsWith('float');
-  const items: unknown[] = [];
-  for (const number of numbers) items.push(areFloats ? floatCell(number) : number);
-  return withItemType(items, keepsKinds && type !== 'float64' ? type : null);
+  return keepsKinds && numbers.length > 0 ? new NumberList(numbers, type) : Array.from(numbers);
 }
 
-export function itemTypeOf(list: object): ItemType | null {
-  return ITEM_TYPE in list ? asItemType(list[ITEM_TYPE]) : null;
+/** A shorter list is copied faster than a buffer is allocated. */
+const PACKED_LENGTH_MIN = 32;
+
+/** Copies an array or a typed array. Returns null if it is short, or has anything but numbers. */
+export function packedList(items: ArrayLike<unknown>): NumberList | null {
+  if (items.length < PACKED_LENGTH_MIN || typeof items[0] !== 'number') return null;
+  if (ArrayBuffer.isView(items)) return new NumberList(new Float64Array(items as ArrayLike<number>), null);
+  const numbers = new Float64Array(items.length);
+  for (let at = 0; at < numbers.length; at++) {
+    const item = items[at];
+    if (typeof item !== 'number') return null;
+    numbers[at] = item;
+  }
+  return new NumberList(numbers, null);
+}
+
+/** Decodes the list into one cell for each number. */
+export function itemsOf(list: NumberListCell): (Spelled | number)[] {
+  const items = Array.from(list.numbers);
+  return hasFloats(list) ? items.map(floatCell) : items;
+}
+
+/** Whether a whole number of the list is a float such as `2.0`. */
+export function hasFloats({ dtype }: NumberListCell): boolean {
+  return dtype === 'float32' || dtype === 'float64';
 }
 
 export function asItemType(name: unknown): ItemType | null {

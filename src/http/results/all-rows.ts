@@ -11,7 +11,7 @@ import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
 import type { JobId, Point, Range } from '../../base/types.ts';
 import { batchBytes } from '../../data/arrow/batch-cutter.ts';
 import { batchOf, dataOf } from '../../data/arrow/column-builder.ts';
-import { reader, type Value } from '../../data/arrow/column-values.ts';
+import { type BatchRow, gatherRows } from '../../data/arrow/row-copies.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
 import { stdoutAsText } from '../../data/program-output.ts';
 import { withCleared } from '../../data/rows/row-batches.ts';
@@ -34,7 +34,8 @@ export interface ListedJob extends Range {
 
 /** A row of an output, with the points that it answers. */
 interface Answer extends Range {
-  readonly cells: readonly Value[];
+  /** This is null for a point without an answer. */
+  readonly source: BatchRow | null;
   readonly bytes: number;
 }
 
@@ -49,9 +50,8 @@ export async function* allRows(context: InputContext, job: ListedJob): BatchSour
   const read: typeof common = (part) => (job.isRaw ? stdoutAsText(common(part)) : common(part));
   async function* answersOf(part: OutputPart): Answers {
     for await (const { batch, points } of attributed(blobStore, part, pairing, read)) {
-      const [readers, bytes] = [batch.data.children.map((data) => reader(data)), batchBytes(batch) / batch.numRows];
-      for (const [row, { start, end }] of points.entries())
-        yield { start, end, bytes, cells: readers.map((cellAt) => cellAt(row)) };
+      const bytes = batchBytes(batch) / batch.numRows;
+      for (const [row, { start, end }] of points.entries()) yield { start, end, bytes, source: { batch, row } };
     }
   }
   const input = new JobInput(context, job.id);
@@ -111,7 +111,7 @@ async function* withGaps({ start, end, points, errorAt }: ListedJob, answers: An
   function* gapTo(limit: Point): Generator<Row> {
     for (let point = points.next(reached, limit); point < limit; point = points.next(point + 1, limit)) {
       const error = errorAt(point);
-      yield { start: point, end: point + 1, cells: [], bytes: error?.length ?? 0, error };
+      yield { start: point, end: point + 1, source: null, bytes: error?.length ?? 0, error };
     }
   }
   for await (const answer of answers) {
@@ -129,12 +129,17 @@ async function* batchesOf(schema: Schema, source: AsyncIterable<Row>) {
   const take = () => {
     const points = rows;
     [rows, bytes] = [[], 0];
-    const columns = schema.fields.map(({ type }, at) =>
-      dataOf(
-        type,
-        points.map(({ cells, error }) => (at === schema.fields.length - 1 ? error : (cells[at] ?? null))),
-      ),
+    const answers = gatherRows(
+      schema.fields.slice(0, -1),
+      points.map(({ source }) => source),
     );
+    const columns = [
+      ...answers,
+      dataOf(
+        new Utf8(),
+        points.map(({ error }) => error),
+      ),
+    ];
     return { batch: batchOf(schema, columns, points.length), points };
   };
   for await (const row of source) {

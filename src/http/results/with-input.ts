@@ -108,7 +108,7 @@ async function* paired(
   let sourceBytes = 0;
   let [inputRows, ownRows]: [number[], number[]] = [[], []];
   const take = async (from: InputBatch): Promise<RecordBatch> => {
-    const [given, returned] = [takeRows(from.batch, inputRows), takeRows(own, ownRows)];
+    const [given, returned] = [picked(from.batch, inputRows), picked(own, ownRows)];
     [inputRows, ownRows] = [[], []];
     return replaces === true ? merged(given, returned, partial) : sideBySide(given, returned);
   };
@@ -128,6 +128,11 @@ async function* paired(
     }
   }
   if (source !== null && ownRows.length > 0) yield take(source);
+}
+
+/** Most functions return one row for each point, so their batches need no copy. */
+function picked(batch: RecordBatch, rows: readonly number[]): RecordBatch {
+  return rows.length === batch.numRows && rows.every((row, at) => row === at) ? batch : takeRows(batch, rows);
 }
 
 /** Whether the last row is repeated so often that the copies may be too large: it may have all bytes of its batch. */

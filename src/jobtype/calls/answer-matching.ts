@@ -9,6 +9,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isRow } from '../../data/rows/plain-rows.ts';
+import { itemsOf, NumberList } from '../../data/rows/typed-lists.ts';
 import { type Json, type JsonObject, keysOf, propertyOf } from '../../data/text/json-parser.ts';
 import { follow, ITSELF } from '../../data/text/json-paths.ts';
 import { Spelled } from '../../data/text/spelled-cell.ts';
@@ -191,8 +192,9 @@ function matchByKey(rows: SentRows, answers: Answers, fields: MatchFields): read
 /** An answer that is a list of rows has the key that all of them have. */
 function valueAt(answer: unknown, path: string): unknown {
   if (path === ITSELF) return answer;
-  const { value, isWhole } = follow(answer as Json, path);
+  const { value, keys, isWhole } = follow(answer as Json, path);
   if (isWhole) return value;
+  if (value instanceof NumberList) return valueAt(itemsOf(value), path.slice([...keys, ''].join('.').length));
   if (!Array.isArray(answer)) return undefined;
   const values = answer.map((row) => (hasFields(row) ? valueAt(row, path) : undefined));
   return values.every((other) => keyOf(other) === keyOf(values[0])) ? values[0] : undefined;

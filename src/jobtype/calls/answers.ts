@@ -6,6 +6,7 @@
  */
 import { NonRetryableError } from '../../base/non-retryable.ts';
 import { isRow } from '../../data/rows/plain-rows.ts';
+import { itemsOf, NumberList } from '../../data/rows/typed-lists.ts';
 import { decodeValue } from '../code/map-values.ts';
 import { keyColumn, type Labels, type Match, matchAnswers, matchFields, type SentRows } from './answer-matching.ts';
 
@@ -63,7 +64,7 @@ export function answersOf(
   if (isByPlace && (returned === undefined || returned === null)) return [];
   const labelled = isRow(returned) && 'polaris.labels' in returned ? (returned as Labelled) : null;
   const list = labelled?.answers ?? returned ?? [];
-  const answers = isList(list) ? Array.from(list) : null;
+  const answers = list instanceof NumberList ? itemsOf(list) : isList(list) ? Array.from(list) : null;
   if (answers === null || (isByPlace && answers.length !== rows.count)) {
     const got = answers === null ? 'no list' : `a list of ${answers.length}`;
     const how =
