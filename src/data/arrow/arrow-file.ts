@@ -24,6 +24,7 @@ import { ArrowEncoder, joinSmall, parseRowCounts, ROW_COUNTS_KEY } from './arrow
 import { cutBatch, sliceRows } from './batch-cutter.ts';
 import { rowsOf } from './batch-parts.ts';
 import { emptyBatch } from './column-builder.ts';
+import { FILLED_KEY, parseFilled } from './filled-counts.ts';
 import { FlatBuffer } from './flatbuffer.ts';
 import { COMPRESSED_BATCH_BYTES_MAX, readLargeBatch } from './large-batches.ts';
 import { plainBatch } from './plain-columns.ts';
@@ -40,6 +41,8 @@ export interface ArrowFile {
   readonly rowsOfBatches: readonly number[];
   /** Of an output: which points emitted its rows, as unchecked text (row-origins.ts); null if it does not say. */
   readonly origins: string | null;
+  /** A large output of plain rows says how many cells of each column have a value. Other files have null. */
+  readonly filled: readonly number[] | null;
   /** Yields the rows `[from, to)`; all by default. */
   batches(from?: number, to?: number): BatchSource;
 }
@@ -90,13 +93,12 @@ export function writeArrowFile(batches: BatchSource, origins?: () => string | nu
   };
 }
 
-/** Row counts and origins in the metadata of an input schema belong to the file it came from. */
+const INDEX_KEYS = [ROW_COUNTS_KEY, ORIGINS_KEY, FILLED_KEY];
+
+/** Counts and origins in the metadata of an input schema belong to the file it came from. */
 function withoutIndexes(schema: Schema): Schema {
-  if (!schema.metadata.has(ROW_COUNTS_KEY) && !schema.metadata.has(ORIGINS_KEY)) return schema;
-  const metadata = new Map(schema.metadata);
-  metadata.delete(ROW_COUNTS_KEY);
-  metadata.delete(ORIGINS_KEY);
-  return new Schema(schema.fields, metadata);
+  if (!INDEX_KEYS.some((key) => schema.metadata.has(key))) return schema;
+  return new Schema(schema.fields, new Map([...schema.metadata].filter(([key]) => !INDEX_KEYS.includes(key))));
 }
 
 const MAGIC = 'ARROW1';
@@ -105,7 +107,7 @@ const TRAILER_BYTES = 4 + MAGIC.length;
 /** The magic bytes, padded to eight. */
 const START_BYTES = 8;
 /** The first read, at the end of the file. It contains the footer of all but very long files. */
-const FIRST_READ_BYTES = 64 * 1024;
+export const FIRST_READ_BYTES = 64 * 1024;
 const FOOTER = { schema: 1, dictionaries: 2, batches: 3 } as const;
 const BLOCK_BYTES = 24;
 
@@ -133,7 +135,7 @@ export async function readArrowFile(read: RangeRead, bytes: number): Promise<Arr
   const rowsOfBatches = parseRowCounts(index, blocks.length) ?? (await readRowCounts(read, blocks));
   const text = wire.schema.metadata.get(ORIGINS_KEY);
   const origins = text === undefined || text.length > ORIGINS_LENGTH_MAX ? null : text;
-  return new OpenFile({ read, reader, blocks, rowsOfBatches, origins });
+  return new OpenFile({ read, reader, blocks, rowsOfBatches, origins, filled: wire.schema.metadata.get(FILLED_KEY) });
 }
 
 interface Opened {
@@ -142,6 +144,7 @@ interface Opened {
   readonly blocks: readonly Block[];
   readonly rowsOfBatches: readonly number[];
   readonly origins: string | null;
+  readonly filled: string | undefined;
 }
 
 class OpenFile implements ArrowFile {
@@ -149,6 +152,7 @@ class OpenFile implements ArrowFile {
   readonly rows: number;
   readonly rowsOfBatches: readonly number[];
   readonly origins: string | null;
+  readonly filled: readonly number[] | null;
   readonly #opened: Opened;
   /** Index of the first row of each batch, followed by the total. */
   readonly #starts: Float64Array;
@@ -163,6 +167,7 @@ class OpenFile implements ArrowFile {
       this.#starts[at + 1] = this.#starts[at]! + rows;
     });
     this.rows = this.#starts.at(-1) ?? 0;
+    this.filled = parseFilled(opened.filled, this.rows, this.schema.fields.length);
   }
 
   async *batches(from = 0, to = this.rows): BatchSource {

@@ -14,9 +14,15 @@ import {
 } from 'apache-arrow';
 import { assert } from '../../base/assert.ts';
 import { ORIGINS_KEY } from '../../base/row-origins.ts';
+import { KIB } from '../../base/units.ts';
+import { encodeFilled, FILLED_KEY, filledCounts } from './filled-counts.ts';
+import { INFERRED_KEY } from './table-schema.ts';
 
 /** Metadata key for the number of rows of each batch in a file, which the format itself does not store. */
 export const ROW_COUNTS_KEY = 'polaris.rows';
+
+/** A smaller output is read at once, so its footer needs no FILLED_KEY. */
+const COUNTED_BYTES_MIN = 256 * KIB;
 
 class ChunkList extends AsyncByteQueue<Uint8Array> {
   #chunks: Uint8Array[] = [];
@@ -36,18 +42,28 @@ class ChunkList extends AsyncByteQueue<Uint8Array> {
 export interface EncoderPosition {
   readonly position: number;
   readonly batches: number;
+  readonly filled: readonly number[];
 }
 
-/** Adds ROW_COUNTS_KEY and ORIGINS_KEY to the schema in the footer. */
+/** Adds ROW_COUNTS_KEY, ORIGINS_KEY and FILLED_KEY to the schema in the footer. */
 class IndexedFileWriter extends RecordBatchFileWriter {
   rowCounts: number[] = [];
   origins: string | null = null;
+  /** This stays empty unless the file has plain rows. */
+  filled: readonly number[] = [];
 
-  position(): EncoderPosition {
-    return { position: this._position, batches: this.rowCounts.length };
+  count(batch: RecordBatch, { metadata }: Schema): void {
+    this.rowCounts.push(batch.numRows);
+    if (metadata.has(INFERRED_KEY))
+      this.filled = filledCounts(batch).map((count, at) => count + (this.filled[at] ?? 0));
   }
 
-  rewind({ position, batches }: EncoderPosition): void {
+  position(): EncoderPosition {
+    return { position: this._position, batches: this.rowCounts.length, filled: this.filled };
+  }
+
+  rewind({ position, batches, filled }: EncoderPosition): void {
+    this.filled = filled;
     this._position = position;
     this._recordBatchBlocks.length = batches;
     this.rowCounts.length = batches;
@@ -56,6 +72,10 @@ class IndexedFileWriter extends RecordBatchFileWriter {
   protected override _writeFooter(schema: Schema): this {
     const metadata = new Map(schema.metadata).set(ROW_COUNTS_KEY, encodeRowCounts(this.rowCounts));
     if (this.origins !== null) metadata.set(ORIGINS_KEY, this.origins);
+    if (this.filled.length > 0 && this._position > COUNTED_BYTES_MIN) {
+      const rows = this.rowCounts.reduce((sum, count) => sum + count, 0);
+      metadata.set(FILLED_KEY, encodeFilled(rows, this.filled));
+    }
     return super._writeFooter(new Schema(schema.fields, metadata));
   }
 }
@@ -86,7 +106,7 @@ export class ArrowEncoder {
 
   /** The batch must have the columns of the schema. Metadata and names of list elements may differ. */
   batch(batch: RecordBatch): Uint8Array[] {
-    if (this.#writer instanceof IndexedFileWriter) this.#writer.rowCounts.push(batch.numRows);
+    if (this.#writer instanceof IndexedFileWriter) this.#writer.count(batch, this.#schema);
     // For a different schema object apache-arrow would end this stream and begin another.
     this.#writer.write(batch.schema === this.#schema ? batch : new RecordBatch(this.#schema, batch.data));
     return this.#chunks.take();

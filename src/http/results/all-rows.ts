@@ -18,6 +18,7 @@ import { withCleared } from '../../data/rows/row-batches.ts';
 import type { JobPoints } from '../../state/model/selection.ts';
 import { commonReader } from '../datasets/table-bytes.ts';
 import { type InputContext, JobInput } from './job-input.ts';
+import { outputOpener } from './output-opener.ts';
 import type { Pairing } from './result-shape.ts';
 import type { OutputPart } from './result-state.ts';
 import { attributed, partialColumns, withInput } from './with-input.ts';
@@ -44,7 +45,7 @@ type Answers = AsyncGenerator<Answer, void>;
 
 /** @throws PolarisError BAD_REQUEST, BLOB_MISSING, ROWS_DROPPED */
 export async function* allRows(context: InputContext, job: ListedJob): BatchSource {
-  const { blobStore } = context.data;
+  const blobStore = outputOpener(context.data.blobStore);
   const { parts, pairing } = job;
   const common = await commonReader(blobStore, parts, pairing.replaces === true ? withCleared : undefined);
   const read: typeof common = (part) => (job.isRaw ? stdoutAsText(common(part)) : common(part));

@@ -6,17 +6,18 @@
  *
  * Invariant: one batch is in memory.
  */
-import type { Data, RecordBatch } from 'apache-arrow';
+import type { Data, RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { pointsWithRows } from '../../base/row-origins.ts';
 import type { JobId } from '../../base/types.ts';
-import { kindOf } from '../../data/arrow/column-type.ts';
 import { reader } from '../../data/arrow/column-values.ts';
+import { filledCounts } from '../../data/arrow/filled-counts.ts';
 import { CLEARED_COLUMN } from '../../data/rows/plain-rows.ts';
 import type { AnswersJson } from '../../protocol/api/jobs.ts';
 import { openFile, readPart } from '../datasets/table-bytes.ts';
 import type { AnswerShape } from './answer-shape.ts';
 import { type InputContext, JobInput } from './job-input.ts';
+import { outputOpener } from './output-opener.ts';
 import type { OutputPart } from './result-state.ts';
 
 export interface CountedJob {
@@ -29,14 +30,22 @@ export interface CountedJob {
 
 /** @throws PolarisError BLOB_MISSING; the reason of the signal */
 export async function countAnswers(context: InputContext, job: CountedJob, signal: AbortSignal): Promise<AnswersJson> {
-  const { blobStore } = context.data;
+  const blobStore = outputOpener(context.data.blobStore);
   const { shape, done, parts } = job;
   const tally = new Tally();
   for (const part of parts) {
-    if (shape.kind === 'rows') tally.points += pointsWithRows((await openFile(blobStore, part)).origins, part);
+    signal.throwIfAborted();
+    if (shape.kind === 'rows') {
+      const { origins, schema, rows, filled } = await openFile(blobStore, part);
+      tally.points += pointsWithRows(origins, part);
+      if (filled !== null) {
+        tally.addRows(schema, rows, filled);
+        continue;
+      }
+    }
     for await (const batch of readPart(blobStore, part)) {
       signal.throwIfAborted();
-      if (shape.kind === 'rows') tally.addRows(batch);
+      if (shape.kind === 'rows') tally.addRows(batch.schema, batch.numRows, filledCounts(batch));
       else if (shape.kind === 'bytes') tally.addBytes(batch);
       else tally.addFields(batch, shape);
     }
@@ -60,10 +69,9 @@ class Tally {
   readonly filled = new Map<string, number>();
   #lastPoint: unknown = null;
 
-  addRows({ schema, data, numRows }: RecordBatch): void {
-    this.answers += numRows;
-    for (const [at, { name }] of schema.fields.entries())
-      if (name !== CLEARED_COLUMN) this.#fill(name, filledCount(data.children[at]!));
+  addRows({ fields }: Schema, rows: number, filled: readonly number[]): void {
+    this.answers += rows;
+    for (const [at, { name }] of fields.entries()) if (name !== CLEARED_COLUMN) this.#fill(name, filled[at]!);
   }
 
   addBytes(batch: RecordBatch): void {
@@ -100,15 +108,6 @@ function columnOf({ schema, data }: RecordBatch, name: string): Data | undefined
 /** CSV shows an empty text like a null, so both are empty. */
 function isFilled(data: Data | undefined, row: number): boolean {
   return data?.getValid(row) === true && data.valueOffsets[row] !== data.valueOffsets[row + 1];
-}
-
-function filledCount(data: Data): number {
-  if (kindOf(data.type) !== 'utf8') return data.length - data.nullCount;
-  // The builder of these columns gives a null no bytes, so the offsets suffice.
-  const { valueOffsets: offsets, length } = data;
-  let count = 0;
-  for (let row = 0; row < length; row++) if (offsets[row] !== offsets[row + 1]) count++;
-  return count;
 }
 
 /** A stream may have dropped the rows, and then no column is known. */

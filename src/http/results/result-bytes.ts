@@ -4,12 +4,9 @@
  * Loaded on demand, because it needs Arrow.
  */
 import type { RecordBatch } from 'apache-arrow';
-import { LRUCache } from 'lru-cache';
 import { PolarisError } from '../../base/errors.ts';
-import type { BlobHash } from '../../base/handle.ts';
 import { emptyBatch } from '../../data/arrow/column-builder.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
-import type { OpenBlob } from '../../data/blobs/replicated-blob-store.ts';
 import { pairedFor } from '../../data/paired-text.ts';
 import { stdoutBytes } from '../../data/program-output.ts';
 import { withCleared } from '../../data/rows/row-batches.ts';
@@ -18,12 +15,10 @@ import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { type BlobOpener, commonReader, type GivenOut, giveOut, readPart, writerFor } from '../datasets/table-bytes.ts';
 import { allRows, type ListedJob } from './all-rows.ts';
 import { JobInput } from './job-input.ts';
+import { outputOpener } from './output-opener.ts';
 import type { Pairing, ResultShape } from './result-shape.ts';
 import { firstParts, type OutputPart } from './result-state.ts';
 import { attributed, attributedTogether, hasSinglePoints, partialColumns, withInput } from './with-input.ts';
-
-/** A response keeps so many outputs open, which hold 4 MiB at most. A page of a running job has fewer. */
-const OPEN_OUTPUTS = 16;
 
 export interface ResultParts {
   readonly first: OutputPart;
@@ -50,7 +45,7 @@ export function giveResult(
   if (pairing === null) return giveOut(context.data, { first, rest, known, beats }, accept);
   const { name, contentType, write } = writerFor(accept, beats);
   const open = async (): Promise<ByteSource> => {
-    const blobStore = openingOnce(context.data.blobStore);
+    const blobStore = outputOpener(context.data.blobStore);
     await checkPoints(blobStore, beats ? [first] : firstParts([first, ...rest]), pairing);
     const rows = await begun(pairedBatches(context, { id: shape.id, pairing, blobStore }, parts));
     return write(pairedFor(name, shape.isRaw, rows));
@@ -102,18 +97,6 @@ async function* pairedBatches(
   } finally {
     await input.close();
   }
-}
-
-/** Each output is read for its columns, its points and its rows. An open small blob keeps its verified content for all three. */
-function openingOnce(blobStore: BlobOpener): BlobOpener {
-  const opened = new LRUCache<BlobHash, OpenBlob>({ max: OPEN_OUTPUTS });
-  return {
-    async open(hash, bytes) {
-      const blob = opened.get(hash) ?? (await blobStore.open(hash, bytes));
-      opened.set(hash, blob);
-      return blob;
-    },
-  };
 }
 
 async function* batchesOf({ first, rest }: ResultParts, read: (part: OutputPart) => BatchSource): BatchSource {

@@ -1,0 +1,53 @@
+/**
+ * Opens the outputs of a result. Each is read for its columns, its points, its rows and its counts, and each of these reads begins
+ * with the footer, for which the store would verify a whole piece again.
+ *
+ * A hash names its content, so what is kept here never becomes stale.
+ */
+import { LRUCache } from 'lru-cache';
+import type { BlobHash } from '../../base/handle.ts';
+import { MIB } from '../../base/units.ts';
+import { FIRST_READ_BYTES } from '../../data/arrow/arrow-file.ts';
+import { bytesOf } from '../../data/arrow/sources.ts';
+import type { OpenBlob } from '../../data/blobs/replicated-blob-store.ts';
+import { SMALL_BLOB_BYTES_MAX } from '../../data/blobs/small/small-blob-store.ts';
+import type { BlobOpener } from '../datasets/table-bytes.ts';
+
+/** A response keeps so many outputs open, which hold 4 MiB at most. A page of a running job has fewer. */
+const OPEN_OUTPUTS = 16;
+/** A store keeps the ends of so many outputs, which are those of about 2 GiB of rows. */
+const KEPT_ENDS = (16 * MIB) / FIRST_READ_BYTES;
+
+type Ends = LRUCache<BlobHash, Uint8Array>;
+const endsByStore = new WeakMap<BlobOpener, Ends>();
+
+/** Returns the opener for one response. */
+export function outputOpener(blobStore: BlobOpener): BlobOpener {
+  const ends = endsByStore.get(blobStore) ?? new LRUCache({ max: KEPT_ENDS });
+  endsByStore.set(blobStore, ends);
+  const opened = new LRUCache<BlobHash, OpenBlob>({ max: OPEN_OUTPUTS });
+  return {
+    async open(hash, bytes) {
+      const blob = opened.get(hash) ?? keepingEnd(await blobStore.open(hash, bytes), hash, ends);
+      opened.set(hash, blob);
+      return blob;
+    },
+  };
+}
+
+function keepingEnd(blob: OpenBlob, hash: BlobHash, ends: Ends): OpenBlob {
+  const { bytes } = blob;
+  // An open small blob keeps its whole content.
+  if (bytes <= SMALL_BLOB_BYTES_MAX) return blob;
+  const start = bytes - FIRST_READ_BYTES;
+  return {
+    bytes,
+    async *read(range, lends) {
+      if (range?.start !== start || range.end !== bytes) return yield* blob.read(range, lends);
+      // The copy does not keep the rest of its piece in memory.
+      const end = ends.get(hash) ?? new Uint8Array(await bytesOf(blob.read(range)));
+      ends.set(hash, end);
+      yield end;
+    },
+  };
+}
