@@ -11,7 +11,7 @@ import { batchOf, makeColumn } from './column-builder.ts';
 import { elementOf, isLarge, kindOf } from './column-type.ts';
 
 /** Below this length a loop is faster than a view and a call. */
-const LOOP_LENGTH_MAX = 48;
+const LOOP_BYTES_MAX = 48;
 
 /**
  * Each run of consecutive rows has three numbers: its first row in the source, its first row in the copy, and its length. Runs ascend
@@ -157,13 +157,14 @@ function copyBooleans(sources: readonly Source[], length: number): Uint8Array {
 
 /** The type stands for any typed array, which is of the same class as those of the sources. */
 function copyValues(copy: Uint8Array, sources: readonly Source[]): Uint8Array {
+  const loopLengthMax = LOOP_BYTES_MAX / copy.BYTES_PER_ELEMENT;
   for (const { data, runs } of sources) {
     const values: Uint8Array = data.values;
     for (let run = 0; run < runs.length; run += 3) {
       let from = runs[run]!;
       let to = runs[run + 1]!;
       const end = from + runs[run + 2]!;
-      if (end - from > LOOP_LENGTH_MAX) copy.set(values.subarray(from, end), to);
+      if (end - from > loopLengthMax) copy.set(values.subarray(from, end), to);
       else while (from < end) copy[to++] = values[from++]!;
     }
   }
