@@ -219,8 +219,8 @@ function effectOf(facts: Facts, job: PreviousJob, { kind }: Change): Effect {
     case 'mixed-versions':
       return isDisposable && facts.reuse ? 'start-over' : 'keep';
     case 'shell':
-    case 'objects':
     case 'emptied-files':
+    case 'objects':
       return 'refuse';
     default:
       return unreachable(kind);

@@ -23,7 +23,7 @@ type Case = readonly [
 
 /** Each pairing as the place of its job in the run, and its changes. */
 function paired(pair: typeof pairUnnamed, [, call, run]: Case): string[] {
-  const recorded = run.map((fields, order) => ({ ...CALL, isUsed: false, mutated: [], order, ...fields }));
+  const recorded = run.map((fields, order) => ({ ...CALL, isUsed: false, mutated: [], files: {}, order, ...fields }));
   return pair({ ...CALL, ...call }, recorded).map(({ recorded, changes }) =>
     [recorded.order, ...changes.map(({ kind, names }) => names ?? kind)].join(' '),
   );
