@@ -25,6 +25,8 @@ export interface FunctionMetadata {
   readonly map?: boolean;
   /** The client of `map` sends and reads arrays of numpy. Older clients expect lists. */
   readonly arrays?: boolean;
+  /** Long values of `map` are raw bytes in the column `buffers`: those of the answers, or also those of the items. */
+  readonly binary?: 'answers' | 'all';
   /** The dtypes of the DataFrame that `map` was given. Each holds from the column with its number on. `index` and `series` have names too. */
   readonly dtypes?: Readonly<Record<string, string>>;
 }

@@ -2,7 +2,7 @@
  * Items and answers of `map` as JSON text. A table would change them: it fills missing fields, and turns a list into rows.
  *
  * What JSON lacks is an object with one key, its tag: `{"$bytes": "AQI="}`. The Python client has the same tags. Objects of the
- * user's classes become their JSON.
+ * user's classes become their JSON. Python may put long values into the column `buffers`, and refer to them (polarisd/_buffers.py).
  */
 import { className, isRecord } from '../../base/object-kinds.ts';
 
@@ -11,8 +11,25 @@ export function encodeValue(value: unknown): string {
   return JSON.stringify(encoded(value, []));
 }
 
-export function decodeValue(text: string): unknown {
-  return text.includes('{"$') ? decoded(JSON.parse(text)) : JSON.parse(text);
+/** A value whose long parts are raw bytes. */
+export interface Packed {
+  readonly text: string;
+  readonly buffers: Uint8Array | null;
+}
+
+export function decodeValue(value: string | Packed): unknown {
+  const { text, buffers } = typeof value === 'string' ? { text: value, buffers: null } : value;
+  return text.includes('{"$') ? decoded(JSON.parse(text), buffers) : JSON.parse(text);
+}
+
+/** Reads the content of the tag `$bytes`, which is base64 or a reference such as `{"text": [0, 5]}`. @throws RangeError */
+export function referenced(content: unknown, buffers: Uint8Array | null): { kind: string; bytes: Buffer } {
+  if (typeof content === 'string') return { kind: 'bytes', bytes: Buffer.from(content, 'base64') };
+  const [kind, [start, end]] = Object.entries(content as Record<string, [number, number]>)[0]!;
+  if (buffers === null || !(0 <= start && start <= end && end <= buffers.length)) {
+    throw new RangeError(`a value refers to the bytes ${start} to ${end} of ${buffers?.length ?? 0}`);
+  }
+  return { kind, bytes: Buffer.from(buffers.buffer, buffers.byteOffset + start, end - start) };
 }
 
 function encoded(value: unknown, parents: readonly object[]): unknown {
@@ -48,12 +65,19 @@ function tagOf(entries: readonly (readonly [string, unknown])[]): string | null 
   return entries.length === 1 && key.startsWith('$') ? key : null;
 }
 
-function decoded(json: unknown): unknown {
+function decoded(json: unknown, buffers: Uint8Array | null): unknown {
   if (typeof json !== 'object' || json === null) return json;
-  if (Array.isArray(json)) return json.map(decoded);
-  const entries = Object.entries(json).map(([key, item]) => [key, decoded(item)] as const);
+  if (Array.isArray(json)) return json.map((item) => decoded(item, buffers));
+  const entries = Object.entries(json).map(([key, item]) => [key, decoded(item, buffers)] as const);
   const tag = tagOf(entries);
+  if (tag === '$bytes') return rawValue(referenced(entries[0]?.[1], buffers));
   return tag === null ? Object.fromEntries(entries) : untagged(tag, entries[0]?.[1]);
+}
+
+function rawValue({ kind, bytes }: ReturnType<typeof referenced>): unknown {
+  if (kind === 'text') return bytes.toString();
+  // The copy is aligned.
+  return kind === 'float64' ? Array.from(new Float64Array(new Uint8Array(bytes).buffer)) : bytes;
 }
 
 function untagged(tag: string, content: unknown): unknown {
@@ -70,8 +94,6 @@ function untagged(tag: string, content: unknown): unknown {
       return /[+-]\d\d:\d\d$/.test(text) ? new Date(text) : text;
     case '$timestamp':
       return untagged('$datetime', (content as readonly unknown[])[0]);
-    case '$bytes':
-      return Buffer.from(text, 'base64');
     case '$set':
     case '$frozenset':
       return new Set(content as unknown[]);

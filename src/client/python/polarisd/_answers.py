@@ -5,13 +5,15 @@ Invariants: the nth value is the answer or the failure of the nth row; an iterat
 
 from __future__ import annotations
 
+import base64
 import json
 import re
 import time
 from contextlib import suppress
 from typing import Any, Iterator, Mapping, Sequence
 
-from ._item_arrow import read_answers
+from ._item_arrow import Row, read_answers
+from ._item_text import decode, unpack
 from .errors import PolarisError, RowFailed
 from .tables import ARROW, LINES
 from .tagged import from_json
@@ -40,15 +42,15 @@ def pages(nodes: Nodes, id: str, items: Sequence[str], return_exceptions: bool, 
             yield [failure]
             continue
         query = {"from": index or None, "rest": is_stuck or stuck > 0 or None}
-        texts: list[bytes] = []
+        rows: list[Row] = []
         is_stuck = False
         # A page passes over failed points, and may begin with rows that are known.
-        for point, text in _page(nodes, id, query):
-            if point == index:
+        for row in _page(nodes, id, query):
+            if row[0] == index:
                 index += 1
-                texts.append(text)
-        yield from_json(f"[{b','.join(texts).decode()}]")
-        if texts:
+                rows.append(row)
+        yield _values(rows)
+        if rows:
             stuck = 0
             continue
         job = nodes.call("GET", f"/v1/jobs/{id}", patient=True).json()
@@ -68,12 +70,22 @@ def pages(nodes: Nodes, id: str, items: Sequence[str], return_exceptions: bool, 
         time.sleep(LOOK_SECONDS)
 
 
-def _page(nodes: Nodes, id: str, query: Mapping[str, Any]) -> list[tuple[int, bytes]]:
+def _values(rows: Sequence[Row]) -> list[Any]:
+    """Texts without buffers are decoded in one call, which is several times faster for short ones."""
+    _, texts, buffers = zip(*rows) if rows else ((), (), ())
+    if any(buffers):
+        return list(map(decode, map(bytes.decode, texts), buffers))
+    return list(from_json(f"[{b','.join(texts).decode()}]"))
+
+
+def _page(nodes: Nodes, id: str, query: Mapping[str, Any]) -> list[Row]:
     def fetch(kind: str) -> bytes:
         return nodes.call("GET", f"/v1/jobs/{id}/result/page", query=query, headers={"Accept": kind}, timeout=SILENCE_SECONDS, long=True, patient=True).body
 
     rows = read_answers(fetch(ARROW))
-    return [(row["point"], row["answer"].encode()) for row in map(json.loads, fetch(LINES).splitlines())] if rows is None else rows
+    if rows is not None:
+        return rows
+    return [(row["point"], row["answer"].encode(), base64.b64decode(row.get("buffers") or "")) for row in map(json.loads, fetch(LINES).splitlines())]
 
 
 def is_stalled(job: Mapping[str, Any]) -> bool:
@@ -110,7 +122,7 @@ class _Failures:
             # The error is worth having without its traceback, as for a token that may not read logs.
             with suppress(PolarisError):
                 self._traces = self._read_traces()
-        return RowFailed(self._id, index, from_json(self._items[index]), error, "\n".join(self._traces.get(index, ())))
+        return RowFailed(self._id, index, unpack(self._items[index]), error, "\n".join(self._traces.get(index, ())))
 
     def _read_traces(self) -> dict[int, list[str]]:
         """A job host logs each traceback behind the points of its call. That of the last attempt counts."""

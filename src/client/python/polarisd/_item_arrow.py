@@ -8,44 +8,78 @@ from __future__ import annotations
 import base64
 import struct
 from itertools import accumulate
-from typing import Iterator, Sequence
+from typing import Any, Iterator, Optional, Sequence, Tuple
 
+from ._buffers import Bytes
+from ._item_text import Packed
 from .tables import column_types
 
-BATCH_ROWS, BATCH_BYTES = 8192, 1 << 20
-"""A task reads whole batches, so a larger one is halved."""
+BATCH_ROWS, BATCH_BYTES, PACKED_BATCH_BYTES = 8192, 1 << 20, 4 << 20
+"""A task reads whole batches, so a larger one is halved. But a series of calls ends with its batch, which must have several long rows."""
 _SCHEMA = base64.b64decode(
     "/////3AAAAAQAAAAAAAKAAwABgAFAAgACgAAAAABBAAMAAAACAAIAAAABAAIAAAABAAAAAEAAAAUAAAAEAAUAAgABgAHAAwAAAAQ"
     "ABAAAAAAAAEFEAAAABwAAAAEAAAAAAAAAAQAAABpdGVtAAAAAAQABAAEAAAA"
 )
 """This is `pyarrow.schema([("item", pyarrow.utf8())]).serialize()`."""
-_INT, _UTF8, _RECORD_BATCH, _VERSION_5 = 2, 5, 3, 4
+_PACKED_SCHEMA = base64.b64decode(
+    "/////6AAAAAQAAAAAAAKAAwABgAFAAgACgAAAAABBAAMAAAACAAIAAAABAAIAAAABAAAAAIAAABAAAAABAAAANj///8AAAEEEAAA"
+    "ABgAAAAEAAAAAAAAAAcAAABidWZmZXJzAMj///8QABQACAAGAAcADAAAABAAEAAAAAAAAQUQAAAAHAAAAAQAAAAAAAAABAAAAGl0"
+    "ZW0AAAAABAAEAAQAAAAAAAAA"
+)
+"""This is the same with the further field `("buffers", pyarrow.binary())`."""
+_INT, _BINARY, _UTF8, _RECORD_BATCH, _VERSION_5 = 2, 4, 5, 3, 4
+_ANSWER_COLUMNS = [("point", _INT), ("answer", _UTF8)]
+Row = Tuple[int, bytes, Optional[Bytes]]
+"""A point, the text of its answer, and its buffers."""
 
 
-def write_items(items: Sequence[str]) -> bytes:
-    """@param items in ASCII"""
-    batches = (part for at in range(0, len(items), BATCH_ROWS) for part in _batches(items[at : at + BATCH_ROWS]))
-    return b"".join([_SCHEMA, *batches, struct.pack("<ii", -1, 0)])
+def write_items(items: Sequence[str], has_buffers: bool) -> Iterator[bytes]:
+    """Yields the stream in pieces. @param items in ASCII, and without `has_buffers` none is `Packed`"""
+    yield _PACKED_SCHEMA if has_buffers else _SCHEMA
+    for at in range(0, len(items), BATCH_ROWS):
+        yield from _batches(items[at : at + BATCH_ROWS], has_buffers)
+    yield struct.pack("<ii", -1, 0)
 
 
-def _batches(items: Sequence[str]) -> Iterator[bytes]:
-    count, ends = len(items), list(accumulate(map(len, items)))
-    if count > 1 and ends[-1] > BATCH_BYTES:
-        yield from _batches(items[: count // 2])
-        yield from _batches(items[count // 2 :])
+def total_bytes(items: Sequence[str]) -> int:
+    return sum(map(len, items)) + 8 * len(items) + sum(item.buffers.size for item in items if type(item) is Packed)
+
+
+def _batches(items: Sequence[str], has_buffers: bool) -> Iterator[bytes]:
+    count, ends = len(items), [list(accumulate(map(len, items)))]
+    if has_buffers:
+        ends.append(list(accumulate(item.buffers.size if type(item) is Packed else 0 for item in items)))
+    if count > 1 and sum(column[-1] for column in ends) > (PACKED_BATCH_BYTES if has_buffers else BATCH_BYTES):
+        yield from _batches(items[: count // 2], has_buffers)
+        yield from _batches(items[count // 2 :], has_buffers)
         return
-    offsets, texts = (part + bytes(-len(part) % 8) for part in (struct.pack(f"<{count + 1}i", 0, *ends), "".join(items).encode("ascii")))
-    # Each table follows its vtable. The two vectors have the one column, and its validity, offsets and texts.
-    message = struct.pack("<I 6H iIqhBx", 16, *(12, 20, 16, 18, 4, 8), 12, 28, len(offsets) + len(texts), _VERSION_5, _RECORD_BATCH)
-    batch = struct.pack("<5H2x iIqI", *(10, 20, 8, 4, 16), 12, 16, count, 28)
-    vectors = struct.pack("<I2q 4xI6q", 1, count, 0, 3, *(0, 0), *(0, 4 * (count + 1)), *(len(offsets), ends[-1]))
+    contents = [["".join(items).encode("ascii")], [part for item in items if type(item) is Packed for part in item.buffers.parts] if has_buffers else []]
+    # Each column has its validity, which is empty, its offsets and its content.
+    parts: list[bytes] = []
+    places: list[int] = []
+    size = 0
+    for column, content in zip(ends, contents):
+        for buffer in [], [struct.pack(f"<{count + 1}i", 0, *column)], content:
+            length = sum(map(len, buffer))
+            parts += [*buffer, bytes(-length % 8)]
+            places += [size, length]
+            size += length + -length % 8
+    # Each table follows its vtable. The two vectors have the columns and their buffers.
+    columns = len(ends)
+    message = struct.pack("<I 6H iIqhBx", 16, *(12, 20, 16, 18, 4, 8), 12, 28, size, _VERSION_5, _RECORD_BATCH)
+    batch = struct.pack("<5H2x iIqI", *(10, 20, 8, 4, 16), 12, 16, count, 12 + 16 * columns)
+    vectors = struct.pack(f"<I{2 * columns}q 4xI{6 * columns}q", columns, *(count, 0) * columns, 3 * columns, *places)
     head = message + batch + vectors
-    yield from (struct.pack("<ii", -1, len(head)), head, offsets, texts)
+    parts.insert(0, struct.pack("<ii", -1, len(head)) + head)
+    # One long row is not copied, and many short ones are not written one by one.
+    yield from filter(None, parts) if size > PACKED_BATCH_BYTES else [b"".join(parts)]
 
 
-def read_answers(data: bytes) -> list[tuple[int, bytes]] | None:
-    """Returns the points with their answers, or None unless the stream has just these two columns, uncompressed and without nulls."""
-    if data and [(name, column.kind) for name, column in column_types(data).items()] != [("point", _INT), ("answer", _UTF8)]:
+def read_answers(data: bytes) -> list[Row] | None:
+    """Returns None unless the stream has just the columns of a `Row`, uncompressed and with nulls only in `buffers`."""
+    columns = [(name, column.kind) for name, column in column_types(data).items()] if data else _ANSWER_COLUMNS
+    has_buffers = columns == [*_ANSWER_COLUMNS, ("buffers", _BINARY)]
+    if columns != _ANSWER_COLUMNS and not has_buffers:
         return None
 
     def number(form: str, at: int) -> int:
@@ -59,7 +93,13 @@ def read_answers(data: bytes) -> list[tuple[int, bytes]] | None:
     def target(at: int) -> int:
         return at + number("I", at)
 
-    rows: list[tuple[int, bytes]] = []
+    def cells(source: Any, body: int, count: int, place: int) -> list[Any]:
+        """@param place of the three buffers of a column in their vector"""
+        _, _, offsets, _, content, _ = struct.unpack_from("<6q", data, place)
+        ends, first = struct.unpack_from(f"<{count + 1}i", data, body + offsets), body + content
+        return [source[first + start : first + end] for start, end in zip(ends, ends[1:])]
+
+    rows: list[Row] = []
     at = 0
     while at < len(data) and (size := number("i", at + 4)) > 0:
         message, body = target(at + 8), at + 8 + size
@@ -67,13 +107,15 @@ def read_answers(data: bytes) -> list[tuple[int, bytes]] | None:
         if number("B", field(message, 1)) != _RECORD_BATCH:
             continue
         batch = target(field(message, 2))
-        count, point_nulls, _, answer_nulls = struct.unpack_from("<4q", data, target(field(batch, 1)) + 4)
+        nodes = target(field(batch, 1)) + 4
+        count, point_nulls, _, answer_nulls = struct.unpack_from("<4q", data, nodes)
         buffers = target(field(batch, 2))
-        if field(batch, 3) or point_nulls or answer_nulls or number("I", buffers) != 5:
+        if field(batch, 3) or point_nulls or answer_nulls or number("I", buffers) != 3 * len(columns) - 1:
             return None
-        _, _, points, points_size, _, _, offsets, _, texts, _ = struct.unpack_from("<10q", data, buffers + 4)
+        _, _, points, points_size = struct.unpack_from("<4q", data, buffers + 4)
         if points_size < 8 * count or count == 0:
             return None
-        ends, content = struct.unpack_from(f"<{count + 1}i", data, body + offsets), data[body + texts : at]
-        rows += zip(struct.unpack_from(f"<{count}q", data, body + points), [content[start:end] for start, end in zip(ends, ends[1:])])
+        is_packed = has_buffers and number("q", nodes + 40) < count
+        packed = cells(memoryview(data), body, count, buffers + 84) if is_packed else [None] * count
+        rows += zip(struct.unpack_from(f"<{count}q", data, body + points), cells(data, body, count, buffers + 36), packed)
     return rows

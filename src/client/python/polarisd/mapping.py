@@ -1,7 +1,7 @@
 """`map`: a function over a list of values, as a job whose answers are yielded in order.
 
 A table would change values: it fills missing keys, and makes rows of a list. So each value travels as one text of tagged JSON,
-in the column `item`, and comes back in `answer`.
+in the column `item`, and comes back in `answer`. The long parts of either may be raw bytes in the column `buffers` (_item_text.py).
 
 Invariants: the nth answer is that of the nth value; an iteration that ends without an error has yielded all. The package _rerun finds
 or submits the job.
@@ -12,7 +12,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Callable, Iterable, Iterator, Mapping, Sequence
 
 from . import _answers
-from ._item_text import encode
+from ._buffers import VALUE_BYTES_MAX
+from ._item_text import Packed, pack
 from ._rerun import backend as _backend
 from ._rerun import call as _call
 from ._rerun import driver as _driver
@@ -86,11 +87,15 @@ def start(
 
 def _item(at: int, row: Any, convert: Callable[[Any], Any]) -> str:
     try:
-        return encode(row, convert)
+        item = pack(row, convert)
     except Unstorable as error:
         if convert is only_scalars:
             return _item(at, row, _exact_argument)
         raise Unstorable(f"in row {at}, {error}") from None
+    if (size := item.buffers.size if type(item) is Packed else 0) > VALUE_BYTES_MAX or len(item) > VALUE_BYTES_MAX:
+        limit = f"{max(size, len(item)):,} bytes, and {VALUE_BYTES_MAX >> 20} MiB are allowed"
+        raise Unstorable(f"row {at} has {limit}: write it to a file, and pass the path")
+    return item
 
 
 def answers(nodes: Nodes, id: str, items: Sequence[str], return_exceptions: bool = False) -> Iterator[Any]:

@@ -1,4 +1,5 @@
 """Values as JSON that loses nothing. What JSON lacks is an object with one key, its tag: `{"$decimal": "1.50"}`.
+Long values may stand beside the JSON as raw bytes (_buffers.py).
 
 Invariants: the text is standard JSON in ASCII, whose numbers a float holds; equal values have equal text in every process;
 decoding builds only the types that are listed here, and runs no code of the sender.
@@ -15,73 +16,98 @@ import math
 from collections.abc import Mapping
 from typing import Any, Callable
 
-from .values import Digits, Moment, Unstorable, _is_array, _is_series, _Vector, classes_of, fields_of, plain
+from ._buffers import BYTES_MIN, Buffers, Bytes, referenced
+from .values import Digits, Moment, Unstorable, _has_vectors, _is_array, _is_series, _stored_array, _Vector, classes_of, fields_of, plain
 
 SAFE_INTEGER = 2**53 - 1
 _PARAMS = "$params"
 _AS_THEY_ARE = frozenset({type(None), str, bool})
 _TEXTS = {"builtins.complex": "$complex", "fractions.Fraction": "$fraction", "uuid.UUID": "$uuid", "pathlib.Path": "$path"}
 """By package and name, so that none is imported without need."""
+_ITEM_TYPES = {"f": "float32", "d": "float64", "b": "int8", "h": "int16", "i": "int32", "B": "uint8", "H": "uint16", "I": "uint32"}
+"""By the character of a dtype, since numpy computes its name anew each time."""
 
 to_json = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
 
 class _Tagged:
-    """A `convert` returns this for a value that it has tagged itself."""
+    """A `convert` returns this for a value whose tag it knows. The content is not tagged yet."""
 
     def __init__(self, name: str, content: list[Any]) -> None:
-        self.json = {name: content}
+        self.name, self.content = name, content
 
 
-def tag(value: Any, convert: Callable[[Any], Any] = plain) -> Any:
-    """A copy for `to_json`. @param convert gives a value of a known type for any other. @raises Unstorable"""
+class _Cells:
+    """The bytes of an array. The reader copies them into its own array, so it needs only a view."""
+
+    def __init__(self, data: bytes) -> None:
+        self.data = data
+
+
+def tag(value: Any, convert: Callable[[Any], Any] = plain, buffers: Buffers | None = None) -> Any:
+    """A copy for `to_json`. @param convert gives a value of a known type for any other. @param buffers takes long values. @raises Unstorable"""
     kind = type(value)
     if kind in _AS_THEY_ARE:
-        return value
+        return buffers.add_text(value) if kind is str and buffers is not None else value
     if kind is int:
         # Python refuses to write more than 4,300 decimal digits.
         return value if -SAFE_INTEGER <= value <= SAFE_INTEGER else {"$int": f"{value:x}"}
     if kind is float:
         return value if math.isfinite(value) else {"$float": json.dumps(value)}
     if kind is list or kind is _Vector:
-        return [tag(item, convert) for item in value]
+        return (buffers and buffers.add_floats(value)) or [tag(item, convert, buffers) for item in value]
     if kind is dict or isinstance(value, Mapping):
         if all(type(key) is str for key in value) and not _looks_tagged(value):
-            return {key: tag(item, convert) for key, item in value.items()}
-        return {"$dict": [[tag(key, convert), tag(item, convert)] for key, item in value.items()]}
+            return {key: tag(item, convert, buffers) for key, item in value.items()}
+        return {"$dict": [[tag(key, convert), tag(item, convert, buffers)] for key, item in value.items()]}
     if kind is tuple:
-        return {"$tuple": [tag(item, convert) for item in value]}
+        return {"$tuple": [tag(item, convert, buffers) for item in value]}
     if kind in (set, frozenset):
+        # The items are sorted by their text, so none may be a reference.
         return {f"${kind.__name__}": sorted((tag(item, convert) for item in value), key=to_json)}
+    if kind is bytes or kind is _Cells:
+        data = value if kind is bytes else value.data
+        if buffers is None or len(data) < BYTES_MIN:
+            return {"$bytes": base64.b64encode(data).decode()}
+        return buffers.add("bytes" if kind is bytes else "view", data)
     if kind is _Tagged:
-        return value.json
+        return {value.name: tag(value.content, convert, buffers)}
     if kind.__name__ == "Timestamp" and convert in (_exact_argument, _exact_answer) and (tagged := _tag_timestamp(value)):
         return tagged
-    return _tag_scalar(value) or tag(_as_builtin(convert(value)), convert)
+    return _tag_scalar(value) or tag(_as_builtin(convert(value)), convert, buffers)
 
 
-def tag_cells(value: Any) -> Any:
-    """Tags what `plain` has made, for a table. JavaScript would take a whole float for an integer, and a date for a text."""
+def tag_cells(value: Any, buffers: Buffers) -> Any:
+    """Tags `plain(value)` for a table. JavaScript would take a whole float for an integer, and a date for a text. @raises Unstorable"""
     kind = type(value)
     if kind in _AS_THEY_ARE:
-        return value
-    if isinstance(value, float):
-        return {"$float": repr(float(value))} if value.is_integer() else tag(float(value))
+        return buffers.add_text(value) if kind is str else value
+    if kind is float:
+        return {"$float": repr(value)} if value.is_integer() else tag(value)
+    if kind is int:
+        return tag(value)
+    if kind is bytes:
+        return buffers.add("bytes", value)
     if kind is list:
-        return [tag_cells(item) for item in value]
-    if kind is dict:
-        cells = {key: tag_cells(item) for key, item in value.items()}
+        return buffers.add_floats(value) or [tag_cells(item, buffers) for item in value]
+    if kind is dict and all(type(key) is str for key in value):
+        cells = {key: tag_cells(item, buffers) for key, item in value.items()}
         return {"$dict": list(cells.items())} if _looks_tagged(value) else cells
-    if kind is _Vector:
-        return {"$vector": [value.array.dtype.name, base64.b64encode(value.array.tobytes()).decode()]}
     if kind is Moment or kind is Digits:
         return {"$moment" if kind is Moment else "$decimal": value}
-    return tag(value)
+    if kind is _Vector:
+        return buffers.add(_ITEM_TYPES[value.array.dtype.char], value.array.tobytes())
+    if _has_vectors(value):
+        # `plain` would make a Python object of each number.
+        if value.ndim > 1:
+            return [tag_cells(row, buffers) for row in value]
+        array = _stored_array(value)
+        return buffers.add(_ITEM_TYPES[array.dtype.char], array.tobytes())
+    made = plain(value)
+    return tag_cells(made if type(made) in (Moment, Digits) else _as_builtin(made), buffers)
 
 
 def _tag_scalar(value: Any) -> dict[str, Any] | None:
-    if type(value) is bytes:
-        return {"$bytes": base64.b64encode(value).decode()}
     if isinstance(value, decimal.Decimal):
         return {"$decimal": str(value)}
     classes = classes_of(value)
@@ -152,24 +178,24 @@ def only_scalars(value: Any) -> Any:
 
 def _exact_argument(value: Any) -> Any:
     """This `convert` is `only_scalars` for a job with `arrays`."""
-    return _tag_numpy(value, _exact_argument) or only_scalars(value)
+    return _tag_numpy(value) or only_scalars(value)
 
 
 def _exact_answer(value: Any) -> Any:
     """This `convert` is `plain` for a job with `arrays`. A dataclass keeps the arrays in its fields."""
-    return _tag_numpy(value, _exact_answer) or (not _is_series(value) and fields_of(value)) or plain(value)
+    return _tag_numpy(value) or (not _is_series(value) and fields_of(value)) or plain(value)
 
 
-def _tag_numpy(value: Any, convert: Callable[[Any], Any]) -> _Tagged | None:
+def _tag_numpy(value: Any) -> _Tagged | None:
     """Scalars such as int64 and float64 are left to become the numbers of Python, from which numpy infers the same dtype."""
     if "numpy.number" in classes_of(value) and (value.itemsize < 8 or value.dtype.name in ("uint64", "complex64")):
-        return _Tagged("$numpy", [value.dtype.name, tag(value.item())])
+        return _Tagged("$numpy", [value.dtype.name, value.item()])
     if not _is_array(value) or (value.dtype.hasobject and value.dtype.kind != "O"):
         return None
     from numpy.lib.format import dtype_to_descr
 
-    content = list(value.flat) if value.dtype.hasobject else value.tobytes()
-    return _Tagged("$ndarray", tag([dtype_to_descr(value.dtype), list(value.shape), content], convert))
+    content = list(value.flat) if value.dtype.hasobject else _Cells(value.tobytes())
+    return _Tagged("$ndarray", [dtype_to_descr(value.dtype), list(value.shape), content])
 
 
 def _ndarray(parts: list[Any]) -> Any:
@@ -177,7 +203,7 @@ def _ndarray(parts: list[Any]) -> Any:
     from numpy.lib.format import descr_to_dtype
 
     dtype, shape, content = parts
-    if type(content) is bytes:
+    if type(content) is not list:
         # `frombuffer` refuses a dtype with objects, whose bytes would be addresses.
         return numpy.frombuffer(content, descr_to_dtype(dtype)).reshape(shape).copy()
     array = numpy.empty(len(content), object)
@@ -237,8 +263,17 @@ def _untag(fields: dict[str, Any]) -> Any:
 _from_tagged = json.JSONDecoder(object_hook=_untag).decode
 
 
-def from_json(text: str) -> Any:
-    return _from_tagged(text) if '{"$' in text else json.loads(text)
+def from_json(text: str, buffers: Bytes | None = None) -> Any:
+    """@param buffers the bytes that the references of the text point into"""
+    if '{"$' not in text:
+        return json.loads(text)
+    if buffers is None:
+        return _from_tagged(text)
+
+    def untag(fields: dict[str, Any]) -> Any:
+        return referenced(fields["$bytes"], buffers) if len(fields) == 1 and type(fields.get("$bytes")) is dict else _untag(fields)
+
+    return json.loads(text, object_hook=untag)
 
 
 def pack_params(params: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -47,8 +47,12 @@ class _Vector(list):
 
     def __init__(self, array: Any) -> None:
         super().__init__(array.tolist())
-        # Few readers of Parquet know float16.
-        self.array = array.astype("float32" if array.dtype.char == "e" else array.dtype.newbyteorder("="))
+        self.array = _stored_array(array)
+
+
+def _stored_array(array: Any) -> Any:
+    """Returns a copy. Few readers of Parquet know float16."""
+    return array.astype("float32" if array.dtype.char == "e" else array.dtype.newbyteorder("="))
 
 
 def has(module: str) -> bool:
@@ -115,8 +119,13 @@ def _is_array(value: Any) -> bool:
     return type(value).__name__ in ("ndarray", "memmap") and "numpy.ndarray" in classes_of(value)
 
 
+def _has_vectors(value: Any) -> bool:
+    """Whether it is an array of numbers that a float holds exactly."""
+    return _is_array(value) and value.ndim > 0 and value.dtype.char in "efdbBhHiI"
+
+
 def _of_numpy(value: Any) -> Any:
-    if value.ndim > 0 and value.dtype.char in "efdbBhHiI" and _is_array(value):
+    if _has_vectors(value):
         return _Vector(value) if value.ndim == 1 else [_of_numpy(item) for item in value]
     # `tolist` would make integers of nanoseconds, and drop the names of fields.
     if value.ndim > 0 and (value.dtype.kind in "mM" or value.dtype.names):

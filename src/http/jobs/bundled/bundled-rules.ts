@@ -29,6 +29,7 @@ const FUNCTION: Rules = {
   features: (metadata) => [
     ...matchingFeatures(metadata),
     ...newFields(metadata, ['chunkAs', 'arrays', 'dtypes'], SINCE.pythonData),
+    ...newFields(metadata, ['binary'], SINCE.settings),
   ],
 
   checkChange(before, after) {

@@ -18,7 +18,7 @@ export const FUNCTION_DESCRIPTION: Description = {
     type: 'object',
     additionalProperties: false,
     description: 'Calls a function for each row of the input, or for each point.',
-    dependentRequired: { match: ['chunk'], chunkAs: ['chunk'], arrays: ['map'], dtypes: ['map'] },
+    dependentRequired: { match: ['chunk'], chunkAs: ['chunk'], arrays: ['map'], binary: ['map'], dtypes: ['map'] },
     properties: {
       chunk: {
         type: 'integer',
@@ -36,6 +36,7 @@ export const FUNCTION_DESCRIPTION: Description = {
       python: PYTHON_SCHEMA,
       map: { type: 'boolean', description: 'Set by map() of the clients' },
       arrays: { type: 'boolean', description: 'Set by map() of Python' },
+      binary: { type: 'string', enum: ['answers', 'all'], description: 'Set by map() of Python' },
       dtypes: { type: 'object', additionalProperties: { type: 'string' }, description: 'Set by map() of Python' },
     },
   },

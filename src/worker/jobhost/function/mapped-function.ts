@@ -19,7 +19,8 @@ export function mapped(called: JobFunction<unknown>, isChunked: boolean): JobFun
 }
 
 function itemOf(row: unknown): unknown {
-  return decodeValue((row as { readonly item: string }).item);
+  const { item, buffers = null } = row as { readonly item: string; readonly buffers?: Uint8Array };
+  return decodeValue({ text: item, buffers });
 }
 
 /** An answer that does not fit its chunk is passed on, and refused as that of any other function. */

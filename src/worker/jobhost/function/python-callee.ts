@@ -30,6 +30,7 @@ import { nodeStop, wasTerminated } from '../protocol/node-stop.ts';
 import { SetUpError } from '../protocol/set-up.ts';
 import type { UnpackedCode } from '../protocol/unpacked-code.ts';
 import { preparedCommand, pythonWords } from './python-command.ts';
+import { Buffers } from './python-pipe.ts';
 import { type PythonOptions, PythonProcess } from './python-process.ts';
 import { columnsJson, dtypesOf, hasTags, untagged } from './python-values.ts';
 
@@ -37,7 +38,7 @@ import { columnsJson, dtypesOf, hasTags, untagged } from './python-values.ts';
 const FRUITLESS_STARTS = 2;
 
 type Thrown = { readonly place: string; readonly text: string; readonly trace: string } & (
-  | { readonly kind: 'error' | 'final' | 'unavailable' | 'reordered' }
+  | { readonly kind: 'error' | 'final' | 'unavailable' | 'reordered' | 'too-large' }
   | { readonly kind: 'retry-after'; readonly seconds: number }
 );
 
@@ -158,7 +159,8 @@ class Interpreter {
     const words = pythonWords(metadata);
     try {
       const command = preparedCommand(words, directory, entry.file);
-      this.#process = new PythonProcess({ ...surroundings, command, directory, line: (line) => this.#receive(line) });
+      const frame = (header: string, buffers: Buffer): void => this.#receive(header, buffers);
+      this.#process = new PythonProcess({ ...surroundings, command, directory, frame });
     } catch (cause) {
       const isLasting = cause instanceof TypeError;
       throw new SetUpError(`"${words.join(' ')}" cannot be started: ${errorText(cause)}`, { isLasting, cause });
@@ -167,7 +169,8 @@ class Interpreter {
     // As text, since a parameter may look like a tag.
     const setup = { ...entry, root: directory, cwd, params: JSON.stringify(params), isChunked: chunk !== undefined };
     const variables = this.#process.laterVariables;
-    this.#process.send(JSON.stringify({ type: 'setup', ...setup, isMap: map, chunkAs, arrays, variables }));
+    const forms = { isMap: map, chunkAs, arrays, packsAnswers: metadata.binary !== undefined };
+    this.#process.send(JSON.stringify({ type: 'setup', ...setup, ...forms, variables }));
     const forget = nodeStop.keep(this);
     this.#settled = this.#process.ended.then(async (cause) => {
       const isTerminated = this.#isSignalled || wasTerminated(cause);
@@ -189,9 +192,13 @@ class Interpreter {
   run(series: Series): Promise<{ readonly answered: number; readonly cause: string | null }> {
     if (this.hasEnded) return Promise.resolve({ answered: 0, cause: 'it ended right after the import' });
     const { task, start, end, width, budgetMs, signal } = series;
-    const columns = series.given === undefined ? columnsJson(series.batches) : givenJson(series.given);
     const [id, slot] = [++this.#lastId, this.#freeSlots.pop() ?? this.#open.size];
     const { job, attempts, delivery, metadata } = task;
+    const buffers = new Buffers();
+    const columns =
+      series.given === undefined
+        ? columnsJson(series.batches, buffers, metadata.map === true)
+        : givenJson(series.given);
     const isEager = delivery === 'at-most-once';
     const keptKeys = task.keptKeys && keysWithin(task.keptKeys, series);
     const order = JSON.stringify({
@@ -212,7 +219,7 @@ class Interpreter {
     });
     this.#task = task;
     this.#process.resetCounter(slot);
-    this.#process.send(`${order.slice(0, -1)},${columns}}`);
+    this.#process.send(`${order.slice(0, -1)},${columns}}`, buffers.parts);
     const stop = (): void => this.#process.send(JSON.stringify({ type: 'stop', id }));
     signal.addEventListener('abort', stop);
     return new Promise((done) => {
@@ -246,8 +253,8 @@ class Interpreter {
     this.#process.end(isBusy);
   }
 
-  #receive(line: string): void {
-    const message = JSON.parse(line) as Message;
+  #receive(header: string, buffers: Buffer): void {
+    const message = JSON.parse(header) as Message;
     switch (message.type) {
       case 'ready':
         this.isReady = true;
@@ -271,7 +278,7 @@ class Interpreter {
       case 'refused':
         return this.#open.get(message.id)?.turns.get(message.question)?.refused(message.seconds);
       case 'answers':
-        return this.#answer(message, hasTags(line));
+        return this.#answer(message, hasTags(header) ? buffers : null);
       default:
         return unreachable(message);
     }
@@ -306,13 +313,14 @@ class Interpreter {
     }
   }
 
-  #answer({ id, values, errors, isLast }: Extract<Message, { type: 'answers' }>, isTagged: boolean): void {
+  /** @param buffers null if no value has a tag */
+  #answer({ id, values, errors, isLast }: Extract<Message, { type: 'answers' }>, buffers: Buffer | null): void {
     const open = must(this.#open.get(id), 'a series has no answers after its last');
     const { series } = open;
     // No call begins after the signal, so only the last one can have been in progress. It is settled when the process has ended.
     for (const [at, value] of (this.#isSignalled ? values.slice(0, -1) : values).entries()) {
       const thrown = errors[at];
-      if (thrown === undefined) series.returned(isTagged ? untagged(value, series.given === undefined) : value);
+      if (thrown === undefined) series.returned(buffers ? untagged(value, buffers, series.given === undefined) : value);
       else series.threw(errorOf(thrown, series.task));
       open.answered += 1;
     }
@@ -362,6 +370,8 @@ function errorOf(thrown: Thrown, task: CallingTask): Error {
       return new PolarisError('SERVICE_UNAVAILABLE', text);
     case 'reordered':
       return task.pauseJob(REORDERED);
+    case 'too-large':
+      return task.pauseJob(text);
     default:
       return unreachable(thrown);
   }

@@ -1,7 +1,7 @@
 /**
  * PythonProcess: an interpreter that has imported the function of a job, and the thread's side of polarisd/callee/.
  *
- * Messages are lines of JSON on descriptor 3, so stdout and stderr belong to the function. Descriptor 4 is a file that the process
+ * Messages are frames on descriptor 3, so stdout and stderr belong to the function. Descriptor 4 is a file that the process
  * maps into its memory. There it counts the calls that it begins, which costs no system call and can be read after a crash.
  *
  * It stays in the process group of its host, and its mark begins with that of its thread, so it ends with either of them at the latest.
@@ -19,7 +19,6 @@ import type { Duplex } from 'node:stream';
 import { isDeepStrictEqual } from 'node:util';
 import { errorText } from '../../../base/errors.ts';
 import { PARALLEL_MAX, PIPES_CLOSE_MS } from '../../../base/limits.ts';
-import { MIB } from '../../../base/units.ts';
 import { LineSplitter } from '../protocol/log-lines.ts';
 import { watchMemory } from '../protocol/memory-watch.ts';
 import { nodeStop } from '../protocol/node-stop.ts';
@@ -34,9 +33,8 @@ import {
   terminateTree,
   treeEnded,
 } from '../protocol/started-processes.ts';
+import { BadFrame, FrameReader, frameOf, NO_ANSWER } from './python-pipe.ts';
 
-/** The answers of one series. It becomes one string, and V8 allows twice as much. */
-const PYTHON_ANSWER_BYTES_MAX = 256 * MIB;
 const COUNTER_BYTES = Uint32Array.BYTES_PER_ELEMENT;
 /** Last lines of stderr that explain why a command has ended before the import. */
 const TAIL_LINES = 4;
@@ -49,7 +47,7 @@ export interface PythonOptions {
   /** Resident memory of the process and all that it has started. Pages that they share count once. */
   readonly memoryMb: number;
   /** May throw, which ends the process. */
-  readonly line: (line: string) => void;
+  readonly frame: (header: string, buffers: Buffer) => void;
   readonly output: (source: 'stdout' | 'stderr', bytes: Buffer) => void;
 }
 
@@ -116,9 +114,8 @@ export class PythonProcess {
   readonly #counters: number;
   readonly #mark: string;
   readonly #tail: string[] = [];
-  /** Of the line that is arriving. */
-  #pieces: Buffer[] = [];
-  #pieceBytes = 0;
+  /** Null after a frame that was refused, since what follows could be taken for the answers of other calls. */
+  #frames: FrameReader | null;
   /** Why it was killed. */
   #killed: string | null = null;
   /** The processes that it had started when it was signalled. */
@@ -136,6 +133,7 @@ export class PythonProcess {
     this.#child = child;
     this.#counters = counters;
     this.#mark = mark;
+    this.#frames = new FrameReader(options.frame);
     // Without file descriptors, a child has no `stdio`.
     this.#channel = this.#child.stdio?.[3] as Duplex | undefined;
     this.#channel?.on('data', (bytes: Buffer) => this.#receive(bytes)).on('error', () => {});
@@ -147,8 +145,11 @@ export class PythonProcess {
     return this.#tail.join('\n');
   }
 
-  send(json: string): void {
-    this.#channel?.write(`${json}\n`);
+  /** The buffers must not change afterwards. */
+  send(json: string, buffers?: readonly Uint8Array[]): void {
+    this.#channel?.cork();
+    for (const part of frameOf(json, buffers)) this.#channel?.write(part);
+    this.#channel?.uncork();
   }
 
   /** Before a series gets this slot. */
@@ -226,27 +227,12 @@ export class PythonProcess {
 
   #receive(bytes: Buffer): void {
     try {
-      let start = 0;
-      for (let end = bytes.indexOf('\n'); end >= 0; end = bytes.indexOf('\n', start)) {
-        const line = Buffer.concat([...this.#pieces, bytes.subarray(start, end)]).toString();
-        [this.#pieces, this.#pieceBytes, start] = [[], 0, end + 1];
-        this.#options.line(line);
-      }
-      this.#pieces.push(bytes.subarray(start));
-      this.#pieceBytes += bytes.length - start;
+      this.#frames?.write(bytes);
     } catch (thrown) {
-      this.#refuse(`it wrote something to file descriptor 3 that is not an answer (${(thrown as Error).name})`);
+      this.#frames = null;
+      this.kill(thrown instanceof BadFrame ? thrown.message : `${NO_ANSWER} (${(thrown as Error).name})`);
+      this.#channel?.destroy();
     }
-    if (this.#pieceBytes > PYTHON_ANSWER_BYTES_MAX) {
-      this.#refuse(`an answer has more than ${PYTHON_ANSWER_BYTES_MAX / MIB} MiB as JSON`);
-    }
-  }
-
-  /** What follows could be taken for the answers of other calls. */
-  #refuse(cause: string): void {
-    [this.#pieces, this.#pieceBytes] = [[], 0];
-    this.kill(cause);
-    this.#channel?.destroy();
   }
 
   #checkMemory(): number {

@@ -1,30 +1,37 @@
 /**
- * Values on their way to and from a Python function, as the tagged JSON of polarisd/tagged.py.
+ * Values on their way to and from a Python function, as the tagged JSON of polarisd/tagged.py. Bytes, long texts and lists of numbers
+ * stand beside it in the buffers of the frame.
  *
  * Invariant: no digit is lost. A date or time that Python's classes cannot hold, such as one with nanoseconds, stays ISO 8601 text.
  */
-import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
-import { elementOf, kindOf, typeText, type Unit, unitOf } from '../../../data/arrow/column-type.ts';
+import type { Data, DataType, Field, FixedSizeList, RecordBatch } from 'apache-arrow';
+import { bitsOf, elementOf, kindOf, typeText, type Unit, unitOf } from '../../../data/arrow/column-type.ts';
 import { reader, type StructValue, type Value } from '../../../data/arrow/column-values.ts';
 import { plainReader, writtenKind } from '../../../data/rows/input-values.ts';
 import { type ItemType, vectorOf } from '../../../data/rows/typed-lists.ts';
 import { decimalCell, floatCell, floatText, momentCell } from '../../../data/text/spelled-cell.ts';
 import { shortestOf, textOf } from '../../../data/text/value-text.ts';
+import { referenced } from '../../../jobtype/code/map-values.ts';
+import type { Buffers } from './python-pipe.ts';
 
 type Writer = (value: Value) => string;
 
+/** A shorter text or list costs less as JSON than as a reference. */
+const RAW_TEXT_BYTES = 256;
+const RAW_LIST_ITEMS = 8;
 const NS_PER_UNIT: Readonly<Record<Unit, bigint>> = { s: 1_000_000_000n, ms: 1_000_000n, us: 1_000n, ns: 1n };
 /** `datetime.timedelta` has at most 999,999,999 days. */
 const TIMEDELTA_US = 999_999_999n * 86_400_000_000n;
 /** The years 1 to 9999, the hours 0 to 23, and microseconds. */
 const PYTHON_TIME = /^(?!0000)((?:\d{4}-\d\d-\d\dT?)?(?:(?!24)\d\d:\d\d:\d\d(?:\.\d{3}|\.\d{6})?)?)(?:000)?(Z?)$/;
 
-/** The fields `names` and `columns` of a message. */
-export function columnsJson(batches: readonly RecordBatch[] | null): string {
+/** The fields `names` and `columns` of a message. @param isMap Python only decodes the bytes of a `map`, so it needs no copy of them */
+export function columnsJson(batches: readonly RecordBatch[] | null, buffers: Buffers, isMap: boolean): string {
   if (batches === null) return '"names":null,"columns":null';
   const fields = batches[0]?.schema.fields ?? [];
   const columns = fields.map((field, at) => {
-    const cells = batches.flatMap(({ data }) => (data.length === 0 ? [] : cellsJson(field, data.children[at]!)));
+    const filled = batches.filter(({ numRows }) => numRows > 0).map(({ data }) => data.children[at]!);
+    const cells = filled.map((data) => cellsJson(cellWriter(field, data, buffers, isMap), data.length));
     return `[${cells.join(',')}]`;
   });
   return `"names":${JSON.stringify(fields.map(({ name }) => name))},"columns":[${columns.join(',')}]`;
@@ -41,15 +48,14 @@ export function dtypesOf(batches: readonly RecordBatch[] | null): Record<string,
   return Object.fromEntries(dtypes);
 }
 
-function cellsJson(field: Field, data: Data): string {
-  const write = cellWriter(field, data);
+function cellsJson(write: (at: number) => string, count: number): string {
   let text = write(0);
-  for (let at = 1; at < data.length; at++) text += `,${write(at)}`;
+  for (let at = 1; at < count; at++) text += `,${write(at)}`;
   return text;
 }
 
 /** A column of a file that was kept as written has the values that a JavaScript function gets. */
-function cellWriter(field: Field, data: Data): (at: number) => string {
+function cellWriter(field: Field, data: Data, buffers: Buffers, isMap: boolean): (at: number) => string {
   const written = writtenKind(field);
   if (written === 'number' || written === 'boolean') {
     const read = plainReader(field, data);
@@ -60,15 +66,49 @@ function cellWriter(field: Field, data: Data): (at: number) => string {
     };
   }
   const read = reader(data);
-  const write = written === 'json' ? nullOr((text) => `{"$json":${JSON.stringify(text)}}`) : writerOf(field.type);
-  return (at) => write(read(at));
+  const write = nullOr(written === 'json' ? (text) => `{"$json":${JSON.stringify(text)}}` : writerOf(field.type, buffers));
+  const raw = written === null ? rawWriter(data, buffers, isMap) : null;
+  if (raw === null) return (at) => write(read(at));
+  return (at) => (data.getValid(at) ? (raw(at) ?? write(read(at))) : 'null');
+}
+
+/** Refers to the bytes of the column without decoding them. The writer returns null for a cell that is left to JSON. */
+function rawWriter(data: Data, buffers: Buffers, isMap: boolean): ((at: number) => string | null) | null {
+  const { type, values, valueOffsets } = data;
+  const size = kindOf(type) === 'fixed-list' ? (type as FixedSizeList).listSize : null;
+  const start = (at: number): number => (size === null ? Number(valueOffsets[at]) : at * size);
+  const count = (at: number): number => start(at + 1) - start(at);
+  const bytes = (at: number): Uint8Array => values.subarray(start(at), start(at + 1));
+  switch (kindOf(type)) {
+    case 'utf8':
+      return (at) => (count(at) < RAW_TEXT_BYTES ? null : buffers.add('text', bytes(at)));
+    case 'binary':
+      return (at) => buffers.add(isMap ? 'view' : 'bytes', bytes(at));
+    case 'list':
+    case 'fixed-list': {
+      const items = data.children[0]!;
+      const [kind, isFloat] = [typeText(items.type), kindOf(items.type) === 'float'];
+      if (items.nullCount > 0 || (isFloat ? bitsOf(items.type) === 16 : kindOf(items.type) !== 'int')) return null;
+      const shortest = shortestOf(items.type);
+      return (at) => {
+        if (count(at) < RAW_LIST_ITEMS) return null;
+        const numbers = items.values.subarray(start(at), start(at + 1));
+        // The float32 of 0.1 arrives as 0.1, as it does in a column of its own.
+        return kind === 'float32'
+          ? buffers.add('float64', new Float64Array(numbers).map(shortest))
+          : buffers.add(kind, numbers);
+      };
+    }
+    default:
+      return null;
+  }
 }
 
 function nullOr(write: Writer): Writer {
   return (value) => (value === null ? 'null' : write(value));
 }
 
-function writerOf(type: DataType): Writer {
+function writerOf(type: DataType, buffers: Buffers): Writer {
   const text = textOf(type) ?? String;
   switch (kindOf(type)) {
     case 'float': {
@@ -81,7 +121,7 @@ function writerOf(type: DataType): Writer {
       return nullOr((value) => `{"$decimal":"${text(value)}"}`);
     case 'binary':
     case 'fixed-binary':
-      return nullOr((value) => `{"$bytes":"${text(value)}"}`);
+      return nullOr((value) => buffers.add('bytes', value as Uint8Array));
     case 'date':
       return nullOr((value) => timeJson('$date', text(value)));
     case 'time':
@@ -92,24 +132,24 @@ function writerOf(type: DataType): Writer {
       return nullOr((value) => durationJson(value as bigint, unitOf(type)));
     case 'list':
     case 'fixed-list': {
-      const item = writerOf(elementOf(type).type);
+      const item = writerOf(elementOf(type).type, buffers);
       return nullOr((value) => `[${(value as readonly Value[]).map(item).join(',')}]`);
     }
     case 'map': {
       // A list of pairs, as in pyarrow: a key may occur twice.
-      const [key, item] = (elementOf(type).type.children as Field[]).map((field) => writerOf(field.type));
+      const [key, item] = (elementOf(type).type.children as Field[]).map((field) => writerOf(field.type, buffers));
       const pair = ([one, other]: readonly Value[]) => `{"$tuple":[${key!(one!)},${item!(other!)}]}`;
       return nullOr((value) => `[${(value as readonly Value[][]).map(pair).join(',')}]`);
     }
     case 'struct':
-      return nullOr(structWriter(type.children ?? []));
+      return nullOr(structWriter(type.children ?? [], buffers));
     default:
       return String;
   }
 }
 
-function structWriter(fields: readonly Field[]): Writer {
-  const parts = fields.map(({ name, type }) => ({ name, key: JSON.stringify(name), write: writerOf(type) }));
+function structWriter(fields: readonly Field[], buffers: Buffers): Writer {
+  const parts = fields.map(({ name, type }) => ({ name, key: JSON.stringify(name), write: writerOf(type, buffers) }));
   const [only] = parts;
   if (parts.length === 1 && only?.name.startsWith('$')) {
     return (value) => `{"$dict":[[${only.key},${only.write((value as StructValue)[only.name]!)}]]}`;
@@ -139,9 +179,9 @@ function durationJson(value: bigint, unit: Unit): string {
   return us * 1_000n === ns && -TIMEDELTA_US < us && us < TIMEDELTA_US ? `{"$timedelta":[0,0,${us}]}` : String(value);
 }
 
-/** Whether `untagged` can change anything of a line. In a string, the quote would be escaped. */
-export function hasTags(line: string): boolean {
-  return line.includes('{"$');
+/** Whether `untagged` can change anything of a header. In a string, the quote would be escaped. */
+export function hasTags(header: string): boolean {
+  return header.includes('{"$');
 }
 
 /**
@@ -149,11 +189,11 @@ export function hasTags(line: string): boolean {
  *
  * @param keepsKinds false for a backfill, whose database has its own types
  */
-export function untagged(value: unknown, keepsKinds: boolean): unknown {
+export function untagged(value: unknown, buffers: Buffer, keepsKinds: boolean): unknown {
   if (typeof value !== 'object' || value === null) return value;
   const items = value as Record<string | number, unknown>;
   if (Array.isArray(value)) {
-    for (let at = 0; at < value.length; at++) items[at] = untagged(items[at], keepsKinds);
+    for (let at = 0; at < value.length; at++) items[at] = untagged(items[at], buffers, keepsKinds);
     return value;
   }
   const keys = Object.keys(value);
@@ -168,16 +208,15 @@ export function untagged(value: unknown, keepsKinds: boolean): unknown {
       return keepsKinds ? momentCell(content) : content;
     case '$decimal':
       return keepsKinds ? decimalCell(content) : content;
-    case '$bytes':
-      return Buffer.from(content, 'base64');
-    case '$vector': {
-      const [type, base64] = items[tag] as [ItemType, string];
-      return vectorOf(type, Buffer.from(base64, 'base64'), keepsKinds);
+    case '$bytes': {
+      const { kind, bytes } = referenced(content, buffers);
+      if (kind === 'text') return bytes.toString();
+      return kind === 'bytes' ? bytes : vectorOf(kind as ItemType, bytes, keepsKinds);
     }
     case '$dict':
-      return Object.fromEntries(untagged(content, keepsKinds) as [string, unknown][]);
+      return Object.fromEntries(untagged(content, buffers, keepsKinds) as [string, unknown][]);
     default:
-      for (const key of keys) if (typeof items[key] === 'object') items[key] = untagged(items[key], keepsKinds);
+      for (const key of keys) if (typeof items[key] === 'object') items[key] = untagged(items[key], buffers, keepsKinds);
       return value;
   }
 }

@@ -6,6 +6,7 @@ on the job of the call.
 
 from __future__ import annotations
 
+import copy
 import os
 import shutil
 import sys
@@ -26,7 +27,7 @@ from ..code.functions import _is_installed
 from ..errors import PolarisError
 from ..transport import Nodes
 from ..types import Job
-from . import row_files
+from . import row_files, text_keys
 from .child import Child
 from .display import show
 
@@ -61,8 +62,17 @@ class ScriptCall(Call):
         self.is_temporary = code.dump is not None and fields["title"] is None and run_name is None
         if self.is_temporary and (reuse or amend):
             raise PolarisError("BAD_OPTION", f"{code.title} is sent by cloudpickle, so its earlier call is only found by a name= or run_name=")
-        # The node derives the id of a named run itself, so that it is the same as for `polaris run`.
-        self.run_id = str(uuid.UUID(self.rows_key)) if run_name is None else derived_id(f"name {run_name}")
+        self.has_binary_keys = is_local and run_name is None and self.has_long_rows and not self._has_run_with_text_keys()
+
+    @property
+    def run_id(self) -> str:
+        """The node derives the id of a named run itself, so that it is the same as for `polaris run`."""
+        return str(uuid.UUID(self.rows_key)) if self.run_name is None else derived_id(f"name {self.run_name}")
+
+    def _has_run_with_text_keys(self) -> bool:
+        """The keys are cached, so a copy computes them."""
+        other = copy.copy(self)
+        return not self.is_temporary and any(text_keys.has_keys(run, other.run_id, other.work_key) for run in text_keys.unmarked_runs())
 
     def _key_with(self, metadata: Mapping[str, Any], delivery: str | None) -> str:
         key = super()._key_with(metadata, delivery)
@@ -78,6 +88,7 @@ class ScriptCall(Call):
 class Cluster(Backend):
     front_end = "map"
     owns_jobs = True
+    packs_values = True
     call: ScriptCall
     failure: PolarisError | None = None
     """This is set once no machine of `on` can work."""
@@ -144,6 +155,8 @@ class Folder(Cluster):
             if call.run_name is not None:
                 raise PolarisError("NOT_UNDERSTOOD", "run_name= needs a later release of the program `polaris`")
             self._opened.update(runId=call.run_id, similar=[])
+        if self._opened["isNew"] and (call.has_binary_keys or not call.has_long_rows or call.run_name is not None):
+            text_keys.mark(os.path.join(self._opened["runsDir"], self._opened["runId"]))
         super().__init__(call, self._connect(self._opened))
         self._reused: str | None = None
         self._watched: str | None = None

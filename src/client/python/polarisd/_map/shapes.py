@@ -6,6 +6,7 @@ from contextlib import closing
 from typing import Any, Generator, Iterator, Mapping, Sequence, ValuesView
 
 from .. import mapping
+from .._item_text import Packed, as_text, with_buffers
 from ..callee._differences import ClassCheck
 from ..callee._indexed import ITEM_START
 from ..errors import PolarisError
@@ -44,7 +45,12 @@ def items_and_form(rows: Any, chunk: int | None, chunk_as: str | None, options: 
         labels = [mapping.items_of(level, keeps_scalars=True) for level in levels]
     except Unstorable as error:
         raise Unstorable(f"in the index, which reset_index(drop=True) removes: {error}") from None
-    return [f"{ITEM_START}[{','.join(parts)}]}}" for parts in zip(items, *labels)], {"chunkAs": "pandas", "dtypes": _dtypes(rows, levels)}
+    return list(map(_labelled, items, *labels)), {"chunkAs": "pandas", "dtypes": _dtypes(rows, levels)}
+
+
+def _labelled(item: str, *labels: str) -> str:
+    text = f"{ITEM_START}[{item},{','.join(map(as_text, labels))}]}}"
+    return with_buffers(text, item.buffers) if type(item) is Packed else text
 
 
 def _dtypes(rows: Any, levels: list[Any]) -> dict[str, str]:

@@ -1,6 +1,7 @@
 """One call of `map`, and the labels by which its jobs are found.
 
-Invariant: the labels of a call never change between releases, since they find the jobs of earlier ones.
+Invariant: the labels of a call never change between releases, since they find the jobs of earlier ones. Only a local call
+with long rows hashes their buffers instead of their text, if no run has the other keys (_map/text_keys.py).
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Mapping, Sequence
 
+from .._item_text import Packed, as_text
 from ..code._fingerprint import has_code
 from ..code.archive import Archive
 from ..errors import PolarisError
@@ -40,6 +42,7 @@ class Call:
     reuse: bool
     amend: bool
     run_name: str | None
+    has_binary_keys: bool = False
 
     def __post_init__(self) -> None:
         if self.run_name is not None and not _is_name(self.run_name):
@@ -55,13 +58,17 @@ class Call:
         return self._key_with(self.fields["metadata"], self.delivery)
 
     @cached_property
-    def rows_key(self) -> str:
-        """Under a name, this key depends on the rows alone."""
-        return self._unnamed_rows_key() if self.run_name is None else self._digest_of_rows(b"")
+    def has_long_rows(self) -> bool:
+        return Packed in map(type, self.items)
 
     @cached_property
+    def rows_key(self) -> str:
+        """Under a name, this key depends on the rows alone."""
+        return self._unnamed_rows_key() if self.run_name is None else self._digests[0]
+
+    @property
     def work_key(self) -> str:
-        return self._digest_of_rows(self._key_with({}, None).encode())
+        return self._digests[1]
 
     def is_call_of(self, job: Mapping[str, Any]) -> bool:
         """Whether the call would have the key of the job if it had its chunk size and its delivery, which it may have left out."""
@@ -83,13 +90,28 @@ class Call:
         return hashlib.sha256(json.dumps([settings, self.archive.name, self.fields["title"]]).encode()).hexdigest()[:32]
 
     def _unnamed_rows_key(self) -> str:
-        return self._digest_of_rows(_settings(self.fields["metadata"], self.delivery))
+        return self._digests[0]
 
-    def _digest_of_rows(self, prefix: bytes) -> str:
-        digest = hashlib.sha256(prefix)
-        for item in self.items:
-            digest.update(f"\n{item}".encode())
-        return digest.hexdigest()[:32]
+    @cached_property
+    def _digests(self) -> list[str]:
+        """The digests of the rows for `rows_key` and for `work_key`, from one pass."""
+        settings = _settings(self.fields["metadata"], self.delivery) if self.run_name is None else b""
+        digests = [hashlib.sha256(settings), hashlib.sha256(self._key_with({}, None).encode())]
+        pieces = [_binary_digest(self.items)] if self.has_binary_keys else (f"\n{as_text(item)}".encode() for item in self.items)
+        for piece in pieces:
+            for digest in digests:
+                digest.update(piece)
+        return [digest.hexdigest()[:32] for digest in digests]
+
+
+def _binary_digest(items: Sequence[str]) -> bytes:
+    """The text of an item has the sizes of its buffers, so no two lists of items give the same bytes."""
+    digest = hashlib.sha256()
+    for item in items:
+        digest.update(f"{item}\n".encode())
+        for part in item.buffers.parts if type(item) is Packed else ():
+            digest.update(part)
+    return b"binary" + digest.digest()
 
 
 def derived_id(text: str) -> str:

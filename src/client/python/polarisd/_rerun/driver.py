@@ -9,16 +9,16 @@ from __future__ import annotations
 import time
 import uuid
 from contextlib import contextmanager
-from functools import cached_property
 from typing import Any, Callable, Iterator, Mapping
 
 from .. import tables
 from .._answers import AWAITED_PAUSES, LOOK_SECONDS
-from .._item_arrow import write_items
+from .._item_arrow import total_bytes, write_items
+from .._item_text import as_text
 from ..code import _fingerprint
 from ..code.sending import with_code
 from ..errors import PolarisError
-from ..transport import BYTES_PER_SECOND
+from ..transport import BYTES_PER_SECOND, _Pieces
 from . import decision_text
 from .backend import Backend
 from .call import CALL_LABEL, MAP_IDS_MAX, NAME_LABEL, ROWS_LABEL, WORK_LABEL, derived_id
@@ -56,6 +56,8 @@ def ignoring(*codes: str) -> Iterator[None]:
 class Driver:
     def __init__(self, backend: Backend) -> None:
         self._backend, self._call, self._client = backend, backend.call, backend.client
+        self._datasets: dict[bool, str] = {}
+        """The names of the stored rows, by whether they have the column `buffers`."""
 
     def start(self) -> str:
         """Returns the id of the job that has or will have the answers. @raises PolarisError WRONG_STATE if the planner refuses"""
@@ -66,7 +68,7 @@ class Driver:
             raise PolarisError("BAD_OPTION", "again runs all rows, and reuse does not")
         if call.run_name is None:
             jobs = self._list(ROWS_LABEL, call.rows_key)
-            return self._drive(unnamed_facts(self._backend, jobs), lambda reused: self._submit_unnamed(jobs, reused))
+            return self._drive(unnamed_facts(self._backend, jobs), lambda reused, binary: self._submit_unnamed(jobs, reused, binary))
         for _ in range(NAME_ATTEMPTS - 1):
             with ignoring("SPEC_CONFLICT"):
                 return self._start_named(call.run_name)
@@ -75,13 +77,13 @@ class Driver:
     def _start_named(self, name: str) -> str:
         jobs = (job for job in self._list(NAME_LABEL, name) if "named" in job)
         newest = next((job for job in jobs if job["named"]["name"] == name and job["named"]["isNewest"]), None)
-        return self._drive(facts_under_name(self._backend, newest), lambda reused: self._submit_named(name, newest, reused))
+        return self._drive(facts_under_name(self._backend, newest), lambda reused, binary: self._submit_named(name, newest, reused, binary))
 
-    def _drive(self, facts: Facts, submit: Callable[[str | None], str]) -> str:
+    def _drive(self, facts: Facts, submit: Callable[[str | None, str | None], str]) -> str:
         # The planner asks only for comparisons that it lacks, so the loop ends.
         while (decision := plan(facts)).action == "compare":
             for one in decision.jobs:
-                one.is_compared, one.comparison = True, self._compare(one.id)
+                one.is_compared, one.comparison = True, self._compare(one.json)
         if decision.action == "refuse":
             raise decision_text.refusal(decision)
         job = None if decision.action == "start-over" else decision.job
@@ -92,13 +94,27 @@ class Driver:
             decision = decision._replace(job=None)
         self._backend.on_decision(decision, facts)
         if job is None:
-            return submit(None)
+            return self._submit(submit, None)
         if decision.action == "reuse":
             self._drain(job)
-            return submit(job.id)
+            return self._submit(submit, job.json)
         if decision.action == "continue":
             self._continue(job.json)
         return job.id
+
+    def _submit(self, submit: Callable[[str | None, str | None], str], reused: Mapping[str, Any] | None) -> str:
+        """Rows are equal only in the same form, so a job takes that of the job whose answers it reuses."""
+        id = None if reused is None else reused["id"]
+        if reused is not None and _has_buffers(reused):
+            return submit(id, "all")
+        if self._backend.packs_values:
+            try:
+                return submit(id, "all" if reused is None and self._call.has_long_rows else "answers")
+            except PolarisError as error:
+                # An older cluster does not know the field.
+                if error.code not in ("BAD_METADATA", "NOT_UNDERSTOOD") or "binary" not in error.detail:
+                    raise
+        return submit(id, None)
 
     def _has_other_labels(self, job: Mapping[str, Any]) -> bool:
         """The labels of a job without a name depend on its chunk size, and on whether its call has stated the default delivery."""
@@ -107,17 +123,26 @@ class Driver:
     def _list(self, label: str, value: str) -> list[Mapping[str, Any]]:
         return list(self._client.list(limit=MAP_IDS_MAX, labels={label: value}))
 
-    @cached_property
-    def _dataset(self) -> str:
+    def _dataset(self, has_buffers: bool) -> str:
         """The first use stores the rows. `PolarisClient.store` would inspect each, which takes longer than a short function."""
         call, nodes = self._call, self._client._nodes
-        name, body = f"map-{call.rows_key}-{call.archive.version[:16]}", write_items(call.items)
-        query, timeout = {"ttlMs": INPUT_SECONDS * 1000}, nodes.timeout + len(body) / BYTES_PER_SECOND
-        nodes.call("PUT", f"/v1/datasets/{name}", body, query=query, headers={"Content-Type": tables.ARROW}, timeout=timeout, long=True)
-        return name
+        if has_buffers not in self._datasets:
+            name = f"map-{call.rows_key}-{call.archive.version[:16]}{'-binary' if has_buffers else ''}"
+            items = call.items if has_buffers or not call.has_long_rows else list(map(as_text, call.items))
+            query, timeout = {"ttlMs": INPUT_SECONDS * 1000}, nodes.timeout + total_bytes(items) / BYTES_PER_SECOND
+            body = _Pieces(lambda: write_items(items, has_buffers))
+            nodes.call("PUT", f"/v1/datasets/{name}", body, query=query, headers={"Content-Type": tables.ARROW}, timeout=timeout, long=True)
+            self._datasets[has_buffers] = name
+        return self._datasets[has_buffers]
 
-    def _compare(self, id: str) -> Comparison | None:
-        body = {"input": self._dataset}
+    def _fields(self, binary: str | None) -> dict[str, Any]:
+        """`binary` is no part of any key, so that a call finds its job in either form."""
+        fields = self._call.fields
+        metadata = fields["metadata"] if binary is None else {**fields["metadata"], "binary": binary}
+        return {**fields, "metadata": metadata, "input": self._dataset(binary == "all")}
+
+    def _compare(self, job: Mapping[str, Any]) -> Comparison | None:
+        id, body = job["id"], {"input": self._dataset(_has_buffers(job))}
         # An older cluster compares no rows, and another script may have just begun to continue a local job.
         with ignoring("NOT_UNDERSTOOD", "NOT_FOUND", "ALREADY_RUNNING"):
             self._backend.client_of(id)
@@ -143,9 +168,9 @@ class Driver:
             labels[WORK_LABEL] = self._call.work_key
         return labels
 
-    def _submit_unnamed(self, same_rows: list[Mapping[str, Any]], reused: str | None) -> str:
+    def _submit_unnamed(self, same_rows: list[Mapping[str, Any]], reused: str | None, binary: str | None) -> str:
         call = self._call
-        fields = {**call.fields, "labels": self._labels({ROWS_LABEL: call.rows_key, CALL_LABEL: call.key})}
+        fields = {**self._fields(binary), "labels": self._labels({ROWS_LABEL: call.rows_key, CALL_LABEL: call.key})}
 
         def newest_id(jobs: list[Mapping[str, Any]]) -> str:
             return next((job["id"] for job in jobs if call.has_code_of(job)), "")
@@ -153,9 +178,9 @@ class Driver:
         # The id follows from that of the previous job, so that concurrent calls submit one job.
         id = newest_id(same_rows)
         for _ in range(MAP_IDS_MAX):
-            id = derived_id(f"{self._dataset} {id}")
+            id = derived_id(f"{fields['input']} {id}")
             try:
-                job = self._client.submit(code=call.archive, input=self._dataset, id=id, reuse=reused, **fields)
+                job = self._client.submit(code=call.archive, id=id, reuse=reused, **fields)
                 if not job.get("deleted") and call.has_code_of(job):
                     return id
             except PolarisError as error:
@@ -165,10 +190,10 @@ class Driver:
                     return id
         raise PolarisError("SPEC_CONFLICT", f"{MAP_IDS_MAX} ids of this call are taken: change its params")
 
-    def _submit_named(self, name: str, newest: Mapping[str, Any] | None, reused: str | None) -> str:
+    def _submit_named(self, name: str, newest: Mapping[str, Any] | None, reused: str | None, binary: str | None) -> str:
         call, nodes = self._call, self._client._nodes
-        body = {key: value for key, value in call.fields.items() if value is not None}
-        body.update(id=str(uuid.uuid4()), name=call.archive.name, input=self._dataset, labels=self._labels({NAME_LABEL: name}))
+        body = {key: value for key, value in self._fields(binary).items() if value is not None}
+        body.update(id=str(uuid.uuid4()), name=call.archive.name, labels=self._labels({NAME_LABEL: name}))
         body["named"] = {"name": name, "rows": call.rows_key, "previous": newest and newest["id"], "again": bool(call.again), "amend": bool(call.amend)}
         if newest is not None and reused is not None:
             body.update(reuse=reused, options={"delivery": newest["options"]["delivery"], **body["options"]})
@@ -227,6 +252,11 @@ class Driver:
             self._backend.say(f"job {job['id']} keeps its {', '.join([*settings, *metadata])}: {error.detail}")
             return False
         return True
+
+
+def _has_buffers(job: Mapping[str, Any]) -> bool:
+    """Whether the input of the job has that column."""
+    return bool((job["metadata"] or {}).get("binary") == "all")
 
 
 def _ignored_options(wanted: Mapping[str, Any], present: Mapping[str, Any]) -> list[str]:

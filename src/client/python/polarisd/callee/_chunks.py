@@ -11,7 +11,7 @@ from typing import Any, Callable, Mapping
 
 from ..errors import NonRetryable
 from ..tagged import from_json
-from ..values import _is_array, classes_of, plain, rows_of, with_nulls, without_labels
+from ..values import _has_vectors, _is_array, classes_of, plain, rows_of, with_nulls, without_labels
 
 
 def formed(rows: list[Any], form: str, dtypes: Mapping[str, str], is_map: bool) -> Any:
@@ -106,7 +106,7 @@ def _listed(made: Any, keeps_arrays: bool, wanted: str) -> tuple[Any, dict[str, 
         answers = rows_of(answers)
     elif "pandas.Series" in classes and labels is not None:
         answers = list(with_nulls(answers))
-    elif keeps_arrays and _is_array(made) and made.ndim > 0:
+    elif (keeps_arrays and _is_array(made) and made.ndim > 0) or (_has_vectors(made) and made.ndim > 1):
         answers = list(made)
     elif not isinstance(answers, (list, tuple)):
         answers = plain(answers)

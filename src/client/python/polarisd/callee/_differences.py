@@ -12,7 +12,7 @@ import zlib
 from contextlib import suppress
 from typing import Any, Callable, Container, Iterable
 
-from .._item_text import decode, encode
+from .._item_text import pack, unpack
 from ..code._reach import SCALARS, Reach, kind_of
 from ..code.files import is_within
 from ..tagged import _exact_answer
@@ -80,7 +80,7 @@ class ClassCheck:
             self._checked.add(kind)
             # A value that cannot be encoded is refused when it is sent.
             with suppress(Exception):
-                arrived = type(decode(encode(value, _exact_answer)))
+                arrived = type(unpack(pack(value, _exact_answer)))
                 # A scalar of numpy becomes a number of Python only where numpy infers the same dtype from that.
                 if arrived is not kind and "numpy.generic" not in classes_of(value):
                     self.lost = f"the class {kind.__name__} becomes {arrived.__name__}"

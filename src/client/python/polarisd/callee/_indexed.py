@@ -14,10 +14,10 @@ from ._chunks import _series, formed
 ITEM_START = '{"$labelled":'
 
 
-def indexed(items: list[str], dtypes: Mapping[str, str]) -> Any:
+def indexed(items: list[dict[str, Any]], dtypes: Mapping[str, str]) -> Any:
     import pandas
 
-    rows, *labels = map(list, zip(*(from_json(item[len(ITEM_START) : -1]) for item in items)))
+    rows, *labels = map(list, zip(*(from_json(item["item"][len(ITEM_START) : -1], item.get("buffers")) for item in items)))
     if "series" in dtypes:
         chunk = _series(rows, dtypes["0"] or None)
         chunk.name = from_json(dtypes["series"])

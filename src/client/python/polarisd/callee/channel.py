@@ -1,4 +1,4 @@
-"""The channel to the job host: lines of tagged JSON on a descriptor of their own, so that nothing a function prints gets into them."""
+"""The channel to the job host: frames (_pipe.py) on a descriptor of their own, so that nothing a function prints gets into them."""
 
 from __future__ import annotations
 
@@ -9,9 +9,10 @@ import queue
 import sys
 import threading
 from contextlib import suppress
-from typing import Any, Callable, Iterator
+from typing import Any, Callable, Iterator, Sequence
 
 from ..tagged import from_json, to_json
+from ._pipe import frame_of, read_frame, write_all
 
 DESCRIPTOR, COUNTERS = 3, 4
 
@@ -31,7 +32,7 @@ class Channel:
         self.is_forked = False
         self.is_signalled = False
         """Set by the handler of SIGTERM, which must not take the lock. The host learns of it before any further message."""
-        self._lines = open(DESCRIPTOR, encoding="utf-8", newline="\n", closefd=False)
+        self._stream = open(DESCRIPTOR, "rb", closefd=False)
         self._lock = threading.Lock()
         self._numbers = itertools.count()
         self._replies: dict[int, Callable[[dict[str, Any]], object]] = {}
@@ -40,20 +41,19 @@ class Channel:
     def messages(self) -> Iterator[dict[str, Any]]:
         """All but replies, until the host has ended."""
         with suppress(ConnectionError):
-            for line in self._lines:
-                message = from_json(line)
+            while (frame := read_frame(self._stream)) is not None:
+                message = from_json(*frame)
+                # The values are copies, unless they keep the buffers themselves.
+                del frame
                 if message["type"] == "reply":
                     self._replies.pop(message["question"])(message)
                 else:
                     yield message
 
-    def send(self, message: dict[str, Any]) -> None:
-        rest = memoryview(f"{to_json(message)}\n".encode())
+    def send(self, message: dict[str, Any], buffers: Sequence[bytes] = ()) -> None:
+        frame = frame_of(to_json(message), buffers)
         with self._lock:
-            if self.is_signalled:
-                rest = memoryview(b'{"type":"signalled"}\n' + rest)
-            while rest:
-                rest = rest[os.write(DESCRIPTOR, rest) :]
+            write_all(DESCRIPTOR, frame_of('{"type":"signalled"}') + frame if self.is_signalled else frame)
 
     def ask(self, message: dict[str, Any]) -> dict[str, Any]:
         reply: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()

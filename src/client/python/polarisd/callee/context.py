@@ -57,8 +57,8 @@ class Context(Taker):
         warnings.warn(f"the function formats {_TEXT} as text: {_MISTAKE}", stacklevel=2)
         return format(repr(self), spec)
 
-    def _refuse_in(self, answer: object) -> None:
-        """@param answer in the form in which it is sent. @raises NonRetryable"""
+    def _refuse_in(self, *answer: object) -> None:
+        """@param answer in the form in which it is sent, with its buffers. @raises NonRetryable"""
         if self._was_text and _TEXT[1:-1].lower() in repr(answer).lower():
             raise NonRetryable(f"the answer of the function has {_TEXT} as text: {_MISTAKE}")
 

@@ -17,6 +17,7 @@ import traceback
 from collections.abc import Iterator as AnyIterator
 from typing import TYPE_CHECKING, Any, Awaitable, Callable, Iterator, Mapping, NamedTuple
 
+from .._buffers import TEXT_MIN, VALUE_BYTES_MAX, Buffers
 from .._item_text import decode, decode_plain, encode, flat_text
 from ..errors import _RESUMABLE, RETRY_AFTER_MAX, NonRetryable, RetryAfter, ServiceUnavailable, decisive
 from ..tagged import SAFE_INTEGER, _exact_answer, tag, tag_cells
@@ -34,15 +35,20 @@ if TYPE_CHECKING:
 _FLAT = frozenset({type(None), str, bool})
 _SCALARS = _FLAT | {int, float}
 _RESOLVED = _SCALARS | {dict, list}
+_MAP_COLUMNS = (["item"], ["item", "buffers"])
 _PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
 _ANSWERS_BYTES_MAX = 8 * 2**20
 """A series ends when its answers have about this size, which fills an output. They are in memory, and become one message."""
 _SAMPLE_EVERY = 16
-"""Only one of so many answers is measured, since that costs as much as a short function."""
+"""The JSON of only one of so many answers is measured, since that costs as much as a short function. Buffers count exactly."""
 
 
 class _Reordered(Exception):
     """The function has reordered its list in place, so its answers would go to other rows."""
+
+
+class _TooLarge(Exception):
+    """The other calls would most likely be paid for and dropped as well, so the job pauses."""
 
 
 class Setting(NamedTuple):
@@ -55,6 +61,8 @@ class Setting(NamedTuple):
     is_chunked: bool
     is_map: bool
     keeps_arrays: bool
+    packs_answers: bool
+    """The client of this `map` reads the column `buffers`."""
     chunk_as: str
     reporter: Reporter | None
     """Only a job of `polarisd.map` has one."""
@@ -68,6 +76,9 @@ class Series:
         self._is_reordered: Callable[[], bool] | None = None
         self._index: Any = None
         self._values: list[Any] = []
+        self._buffers = Buffers()
+        self._answered_bytes = 0
+        """So many bytes of the buffers belong to `_values`. The rest is of an answer that may yet be refused."""
         self._errors: dict[int, dict[str, Any]] = {}
 
     def run(self, wait: Callable[[Awaitable[Any]], Any]) -> None:
@@ -75,7 +86,7 @@ class Series:
         setting = self._setting
         call, channel = setting.function.call, setting.channel
         is_single = not (setting.is_chunked or setting.function.takes_context)
-        items = decode_plain(self._order["columns"][0]) if is_single and setting.is_map and self._order["names"] == ["item"] else None
+        items = decode_plain(self._order["columns"][0]) if is_single and setting.is_map and self._order["names"] in _MAP_COLUMNS else None
         is_plain, flat = is_single and (items is not None or not setting.is_map), _flat_answer if setting.is_map else _flat
         for argument in self._arguments(self._rows() if items is None else iter(items)):
             try:
@@ -105,15 +116,15 @@ class Series:
         ends_at = time.monotonic() + order["budgetMs"] / 1000
         counters, slot = setting.channel.counters, order["slot"]
         is_stopped, now, takes_context = self.stop.is_set, time.monotonic, setting.function.takes_context
-        sample_at, size = start + _SAMPLE_EVERY, 0
+        sample_at, size, buffers = start + _SAMPLE_EVERY, 0, self._buffers
         for point, argument in zip(range(start, end), [list(rows)] if setting.is_chunked else rows):
             # After an error the job may pause, or wait for a service.
             if self._errors or is_stopped() or (point > start and now() >= ends_at):
                 break
             if point == sample_at:
                 sample_at, size = point + _SAMPLE_EVERY, size + _SAMPLE_EVERY * len(repr(self._values[-1]))
-                if size > _ANSWERS_BYTES_MAX:
-                    break
+            if size + buffers.size > _ANSWERS_BYTES_MAX:
+                break
             if is_eager and point > start:
                 self._send(is_last=False)
             if takes_context:
@@ -133,10 +144,10 @@ class Series:
     def _call(self, argument: Any) -> Any:
         setting = self._setting
         if setting.is_map and "index" in self._order.get("dtypes", ()):
-            argument = indexed([row["item"] for row in argument], self._order["dtypes"])
+            argument = indexed(argument, self._order["dtypes"])
             self._index = argument.index
         elif setting.is_map:
-            argument = [decode(row["item"]) for row in argument] if setting.is_chunked else decode(argument["item"])
+            argument = list(map(_item_of, argument)) if setting.is_chunked else _item_of(argument)
         if setting.is_chunked:
             if setting.chunk_as != "list" and self._index is None:
                 argument = formed(argument, setting.chunk_as, self._order.get("dtypes", {}), setting.is_map)
@@ -156,19 +167,43 @@ class Series:
             raise _Reordered
         if self._index is not None:
             made = numbered(made, self._index)
-        answer = _stored if not setting.is_map else _mapped_exactly if setting.keeps_arrays else _mapped
+        answer = self._mapped if setting.is_map else self._stored
         try:
-            value = _chunk_of(made, answer) if setting.is_chunked and (made is not None or setting.is_map) else answer(made)
+            is_list = setting.is_chunked and (made is not None or setting.is_map)
+            value = _chunk_of(made, answer, setting.is_map and setting.keeps_arrays) if is_list else answer(made)
         except Unstorable as error:
             raise NonRetryable(f"in what the function returned, {error}" + (f". {_RESUMABLE}" if setting.reporter else "")) from None
         except RecursionError:
             raise NonRetryable("what the function returned contains itself, or is nested too deeply") from None
+        if (size := self._buffers.size - self._answered_bytes) > VALUE_BYTES_MAX:
+            cure = "use a smaller chunk" if setting.is_chunked and self._order["end"] - self._order["start"] > 1 else "write it to a file, and return the path"
+            raise _TooLarge(f"a call has returned {size:,} bytes, and {VALUE_BYTES_MAX >> 20} MiB are allowed: {cure}")
         if self._context is not None:
-            self._context._refuse_in(value)
+            self._context._refuse_in(value, self._buffers.parts)
         # Any other form of a chunk is a table or an array of answers.
         if setting.reporter is not None and type(made) not in _SCALARS and (not setting.is_chunked or isinstance(made, (list, tuple))):
             setting.reporter.answered(made if setting.is_chunked else [made])
         self._values.append(value)
+        self._answered_bytes = self._buffers.size
+
+    def _mapped(self, made: Any) -> dict[str, Any]:
+        """The references of the text count from the start of its own buffers, which become one cell."""
+        setting = self._setting
+        own = Buffers() if setting.packs_answers else None
+        text = self._buffers.add_text(encode(made, _exact_answer if setting.keeps_arrays else plain, own))
+        return {"answer": {"text": text, "buffers": self._buffers.add("bytes", *own.parts)} if own and own.size else text}
+
+    def _stored(self, made: Any) -> Any:
+        """As the cells of a table can have it."""
+        row = _flat(made) if type(made) is dict else None
+        if row is not None:
+            return row
+        # The items of a tuple may have different types, and those of a list column may not.
+        if type(made) is tuple:
+            items = plain(made)
+            is_rows = all(isinstance(item, dict) for item in items)
+            made = items if is_rows else {f"result_{at}": item for at, item in enumerate(items)}
+        return tag_cells(made, self._buffers)
 
     def _threw(self, thrown: BaseException) -> None:
         if self._setting.channel.is_forked:
@@ -183,6 +218,9 @@ class Series:
             fields.update(kind="final", text=_text_of(error))
         elif isinstance(error, _Reordered):
             fields.update(kind="reordered")
+        elif isinstance(error, _TooLarge):
+            fields.update(kind="too-large", text=_text_of(error))
+        self._buffers.truncate(self._answered_bytes)
         self._errors[len(self._values)] = fields
         self._values.append(None)
 
@@ -190,8 +228,10 @@ class Series:
         flush_output()
         for line in self._setting.reporter.take_lines() if self._setting.reporter else ():
             self._setting.channel.send({"type": "log", "text": line})
-        self._setting.channel.send({"type": "answers", "id": self._order["id"], "values": self._values, "errors": self._errors, "isLast": is_last})
-        self._values, self._errors = [], {}
+        message = {"type": "answers", "id": self._order["id"], "values": self._values, "errors": self._errors, "isLast": is_last}
+        self._setting.channel.send(message, self._buffers.parts)
+        self._values, self._errors, self._answered_bytes = [], {}, 0
+        self._buffers.parts, self._buffers.size = [], 0
 
 
 async def _resolve(made: Any) -> Any:
@@ -208,18 +248,14 @@ def _snapshot(item: Any) -> Any:
         return item
 
 
-def _chunk_of(made: Any, answer: Callable[[Any], Any]) -> Any:
-    items, labels = answers_of(made, answer is _mapped_exactly)
+def _item_of(row: dict[str, Any]) -> Any:
+    return decode(row["item"], row.get("buffers"))
+
+
+def _chunk_of(made: Any, answer: Callable[[Any], Any], keeps_arrays: bool) -> Any:
+    items, labels = answers_of(made, keeps_arrays)
     answers = [answer(one) for one in items]
     return answers if labels is None else {"polaris.labels": tag(labels), "answers": answers}
-
-
-def _mapped_exactly(made: Any) -> dict[str, str]:
-    return {"answer": encode(made, _exact_answer)}
-
-
-def _mapped(made: Any) -> dict[str, str]:
-    return {"answer": encode(made, plain)}
 
 
 def _flat_answer(row: dict[Any, Any]) -> dict[str, Any] | None:
@@ -227,21 +263,8 @@ def _flat_answer(row: dict[Any, Any]) -> dict[str, Any] | None:
     return None if text is None else {"answer": text}
 
 
-def _stored(made: Any) -> Any:
-    """As the cells of a table can have it."""
-    row = _flat(made) if type(made) is dict else None
-    if row is not None:
-        return row
-    # The items of a tuple may have different types, and those of a list column may not.
-    if type(made) is tuple:
-        items = plain(made)
-        is_rows = all(isinstance(item, dict) for item in items)
-        return tag_cells(items if is_rows else {f"result_{at}": item for at, item in enumerate(items)})
-    return tag_cells(plain(made))
-
-
 def _flat(row: dict[Any, Any]) -> dict[str, Any] | None:
-    """A tagged copy of a row that has only values of JSON, or None. Most rows are so, and this takes a fifth of the time of a conversion."""
+    """A tagged copy of a row that has only short values of JSON, or None. Most rows are so, and this takes a fifth of the time of a conversion."""
     # Only a single key can be a tag.
     is_single = len(row) == 1
     cells = row.copy()
@@ -249,7 +272,10 @@ def _flat(row: dict[Any, Any]) -> dict[str, Any] | None:
         kind = type(item)
         if type(key) is not str or (is_single and key[:1] == "$"):
             return None
-        if kind not in _FLAT:
+        if kind is str:
+            if len(item) >= TEXT_MIN:
+                return None
+        elif kind not in _FLAT:
             if not ((kind is int or kind is float) and abs(item) <= SAFE_INTEGER):
                 return None
             if kind is float and item.is_integer():

@@ -89,7 +89,8 @@ def serve() -> None:
     os.environ[guard.VARIABLE] = guard.RUNNING
     chunk_as = setup.get("chunkAs", "list")
     reporter = Reporter(function.original, original or root) if is_reported else None
-    _or_exit(lambda: server.run(Setting(channel, function, root, params, setup["isChunked"], setup["isMap"], setup["arrays"], chunk_as, reporter)))
+    forms = setup["isChunked"], setup["isMap"], setup["arrays"], setup["packsAnswers"]
+    _or_exit(lambda: server.run(Setting(channel, function, root, params, *forms, chunk_as, reporter)))
     atexit.register(_exiting.acquire)
     if channel.is_signalled:
         sys.exit(TERMINATED)

@@ -1,0 +1,49 @@
+"""The frames between a job host and this process. src/worker/jobhost/function/python-pipe.ts describes them."""
+
+from __future__ import annotations
+
+import os
+import struct
+import zlib
+from typing import IO, Sequence
+
+from .._buffers import Bytes
+
+_FIELDS, _PREFIX = struct.Struct("<3I"), struct.Struct("<4I")
+_PARTS_PER_WRITE = 1024
+"""This is IOV_MAX of Linux and macOS."""
+
+
+def frame_of(header: str, buffers: Sequence[bytes] = ()) -> list[bytes]:
+    parts, checksum = [header.encode(), *buffers], 0
+    for part in parts:
+        checksum = zlib.crc32(part, checksum)
+    fields = len(parts[0]), sum(map(len, buffers)), checksum
+    return [_PREFIX.pack(*fields, zlib.crc32(_FIELDS.pack(*fields))), *parts]
+
+
+def write_all(descriptor: int, parts: Sequence[bytes]) -> None:
+    for at in range(0, len(parts), _PARTS_PER_WRITE):
+        rest: list[Bytes] = list(parts[at : at + _PARTS_PER_WRITE])
+        # A signal may end a write early.
+        while rest:
+            written, done = os.writev(descriptor, rest), 0
+            while done < len(rest) and written >= len(rest[done]):
+                written, done = written - len(rest[done]), done + 1
+            rest = rest[done:] and [memoryview(rest[done])[written:], *rest[done + 1 :]]
+
+
+def read_frame(stream: IO[bytes]) -> tuple[str, bytes] | None:
+    """Returns the header and the buffers, or None if the stream ends first. @raises ValueError for a damaged frame"""
+    prefix = stream.read(_PREFIX.size)
+    if len(prefix) < _PREFIX.size:
+        return None
+    header_size, buffers_size, checksum, own_checksum = _PREFIX.unpack(prefix)
+    if zlib.crc32(prefix[: _FIELDS.size]) != own_checksum:
+        raise ValueError("a frame from the job host has a damaged prefix")
+    header, buffers = stream.read(header_size), stream.read(buffers_size)
+    if len(header) < header_size or len(buffers) < buffers_size:
+        return None
+    if zlib.crc32(buffers, zlib.crc32(header)) != checksum:
+        raise ValueError("a frame from the job host has damaged content")
+    return header.decode(), buffers
