@@ -33,16 +33,30 @@ Row = Tuple[int, bytes, Optional[Bytes]]
 """A point, the text of its answer, and its buffers."""
 
 
-def write_items(items: Sequence[str], has_buffers: bool) -> Iterator[bytes]:
-    """Yields the stream in pieces. @param items in ASCII, and without `has_buffers` none is `Packed`"""
-    yield _PACKED_SCHEMA if has_buffers else _SCHEMA
-    for at in range(0, len(items), BATCH_ROWS):
-        yield from _batches(items[at : at + BATCH_ROWS], has_buffers)
-    yield struct.pack("<ii", -1, 0)
+class ItemStream:
+    """The body of a request, which is made while it is sent. `http.client` takes pieces of any size."""
 
+    def __init__(self, items: Sequence[str], has_buffers: bool) -> None:
+        """@param items in ASCII. Without `has_buffers`, none is `Packed`"""
+        self._items, self._has_buffers = items, has_buffers
+        self._rest = self._pieces()
 
-def total_bytes(items: Sequence[str]) -> int:
-    return sum(map(len, items)) + 8 * len(items) + sum(item.buffers.size for item in items if type(item) is Packed)
+    def estimated_size(self) -> int:
+        buffers = sum(item.buffers.size for item in self._items if type(item) is Packed) if self._has_buffers else 0
+        return sum(map(len, self._items)) + 8 * len(self._items) + buffers
+
+    def seek(self, _start: int) -> None:
+        """Each attempt begins at the start."""
+        self._rest = self._pieces()
+
+    def read(self, _size: int) -> bytes:
+        return next(self._rest, b"")
+
+    def _pieces(self) -> Iterator[bytes]:
+        yield _PACKED_SCHEMA if self._has_buffers else _SCHEMA
+        for at in range(0, len(self._items), BATCH_ROWS):
+            yield from _batches(self._items[at : at + BATCH_ROWS], self._has_buffers)
+        yield struct.pack("<ii", -1, 0)
 
 
 def _batches(items: Sequence[str], has_buffers: bool) -> Iterator[bytes]:

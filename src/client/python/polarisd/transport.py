@@ -16,7 +16,7 @@ import ssl
 import threading
 import time
 import urllib.parse
-from typing import IO, Any, Callable, Iterable, Iterator, Mapping, Optional, Sequence, TypeVar, Union
+from typing import IO, Any, Callable, Iterable, Mapping, Optional, Sequence, TypeVar, Union
 
 from .errors import PolarisError, problem_error
 from .process_local import ProcessLocal
@@ -60,19 +60,6 @@ class Answer:
             return json.loads(self.body)
         except ValueError as error:
             raise PolarisError("INTERNAL", "the answer is not JSON; is this a Polaris node?") from error
-
-
-class _Pieces:
-    """A body that is made while it is sent, and made again for each attempt. `http.client` takes pieces of any size."""
-
-    def __init__(self, make: Callable[[], Iterator[bytes]]) -> None:
-        self._make, self._rest = make, make()
-
-    def seek(self, _start: int) -> None:
-        self._rest = self._make()
-
-    def read(self, _size: int) -> bytes:
-        return next(self._rest, b"")
 
 
 class Nodes:

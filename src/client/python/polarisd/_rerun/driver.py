@@ -13,12 +13,12 @@ from typing import Any, Callable, Iterator, Mapping
 
 from .. import tables
 from .._answers import AWAITED_PAUSES, LOOK_SECONDS
-from .._item_arrow import total_bytes, write_items
+from .._item_arrow import ItemStream
 from .._item_text import as_text
 from ..code import _fingerprint
 from ..code.sending import with_code
 from ..errors import PolarisError
-from ..transport import BYTES_PER_SECOND, _Pieces
+from ..transport import BYTES_PER_SECOND
 from . import decision_text
 from .backend import Backend
 from .call import CALL_LABEL, MAP_IDS_MAX, NAME_LABEL, ROWS_LABEL, WORK_LABEL, derived_id
@@ -129,8 +129,8 @@ class Driver:
         if has_buffers not in self._datasets:
             name = f"map-{call.rows_key}-{call.archive.version[:16]}{'-binary' if has_buffers else ''}"
             items = call.items if has_buffers or not call.has_long_rows else list(map(as_text, call.items))
-            query, timeout = {"ttlMs": INPUT_SECONDS * 1000}, nodes.timeout + total_bytes(items) / BYTES_PER_SECOND
-            body = _Pieces(lambda: write_items(items, has_buffers))
+            body = ItemStream(items, has_buffers)
+            query, timeout = {"ttlMs": INPUT_SECONDS * 1000}, nodes.timeout + body.estimated_size() / BYTES_PER_SECOND
             nodes.call("PUT", f"/v1/datasets/{name}", body, query=query, headers={"Content-Type": tables.ARROW}, timeout=timeout, long=True)
             self._datasets[has_buffers] = name
         return self._datasets[has_buffers]
