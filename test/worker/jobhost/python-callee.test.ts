@@ -152,6 +152,40 @@ describe('values', needs('python3'), () => {
     expect(thrownBy(await evaluate(['kept.update(n=kept) or kept'])).message).toContain('contains itself');
   });
 
+  test('long texts, bytes and lists arrive as short ones do, also from a slice with nulls', async () => {
+    const { call } = await open({ 'f.py': 'def f(row): return [repr(cell) for cell in row.values()]' }, 'f.py:f');
+    const item = (type: arrow.DataType) => new arrow.Field('item', type, true);
+    const nine = (value: Value) => new Array<Value>(9).fill(value);
+    const repr = (text: string) => `[${nine(text).join(', ')}]`;
+    const cases: readonly (readonly [arrow.DataType, Value, Value, string])[] = [
+      [new arrow.Utf8(), 'x', `\ufeff${'é"'.repeat(3_000)}`, `'\\ufeff${'é"'.repeat(3_000)}'`],
+      [new arrow.Binary(), Uint8Array.of(1), Buffer.alloc(5_000, 'a'), `b'${'a'.repeat(5_000)}'`],
+      [new arrow.List(item(new arrow.Float32())), [1], nine(0.1), repr('0.1')],
+      [new arrow.List(item(new arrow.Float64())), [1], nine(-0), repr('-0.0')],
+      [new arrow.List(item(new arrow.Int64())), [1n], nine(-(2n ** 63n)), repr('-9223372036854775808')],
+      [new arrow.List(item(new arrow.Int8())), [1], nine(null), repr('None')],
+      [new arrow.List(item(new arrow.Binary())), [], nine(Uint8Array.of(97)), repr("b'a'")],
+      [new arrow.FixedSizeList(9, item(new arrow.Uint16())), nine(1), nine(65_535), repr('65535')],
+    ];
+    const columns = cases.map(
+      ([type, first, last], at) => [new arrow.Field(`c${at}`, type, true), [first, null, last]] as const,
+    );
+    expect(shown(await call({ end: 2, batches: [batch(columns).slice(1)] }))).toEqual([
+      cases.map(() => 'None'),
+      cases.map(([, , , text]) => text),
+    ]);
+  });
+
+  test('a long answer keeps its value, and one beyond the limit pauses the job and names the cure', async () => {
+    const { evaluate } = await open({ 'f.py': EVALUATES }, 'f.py:f');
+    const answers = await evaluate(['{"a": "é" * 5000, "b": "\\ud800" * 5000}', '[0.5] * 40', 'bytes(2**28 + 1)', '4']);
+    expect(JSON.parse(JSON.stringify(shown(answers)))).toEqual([
+      { a: 'é'.repeat(5_000), b: '\ud800'.repeat(5_000) },
+      new Array(40).fill(0.5),
+      'threw a call has returned 268,435,457 bytes, and 256 MiB are allowed: write it to a file, and return the path',
+    ]);
+  });
+
   test('a chunk is one list, and takes an array or a table as its answers', needs('pandas'), async () => {
     const text = `import numpy, pandas
 def f(points, context):
@@ -251,6 +285,13 @@ describe('calls', needs('python3', 'Linux'), () => {
     expect(shown(answers)).toEqual([null, 5, '', true, 0, null]);
     expect(printed).toMatchObject({ stdout: expect.stringMatching(/^imported\n\{"type"/), log: 'sesame' });
     expect(printed.stderr).toBe('\ufffd raw');
+  });
+
+  test('a function that writes into the pipe fails its call', async () => {
+    const { evaluate } = await open({ 'f.py': EVALUATES }, 'f.py:f');
+    expect(shown(await evaluate(['os.write(3, b"x")']))).toEqual([
+      ended('it wrote something to file descriptor 3 that is not an answer (a damaged prefix)'),
+    ]);
   });
 
   test('a forked child dies of a SIGTERM that comes right after the fork', async () => {

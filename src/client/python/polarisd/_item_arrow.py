@@ -14,8 +14,8 @@ from ._buffers import Bytes
 from ._item_text import Packed
 from .tables import column_types
 
-BATCH_ROWS, BATCH_BYTES, PACKED_BATCH_BYTES = 8192, 1 << 20, 4 << 20
-"""A task reads whole batches, so a larger one is halved. But a series of calls ends with its batch, which must have several long rows."""
+BATCH_ROWS, BATCH_BYTES = 8192, 1 << 20
+"""A task reads whole batches, so a larger one is halved."""
 _SCHEMA = base64.b64decode(
     "/////3AAAAAQAAAAAAAKAAwABgAFAAgACgAAAAABBAAMAAAACAAIAAAABAAIAAAABAAAAAEAAAAUAAAAEAAUAAgABgAHAAwAAAAQ"
     "ABAAAAAAAAEFEAAAABwAAAAEAAAAAAAAAAQAAABpdGVtAAAAAAQABAAEAAAA"
@@ -63,7 +63,7 @@ def _batches(items: Sequence[str], has_buffers: bool) -> Iterator[bytes]:
     count, ends = len(items), [list(accumulate(map(len, items)))]
     if has_buffers:
         ends.append(list(accumulate(item.buffers.size if type(item) is Packed else 0 for item in items)))
-    if count > 1 and sum(column[-1] for column in ends) > (PACKED_BATCH_BYTES if has_buffers else BATCH_BYTES):
+    if count > 1 and sum(column[-1] for column in ends) > BATCH_BYTES:
         yield from _batches(items[: count // 2], has_buffers)
         yield from _batches(items[count // 2 :], has_buffers)
         return
@@ -86,7 +86,7 @@ def _batches(items: Sequence[str], has_buffers: bool) -> Iterator[bytes]:
     head = message + batch + vectors
     parts.insert(0, struct.pack("<ii", -1, len(head)) + head)
     # One long row is not copied, and many short ones are not written one by one.
-    yield from filter(None, parts) if size > PACKED_BATCH_BYTES else [b"".join(parts)]
+    yield from filter(None, parts) if count == 1 else [b"".join(parts)]
 
 
 def read_answers(data: bytes) -> list[Row] | None:

@@ -30,6 +30,8 @@ RUN_NAME_CHARACTERS_MAX = 128
 """The name of a run is the value of a label."""
 MAP_IDS_MAX = 1000
 """A call tries this many ids. Each of its jobs that was deleted or got other code has taken one, and so has each other namespace that made it."""
+HASHED_PARTS = 4
+"""The keys of long rows depend on this number."""
 
 
 @dataclass
@@ -105,13 +107,23 @@ class Call:
 
 
 def _binary_digest(items: Sequence[str]) -> bytes:
+    """No row runs before this is known, so each part of the list has a thread. `hashlib` releases the GIL."""
+    from concurrent.futures import ThreadPoolExecutor
+
+    size = -(-len(items) // HASHED_PARTS)
+    with ThreadPoolExecutor(HASHED_PARTS) as threads:
+        return b"binary" + b"".join(threads.map(_digest_of_part, (items[at : at + size] for at in range(0, len(items), size))))
+
+
+def _digest_of_part(items: Sequence[str]) -> bytes:
     """The text of an item has the sizes of its buffers, so no two lists of items give the same bytes."""
-    digest = hashlib.sha256()
+    # SHA-256 takes twice as long on a processor without instructions for it.
+    digest = hashlib.blake2b()
     for item in items:
         digest.update(f"{item}\n".encode())
         for part in item.buffers.parts if type(item) is Packed else ():
             digest.update(part)
-    return b"binary" + digest.digest()
+    return digest.digest()
 
 
 def derived_id(text: str) -> str:
