@@ -17,7 +17,7 @@ BYTES_MIN, FLOATS_MIN = 256, 32
 """A shorter value stays in the JSON, where it costs no more than a reference."""
 TEXT_MIN = 4096
 """No path is this long, so the search for the files that a row names needs only its JSON."""
-VALUE_BYTES_MAX = 256 * 2**20
+ROW_VALUES_BYTES_MAX = 256 * 2**20
 """A row or an answer is in the memory of several processes, and must fit into one record batch."""
 
 _FORMATS = {"float32": "f", "float64": "d", "int8": "b", "int16": "h", "int32": "i", "int64": "q", "uint8": "B", "uint16": "H", "uint32": "I", "uint64": "Q"}

@@ -12,7 +12,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Callable, Iterable, Iterator, Mapping, Sequence
 
 from . import _answers
-from ._buffers import VALUE_BYTES_MAX
+from ._buffers import ROW_VALUES_BYTES_MAX
 from ._item_text import Packed, pack
 from ._rerun import backend as _backend
 from ._rerun import call as _call
@@ -92,8 +92,8 @@ def _item(at: int, row: Any, convert: Callable[[Any], Any]) -> str:
         if convert is only_scalars:
             return _item(at, row, _exact_argument)
         raise Unstorable(f"in row {at}, {error}") from None
-    if (size := item.buffers.size if type(item) is Packed else 0) > VALUE_BYTES_MAX or len(item) > VALUE_BYTES_MAX:
-        limit = f"{max(size, len(item)):,} bytes, and {VALUE_BYTES_MAX >> 20} MiB are allowed"
+    if (size := item.buffers.size if type(item) is Packed else 0) > ROW_VALUES_BYTES_MAX or len(item) > ROW_VALUES_BYTES_MAX:
+        limit = f"{max(size, len(item)):,} bytes, and {ROW_VALUES_BYTES_MAX >> 20} MiB are allowed"
         raise Unstorable(f"row {at} has {limit}: write it to a file, and pass the path")
     return item
 

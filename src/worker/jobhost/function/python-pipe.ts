@@ -9,12 +9,11 @@
  * Invariant: a damaged frame is never passed on, and neither is any frame behind it.
  */
 import { crc32 } from 'node:zlib';
+import { BATCH_BYTES_MAX } from '../../../base/limits.ts';
 import { MIB } from '../../../base/units.ts';
 
-/** It becomes one string, and V8 allows twice as much. */
-const PYTHON_HEADER_BYTES_MAX = 256 * MIB;
-/** Python refuses an answer beyond 256 MiB, and ends a series once its answers have 8 MiB. */
-const PYTHON_BUFFERS_BYTES_MAX = 272 * MIB;
+/** The header with the answers of one series. It becomes one string, and V8 allows twice as much. */
+const PYTHON_ANSWER_BYTES_MAX = 256 * MIB;
 const FIELDS_BYTES = 12;
 const PREFIX_BYTES = 16;
 
@@ -82,9 +81,10 @@ export class FrameReader {
     if (header === 0 || crc32(prefix.subarray(0, FIELDS_BYTES)) !== prefix.readUInt32LE(FIELDS_BYTES)) {
       throw new BadFrame(`${NO_ANSWER} (a damaged prefix)`);
     }
-    if (header > PYTHON_HEADER_BYTES_MAX || buffers > PYTHON_BUFFERS_BYTES_MAX) {
+    // Python refuses an answer with larger buffers itself, and ends a series once its answers have 8 MiB.
+    if (header > PYTHON_ANSWER_BYTES_MAX || buffers > BATCH_BYTES_MAX) {
       const cure = 'use a smaller chunk, or write the answer to a file and return the path';
-      throw new BadFrame(`an answer has more than ${PYTHON_HEADER_BYTES_MAX / MIB} MiB; ${cure}`);
+      throw new BadFrame(`an answer has more than ${PYTHON_ANSWER_BYTES_MAX / MIB} MiB; ${cure}`);
     }
     this.#target = Buffer.allocUnsafe(header + buffers);
   }

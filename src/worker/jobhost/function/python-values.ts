@@ -66,7 +66,9 @@ function cellWriter(field: Field, data: Data, buffers: Buffers, isMap: boolean):
     };
   }
   const read = reader(data);
-  const write = nullOr(written === 'json' ? (text) => `{"$json":${JSON.stringify(text)}}` : writerOf(field.type, buffers));
+  const write = nullOr(
+    written === 'json' ? (text) => `{"$json":${JSON.stringify(text)}}` : writerOf(field.type, buffers),
+  );
   const raw = written === null ? rawWriter(data, buffers, isMap) : null;
   if (raw === null) return (at) => write(read(at));
   return (at) => (data.getValid(at) ? (raw(at) ?? write(read(at))) : 'null');
@@ -216,7 +218,8 @@ export function untagged(value: unknown, buffers: Buffer, keepsKinds: boolean): 
     case '$dict':
       return Object.fromEntries(untagged(content, buffers, keepsKinds) as [string, unknown][]);
     default:
-      for (const key of keys) if (typeof items[key] === 'object') items[key] = untagged(items[key], buffers, keepsKinds);
+      for (const key of keys)
+        if (typeof items[key] === 'object') items[key] = untagged(items[key], buffers, keepsKinds);
       return value;
   }
 }

@@ -5,8 +5,10 @@ Invariant: answers that have the labels of the chunk go to the rows with those l
 
 from __future__ import annotations
 
-from typing import Any, Mapping
+from itertools import zip_longest
+from typing import Any, Mapping, Sequence
 
+from .._buffers import Bytes
 from ..errors import NonRetryable
 from ..tagged import from_json
 from ._chunks import _series, formed
@@ -14,10 +16,11 @@ from ._chunks import _series, formed
 ITEM_START = '{"$labelled":'
 
 
-def indexed(items: list[dict[str, Any]], dtypes: Mapping[str, str]) -> Any:
+def indexed(items: list[str], dtypes: Mapping[str, str], buffers: Sequence[Bytes | None] = ()) -> Any:
+    """@param buffers those of each item, if the input has that column"""
     import pandas
 
-    rows, *labels = map(list, zip(*(from_json(item["item"][len(ITEM_START) : -1], item.get("buffers")) for item in items)))
+    rows, *labels = map(list, zip(*(from_json(item[len(ITEM_START) : -1], own) for item, own in zip_longest(items, buffers))))
     if "series" in dtypes:
         chunk = _series(rows, dtypes["0"] or None)
         chunk.name = from_json(dtypes["series"])

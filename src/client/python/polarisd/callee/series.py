@@ -17,7 +17,7 @@ import traceback
 from collections.abc import Iterator as AnyIterator
 from typing import TYPE_CHECKING, Any, Awaitable, Callable, Iterator, Mapping, NamedTuple
 
-from .._buffers import TEXT_MIN, VALUE_BYTES_MAX, Buffers
+from .._buffers import TEXT_MIN, ROW_VALUES_BYTES_MAX, Buffers
 from .._item_text import decode, decode_plain, encode, flat_text
 from ..errors import _RESUMABLE, RETRY_AFTER_MAX, NonRetryable, RetryAfter, ServiceUnavailable, decisive
 from ..tagged import SAFE_INTEGER, _exact_answer, tag, tag_cells
@@ -144,7 +144,7 @@ class Series:
     def _call(self, argument: Any) -> Any:
         setting = self._setting
         if setting.is_map and "index" in self._order.get("dtypes", ()):
-            argument = indexed(argument, self._order["dtypes"])
+            argument = indexed([row["item"] for row in argument], self._order["dtypes"], [row.get("buffers") for row in argument])
             self._index = argument.index
         elif setting.is_map:
             argument = list(map(_item_of, argument)) if setting.is_chunked else _item_of(argument)
@@ -175,9 +175,9 @@ class Series:
             raise NonRetryable(f"in what the function returned, {error}" + (f". {_RESUMABLE}" if setting.reporter else "")) from None
         except RecursionError:
             raise NonRetryable("what the function returned contains itself, or is nested too deeply") from None
-        if (size := self._buffers.size - self._answered_bytes) > VALUE_BYTES_MAX:
+        if (size := self._buffers.size - self._answered_bytes) > ROW_VALUES_BYTES_MAX:
             cure = "use a smaller chunk" if setting.is_chunked and self._order["end"] - self._order["start"] > 1 else "write it to a file, and return the path"
-            raise _TooLarge(f"a call has returned {size:,} bytes, and {VALUE_BYTES_MAX >> 20} MiB are allowed: {cure}")
+            raise _TooLarge(f"a call has returned {size:,} bytes, and {ROW_VALUES_BYTES_MAX >> 20} MiB are allowed: {cure}")
         if self._context is not None:
             self._context._refuse_in(value, self._buffers.parts)
         # Any other form of a chunk is a table or an array of answers.
