@@ -11,10 +11,19 @@ export function encodeValue(value: unknown): string {
   return JSON.stringify(encoded(value, []));
 }
 
-/** A value whose long parts are raw bytes. */
-export interface Packed {
+/** A value whose long parts are raw bytes. A table stores it as its text, so the buffers need a column of their own. */
+export class Packed {
   readonly text: string;
   readonly buffers: Uint8Array | null;
+
+  constructor(text: string, buffers: Uint8Array | null = null) {
+    this.text = text;
+    this.buffers = buffers;
+  }
+
+  toJSON(): string {
+    return this.text;
+  }
 }
 
 export function decodeValue(value: string | Packed): unknown {

@@ -6,7 +6,7 @@ import { NonRetryableError } from '../../../base/non-retryable.ts';
 import { isThenable } from '../../../base/thenable.ts';
 import { isList } from '../../../jobtype/calls/answers.ts';
 import type { JobFunction } from '../../../jobtype/calls/function-context.ts';
-import { decodeValue, encodeValue } from '../../../jobtype/code/map-values.ts';
+import { decodeValue, encodeValue, Packed } from '../../../jobtype/code/map-values.ts';
 
 /** Each item gets one row, also for an answer of nothing. */
 export function mapped(called: JobFunction<unknown>, isChunked: boolean): JobFunction<unknown> {
@@ -19,8 +19,8 @@ export function mapped(called: JobFunction<unknown>, isChunked: boolean): JobFun
 }
 
 function itemOf(row: unknown): unknown {
-  const { item, buffers = null } = row as { readonly item: string; readonly buffers?: Uint8Array };
-  return decodeValue({ text: item, buffers });
+  const { item, buffers } = row as { readonly item: string; readonly buffers?: Uint8Array };
+  return decodeValue(new Packed(item, buffers));
 }
 
 /** An answer that does not fit its chunk is passed on, and refused as that of any other function. */

@@ -15,7 +15,6 @@ import { PlainRows } from '../../../data/rows/plain-rows.ts';
 import { answersOf, rowsOf, Unanswered, UnpairedAnswer, valueColumn } from '../../../jobtype/calls/answers.ts';
 import type { CallingTask, Series } from '../../../jobtype/calls/function-callee.ts';
 import { CUT_OFF, type Ended, type Outcome, outcomeOf } from '../../../jobtype/calls/outcome.ts';
-import type { Packed } from '../../../jobtype/code/map-values.ts';
 import { placeIn } from '../protocol/source-lines.ts';
 import { sentRowsOf } from './sent-rows.ts';
 
@@ -51,7 +50,6 @@ export class OpenSeries implements Series {
   readonly #column: string;
   /** Without an input, nothing else shows what a row belongs to. */
   readonly #namesPoints: boolean;
-  readonly #mayBePacked: boolean;
   readonly #parts: Ended<Returned>[] = [];
   /** The calls from `#returnedFrom` to `#next` have succeeded with these rows. */
   #rows = new PlainRows([]);
@@ -63,7 +61,7 @@ export class OpenSeries implements Series {
     { start, end }: Range,
     { budgetMs, batches, signal, take }: Pick<Series, 'budgetMs' | 'batches' | 'signal' | 'take'>,
   ) {
-    const { chunk, map = false, binary } = shared.task.metadata;
+    const { chunk, map = false } = shared.task.metadata;
     this.start = start;
     this.end = end;
     this.task = shared.task;
@@ -77,7 +75,6 @@ export class OpenSeries implements Series {
     this.#inputColumns = batches?.[0]?.schema.fields.map(({ name }) => name) ?? [];
     this.#column = valueColumn(this.#inputColumns);
     this.#namesPoints = batches === null || map;
-    this.#mayBePacked = binary !== undefined;
     this.#returnedFrom = start;
     this.#next = start;
   }
@@ -149,7 +146,7 @@ export class OpenSeries implements Series {
   }
 
   #add(answer: unknown, point: Point): void {
-    for (const row of rowsOf(this.#mayBePacked ? withBuffers(answer) : answer, this.#column))
+    for (const row of rowsOf(answer, this.#column))
       this.#rows.add(row, point - this.#returnedFrom, this.#namesPoints ? point : null, this.#inputColumns);
   }
 
@@ -169,12 +166,6 @@ export class OpenSeries implements Series {
     this.#rows = new PlainRows([]);
     this.#returnedFrom = end;
   }
-}
-
-/** The raw bytes of an answer of `map` get a column of their own. */
-function withBuffers(row: unknown): unknown {
-  const { answer } = row as { readonly answer: string | Packed };
-  return typeof answer === 'string' ? row : { answer: answer.text, buffers: answer.buffers };
 }
 
 /** Without the frames of the loop, which follow those of the user's files. */

@@ -11,7 +11,7 @@ import { plainReader, writtenKind } from '../../../data/rows/input-values.ts';
 import { type ItemType, vectorOf } from '../../../data/rows/typed-lists.ts';
 import { decimalCell, floatCell, floatText, momentCell } from '../../../data/text/spelled-cell.ts';
 import { shortestOf, textOf } from '../../../data/text/value-text.ts';
-import { referenced } from '../../../jobtype/code/map-values.ts';
+import { Packed, referenced } from '../../../jobtype/code/map-values.ts';
 import type { Buffers } from './python-pipe.ts';
 
 type Writer = (value: Value) => string;
@@ -214,6 +214,10 @@ export function untagged(value: unknown, buffers: Buffer, keepsKinds: boolean): 
       const { kind, bytes } = referenced(content, buffers);
       if (kind === 'text') return bytes.toString();
       return kind === 'bytes' ? bytes : vectorOf(kind as ItemType, bytes, keepsKinds);
+    }
+    case '$packed': {
+      const [text, bytes] = untagged(content, buffers, keepsKinds) as [string, Buffer];
+      return { answer: new Packed(text, bytes), buffers: bytes };
     }
     case '$dict':
       return Object.fromEntries(untagged(content, buffers, keepsKinds) as [string, unknown][]);

@@ -8,7 +8,7 @@ import type { Range } from '../../../base/types.ts';
 import { plainReader } from '../../../data/rows/input-values.ts';
 import { keysOf } from '../../../data/text/json-parser.ts';
 import { fieldOf, hasFields, type SentRows } from '../../../jobtype/calls/answer-matching.ts';
-import { decodeValue, type Packed } from '../../../jobtype/code/map-values.ts';
+import { decodeValue, Packed } from '../../../jobtype/code/map-values.ts';
 
 /** A point, and an item of `map` that has no fields, is its own key under any name. */
 export function sentRowsOf({ start, end }: Range, batches: readonly RecordBatch[] | null, isMap: boolean): SentRows {
@@ -22,7 +22,7 @@ export function sentRowsOf({ start, end }: Range, batches: readonly RecordBatch[
   if (!isMap) return { count, columns, value, isSame };
   // A row may have thousands of columns, each of which is read.
   const items: unknown[] = [];
-  const packed = (at: number) => ({ text: value(at, 'item'), buffers: value(at, 'buffers') ?? null }) as Packed;
+  const packed = (at: number) => new Packed(value(at, 'item') as string, value(at, 'buffers') as Buffer | undefined);
   const itemAt = (at: number) => (items[at] ??= decodeValue(packed(at)));
   const first = itemAt(0);
   return {

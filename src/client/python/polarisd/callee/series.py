@@ -191,7 +191,7 @@ class Series:
         setting = self._setting
         own = Buffers() if setting.packs_answers else None
         text = self._buffers.add_text(encode(made, _exact_answer if setting.keeps_arrays else plain, own))
-        return {"answer": {"text": text, "buffers": self._buffers.add("bytes", *own.parts)} if own and own.size else text}
+        return {"$packed": [text, self._buffers.add("bytes", *own.parts)]} if own and own.size else {"answer": text}
 
     def _stored(self, made: Any) -> Any:
         """As the cells of a table can have it."""
