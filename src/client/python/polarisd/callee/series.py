@@ -17,7 +17,7 @@ import traceback
 from collections.abc import Iterator as AnyIterator
 from typing import TYPE_CHECKING, Any, Awaitable, Callable, Iterator, Mapping, NamedTuple
 
-from .._buffers import TEXT_MIN, ROW_VALUES_BYTES_MAX, Buffers
+from .._buffers import ROW_VALUES_BYTES_MAX, TEXT_MIN, Buffers
 from .._item_text import decode, decode_plain, encode, flat_text
 from ..errors import _RESUMABLE, RETRY_AFTER_MAX, NonRetryable, RetryAfter, ServiceUnavailable, decisive
 from ..tagged import SAFE_INTEGER, _exact_answer, tag, tag_cells
