@@ -89,7 +89,7 @@ class Call:
 
     def _key_with(self, metadata: Mapping[str, Any], delivery: str | None) -> str:
         settings = hashlib.sha256(_settings(metadata, delivery)).hexdigest()
-        return hashlib.sha256(json.dumps([settings, self.archive.name, self.fields["title"]]).encode()).hexdigest()[:32]
+        return hashlib.sha256(json.dumps([settings, self.archive.name, self.fields.get("title")]).encode()).hexdigest()[:32]
 
     def _unnamed_rows_key(self) -> str:
         return self._digests[0]
