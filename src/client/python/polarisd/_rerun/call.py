@@ -1,6 +1,7 @@
 """One call of `map`, and the labels by which its jobs are found.
 
-Invariant: the labels of a call never change between releases, since they find the jobs of earlier ones.
+Invariant: the labels of a call never change between releases, since they find the jobs of earlier ones. Only a local call
+with long rows hashes their buffers instead of their text, if no run has the other keys (_map/text_keys.py).
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Mapping, Sequence
 
+from .._item_text import Packed, as_text
 from ..code._fingerprint import has_code
 from ..code.archive import Archive
 from ..errors import PolarisError
@@ -28,6 +30,8 @@ RUN_NAME_CHARACTERS_MAX = 128
 """The name of a run is the value of a label."""
 MAP_IDS_MAX = 1000
 """A call tries this many ids. Each of its jobs that was deleted or got other code has taken one, and so has each other namespace that made it."""
+HASHED_PARTS = 4
+"""The keys of long rows depend on this number."""
 
 
 @dataclass
@@ -40,6 +44,7 @@ class Call:
     reuse: bool
     amend: bool
     run_name: str | None
+    has_binary_keys: bool = False
 
     def __post_init__(self) -> None:
         if self.run_name is not None and not _is_name(self.run_name):
@@ -55,13 +60,17 @@ class Call:
         return self._key_with(self.fields["metadata"], self.delivery)
 
     @cached_property
-    def rows_key(self) -> str:
-        """Under a name, this key depends on the rows alone."""
-        return self._unnamed_rows_key() if self.run_name is None else self._digest_of_rows(b"")
+    def has_long_rows(self) -> bool:
+        return Packed in map(type, self.items)
 
     @cached_property
+    def rows_key(self) -> str:
+        """Under a name, this key depends on the rows alone."""
+        return self._unnamed_rows_key() if self.run_name is None else self._digests[0]
+
+    @property
     def work_key(self) -> str:
-        return self._digest_of_rows(self._key_with({}, None).encode())
+        return self._digests[1]
 
     def is_call_of(self, job: Mapping[str, Any]) -> bool:
         """Whether the call would have the key of the job if it had its chunk size and its delivery, which it may have left out."""
@@ -80,16 +89,41 @@ class Call:
 
     def _key_with(self, metadata: Mapping[str, Any], delivery: str | None) -> str:
         settings = hashlib.sha256(_settings(metadata, delivery)).hexdigest()
-        return hashlib.sha256(json.dumps([settings, self.archive.name, self.fields["title"]]).encode()).hexdigest()[:32]
+        return hashlib.sha256(json.dumps([settings, self.archive.name, self.fields.get("title")]).encode()).hexdigest()[:32]
 
     def _unnamed_rows_key(self) -> str:
-        return self._digest_of_rows(_settings(self.fields["metadata"], self.delivery))
+        return self._digests[0]
 
-    def _digest_of_rows(self, prefix: bytes) -> str:
-        digest = hashlib.sha256(prefix)
-        for item in self.items:
-            digest.update(f"\n{item}".encode())
-        return digest.hexdigest()[:32]
+    @cached_property
+    def _digests(self) -> list[str]:
+        """The digests of the rows for `rows_key` and for `work_key`, from one pass."""
+        settings = _settings(self.fields["metadata"], self.delivery) if self.run_name is None else b""
+        digests = [hashlib.sha256(settings), hashlib.sha256(self._key_with({}, None).encode())]
+        pieces = [_binary_digest(self.items)] if self.has_binary_keys else (f"\n{as_text(item)}".encode() for item in self.items)
+        for piece in pieces:
+            for digest in digests:
+                digest.update(piece)
+        return [digest.hexdigest()[:32] for digest in digests]
+
+
+def _binary_digest(items: Sequence[str]) -> bytes:
+    """No row runs before this is known, so each part of the list has a thread. `hashlib` releases the GIL."""
+    from concurrent.futures import ThreadPoolExecutor
+
+    size = -(-len(items) // HASHED_PARTS)
+    with ThreadPoolExecutor(HASHED_PARTS) as threads:
+        return b"binary" + b"".join(threads.map(_digest_of_part, (items[at : at + size] for at in range(0, len(items), size))))
+
+
+def _digest_of_part(items: Sequence[str]) -> bytes:
+    """The text of an item has the sizes of its buffers, so no two lists of items give the same bytes."""
+    # SHA-256 takes twice as long on a processor without instructions for it.
+    digest = hashlib.blake2b()
+    for item in items:
+        digest.update(f"{item}\n".encode())
+        for part in item.buffers.parts if type(item) is Packed else ():
+            digest.update(part)
+    return digest.digest()
 
 
 def derived_id(text: str) -> str:
