@@ -99,7 +99,7 @@ export const ERRORS = {
     status: 413,
     exit: 1,
     retry: false,
-    text: 'A record batch exceeds 64 MiB; split it into smaller batches.',
+    text: 'A record batch or a row is too large. Split the batch, or keep a large value in a file.',
   },
   NOT_ACCEPTABLE: {
     status: 406,

@@ -5,26 +5,27 @@ import multiprocessing
 import random
 import sys
 import zlib
+from typing import Iterator
 
 from count import count
 
 TEXTS, DOCUMENTS, CHUNK = 50_000, 100_000, 64
 
 
-def texts(rows, words):
+def texts(rows: int, words: int) -> Iterator[str]:
     draw = random.Random(1)
     known = ["".join(draw.choices("abcdefghijklmnopqrstuvwxyz", k=draw.randint(2, 10))) for _ in range(5_000)]
     lines = [" ".join(draw.choices(known, k=20)) for _ in range(5_000)]
     return (".\n".join(draw.choices(lines, k=words // 20)) for _ in range(rows))
 
 
-def write_embed(path):
+def write_embed(path: str) -> None:
     import pyarrow.parquet
 
     pyarrow.parquet.write_table(pyarrow.table({"id": range(TEXTS), "text": list(texts(TEXTS, 40))}), path)
 
 
-def pool_embed(path):
+def pool_embed(path: str) -> None:
     import numpy
     import pyarrow.parquet
     from work import EMBEDDING, embed
@@ -37,29 +38,29 @@ def pool_embed(path):
     pyarrow.parquet.write_table(table.append_column("vector", pyarrow.FixedSizeListArray.from_arrays(items, EMBEDDING)), sys.stdout.buffer)
 
 
-def check_embed(path):
+def check_embed(path: str) -> None:
     import pyarrow.parquet
 
     table = pyarrow.parquet.read_table(path)
     print(table.num_rows, zlib.crc32(table["vector"].combine_chunks().flatten().to_numpy()))
 
 
-def write_count(path):
+def write_count(path: str) -> None:
     with open(path, "w") as file:
         file.writelines(json.dumps({"id": at, "text": text}) + "\n" for at, text in enumerate(texts(DOCUMENTS, 680)))
 
 
-def counted(line):
+def counted(line: str) -> str:
     row = json.loads(line)
     return json.dumps({**row, **count(row)}) + "\n"
 
 
-def pool_count(path):
+def pool_count(path: str) -> None:
     with open(path) as lines, multiprocessing.Pool(2) as pool:
         sys.stdout.writelines(pool.imap(counted, lines, CHUNK))
 
 
-def check_count(path):
+def check_count(path: str) -> None:
     with open(path) as lines:
         print(hash(tuple((row["id"], len(row["text"]), row["words"]) for row in map(json.loads, lines))))
 

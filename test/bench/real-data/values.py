@@ -2,11 +2,12 @@
 
 import random
 import sys
+from typing import Any, Callable, Sequence
 
 import numpy
 import work
 
-ROWS = {
+ROWS: dict[str, Callable[[], Sequence[Any]]] = {
     "image": lambda: [random.Random(at).randbytes(150_000) for at in range(2_000)],
     "array": lambda: range(20_000),
     "numbers": lambda: range(10_000),
@@ -15,7 +16,7 @@ ROWS = {
 }
 
 
-def answers_of(way, function, rows):
+def answers_of(way: str, function: Callable[[Any], Any], rows: Sequence[Any]) -> Any:
     if way == "map":
         import polarisd
 

@@ -29,7 +29,7 @@ const FUNCTION: Rules = {
   features: (metadata) => [
     ...matchingFeatures(metadata),
     ...newFields(metadata, ['chunkAs', 'arrays', 'dtypes'], SINCE.pythonData),
-    ...newFields(metadata, ['binary'], SINCE.settings),
+    ...newFields(metadata, ['binary'], SINCE.binaryValues),
   ],
 
   checkChange(before, after) {

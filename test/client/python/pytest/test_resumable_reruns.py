@@ -180,7 +180,9 @@ print(answers)
 
 
 @pytest.mark.parametrize("crash", [None, "c"])
-@pytest.mark.parametrize("edited, text, is_asked", [("rate.txt", "new", True), ("units/a", "g", True), ("a", "7", True), ("rate.txt", "old", False), ("c", "4", False)])
+@pytest.mark.parametrize(
+    "edited, text, is_asked", [("rate.txt", "new", True), ("units/a", "g", True), ("a", "7", True), ("rate.txt", "old", False), ("c", "4", False)]
+)
 def test_only_the_edit_of_a_file_that_a_done_row_may_have_read_needs_a_choice(project, crash, edited, text, is_asked):
     project.write(FILES)
     (project.folder / "units").mkdir()
