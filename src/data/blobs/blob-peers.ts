@@ -17,7 +17,7 @@ import { readAll } from '../../base/read-all.ts';
 import type { PeerTransport } from '../../base/tls/peer-tls.ts';
 import type { Address, ClusterId, LogIndex } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
-import { encodePack, type SmallBlob } from './small/pack.ts';
+import { decodePack, encodePack, type SmallBlob } from './small/pack.ts';
 import type { BlobStat, ByteRange } from './store/blob-store.ts';
 
 /** A transfer between two nodes that makes no progress for this long is aborted. Twice the default session TTL. */
@@ -34,6 +34,9 @@ export const BLOB_ANSWER_BYTES_MAX = 4 * MIB;
 
 /** Blobs that one request asks about: 270 KB of JSON. */
 export const HASHES_PER_QUESTION_MAX = 4_096;
+
+/** A node that takes longer to send a pack is skipped, so that it does not delay the fetches from the others. */
+const FETCH_PACK_MS = 2_000;
 
 export const CLUSTER_HEADER = 'polaris-cluster';
 export const STAMP_HEADER = 'polaris-stamp';
@@ -59,6 +62,8 @@ export interface BlobPeers {
   copy(peer: Address, source: AsyncIterable<Uint8Array>, maxBytes: number): Promise<StoredBlob>;
   /** Sends small blobs in one request. Resolves with the smallest stamp once all copies are durable. As `copy` for older nodes. */
   pack(peer: Address, blobs: readonly SmallBlob[]): Promise<LogIndex>;
+  /** Those of the blobs that are in the peer's database of small ones and fit into a pack, unverified. Older builds answer NOT_FOUND. */
+  fetchPack(peer: Address, hashes: readonly BlobHash[]): Promise<readonly SmallBlob[]>;
   /** Has the peer store the content and replicate it to as many voters as are required. */
   store(peer: Address, source: AsyncIterable<Uint8Array>, maxBytes: number): Promise<StoredBlob>;
   /** The digests of all pieces, unverified. */
@@ -80,6 +85,7 @@ interface PeerRequest {
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: AsyncIterable<Uint8Array> | Uint8Array;
   readonly idleMs?: number;
+  readonly signal?: AbortSignal;
 }
 
 /** @param uploadIdleMs how long a peer may be silent while it stores an upload */
@@ -136,6 +142,13 @@ export function createBlobPeers(
       const answer = await send(peer, { method: 'POST', path: '/data/packs', headers, body: encodePack(blobs) }, packs);
       return numberOf(await jsonOf(peer, answer), 'stamp');
     },
+    async fetchPack(peer, hashes) {
+      const body = Buffer.from(JSON.stringify({ hashes }));
+      const headers = { 'content-type': 'application/json' };
+      const signal = AbortSignal.timeout(FETCH_PACK_MS);
+      const answer = await send(peer, { method: 'POST', path: '/data/packs/fetch', headers, body, signal });
+      return decodePack(await bytesOf(await expectOk(peer, answer)));
+    },
     store: (peer, source, maxBytes) => post(peer, `/data/blobs?max=${maxBytes}`, source),
     async digests(peer, hash) {
       return bytesOf(await expectOk(peer, await send(peer, { method: 'GET', path: `${pathOf(hash)}/digests` })));
@@ -184,14 +197,14 @@ interface Sender {
 async function sendToPeer(
   { agent, clusterId, tls }: Sender,
   peer: Address,
-  { method, path, headers = {}, body, idleMs = BLOB_IDLE_TIMEOUT_MS }: PeerRequest,
+  { method, path, headers = {}, body, idleMs = BLOB_IDLE_TIMEOUT_MS, signal }: PeerRequest,
 ): Promise<IncomingMessage> {
   const target = splitAddress(peer);
   if (target === null) throw failed(peer, 'not an address');
   const own = clusterId === null ? {} : { [CLUSTER_HEADER]: clusterId };
   const isWhole = body === undefined ? method !== 'GET' && method !== 'HEAD' : body instanceof Uint8Array;
   const length = isWhole ? { 'content-length': String(body instanceof Uint8Array ? body.length : 0) } : {};
-  const request = sendRequest({ ...target, agent, method, path, headers: { ...headers, ...own, ...length } });
+  const request = sendRequest({ ...target, agent, method, path, signal, headers: { ...headers, ...own, ...length } });
   request.setTimeout(idleMs, () => request.destroy(new Error(`no data for ${idleMs} ms`)));
   const answered = answerTo(request);
   // The peer may refuse a body before it is complete, so the response is awaited while the body is sent.

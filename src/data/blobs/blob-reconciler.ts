@@ -5,7 +5,7 @@
  *
  * - reads one copy from end to end every BLOB_SCRUB_MS, and deletes it if it is damaged;
  * - fetches blobs that the state refers to and that are missing here, so that any voter can be replaced by an empty
- *   one;
+ *   one. An output that waits for its Master is left to the next round, by which most are folded;
  * - deletes copies that the log has condemned;
  * - asks the leader to condemn blobs that nothing has referred to for BLOB_GRACE_MS, since a write may still be about
  *   to name them;
@@ -30,6 +30,7 @@ import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import type { Change } from '../../state/commands/table.ts';
 import { type Dataset, expiresAt } from '../../state/model/dataset-registry.ts';
 import type { Outcome } from '../../state/model/outcomes.ts';
+import type { StateView } from '../../state/model/views.ts';
 import type { BlobPeers } from './blob-peers.ts';
 import { readLocalState } from './local-state.ts';
 import { lackingHere, removalBlocker } from './removal-check.ts';
@@ -70,7 +71,7 @@ export const CONDEMNED_PER_ROUND_MAX = CONDEMNED_MAX / 4;
 export interface BlobReconcilerOptions {
   readonly api: Pick<NodeApi, 'id' | 'status' | 'read' | 'leads' | 'leaderAddress' | 'change' | 'time'>;
   readonly store: BlobStore;
-  readonly blobStore: Pick<ReplicatedBlobStore, 'pull' | 'isBeingStored' | 'isRetained'>;
+  readonly blobStore: Pick<ReplicatedBlobStore, 'pull' | 'pullSmall' | 'isBeingStored' | 'isRetained'>;
   readonly peers: Pick<BlobPeers, 'condemn' | 'lacking' | 'lackingOf'>;
   /** Without the time in which the machine is suspended: until then, an upload has no time to be named. */
   readonly clock: Pick<Clock, 'now'>;
@@ -102,6 +103,8 @@ export class BlobReconciler {
   #unreferenced = new Map<BlobHash, Unreferenced>();
   /** When each referenced blob was first missing from a listing of a shared place. */
   #missingSince = new Map<BlobHash, number>();
+  /** The outputs that were missing here and waited for their Master in the last round. */
+  #unfolded: ReadonlySet<BlobHash> = new Set();
   #lastListing: { readonly at: number; readonly index: LogIndex } | null = null;
   /** The blob that was scrubbed last; the next one follows it in the order of hashes. */
   #lastScrubbed: BlobHash = '';
@@ -140,17 +143,19 @@ export class BlobReconciler {
    * formed.
    */
   async lacking(): Promise<BlobHash[]> {
-    return this.#lackingIn(await this.#copies());
+    return this.#lackingAmong(await this.#unlisted(await this.#copies()));
   }
 
-  async #lackingIn(entries: readonly BlobEntry[]): Promise<BlobHash[]> {
+  /** Blobs that the state refers to and that are not among the entries. */
+  #unlisted(entries: readonly BlobEntry[]): Promise<BlobHash[]> {
     const copies = new Set(entries.map(({ hash }) => hash));
-    const held = await readLocalState(this.#options.api, (table) => [...table.heldBlobs()]);
+    return readLocalState(this.#options.api, (table) => [...table.heldBlobs()].filter((hash) => !copies.has(hash)));
+  }
+
+  /** A listing can miss a copy that was restamped meanwhile. */
+  async #lackingAmong(unlisted: readonly BlobHash[]): Promise<BlobHash[]> {
     const lacking: BlobHash[] = [];
-    for (const hash of held) {
-      // The list can miss a copy that was restamped meanwhile.
-      if (!copies.has(hash) && (await this.#options.store.stat(hash)) === null) lacking.push(hash);
-    }
+    for (const hash of unlisted) if ((await this.#options.store.stat(hash)) === null) lacking.push(hash);
     return lacking;
   }
 
@@ -168,7 +173,7 @@ export class BlobReconciler {
   async round(): Promise<Round> {
     await this.#scrubNext();
     const entries = await this.#listIfDue();
-    const pulled = entries === null ? 0 : await this.#pullMissing(await this.#missingIn(entries));
+    const pulled = entries === null ? 0 : await this.#pullMissing(await this.#unlisted(entries));
     const known = [...this.#unreferenced].map(([hash, { stamp }]) => ({ hash, stamp }));
     const { deleted, garbage } = await this.#deleteCondemned(entries ?? known);
     return { pulled, deleted, condemned: await this.#condemn(garbage), dropped: await this.#dropExpired() };
@@ -195,12 +200,9 @@ export class BlobReconciler {
     return entries;
   }
 
-  /** Blobs to fetch: the state refers to them, and they are missing here for certain. */
-  async #missingIn(entries: readonly BlobEntry[]): Promise<BlobHash[]> {
-    const { clock, isShared } = this.#options;
-    const lacking = await this.#lackingIn(entries);
-    if (!isShared) return lacking;
-    const now = clock.now();
+  /** Those of the blobs that a shared place has lacked for so long that they are missing for certain. */
+  #withoutLate(lacking: readonly BlobHash[]): BlobHash[] {
+    const now = this.#options.clock.now();
     this.#missingSince = new Map(lacking.map((hash) => [hash, this.#missingSince.get(hash) ?? now]));
     return lacking.filter((hash) => now - (this.#missingSince.get(hash) ?? now) >= LATE_LISTING_MS);
   }
@@ -212,12 +214,31 @@ export class BlobReconciler {
     return entries;
   }
 
-  async #pullMissing(lacking: readonly BlobHash[]): Promise<number> {
+  async #pullMissing(unlisted: readonly BlobHash[]): Promise<number> {
+    const { blobStore, isShared, log } = this.#options;
+    if (isShared) return this.#pullEach(this.#withoutLate(await this.#lackingAmong(unlisted)));
+    const due = await this.#withoutNewOutputs(unlisted);
+    const small = new Set((await blobStore.pullSmall(due).catch((cause: unknown) => this.#logFailure(cause))) ?? []);
+    for (const hash of small) log.info({ hash }, 'blob-pulled');
+    return small.size + (await this.#pullEach(await this.#lackingAmong(due.filter((hash) => !small.has(hash)))));
+  }
+
+  /** Leaves out the outputs that have waited for their Master for less than a round. */
+  async #withoutNewOutputs(hashes: readonly BlobHash[]): Promise<BlobHash[]> {
+    const outputs = hashes.length === 0 ? new Set() : await readLocalState(this.#options.api, unfoldedOutputs);
+    const before = this.#unfolded;
+    this.#unfolded = new Set(hashes.filter((hash) => outputs.has(hash)));
+    return hashes.filter((hash) => !outputs.has(hash) || before.has(hash));
+  }
+
+  async #pullEach(lacking: readonly BlobHash[]): Promise<number> {
     const waiting = [...lacking];
     let pulled = 0;
     const lane = async (): Promise<void> => {
       for (let hash = waiting.shift(); hash !== undefined && !this.#stopped; hash = waiting.shift()) {
         try {
+          // The blob may have been folded or merged while the earlier ones were fetched.
+          if (!(await readLocalState(this.#options.api, (table) => table.isHeld(hash)))) continue;
           await this.#options.blobStore.pull(hash);
           pulled += 1;
           this.#options.log.info({ hash }, 'blob-pulled');
@@ -342,6 +363,12 @@ export class BlobReconciler {
     const hasNoLeader = cause instanceof PolarisError && cause.code === 'NO_LEADER';
     if (!hasNoLeader && !this.#stopped) this.#options.log.warn({ error: errorText(cause) }, 'blob-reconciler-failed');
   }
+}
+
+function unfoldedOutputs(table: StateView): Set<BlobHash> {
+  const hashes = new Set<BlobHash>();
+  for (const job of table.jobs()) if (job.spec.collects) for (const { handle } of job.outputs) hashes.add(handle.hash);
+  return hashes;
 }
 
 /** A full disk cannot record that a small blob was deleted. The large ones after it make room. */

@@ -35,6 +35,9 @@ import { checkDigests, checkPiece, cutPieces, digestOf } from './store/pieces.ts
  */
 const STALE_STAMP_ENTRIES = 1_000;
 
+/** So many blobs are requested at a time. The thread that drives Raft hashes and stores them in some 10 ms. */
+const PULLED_AT_ONCE = 256;
+
 export interface ReplicatedBlobStoreOptions {
   readonly api: Pick<NodeApi, 'id' | 'status' | 'read'>;
   readonly store: BlobStore;
@@ -239,6 +242,34 @@ export class ReplicatedBlobStore {
     const small = await this.#fetchIfSmall(hash, bytes);
     const source = small === null ? this.#readRemote(hash, bytes, { start: 0, end: bytes }) : sourceOf(small);
     await store.put(source, { stamp, maxBytes: bytes, expected: hash });
+  }
+
+  /**
+   * Fetches and stores those of the blobs that other nodes send in packs, and returns their hashes. A job that emits has hundreds
+   * of small blobs per second, and to pull them one by one costs more than to make them.
+   */
+  async pullSmall(hashes: readonly BlobHash[]): Promise<BlobHash[]> {
+    const missing = new Set(hashes);
+    for (const { address } of this.#others()) await this.#pullPacks(address, missing);
+    return hashes.filter((hash) => !missing.has(hash));
+  }
+
+  /** Removes what it has stored from `missing`. A peer that fails is not asked again, since `pull` finds the reason. */
+  async #pullPacks(peer: Address, missing: Set<BlobHash>): Promise<void> {
+    const { store, api, peers } = this.#options;
+    const hashes = [...missing];
+    for (let at = 0; at < hashes.length; at += PULLED_AT_ONCE) {
+      const wanted = new Set(hashes.slice(at, at + PULLED_AT_ONCE));
+      while (wanted.size > 0) {
+        const stamp = await readLocalState(api, ({ appliedIndex }) => appliedIndex);
+        const pack = await peers.fetchPack(peer, [...wanted]).catch(() => null);
+        if (pack === null) return;
+        const sound = pack.filter(({ hash, content }) => hashOfSmall(content) === hash && wanted.delete(hash));
+        if (sound.length === 0) break;
+        await Promise.all(sound.map((blob) => putSmall(store, blob, stamp)));
+        for (const { hash } of sound) missing.delete(hash);
+      }
+    }
   }
 
   async #whileStoring<T>(hash: BlobHash, run: () => Promise<T>): Promise<T> {

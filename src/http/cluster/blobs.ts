@@ -16,7 +16,8 @@ import type { ByteSource } from '../../data/arrow/sources.ts';
 import { BYTES_HEADER, HASHES_PER_QUESTION_MAX, STAMP_HEADER } from '../../data/blobs/blob-peers.ts';
 import { readLocalState } from '../../data/blobs/local-state.ts';
 import { eachOf } from '../../data/blobs/small/head.ts';
-import { decodePack, PACK_BYTES_MAX, type SmallBlob } from '../../data/blobs/small/pack.ts';
+import { decodePack, encodePack, PACK_BYTES_MAX, type SmallBlob } from '../../data/blobs/small/pack.ts';
+import { SmallBlobStore } from '../../data/blobs/small/small-blob-store.ts';
 import type { DataContext, DataPlane, OwnCopies } from '../request/context.ts';
 import { change } from '../request/node-calls.ts';
 import { parse } from '../request/request-schema.ts';
@@ -37,7 +38,8 @@ const rangeSchema = z.strictObject({
 const keepSchema = z.strictObject({ max: z.coerce.number().int().min(0).max(BLOB_BYTES_MAX).optional() });
 const hashesSchema = z.array(z.string().refine(isBlobHash, 'must be 64 lower-case hex digits')).min(1);
 const condemnSchema = z.strictObject({ hashes: hashesSchema.max(CONDEMNED_PER_ENTRY_MAX) });
-const lackingSchema = z.strictObject({ hashes: hashesSchema.max(HASHES_PER_QUESTION_MAX), fetches: z.boolean() });
+const fetchSchema = z.strictObject({ hashes: hashesSchema.max(HASHES_PER_QUESTION_MAX) });
+const lackingSchema = fetchSchema.extend({ fetches: z.boolean() });
 
 export const BLOB_ROUTES: readonly Route<CopiesContext>[] = [
   peerRoute('GET /data/blobs/:hash', { handle: read }),
@@ -45,6 +47,7 @@ export const BLOB_ROUTES: readonly Route<CopiesContext>[] = [
   peerRoute('POST /data/blobs', { streams: true, handle: keep }),
   peerRoute('POST /data/copies', { streams: true, handle: copy }),
   peerRoute('POST /data/packs', { streams: true, handle: takePack }),
+  peerRoute('POST /data/packs/fetch', { handle: givePack }),
   peerRoute('GET /data/blobs/:hash/digests', { handle: digests }),
   peerRoute('POST /data/blobs/:hash/stamp', { handle: restamp }),
   peerRoute('POST /data/condemn', { handle: condemn }),
@@ -100,6 +103,13 @@ async function takePack(
     store.put(eachOf([content]), { stamp, maxBytes: content.length, expected: hash });
   await Promise.all(blobs.map(put));
   return reply.code(201).send({ stamp });
+}
+
+/** The receiver checks the hashes, and fetches what is left out blob by blob. */
+async function givePack({ data }: CopiesContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
+  const { hashes } = parse(fetchSchema, request.body, 'the body');
+  const { store } = data.copies;
+  return reply.type(BYTES_TYPE).send(encodePack(store instanceof SmallBlobStore ? await store.contents(hashes) : []));
 }
 
 async function digests({ data }: CopiesContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {

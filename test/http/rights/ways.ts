@@ -187,6 +187,7 @@ export const ROUTE_WAYS: Readonly<Record<RouteName, Way>> = {
   'POST /data/blobs': NODES,
   'POST /data/copies': NODES,
   'POST /data/packs': NODES,
+  'POST /data/packs/fetch': NODES,
   'POST /data/condemn': NODES,
   'POST /data/lacking': NODES,
   'GET /data/standing': NODES,

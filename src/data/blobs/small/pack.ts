@@ -1,5 +1,5 @@
 /**
- * A pack: small blobs in one request from one node to another. Each is its hash (32 bytes), its length (u32, little-endian) and
+ * A pack: small blobs in one request or response between nodes. Each is its hash (32 bytes), its length (u32, little-endian) and
  * its content.
  */
 import { PolarisError } from '../../../base/errors.ts';
@@ -10,7 +10,7 @@ import { MIB } from '../../../base/units.ts';
 export const PACK_BYTES_MAX = 4 * MIB;
 
 const HASH_BYTES = 32;
-const HEAD_BYTES = HASH_BYTES + 4;
+export const PACKED_HEAD_BYTES = HASH_BYTES + 4;
 
 export interface SmallBlob {
   readonly hash: BlobHash;
@@ -19,7 +19,7 @@ export interface SmallBlob {
 
 /** Length of the blob in a pack. */
 export function packedBytes({ content }: SmallBlob): number {
-  return HEAD_BYTES + content.length;
+  return PACKED_HEAD_BYTES + content.length;
 }
 
 export function encodePack(blobs: readonly SmallBlob[]): Uint8Array {
@@ -28,7 +28,7 @@ export function encodePack(blobs: readonly SmallBlob[]): Uint8Array {
   for (const blob of blobs) {
     pack.write(blob.hash, at, 'hex');
     pack.writeUInt32LE(blob.content.length, at + HASH_BYTES);
-    pack.set(blob.content, at + HEAD_BYTES);
+    pack.set(blob.content, at + PACKED_HEAD_BYTES);
     at += packedBytes(blob);
   }
   return pack;
@@ -38,7 +38,7 @@ export function encodePack(blobs: readonly SmallBlob[]): Uint8Array {
 export function decodePack(pack: Buffer): SmallBlob[] {
   const blobs: SmallBlob[] = [];
   for (let at = 0; at < pack.length; ) {
-    const start = at + HEAD_BYTES;
+    const start = at + PACKED_HEAD_BYTES;
     const end = start <= pack.length ? start + pack.readUInt32LE(at + HASH_BYTES) : Number.POSITIVE_INFINITY;
     if (end > pack.length) throw new PolarisError('BAD_FRAME', `a pack of ${pack.length} bytes ends within a blob`);
     blobs.push({ hash: pack.toString('hex', at, at + HASH_BYTES), content: pack.subarray(start, end) });

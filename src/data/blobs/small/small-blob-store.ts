@@ -55,6 +55,11 @@ export class SmallBlobStore implements BlobStore {
     else await this.#large.put(eachOf([content]), { stamp, maxBytes: content.length, expected: hash });
   }
 
+  /** As `SmallCopies.contents`. */
+  contents(hashes: readonly BlobHash[]): Promise<SmallBlob[]> {
+    return this.#small.contents(hashes);
+  }
+
   async stat(hash: BlobHash): Promise<BlobStat | null> {
     checkHash(hash);
     return (await this.#small.stat(hash)) ?? this.#large.stat(hash);

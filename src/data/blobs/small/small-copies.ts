@@ -25,6 +25,7 @@ import { writeAheadBytes } from '../../../raft/store/ballast.ts';
 import { measureDisk } from '../../../raft/store/disk-room.ts';
 import { syncDirectory } from '../../../raft/store/sync-mark.ts';
 import type { BlobEntry, BlobStat } from '../store/blob-store.ts';
+import { PACK_BYTES_MAX, PACKED_HEAD_BYTES, type SmallBlob } from './pack.ts';
 
 /** Content of one synced batch: some milliseconds of a disk. */
 export const SMALL_BATCH_BYTES_MAX = 4 * MIB;
@@ -39,6 +40,8 @@ type Write = { type: 'put'; key: string; value: Uint8Array } | { type: 'del'; ke
 interface Change {
   readonly hash: BlobHash;
   readonly content: Uint8Array | null;
+  /** The change has the same result whatever is stored, so nothing needs to be read for it. */
+  readonly isBlind: boolean;
   /**
    * What becomes of the copy: null removes it, and the same object leaves it as it is. `isNew`: an earlier change of the same
    * batch has stored it.
@@ -68,6 +71,9 @@ export class SmallCopies {
   #deletedBytes = Number.POSITIVE_INFINITY;
   /** The deleted bytes from which a compaction is considered again. */
   #compactsFrom = 1;
+  /** No copy has a higher stamp than these two. Those of an earlier process are known after the first listing. */
+  #listedStampMax = Number.POSITIVE_INFINITY;
+  #givenStampMax = 0;
 
   /** Creates the database if it does not exist. If it cannot be opened, calls fail, and each tries it again. */
   constructor(path: string, log: Logger) {
@@ -79,14 +85,18 @@ export class SmallCopies {
 
   /** Keeps the higher stamp. `content` is not modified until it resolves. */
   async put(hash: BlobHash, content: Uint8Array, stamp: LogIndex): Promise<void> {
-    await this.#change(hash, content, (current) => ({
+    const isBlind = stamp >= Math.max(this.#listedStampMax, this.#givenStampMax);
+    this.#givenStampMax = Math.max(this.#givenStampMax, stamp);
+    const decide = (current: BlobStat | null) => ({
       bytes: content.length,
       stamp: Math.max(stamp, current?.stamp ?? 0),
-    }));
+    });
+    await this.#change(hash, content, decide, isBlind);
   }
 
   /** False when there is no copy. */
   async restamp(hash: BlobHash, stamp: LogIndex): Promise<boolean> {
+    this.#givenStampMax = Math.max(this.#givenStampMax, stamp);
     const before = await this.#change(hash, null, (current) =>
       current === null || current.stamp >= stamp ? current : { ...current, stamp },
     );
@@ -141,19 +151,37 @@ export class SmallCopies {
     return (await this.#use((database) => database.get(CONTENT + hash))) ?? null;
   }
 
+  /** The stored bytes of those blobs that have a copy, as many as fit into a pack. They may be damaged. */
+  async contents(hashes: readonly BlobHash[]): Promise<SmallBlob[]> {
+    const stats = await this.#use((database) => database.getMany(hashes.map((hash) => STAT + hash)));
+    let bytes = 0;
+    const fitting = hashes.filter((_, at) => {
+      const stat = decodeStat(stats[at]);
+      if (stat !== null) bytes += PACKED_HEAD_BYTES + stat.bytes;
+      return stat !== null && bytes <= PACK_BYTES_MAX;
+    });
+    const contents = await this.#use((database) => database.getMany(fitting.map((hash) => CONTENT + hash)));
+    return fitting.flatMap((hash, at) => (contents[at] === undefined ? [] : [{ hash, content: contents[at] }]));
+  }
+
   /** In the order of the hashes. */
   async *list(): AsyncGenerator<BlobEntry> {
     const pageLength = 1_000;
+    const listed = this.#database;
+    let stampMax = 0;
     for (let after = ''; ; ) {
       const range = { gt: STAT + after, lt: STAT + END, limit: pageLength };
       const page = await this.#use((database) => database.iterator(range).all());
       for (const [key, value] of page) {
         const stat = decodeStat(value);
-        if (stat !== null) yield { hash: key.slice(STAT.length), ...stat };
+        if (stat === null) continue;
+        stampMax = Math.max(stampMax, stat.stamp);
+        yield { hash: key.slice(STAT.length), ...stat };
       }
-      if (page.length < pageLength) return;
+      if (page.length < pageLength) break;
       after = page.at(-1)?.[0].slice(STAT.length) ?? END;
     }
+    if (listed === this.#database) this.#listedStampMax = stampMax;
   }
 
   async close(): Promise<void> {
@@ -162,9 +190,14 @@ export class SmallCopies {
     await this.#database.then((database) => database.close()).catch(() => {});
   }
 
-  #change(hash: BlobHash, content: Uint8Array | null, decide: Change['decide']): Promise<BlobStat | null> {
+  #change(
+    hash: BlobHash,
+    content: Uint8Array | null,
+    decide: Change['decide'],
+    isBlind = false,
+  ): Promise<BlobStat | null> {
     return new Promise((done, failed) => {
-      this.#waiting.push({ hash, content, decide, done, failed });
+      this.#waiting.push({ hash, content, isBlind, decide, done, failed });
       this.#writing ??= this.#write();
     });
   }
@@ -217,6 +250,8 @@ export class SmallCopies {
     if (this.#closed) return;
     this.#log.warn({ path: this.#path, isDamaged }, 'small-blobs-reopened');
     this.#isTorn = false;
+    // A repair can bring back deleted copies.
+    this.#listedStampMax = Number.POSITIVE_INFINITY;
     this.#database = this.#database
       .then((database) => database.close())
       .catch(() => {})
@@ -228,7 +263,8 @@ export class SmallCopies {
 /** Writes the changes in one synced batch, and returns the copies before each of them. */
 async function apply(database: Database, changes: readonly Change[]): Promise<(BlobStat | null)[]> {
   const hashes = [...new Set(changes.map(({ hash }) => hash))];
-  const stats = await database.getMany(hashes.map((hash) => STAT + hash));
+  const isBlind = changes.every((change) => change.isBlind);
+  const stats = isBlind ? [] : await database.getMany(hashes.map((hash) => STAT + hash));
   const current = new Map(hashes.map((hash, at) => [hash, decodeStat(stats[at])]));
   const stored = new Set<BlobHash>();
   const writes: Write[] = [];

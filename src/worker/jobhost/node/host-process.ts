@@ -158,6 +158,8 @@ export class HostProcess {
   #tenure: object = {};
   /** Orders of this turn of the event loop. They are sent together, since a message costs more than a small task. */
   #orders: HostOrder[] = [];
+  /** These orders are sent with the next ones. HELD_SEGMENT_BYTES_MAX bounds those of a task. */
+  readonly #deferred: HostOrder[] = [];
   /** Orders wait until the host has its setup. */
   #hasSetup = false;
   /** Tasks of sent code wait until its set-up is done. */
@@ -574,7 +576,11 @@ export class HostProcess {
       order,
       blobs,
       spool: spoolOf(spoolDir, epoch),
-      answer: (answer) => this.#send({ type: 'data', epoch, answer }),
+      answer: (answer, canWait = false) => {
+        const order = { type: 'data', epoch, answer } as const;
+        if (canWait && this.type.kind !== 'program') this.#deferred.push(order);
+        else this.#send(order);
+      },
       sealed: (end) => this.#segmentSealed(epoch, end),
       stored: () => this.#reportProgress(epoch),
       setAside: (range) => handler.setAside(epoch, range),
@@ -587,7 +593,7 @@ export class HostProcess {
   #send(order: HostOrder): void {
     if (this.#orders.push(order) > 1 || !this.#hasSetup) return;
     queueMicrotask(() => {
-      const orders = this.#orders;
+      const orders = [...this.#deferred.splice(0), ...this.#orders];
       this.#orders = [];
       // The end of a host is handled by its exit event.
       if (this.#child.connected && !this.#isClosed) this.#child.send(orders, () => {});

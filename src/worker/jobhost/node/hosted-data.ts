@@ -43,8 +43,8 @@ export interface HostedDataOptions {
   readonly order: TaskOrder;
   readonly spool: string;
   readonly blobs: TaskBlobs;
-  /** Sends a message to the thread of the task. */
-  readonly answer: (answer: DataAnswer) => void;
+  /** Sends a message to the thread of the task. One that `canWait` may be sent with the next one, such as that of the commit. */
+  readonly answer: (answer: DataAnswer, canWait?: boolean) => void;
   /** A segment ends at this point, so all points below it are acknowledged. */
   readonly sealed: (end: Point) => void;
   /** A segment was stored, so a higher cursor may be reportable or the task may end. */
@@ -231,7 +231,8 @@ export class HostedData {
     const { segment, start, end } = sealed;
     const { handle, stamp } = await (storing ?? this.#storeFile(segmentFile(this.#options.spool, segment)));
     sealed.output = { start, end, handle, stamp };
-    this.#options.answer({ kind: 'stored', segment });
+    // A thread waits for space only behind files.
+    this.#options.answer({ kind: 'stored', segment }, storing !== null);
   }
 
   async #storeCheckpoint({ number, stage, fingerprint }: WrittenCheckpoint): Promise<void> {

@@ -550,7 +550,7 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
 
   #nudge(): void {
     this.#nudged = this.#cursor;
-    this.#options.nudge();
+    if (this.#data?.hasAnnounced?.(this.#cursor) !== true) this.#options.nudge();
   }
 
   /** Has all acknowledged points committed, with their outputs. */

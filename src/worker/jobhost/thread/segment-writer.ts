@@ -82,6 +82,8 @@ export class SegmentWriter {
   #columns: ColumnNames | null = null;
   #segment: Segment | null = null;
   #last = 0;
+  /** The last sealed segment ends here. */
+  #sealedEnd: Point | null = null;
   /** Sizes of the segments that are sealed and not stored, by number. */
   readonly #pending = new Map<number, number>();
   #pendingBytes = 0;
@@ -144,6 +146,7 @@ export class SegmentWriter {
     const bytes = content?.byteLength ?? file.bytes;
     this.#segment = null;
     this.#last += 1;
+    this.#sealedEnd = acknowledged.end;
     this.#pending.set(this.#last, bytes);
     this.#pendingBytes += bytes;
     this.#options.progress.seal();
@@ -159,6 +162,11 @@ export class SegmentWriter {
     const segment = this.#segment;
     if (segment?.hasUnacknowledged) this.#discardUnacknowledged(segment);
     this.seal();
+  }
+
+  /** Whether the last sealed segment has told the node as much of this cursor as can be reported. */
+  hasAnnounced(cursor: Point): boolean {
+    return (this.#segment?.start ?? cursor) === this.#sealedEnd;
   }
 
   /** The node stored the segment. */

@@ -35,6 +35,8 @@ export interface TaskData {
   settleLate?(outcome: Omit<LateOutcome, 'output'>): void;
   /** The task waits for a commit: sends acknowledged outputs now. */
   seal(): void;
+  /** Whether the sent outputs have told the node as much of this cursor as can be reported. Absent: they never do. */
+  hasAnnounced?(cursor: Point): boolean;
   /** The task ended: discards outputs of unacknowledged points and sends the others. */
   close(): void;
   /** The task must stop: ends a pending `emit`. */
@@ -112,6 +114,10 @@ export class ThreadData implements TaskData, CheckpointStore {
 
   seal(): void {
     this.#segmentWriter?.seal();
+  }
+
+  hasAnnounced(cursor: Point): boolean {
+    return this.#segmentWriter?.hasAnnounced(cursor) ?? false;
   }
 
   close(): void {
