@@ -61,13 +61,16 @@ export class BlobReplicator {
     this.#packs = new PackSender((peer, blobs) => options.peers.pack(peer, blobs));
   }
 
-  /** Begins to copy what is about to be stored here. */
-  begin(maxBytes: number): EarlyCopies {
-    const copies = this.#nextPeers().map((peer) => {
-      const branch = new Branch();
-      const copy = this.#attempt(peer, this.#options.peers.copy(peer.address, branch, maxBytes));
-      return { id: peer.id, branch, copy: copy.finally(() => branch.leave()) };
-    });
+  /** Begins to copy what is about to be stored here. `isForLeader` is as in `ReplicatedBlobStore.store`. */
+  begin(maxBytes: number, isForLeader = false): EarlyCopies {
+    const { others, wanted } = this.#targets(this.#turn++);
+    const copies = this.#leaderFirst(others, isForLeader)
+      .slice(0, wanted)
+      .map((peer) => {
+        const branch = new Branch();
+        const copy = this.#attempt(peer, this.#options.peers.copy(peer.address, branch, maxBytes));
+        return { id: peer.id, branch, copy: copy.finally(() => branch.leave()) };
+      });
     return {
       branches: copies.map(({ branch }) => branch),
       async stamps(hash) {
@@ -85,12 +88,12 @@ export class BlobReplicator {
    * Copies that arrive together go to the same voters, since a pack costs far more than a blob in it. Resolves when there are
    * enough, or none is on its way.
    */
-  copySmall(blob: SmallBlob): Promise<CopyStamps> {
+  copySmall(blob: SmallBlob, isForLeader = false): Promise<CopyStamps> {
     const stamps = new Map<NodeId, LogIndex>();
     const { others, wanted } = this.#targets(this.#turn++);
-    const left = others.toSorted(
-      ({ id: one }, { id: other }) =>
-        Number(this.#late.has(one)) - Number(this.#late.has(other)) || this.#openTo(other) - this.#openTo(one),
+    const busiestFirst = others.toSorted((one, other) => this.#openTo(other.id) - this.#openTo(one.id));
+    const left = this.#leaderFirst(busiestFirst, isForLeader).toSorted(
+      (one, other) => Number(this.#late.has(one.id)) - Number(this.#late.has(other.id)),
     );
     let open = 0;
     return new Promise((resolve) => {
@@ -172,9 +175,10 @@ export class BlobReplicator {
     return this.#open.get(id) ?? 0;
   }
 
-  #nextPeers(): readonly Peer[] {
-    const { others, wanted } = this.#targets(this.#turn++);
-    return others.slice(0, wanted);
+  #leaderFirst(peers: readonly Peer[], isForLeader: boolean): readonly Peer[] {
+    if (!isForLeader) return peers;
+    const { leader } = this.#options.api.status();
+    return peers.toSorted((one, other) => Number(other.id === leader) - Number(one.id === leader));
   }
 
   /** The other voters, beginning with another one for each `turn`, and how many of them must have a copy. */

@@ -92,23 +92,29 @@ export class ReplicatedBlobStore {
   /**
    * Stores the content here and copies it to as many voters as are required.
    *
+   * @param isForLeader the leader is about to read the blob, so it gets one of the copies
    * @throws errors of the source; PolarisError BLOB_TOO_LARGE, BLOB_STORE_FULL, TOO_FEW_COPIES when voters are
    * unreachable.
    */
-  async store(source: AsyncIterable<Uint8Array>, maxBytes: number): Promise<StoredBlob> {
+  async store(source: AsyncIterable<Uint8Array>, maxBytes: number, isForLeader = false): Promise<StoredBlob> {
     const index = () => readLocalState(this.#options.api, ({ appliedIndex }) => appliedIndex);
     const stamp = await index();
-    const stored = await this.#store(source, maxBytes, stamp);
+    const stored = await this.#store(source, maxBytes, stamp, isForLeader);
     const isFresh = stored.bytes <= SMALL_BLOB_BYTES_MAX || (await index()) - stamp < STALE_STAMP_ENTRIES;
     return isFresh ? stored : { ...stored, stamp: await this.restamp(stored.hash) };
   }
 
-  async #store(source: AsyncIterable<Uint8Array>, maxBytes: number, stamp: LogIndex): Promise<StoredBlob> {
+  async #store(
+    source: AsyncIterable<Uint8Array>,
+    maxBytes: number,
+    stamp: LogIndex,
+    isForLeader: boolean,
+  ): Promise<StoredBlob> {
     const { store } = this.#options;
     if (this.#options.place !== 'local') return { ...(await store.put(source, { stamp, maxBytes })), stamp };
     const { content, whole, close } = await readHead(source, Math.min(maxBytes, SMALL_BLOB_BYTES_MAX));
-    if (content !== null) return this.#storeSmall(content, stamp);
-    const copies = this.#replicator.begin(maxBytes);
+    if (content !== null) return this.#storeSmall(content, stamp, isForLeader);
+    const copies = this.#replicator.begin(maxBytes, isForLeader);
     const { hash, bytes } = await store.put(forked(whole, copies.branches), { stamp, maxBytes }).finally(() => {
       // A store that fails at once has read nothing, and the other nodes would wait.
       for (const branch of copies.branches) branch.end(new Error('the blob was not stored'));
@@ -120,11 +126,11 @@ export class ReplicatedBlobStore {
     return { hash, bytes, stamp: await replicated };
   }
 
-  #storeSmall(content: Uint8Array, stamp: LogIndex): Promise<StoredBlob> {
+  #storeSmall(content: Uint8Array, stamp: LogIndex, isForLeader: boolean): Promise<StoredBlob> {
     const blob = { hash: hashOfSmall(content), content };
     return this.#whileStoring(blob.hash, async () => {
       const [stamps] = await Promise.all([
-        this.#replicator.copySmall(blob),
+        this.#replicator.copySmall(blob, isForLeader),
         putSmall(this.#options.store, blob, stamp),
       ]);
       const replicated = await this.#replicator.replicate(blob.hash, stamp, stamps);

@@ -20,15 +20,18 @@ import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
 
 export function createTaskBlobs(blobStore: Pick<ReplicatedBlobStore, 'open' | 'store'>): TaskBlobs {
   const lastBatches = new LastBatches();
+  const storeFor = (isForMaster = false): Pick<ReplicatedBlobStore, 'store'> => ({
+    store: (source, maxBytes) => blobStore.store(source, maxBytes, isForMaster),
+  });
   return {
-    storeFile: (path, signal) => storeFile(blobStore, path, signal),
-    storeBytes: (file) => storeBytes(blobStore, file),
+    storeFile: (path, signal, isForMaster) => storeFile(storeFor(isForMaster), path, signal),
+    storeBytes: (file, isForMaster) => storeBytes(storeFor(isForMaster), file),
     readBytes: async ({ hash, bytes }, range) => bytesOf((await blobStore.open(hash, bytes)).read(range)),
     rows: (parts, signal) =>
       rows(parts, (part) => lastBatches.read(part, (rest) => batchesOf(blobStore, rest, signal))),
-    async open({ hash }) {
-      const { bytes, read } = await blobStore.open(hash);
-      return { bytes, read: () => read() };
+    async open(handle) {
+      const { bytes, read } = await blobStore.open(handle.hash, handle.bytes);
+      return { bytes, read: (lends) => read(undefined, lends) };
     },
   };
 }

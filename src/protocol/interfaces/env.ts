@@ -171,16 +171,23 @@ export interface BlobRows {
 
 /** How job hosts access the blobs of their node. */
 export interface TaskBlobs {
-  /** Validates an Arrow IPC file, stores it and copies it to enough voters. The caller deletes the file. @throws PolarisError */
-  storeFile(path: string, signal: AbortSignal): Promise<{ readonly handle: Handle; readonly stamp: LogIndex }>;
+  /**
+   * Validates an Arrow IPC file, stores it and copies it to enough voters. The caller deletes the file. If a Master will collect it,
+   * the leader is one of these voters. @throws PolarisError
+   */
+  storeFile(
+    path: string,
+    signal: AbortSignal,
+    isForMaster?: boolean,
+  ): Promise<{ readonly handle: Handle; readonly stamp: LogIndex }>;
   /** Does what `storeFile` does, for a file in memory. */
-  storeBytes(file: Uint8Array): Promise<{ readonly handle: Handle; readonly stamp: LogIndex }>;
+  storeBytes(file: Uint8Array, isForMaster?: boolean): Promise<{ readonly handle: Handle; readonly stamp: LogIndex }>;
   /** Some bytes as they are stored, with one attempt. @throws PolarisError */
   readBytes(handle: Handle, bytes: Range): Promise<Uint8Array>;
   /** Rows of blobs of Arrow batches, one part after the other, as one Arrow IPC stream. Waits while no copy can be reached. */
   rows(parts: readonly BlobRows[], signal: AbortSignal): AsyncIterable<Uint8Array>;
-  /** The bytes as they are stored. */
-  open(handle: Handle): Promise<{ readonly bytes: number; read(): AsyncIterable<Uint8Array> }>;
+  /** The bytes as they are stored. With `lends`, a piece is valid only until the next one is requested. */
+  open(handle: Handle): Promise<{ readonly bytes: number; read(lends?: boolean): AsyncIterable<Uint8Array> }>;
 }
 
 /** A notification for a Master. */

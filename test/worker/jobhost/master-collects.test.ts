@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { MasterCall } from '../../../src/protocol/interfaces/env.ts';
+import { HELD_SEGMENT_BYTES_MAX } from '../../../src/worker/jobhost/protocol/spool-files.ts';
 import { type CollectBench, openCollectBench, stateOf, tooFewCopies } from './collect-bench.ts';
 
 /** A path for `metadata.how.mark`: job code fails once, until this file exists. */
@@ -17,6 +18,17 @@ describe('a Master that collects', () => {
     const ending = await bench.collect({ outputs });
     expect(await bench.entries(stateOf(ending))).toEqual(['0:6', '10:4', '20:11']);
     expect(ending).toMatchObject({ stamp: 1 });
+    expect(bench.files()).toEqual([]);
+  });
+
+  it('gets outputs that need a file between those that do not, and no file remains if one cannot be read', async () => {
+    const bench = await openCollectBench();
+    const ones = new Array<number>(HELD_SEGMENT_BYTES_MAX).fill(1);
+    const outputs = [await bench.output(0, ones), await bench.output(10, [4]), await bench.output(20, ones)];
+    const state = stateOf(await bench.collect({ outputs }));
+    expect(await bench.entries(state)).toEqual([`0:${ones.length}`, '10:4', `20:${ones.length}`]);
+    const unknown = { ...outputs[1]!, handle: { ...outputs[1]!.handle, hash: '0'.repeat(64) } };
+    expect(await bench.collect({ state, outputs: [outputs[0]!, unknown] })).toMatchObject({ kind: 'failed' });
     expect(bench.files()).toEqual([]);
   });
 

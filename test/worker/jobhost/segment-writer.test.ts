@@ -84,6 +84,21 @@ describe('small segments', () => {
   });
 });
 
+test('a sealed segment announces the cursor at its end, and any cursor that the next segment holds back there', () => {
+  const bench = openWriter(9);
+  work(bench, 0, blob(16));
+  expect(bench.writer.hasAnnounced(1)).toBe(false);
+  bench.writer.seal();
+  expect([1, 2].map((cursor) => bench.writer.hasAnnounced(cursor))).toEqual([true, false]);
+  work(bench, 1, blob(16));
+  expect(bench.writer.hasAnnounced(2)).toBe(true);
+  bench.writer.seal();
+  // Point 2 emits nothing, so it can be committed before the next segment.
+  work(bench, 3, blob(16));
+  expect(bench.writer.hasAnnounced(4)).toBe(false);
+  bench.writer.close();
+});
+
 describe('limits', () => {
   test('a batch may have the largest size, and not one byte more', () => {
     for (const bytes of [BATCH_BYTES_MAX - 1, BATCH_BYTES_MAX]) expect(plainBatches(blob(bytes))).toHaveLength(1);

@@ -1,6 +1,6 @@
 /**
  * CollectStep: runs one order to collect outputs or to finish. It downloads blobs into files for the Master, and stores
- * what the Master writes.
+ * what the Master writes. A small output needs no file: it is part of its order.
  *
  * The next output is downloaded while the Master collects the current one. A state or result is returned once it is
  * stored on enough voters.
@@ -13,10 +13,12 @@ import { errorText, PolarisError } from '../../../base/errors.ts';
 import { type Handle, sameHandle } from '../../../base/handle.ts';
 import { rangeText } from '../../../base/range-text.ts';
 import type { LogIndex } from '../../../base/types.ts';
+import { bytesOf } from '../../../data/arrow/sources.ts';
 import { writeAll } from '../../../data/spool.ts';
 import type { CollectOrder, CollectResult, TaskBlobs } from '../../../protocol/interfaces/env.ts';
 import type { Output } from '../../../state/model/job-types.ts';
 import type { MasterOrder, MasterReturn } from '../protocol/host-messages.ts';
+import { HELD_SEGMENT_BYTES_MAX } from '../protocol/spool-files.ts';
 
 /** A job host that stays alive until `release`. */
 export interface HostReference {
@@ -98,22 +100,25 @@ export class CollectStep {
   }
 
   async #collect(instance: number, outputs: readonly Output[]): Promise<void> {
-    let next: Promise<string> | null = null;
+    let next: Promise<string | Uint8Array> | null = null;
     try {
       for (const [at, { start, end, handle }] of outputs.entries()) {
-        const current: Promise<string> = next ?? this.#download(handle);
-        next = null;
-        await this.#withFile(current, async (path) => {
-          const following = outputs[at + 1];
-          if (following !== undefined) next = this.#download(following.handle);
-          // If `collect` fails first, nothing awaits the download, and its error must not be an unhandled rejection.
-          next?.catch(() => {});
-          await this.#run({ kind: 'collect', instance, path, start, end });
-        });
+        const output: string | Uint8Array = await (next ?? this.#fetch(handle));
+        const following = outputs[at + 1];
+        next = following === undefined ? null : this.#fetch(following.handle);
+        // If `collect` fails first, nothing awaits the download, and its error must not be an unhandled rejection.
+        next?.catch(() => {});
+        await this.#run({ kind: 'collect', instance, output, start, end }).finally(() => discard(output));
       }
     } finally {
-      if (next !== null) await (next as Promise<string>).then(unlink).catch(() => {});
+      await next?.then(discard, () => {});
     }
+  }
+
+  /** Returns the content of a small output, and the path of a new file for any other. */
+  async #fetch(output: Handle): Promise<string | Uint8Array> {
+    if (output.bytes > HELD_SEGMENT_BYTES_MAX) return this.#download(output);
+    return bytesOf((await this.#options.blobs.open(output)).read());
   }
 
   async #finish(instance: number): Promise<CollectResult> {
@@ -159,7 +164,7 @@ export class CollectStep {
     const path = file();
     const handle = await open(path, 'wx', 0o600);
     try {
-      for await (const piece of (await blobs.open(blob)).read()) {
+      for await (const piece of (await blobs.open(blob)).read(true)) {
         signal.throwIfAborted();
         await writeAll(handle, path, piece, 'input');
       }
@@ -181,6 +186,10 @@ export class CollectStep {
       await unlink(path).catch(() => {});
     }
   }
+}
+
+async function discard(output: string | Uint8Array): Promise<void> {
+  if (typeof output === 'string') await unlink(output).catch(() => {});
 }
 
 function whereItFailed(order: MasterOrder, error: string): string {

@@ -12,7 +12,7 @@ import { type ArrowFile, readArrowFile, writeArrowFile } from '../../../data/arr
 import { cutBatch, sliceRows } from '../../../data/arrow/batch-cutter.ts';
 import { emptyBatch } from '../../../data/arrow/column-builder.ts';
 import { nullableIn, plainBatch } from '../../../data/arrow/plain-columns.ts';
-import type { BatchSource } from '../../../data/arrow/sources.ts';
+import { type BatchSource, sourceOf } from '../../../data/arrow/sources.ts';
 import { plainSchema } from '../../../data/arrow/table-schema.ts';
 import { typedBatch } from '../../../data/rows/shown-columns.ts';
 import { rangeReader, writeAll } from '../../../data/spool.ts';
@@ -34,16 +34,18 @@ export async function restoreState(master: Master, path: string): Promise<void> 
 /** Calls `collect` for each batch that has rows. */
 export async function collectOutput(
   master: Master,
-  path: string,
+  output: string | Uint8Array,
   task: CollectedTask,
   progressed: Progressed,
 ): Promise<void> {
-  await withFile(path, async (file) => {
+  const collect = async (file: ArrowFile): Promise<void> => {
     for await (const batch of file.batches()) {
       if (batch.numRows > 0) await master.collect?.(typedBatch(batch), task);
       progressed();
     }
-  });
+  };
+  if (typeof output === 'string') await withFile(output, collect);
+  else await collect(await readArrowFile((start, end) => sourceOf(output.subarray(start, end)), output.length));
 }
 
 /** Calls `state` and returns whether there is one. @throws PolarisError BLOB_TOO_LARGE, BAD_SCHEMA */

@@ -575,6 +575,7 @@ export class HostProcess {
     return new HostedData({
       order,
       blobs,
+      isForMaster: this.type.info.collects != null,
       spool: spoolOf(spoolDir, epoch),
       answer: (answer, canWait = false) => {
         const order = { type: 'data', epoch, answer } as const;

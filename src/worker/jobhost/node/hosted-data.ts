@@ -43,6 +43,8 @@ export interface HostedDataOptions {
   readonly order: TaskOrder;
   readonly spool: string;
   readonly blobs: TaskBlobs;
+  /** A Master collects the outputs. Absent: none does. */
+  readonly isForMaster?: boolean;
   /** Sends a message to the thread of the task. One that `canWait` may be sent with the next one, such as that of the commit. */
   readonly answer: (answer: DataAnswer, canWait?: boolean) => void;
   /** A segment ends at this point, so all points below it are acknowledged. */
@@ -229,7 +231,8 @@ export class HostedData {
 
   async #storeSegment(sealed: Segment, storing: Stored | null): Promise<void> {
     const { segment, start, end } = sealed;
-    const { handle, stamp } = await (storing ?? this.#storeFile(segmentFile(this.#options.spool, segment)));
+    const { spool, isForMaster } = this.#options;
+    const { handle, stamp } = await (storing ?? this.#storeFile(segmentFile(spool, segment), isForMaster));
     sealed.output = { start, end, handle, stamp };
     // A thread waits for space only behind files.
     this.#options.answer({ kind: 'stored', segment }, storing !== null);
@@ -244,16 +247,16 @@ export class HostedData {
   async #storeContent(content: Uint8Array): Stored {
     const { signal } = this.#closing;
     this.#heldBytes += content.byteLength;
-    const stored = await withRetry(signal, () => this.#options.blobs.storeBytes(content));
+    const stored = await withRetry(signal, () => this.#options.blobs.storeBytes(content, this.#options.isForMaster));
     signal.throwIfAborted();
     this.#heldBytes -= content.byteLength;
     return stored;
   }
 
-  async #storeFile(path: string): Stored {
+  async #storeFile(path: string, isForMaster = false): Stored {
     const { signal } = this.#closing;
     return withRetry(signal, async () => {
-      const stored = await this.#options.blobs.storeFile(path, signal);
+      const stored = await this.#options.blobs.storeFile(path, signal, isForMaster);
       signal.throwIfAborted();
       await rm(path, { force: true });
       return stored;

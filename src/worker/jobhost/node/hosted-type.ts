@@ -14,7 +14,7 @@ import type { CodeCache } from './code-cache.ts';
 import type { LoadedType, LoadedTypes } from './type-loader.ts';
 
 export interface HostedType extends Pick<LoadedType, 'kind' | 'reuse' | 'files'> {
-  readonly info: Pick<JobTypeInfo, 'name' | 'hash' | 'isBundled'>;
+  readonly info: Pick<JobTypeInfo, 'name' | 'hash' | 'isBundled' | 'collects'>;
   /** Without a module, the host imports the entry of the sent code. */
   readonly module?: string;
   readonly code?: JobCode;
@@ -29,10 +29,10 @@ export function hostedType(installed: LoadedTypes, { name, code }: Coded): Hoste
     if (type?.kind === 'program') return { ...type, code };
     return type !== undefined && isBackfill(type) ? { ...type, reuse: 'never', code } : undefined;
   }
-  const { isPipeline, exposure } = code.traits;
+  const { isPipeline, exposure, collects } = code.traits;
   const isProgram = code.kind === 'type' && exposure === 'task';
   const kind = isPipeline ? 'pipeline' : isProgram ? 'program' : 'client';
-  return { info: { name, hash: code.version }, kind, reuse: 'never', code };
+  return { info: { name, hash: code.version, collects }, kind, reuse: 'never', code };
 }
 
 /** A backfill holds locks that an application waits for, so it must not starve. With sent code, it is job code like any other. */

@@ -291,12 +291,13 @@ export type MasterOrder =
     }
   | InstanceOrder;
 
-/** An order to the instance that `create` made. `path` is the Arrow file to read (`collect`) or to write. */
+/** An order to the instance that `create` made. `path` is the Arrow file to write. */
 export type InstanceOrder =
   | {
       readonly kind: 'collect';
       readonly instance: number;
-      readonly path: string;
+      /** The path of an Arrow file, or the content of a small one. */
+      readonly output: string | Uint8Array;
       readonly start: Point;
       readonly end: Point;
     }

@@ -35,7 +35,8 @@ export const SCRUB_MS = 100;
 
 /** A directory or bucket that all nodes of the cluster share. */
 export interface SharedPlace {
-  readonly place: 'directory' | 's3';
+  /** With `local`, each node gets a store of its own. */
+  readonly place: ReplicatedBlobStoreOptions['place'];
   /** Whether nodes check that the place belongs to their cluster. */
   readonly isChecked?: boolean;
   open(owner: string): Promise<BlobStore>;

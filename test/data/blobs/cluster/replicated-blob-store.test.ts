@@ -53,6 +53,21 @@ function name(cluster: DataCluster, dataset: string, hash = HASH, ttlMs: number 
 }
 
 describe('a stored blob', () => {
+  test.each([100, BYTES])('of %i bytes that is for the leader has one of its copies there', async (bytes) => {
+    const cluster = await open(5);
+    for (let seed = 0; seed < 4; seed++) {
+      const { hash } = await cluster.node(2).blobStore.store(chunksOf(content(seed, bytes)), bytes, true);
+      expect(await cluster.holders(hash)).toEqual([0, expect.any(Number), expect.any(Number)]);
+    }
+  });
+
+  test.each([100, BYTES])('of %i bytes that is for the leader is on a majority without it', async (bytes) => {
+    const cluster = await open(3);
+    await cluster.node(0).down();
+    const { hash } = await cluster.node(2).blobStore.store(chunksOf(content(1, bytes)), bytes, true);
+    expect(await cluster.holders(hash)).toEqual([1, 2]);
+  });
+
   test('is on a majority of the voters when `store` resolves, and any node can read it', async () => {
     const cluster = await open(3);
     cluster.pen.submit();

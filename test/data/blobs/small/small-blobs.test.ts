@@ -62,6 +62,22 @@ test('only blobs above the limit are files', async () => {
   expect((await store.usage()).blobs).toBe(3);
 });
 
+test('a put reads no stamp if none can be higher than its own, and never lowers one', async () => {
+  await put(SMALL, 9);
+  store = await reopened();
+  await put(SMALL, 5);
+  await hashes(store);
+  await put(SMALL, 6);
+  expect((await store.stat(HASH))?.stamp).toBe(9);
+  const getMany = vi.spyOn(Level.prototype, 'getMany');
+  await put(SMALL, 10);
+  expect(getMany).not.toHaveBeenCalled();
+  getMany.mockRestore();
+  await store.restamp(HASH, 20);
+  await put(SMALL, 11);
+  expect((await store.stat(HASH))?.stamp).toBe(20);
+});
+
 test('blobs that arrive together are synced together, and each write is synced', async () => {
   const batch = vi.spyOn(Level.prototype, 'batch');
   await Promise.all(Array.from({ length: 50 }, (_, seed) => put(content(seed, 1_000))));

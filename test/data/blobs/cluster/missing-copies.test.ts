@@ -1,0 +1,85 @@
+/**
+ * How a voter gets the copies that it lacks: small ones in packs, and outputs only if their Master is slow.
+ */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { PolarisError } from '../../../../src/base/errors.ts';
+import { PACK_BYTES_MAX } from '../../../../src/data/blobs/small/pack.ts';
+import { SMALL_BLOB_BYTES_MAX } from '../../../../src/data/blobs/small/small-blob-store.ts';
+import { handleOf } from '../../../state/fixtures.ts';
+import { ownBlobsHarness } from '../small/harness.ts';
+import { chunksOf, content, gather, hashOf } from '../store/content.ts';
+import { DataCluster } from './cluster.ts';
+
+async function open(): Promise<DataCluster> {
+  const openOwn = async (owner: string) => {
+    const harness = await ownBlobsHarness();
+    onTestFinished(() => harness.dispose());
+    return harness.open(owner);
+  };
+  const cluster = await DataCluster.open(3, null, { shared: { place: 'local', open: openOwn } });
+  onTestFinished(() => cluster.close());
+  return cluster;
+}
+
+/** Commits the contents as outputs of one job, with copies on the first two nodes. */
+async function commit(cluster: DataCluster, contents: readonly Buffer[], collects = false): Promise<void> {
+  const { pen } = cluster;
+  pen.join();
+  pen.submit({ overseen: collects, collects, options: { commitEvery: 100 } });
+  const epoch = pen.grant(100);
+  const stamp = pen.table.appliedIndex;
+  const outputs = await Promise.all(
+    contents.map(async (bytes, start) => {
+      for (const at of [0, 1]) await cluster.node(at).store.put(chunksOf(bytes), { stamp, maxBytes: bytes.length });
+      return { start, end: start + 1, handle: { ...handleOf(0), hash: hashOf(bytes), bytes: bytes.length }, stamp };
+    }),
+  );
+  pen.progress(epoch, outputs.length, outputs.length, outputs);
+  expect(pen.job().outputs).toHaveLength(contents.length);
+}
+
+async function expectPulled(cluster: DataCluster, contents: readonly Buffer[]): Promise<void> {
+  const { reconciler, store } = cluster.node(2);
+  expect(await reconciler.round()).toMatchObject({ pulled: contents.length });
+  for (const bytes of contents) expect((await gather(store.read(hashOf(bytes)))).equals(bytes)).toBe(true);
+}
+
+test('small blobs come in as many packs as they fill, and only a large one comes alone', async () => {
+  const cluster = await open();
+  const length = PACK_BYTES_MAX / SMALL_BLOB_BYTES_MAX + 1;
+  const contents = Array.from({ length }, (_, seed) => content(seed, SMALL_BLOB_BYTES_MAX));
+  const large = content(length, SMALL_BLOB_BYTES_MAX + 1);
+  await commit(cluster, [...contents, large]);
+  const pull = vi.spyOn(cluster.node(2).blobStore, 'pull');
+  await expectPulled(cluster, [...contents, large]);
+  expect(pull.mock.calls).toEqual([[hashOf(large)]]);
+});
+
+test('a damaged blob in a pack and one that was not requested are not stored', async () => {
+  const cluster = await open();
+  const [wanted, other] = [content(1, 100), content(2, 100)];
+  await commit(cluster, [wanted]);
+  vi.spyOn(cluster.node(2).peers, 'fetchPack').mockResolvedValueOnce([
+    { hash: hashOf(wanted), content: other },
+    { hash: hashOf(other), content: other },
+  ]);
+  await expectPulled(cluster, [wanted]);
+  expect(await cluster.holders(hashOf(other))).toEqual([]);
+});
+
+test('older nodes, which send no packs, are asked for each blob', async () => {
+  const cluster = await open();
+  const contents = [content(1, 100), content(2, 100)];
+  await commit(cluster, contents);
+  vi.spyOn(cluster.node(2).peers, 'fetchPack').mockRejectedValue(new PolarisError('NOT_FOUND'));
+  await expectPulled(cluster, contents);
+});
+
+test('an output is fetched once it has waited for its Master for a round', async () => {
+  const cluster = await open();
+  const contents = [content(1, 100), content(2, SMALL_BLOB_BYTES_MAX + 1)];
+  await commit(cluster, contents, true);
+  expect(await cluster.node(2).reconciler.round()).toMatchObject({ pulled: 0 });
+  expect(await cluster.node(2).reconciler.lacking()).toHaveLength(2);
+  await expectPulled(cluster, contents);
+});
