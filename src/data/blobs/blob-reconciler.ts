@@ -218,7 +218,8 @@ export class BlobReconciler {
     const { blobStore, isShared, log } = this.#options;
     if (isShared) return this.#pullEach(this.#withoutLate(await this.#lackingAmong(unlisted)));
     const due = await this.#withoutNewOutputs(unlisted);
-    const small = new Set((await blobStore.pullSmall(due).catch((cause: unknown) => this.#logFailure(cause))) ?? []);
+    const packed = blobStore.pullSmall(due, () => this.#stopped);
+    const small = new Set((await packed.catch((cause: unknown) => this.#logFailure(cause))) ?? []);
     for (const hash of small) log.info({ hash }, 'blob-pulled');
     return small.size + (await this.#pullEach(await this.#lackingAmong(due.filter((hash) => !small.has(hash)))));
   }

@@ -254,19 +254,19 @@ export class ReplicatedBlobStore {
    * Fetches and stores those of the blobs that other nodes send in packs, and returns their hashes. A job that emits has hundreds
    * of small blobs per second, and to pull them one by one costs more than to make them.
    */
-  async pullSmall(hashes: readonly BlobHash[]): Promise<BlobHash[]> {
+  async pullSmall(hashes: readonly BlobHash[], isStopped: () => boolean): Promise<BlobHash[]> {
     const missing = new Set(hashes);
-    for (const { address } of this.#others()) await this.#pullPacks(address, missing);
+    for (const { address } of this.#others()) await this.#pullPacks(address, missing, isStopped);
     return hashes.filter((hash) => !missing.has(hash));
   }
 
   /** Removes what it has stored from `missing`. A peer that fails is not asked again, since `pull` finds the reason. */
-  async #pullPacks(peer: Address, missing: Set<BlobHash>): Promise<void> {
+  async #pullPacks(peer: Address, missing: Set<BlobHash>, isStopped: () => boolean): Promise<void> {
     const { store, api, peers } = this.#options;
     const hashes = [...missing];
     for (let at = 0; at < hashes.length; at += PULLED_AT_ONCE) {
       const wanted = new Set(hashes.slice(at, at + PULLED_AT_ONCE));
-      while (wanted.size > 0) {
+      while (wanted.size > 0 && !isStopped()) {
         const stamp = await readLocalState(api, ({ appliedIndex }) => appliedIndex);
         const pack = await peers.fetchPack(peer, [...wanted]).catch(() => null);
         if (pack === null) return;
