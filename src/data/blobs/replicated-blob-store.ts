@@ -35,6 +35,9 @@ import { checkDigests, checkPiece, cutPieces, digestOf } from './store/pieces.ts
  */
 const STALE_STAMP_ENTRIES = 1_000;
 
+/** So many blobs are requested at a time. The thread that drives Raft hashes and stores them in some 10 ms. */
+const PULLED_AT_ONCE = 256;
+
 export interface ReplicatedBlobStoreOptions {
   readonly api: Pick<NodeApi, 'id' | 'status' | 'read'>;
   readonly store: BlobStore;
@@ -89,23 +92,29 @@ export class ReplicatedBlobStore {
   /**
    * Stores the content here and copies it to as many voters as are required.
    *
+   * @param isForLeader the leader is about to read the blob, so it gets one of the copies
    * @throws errors of the source; PolarisError BLOB_TOO_LARGE, BLOB_STORE_FULL, TOO_FEW_COPIES when voters are
    * unreachable.
    */
-  async store(source: AsyncIterable<Uint8Array>, maxBytes: number): Promise<StoredBlob> {
+  async store(source: AsyncIterable<Uint8Array>, maxBytes: number, isForLeader = false): Promise<StoredBlob> {
     const index = () => readLocalState(this.#options.api, ({ appliedIndex }) => appliedIndex);
     const stamp = await index();
-    const stored = await this.#store(source, maxBytes, stamp);
+    const stored = await this.#store(source, maxBytes, stamp, isForLeader);
     const isFresh = stored.bytes <= SMALL_BLOB_BYTES_MAX || (await index()) - stamp < STALE_STAMP_ENTRIES;
     return isFresh ? stored : { ...stored, stamp: await this.restamp(stored.hash) };
   }
 
-  async #store(source: AsyncIterable<Uint8Array>, maxBytes: number, stamp: LogIndex): Promise<StoredBlob> {
+  async #store(
+    source: AsyncIterable<Uint8Array>,
+    maxBytes: number,
+    stamp: LogIndex,
+    isForLeader: boolean,
+  ): Promise<StoredBlob> {
     const { store } = this.#options;
     if (this.#options.place !== 'local') return { ...(await store.put(source, { stamp, maxBytes })), stamp };
     const { content, whole, close } = await readHead(source, Math.min(maxBytes, SMALL_BLOB_BYTES_MAX));
-    if (content !== null) return this.#storeSmall(content, stamp);
-    const copies = this.#replicator.begin(maxBytes);
+    if (content !== null) return this.#storeSmall(content, stamp, isForLeader);
+    const copies = this.#replicator.begin(maxBytes, isForLeader);
     const { hash, bytes } = await store.put(forked(whole, copies.branches), { stamp, maxBytes }).finally(() => {
       // A store that fails at once has read nothing, and the other nodes would wait.
       for (const branch of copies.branches) branch.end(new Error('the blob was not stored'));
@@ -117,11 +126,11 @@ export class ReplicatedBlobStore {
     return { hash, bytes, stamp: await replicated };
   }
 
-  #storeSmall(content: Uint8Array, stamp: LogIndex): Promise<StoredBlob> {
+  #storeSmall(content: Uint8Array, stamp: LogIndex, isForLeader: boolean): Promise<StoredBlob> {
     const blob = { hash: hashOfSmall(content), content };
     return this.#whileStoring(blob.hash, async () => {
       const [stamps] = await Promise.all([
-        this.#replicator.copySmall(blob),
+        this.#replicator.copySmall(blob, isForLeader),
         putSmall(this.#options.store, blob, stamp),
       ]);
       const replicated = await this.#replicator.replicate(blob.hash, stamp, stamps);
@@ -239,6 +248,34 @@ export class ReplicatedBlobStore {
     const small = await this.#fetchIfSmall(hash, bytes);
     const source = small === null ? this.#readRemote(hash, bytes, { start: 0, end: bytes }) : sourceOf(small);
     await store.put(source, { stamp, maxBytes: bytes, expected: hash });
+  }
+
+  /**
+   * Fetches and stores those of the blobs that other nodes send in packs, and returns their hashes. A job that emits has hundreds
+   * of small blobs per second, and to pull them one by one costs more than to make them.
+   */
+  async pullSmall(hashes: readonly BlobHash[], isStopped: () => boolean): Promise<BlobHash[]> {
+    const missing = new Set(hashes);
+    for (const { address } of this.#others()) await this.#pullPacks(address, missing, isStopped);
+    return hashes.filter((hash) => !missing.has(hash));
+  }
+
+  /** Removes what it has stored from `missing`. A peer that fails is not asked again, since `pull` finds the reason. */
+  async #pullPacks(peer: Address, missing: Set<BlobHash>, isStopped: () => boolean): Promise<void> {
+    const { store, api, peers } = this.#options;
+    const hashes = [...missing];
+    for (let at = 0; at < hashes.length; at += PULLED_AT_ONCE) {
+      const wanted = new Set(hashes.slice(at, at + PULLED_AT_ONCE));
+      while (wanted.size > 0 && !isStopped()) {
+        const stamp = await readLocalState(api, ({ appliedIndex }) => appliedIndex);
+        const pack = await peers.fetchPack(peer, [...wanted]).catch(() => null);
+        if (pack === null) return;
+        const sound = pack.filter(({ hash, content }) => hashOfSmall(content) === hash && wanted.delete(hash));
+        if (sound.length === 0) break;
+        await Promise.all(sound.map((blob) => putSmall(store, blob, stamp)));
+        for (const { hash } of sound) missing.delete(hash);
+      }
+    }
   }
 
   async #whileStoring<T>(hash: BlobHash, run: () => Promise<T>): Promise<T> {
