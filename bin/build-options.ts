@@ -17,6 +17,7 @@ export const UNBUNDLED = [
   'ioredis',
   'pg',
   'mysql2',
+  'parquet-wasm',
 ];
 
 /** The code of users has it too, and `instanceof` fails for the data types of another copy. */

@@ -22,10 +22,12 @@ const NEVER_LOADED = [
   /\/classic-level\/deps\//,
   // This is a second copy of the binary in @esbuild.
   /\/esbuild\/bin\//,
+  // These are copies for browsers.
+  /\/parquet-wasm\/(bundler|esm)\//,
 ];
 /** The web page bundles this development dependency. */
 const IN_WEB_PAGE = 'preact';
-/** The packages of DuckDB and esbuild lack the notices of the libraries that are compiled into their binaries. */
+/** The packages of DuckDB, esbuild and parquet-wasm lack the notices of the libraries that are compiled into their binaries. */
 const EMBEDDED_LICENCES = 'bin/wheel/embedded-licences.txt';
 const LICENCE_FILE = /^(licen[cs]e|copying|notice)/i;
 /** Where nodejs.org, NodeSource and the npm package `node` put the licence, from the folder above that of the binary. */

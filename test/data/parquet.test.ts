@@ -37,9 +37,9 @@ import { batchValues, type Value } from '../../src/data/arrow/column-values.ts';
 import { decompressLz4 } from '../../src/data/arrow/lz4.ts';
 import { describeSchema } from '../../src/data/arrow/table-schema.ts';
 import { decompressSnappy } from '../../src/data/parquet/block-codecs.ts';
-import { decodeRuns } from '../../src/data/parquet/parquet-pages.ts';
 import { readParquet } from '../../src/data/parquet/parquet-reader.ts';
 import { PARQUET_GROUP_ROWS, writeParquet } from '../../src/data/parquet/parquet-writer.ts';
+import { decodeRuns } from '../../src/data/parquet/value-encodings.ts';
 import { CopiedSource, spool } from '../../src/data/spool.ts';
 import { runsOfTier } from '../support/tiers.ts';
 import {
@@ -396,16 +396,13 @@ describe('untrusted files', () => {
 
   test('a run yields at most the requested count of numbers', () => {
     // A run of 2^27 - 1 numbers, all 5.
-    expect(decodeRuns(Uint8Array.of(0xfe, 0xff, 0xff, 0x7f, 5), { width: 3, count: 4 })).toEqual(
-      new Uint32Array([5, 5, 5, 5]),
-    );
-    expect(() => decodeRuns(Uint8Array.of(0x03, 0xff), { width: 3, count: 8 })).toThrow(
-      'a run of numbers is truncated',
-    );
-    expect(() => decodeRuns(new Uint8Array(100), { width: 1, count: 1 })).toThrow('a run of numbers is truncated');
-    expect(() => decodeRuns(new Uint8Array(9).fill(0xff), { width: 1, count: 1 })).toThrow(
-      'a run of numbers is truncated',
-    );
+    const numbers = new Uint32Array(4);
+    expect(decodeRuns(Uint8Array.of(0xfe, 0xff, 0xff, 0x7f, 5), 3, numbers)).toBe(5);
+    expect(numbers).toEqual(new Uint32Array([5, 5, 5, 5]));
+    const truncated = 'a run of numbers is truncated';
+    expect(() => decodeRuns(Uint8Array.of(0x03, 0xff), 3, new Uint32Array(8))).toThrow(truncated);
+    expect(() => decodeRuns(new Uint8Array(100), 1, new Uint32Array(1))).toThrow(truncated);
+    expect(() => decodeRuns(new Uint8Array(9).fill(0xff), 1, new Uint32Array(1))).toThrow(truncated);
   });
 
   test('decompression ends within the size in the page header', () => {

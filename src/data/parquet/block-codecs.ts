@@ -9,7 +9,8 @@ import { brotliDecompressSync, gunzipSync } from 'node:zlib';
 import { decompress as unzstd } from 'fzstd';
 import type { CompressionCodec } from 'hyparquet';
 import { PolarisError } from '../../base/errors.ts';
-import { BlockDecoder, decompressLz4 } from '../arrow/lz4.ts';
+import { decompressLz4 } from '../arrow/lz4.ts';
+import { copyBytes } from './stored-values.ts';
 
 export function decompress(codec: CompressionCodec, input: Uint8Array, length: number): Uint8Array {
   const output = decompressWith(codec, input, length);
@@ -39,23 +40,34 @@ function decompressWith(codec: CompressionCodec, input: Uint8Array, length: numb
   }
 }
 
+/** Nearly all files have this compression, and text has a literal or a match every few bytes. So the state is in local variables. */
 export function decompressSnappy(input: Uint8Array, output: Uint8Array): Uint8Array {
-  const decoder = new BlockDecoder(input, output);
+  let [at, filled] = [0, 0];
   // Skips the length (a varint), which the page header has too.
-  while (decoder.byte() >= 0x80);
-  while (decoder.hasMore) {
-    const tag = decoder.byte();
+  while (input[at++]! >= 0x80);
+  while (at < input.length) {
+    const tag = input[at++]!;
+    const kind = tag & 3;
     const size = tag >> 2;
-    switch (tag & 3) {
-      case 0:
-        decoder.literal((size < 60 ? size : decoder.number(size - 59)) + 1);
-        break;
-      case 1:
-        decoder.match(((tag >> 5) << 8) | decoder.byte(), (size & 7) + 4);
-        break;
-      default:
-        decoder.match(decoder.number((tag & 3) === 2 ? 2 : 4), size + 1);
+    // The tag is followed by the length of a long literal, or by the distance of a match.
+    const numberBytes = kind === 0 ? Math.max(0, size - 59) : kind === 3 ? 4 : kind;
+    if (at + numberBytes > input.length) throw new Error('a compressed page is truncated');
+    let number = 0;
+    for (let byte = 0; byte < numberBytes; byte++) number |= input[at++]! << (8 * byte);
+    const length = kind === 1 ? (size & 7) + 4 : (kind === 0 && size >= 60 ? number >>> 0 : size) + 1;
+    if (kind === 0 && length > input.length - at) throw new Error('a compressed page is truncated');
+    if (length > output.length - filled) throw new Error('a compressed page is longer than its header says');
+    if (kind === 0) {
+      copyBytes(input, at, length, output, filled);
+      at += length;
+      filled += length;
+      continue;
     }
+    const distance = kind === 1 ? ((tag >> 5) << 8) | number : number;
+    if (distance <= 0 || distance > filled)
+      throw new Error('a match in a compressed page refers to data before its start');
+    // A match may overlap its own copy.
+    for (const end = filled + length; filled < end; filled++) output[filled] = output[filled - distance]!;
   }
-  return decoder.result();
+  return output.subarray(0, filled);
 }

@@ -2,28 +2,28 @@
  * Column cursor: reads one column of one row group, page by page, and gives the levels and values of the next rows.
  *
  * Writers put up to some million rows into a row group, so neither its bytes nor its values are held as a whole. A row
- * of a list may continue on the next page.
+ * of a list may continue on the next page. Rows are measured before they are taken, since their sizes may differ widely.
  */
 import type { ColumnMetaData } from 'hyparquet';
 import { KIB, MIB } from '../../base/units.ts';
-import {
-  type ColumnPages,
-  type DecodedPage,
-  type MemoryBudget,
-  PageDecoder,
-  parquetError,
-  readPageHeader,
-  type StoredValues,
-  spendBytes,
-} from './parquet-pages.ts';
+import { countFrom, type DecodedPage, PageDecoder, readPageHeader, type Slots } from './parquet-pages.ts';
 import type { LeafNode } from './parquet-schema.ts';
-import type { StoredValue } from './parquet-types.ts';
+import {
+  type DenseValues,
+  joinValues,
+  type MemoryBudget,
+  parquetError,
+  spendBytes,
+  stringBytes,
+  type ValueRange,
+} from './stored-values.ts';
 
 /** First read for a page header. Only long statistics make it larger. */
 const HEADER_BYTES = 1 * KIB;
 const HEADER_BYTES_MAX = 4 * MIB;
-/** Memory of a value and its levels. */
-const SLOT_BYTES = 10;
+/** The memory of the objects of a page, so that tiny pages count too. */
+const PAGE_OBJECT_BYTES = 1 * KIB;
+const OFFSET_BYTES = 4;
 
 interface ColumnChunk {
   /** Position of the column in the file. */
@@ -35,17 +35,36 @@ interface ColumnChunk {
   read(start: number, end: number): Promise<Uint8Array>;
 }
 
+interface HeldPage extends DecodedPage {
+  /** What the page has taken from the budget. */
+  readonly bytes: number;
+  /** The first slot and the first value that are not taken yet. */
+  slot: number;
+  value: number;
+}
+
+/** The slots of a page from the first one that is not taken, and their values. */
+interface PagePart extends ValueRange {
+  readonly page: HeldPage;
+  readonly slotEnd: number;
+}
+
+export interface MeasuredRows {
+  readonly parts: readonly PagePart[];
+  /** The memory that the rows will take as a column. */
+  readonly bytes: number;
+}
+
+export type ColumnRows = Slots<DenseValues>;
+
 export class ColumnCursor {
   readonly #chunk: ColumnChunk;
   readonly #decoder: PageDecoder;
   #at: number;
   /** Slots on pages that are not decoded yet. */
   #slotsAhead: number;
-  /** Decoded pages, of which the slots and values before `#slot` and `#value` were taken. */
-  #held: DecodedPage = { definitions: new Uint8Array(0), repetitions: new Uint8Array(0), values: [], slots: 0 };
-  #heldBytes = 0;
-  #slot = 0;
-  #value = 0;
+  /** Decoded pages with slots that are not taken yet. */
+  #held: HeldPage[] = [];
 
   constructor(chunk: ColumnChunk) {
     this.#chunk = chunk;
@@ -56,45 +75,52 @@ export class ColumnCursor {
   }
 
   get isAtEnd(): boolean {
-    return this.#slotsAhead === 0 && this.#slot === this.#held.slots;
+    return this.#slotsAhead === 0 && this.#held.length === 0;
   }
 
-  /** The next rows, or fewer at the end of the column. */
-  async take(rows: number): Promise<ColumnPages> {
-    let end = this.#endOf(rows);
-    while (end === null && this.#slotsAhead > 0) {
-      await this.#nextPage();
-      end = this.#endOf(rows);
+  /** Finds the next rows, or fewer at the end of the column. Null if they need more than `bytesMax`. */
+  async measure(rows: number, bytesMax: number): Promise<MeasuredRows | null> {
+    const { leaf } = this.#chunk;
+    // Stored values are copied too. A byte is stored in four, and only an odd file takes more for a value.
+    const slotBytes = Math.max(leaf.builtWidth ?? OFFSET_BYTES, (leaf.width ?? 0) / 4);
+    const parts: PagePart[] = [];
+    let [bytes, left] = [0, rows];
+    for (let isComplete = false; !isComplete; ) {
+      while (parts.length === this.#held.length && this.#slotsAhead > 0) await this.#nextPage();
+      const page = this.#held[parts.length];
+      if (page === undefined) break;
+      const { slotEnd, begun } = findRows(page, left);
+      const slots = slotEnd - page.slot;
+      const hasNulls = page.values.count < page.slots;
+      const count = hasNulls ? countFrom(page.definitions.subarray(page.slot, slotEnd), leaf.present) : slots;
+      const part = { page, slotEnd, values: page.values, start: page.value, end: page.value + count };
+      parts.push(part);
+      bytes += slots * slotBytes + stringBytes(part);
+      if (bytes > bytesMax) return null;
+      left -= begun;
+      // Only the start of the next row shows that a list has ended.
+      isComplete = leaf.repetition === 0 ? left === 0 : slotEnd < page.slots;
     }
-    return this.#takeUntil(end ?? this.#held.slots);
+    return { parts, bytes };
   }
 
-  /** The slot after these rows; null if the next page is needed to tell. */
-  #endOf(rows: number): number | null {
-    const { repetitions, slots } = this.#held;
-    if (this.#chunk.leaf.repetition === 0) return slots - this.#slot >= rows ? this.#slot + rows : null;
-    let begun = 0;
-    for (let slot = this.#slot; slot < slots; slot++) {
-      if (repetitions[slot] === 0 && begun++ === rows) return slot;
-    }
-    return null;
-  }
-
-  #takeUntil(end: number): ColumnPages {
-    const { definitions, repetitions, values } = this.#held;
-    const start = this.#slot;
-    const taken = definitions.subarray(start, end);
-    const { present } = this.#chunk.leaf;
-    let valueCount = end - start;
-    for (const definition of taken) if (definition < present) valueCount--;
-    const pages = {
-      definitions: taken,
-      repetitions: repetitions.subarray(start, end),
-      values: values.slice(this.#value, this.#value + valueCount),
-      slots: end - start,
+  /** @param rows the last result of `measure` */
+  take({ parts }: MeasuredRows): ColumnRows {
+    const { leaf, budget } = this.#chunk;
+    const levels = (name: 'definitions' | 'repetitions') =>
+      Buffer.concat(parts.map(({ page, slotEnd }) => page[name].subarray(page.slot, slotEnd)));
+    const taken = {
+      definitions: levels('definitions'),
+      repetitions: levels('repetitions'),
+      values: joinValues(parts, leaf.width),
+      slots: parts.reduce((slots, { page, slotEnd }) => slots + slotEnd - page.slot, 0),
     };
-    [this.#slot, this.#value] = [end, this.#value + valueCount];
-    return pages;
+    for (const { page, slotEnd, end } of parts) {
+      [page.slot, page.value] = [slotEnd, end];
+      if (slotEnd === page.slots) budget.bytes += page.bytes;
+    }
+    this.#held = this.#held.filter(({ slot, slots }) => slot < slots);
+    return taken;
   }
 
   async #nextPage(): Promise<void> {
@@ -106,16 +132,18 @@ export class ColumnCursor {
     if (!(pageBytes >= 0)) throw parquetError(`a page has an invalid decompressed size of ${pageBytes} bytes`);
     this.#at = start + compressedBytes;
     const { budget } = this.#chunk;
-    spendBytes(budget, compressedBytes + pageBytes);
-    const bytes = await this.#chunk.read(start, this.#at);
-    const page = this.#decoder.decode(bytes, header, this.#slotsAhead);
+    const before = budget.bytes;
+    spendBytes(budget, compressedBytes + pageBytes + PAGE_OBJECT_BYTES);
+    const page = this.#decoder.decode(await this.#chunk.read(start, this.#at), header, this.#slotsAhead);
+    budget.bytes += compressedBytes;
     // A dictionary is kept until the end of the column.
-    budget.bytes += compressedBytes + (header.type === 'DICTIONARY_PAGE' ? 0 : pageBytes);
-    if (page === null) return;
-    // Without this check, empty pages at the end would cause an endless loop.
-    if (page.slots === 0 && this.#at >= this.#chunk.end) throw parquetError('a column ends before its last value');
+    if (header.type === 'DICTIONARY_PAGE') return;
+    if (page === null || page.slots === 0) {
+      budget.bytes = before;
+      return;
+    }
     this.#slotsAhead -= page.slots;
-    this.#hold(page, page.slots * SLOT_BYTES + (this.#chunk.leaf.element.type === 'BYTE_ARRAY' ? pageBytes : 0));
+    this.#held.push({ ...page, bytes: before - budget.bytes, slot: 0, value: 0 });
   }
 
   async #readHeader(): Promise<ReturnType<typeof readPageHeader>> {
@@ -130,50 +158,16 @@ export class ColumnCursor {
       }
     }
   }
-
-  /** Appends a page to what is left of the earlier ones. */
-  #hold(page: DecodedPage, bytes: number): void {
-    const { definitions, repetitions, values, slots } = this.#held;
-    const left = slots - this.#slot;
-    const leftBytes = slots === 0 ? 0 : Math.ceil((this.#heldBytes * left) / slots);
-    this.#chunk.budget.bytes += this.#heldBytes - leftBytes;
-    this.#heldBytes = leftBytes + bytes;
-    spendBytes(this.#chunk.budget, bytes);
-    this.#held =
-      left === 0
-        ? page
-        : {
-            definitions: Buffer.concat([definitions.subarray(this.#slot), page.definitions]),
-            repetitions: Buffer.concat([repetitions.subarray(this.#slot), page.repetitions]),
-            values: new JoinedValues(values.slice(this.#value), page.values),
-            slots: left + page.slots,
-          };
-    [this.#slot, this.#value] = [0, 0];
-  }
 }
 
-/** What is left of one page, which is less than a batch, and the next page as it is. */
-class JoinedValues implements StoredValues {
-  readonly #left: ArrayLike<StoredValue>;
-  readonly #next: StoredValues;
-
-  constructor(left: ArrayLike<StoredValue>, next: StoredValues) {
-    this.#left = left;
-    this.#next = next;
+/** Passes up to `rows` starts of rows, and stops before the next one or at the end of the page. */
+function findRows({ repetitions, slot, slots }: HeldPage, rows: number): { slotEnd: number; begun: number } {
+  if (repetitions.length === 0) return { slotEnd: Math.min(slots, slot + rows), begun: Math.min(slots - slot, rows) };
+  let begun = 0;
+  for (let at = slot; at < slots; at++) {
+    if (repetitions[at] !== 0) continue;
+    if (begun === rows) return { slotEnd: at, begun };
+    begun++;
   }
-
-  get length(): number {
-    return this.#left.length + this.#next.length;
-  }
-
-  at(index: number): StoredValue | undefined {
-    const { length } = this.#left;
-    return index < length ? this.#left[index] : this.#next.at(index - length);
-  }
-
-  slice(start: number, end: number = this.length): ArrayLike<StoredValue> {
-    const { length } = this.#left;
-    if (start >= length) return this.#next.slice(start - length, end - length);
-    return Array.from({ length: end - start }, (_, at) => this.at(start + at)!);
-  }
+  return { slotEnd: slots, begun };
 }

@@ -8,23 +8,23 @@
 import { isUtf8 } from 'node:buffer';
 import type { Data } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
-import { setBit } from '../arrow/bits.ts';
-import { dataOf, makeColumn } from '../arrow/column-builder.ts';
+import { isBitSet, setBit } from '../arrow/bits.ts';
+import { makeColumn } from '../arrow/column-builder.ts';
 import { kindOf } from '../arrow/column-type.ts';
-import type { Value } from '../arrow/column-values.ts';
-import { type ColumnPages, type MemoryBudget, parquetError, spendBytes } from './parquet-pages.ts';
+import type { ColumnRows } from './column-cursor.ts';
 import type { LeafNode, ListNode, ParquetNode, StructNode } from './parquet-schema.ts';
+import { copyBytes, type DenseValues, parquetError } from './stored-values.ts';
 
-export type PagesOf = (leaf: LeafNode) => ColumnPages;
+export type RowsOf = (leaf: LeafNode) => ColumnRows;
 
-export function assemble(node: ParquetNode, pages: PagesOf, budget: MemoryBudget): Data {
+export function assemble(node: ParquetNode, rowsOf: RowsOf): Data {
   switch (node.kind) {
     case 'leaf':
-      return assembleLeaf(node, pages(node), budget);
+      return assembleLeaf(node, rowsOf(node));
     case 'struct':
-      return assembleStruct(node, pages, budget);
+      return assembleStruct(node, rowsOf);
     case 'list':
-      return assembleList(node, pages, budget);
+      return assembleList(node, rowsOf);
   }
 }
 
@@ -33,93 +33,111 @@ function firstLeaf(node: ParquetNode): LeafNode {
   return firstLeaf(node.kind === 'list' ? node.child : node.children[0]!);
 }
 
-/** Calls `visit` for each slot that belongs to a row of the node. */
-function eachSlot(
-  node: ParquetNode,
-  pages: ColumnPages,
-  visit: (definition: number, repetition: number) => void,
-): void {
-  const { definitions, repetitions, slots } = pages;
+interface Validity {
+  readonly length: number;
+  readonly nullCount: number;
+  readonly nullBitmap?: Uint8Array;
+}
+
+/** Counts the rows of a node, and finds those that are null. */
+function validityOf({ around, present, repetition }: ParquetNode, rows: ColumnRows): Validity {
+  const { definitions, repetitions, slots } = rows;
+  if (definitions.length === 0) return { length: slots, nullCount: 0 };
+  const bits = new Uint8Array((slots + 7) >> 3);
+  const isRepeated = repetitions.length > 0;
+  let [length, nullCount] = [0, 0];
   for (let slot = 0; slot < slots; slot++) {
-    const definition = definitions.length > 0 ? definitions[slot]! : Number.MAX_SAFE_INTEGER;
-    if (definition < node.around) continue;
-    visit(definition, repetitions.length > 0 ? repetitions[slot]! : 0);
+    if ((isRepeated && repetitions[slot]! > repetition) || definitions[slot]! < around) continue;
+    if (definitions[slot]! >= present) setBit(bits, length);
+    else nullCount++;
+    length++;
   }
+  return nullCount === 0 ? { length, nullCount } : { length, nullCount, nullBitmap: bits.slice(0, (length + 7) >> 3) };
 }
 
-function assembleLeaf(node: LeafNode, pages: ColumnPages, budget: MemoryBudget): Data {
-  const values: Value[] = [];
-  let next = 0;
-  let bytes = 0;
-  eachSlot(node, pages, (definition) => {
-    if (definition < node.present) {
-      values.push(null);
-      return;
+function assembleLeaf(node: LeafNode, rows: ColumnRows): Data {
+  const { type } = node.field;
+  const validity: Validity =
+    rows.values.count === rows.slots ? { length: rows.slots, nullCount: 0 } : validityOf(node, rows);
+  const { length } = validity;
+  if (kindOf(type) === 'null') return makeColumn({ type, length, nullCount: length });
+  const { bytes, offsets } = withNulls(node.read(rows.values), validity, node.builtWidth ?? 0);
+  if (kindOf(type) === 'bool') return makeColumn({ type, ...validity, data: packed(bytes) });
+  if (offsets === null) return makeColumn({ type, ...validity, data: new type.ArrayType(bytes.buffer) });
+  if (kindOf(type) === 'utf8') requireText(node, bytes, offsets);
+  return makeColumn({ type, ...validity, data: bytes, valueOffsets: offsets });
+}
+
+/** Arrow has a place for each null, and Parquet has none. */
+function withNulls(values: DenseValues, { length, nullBitmap }: Validity, width: number): DenseValues {
+  if (nullBitmap === undefined) return values;
+  if (values.offsets !== null) {
+    const offsets = new Int32Array(length + 1);
+    for (let row = 0, taken = 0; row < length; row++) {
+      if (isBitSet(nullBitmap, row)) taken++;
+      offsets[row + 1] = values.offsets[taken]!;
     }
-    const stored = pages.values[next++];
-    if (stored === undefined) throw parquetError('a column has fewer values than its levels require');
-    const value = node.read(stored);
-    bytes += value instanceof Uint8Array ? value.byteLength + 8 : 8;
-    values.push(value);
-  });
-  spendBytes(budget, bytes);
-  if (kindOf(node.field.type) === 'utf8') requireText(node, values);
-  return dataOf(node.field.type, values);
+    return { count: length, bytes: values.bytes, offsets };
+  }
+  const bytes = new Uint8Array(length * width);
+  for (let row = 0, taken = 0; row < length; row++) {
+    if (isBitSet(nullBitmap, row)) copyBytes(values.bytes, width * taken++, width, bytes, width * row);
+  }
+  return { count: length, bytes, offsets: null };
 }
 
-function requireText(node: LeafNode, values: readonly Value[]): void {
-  const row = values.findIndex((value) => value !== null && !isUtf8(value as Uint8Array));
-  if (row < 0) return;
+function packed(booleans: Uint8Array): Uint8Array {
+  const bits = new Uint8Array((booleans.length + 7) >> 3);
+  for (let at = 0; at < booleans.length; at++) if (booleans[at] === 1) setBit(bits, at);
+  return bits;
+}
+
+/** The texts are valid if they are valid together, and none begins inside a character. */
+function requireText(node: LeafNode, bytes: Uint8Array, offsets: Int32Array): void {
+  if (isUtf8(bytes) && !offsets.some((at) => at < bytes.length && bytes[at]! >> 6 === 2)) return;
+  const row = offsets.findIndex((start, at) => !isUtf8(bytes.subarray(start, offsets[at + 1])));
   throw new PolarisError(
     'BAD_DATA',
     `Parquet: value ${row + 1} of column ${node.element.name} is not valid UTF-8; store it as binary.`,
   );
 }
 
-function assembleStruct(node: StructNode, pages: PagesOf, budget: MemoryBudget): Data {
-  const children = node.children.map((child) => assemble(child, pages, budget));
-  const first = pages(firstLeaf(node));
-  const valid: boolean[] = [];
-  eachSlot(node, first, (definition, repetition) => {
-    if (repetition <= node.repetition) valid.push(definition >= node.present);
-  });
-  requireLengths(children, valid.length);
-  return makeColumn({ type: node.field.type, length: valid.length, ...validity(valid), children });
+function assembleStruct(node: StructNode, rowsOf: RowsOf): Data {
+  const children = node.children.map((child) => assemble(child, rowsOf));
+  const validity = validityOf(node, rowsOf(firstLeaf(node)));
+  requireLengths(children, validity.length);
+  return makeColumn({ type: node.field.type, ...validity, children });
 }
 
-function assembleList(node: ListNode, pages: PagesOf, budget: MemoryBudget): Data {
-  const child = assemble(node.child, pages, budget);
-  const valid: boolean[] = [];
-  const lengths: number[] = [];
-  eachSlot(node, pages(firstLeaf(node)), (definition, repetition) => {
-    if (repetition <= node.repetition) {
-      valid.push(definition >= node.present);
-      lengths.push(definition >= node.filled ? 1 : 0);
-    } else if (repetition === node.repetition + 1) {
+function assembleList(node: ListNode, rowsOf: RowsOf): Data {
+  const child = assemble(node.child, rowsOf);
+  const rows = rowsOf(firstLeaf(node));
+  const validity = validityOf(node, rows);
+  const valueOffsets = offsetsOf(node, rows, validity.length);
+  requireLengths([child], valueOffsets[validity.length]!);
+  return makeColumn({ type: node.field.type, ...validity, valueOffsets, child });
+}
+
+function offsetsOf({ around, filled, repetition }: ListNode, rows: ColumnRows, length: number): Int32Array {
+  const { definitions, repetitions, slots } = rows;
+  const offsets = new Int32Array(length + 1);
+  let [row, elements] = [0, 0];
+  for (let slot = 0; slot < slots; slot++) {
+    if (definitions[slot]! < around) continue;
+    if (repetitions[slot]! <= repetition) {
+      offsets[row++] = elements;
+      if (definitions[slot]! >= filled) elements++;
+    } else if (repetitions[slot] === repetition + 1) {
       // Deeper repetitions belong to an element that is already counted.
-      if (lengths.length === 0) throw parquetError('the first value of a list has an invalid repetition level');
-      lengths[lengths.length - 1]!++;
+      if (row === 0) throw parquetError('the first value of a list has an invalid repetition level');
+      elements++;
     }
-  });
-  const valueOffsets = new Int32Array(lengths.length + 1);
-  lengths.forEach((length, at) => {
-    valueOffsets[at + 1] = valueOffsets[at]! + length;
-  });
-  requireLengths([child], valueOffsets.at(-1) ?? 0);
-  return makeColumn({ type: node.field.type, length: valid.length, ...validity(valid), valueOffsets, child });
+  }
+  offsets[length] = elements;
+  return offsets;
 }
 
 function requireLengths(children: readonly Data[], length: number): void {
   if (children.every((child) => child.length === length)) return;
   throw parquetError('the parts of a nested column have different lengths');
-}
-
-function validity(valid: readonly boolean[]): { nullCount: number; nullBitmap?: Uint8Array } {
-  const nullCount = valid.filter((isValid) => !isValid).length;
-  if (nullCount === 0) return { nullCount };
-  const nullBitmap = new Uint8Array((valid.length + 7) >> 3);
-  valid.forEach((isValid, at) => {
-    if (isValid) setBit(nullBitmap, at);
-  });
-  return { nullCount, nullBitmap };
 }

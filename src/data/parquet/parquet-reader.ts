@@ -1,35 +1,38 @@
 /**
  * Reads Parquet from untrusted sources, some thousand rows at a time.
  *
- * Memory holds the current page of each column and one batch, however large the row groups are. hyparquet decodes
- * Thrift and the encodings. Validation and the conversion to columns are done here (see `parquet-pages.ts`).
+ * Memory holds the current page of each column and one batch, however large the row groups are. Values are copied between buffers.
+ * parquet-wasm does not read, since it loads whole row groups into at most 4 GiB, and a trap in its streams ends the process.
  *
  * Invariant: row groups do not overlap, so the decompressed size is bounded by the size of the file.
  */
-import type { Data, DataType } from 'apache-arrow';
+import type { DataType, RecordBatch } from 'apache-arrow';
 import { type ColumnMetaData, type FileMetaData, parquetMetadata, type RowGroup } from 'hyparquet';
 import { errorText, PolarisError } from '../../base/errors.ts';
-import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
+import { BATCH_BYTES_MAX, BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
 import { MIB } from '../../base/units.ts';
 import { cutBatch } from '../arrow/batch-cutter.ts';
 import { batchOf, emptyBatch } from '../arrow/column-builder.ts';
 import { type BatchSource, type RangeRead, readRange } from '../arrow/sources.ts';
 import { arrowLeafTypes } from './arrow-types.ts';
-import { ColumnCursor } from './column-cursor.ts';
+import { ColumnCursor, type MeasuredRows } from './column-cursor.ts';
+import { MAGIC, TRAILER_BYTES } from './file-joiner.ts';
 import { assemble } from './parquet-levels.ts';
-import { type ColumnPages, type MemoryBudget, parquetError } from './parquet-pages.ts';
-import { type LeafNode, type ParquetNode, type ParquetSchema, readParquetSchema } from './parquet-schema.ts';
-import { int96Nanos, type StoredValue } from './parquet-types.ts';
-import { checkThrift } from './thrift-check.ts';
+import { type LeafNode, type ParquetSchema, readParquetSchema } from './parquet-schema.ts';
+import { int96Nanos } from './parquet-types.ts';
+import { type MemoryBudget, parquetError } from './stored-values.ts';
+import { checkThrift } from './thrift.ts';
 
 /** Footer size, enough for 100 columns in about 500 row groups. Decoded it takes about ten times as much memory. */
 export const PARQUET_FOOTER_BYTES_MAX = 8 * MIB;
-/** Memory for the pages of all columns that are open, and one batch. Pages of common writers have 1 MiB. */
-export const PARQUET_MEMORY_BYTES_MAX = 256 * MIB;
-
-const MAGIC = 'PAR1';
-/** Length of the footer and the magic bytes. */
-const TRAILER_BYTES = 8;
+/**
+ * Memory for the open pages of all columns, which must suffice for the largest value. Most pages have 1 MiB, but
+ * pyarrow puts 1,024 values of any size into one. So a row group may also take a multiple of its size in the file.
+ */
+export const PARQUET_MEMORY_BYTES_MAX = 1024 * MIB;
+const MEMORY_PER_FILE_BYTE = 3;
+/** A batch that is larger than this gets fewer rows. The sizes that a file states are averages, and those of encoded values. */
+const LARGE_BATCH_BYTES = 4 * BATCH_BYTES_TARGET;
 
 /** @param asWritten whether durations and time zones are restored. Without it, a file fits the streams that earlier releases made of its kind. */
 export async function* readParquet(read: RangeRead, bytes: number, asWritten = false): BatchSource {
@@ -55,16 +58,13 @@ async function readSchema(
   originals: readonly DataType[],
 ): Promise<ParquetSchema> {
   const schema = withFileErrors(() => readParquetSchema(metadata, originals));
-  const isFar = (stored: StoredValue) => {
-    const nanos = int96Nanos(stored as bigint);
-    return nanos !== BigInt.asIntN(64, nanos);
-  };
+  const isFar = (nanos: bigint) => nanos !== BigInt.asIntN(64, nanos);
   for (const leaf of schema.leaves.filter(({ element }) => element.type === 'INT96')) {
     for (const group of metadata.row_groups) {
       const column = openColumn(read, { group, leaf, budget: { bytes: PARQUET_MEMORY_BYTES_MAX } });
       while (!column.isAtEnd) {
-        const { values } = await takeRows(column, BATCH_ROWS);
-        if (Array.from(values).some(isFar)) return withFileErrors(() => readParquetSchema(metadata, originals, 'us'));
+        const { values } = column.take((await measure([column], BATCH_ROWS)).columns[0]!);
+        if (int96Nanos(values).some(isFar)) return withFileErrors(() => readParquetSchema(metadata, originals, 'us'));
       }
     }
   }
@@ -147,42 +147,60 @@ async function* readGroup(read: RangeRead, schema: ParquetSchema, group: RowGrou
   if (!(rows >= 0)) throw parquetError(`a row group has ${rows} rows`);
   if (schema.leaves.length === 0) throw parquetError('it has rows but no columns');
   if (group.columns.length !== schema.leaves.length) throw parquetError('a row group has too few or too many columns');
-  const budget: MemoryBudget = { bytes: PARQUET_MEMORY_BYTES_MAX };
-  const cursors = new Map(schema.leaves.map((leaf) => [leaf, openColumn(read, { group, leaf, budget })]));
+  const spans = group.columns.map((column) => spanOf(metaOf(column)));
+  const fileBytes = Math.max(...spans.map(({ end }) => end)) - Math.min(...spans.map(({ start }) => start));
+  const budget: MemoryBudget = { bytes: PARQUET_MEMORY_BYTES_MAX + MEMORY_PER_FILE_BYTE * fileBytes };
+  const cursors = schema.leaves.map((leaf) => openColumn(read, { group, leaf, budget }));
   const step = batchRowsOf(group, rows);
-  for (let start = 0; start < rows; start += step) {
-    const count = Math.min(step, rows - start);
-    const columns: Data[] = [];
-    const batchBudget = { bytes: budget.bytes };
-    for (const node of schema.columns) {
-      const pages = new Map<LeafNode, ColumnPages>();
-      for (const leaf of leavesOf(node)) pages.set(leaf, await takeRows(cursors.get(leaf)!, count));
-      const column = withFileErrors(() => assemble(node, (leaf) => pages.get(leaf)!, batchBudget));
-      if (column.length !== count)
-        throw parquetError(`a column has ${start + column.length} rows, but its row group has ${rows}`);
-      columns.push(column);
-    }
-    yield batchOf(schema.schema, columns, count);
+  for (let start = 0, count = step; start < rows; start += count) {
+    const measured = await measure(cursors, Math.min(step, 2 * count, rows - start));
+    count = measured.rows;
+    const batch = withFileErrors(() => takeBatch(schema, cursors, measured));
+    if (batch === null) throw parquetError(`a column has fewer rows than its row group, which has ${rows}`);
+    yield batch;
   }
-  if ([...cursors.values()].some((cursor) => !cursor.isAtEnd))
+  if (cursors.some((cursor) => !cursor.isAtEnd))
     throw parquetError(`a column has more rows than its row group, which has ${rows}`);
+}
+
+interface MeasuredBatch {
+  readonly rows: number;
+  readonly columns: readonly MeasuredRows[];
+}
+
+/** Halves the number of rows until they are no large batch, or a single row. */
+async function measure(cursors: readonly ColumnCursor[], rowsMax: number): Promise<MeasuredBatch> {
+  for (let rows = rowsMax; ; rows = Math.ceil(rows / 2)) {
+    const columns: MeasuredRows[] = [];
+    let bytesLeft = rows > 1 ? LARGE_BATCH_BYTES : BATCH_BYTES_MAX;
+    for (const cursor of cursors) {
+      const column = await cursor.measure(rows, bytesLeft).catch((error) => Promise.reject(fileError(error)));
+      if (column === null) break;
+      columns.push(column);
+      bytesLeft -= column.bytes;
+    }
+    if (columns.length === cursors.length) return { rows, columns };
+    if (rows > 1) continue;
+    const detail = `A row has more than ${BATCH_BYTES_MAX} bytes; split it, or store its large values as files.`;
+    throw new PolarisError('BATCH_TOO_LARGE', detail);
+  }
+}
+
+/** Null if a column has fewer rows than were measured. */
+function takeBatch(
+  schema: ParquetSchema,
+  cursors: readonly ColumnCursor[],
+  measured: MeasuredBatch,
+): RecordBatch | null {
+  const leaves = cursors.map((cursor, at) => cursor.take(measured.columns[at]!));
+  const columns = schema.columns.map((node) => assemble(node, ({ index }) => leaves[index]!));
+  return columns.every(({ length }) => length === measured.rows) ? batchOf(schema.schema, columns) : null;
 }
 
 /** Rows of a batch of about BATCH_BYTES_TARGET, by the sizes that the file states. */
 function batchRowsOf(group: RowGroup, rows: number): number {
   const bytes = group.columns.reduce((sum, column) => sum + Number(metaOf(column).total_uncompressed_size), 0);
   return Math.max(1, Math.min(BATCH_ROWS, Math.floor((rows * BATCH_BYTES_TARGET) / Math.max(bytes, 1))));
-}
-
-function leavesOf(node: ParquetNode): LeafNode[] {
-  switch (node.kind) {
-    case 'leaf':
-      return [node];
-    case 'struct':
-      return node.children.flatMap(leavesOf);
-    case 'list':
-      return leavesOf(node.child);
-  }
 }
 
 interface ColumnChunk {
@@ -196,12 +214,4 @@ function openColumn(read: RangeRead, { group, leaf, budget }: ColumnChunk): Colu
   if (meta.type !== leaf.element.type)
     throw parquetError(`column ${leaf.element.name} is stored as ${meta.type} instead of ${leaf.element.type}`);
   return new ColumnCursor({ ...spanOf(meta), meta, leaf, budget, read: (start, end) => readPart(read, start, end) });
-}
-
-async function takeRows(column: ColumnCursor, rows: number): Promise<ColumnPages> {
-  try {
-    return await column.take(rows);
-  } catch (error) {
-    throw fileError(error);
-  }
 }

@@ -5,14 +5,14 @@
  * repetition level says in which enclosing list it begins a new element. Each node stores the levels at which it is
  * present.
  */
-import { type DataType, Field, List, Map_, Schema, Struct } from 'apache-arrow';
+import { type DataType, Field, type FixedSizeBinary, List, Map_, Schema, Struct } from 'apache-arrow';
 import type { FileMetaData, SchemaElement } from 'hyparquet';
 import { PolarisError } from '../../base/errors.ts';
 import { COLUMNS_MAX, SCHEMA_DEPTH_MAX } from '../../base/limits.ts';
-import { nameText } from '../arrow/column-type.ts';
+import { bitsOf, kindOf, nameText } from '../arrow/column-type.ts';
 import { plainSchema } from '../arrow/table-schema.ts';
 import { restoredType } from './arrow-types.ts';
-import { type Int96Unit, type LeafType, leafType, renamed } from './parquet-types.ts';
+import { type Int96Unit, type LeafType, leafType, renamed, storedWidth } from './parquet-types.ts';
 
 interface NodeBase {
   readonly field: Field;
@@ -28,6 +28,9 @@ export interface LeafNode extends NodeBase {
   /** Index among all leaves of the file. */
   readonly index: number;
   readonly element: SchemaElement;
+  /** The bytes of a stored value, and of one after `read`. Null for byte strings. */
+  readonly width: number | null;
+  readonly builtWidth: number | null;
   readonly read: LeafType['read'];
 }
 export interface StructNode extends NodeBase {
@@ -141,11 +144,28 @@ function leafOf(tree: Tree, place: NodeContext): LeafNode {
     ...levels,
     field,
     element: tree.element,
+    width: storedWidth(tree.element),
+    builtWidth: builtWidth(leaf.type),
     read: leaf.read,
     index: place.leaves.length,
   };
   place.leaves.push(node);
   return node;
+}
+
+function builtWidth(type: DataType): number | null {
+  switch (kindOf(type)) {
+    case 'utf8':
+    case 'binary':
+      return null;
+    case 'null':
+    case 'bool':
+      return 1;
+    case 'fixed-binary':
+      return (type as FixedSizeBinary).byteWidth;
+    default:
+      return bitsOf(type) / 8;
+  }
 }
 
 function structOf(tree: Tree, place: NodeContext): StructNode {

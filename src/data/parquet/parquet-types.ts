@@ -1,8 +1,5 @@
 /**
- * Converts column types between Parquet and Arrow.
- *
- * Parquet has fewer types. A missing one is written as the closest type that keeps all values: seconds as milliseconds,
- * `date64` as `date32`, durations as integers, time zones as UTC. `arrow-types.ts` notes the last two in the metadata.
+ * Parquet types: the Arrow type of each leaf column of a file, and the conversion of its stored values.
  */
 import {
   Binary,
@@ -31,20 +28,28 @@ import {
 } from 'apache-arrow';
 import type { SchemaElement } from 'hyparquet';
 import { PolarisError } from '../../base/errors.ts';
-import { bitsOf, elementOf, kindOf, nameText, typeText, type Unit, unitOf } from '../arrow/column-type.ts';
-import { halfToNumber, type StructValue, type Value } from '../arrow/column-values.ts';
-import { uuidText } from '../arrow/uuid.ts';
-
-/** A value as it is stored in a page. */
-export type StoredValue = number | bigint | boolean | Uint8Array;
+import { UUID_BYTES, UUID_CHARACTERS, uuidText } from '../arrow/uuid.ts';
+import { type DenseValues, viewOf, wordsOf } from './stored-values.ts';
 
 export interface LeafType {
   readonly type: DataType;
-  /** Converts a stored value to a column value. */
-  readonly read: (stored: StoredValue) => Value;
+  /** Converts stored values to the layout of the type. A boolean stays one byte. */
+  readonly read: (stored: DenseValues) => DenseValues;
 }
 
-const same = (stored: StoredValue): Value => stored;
+const same = (stored: DenseValues): DenseValues => stored;
+
+function denseOf(count: number, { buffer }: ArrayBufferView): DenseValues {
+  return { count, bytes: new Uint8Array(buffer), offsets: null };
+}
+
+const INT96_BYTES = 12;
+const WIDTHS = { BOOLEAN: 1, INT32: 4, INT64: 8, INT96: INT96_BYTES, FLOAT: 4, DOUBLE: 8, BYTE_ARRAY: null } as const;
+
+/** The bytes of a stored value of a supported type; null for byte strings. */
+export function storedWidth({ type, type_length: length }: SchemaElement): number | null {
+  return type === 'FIXED_LEN_BYTE_ARRAY' ? length! : WIDTHS[type!];
+}
 
 /** Unit of the INT96 timestamps of a file: microseconds if nanoseconds cannot hold all of them. */
 export type Int96Unit = 'us' | 'ns';
@@ -52,7 +57,11 @@ export type Int96Unit = 'us' | 'ns';
 /** The Arrow type of a leaf column; null for an unsupported type. */
 export function leafType(element: SchemaElement, int96Unit: Int96Unit): LeafType | null {
   const { type, converted_type: converted, logical_type: logical } = element;
-  if (logical?.type === 'NULL') return { type: new Null(), read: () => null };
+  const { type_length: width = 0 } = element;
+  if (type === undefined) return null;
+  if (type === 'FIXED_LEN_BYTE_ARRAY' && !(Number.isInteger(width) && width >= 1 && width <= FIXED_BYTES_MAX))
+    return null;
+  if (logical?.type === 'NULL') return { type: new Null(), read: same };
   if (converted === 'DECIMAL' || logical?.type === 'DECIMAL') return decimalLeaf(element);
   switch (type) {
     case 'BOOLEAN':
@@ -95,7 +104,8 @@ function int32Leaf({ converted_type: converted, logical_type: logical }: SchemaE
     logical?.type === 'INTEGER' ? `${logical.isSigned ? '' : 'U'}INT_${logical.bitWidth}` : (converted ?? '');
   const make = SMALL_INTS[name];
   if (make === undefined) return { type: new Int32(), read: same };
-  return { type: make(), read: name === 'UINT_32' ? (stored) => (stored as number) >>> 0 : same };
+  const type = make();
+  return { type, read: ({ count, bytes }) => denseOf(count, new type.ArrayType(wordsOf(bytes))) };
 }
 
 const TIME_UNITS = { MILLIS: TimeUnit.MILLISECOND, MICROS: TimeUnit.MICROSECOND, NANOS: TimeUnit.NANOSECOND } as const;
@@ -111,19 +121,18 @@ function int64Leaf({ converted_type: converted, logical_type: logical }: SchemaE
   if (converted === 'TIMESTAMP_MILLIS') return { type: new Timestamp(TimeUnit.MILLISECOND, 'UTC'), read: same };
   if (converted === 'TIMESTAMP_MICROS') return { type: new Timestamp(TimeUnit.MICROSECOND, 'UTC'), read: same };
   const unsigned = converted === 'UINT_64' || (logical?.type === 'INTEGER' && !logical.isSigned);
-  if (unsigned) return { type: new Uint64(), read: (stored) => BigInt.asUintN(64, stored as bigint) };
-  return { type: new Int64(), read: same };
+  return { type: unsigned ? new Uint64() : new Int64(), read: same };
 }
 
 function int96Leaf(unit: Int96Unit): LeafType {
-  if (unit === 'ns') {
-    return { type: new Timestamp(TimeUnit.NANOSECOND, null), read: (stored) => int96Nanos(stored as bigint) };
-  }
-  return { type: new Timestamp(TimeUnit.MICROSECOND, null), read: (stored) => int96Micros(stored as bigint) };
+  const read = (stored: DenseValues) => {
+    const nanos = int96Nanos(stored);
+    return denseOf(stored.count, BigInt64Array.from(unit === 'ns' ? nanos : nanos.map(microsOf)));
+  };
+  return { type: new Timestamp(unit === 'ns' ? TimeUnit.NANOSECOND : TimeUnit.MICROSECOND, null), read };
 }
 
-function int96Micros(stored: bigint): bigint {
-  const nanos = int96Nanos(stored);
+function microsOf(nanos: bigint): bigint {
   if (nanos % 1_000n === 0n) return nanos / 1_000n;
   throw new PolarisError(
     'BAD_DATA',
@@ -138,16 +147,16 @@ function fixedLeaf({
 }: SchemaElement): LeafType | null {
   // Months, days and milliseconds, which no supported column type has.
   if (converted === 'INTERVAL') return null;
-  if (logical?.type === 'UUID' && width === 16) {
-    return { type: new Utf8(), read: (stored) => Buffer.from(uuidText(stored as Uint8Array)) };
+  if (logical?.type === 'UUID' && width === UUID_BYTES) return { type: new Utf8(), read: uuidTexts };
+  return { type: logical?.type === 'FLOAT16' && width === 2 ? new Float16() : new FixedSizeBinary(width), read: same };
+}
+
+function uuidTexts({ count, bytes }: DenseValues): DenseValues {
+  const texts = Buffer.alloc(count * UUID_CHARACTERS);
+  for (let at = 0; at < count; at++) {
+    texts.write(uuidText(bytes.subarray(at * UUID_BYTES, (at + 1) * UUID_BYTES)), at * UUID_CHARACTERS, 'latin1');
   }
-  if (logical?.type === 'FLOAT16' && width === 2) {
-    return {
-      type: new Float16(),
-      read: (stored) => halfToNumber((stored as Uint8Array)[0]! | ((stored as Uint8Array)[1]! << 8)),
-    };
-  }
-  return width >= 1 && width <= FIXED_BYTES_MAX ? { type: new FixedSizeBinary(width), read: same } : null;
+  return { ...denseOf(count, texts), offsets: new Int32Array(count + 1).map((_, at) => at * UUID_CHARACTERS) };
 }
 
 const FIXED_BYTES_MAX = 2 ** 20;
@@ -157,14 +166,24 @@ function decimalLeaf({ logical_type: logical, ...element }: SchemaElement): Leaf
   const own = logical?.type === 'DECIMAL' ? logical : element;
   const [precision, scale] = [own.precision ?? 0, own.scale ?? 0];
   if (precision < 1 || precision > DECIMAL_DIGITS_MAX || scale < 0 || scale > precision) return null;
+  const isInteger = element.type === 'INT32' || element.type === 'INT64';
+  if (!isInteger && element.type !== 'BYTE_ARRAY' && element.type !== 'FIXED_LEN_BYTE_ARRAY') return null;
   const bits = precision <= 38 ? 128 : 256;
-  return { type: new Decimal(scale, precision, bits), read: (stored) => bigEndian(stored, bits) };
+  return { type: new Decimal(scale, precision, bits), read: (stored) => decimalsOf(stored, bits / 8, isInteger) };
 }
 
-function bigEndian(stored: StoredValue, bits: number): bigint {
-  if (!(stored instanceof Uint8Array)) return BigInt(stored);
-  const hex = Buffer.from(stored.buffer, stored.byteOffset, stored.byteLength).toString('hex');
-  return BigInt.asIntN(bits, BigInt.asIntN(stored.byteLength * 8, BigInt(`0x${hex || '0'}`)));
+/** Extends each number by its sign to `width` bytes. Parquet has the lowest byte first only in integers, and Arrow always. */
+function decimalsOf({ count, bytes, offsets }: DenseValues, width: number, isLowestFirst: boolean): DenseValues {
+  const decimals = new Uint8Array(count * width);
+  const step = isLowestFirst ? 1 : -1;
+  for (let index = 0; index < count; index++) {
+    const length = offsets === null ? bytes.length / count : offsets[index + 1]! - offsets[index]!;
+    const start = offsets === null ? index * length : offsets[index]!;
+    const lowest = isLowestFirst ? start : start + length - 1;
+    const sign = length > 0 && bytes[lowest + step * (length - 1)]! >= 0x80 ? 0xff : 0;
+    for (let at = 0; at < width; at++) decimals[index * width + at] = at < length ? bytes[lowest + step * at]! : sign;
+  }
+  return denseOf(count, decimals);
 }
 
 const DAY_NANOS = 86_400_000_000_000n;
@@ -172,167 +191,17 @@ const DAY_NANOS = 86_400_000_000_000n;
 const EPOCH_JULIAN_DAY = 2_440_588n;
 
 /**
- * Nanoseconds since 1970 of an INT96 timestamp: the low 64 bits are nanoseconds since midnight, the high 32 bits the
- * Julian day. The result may exceed 64 bits.
+ * Nanoseconds since 1970 of INT96 timestamps: the low 64 bits are nanoseconds since midnight, the high 32 bits the
+ * Julian day. A result may exceed 64 bits.
  */
-export function int96Nanos(stored: bigint): bigint {
-  return (BigInt.asIntN(32, stored >> 64n) - EPOCH_JULIAN_DAY) * DAY_NANOS + BigInt.asIntN(64, stored);
-}
-
-/** The schema elements of a column, parents before children, and a function that converts its values. */
-export interface ParquetColumn {
-  readonly elements: readonly SchemaElement[];
-  readonly write: (value: Value) => Value;
-}
-
-const asIs = (value: Value): Value => value;
-
-export function toParquetColumn({ name, type, nullable }: Field): ParquetColumn {
-  const base = { name, repetition_type: nullable ? 'OPTIONAL' : 'REQUIRED' } as const;
-  const children = (type.children ?? []) as Field[];
-  switch (kindOf(type)) {
-    case 'list':
-    case 'fixed-list': {
-      const element = toParquetColumn(renamed(elementOf(type), 'element'));
-      const group: SchemaElement = { ...base, converted_type: 'LIST', logical_type: { type: 'LIST' }, num_children: 1 };
-      const list: SchemaElement = { name: 'list', repetition_type: 'REPEATED', num_children: 1 };
-      return { elements: [group, list, ...element.elements], write: listOf(element.write) };
-    }
-    case 'map': {
-      const [key, value] = elementOf(type).type.children as Field[];
-      const [keys, values] = [
-        toParquetColumn(new Field('key', key!.type, false)),
-        toParquetColumn(renamed(value!, 'value')),
-      ];
-      const group: SchemaElement = { ...base, converted_type: 'MAP', logical_type: { type: 'MAP' }, num_children: 1 };
-      const entry: SchemaElement = { name: 'key_value', repetition_type: 'REPEATED', num_children: 2 };
-      const pair = ([one, other]: readonly Value[]): Value => ({
-        key: keys.write(one!),
-        value: passNull(values.write)(other!),
-      });
-      return {
-        elements: [group, entry, ...keys.elements, ...values.elements],
-        write: (pairs) => (pairs as readonly Value[][]).map(pair),
-      };
-    }
-    case 'struct': {
-      if (children.length === 0) throw unsupportedType(name, type);
-      const fields = children.map((child) => ({ name: child.name, ...toParquetColumn(child) }));
-      const write = (struct: Value): Value => {
-        const written: Record<string, Value> = Object.create(null);
-        for (const field of fields) written[field.name] = passNull(field.write)((struct as StructValue)[field.name]!);
-        return written;
-      };
-      return {
-        elements: [{ ...base, num_children: children.length }, ...fields.flatMap((field) => field.elements)],
-        write,
-      };
-    }
-    default: {
-      const { write = asIs, ...element } = toParquetLeaf(name, type);
-      return { elements: [{ ...base, ...element }], write };
-    }
-  }
+export function int96Nanos({ count, bytes }: DenseValues): bigint[] {
+  const view = viewOf(bytes);
+  return Array.from({ length: count }, (_, index) => {
+    const day = BigInt(view.getInt32(index * INT96_BYTES + 8, true));
+    return (day - EPOCH_JULIAN_DAY) * DAY_NANOS + view.getBigInt64(index * INT96_BYTES, true);
+  });
 }
 
 export function renamed({ type, nullable }: Field, name: string): Field {
   return new Field(name, type, nullable);
-}
-
-export function passNull(write: (value: Value) => Value): (value: Value) => Value {
-  return (value) => (value === null || value === undefined ? null : write(value));
-}
-
-function listOf(write: (value: Value) => Value): (value: Value) => Value {
-  return (value) => (value as readonly Value[]).map(passNull(write));
-}
-
-function unsupportedType(name: string, type: DataType): PolarisError {
-  return new PolarisError(
-    'BAD_SCHEMA',
-    `Column ${nameText(name)} has the type ${typeText(type)}, which Parquet does not support; cast it to another type.`,
-  );
-}
-
-type ParquetLeaf = Omit<SchemaElement, 'name'> & { write?: (value: Value) => Value };
-
-function toParquetLeaf(name: string, type: DataType): ParquetLeaf {
-  switch (kindOf(type)) {
-    case 'null':
-      return { type: 'INT32', logical_type: { type: 'NULL' } };
-    case 'bool':
-      return { type: 'BOOLEAN' };
-    case 'int':
-      return intLeaf(type);
-    case 'float':
-      // Some readers take the logical type FLOAT16 for bytes.
-      return { type: bitsOf(type) === 64 ? 'DOUBLE' : 'FLOAT' };
-    case 'decimal': {
-      const { precision, scale } = type as Decimal;
-      if (scale < 0 || scale > precision) throw unsupportedType(name, type);
-      const logical = { type: 'DECIMAL', precision, scale } as const;
-      // Most readers accept at most 16 bytes.
-      const width = precision <= 38 ? 16 : 32;
-      return {
-        type: 'FIXED_LEN_BYTE_ARRAY',
-        type_length: width,
-        converted_type: 'DECIMAL',
-        precision,
-        scale,
-        logical_type: logical,
-      };
-    }
-    case 'date':
-      return bitsOf(type) === 32 ? DATE : { ...DATE, write: (ms) => Math.floor(Number(ms) / DAY_MS) };
-    case 'time':
-      return timeLeaf(unitOf(type));
-    case 'timestamp':
-      return timestampLeaf(unitOf(type), Boolean((type as Timestamp).timezone));
-    case 'duration':
-      return { type: 'INT64' };
-    case 'utf8':
-      return { type: 'BYTE_ARRAY', converted_type: 'UTF8', logical_type: { type: 'STRING' } };
-    case 'binary':
-      return { type: 'BYTE_ARRAY' };
-    case 'fixed-binary':
-      return { type: 'FIXED_LEN_BYTE_ARRAY', type_length: (type as FixedSizeBinary).byteWidth };
-    default:
-      throw unsupportedType(name, type);
-  }
-}
-
-const DAY_MS = 86_400_000;
-const DATE = { type: 'INT32', converted_type: 'DATE', logical_type: { type: 'DATE' } } as const;
-
-/**
- * Small and unsigned integers have the converted type only: hyparquet-writer gives the logical type INTEGER a bit width
- * of 32 bits instead of 8, and readers that are generated from the Thrift definition refuse the file.
- */
-function intLeaf(type: DataType): ParquetLeaf {
-  const text = typeText(type);
-  const stored = bitsOf(type) === 64 ? 'INT64' : 'INT32';
-  if (text === 'int32' || text === 'int64') return { type: stored };
-  const sign = text.startsWith('int') ? 'INT' : 'UINT';
-  return { type: stored, converted_type: `${sign}_${bitsOf(type)}` as NonNullable<SchemaElement['converted_type']> };
-}
-
-function timeLeaf(unit: Unit): ParquetLeaf {
-  const logical = (named: 'MILLIS' | 'MICROS' | 'NANOS') =>
-    ({ type: 'TIME', isAdjustedToUTC: false, unit: named }) as const;
-  switch (unit) {
-    case 's':
-      return { ...timeLeaf('ms'), write: (seconds) => (seconds as number) * 1_000 };
-    case 'ms':
-      return { type: 'INT32', converted_type: 'TIME_MILLIS', logical_type: logical('MILLIS') };
-    case 'us':
-      return { type: 'INT64', converted_type: 'TIME_MICROS', logical_type: logical('MICROS') };
-    case 'ns':
-      return { type: 'INT64', logical_type: logical('NANOS') };
-  }
-}
-
-function timestampLeaf(unit: Unit, isAdjustedToUTC: boolean): ParquetLeaf {
-  const named = { s: 'MILLIS', ms: 'MILLIS', us: 'MICROS', ns: 'NANOS' } as const;
-  const logical_type = { type: 'TIMESTAMP', isAdjustedToUTC, unit: named[unit] } as const;
-  return { type: 'INT64', logical_type, ...(unit === 's' ? { write: (seconds) => (seconds as bigint) * 1_000n } : {}) };
 }

@@ -1,26 +1,27 @@
 /**
  * Writes Parquet: row groups of limited size, each sent as soon as it is full.
  *
- * hyparquet-writer appends to one growing buffer. Its position in that buffer is separate from the offset in the file,
- * so the bytes are taken after each row group and the buffer is reused: memory holds one row group, and about a hundred
- * bytes per column and row group for the footer. Statistics are omitted, since hyparquet-writer computes wrong ones for
- * unsigned integers and decimals.
+ * The library gets the buffers of one row group and returns a file, and these files are joined. So memory holds one row group,
+ * and about a hundred bytes per column and row group for the footer.
  */
-import type { DataType, Field, RecordBatch, Schema } from 'apache-arrow';
-import { ByteWriter, ParquetWriter } from 'hyparquet-writer';
-import { errorText, PolarisError } from '../../base/errors.ts';
+import { setImmediate } from 'node:timers/promises';
+import { type RecordBatch, Schema } from 'apache-arrow';
+import { type KeyValue, parquetMetadata } from 'hyparquet';
+import { PolarisError } from '../../base/errors.ts';
 import { MIB } from '../../base/units.ts';
+import { ArrowEncoder } from '../arrow/arrow-writer.ts';
 import { batchBytes, cutBatch } from '../arrow/batch-cutter.ts';
-import { kindOf } from '../arrow/column-type.ts';
-import { type Value, valuesOf } from '../arrow/column-values.ts';
+import { batchOf } from '../arrow/column-builder.ts';
 import { plainBatch } from '../arrow/plain-columns.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { requireSameSchema } from '../arrow/table-schema.ts';
 import { arrowMetadata } from './arrow-types.ts';
+import { FileJoiner } from './file-joiner.ts';
 import { readParquetSchema } from './parquet-schema.ts';
-import { type ParquetColumn, passNull, toParquetColumn } from './parquet-types.ts';
+import { encodeParquet } from './wasm-encoder.ts';
+import { writtenColumn, writtenField } from './written-columns.ts';
 
-/** Maximum rows and bytes of a row group. One row group is in memory at a time. */
+/** Maximum rows and bytes of a row group. One is in memory at a time, and blocks the thread for about a tenth of a second. */
 export const PARQUET_GROUP_ROWS = 32_768;
 export const PARQUET_GROUP_BYTES = 16 * MIB;
 
@@ -30,93 +31,73 @@ export async function* writeParquet(batches: BatchSource): ByteSource {
     const batch = plainBatch(given);
     groups ??= new RowGroupWriter(batch.schema);
     requireSameSchema(groups.schema, batch.schema);
+    if (batch.numRows === 0) continue;
     for (const part of cutBatch(batch)) {
-      const group = groups.add(part);
-      if (group.byteLength > 0) yield group;
+      if (!groups.hasRoomFor(part)) {
+        yield groups.flush();
+        // Neither the source nor the consumer need wait for anything, and other work must get its turn.
+        await setImmediate();
+      }
+      groups.add(part);
     }
   }
   if (groups === null) throw new PolarisError('BAD_SCHEMA', 'There is no batch, so the columns are unknown.');
-  yield groups.end();
+  yield* groups.end();
 }
 
 class RowGroupWriter {
   readonly schema: Schema;
-  readonly #columns: readonly ParquetColumn[];
-  readonly #bytes = new ByteWriter();
-  readonly #writer: ParquetWriter;
+  readonly #written: Schema;
+  readonly #joiner = new FileJoiner();
   #group: RecordBatch[] = [];
   #groupRows = 0;
   #groupBytes = 0;
 
   constructor(schema: Schema) {
-    this.schema = schema;
-    this.#columns = schema.fields.map(toParquetColumn);
-    if (this.#columns.length === 0)
+    if (schema.fields.length === 0)
       throw new PolarisError('BAD_SCHEMA', 'Parquet does not support tables without columns.');
-    const root = { name: 'schema', num_children: this.#columns.length };
-    const elements = [root, ...this.#columns.flatMap((column) => column.elements)];
-    const kvMetadata = arrowMetadata(schema, (originals) => readParquetSchema({ schema: elements }, originals).schema);
-    this.#writer = new ParquetWriter({
-      writer: this.#bytes,
-      schema: elements,
-      statistics: false,
-      ...(kvMetadata.length > 0 && { kvMetadata }),
-      createdBy: 'polaris',
+    this.schema = schema;
+    this.#written = new Schema(schema.fields.map((field) => writtenField(field)));
+  }
+
+  /** An empty row group takes any batch. */
+  hasRoomFor(batch: RecordBatch): boolean {
+    if (this.#groupRows === 0) return true;
+    const [rows, bytes] = [this.#groupRows + batch.numRows, this.#groupBytes + batchBytes(batch)];
+    return rows <= PARQUET_GROUP_ROWS && bytes <= PARQUET_GROUP_BYTES;
+  }
+
+  add(batch: RecordBatch): void {
+    const columns = this.#written.fields.map(({ type }, at) => writtenColumn(batch.data.children[at]!, type));
+    this.#group.push(batchOf(this.#written, columns, batch.numRows));
+    this.#groupRows += batch.numRows;
+    this.#groupBytes += batchBytes(batch);
+  }
+
+  /** Returns the bytes of the row group, and begins the next one. */
+  flush(): Uint8Array {
+    const group = this.#group;
+    [this.#group, this.#groupRows, this.#groupBytes] = [[], 0, 0];
+    return this.#joiner.add(this.#fileOf(group));
+  }
+
+  /** Returns the last row group and the footer. They are one piece unless that would take a large copy. */
+  end(): Uint8Array[] {
+    const last = this.flush();
+    const pieces = [last, this.#joiner.end(this.#metadata())];
+    return last.byteLength > PARQUET_GROUP_BYTES ? pieces : [Buffer.concat(pieces)];
+  }
+
+  #fileOf(batches: readonly RecordBatch[]): Uint8Array {
+    const encoder = ArrowEncoder.stream(this.#written);
+    const chunks = [encoder.start(), ...batches.map((batch) => encoder.batch(batch)), encoder.end()];
+    const isHuge = batches.some((batch) => batchBytes(batch) > PARQUET_GROUP_BYTES);
+    return encodeParquet(Buffer.concat(chunks.flat()), this.#written, isHuge);
+  }
+
+  #metadata(): KeyValue[] {
+    return arrowMetadata(this.schema, (originals) => {
+      return readParquetSchema(parquetMetadata(this.#fileOf([]), { geoparquet: false }), originals).schema;
     });
   }
-
-  /** Returns the bytes of the previous row group if it is full, and otherwise nothing. */
-  add(batch: RecordBatch): Uint8Array {
-    const bytes = batchBytes(batch);
-    const isFull =
-      this.#groupRows + batch.numRows > PARQUET_GROUP_ROWS || this.#groupBytes + bytes > PARQUET_GROUP_BYTES;
-    const ready = isFull ? this.#flush() : new Uint8Array(0);
-    this.#group.push(batch);
-    this.#groupRows += batch.numRows;
-    this.#groupBytes += bytes;
-    return ready;
-  }
-
-  end(): Uint8Array {
-    const last = this.#flush();
-    this.#writer.finish();
-    return Buffer.concat([last, this.#take()]);
-  }
-
-  #flush(): Uint8Array {
-    const group = this.#group;
-    if (this.#groupRows === 0) return new Uint8Array(0);
-    [this.#group, this.#groupRows, this.#groupBytes] = [[], 0, 0];
-    const columnData = this.schema.fields.map((field, at) => ({
-      name: field.name,
-      data: columnOf(group, at, this.#columns[at]!),
-      offsetIndex: false,
-      // A dictionary of hyparquet-writer has 0 for -0.
-      ...(hasFloats(field.type) ? { encoding: 'PLAIN' as const } : {}),
-    }));
-    try {
-      this.#writer.write({ columnData, rowGroupSize: PARQUET_GROUP_ROWS });
-    } catch (error) {
-      // For example, a timestamp in seconds that exceeds the range of milliseconds.
-      throw new PolarisError('BAD_DATA', `A value cannot be written to Parquet: ${errorText(error)}.`, {
-        cause: error,
-      });
-    }
-    return this.#take();
-  }
-
-  /** Copies the written bytes, since the buffer is reused. */
-  #take(): Uint8Array {
-    const bytes = this.#bytes.getBytes().slice();
-    this.#bytes.index = 0;
-    return bytes;
-  }
-}
-
-function hasFloats(type: DataType): boolean {
-  return kindOf(type) === 'float' || ((type.children ?? []) as Field[]).some((field) => hasFloats(field.type));
-}
-
-function columnOf(group: readonly RecordBatch[], at: number, { write }: ParquetColumn): Value[] {
-  return group.flatMap((batch) => valuesOf(batch.data.children[at]!).map(passNull(write)));
 }

@@ -1,0 +1,100 @@
+/**
+ * File joiner: makes one Parquet file of many that have the same columns, as a stream.
+ *
+ * Pages do not know their position, so they pass unchanged. Only the footer has offsets. Its row groups are collected with
+ * their new offsets, and everything else in it is that of the first file. The numbers of fields are those of parquet.thrift.
+ */
+import type { KeyValue } from 'hyparquet';
+import { must } from '../../base/assert.ts';
+import {
+  integerField,
+  integerOf,
+  splitStruct,
+  splitStructList,
+  structField,
+  structListField,
+  type ThriftField,
+  type ThriftStruct,
+  textField,
+} from './thrift.ts';
+
+export const MAGIC = 'PAR1';
+/** The length of the footer and the magic bytes end a file. */
+export const TRAILER_BYTES = 8;
+
+const FILE = { rows: 3, groups: 4, pairs: 5 } as const;
+const PAIR = { key: 1, value: 2 } as const;
+const GROUP = { columns: 1, rows: 3, offset: 5, compressedBytes: 6, ordinal: 7 } as const;
+const COLUMN = { offset: 2, meta: 3 } as const;
+const META = { dataOffset: 9, dictionaryOffset: 11, pageCounts: 13, sizeStatistics: 16 } as const;
+
+export class FileJoiner {
+  #first: ThriftStruct | null = null;
+  readonly #groups: ThriftField[] = [];
+  #rows = 0;
+  /** The position of the next page in the joined file. */
+  #offset = MAGIC.length;
+
+  /** Returns the next bytes of the joined file. The pages of the given one must directly follow its magic bytes. */
+  add(file: Uint8Array): Uint8Array {
+    const end = file.byteLength - TRAILER_BYTES;
+    const length = new DataView(file.buffer, file.byteOffset).getUint32(end, true);
+    // The copy lets the pages be freed.
+    const footer = splitStruct(new Uint8Array(file.subarray(end - length, end)));
+    const start = this.#first === null ? 0 : MAGIC.length;
+    this.#first ??= footer;
+    let pageBytes = 0;
+    for (const group of splitStructList(fieldOf(footer, FILE.groups))) {
+      pageBytes += integerOf(fieldOf(group, GROUP.compressedBytes));
+      this.#rows += integerOf(fieldOf(group, GROUP.rows));
+      this.#groups.push(movedGroup(group, this.#offset - MAGIC.length));
+    }
+    this.#offset += pageBytes;
+    return file.subarray(start, MAGIC.length + pageBytes);
+  }
+
+  /** Returns the last bytes of the joined file. @param pairs replace the metadata of the files */
+  end(pairs: readonly KeyValue[]): Uint8Array {
+    const footer = must(this.#first, 'a file was added');
+    footer.set(FILE.rows, integerField(this.#rows));
+    footer.set(FILE.groups, structListField(this.#groups));
+    if (pairs.length === 0) footer.delete(FILE.pairs);
+    else footer.set(FILE.pairs, structListField(pairs.map(pairField)));
+    const { bytes } = structField(footer);
+    const length = Buffer.alloc(4);
+    length.writeUInt32LE(bytes.byteLength);
+    return Buffer.concat([bytes, length, Buffer.from(MAGIC)]);
+  }
+}
+
+function fieldOf(struct: ThriftStruct, id: number): ThriftField {
+  return must(struct.get(id), `a struct of the footer has field ${id}`);
+}
+
+function pairField({ key, value = '' }: KeyValue): ThriftField {
+  return structField(new Map().set(PAIR.key, textField(key)).set(PAIR.value, textField(value)));
+}
+
+function movedGroup(group: ThriftStruct, distance: number): ThriftField {
+  const columns = splitStructList(fieldOf(group, GROUP.columns)).map((column) => movedColumn(column, distance));
+  group.set(GROUP.columns, structListField(columns));
+  moveOffset(group, GROUP.offset, distance);
+  group.delete(GROUP.ordinal);
+  return structField(group);
+}
+
+/** The indexes of pages are left out, since they have offsets too. So are counts that would only enlarge the footer. */
+function movedColumn(column: ThriftStruct, distance: number): ThriftField {
+  const meta = splitStruct(fieldOf(column, COLUMN.meta).bytes);
+  moveOffset(meta, META.dataOffset, distance);
+  moveOffset(meta, META.dictionaryOffset, distance);
+  meta.delete(META.pageCounts);
+  meta.delete(META.sizeStatistics);
+  // The format has deprecated the offset of a column, and asks for 0.
+  return structField(new Map().set(COLUMN.offset, integerField(0)).set(COLUMN.meta, structField(meta)));
+}
+
+function moveOffset(struct: ThriftStruct, id: number, distance: number): void {
+  const offset = struct.get(id);
+  if (offset !== undefined) struct.set(id, integerField(integerOf(offset) + distance));
+}

@@ -1,0 +1,169 @@
+/**
+ * Written columns: gives columns the types and names with which they are written to Parquet.
+ *
+ * Parquet has fewer types than Arrow. A missing one is written as the closest type that keeps all values: seconds as milliseconds,
+ * `date64` as `date32`, durations as integers, time zones as UTC. `arrow-types.ts` notes the last two in the metadata.
+ *
+ * Invariant: a column whose values stay the same keeps its buffers.
+ */
+import {
+  Data,
+  type DataType,
+  DateDay,
+  type Decimal,
+  Field,
+  FixedSizeList,
+  Float32,
+  Int64,
+  LargeList,
+  List,
+  Map_,
+  Null,
+  Struct,
+  Time,
+  Timestamp,
+  TimeUnit,
+} from 'apache-arrow';
+import { PolarisError } from '../../base/errors.ts';
+import { dataOf } from '../arrow/column-builder.ts';
+import { bitsOf, elementOf, isLarge, kindOf, nameText, typeText, unitOf } from '../arrow/column-type.ts';
+import { halfToNumber, type Value, valuesOf } from '../arrow/column-values.ts';
+
+const DAY_MS = 86_400_000;
+
+/** The field has no metadata, from which the library would take other types. @throws PolarisError BAD_SCHEMA */
+export function writtenField(field: Field, name = field.name): Field {
+  return new Field(name, writtenType(field), field.nullable);
+}
+
+function writtenType(field: Field): DataType {
+  const type: DataType = field.type;
+  switch (kindOf(type)) {
+    case 'list':
+      return new (isLarge(type) ? LargeList : List)(writtenField(elementOf(type), 'element'));
+    case 'fixed-list':
+      return new FixedSizeList((type as FixedSizeList).listSize, writtenField(elementOf(type), 'element'));
+    case 'map': {
+      const [key, value] = elementOf(type).type.children as Field[];
+      const entry = new Struct([new Field('key', writtenType(key!), false), writtenField(value!, 'value')]);
+      return new Map_(new Field('key_value', entry, false) as Field<Struct>);
+    }
+    case 'struct':
+      if (type.children.length === 0) throw unsupportedType(field);
+      return new Struct((type.children as Field[]).map((child) => writtenField(child)));
+    case 'decimal': {
+      const { precision, scale } = type as Decimal;
+      if (scale < 0 || scale > precision) throw unsupportedType(field);
+      return type;
+    }
+    case 'float':
+      // Some readers take the logical type FLOAT16 for bytes.
+      return bitsOf(type) === 16 ? new Float32() : type;
+    case 'date':
+      return new DateDay();
+    case 'time':
+      return unitOf(type) === 's' ? new Time(TimeUnit.MILLISECOND, 32) : type;
+    case 'timestamp': {
+      const { unit, timezone } = type as Timestamp;
+      return new Timestamp(unit === TimeUnit.SECOND ? TimeUnit.MILLISECOND : unit, timezone ? 'UTC' : null);
+    }
+    case 'duration':
+      return new Int64();
+    default:
+      return type;
+  }
+}
+
+function unsupportedType({ name, type }: Field): PolarisError {
+  return new PolarisError(
+    'BAD_SCHEMA',
+    `Column ${nameText(name)} has the type ${typeText(type)}, which Parquet does not support; cast it to another type.`,
+  );
+}
+
+/** @param type the type of its `writtenField` @throws PolarisError BAD_DATA if a value does not fit */
+export function writtenColumn(data: Data, type: DataType): Data {
+  const from: DataType = data.type;
+  switch (kindOf(from)) {
+    case 'null':
+      return new NullColumn(data.length);
+    case 'list':
+    case 'map':
+      return writtenList(data, type);
+    case 'decimal':
+      requireStoredWidth(data);
+      return data;
+    case 'float':
+      return bitsOf(from) === 16 ? withValues(data, type, widenedHalves(data)) : data;
+    case 'date':
+      return bitsOf(from) === 32 ? data : converted(data, type, (ms) => Math.floor(Number(ms) / DAY_MS));
+    case 'time':
+      return unitOf(from) === 's' ? converted(data, type, (seconds) => Number(millisOf(seconds, 32))) : data;
+    case 'timestamp':
+      return unitOf(from) === 's' ? converted(data, type, (seconds) => millisOf(seconds, 64)) : data;
+    default: {
+      const children = data.children.map((child, at) => writtenColumn(child, type.children[at]!.type));
+      return data.clone(type, data.offset, data.length, data.nullCount, undefined, children);
+    }
+  }
+}
+
+/** A slice of a list has the elements of all rows, of which only its own are converted. */
+function writtenList(data: Data, type: DataType): Data {
+  const { offset, length, nullCount, nullBitmap } = data;
+  const offsets: Int32Array | BigInt64Array = data.valueOffsets.subarray(0, length + 1);
+  const [start, end] = [Number(offsets[0] ?? 0), Number(offsets[length] ?? 0)];
+  const moved = offsets instanceof Int32Array ? offsets.map((at) => at - start) : offsets.map((at) => at - offsets[0]!);
+  const elements = writtenColumn(data.children[0]!.slice(start, end - start), elementOf(type).type);
+  return new Data(type, offset, length, nullCount, [moved as Int32Array, undefined, nullBitmap, undefined], [elements]);
+}
+
+/** apache-arrow forgets the number of nulls when it slices the elements of a list, and the library checks that number. */
+class NullColumn extends Data {
+  constructor(length: number) {
+    super(new Null(), 0, length, length);
+  }
+
+  override slice(_offset: number, length: number): Data {
+    return new NullColumn(length);
+  }
+}
+
+function withValues({ offset, length, nullCount, nullBitmap }: Data, type: DataType, values: Float32Array): Data {
+  return new Data(type, offset, length, nullCount, [undefined, values, nullBitmap, undefined]);
+}
+
+function widenedHalves({ values, length }: Data): Float32Array {
+  const floats = new Float32Array(length);
+  for (let at = 0; at < length; at++) floats[at] = halfToNumber(values[at]);
+  return floats;
+}
+
+function converted(data: Data, type: DataType, convert: (value: Value) => Value): Data {
+  const values = valuesOf(data).map((value) => (value === null ? null : convert(value)));
+  return dataOf(type, values);
+}
+
+function millisOf(seconds: Value, bits: number): bigint {
+  const millis = BigInt(seconds as number | bigint) * 1_000n;
+  if (millis === BigInt.asIntN(bits, millis)) return millis;
+  throw unwritable(`${seconds} seconds exceed the range of milliseconds`);
+}
+
+/** The library keeps as many bytes of a decimal as its precision needs, and would silently cut a value that has more. */
+function requireStoredWidth(data: Data): void {
+  const { precision } = data.type as Decimal;
+  const width = bitsOf(data.type) / 8;
+  const stored = precision <= 9 ? 4 : precision <= 18 ? 8 : Math.ceil((precision * Math.log2(10) + 1) / 8);
+  const bytes = new Int8Array(data.values.buffer, data.values.byteOffset, data.length * width);
+  for (let row = 0, start = 0; row < data.length; row++, start += width) {
+    const sign = bytes[start + stored - 1]! >> 7;
+    for (let at = start + stored; at < start + width; at++) {
+      if (bytes[at] !== sign && data.getValid(row)) throw unwritable(`it has more digits than ${typeText(data.type)}`);
+    }
+  }
+}
+
+function unwritable(why: string): PolarisError {
+  return new PolarisError('BAD_DATA', `A value cannot be written to Parquet: ${why}.`);
+}
