@@ -33,7 +33,7 @@ import { describe, expect, test } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import { BATCH_ROWS } from '../../src/base/limits.ts';
-import { batchValues, type Value } from '../../src/data/arrow/column-values.ts';
+import { batchValues, type Value, valuesOf } from '../../src/data/arrow/column-values.ts';
 import { decompressLz4 } from '../../src/data/arrow/lz4.ts';
 import { describeSchema } from '../../src/data/arrow/table-schema.ts';
 import { decompressSnappy } from '../../src/data/parquet/block-codecs.ts';
@@ -338,6 +338,31 @@ describe('files of other writers', () => {
       expect(batches.map((batch) => batch.numRows)).toEqual([BATCH_ROWS, 500]);
       expect(await valuesOfAll(batchesOf(...batches))).toEqual([lists, numbers]);
     }
+  });
+
+  test('long texts of a dictionary get small batches, although the file states a small size', async () => {
+    const long = 'x'.repeat(2 ** 20);
+    const data = Array.from({ length: 200 }, (_, at) => (at < 100 ? 'short' : long));
+    const columnData = [{ name: 't', data, type: 'STRING' as const, encoding: 'RLE_DICTIONARY' as const }];
+    const batches = await collect(read(new Uint8Array(parquetWriteBuffer({ columnData }))));
+    const columns = batches.map((batch) => batch.data.children[0]!);
+    expect(Math.max(...columns.map(({ values }) => values.buffer.byteLength))).toBeLessThanOrEqual(16 * 2 ** 20);
+    const lengths = columns.flatMap(valuesOf).map((text) => (text as string).length);
+    expect(lengths).toEqual(data.map((text) => text.length));
+  });
+
+  test('a character that is split between two texts is refused', async () => {
+    const schema: SchemaElement[] = [
+      { name: 'root', num_children: 1 },
+      { name: 't', type: 'BYTE_ARRAY', converted_type: 'UTF8', repetition_type: 'REQUIRED' },
+    ];
+    const columnData = [{ name: 't', data: ['a', '<<<<', '>>>>'], encoding: 'PLAIN' as const }];
+    const file = Buffer.from(parquetWriteBuffer({ schema, columnData, codec: 'UNCOMPRESSED', statistics: false }));
+    file[file.indexOf('<<<<') + 3] = 0xc3;
+    file[file.indexOf('>>>>')] = 0xa4;
+    await expect(collect(read(file))).rejects.toMatchObject({
+      detail: 'Parquet: value 2 of column t is not valid UTF-8; store it as binary.',
+    });
   });
 
   test('a row group of a million rows and twelve columns is read', async () => {

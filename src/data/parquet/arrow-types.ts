@@ -47,7 +47,7 @@ export function arrowLeafTypes({ key_value_metadata: pairs, schema }: FileMetaDa
   }
 }
 
-function leavesOf({ type }: Field): DataType[] {
+export function leavesOf({ type }: Field): DataType[] {
   const children = (type.children ?? []) as Field[];
   return children.length === 0 ? [type] : children.flatMap(leavesOf);
 }

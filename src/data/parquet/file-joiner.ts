@@ -2,7 +2,7 @@
  * File joiner: makes one Parquet file of many that have the same columns, as a stream.
  *
  * Pages do not know their position, so they pass unchanged. Only the footer has offsets. Its row groups are collected with
- * their new offsets, and everything else in it is that of the first file. The numbers of fields are those of parquet.thrift.
+ * their new offsets, and the schema is that of the first file. The numbers of fields are those of parquet.thrift.
  */
 import type { KeyValue } from 'hyparquet';
 import { must } from '../../base/assert.ts';
@@ -22,11 +22,14 @@ export const MAGIC = 'PAR1';
 /** The length of the footer and the magic bytes end a file. */
 export const TRAILER_BYTES = 8;
 
-const FILE = { rows: 3, groups: 4, pairs: 5 } as const;
+const FILE = { schema: 2, rows: 3, groups: 4, pairs: 5 } as const;
+const ELEMENT = { precision: 8, logicalType: 10 } as const;
+const LOGICAL_TYPE = { decimal: 5 } as const;
+const DECIMAL = { precision: 2 } as const;
 const PAIR = { key: 1, value: 2 } as const;
 const GROUP = { columns: 1, rows: 3, offset: 5, compressedBytes: 6, ordinal: 7 } as const;
 const COLUMN = { offset: 2, meta: 3 } as const;
-const META = { dataOffset: 9, dictionaryOffset: 11, pageCounts: 13, sizeStatistics: 16 } as const;
+const META = { dataOffset: 9, dictionaryOffset: 11, statistics: 12, pageCounts: 13, sizeStatistics: 16 } as const;
 
 export class FileJoiner {
   #first: ThriftStruct | null = null;
@@ -35,8 +38,12 @@ export class FileJoiner {
   /** The position of the next page in the joined file. */
   #offset = MAGIC.length;
 
-  /** Returns the next bytes of the joined file. The pages of the given one must directly follow its magic bytes. */
-  add(file: Uint8Array): Uint8Array {
+  /**
+   * Returns the next bytes of the joined file. The pages of the given one must directly follow its magic bytes.
+   *
+   * @param withoutStatistics the indices of leaf columns whose statistics are left out
+   */
+  add(file: Uint8Array, withoutStatistics: ReadonlySet<number> = new Set()): Uint8Array {
     const end = file.byteLength - TRAILER_BYTES;
     const length = new DataView(file.buffer, file.byteOffset).getUint32(end, true);
     // The copy lets the pages be freed.
@@ -47,15 +54,20 @@ export class FileJoiner {
     for (const group of splitStructList(fieldOf(footer, FILE.groups))) {
       pageBytes += integerOf(fieldOf(group, GROUP.compressedBytes));
       this.#rows += integerOf(fieldOf(group, GROUP.rows));
-      this.#groups.push(movedGroup(group, this.#offset - MAGIC.length));
+      this.#groups.push(movedGroup(group, this.#offset - MAGIC.length, withoutStatistics));
     }
     this.#offset += pageBytes;
     return file.subarray(start, MAGIC.length + pageBytes);
   }
 
-  /** Returns the last bytes of the joined file. @param pairs replace the metadata of the files */
-  end(pairs: readonly KeyValue[]): Uint8Array {
+  /** Returns the last bytes of the joined file, in which the metadata and the precision of each decimal column are replaced. */
+  end(pairs: readonly KeyValue[], precisions: readonly number[]): Uint8Array {
     const footer = must(this.#first, 'a file was added');
+    const elements = splitStructList(fieldOf(footer, FILE.schema));
+    const decimals = elements.filter((element) => element.has(ELEMENT.precision));
+    for (const [at, element] of decimals.entries())
+      setPrecision(element, must(precisions[at], 'a decimal has a precision'));
+    footer.set(FILE.schema, structListField(elements.map(structField)));
     footer.set(FILE.rows, integerField(this.#rows));
     footer.set(FILE.groups, structListField(this.#groups));
     if (pairs.length === 0) footer.delete(FILE.pairs);
@@ -71,12 +83,23 @@ function fieldOf(struct: ThriftStruct, id: number): ThriftField {
   return must(struct.get(id), `a struct of the footer has field ${id}`);
 }
 
+function setPrecision(element: ThriftStruct, precision: number): void {
+  const logicalType = splitStruct(fieldOf(element, ELEMENT.logicalType).bytes);
+  const decimal = splitStruct(fieldOf(logicalType, LOGICAL_TYPE.decimal).bytes);
+  decimal.set(DECIMAL.precision, integerField(precision, 32));
+  logicalType.set(LOGICAL_TYPE.decimal, structField(decimal));
+  element.set(ELEMENT.logicalType, structField(logicalType));
+  element.set(ELEMENT.precision, integerField(precision, 32));
+}
+
 function pairField({ key, value = '' }: KeyValue): ThriftField {
   return structField(new Map().set(PAIR.key, textField(key)).set(PAIR.value, textField(value)));
 }
 
-function movedGroup(group: ThriftStruct, distance: number): ThriftField {
-  const columns = splitStructList(fieldOf(group, GROUP.columns)).map((column) => movedColumn(column, distance));
+function movedGroup(group: ThriftStruct, distance: number, withoutStatistics: ReadonlySet<number>): ThriftField {
+  const columns = splitStructList(fieldOf(group, GROUP.columns)).map((column, at) => {
+    return movedColumn(column, distance, !withoutStatistics.has(at));
+  });
   group.set(GROUP.columns, structListField(columns));
   moveOffset(group, GROUP.offset, distance);
   group.delete(GROUP.ordinal);
@@ -84,10 +107,11 @@ function movedGroup(group: ThriftStruct, distance: number): ThriftField {
 }
 
 /** The indexes of pages are left out, since they have offsets too. So are counts that would only enlarge the footer. */
-function movedColumn(column: ThriftStruct, distance: number): ThriftField {
+function movedColumn(column: ThriftStruct, distance: number, hasStatistics: boolean): ThriftField {
   const meta = splitStruct(fieldOf(column, COLUMN.meta).bytes);
   moveOffset(meta, META.dataOffset, distance);
   moveOffset(meta, META.dictionaryOffset, distance);
+  if (!hasStatistics) meta.delete(META.statistics);
   meta.delete(META.pageCounts);
   meta.delete(META.sizeStatistics);
   // The format has deprecated the offset of a column, and asks for 0.

@@ -5,7 +5,7 @@
  * A slot of the leaf begins a new row of the node if its repetition level is at most that of the node, and its
  * definition level says that the enclosing lists are not empty.
  */
-import { isUtf8 } from 'node:buffer';
+import { isAscii, isUtf8 } from 'node:buffer';
 import type { Data } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { isBitSet, setBit } from '../arrow/bits.ts';
@@ -94,6 +94,7 @@ function packed(booleans: Uint8Array): Uint8Array {
 
 /** The texts are valid if they are valid together, and none begins inside a character. */
 function requireText(node: LeafNode, bytes: Uint8Array, offsets: Int32Array): void {
+  if (isAscii(bytes)) return;
   if (isUtf8(bytes) && !offsets.some((at) => at < bytes.length && bytes[at]! >> 6 === 2)) return;
   const row = offsets.findIndex((start, at) => !isUtf8(bytes.subarray(start, offsets[at + 1])));
   throw new PolarisError(

@@ -5,17 +5,18 @@
  * and about a hundred bytes per column and row group for the footer.
  */
 import { setImmediate } from 'node:timers/promises';
-import { type RecordBatch, Schema } from 'apache-arrow';
-import { type KeyValue, parquetMetadata } from 'hyparquet';
+import { type Data, type Decimal, type RecordBatch, Schema } from 'apache-arrow';
+import { parquetMetadata } from 'hyparquet';
 import { PolarisError } from '../../base/errors.ts';
 import { MIB } from '../../base/units.ts';
 import { ArrowEncoder } from '../arrow/arrow-writer.ts';
 import { batchBytes, cutBatch } from '../arrow/batch-cutter.ts';
 import { batchOf } from '../arrow/column-builder.ts';
+import { kindOf } from '../arrow/column-type.ts';
 import { plainBatch } from '../arrow/plain-columns.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { requireSameSchema } from '../arrow/table-schema.ts';
-import { arrowMetadata } from './arrow-types.ts';
+import { arrowMetadata, leavesOf } from './arrow-types.ts';
 import { FileJoiner } from './file-joiner.ts';
 import { readParquetSchema } from './parquet-schema.ts';
 import { encodeParquet } from './wasm-encoder.ts';
@@ -78,13 +79,13 @@ class RowGroupWriter {
   flush(): Uint8Array {
     const group = this.#group;
     [this.#group, this.#groupRows, this.#groupBytes] = [[], 0, 0];
-    return this.#joiner.add(this.#fileOf(group));
+    return this.#joiner.add(this.#fileOf(group), leavesWithNaN(group));
   }
 
   /** Returns the last row group and the footer. They are one piece unless that would take a large copy. */
   end(): Uint8Array[] {
     const last = this.flush();
-    const pieces = [last, this.#joiner.end(this.#metadata())];
+    const pieces = [last, this.#footer()];
     return last.byteLength > PARQUET_GROUP_BYTES ? pieces : [Buffer.concat(pieces)];
   }
 
@@ -95,9 +96,30 @@ class RowGroupWriter {
     return encodeParquet(Buffer.concat(chunks.flat()), this.#written, isHuge);
   }
 
-  #metadata(): KeyValue[] {
-    return arrowMetadata(this.schema, (originals) => {
-      return readParquetSchema(parquetMetadata(this.#fileOf([]), { geoparquet: false }), originals).schema;
+  #footer(): Uint8Array {
+    const precisions = this.schema.fields
+      .flatMap(leavesOf)
+      .flatMap((type) => (kindOf(type) === 'decimal' ? [(type as Decimal).precision] : []));
+    const pairs = arrowMetadata(this.schema, (originals) => {
+      const joiner = new FileJoiner();
+      const empty = Buffer.concat([joiner.add(this.#fileOf([])), joiner.end([], precisions)]);
+      return readParquetSchema(parquetMetadata(new Uint8Array(empty), { geoparquet: false }), originals).schema;
     });
+    return this.#joiner.end(pairs, precisions);
   }
+}
+
+/** A minimum and a maximum leave NaN out, from which DuckDB concludes that a column has none. */
+function leavesWithNaN(batches: readonly RecordBatch[]): Set<number> {
+  const leavesIn = (data: Data): Data[] => (data.children.length === 0 ? [data] : data.children.flatMap(leavesIn));
+  const found = new Set<number>();
+  for (const { data } of batches) {
+    for (const [at, leaf] of leavesIn(data).entries()) if (kindOf(leaf.type) === 'float' && hasNaN(leaf)) found.add(at);
+  }
+  return found;
+}
+
+function hasNaN({ values, length }: Data): boolean {
+  for (let at = 0; at < length; at++) if (Number.isNaN(values[at])) return true;
+  return false;
 }

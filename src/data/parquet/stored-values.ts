@@ -86,19 +86,35 @@ function copyFixed({ values: { bytes, indices }, start, end }: ValueRange, width
 }
 
 function joinStrings(ranges: readonly ValueRange[], count: number): DenseValues {
-  const joined = new Uint8Array(ranges.reduce((sum, range) => sum + stringBytes(range), 0));
-  const ends = new Int32Array(count + 1);
+  const bytes = new Uint8Array(ranges.reduce((sum, range) => sum + stringBytes(range), 0));
+  const offsets = new Int32Array(count + 1);
   let row = 0;
-  for (const { values, start, end } of ranges) {
-    const { bytes, offsets, indices, gap } = values;
-    for (let at = start; at < end; at++, row++) {
-      const index = indices === null ? at : indices[at]!;
-      const length = offsets![index + 1]! - offsets![index]! - gap;
-      copyBytes(bytes, offsets![index]!, length, joined, ends[row]!);
-      ends[row + 1] = ends[row]! + length;
-    }
+  for (const range of ranges) {
+    copyStrings(range, bytes, offsets.subarray(row));
+    row += range.end - range.start;
   }
-  return { count, bytes: joined, offsets: ends };
+  return { count, bytes, offsets };
+}
+
+/** @param ends begins with the position in `target` of the first string, and gets the end of each */
+function copyStrings({ values, start, end }: ValueRange, target: Uint8Array, ends: Int32Array): void {
+  const { bytes, offsets, indices, gap } = values;
+  const [from, to] = [viewOf(bytes), viewOf(target)];
+  for (let at = start, filled = ends[0]!; at < end; at++) {
+    const index = indices === null ? at : indices[at]!;
+    const first = offsets![index]!;
+    const length = offsets![index + 1]! - first - gap;
+    if (length >= 4 && length <= SHORT_BYTES) {
+      // Words are faster than bytes. The last one may overlap the one before it.
+      const last = length - 4;
+      for (let byte = 0; byte < last; byte += 4) to.setInt32(filled + byte, from.getInt32(first + byte, true), true);
+      to.setInt32(filled + last, from.getInt32(first + last, true), true);
+    } else {
+      copyBytes(bytes, first, length, target, filled);
+    }
+    filled += length;
+    ends[at - start + 1] = filled;
+  }
 }
 
 export function copyBytes(from: Uint8Array, start: number, length: number, to: Uint8Array, at: number): void {

@@ -20,7 +20,7 @@ export function checkThrift(bytes: Uint8Array, start = 0): number {
   return walk.at;
 }
 
-const THRIFT_TYPES = { i64: 6, binary: 8, list: 9, struct: 12 } as const;
+const THRIFT_TYPES = { i32: 5, i64: 6, binary: 8, list: 9, struct: 12 } as const;
 
 /** A field with its encoded value. A boolean has no bytes, since its type says whether it is true. */
 export interface ThriftField {
@@ -48,8 +48,8 @@ export function integerOf({ bytes }: ThriftField): number {
   return new ThriftWalker(bytes, 0).varint() / 2;
 }
 
-export function integerField(value: number): ThriftField {
-  return { type: THRIFT_TYPES.i64, bytes: varintOf(2 * value) };
+export function integerField(value: number, bits: 32 | 64 = 64): ThriftField {
+  return { type: THRIFT_TYPES[`i${bits}`], bytes: varintOf(2 * value) };
 }
 
 export function textField(text: string): ThriftField {

@@ -10,7 +10,7 @@ import {
   Data,
   type DataType,
   DateDay,
-  type Decimal,
+  Decimal,
   Field,
   FixedSizeList,
   Float32,
@@ -46,7 +46,9 @@ function writtenType(field: Field): DataType {
     case 'map': {
       const [key, value] = elementOf(type).type.children as Field[];
       const entry = new Struct([new Field('key', writtenType(key!), false), writtenField(value!, 'value')]);
-      return new Map_(new Field('key_value', entry, false) as Field<Struct>);
+      const map = new Map_(new Field('entries', entry, false) as Field<Struct>);
+      // The constructor enforces the name that Arrow has for the entries.
+      return Object.assign(map, { children: [new Field('key_value', entry, false)] });
     }
     case 'struct':
       if (type.children.length === 0) throw unsupportedType(field);
@@ -54,7 +56,8 @@ function writtenType(field: Field): DataType {
     case 'decimal': {
       const { precision, scale } = type as Decimal;
       if (scale < 0 || scale > precision) throw unsupportedType(field);
-      return type;
+      // The library stores a lower precision as an integer, whose statistics pyarrow cannot show. The footer gets the true one.
+      return precision <= 38 ? new Decimal(scale, 38, 128) : new Decimal(scale, 76, 256);
     }
     case 'float':
       // Some readers take the logical type FLOAT16 for bytes.
@@ -91,8 +94,7 @@ export function writtenColumn(data: Data, type: DataType): Data {
     case 'map':
       return writtenList(data, type);
     case 'decimal':
-      requireStoredWidth(data);
-      return data;
+      return bitsOf(from) === bitsOf(type) ? data : converted(data, type, (value) => decimalOf(value, bitsOf(type)));
     case 'float':
       return bitsOf(from) === 16 ? withValues(data, type, widenedHalves(data)) : data;
     case 'date':
@@ -150,18 +152,9 @@ function millisOf(seconds: Value, bits: number): bigint {
   throw unwritable(`${seconds} seconds exceed the range of milliseconds`);
 }
 
-/** The library keeps as many bytes of a decimal as its precision needs, and would silently cut a value that has more. */
-function requireStoredWidth(data: Data): void {
-  const { precision } = data.type as Decimal;
-  const width = bitsOf(data.type) / 8;
-  const stored = precision <= 9 ? 4 : precision <= 18 ? 8 : Math.ceil((precision * Math.log2(10) + 1) / 8);
-  const bytes = new Int8Array(data.values.buffer, data.values.byteOffset, data.length * width);
-  for (let row = 0, start = 0; row < data.length; row++, start += width) {
-    const sign = bytes[start + stored - 1]! >> 7;
-    for (let at = start + stored; at < start + width; at++) {
-      if (bytes[at] !== sign && data.getValid(row)) throw unwritable(`it has more digits than ${typeText(data.type)}`);
-    }
-  }
+function decimalOf(value: Value, bits: number): Value {
+  if (value === BigInt.asIntN(bits, value as bigint)) return value;
+  throw unwritable('a decimal has more digits than its type');
 }
 
 function unwritable(why: string): PolarisError {
