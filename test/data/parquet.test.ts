@@ -33,13 +33,13 @@ import { describe, expect, test } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import { BATCH_ROWS } from '../../src/base/limits.ts';
-import { batchValues, type Value } from '../../src/data/arrow/column-values.ts';
+import { batchValues, type Value, valuesOf } from '../../src/data/arrow/column-values.ts';
 import { decompressLz4 } from '../../src/data/arrow/lz4.ts';
 import { describeSchema } from '../../src/data/arrow/table-schema.ts';
 import { decompressSnappy } from '../../src/data/parquet/block-codecs.ts';
-import { decodeRuns } from '../../src/data/parquet/parquet-pages.ts';
 import { readParquet } from '../../src/data/parquet/parquet-reader.ts';
 import { PARQUET_GROUP_ROWS, writeParquet } from '../../src/data/parquet/parquet-writer.ts';
+import { decodeRuns } from '../../src/data/parquet/value-encodings.ts';
 import { CopiedSource, spool } from '../../src/data/spool.ts';
 import { runsOfTier } from '../support/tiers.ts';
 import {
@@ -340,6 +340,31 @@ describe('files of other writers', () => {
     }
   });
 
+  test('long texts of a dictionary get small batches, although the file states a small size', async () => {
+    const long = 'x'.repeat(2 ** 20);
+    const data = Array.from({ length: 200 }, (_, at) => (at < 100 ? 'short' : long));
+    const columnData = [{ name: 't', data, type: 'STRING' as const, encoding: 'RLE_DICTIONARY' as const }];
+    const batches = await collect(read(new Uint8Array(parquetWriteBuffer({ columnData }))));
+    const columns = batches.map((batch) => batch.data.children[0]!);
+    expect(Math.max(...columns.map(({ values }) => values.buffer.byteLength))).toBeLessThanOrEqual(16 * 2 ** 20);
+    const lengths = columns.flatMap(valuesOf).map((text) => (text as string).length);
+    expect(lengths).toEqual(data.map((text) => text.length));
+  });
+
+  test('a character that is split between two texts is refused', async () => {
+    const schema: SchemaElement[] = [
+      { name: 'root', num_children: 1 },
+      { name: 't', type: 'BYTE_ARRAY', converted_type: 'UTF8', repetition_type: 'REQUIRED' },
+    ];
+    const columnData = [{ name: 't', data: ['a', '<<<<', '>>>>'], encoding: 'PLAIN' as const }];
+    const file = Buffer.from(parquetWriteBuffer({ schema, columnData, codec: 'UNCOMPRESSED', statistics: false }));
+    file[file.indexOf('<<<<') + 3] = 0xc3;
+    file[file.indexOf('>>>>')] = 0xa4;
+    await expect(collect(read(file))).rejects.toMatchObject({
+      detail: 'Parquet: value 2 of column t is not valid UTF-8; store it as binary.',
+    });
+  });
+
   test('a row group of a million rows and twelve columns is read', async () => {
     const data = Float64Array.from({ length: runsOfTier(1_048_576) }, (_, at) => at / 7);
     const columnData = Array.from({ length: 12 }, (_, at) => ({
@@ -396,16 +421,13 @@ describe('untrusted files', () => {
 
   test('a run yields at most the requested count of numbers', () => {
     // A run of 2^27 - 1 numbers, all 5.
-    expect(decodeRuns(Uint8Array.of(0xfe, 0xff, 0xff, 0x7f, 5), { width: 3, count: 4 })).toEqual(
-      new Uint32Array([5, 5, 5, 5]),
-    );
-    expect(() => decodeRuns(Uint8Array.of(0x03, 0xff), { width: 3, count: 8 })).toThrow(
-      'a run of numbers is truncated',
-    );
-    expect(() => decodeRuns(new Uint8Array(100), { width: 1, count: 1 })).toThrow('a run of numbers is truncated');
-    expect(() => decodeRuns(new Uint8Array(9).fill(0xff), { width: 1, count: 1 })).toThrow(
-      'a run of numbers is truncated',
-    );
+    const numbers = new Uint32Array(4);
+    expect(decodeRuns(Uint8Array.of(0xfe, 0xff, 0xff, 0x7f, 5), 3, numbers)).toBe(5);
+    expect(numbers).toEqual(new Uint32Array([5, 5, 5, 5]));
+    const truncated = 'a run of numbers is truncated';
+    expect(() => decodeRuns(Uint8Array.of(0x03, 0xff), 3, new Uint32Array(8))).toThrow(truncated);
+    expect(() => decodeRuns(new Uint8Array(100), 1, new Uint32Array(1))).toThrow(truncated);
+    expect(() => decodeRuns(new Uint8Array(9).fill(0xff), 1, new Uint32Array(1))).toThrow(truncated);
   });
 
   test('decompression ends within the size in the page header', () => {

@@ -1,26 +1,28 @@
 /**
  * Writes Parquet: row groups of limited size, each sent as soon as it is full.
  *
- * hyparquet-writer appends to one growing buffer. Its position in that buffer is separate from the offset in the file,
- * so the bytes are taken after each row group and the buffer is reused: memory holds one row group, and about a hundred
- * bytes per column and row group for the footer. Statistics are omitted, since hyparquet-writer computes wrong ones for
- * unsigned integers and decimals.
+ * The library gets the buffers of one row group and returns a file, and these files are joined. So memory holds one row group,
+ * and about a hundred bytes per column and row group for the footer.
  */
-import type { DataType, Field, RecordBatch, Schema } from 'apache-arrow';
-import { ByteWriter, ParquetWriter } from 'hyparquet-writer';
-import { errorText, PolarisError } from '../../base/errors.ts';
+import { setImmediate } from 'node:timers/promises';
+import { type Data, type Decimal, type RecordBatch, Schema } from 'apache-arrow';
+import { parquetMetadata } from 'hyparquet';
+import { PolarisError } from '../../base/errors.ts';
 import { MIB } from '../../base/units.ts';
+import { ArrowEncoder } from '../arrow/arrow-writer.ts';
 import { batchBytes, cutBatch } from '../arrow/batch-cutter.ts';
+import { batchOf } from '../arrow/column-builder.ts';
 import { kindOf } from '../arrow/column-type.ts';
-import { type Value, valuesOf } from '../arrow/column-values.ts';
 import { plainBatch } from '../arrow/plain-columns.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { requireSameSchema } from '../arrow/table-schema.ts';
-import { arrowMetadata } from './arrow-types.ts';
+import { arrowMetadata, leavesOf } from './arrow-types.ts';
+import { FileJoiner } from './file-joiner.ts';
 import { readParquetSchema } from './parquet-schema.ts';
-import { type ParquetColumn, passNull, toParquetColumn } from './parquet-types.ts';
+import { encodeParquet } from './wasm-encoder.ts';
+import { writtenColumn, writtenField } from './written-columns.ts';
 
-/** Maximum rows and bytes of a row group. One row group is in memory at a time. */
+/** Maximum rows and bytes of a row group. One is in memory at a time, and blocks the thread for about a tenth of a second. */
 export const PARQUET_GROUP_ROWS = 32_768;
 export const PARQUET_GROUP_BYTES = 16 * MIB;
 
@@ -30,93 +32,94 @@ export async function* writeParquet(batches: BatchSource): ByteSource {
     const batch = plainBatch(given);
     groups ??= new RowGroupWriter(batch.schema);
     requireSameSchema(groups.schema, batch.schema);
+    if (batch.numRows === 0) continue;
     for (const part of cutBatch(batch)) {
-      const group = groups.add(part);
-      if (group.byteLength > 0) yield group;
+      if (!groups.hasRoomFor(part)) {
+        yield groups.flush();
+        // Neither the source nor the consumer need wait for anything, and other work must get its turn.
+        await setImmediate();
+      }
+      groups.add(part);
     }
   }
   if (groups === null) throw new PolarisError('BAD_SCHEMA', 'There is no batch, so the columns are unknown.');
-  yield groups.end();
+  yield* groups.end();
 }
 
 class RowGroupWriter {
   readonly schema: Schema;
-  readonly #columns: readonly ParquetColumn[];
-  readonly #bytes = new ByteWriter();
-  readonly #writer: ParquetWriter;
+  readonly #written: Schema;
+  readonly #joiner = new FileJoiner();
   #group: RecordBatch[] = [];
   #groupRows = 0;
   #groupBytes = 0;
 
   constructor(schema: Schema) {
-    this.schema = schema;
-    this.#columns = schema.fields.map(toParquetColumn);
-    if (this.#columns.length === 0)
+    if (schema.fields.length === 0)
       throw new PolarisError('BAD_SCHEMA', 'Parquet does not support tables without columns.');
-    const root = { name: 'schema', num_children: this.#columns.length };
-    const elements = [root, ...this.#columns.flatMap((column) => column.elements)];
-    const kvMetadata = arrowMetadata(schema, (originals) => readParquetSchema({ schema: elements }, originals).schema);
-    this.#writer = new ParquetWriter({
-      writer: this.#bytes,
-      schema: elements,
-      statistics: false,
-      ...(kvMetadata.length > 0 && { kvMetadata }),
-      createdBy: 'polaris',
-    });
+    this.schema = schema;
+    this.#written = new Schema(schema.fields.map((field) => writtenField(field)));
   }
 
-  /** Returns the bytes of the previous row group if it is full, and otherwise nothing. */
-  add(batch: RecordBatch): Uint8Array {
-    const bytes = batchBytes(batch);
-    const isFull =
-      this.#groupRows + batch.numRows > PARQUET_GROUP_ROWS || this.#groupBytes + bytes > PARQUET_GROUP_BYTES;
-    const ready = isFull ? this.#flush() : new Uint8Array(0);
-    this.#group.push(batch);
+  /** An empty row group takes any batch. */
+  hasRoomFor(batch: RecordBatch): boolean {
+    if (this.#groupRows === 0) return true;
+    const [rows, bytes] = [this.#groupRows + batch.numRows, this.#groupBytes + batchBytes(batch)];
+    return rows <= PARQUET_GROUP_ROWS && bytes <= PARQUET_GROUP_BYTES;
+  }
+
+  add(batch: RecordBatch): void {
+    const columns = this.#written.fields.map(({ type }, at) => writtenColumn(batch.data.children[at]!, type));
+    this.#group.push(batchOf(this.#written, columns, batch.numRows));
     this.#groupRows += batch.numRows;
-    this.#groupBytes += bytes;
-    return ready;
+    this.#groupBytes += batchBytes(batch);
   }
 
-  end(): Uint8Array {
-    const last = this.#flush();
-    this.#writer.finish();
-    return Buffer.concat([last, this.#take()]);
-  }
-
-  #flush(): Uint8Array {
+  /** Returns the bytes of the row group, and begins the next one. */
+  flush(): Uint8Array {
     const group = this.#group;
-    if (this.#groupRows === 0) return new Uint8Array(0);
     [this.#group, this.#groupRows, this.#groupBytes] = [[], 0, 0];
-    const columnData = this.schema.fields.map((field, at) => ({
-      name: field.name,
-      data: columnOf(group, at, this.#columns[at]!),
-      offsetIndex: false,
-      // A dictionary of hyparquet-writer has 0 for -0.
-      ...(hasFloats(field.type) ? { encoding: 'PLAIN' as const } : {}),
-    }));
-    try {
-      this.#writer.write({ columnData, rowGroupSize: PARQUET_GROUP_ROWS });
-    } catch (error) {
-      // For example, a timestamp in seconds that exceeds the range of milliseconds.
-      throw new PolarisError('BAD_DATA', `A value cannot be written to Parquet: ${errorText(error)}.`, {
-        cause: error,
-      });
-    }
-    return this.#take();
+    return this.#joiner.add(this.#fileOf(group), leavesWithNaN(group));
   }
 
-  /** Copies the written bytes, since the buffer is reused. */
-  #take(): Uint8Array {
-    const bytes = this.#bytes.getBytes().slice();
-    this.#bytes.index = 0;
-    return bytes;
+  /** Returns the last row group and the footer. They are one piece unless that would take a large copy. */
+  end(): Uint8Array[] {
+    const last = this.flush();
+    const pieces = [last, this.#footer()];
+    return last.byteLength > PARQUET_GROUP_BYTES ? pieces : [Buffer.concat(pieces)];
+  }
+
+  #fileOf(batches: readonly RecordBatch[]): Uint8Array {
+    const encoder = ArrowEncoder.stream(this.#written);
+    const chunks = [encoder.start(), ...batches.map((batch) => encoder.batch(batch)), encoder.end()];
+    const isHuge = batches.some((batch) => batchBytes(batch) > PARQUET_GROUP_BYTES);
+    return encodeParquet(Buffer.concat(chunks.flat()), this.#written, isHuge);
+  }
+
+  #footer(): Uint8Array {
+    const precisions = this.schema.fields
+      .flatMap(leavesOf)
+      .flatMap((type) => (kindOf(type) === 'decimal' ? [(type as Decimal).precision] : []));
+    const pairs = arrowMetadata(this.schema, (originals) => {
+      const joiner = new FileJoiner();
+      const empty = Buffer.concat([joiner.add(this.#fileOf([])), joiner.end([], precisions)]);
+      return readParquetSchema(parquetMetadata(new Uint8Array(empty), { geoparquet: false }), originals).schema;
+    });
+    return this.#joiner.end(pairs, precisions);
   }
 }
 
-function hasFloats(type: DataType): boolean {
-  return kindOf(type) === 'float' || ((type.children ?? []) as Field[]).some((field) => hasFloats(field.type));
+/** A minimum and a maximum leave NaN out, from which DuckDB concludes that a column has none. */
+function leavesWithNaN(batches: readonly RecordBatch[]): Set<number> {
+  const leavesIn = (data: Data): Data[] => (data.children.length === 0 ? [data] : data.children.flatMap(leavesIn));
+  const found = new Set<number>();
+  for (const { data } of batches) {
+    for (const [at, leaf] of leavesIn(data).entries()) if (kindOf(leaf.type) === 'float' && hasNaN(leaf)) found.add(at);
+  }
+  return found;
 }
 
-function columnOf(group: readonly RecordBatch[], at: number, { write }: ParquetColumn): Value[] {
-  return group.flatMap((batch) => valuesOf(batch.data.children[at]!).map(passNull(write)));
+function hasNaN({ values, length }: Data): boolean {
+  for (let at = 0; at < length; at++) if (Number.isNaN(values[at])) return true;
+  return false;
 }
