@@ -107,6 +107,7 @@ const importsByLauncher: Plugin = {
 const WORKER_MAINS = {
   'host-main': 'src/worker/jobhost/process/host-main.ts',
   'function-main': 'src/worker/jobhost/thread/function-main.ts',
+  'conversion-main': 'src/data/conversion/conversion-main.ts',
 };
 
 const LINE_LENGTH = 120;

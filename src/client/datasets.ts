@@ -39,6 +39,8 @@ export interface PutOptions extends KeepOptions, TableReading {
   readonly signal?: AbortSignal;
   /** Called with the number of bytes sent; starts at 0 again with each retry. */
   readonly onProgress?: (bytes: number) => void;
+  /** Called about once per second with the number of rows that the node has read; starts again if later rows need other types. */
+  readonly onRead?: (rows: number) => void;
 }
 
 export interface ReadOptions {
@@ -81,12 +83,28 @@ export class Datasets {
    * any error of the source
    */
   put(name: string, source: DataSource, options: PutOptions = {}): Promise<DatasetJson> {
-    const { contentType = MEDIA_TYPES.arrow, ttlMs, pinned, asWritten, ifVersion, signal, onProgress } = options;
+    const {
+      contentType = MEDIA_TYPES.arrow,
+      ttlMs,
+      pinned,
+      asWritten,
+      ifVersion,
+      signal,
+      onProgress,
+      onRead,
+    } = options;
     const query = queryText({ ttlMs, pinned, ...readingOf(options), asWritten });
     const headers = { 'content-type': contentType, ...expectation(ifVersion) };
     const isQuery = contentType === SQL_TYPE;
     const answerMs = isQuery ? QUERY_ANSWER_MS : 0;
-    const upload = new Upload(source, { path: `${pathOf(name)}${query}`, headers, signal, onProgress, answerMs });
+    const upload = new Upload(source, {
+      path: `${pathOf(name)}${query}`,
+      headers,
+      signal,
+      onProgress,
+      onRead,
+      answerMs,
+    });
     // If the process of a query ended, the same query would end the next one.
     const finals = isQuery ? (['QUERY_LOST', 'TIMED_OUT'] as const) : [];
     return sureOf(name, ['DATASET_CONFLICT'], (unsure) =>

@@ -36,6 +36,8 @@ export interface FormatOptions extends Reading {
   readonly expected?: JsonShapes | undefined;
   /** Gets the first cell of each CSV column whose spelling is lost, after the last row. */
   readonly onChanged?: (cells: readonly ChangedCell[]) => void;
+  /** Gets the size of each piece in a pass that takes no input and gives no rows, so that it does not look like a hang. */
+  readonly onWork?: (bytes: number) => void;
   /** Encoding of a text that the sender names; null for UTF-8 or what the file itself says. */
   readonly charset?: string | null;
   /** Path of a file that does not exist yet, for formats that must be spooled. */

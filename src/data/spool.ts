@@ -136,6 +136,14 @@ async function writePiece(file: FileHandle, piece: Uint8Array): Promise<void> {
   while (written < piece.byteLength) written += (await file.write(piece, written)).bytesWritten;
 }
 
+/** Yields the same pieces, and reports the size of each before it does. */
+export async function* reported(source: ByteSource, report?: (bytes: number) => void): ByteSource {
+  for await (const piece of source) {
+    report?.(piece.byteLength);
+    yield piece;
+  }
+}
+
 /** Reads ranges of an open file. */
 export function rangeReader(file: FileHandle): RangeRead {
   return async function* read(start, end) {

@@ -9,10 +9,10 @@ import { GIB } from '../base/units.ts';
 import type { BatchSource, ByteSource } from './arrow/sources.ts';
 import { decodeText } from './decode-text.ts';
 import type { Format, FormatOptions } from './formats.ts';
-import { CopiedSource } from './spool.ts';
+import { CopiedSource, reported } from './spool.ts';
 import { LateTypeError } from './text/late-type.ts';
 
-/** Larger tables need given types: a client waits at most five minutes for the answer after its last byte. */
+/** Larger tables need given types: the copy takes as much disk as the table, and is read twice. */
 export const REREAD_BYTES_MAX = 2 * GIB;
 
 /** @param store is called a second time, with all rows, after it was rejected because of the types. */
@@ -43,6 +43,6 @@ export async function storeTable<T>(
   }
   const again = await copy.again();
   if (again === null) throw late;
-  const read = await format.infer(again, options);
+  const read = await format.infer(reported(again, options.onWork), options);
   return await store(read(must(await copy.again(), 'the copy is complete')));
 }

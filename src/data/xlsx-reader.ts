@@ -11,7 +11,7 @@ import { PolarisError } from '../base/errors.ts';
 import { KIB } from '../base/units.ts';
 import { type BatchSource, ByteReader, type ByteSource } from './arrow/sources.ts';
 import { GUNZIP_RATIO_MAX, isWithinRatio } from './gunzip.ts';
-import { type Spool, spool } from './spool.ts';
+import { reported, type Spool, spool } from './spool.ts';
 import type { Reading } from './text/as-written.ts';
 import type { ChangedCell } from './text/changed-cells.ts';
 import { inferCsv, readCsv } from './text/csv-reader.ts';
@@ -27,6 +27,7 @@ import { scanXml } from './xlsx/xml.ts';
 export interface XlsxOptions extends Reading {
   readonly types?: GivenTypes;
   readonly onChanged?: (cells: readonly ChangedCell[]) => void;
+  readonly onWork?: (bytes: number) => void;
   /** Path of a file that does not exist yet, and the start of another. */
   readonly spoolPath: string;
   /** Of the file, of each part, and of the sheet as CSV. */
@@ -50,7 +51,7 @@ interface Opened {
 
 /** @throws PolarisError BAD_DATA, BAD_SCHEMA, BODY_TOO_LARGE */
 export async function* readXlsx(source: ByteSource, options: XlsxOptions): BatchSource {
-  const { spoolPath, spoolBytesMax, sheet: wanted } = options;
+  const { spoolPath, spoolBytesMax, sheet: wanted, onWork } = options;
   await using file = await spool(source, spoolPath, spoolBytesMax);
   const archive = await Archive.open(file.read, file.bytes, requireSize);
   const workbook = await readWorkbook(archive, spoolBytesMax);
@@ -58,7 +59,7 @@ export async function* readXlsx(source: ByteSource, options: XlsxOptions): Batch
   const candidates = wanted === undefined ? visible : [sheetNamed(workbook.sheets, wanted)];
   for (const [at, sheet] of candidates.slice(0, EMPTY_SHEETS_MAX + 1).entries()) {
     const scan = new SheetScan({ archive, workbook, bytes: file.bytes }, sheet, options);
-    await using rows = await spool(scan.groups(), `${spoolPath}.rows`, Number.POSITIVE_INFINITY);
+    await using rows = await spool(reported(scan.groups(), onWork), `${spoolPath}.rows`, Number.POSITIVE_INFINITY);
     const table = scan.table();
     if (table === null && scan.hasSkipped)
       throw nothingBelow(`row ${options.skipRows} of the sheet ${excerpt(sheet.name)}`);
@@ -66,7 +67,7 @@ export async function* readXlsx(source: ByteSource, options: XlsxOptions): Batch
     const others = candidates.slice(at + 1);
     const choice = `The sheet ${excerpt(sheet.name)} is read, and not ${namesOf(others)}; choose one with --sheet (sheet in HTTP and the SDK).`;
     const warnings = [...(others.length === 0 ? [] : [choice]), ...titleWarnings(table), ...scan.warnings];
-    return yield* readTable(() => csvOf(rows, table), table, warnings, options);
+    return yield* readTable(() => reported(csvOf(rows, table), onWork), table, warnings, options);
   }
   const empty = wanted === undefined ? 'No visible sheet has' : `The sheet ${excerpt(wanted)} has no`;
   throw new PolarisError('BAD_DATA', `${empty} values; the workbook has ${namesOf(workbook.sheets)}.`);

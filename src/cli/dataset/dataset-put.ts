@@ -70,6 +70,7 @@ export const datasetPut: CliCommand = {
       stored = await client.datasets.put(name, source, {
         ...options,
         onProgress: view.show,
+        onRead: view.showRead,
         pinned: args['pin'] === true,
         ...(ttlMs === null ? {} : { ttlMs }),
         ...(ifVersion === null ? {} : { ifVersion }),

@@ -129,7 +129,12 @@ export async function readInput(
   const put = async (client: Pick<CliClient, 'datasets'>): Promise<number> => {
     const view = createTransferView(io, label, bytes);
     const send = (reading: Content['options']) =>
-      client.datasets.put(name, verified, { ...reading, ttlMs: INPUT_TTL_MS, onProgress: view.show });
+      client.datasets.put(name, verified, {
+        ...reading,
+        ttlMs: INPUT_TTL_MS,
+        onProgress: view.show,
+        onRead: view.showRead,
+      });
     const { version, warnings = [] } = await send(exact)
       // A node without `asWritten` still reads all values of Parquet.
       .catch((thrown: unknown) =>
@@ -177,7 +182,7 @@ async function readHere<T>(
   use: (batches: BatchSource) => Promise<T>,
 ): Promise<T> {
   const [{ readBody }, { formatOf }, { parseTypes }, { ANY_TABLE }] = await Promise.all([
-    import('../../http/datasets/table-bytes.ts'),
+    import('../../data/conversion/read-body.ts'),
     import('../../data/formats.ts'),
     import('../../data/text/parse-types.ts'),
     import('../../data/table-limits.ts'),

@@ -3,6 +3,7 @@
  */
 import { createReadStream, statSync } from 'node:fs';
 import { errorText, PolarisError } from '../../base/errors.ts';
+import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
 import { STDOUT_FILE } from './command.ts';
 import type { CliIo } from './io.ts';
@@ -15,7 +16,7 @@ export function openSource(io: CliIo, file: string): { source: ByteSource | (() 
     if (stat.isDirectory()) throw new Error('it is a directory');
     // A pipe or device can be read once, and its size is unknown.
     if (!stat.isFile()) return { source: createReadStream(file), bytes: null };
-    return { source: () => createReadStream(file), bytes: stat.size };
+    return { source: () => createReadStream(file, { highWaterMark: BLOB_PIECE_BYTES }), bytes: stat.size };
   } catch (cause) {
     throw new PolarisError('FILE_FAILED', `${file} cannot be read: ${errorText(cause)}`, { cause });
   }

@@ -1,5 +1,6 @@
 /**
- * Transfer progress: the number of bytes on one line of a terminal. Writes nothing when stderr is not a terminal.
+ * Transfer progress: the number of bytes on one line of a terminal. Elsewhere, only a read that takes long gets a line
+ * now and then.
  */
 
 import { CLEAR_LINE } from './escape-codes.ts';
@@ -7,6 +8,9 @@ import type { CliIo } from './io.ts';
 
 /** Time between two redraws. */
 const TRANSFER_VIEW_MS = 100;
+
+/** Time before the first line in a log, and between two lines. */
+const LOG_LINE_MS = 5_000;
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
 
@@ -20,6 +24,8 @@ export function renderBytes(bytes: number): string {
 
 export interface TransferView {
   show(bytes: number): void;
+  /** Adds the number of rows that the node has read. */
+  showRead(rows: number): void;
   /** Replaces the line with the total; null removes it. */
   end(rows: number | null): void;
 }
@@ -28,19 +34,32 @@ export function createTransferView({ stderr, now }: CliIo, name: string, totalBy
   let sent = 0;
   let drawnAt: number | null = null;
   const total = totalBytes === null ? '' : ` of ${renderBytes(totalBytes)}`;
+  let read = '';
+  let loggedAt = now();
+  const line = (): string => `${name}  ${renderBytes(sent)}${total}${read}`;
+  const draw = (): void => {
+    const at = now();
+    if (drawnAt !== null && at - drawnAt < TRANSFER_VIEW_MS) return;
+    drawnAt = at;
+    stderr.write(`${CLEAR_LINE}${line()}`);
+  };
   return {
     show(bytes) {
       sent = bytes;
-      if (stderr.isTTY !== true) return;
-      const at = now();
-      if (drawnAt !== null && at - drawnAt < TRANSFER_VIEW_MS) return;
-      drawnAt = at;
-      stderr.write(`${CLEAR_LINE}${name}  ${renderBytes(bytes)}${total}`);
+      if (stderr.isTTY === true) draw();
+    },
+    showRead(rows) {
+      read = `  ${rows.toLocaleString('en-US')} rows read`;
+      if (stderr.isTTY === true) draw();
+      else if (now() - loggedAt >= LOG_LINE_MS) {
+        loggedAt = now();
+        stderr.write(`${line()}\n`);
+      }
     },
     end(rows) {
       if (stderr.isTTY !== true) return;
-      const line = rows === null ? '' : `${name}  ${renderBytes(sent)}  ${rows} ${rows === 1 ? 'row' : 'rows'}\n`;
-      if (drawnAt !== null || line !== '') stderr.write(`${CLEAR_LINE}${line}`);
+      const last = rows === null ? '' : `${name}  ${renderBytes(sent)}  ${rows} ${rows === 1 ? 'row' : 'rows'}\n`;
+      if (drawnAt !== null || last !== '') stderr.write(`${CLEAR_LINE}${last}`);
     },
   };
 }

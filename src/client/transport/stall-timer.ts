@@ -9,6 +9,7 @@ export class StallTimer {
   readonly signal: AbortSignal;
   readonly #controller = new AbortController();
   #timer: Countdown | undefined;
+  #awaitAgain: (() => void) | undefined;
 
   constructor(caller?: AbortSignal) {
     const { signal } = this.#controller;
@@ -33,6 +34,12 @@ export class StallTimer {
       else this.#controller.abort();
     });
     this.#timer = timer;
+    this.#awaitAgain = () => this.await(timeoutMs, isWorking);
+  }
+
+  /** The other side has made progress, so a wait for it starts again. */
+  restart(): void {
+    if (this.#timer !== undefined) this.#awaitAgain?.();
   }
 
   /** Stops waiting: this side is busy. */

@@ -1,6 +1,6 @@
 /**
  * Uploads a body, again for each retry if its source allows it. A chunk is read from the source only when the socket can
- * take it, so at most one is in memory.
+ * take it, so at most one is in memory. The wait for the node starts again whenever it reports progress.
  */
 import type { RequestOptions } from 'node:http';
 import { Readable } from 'node:stream';
@@ -9,14 +9,13 @@ import { pipeline } from 'node:stream/promises';
 import { PolarisError } from '../../base/errors.ts';
 import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
 import { whenConnected } from '../../base/tls/connected.ts';
-import { KIB, MIB } from '../../base/units.ts';
+import { KIB } from '../../base/units.ts';
+import { COPY_BYTES_PER_MS, PROGRESS_OPTION, READ_ROWS_HEADER } from '../../protocol/api/upload-progress.ts';
 import { type AnswerHead, noAnswer, parseAnswer, problemError, type Tried } from './answers.ts';
 import type { Endpoint } from './endpoint.ts';
 import { ask, openRequest } from './exchange.ts';
 import { StallTimer } from './stall-timer.ts';
 
-/** 8 MiB/s: the slowest rate at which a node may copy the data to others before it responds. */
-const CLIENT_COPY_BYTES_PER_MS = (8 * MIB) / 1_000;
 /** 128 KiB/s: a node that still answers other requests is waited for at this rate, below which it gives up on a bucket itself. */
 const CLIENT_STORE_BYTES_PER_MS = (128 * KIB) / 1_000;
 const KEEP_ALIVE_MS = 10_000;
@@ -34,6 +33,8 @@ export interface UploadOptions {
   readonly answerMs?: number;
   /** Called with the number of bytes that this attempt has sent. */
   readonly onProgress?: ((bytes: number) => void) | undefined;
+  /** Called with the number of rows that the node has read, if that takes long. */
+  readonly onRead?: ((rows: number) => void) | undefined;
 }
 
 /** An error of the source is rethrown unchanged. */
@@ -54,13 +55,20 @@ export class Upload {
   /** Sends the whole body to one node. @throws any error of the source */
   async send<T>(node: Endpoint, tryMs: number): Promise<Tried<T>> {
     const { url } = node;
-    const { method = 'PUT', path, headers, signal } = this.#options;
+    const { method = 'PUT', path, headers, signal, onRead } = this.#options;
     const stall = new StallTimer(signal);
     const failed: { failure: Failure | null } = { failure: null };
     try {
       stall.await(tryMs);
-      const options = { method, headers, signal: stall.signal };
-      const { text, ...head } = await request(node, path, options, this.#chunks(node, stall, tryMs, failed));
+      const options = {
+        method,
+        headers: { ...headers, connection: `keep-alive, ${PROGRESS_OPTION}` },
+        signal: stall.signal,
+      };
+      const { text, ...head } = await request(node, path, options, this.#chunks(node, stall, tryMs, failed), (rows) => {
+        stall.restart();
+        onRead?.(rows);
+      });
       if (head.status < 300) return { ok: true, value: parseAnswer(text, url) as T };
       return this.#failed(problemError(text, head, url));
     } catch (thrown) {
@@ -122,7 +130,7 @@ export class Upload {
 
 /** How long the node may be silent: after the last chunk it syncs and copies all data before it responds. */
 export function silenceMs(tryMs: number, answerMs: number, bytes: number): number {
-  return tryMs + answerMs + bytes / CLIENT_COPY_BYTES_PER_MS;
+  return tryMs + answerMs + bytes / COPY_BYTES_PER_MS;
 }
 
 /** A node is as silent while it stores an upload in a slow bucket as when it is paused. Only the former answers a second request. */
@@ -141,6 +149,7 @@ function request(
   path: string,
   options: RequestOptions,
   body: AsyncIterable<Uint8Array>,
+  onProgress: (rows: number) => void,
 ): Promise<AnswerHead & { readonly text: string }> {
   return new Promise((resolve, reject) => {
     const outgoing = openRequest(node, path, options);
@@ -151,6 +160,9 @@ function request(
       if (!isAnswered) reject(thrown);
     };
     outgoing.on('error', fail);
+    outgoing.on('information', ({ statusCode, headers }) => {
+      if (statusCode === 102) onProgress(Number(headers[READ_ROWS_HEADER] ?? 0));
+    });
     outgoing.once('response', (response) => {
       isAnswered = true;
       const { statusCode: status = 500, headers } = response;

@@ -10,6 +10,7 @@
 import { type RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { COLUMNS_MAX } from '../../base/limits.ts';
+import { orNull } from '../../base/or-null.ts';
 import { batchOf, dataOf, emptyBatch } from '../arrow/column-builder.ts';
 import type { Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
@@ -28,6 +29,7 @@ import {
   propertyOf,
 } from './json-parser.ts';
 import { columnCount, jsonText, mergeShapes, ShapeError, shapeOf, shapeType, toValue, UNKNOWN } from './json-shapes.ts';
+import { decodedLength, LONG_STRING_BYTES, type LongStrings, splitLongStrings } from './json-strings.ts';
 import { GROWING_KEYS, KeyGrowth } from './key-growth.ts';
 import { LateTypeError } from './late-type.ts';
 import { readLines, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
@@ -59,11 +61,19 @@ import {
 /** Cells of a batch: more than its text can have, so this cuts only batches of which most cells are missing. */
 const BATCH_CELLS_MAX = 2 ** 20;
 
+/** After a long row without a long string, only one in so many is searched, since rows of numbers would be read twice. */
+const SEARCH_EVERY = 8;
+
 interface JsonRow extends Row<JsonObject> {
   readonly text: string;
   /** Set if values are kept as written. */
   readonly spellings?: Spellings;
+  /** These values stand as empty strings in `row` and `text`. */
+  readonly strings?: LongStrings;
 }
+
+/** Whether a column takes any string as it is, so that a long one need not be parsed with its row. */
+type TakesText = (name: string) => boolean;
 
 /** What the values of each column are. */
 export type JsonShapes = ReadonlyMap<string, ColumnShape>;
@@ -78,7 +88,8 @@ export async function* readJsonLines(
   const { asWritten = false } = reading;
   let columns: Columns | null = null;
   const changed = new Map<string, ChangedCell>();
-  for await (const chunk of chunksOf(readRows(source, asWritten))) {
+  const takesText: TakesText = (name) => columns?.texts.has(name) === true;
+  for await (const chunk of chunksOf(readRows(source, asWritten, takesText))) {
     columns ??= columnsOf(types, inferred ?? new Inference(types).add(chunk).shapes, asWritten);
     if (asWritten) noteBlurred(changed, columns.shapes, chunk);
     const rowsMax = Math.floor(BATCH_CELLS_MAX / Math.max(1, columns.count));
@@ -105,7 +116,7 @@ export async function inferJson(
   { asWritten = false }: Reading = {},
 ): Promise<JsonShapes> {
   const inference = new Inference(types);
-  for await (const rows of readRows(source, asWritten)) inference.add(rows);
+  for await (const rows of readRows(source, asWritten, () => false)) inference.add(rows);
   return inference.shapes;
 }
 
@@ -113,7 +124,7 @@ export async function inferJson(
 export async function missingKeys(source: ByteSource): Promise<Map<string, boolean>> {
   const [counts, withNull] = [new Map<string, number>(), new Set<string>()];
   let total = 0;
-  for await (const rows of readObjects(source)) {
+  for await (const rows of readObjects(source, () => true)) {
     total += rows.length;
     for (const { row } of rows) {
       for (const [name, json] of entriesOf(row)) {
@@ -127,8 +138,8 @@ export async function missingKeys(source: ByteSource): Promise<Map<string, boole
   return new Map([...counts].filter(([, count]) => count < total).map(([name]) => [name, withNull.has(name)]));
 }
 
-async function* readRows(source: ByteSource, asWritten: boolean): AsyncGenerator<JsonRow[]> {
-  for await (const rows of readObjects(source)) {
+async function* readRows(source: ByteSource, asWritten: boolean, takesText: TakesText): AsyncGenerator<JsonRow[]> {
+  for await (const rows of readObjects(source, takesText)) {
     yield asWritten ? rows.map(withSpellings) : rows;
   }
 }
@@ -142,16 +153,24 @@ function withSpellings(read: JsonRow): JsonRow {
   }
 }
 
-async function* readObjects(source: ByteSource): AsyncGenerator<JsonRow[]> {
+async function* readObjects(source: ByteSource, takesText: TakesText): AsyncGenerator<JsonRow[]> {
   const { hasObjectPerLine, source: all } = await peekLines(requireUtf8(withoutByteOrderMark(source)));
+  let hasLongStrings = true;
+  let rowCount = 0;
+  const rowOf = (bytes: Uint8Array, line: number): JsonRow => {
+    const isSearched = bytes.length > LONG_STRING_BYTES && (hasLongStrings || rowCount++ % SEARCH_EVERY === 0);
+    const split = isSearched ? splitObjectOf(bytes, line, takesText) : null;
+    if (isSearched) hasLongStrings = split !== null;
+    return split ?? objectOf(bytes, line);
+  };
   if (!hasObjectPerLine) {
-    for await (const elements of readElements(all)) yield elements.map(({ bytes, line }) => objectOf(bytes, line));
+    for await (const elements of readElements(all)) yield elements.map(({ bytes, line }) => rowOf(bytes, line));
     return;
   }
   for await (const { first, lines } of readLines(all)) {
     const rows: JsonRow[] = [];
     lines.forEach((bytes, at) => {
-      if (!isBlank(bytes)) rows.push(objectOf(bytes, first + at));
+      if (!isBlank(bytes)) rows.push(rowOf(bytes, first + at));
     });
     if (rows.length > 0) yield rows;
   }
@@ -159,6 +178,17 @@ async function* readObjects(source: ByteSource): AsyncGenerator<JsonRow[]> {
 
 function isBlank(bytes: Uint8Array): boolean {
   return bytes.every((byte) => byte <= 0x20);
+}
+
+/** Null for a row without long strings, with a repeated key, or with an error, which `objectOf` then names. */
+function splitObjectOf(bytes: Uint8Array, line: number, takesText: TakesText): JsonRow | null {
+  return orNull(() => {
+    const split = splitLongStrings(bytes, takesText);
+    if (split === null) return null;
+    const row = parseJson(split.rest);
+    if (!isObject(row) || [...keysOf(row)].length !== split.keyCount) return null;
+    return { row, line, text: split.rest, bytes: decodedLength(bytes), strings: split.strings };
+  });
 }
 
 function objectOf(bytes: Uint8Array, line: number): JsonRow {
@@ -181,6 +211,8 @@ interface Columns {
   /** For each column the type given by the user, or undefined if it is inferred. */
   readonly given: readonly (CellType | undefined)[];
   readonly names: ReadonlySet<string>;
+  /** The columns that take any string as it is. */
+  readonly texts: ReadonlySet<string>;
   readonly shapes: JsonShapes;
   /** Nested ones included. */
   readonly count: number;
@@ -253,7 +285,9 @@ function columnsOf(types: GivenTypes, shapes: JsonShapes, asWritten: boolean): C
   const schema = new Schema(fields);
   checkSchema(schema);
   const count = [...names].reduce((sum, name) => sum + countOf(shapes.get(name) ?? UNKNOWN), 0);
-  return { schema, given, names, shapes, count };
+  const isText = (name: string, at: number): boolean =>
+    given[at] === undefined ? shapes.get(name)?.kind === 'text' : given[at] === 'utf8';
+  return { schema, given, names, texts: new Set([...names].filter(isText)), shapes, count };
 }
 
 /** Adds line, column and a solution to errors about a value. */
@@ -289,7 +323,9 @@ function batch({ schema, given, names, shapes }: Columns, rows: readonly JsonRow
       if (shape.kind === 'json') return json === null ? null : (spelling ?? writtenText(json));
       return isShape(shape) ? toValue(json, field.type) : toGivenType(spelling ?? json, 'utf8', reading);
     };
-    const values = rows.map(({ row, line, text, spellings }) => {
+    const values = rows.map(({ row, line, text, spellings, strings }) => {
+      const long = strings?.get(field.name);
+      if (long !== undefined) return long;
       const json = propertyOf(row, field.name) ?? null;
       // A float may not have all digits of a decimal.
       const digits =

@@ -5,32 +5,61 @@
  * readers would lose digits or fail; `json-reader.ts` converts them back. `value-text.ts` defines the text of decimals,
  * dates, times and bytes. A map is a list of objects with `key` and `value`.
  */
-import type { DataType, Field } from 'apache-arrow';
+import { isUtf8 } from 'node:buffer';
+import type { Data, DataType, Field } from 'apache-arrow';
 import { elementOf, kindOf } from '../arrow/column-type.ts';
 import { type StructValue, transientReader, type Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { hasWrittenFloats, hasWrittenJson, hasWrittenNumbers } from './as-written.ts';
+import { escaped, LONG_STRING_BYTES } from './json-strings.ts';
 import { textSource } from './text-writer.ts';
 import { shortestOf, textOf } from './value-text.ts';
 
 /** @param optionalKeys the columns that a row leaves out where they are null */
 export function writeJsonLines(batches: BatchSource, optionalKeys: readonly string[] = []): ByteSource {
   return textSource(batches, (batch) => {
-    const columns = batch.schema.fields.map((field, at) => ({
-      key: `${JSON.stringify(field.name)}:`,
-      read: transientReader(batch.data.children[at]!),
-      write: fieldWriter(field),
-      isOptional: optionalKeys.includes(field.name),
-    }));
+    const columns = batch.schema.fields.map((field, at) => {
+      const data = batch.data.children[at]!;
+      const readBytes = longTextReader(field, data);
+      return {
+        key: `${JSON.stringify(field.name)}:`,
+        read: readBytes ?? transientReader(data),
+        write: fieldWriter(field),
+        isCopied: readBytes !== null,
+        isOptional: optionalKeys.includes(field.name),
+      };
+    });
     return (row) => {
-      const members: string[] = [];
-      for (const { key, read, write, isOptional } of columns) {
+      let parts: (string | Uint8Array)[] | null = null;
+      let text = '{';
+      let comma = '';
+      for (const { key, read, write, isCopied, isOptional } of columns) {
         const value = read(row);
-        if (value !== null || !isOptional) members.push(key + write(value));
+        if (value === null && isOptional) continue;
+        if (isCopied && value !== null) {
+          parts ??= [];
+          parts.push(`${text}${comma}${key}"`, escaped(value as Uint8Array));
+          text = '"';
+        } else text += comma + key + write(value);
+        comma = ',';
       }
-      return `{${members.join(',')}}\n`;
+      return parts === null ? `${text}}\n` : [...parts, `${text}}\n`];
     };
   });
+}
+
+/** Reads the values of a column of long texts as bytes. Null for any other column. */
+function longTextReader(field: Field, data: Data): ((row: number) => Uint8Array | null) | null {
+  const isMarked = hasWrittenJson(field) || hasWrittenFloats(field) || hasWrittenNumbers(field);
+  if (kindOf(field.type) !== 'utf8' || isMarked || data.length === 0) return null;
+  const range = (from: number, to: number): Uint8Array =>
+    data.values.subarray(Number(data.valueOffsets[from]), Number(data.valueOffsets[to]));
+  if (range(0, data.length).length <= data.length * LONG_STRING_BYTES) return null;
+  return (row) => {
+    if (!data.getValid(row)) return null;
+    const text = range(row, row + 1);
+    return isUtf8(text) ? text : Buffer.from(Buffer.from(text).toString());
+  };
 }
 
 const JSON_NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/;

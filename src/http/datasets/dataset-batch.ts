@@ -19,6 +19,7 @@ import type { DatasetContext } from './dataset-context.ts';
 import { parseTableHead } from './dataset-schema.ts';
 import { commitDataset, mediaType } from './datasets.ts';
 import { TableFrames, type TableHead } from './table-frames.ts';
+import { UploadProgress } from './upload-progress.ts';
 
 export const DATASET_BATCH_ROUTES: readonly Route<DatasetContext>[] = [
   rawRoute('POST /v1/datasets', {
@@ -40,9 +41,10 @@ export const DATASET_BATCH_ROUTES: readonly Route<DatasetContext>[] = [
       }
       const frames = new TableFrames(request.body as ByteSource);
       const results: TableResult[] = [];
+      using watch = new UploadProgress(request, reply);
       try {
         for (let head = await frames.next(); head !== null; head = await frames.next()) {
-          results.push(await takeTable(context, request, head, frames.table()));
+          results.push(await takeTable(context, request, head, frames.table(), watch));
         }
       } catch (thrown) {
         throw new PartialFailure(toPolarisError(thrown, context.log), results);
@@ -58,6 +60,7 @@ async function takeTable(
   request: FastifyRequest,
   head: TableHead,
   source: ByteSource,
+  watch: UploadProgress,
 ): Promise<TableResult> {
   try {
     const { name, contentType, reading, ...retention } = parseTableHead(head);
@@ -69,6 +72,7 @@ async function takeTable(
     } = await takeIn(context.data, { 'content-type': contentType }, source, {
       ...reading,
       suggestsDetect: true,
+      watch,
       limits: context.data.tableLimits,
     });
     const dataset = await commitDataset(context, request, name, { ...taken, ...retention });

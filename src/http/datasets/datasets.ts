@@ -49,6 +49,7 @@ import {
 import { runQuery } from './query.ts';
 import { sendLent } from './send-lent.ts';
 import type { TakenIn } from './table-bytes.ts';
+import { UploadProgress } from './upload-progress.ts';
 
 const LIST = '/v1/datasets';
 const JSON_TYPE = 'application/json';
@@ -122,10 +123,12 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
         return sendPut(reply, await commitDataset(context, request, name, { ...answer, expected, ttlMs, pinned }));
       }
       context.streams.enter(context, reply);
+      using watch = new UploadProgress(request, reply);
       const { takeIn } = await import('./table-bytes.ts');
       const { warnings, columns, ...taken } = await takeIn(context.data, request.headers, body, {
         ...reading,
         suggestsDetect: true,
+        watch,
         limits: context.data.tableLimits,
       });
       const dataset = await commitDataset(context, request, name, { ...taken, expected, ttlMs, pinned });

@@ -5,37 +5,35 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
-import { join } from 'node:path';
 import type { Schema } from 'apache-arrow';
+import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { BlobHash, Handle } from '../../base/handle.ts';
 import type { LogIndex } from '../../base/types.ts';
 import { type ArrowFile, readArrowFile, writeArrowFile } from '../../data/arrow/arrow-file.ts';
 import { writeArrowStream } from '../../data/arrow/arrow-stream.ts';
 import { emptyBatch } from '../../data/arrow/column-builder.ts';
-import { typeText } from '../../data/arrow/column-type.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import { schemaHash } from '../../data/arrow/table-schema.ts';
 import { AdjacentReads } from '../../data/blobs/adjacent-reads.ts';
+import type { StoredBlob } from '../../data/blobs/blob-peers.ts';
 import { commonColumns } from '../../data/blobs/common-columns.ts';
 import { schemaWithRules, withColumnRules } from '../../data/changed-columns.ts';
-import { charsetOf, type Format, formatFor, formatNamed, formatOf, requireSheets } from '../../data/formats.ts';
-import { decodeBody } from '../../data/gunzip.ts';
-import { readWarnings } from '../../data/read-warnings.ts';
+import { readUpload, writeTable } from '../../data/conversion/large-tables.ts';
+import type { Warned } from '../../data/conversion/read-body.ts';
+import { type Format, formatFor, formatNamed, formatOf } from '../../data/formats.ts';
 import { asOrdinary, fitted, isInferred, widenedFor } from '../../data/rows/row-batches.ts';
 import { shownAs } from '../../data/rows/shown-columns.ts';
-import { storeTable } from '../../data/store-table.ts';
+import { reported } from '../../data/spool.ts';
 import { ANY_TABLE, type TableLimits, withinLimits } from '../../data/table-limits.ts';
 import type { Reading } from '../../data/text/as-written.ts';
-import type { JsonShapes } from '../../data/text/json-reader.ts';
 import { shapesOfFields } from '../../data/text/json-shapes.ts';
-import { parseTypes } from '../../data/text/parse-types.ts';
-import type { GivenTypes } from '../../data/text/text-cells.ts';
 import type { ColumnJson } from '../../protocol/api/datasets.ts';
 import type { TableReading } from '../../protocol/api/table-reading.ts';
 import type { ColumnRule } from '../../state/model/stream-types.ts';
 import type { DataPlane } from '../request/context.ts';
 import { type OpenTable, storedStream } from './stored-stream.ts';
+import type { UploadProgress } from './upload-progress.ts';
 
 /** Data that is on enough disks to be committed. */
 export interface TakenIn {
@@ -50,6 +48,7 @@ export interface Part {
   readonly hash: BlobHash;
   /** Of the blob, where its handle is at hand. */
   readonly bytes?: number;
+  readonly rows?: number;
   readonly from?: number;
   readonly to?: number;
   /** For rows of a stream whose columns have changed. */
@@ -80,6 +79,7 @@ interface TakeOptions extends TableReading, Pick<Reading, 'asWritten' | 'suggest
   readonly continues?: Part | undefined;
   /** Of an output. */
   readonly origins?: string | undefined;
+  readonly watch?: Pick<UploadProgress, 'signal' | 'onProgress' | 'onConverted'>;
 }
 
 /** Converts and stores a table. @throws PolarisError UNSUPPORTED_MEDIA_TYPE, BAD_ARROW, BAD_DATA, BAD_SCHEMA, TOO_FEW_COPIES */
@@ -87,45 +87,29 @@ export async function takeIn(
   { blobStore, spoolDir }: Pick<DataPlane, 'blobStore' | 'spoolDir'>,
   headers: IncomingHttpHeaders,
   body: ByteSource,
-  { types, limits = ANY_TABLE, continues, origins, ...reading }: TakeOptions,
+  { types, limits = ANY_TABLE, continues, origins, watch, ...reading }: TakeOptions,
 ): Promise<Warned<TakenIn & { readonly columns: readonly ColumnJson[] }>> {
   const format = formatOf(headers['content-type']);
   const earlier = format.name === 'jsonl' && continues !== undefined ? await openFile(blobStore, continues) : null;
-  const expected = earlier === null ? undefined : shapesOfFields(earlier.schema.fields);
-  const options = { ...reading, format, types: parseTypes(types ?? null), expected, spoolDir, limits };
-  return readBody(headers, body, options, async (batches) => {
-    const { schema, ...taken } = await storeFile(blobStore, batches, limits, origins ?? null);
-    return { ...taken, columns: schema.fields.map(({ name, type }) => ({ name, type: typeText(type) })) };
-  });
-}
-
-interface BodyOptions extends Pick<DataPlane, 'spoolDir'>, Reading {
-  readonly format: Format;
-  readonly types: GivenTypes;
-  readonly limits: TableLimits;
-  /** The types in the request, where `types` are those of a stream. */
-  readonly asked?: GivenTypes;
-  readonly expected?: JsonShapes | undefined;
-}
-
-type Warned<T> = T & { readonly warnings?: readonly string[] };
-
-/** Converts the body of a request. `store` may be called a second time, as by `storeTable`. */
-export async function readBody<T extends object>(
-  headers: IncomingHttpHeaders,
-  body: ByteSource,
-  { format, types, asked = types, spoolDir, limits: { bytes: bytesMax }, ...reading }: BodyOptions,
-  store: (batches: BatchSource) => Promise<T>,
-): Promise<Warned<T>> {
-  requireSheets(format, reading);
-  const source = decodeBody(body, headers['content-encoding'], bytesMax);
-  const spoolPath = join(spoolDir, randomUUID());
-  const charset = charsetOf(headers['content-type']);
-  const { listeners, all } = readWarnings(asked, asked !== types);
-  const options = { ...reading, ...listeners, types, asked, charset, spoolPath, spoolBytesMax: bytesMax };
-  const stored = await storeTable(format, source, options, store);
-  const warnings = all();
-  return warnings.length === 0 ? stored : { ...stored, warnings };
+  const upload = {
+    ...{ reading, limits, spoolDir, spoolName: randomUUID(), types: types ?? null, origins: origins ?? null },
+    headers: { 'content-type': headers['content-type'], 'content-encoding': headers['content-encoding'] },
+    expected: earlier === null ? undefined : shapesOfFields(earlier.schema.fields),
+  };
+  let stored = null as StoredBlob | null;
+  async function* watched(file: ByteSource): ByteSource {
+    let bytes = 0;
+    yield* reported(file, (more) => {
+      bytes += more;
+    });
+    watch?.onConverted(bytes);
+  }
+  const store = async (file: ByteSource): Promise<void> => {
+    stored = await blobStore.store(watched(file), limits.bytes);
+  };
+  const { rows, bytes, schema, ...described } = await readUpload(upload, body, store, watch);
+  const { hash, stamp } = must(stored, 'a table that was read is stored');
+  return { handle: { hash, bytes, rows, schema }, stamp, ...described };
 }
 
 /** Stores a table. @throws PolarisError BAD_SCHEMA, BLOB_TOO_LARGE, TOO_FEW_COPIES */
@@ -134,20 +118,10 @@ export async function storeBatches(
   batches: BatchSource,
   origins: string | null = null,
 ): Promise<TakenIn> {
-  const { handle, stamp } = await storeFile(blobStore, batches, limits, origins);
-  return { handle, stamp };
-}
-
-async function storeFile(
-  blobStore: DataPlane['blobStore'],
-  batches: BatchSource,
-  limits: TableLimits,
-  origins: string | null,
-): Promise<TakenIn & { readonly schema: Schema }> {
   const file = writeArrowFile(withinLimits(batches, limits), () => origins);
   const { hash, stamp } = await blobStore.store(file, limits.bytes);
   const { schema, rows, bytes } = file.result();
-  return { handle: { hash, bytes, rows, schema: schemaHash(schema) }, stamp, schema };
+  return { handle: { hash, bytes, rows, schema: schemaHash(schema) }, stamp };
 }
 
 /** @throws PolarisError NOT_ACCEPTABLE */
@@ -157,7 +131,7 @@ export function giveOut(
   accept: string | undefined,
 ): GivenOut {
   const { first, rest = [], beats = false } = wanted;
-  const { name, contentType, write } = writerFor(accept, beats);
+  const { name, contentType, write } = writerFor(accept, beats, wanted);
   return {
     contentType,
     async open(lends = false) {
@@ -185,15 +159,22 @@ interface TableWriter extends Pick<Format, 'name'> {
   readonly write: (batches: BatchSource) => ByteSource;
 }
 
-/** With `beats`, empty batches are heartbeats, if the format has them. @throws PolarisError NOT_ACCEPTABLE */
-export function writerFor(accept: string | undefined, beats = false): TableWriter {
+/**
+ * @param beats whether empty batches are heartbeats, if the format has them
+ * @param parts what will be written. If that is large, a thread converts it.
+ * @throws PolarisError NOT_ACCEPTABLE
+ */
+export function writerFor(accept: string | undefined, beats = false, parts?: TableParts): TableWriter {
   const format = formatFor(accept);
   const { name, write, mediaTypes } = format;
   const [contentType] = mediaTypes;
   if (write === null || contentType === undefined) {
     throw new PolarisError('NOT_ACCEPTABLE', `${name} can be read but not written`);
   }
-  if (name !== 'arrow') return { name, contentType, write: (batches) => write(shownAs(format, batches)) };
+  if (name !== 'arrow') {
+    const storedBytes = parts === undefined ? 0 : storedBytesOf(parts);
+    return { name, contentType, write: (batches) => writeTable(format, shownAs(format, batches), storedBytes) };
+  }
   // A client that follows a result gets Arrow, and names the format that it writes.
   const final = formatNamed(/;\s*shown-as=([\w-]+)/.exec(accept ?? '')?.[1] ?? name) ?? format;
   return {
@@ -201,6 +182,14 @@ export function writerFor(accept: string | undefined, beats = false): TableWrite
     contentType,
     write: (batches) => writeArrowStream(shownAs(final, batches), undefined, { keepsEmpty: beats }),
   };
+}
+
+/** An estimate by the handles. A table that is followed counts as empty, since it would hold a thread while it waits for rows. */
+function storedBytesOf({ first, rest = [] }: TableParts): number {
+  if (!Array.isArray(rest)) return 0;
+  const bytesOf = ({ bytes = 0, rows = 0, from = 0, to = rows }: Part) =>
+    rows === 0 ? 0 : (bytes * (to - from)) / rows;
+  return [first, ...rest].reduce((sum, part) => sum + bytesOf(part), 0);
 }
 
 /** Whether a response is one complete blob, which need not be decoded. */

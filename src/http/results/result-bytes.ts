@@ -48,7 +48,7 @@ export function giveResult(
     return { contentType: RAW_TYPE, open: async () => stdoutBytes(await begun(batches())) };
   }
   if (pairing === null) return giveOut(context.data, { first, rest, known, beats }, accept);
-  const { name, contentType, write } = writerFor(accept, beats);
+  const { name, contentType, write } = writerFor(accept, beats, parts);
   const open = async (): Promise<ByteSource> => {
     const blobStore = openingOnce(context.data.blobStore);
     await checkPoints(blobStore, beats ? [first] : firstParts([first, ...rest]), pairing);

@@ -71,7 +71,7 @@ async function append(context: DatasetContext, request: FastifyRequest, reply: F
   if (!isSmall) context.streams.enter(context, reply);
   const [{ parseTypes }, { readBody }, { ANY_TABLE, withinLimits }, { cellTypesOf, explained }] = await Promise.all([
     import('../../data/text/parse-types.ts'),
-    import('../datasets/table-bytes.ts'),
+    import('../../data/conversion/read-body.ts'),
     import('../../data/table-limits.ts'),
     import('./stream-columns.ts'),
   ]);

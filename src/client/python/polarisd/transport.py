@@ -62,6 +62,17 @@ class Answer:
             raise PolarisError("INTERNAL", "the answer is not JSON; is this a Polaris node?") from error
 
 
+class _FinalResponse(http.client.HTTPResponse):
+    """Skips the responses `102 Processing` of a node that reads an upload. Each of them starts the timeout of the socket again."""
+
+    def begin(self) -> None:
+        super().begin()
+        while self.status == http.client.PROCESSING:
+            # `begin` reads a head only while there is none.
+            setattr(self, "headers", None)
+            super().begin()
+
+
 class Nodes:
     """The nodes of a cluster. Threads, forked children and copies each have their own connections."""
 
@@ -191,6 +202,8 @@ class Nodes:
         if body is not None and not isinstance(body, bytes) and not hasattr(body, "read"):
             data = json.dumps(body, allow_nan=False).encode()
             sent["Content-Type"] = "application/json"
+        if data is body and body is not None:
+            sent["Connection"] = "keep-alive, polaris-progress"
         sent.update(headers or {})
         text = urllib.parse.urlencode([(name, _text(value)) for name, value in fields], doseq=True)
         separator = "&" if "?" in path else "?"
@@ -213,6 +226,7 @@ class Nodes:
         kept = connections.pop(node, None) if stream is None else None
         connection = kept or self._connect(node, timeout)
         try:
+            connection.response_class = _FinalResponse
             connection.timeout = timeout
             if connection.sock is not None:
                 connection.sock.settimeout(timeout)

@@ -1,0 +1,75 @@
+/**
+ * The main of a conversion thread. It works one task at a time.
+ *
+ * Only errors of the error table are reported. Any other one ends the thread, which fails that one request.
+ */
+import { parentPort } from 'node:worker_threads';
+import { must } from '../../base/assert.ts';
+import { saveCodeCache } from '../../base/compiled-code.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { readArrowStream } from '../arrow/arrow-stream.ts';
+import { type BatchSource, type ByteSource, sourceOf } from '../arrow/sources.ts';
+import { type FormatName, formatNamed } from '../formats.ts';
+import { Link } from './link.ts';
+import type { FromThread, Order, ToThread } from './messages.ts';
+import { convertUpload, type Upload } from './read-body.ts';
+
+/** The time between two reports of progress. A client hears of it less often. */
+const PROGRESS_MS = 100;
+
+type NodeLink = Link<FromThread, ToThread>;
+
+async function work({ task, port }: Order): Promise<void> {
+  const link: NodeLink = new Link(port);
+  try {
+    link.post(await (task.kind === 'read' ? read(link, task.upload) : write(link, task.format)));
+  } catch (thrown) {
+    if (!(thrown instanceof PolarisError)) throw thrown;
+    link.post({ kind: 'refused', code: thrown.code, detail: thrown.detail });
+  }
+  saveCodeCache();
+}
+
+async function read(link: NodeLink, upload: Upload): Promise<FromThread> {
+  const store = async (file: ByteSource): Promise<void> => {
+    link.post({ kind: 'file-begun' });
+    try {
+      for await (const piece of file) await link.send({ kind: 'piece', piece });
+    } catch (thrown) {
+      link.post({ kind: 'file-dropped' });
+      throw thrown;
+    }
+    link.post({ kind: 'file-ended' });
+  };
+  let reportedAt = Number.NEGATIVE_INFINITY;
+  const table = await convertUpload(upload, piecesOf(link), store, (_, rows) => {
+    if (performance.now() - reportedAt < PROGRESS_MS) return;
+    reportedAt = performance.now();
+    link.post({ kind: 'progress', rows });
+  });
+  return { kind: 'read', table };
+}
+
+async function write(link: NodeLink, format: FormatName): Promise<FromThread> {
+  async function* batches(): BatchSource {
+    for await (const stream of piecesOf(link)) yield* readArrowStream(sourceOf(stream));
+  }
+  const writeAll = must(formatNamed(format)?.write, 'the format can be written');
+  for await (const piece of writeAll(batches())) await link.send({ kind: 'piece', piece });
+  return { kind: 'written' };
+}
+
+/** The pieces are Buffers, which are searched faster than the plain arrays that arrive. */
+async function* piecesOf(link: NodeLink): ByteSource {
+  for (let message = await link.receive(); message.kind === 'piece'; message = await link.receive())
+    yield Buffer.from(message.piece.buffer);
+}
+
+// The error is thrown outside the promise, since a flag of Node.js may turn unhandled rejections into warnings.
+must(parentPort, 'this is a thread').on('message', (order: Order) =>
+  work(order).catch((thrown: unknown) =>
+    setImmediate(() => {
+      throw thrown;
+    }),
+  ),
+);

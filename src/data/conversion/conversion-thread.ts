@@ -1,0 +1,114 @@
+/**
+ * ConversionThread: one task in a worker thread, so that the conversion of a large table does not delay Raft.
+ *
+ * A slow client holds its thread for as long as it sends or reads. So nobody waits for a thread: without a free one, the caller
+ * converts the table itself.
+ *
+ * Invariants: there are at most CONVERSION_THREADS_MAX threads · only a thread that has finished its task gets another one · an idle
+ * thread does not keep the process alive.
+ */
+import { MessageChannel, Worker } from 'node:worker_threads';
+import { errorCodeOf, errorText, PolarisError } from '../../base/errors.ts';
+import { builtPath } from '../../base/package.ts';
+import type { ByteSource } from '../arrow/sources.ts';
+import { Link } from './link.ts';
+import type { FromThread, Order, Task, ToThread } from './messages.ts';
+
+/** Each thread takes about 100 MB while it works. */
+export const CONVERSION_THREADS_MAX = 4;
+/** The heap has room for the longest line as several strings. */
+export const CONVERSION_HEAP_MB_MAX = 2_048;
+/** A thread is kept so long for the next table, which saves its start and the time in which V8 compiles its readers. */
+const IDLE_MS = 2_000;
+
+/** The threads that wait for a task, each with the timer that ends it. */
+const idle = new Map<Worker, NodeJS.Timeout>();
+let busyCount = 0;
+
+export class ConversionThread {
+  readonly #worker: Worker;
+  readonly #link: Link<ToThread, FromThread>;
+  #feeding: Promise<void> = Promise.resolve();
+  #isFinished = false;
+  #hasEnded = false;
+
+  /** Null if all threads are busy. The caller must call `end`. */
+  static start(task: Task): ConversionThread | null {
+    return busyCount < CONVERSION_THREADS_MAX ? new ConversionThread(task) : null;
+  }
+
+  private constructor(task: Task) {
+    const { port1, port2: port } = new MessageChannel();
+    this.#worker = takeWorker();
+    this.#link = new Link(port1);
+    this.#worker.on('error', this.#crashed).on('exit', this.#crashed);
+    this.#worker.postMessage({ task, port } satisfies Order, [port]);
+    busyCount++;
+  }
+
+  /** Sends the input of the task as fast as the thread takes it. An error of the source fails the task. */
+  feed(source: ByteSource): void {
+    const sendAll = async (): Promise<void> => {
+      for await (const piece of source) await this.#link.send({ kind: 'piece', piece });
+      this.#link.post({ kind: 'end' });
+    };
+    this.#feeding = sendAll().catch((thrown: unknown) => this.fail(thrown));
+  }
+
+  /** @throws the PolarisError of the task, the reason of `fail`, or an Error if the thread has crashed */
+  async receive(): Promise<Exclude<FromThread, { kind: 'refused' }>> {
+    const message = await this.#link.receive();
+    if (message.kind === 'refused') throw new PolarisError(message.code, message.detail);
+    this.#isFinished = message.kind === 'read' || message.kind === 'written';
+    return message;
+  }
+
+  fail(thrown: unknown): void {
+    this.#link.close(thrown);
+  }
+
+  /** Resolves when the thread no longer works on the task, and the source is no longer read. */
+  async end(): Promise<void> {
+    this.fail(new Error('the conversion has ended'));
+    this.#worker.off('error', this.#crashed).off('exit', this.#crashed);
+    if (this.#isFinished && !this.#hasEnded) keepWorker(this.#worker);
+    else await this.#worker.terminate();
+    busyCount--;
+    await this.#feeding;
+  }
+
+  readonly #crashed = (cause: unknown): void => {
+    this.#hasEnded = true;
+    if (errorCodeOf(cause) === 'ERR_WORKER_OUT_OF_MEMORY') {
+      const detail = `the conversion of this table needs more than ${CONVERSION_HEAP_MB_MAX} MB; make its rows smaller`;
+      this.fail(new PolarisError('BLOB_TOO_LARGE', detail, { cause }));
+    } else if (cause instanceof Error) this.fail(cause);
+    else this.fail(new Error(`the thread that converts a table has exited with code ${errorText(cause)}`));
+  };
+}
+
+function takeWorker(): Worker {
+  const [kept] = idle.keys();
+  if (kept !== undefined) {
+    forget(kept);
+    kept.ref();
+    return kept;
+  }
+  const resourceLimits = { maxOldGenerationSizeMb: CONVERSION_HEAP_MB_MAX };
+  const worker = new Worker(builtPath('bin/conversion-main.js'), { execArgv: [], resourceLimits });
+  return worker.on('error', () => forget(worker)).on('exit', () => forget(worker));
+}
+
+function keepWorker(worker: Worker): void {
+  const timer = setTimeout(() => {
+    forget(worker);
+    void worker.terminate();
+  }, IDLE_MS);
+  idle.set(worker, timer.unref());
+  worker.unref();
+}
+
+function forget(worker: Worker): void {
+  clearTimeout(idle.get(worker));
+  idle.delete(worker);
+}

@@ -1,0 +1,88 @@
+/**
+ * Link: messages in both directions between a thread and its parent, with back-pressure.
+ *
+ * Invariant: a sender that awaits `send` is at most WINDOW_BYTES and one message ahead of its receiver.
+ */
+import type { MessagePort } from 'node:worker_threads';
+import { KIB, MIB } from '../../base/units.ts';
+
+/** The window holds a batch, so that one side works on the next while the other stores or sends the last. */
+const WINDOW_BYTES = 6 * MIB;
+/** A message counts as so many bytes besides its piece, which bounds the number of small ones. */
+const MESSAGE_BYTES = 1 * KIB;
+
+/** A number says how many bytes the other side has taken. */
+type Posted<T> = T | number;
+
+export interface Message {
+  readonly kind: string;
+  readonly piece?: Uint8Array;
+}
+
+export class Link<Sent extends Message, Received extends Message> {
+  readonly #port: MessagePort;
+  readonly #received: Received[] = [];
+  #sentBytes = 0;
+  #takenBytes = 0;
+  #failure: { readonly thrown: unknown } | null = null;
+  #waiters: (() => void)[] = [];
+
+  constructor(port: MessagePort) {
+    this.#port = port;
+    port.on('message', (posted: Posted<Received>) => {
+      if (typeof posted === 'number') this.#sentBytes -= posted;
+      else this.#received.push(posted);
+      this.#wake();
+    });
+  }
+
+  /** Resolves when the window has room for the next message. @throws the reason of `close` */
+  async send(message: Sent): Promise<void> {
+    this.post(message);
+    await this.#until(() => this.#sentBytes <= WINDOW_BYTES);
+  }
+
+  /** A piece is copied once and that copy is transferred, since most pieces are views of memory that is still in use. */
+  post(message: Sent): void {
+    this.#sentBytes += bytesOf(message);
+    if (message.piece === undefined) {
+      this.#port.postMessage(message);
+      return;
+    }
+    const piece = Buffer.allocUnsafeSlow(message.piece.length);
+    piece.set(message.piece);
+    this.#port.postMessage({ ...message, piece }, [piece.buffer]);
+  }
+
+  /** @throws the reason of `close` */
+  async receive(): Promise<Received> {
+    await this.#until(() => this.#received.length > 0);
+    const message = this.#received.shift()!;
+    this.#takenBytes += bytesOf(message);
+    if (this.#takenBytes >= WINDOW_BYTES / 4) {
+      this.#port.postMessage(this.#takenBytes);
+      this.#takenBytes = 0;
+    }
+    return message;
+  }
+
+  /** Ends all waits of this side with the first reason that is given. */
+  close(thrown: unknown): void {
+    this.#failure ??= { thrown };
+    this.#port.close();
+    this.#wake();
+  }
+
+  async #until(isReady: () => boolean): Promise<void> {
+    while (this.#failure === null && !isReady()) await new Promise<void>((wake) => this.#waiters.push(wake));
+    if (this.#failure !== null) throw this.#failure.thrown;
+  }
+
+  #wake(): void {
+    for (const wake of this.#waiters.splice(0)) wake();
+  }
+}
+
+function bytesOf({ piece }: Message): number {
+  return MESSAGE_BYTES + (piece?.length ?? 0);
+}

@@ -1,0 +1,58 @@
+/**
+ * Tells a client that its upload advances, with a response `102 Processing` each second. The client then waits for as long as
+ * they arrive, and gives up on a node that hangs.
+ *
+ * Python's http.client and nginx take such a response for the final one. So a client asks for them with an option of its
+ * Connection header, which no proxy passes on.
+ */
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { COPY_BYTES_PER_MS, PROGRESS_OPTION, READ_ROWS_HEADER } from '../../protocol/api/upload-progress.ts';
+import { whenGone } from '../request/long-poll-limiter.ts';
+import { disconnected } from '../request/problem.ts';
+
+/** A client waits four times as long. */
+const REPORT_MS = 1_000;
+
+export class UploadProgress implements Disposable {
+  readonly #gone = new AbortController();
+  /** This aborts when the client is gone. */
+  readonly signal = this.#gone.signal;
+  readonly #endWatch: () => void;
+  readonly #reply: FastifyReply;
+  readonly #timer: NodeJS.Timeout | undefined;
+  #rows = 0;
+  #hasAdvanced = false;
+  #copyingUntil = 0;
+
+  constructor({ headers, raw }: FastifyRequest, reply: FastifyReply) {
+    this.#reply = reply;
+    this.#endWatch = whenGone(reply, () => this.#gone.abort(disconnected()));
+    const options = (headers.connection ?? '').split(',').map((option) => option.trim().toLowerCase());
+    const isAsked = raw.httpVersion === '1.1' && options.includes(PROGRESS_OPTION);
+    this.#timer = isAsked ? setInterval(() => this.#report(), REPORT_MS) : undefined;
+  }
+
+  readonly onProgress = (rows: number): void => {
+    this.#rows = rows;
+    this.#hasAdvanced = true;
+  };
+
+  /** To sync and copy a table shows no progress. It gets time by its stored size, which the client does not know. */
+  readonly onConverted = (bytes: number): void => {
+    this.#copyingUntil = performance.now() + bytes / COPY_BYTES_PER_MS;
+  };
+
+  [Symbol.dispose](): void {
+    clearInterval(this.#timer);
+    this.#endWatch();
+  }
+
+  #report(): void {
+    if (!this.#hasAdvanced && performance.now() >= this.#copyingUntil) return;
+    // A response has no socket while an earlier one of its connection is sent. Nothing is queued for a client that does not read.
+    const { socket, headersSent } = this.#reply.raw;
+    if (headersSent || socket?.writable !== true || socket.writableLength > 0) return;
+    this.#hasAdvanced = false;
+    socket.write(`HTTP/1.1 102 Processing\r\n${READ_ROWS_HEADER}: ${this.#rows}\r\n\r\n`);
+  }
+}

@@ -1,0 +1,13 @@
+/**
+ * How a node tells the client of an upload that it makes progress.
+ */
+import { MIB } from '../../base/units.ts';
+
+/** With this option in its Connection header, a request gets responses `102 Processing`. */
+export const PROGRESS_OPTION = 'polaris-progress';
+
+/** Such a response has the number of rows that were read so far in this header. */
+export const READ_ROWS_HEADER = 'polaris-rows';
+
+/** 8 MiB/s: the slowest rate at which a node may copy the data to others before it responds. */
+export const COPY_BYTES_PER_MS = (8 * MIB) / 1_000;
