@@ -7,7 +7,7 @@
  * Invariant: the bytes that are stored under a name are those that were hashed for it.
  */
 
-import { createHash, type Hash } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { existsSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import type { Options } from 'yargs';
@@ -30,8 +30,9 @@ import {
 } from '../terminal/dataset-formats.ts';
 import { openSource } from '../terminal/file-source.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
-import { createTransferView } from '../terminal/transfer-progress.ts';
+import { createTransferView, withProgress } from '../terminal/transfer-progress.ts';
 import { printWarnings } from '../terminal/warnings.ts';
+import { ContentCheck } from './request/content-check.ts';
 import { KeptBytes } from './request/kept-bytes.ts';
 
 export const INPUT_OPTIONS: { readonly [name: string]: Options } = {
@@ -98,11 +99,11 @@ export async function readInput(
 ): Promise<Input> {
   const [file, label] = isStdin(given) ? [STDOUT_FILE, 'stdin'] : [given, given];
   const { source, again, options, rows, leftOut, first = [] } = await contentOf(io, args, file, leavesOut);
-  const newHash = (): Hash => createHash('sha256').update(`${JSON.stringify(options)}\n`);
-  const [kept, hashing] = [new KeptBytes(), newHash()];
+  const hashing = createHash('sha256').update(`${JSON.stringify(options)}\n`);
+  const [kept, check] = [new KeptBytes(), new ContentCheck()];
   let bytes = 0;
   try {
-    for await (const piece of source) {
+    for await (const piece of check.first(withProgress(io, `Hashing ${label}`, source))) {
       bytes += piece.byteLength;
       if (bytes > BLOB_BYTES_MAX) throw new PolarisError('BAD_DATA', `it has more than ${BLOB_BYTES_MAX} bytes`);
       hashing.update(piece);
@@ -117,15 +118,7 @@ export async function readInput(
   const name = inputName(hash);
   // The hash of Parquet leaves this option out, so that the same command finds the job of an earlier release.
   const exact = options.contentType === MEDIA_TYPES.parquet ? { ...options, asWritten: true } : options;
-  async function* verified(): ByteSource {
-    const rehashing = newHash();
-    for await (const piece of again?.() ?? kept.read()) {
-      rehashing.update(piece);
-      yield piece;
-    }
-    if (rehashing.digest('hex') !== hash)
-      throw new PolarisError('FILE_FAILED', `${label} has changed while it was read`);
-  }
+  const verified = (): ByteSource => check.again(again?.() ?? kept.read(), label);
   const put = async (client: Pick<CliClient, 'datasets'>): Promise<number> => {
     const view = createTransferView(io, label, bytes);
     const send = (reading: Content['options']) =>
@@ -156,8 +149,8 @@ export async function readInput(
     form: async () => {
       const { formOfInput } = await import('./request/input-form.ts');
       const warn = (warning: string) => printWarnings(io, { warnings: [`${label}: ${warning}`] });
-      return formOfInput(formatOf(args, file), verified(), args, warn).catch((thrown: unknown) =>
-        Promise.reject(withLabel(label, thrown)),
+      return formOfInput(formatOf(args, file), withProgress(io, `Checking ${label}`, verified()), args, warn).catch(
+        (thrown: unknown) => Promise.reject(withLabel(label, thrown)),
       );
     },
     dispose: () => kept.close(),

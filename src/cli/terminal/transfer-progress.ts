@@ -3,6 +3,8 @@
  * now and then.
  */
 
+import { MIB } from '../../base/units.ts';
+import type { ByteSource } from '../../data/arrow/sources.ts';
 import { CLEAR_LINE } from './escape-codes.ts';
 import type { CliIo } from './io.ts';
 
@@ -11,6 +13,9 @@ const TRANSFER_VIEW_MS = 100;
 
 /** Time before the first line in a log, and between two lines. */
 const LOG_LINE_MS = 5_000;
+
+/** A pass over fewer bytes is over before anyone could read its line. */
+const UNSHOWN_BYTES = 64 * MIB;
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
 
@@ -62,4 +67,19 @@ export function createTransferView({ stderr, now }: CliIo, name: string, totalBy
       if (drawnAt !== null || last !== '') stderr.write(`${CLEAR_LINE}${last}`);
     },
   };
+}
+
+/** Yields the same pieces, and shows on a terminal how far a long pass over them has come. */
+export async function* withProgress(io: CliIo, name: string, source: ByteSource): ByteSource {
+  const view = createTransferView(io, name, null);
+  let bytes = 0;
+  try {
+    for await (const piece of source) {
+      bytes += piece.byteLength;
+      if (bytes > UNSHOWN_BYTES) view.show(bytes);
+      yield piece;
+    }
+  } finally {
+    view.end(null);
+  }
 }
