@@ -13,6 +13,7 @@ import { tmpdir } from 'node:os';
 import type { Options } from 'yargs';
 import { type ErrorCode, errorText, PolarisError } from '../../base/errors.ts';
 import { BLOB_BYTES_MAX, NAMING_TRIES_MAX } from '../../base/limits.ts';
+import { MIB } from '../../base/units.ts';
 import type { PutOptions } from '../../client/datasets.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import { formatOfFile, INPUT_TTL_MS, inputName } from '../../protocol/api/input-files.ts';
@@ -33,6 +34,7 @@ import type { CliClient, CliIo } from '../terminal/io.ts';
 import { createTransferView, withProgress } from '../terminal/transfer-progress.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { ContentCheck } from './request/content-check.ts';
+import { FormSearch } from './request/form-search.ts';
 import { KeptBytes } from './request/kept-bytes.ts';
 
 export const INPUT_OPTIONS: { readonly [name: string]: Options } = {
@@ -50,11 +52,14 @@ export const INPUT_OPTIONS: { readonly [name: string]: Options } = {
 const FILE_OPTIONS = Object.keys(INPUT_OPTIONS).filter((name) => name !== 'input');
 const STDIN_NAMES: readonly string[] = ['-', STDOUT_FILE, '/dev/stdin'];
 const DATA_ERRORS: readonly ErrorCode[] = ['BAD_DATA', 'BAD_SCHEMA', 'BAD_ARROW'];
+/** The form of a larger file is searched while it is hashed, which saves more time than a thread needs to start. */
+const EARLY_FORM_BYTES = 16 * MIB;
 
 interface Content {
   readonly source: ByteSource;
   /** Set if the source can be read again. */
   readonly again?: () => ByteSource;
+  readonly fileBytes?: number;
   readonly options: Pick<PutOptions, 'contentType' | 'asWritten' | keyof TableReading>;
   readonly rows?: () => number;
   readonly leftOut?: () => number;
@@ -98,18 +103,30 @@ export async function readInput(
   leavesOut: LeavesOut = () => false,
 ): Promise<Input> {
   const [file, label] = isStdin(given) ? [STDOUT_FILE, 'stdin'] : [given, given];
-  const { source, again, options, rows, leftOut, first = [] } = await contentOf(io, args, file, leavesOut);
+  const {
+    source,
+    again,
+    fileBytes = 0,
+    options,
+    rows,
+    leftOut,
+    first = [],
+  } = await contentOf(io, args, file, leavesOut);
   const hashing = createHash('sha256').update(`${JSON.stringify(options)}\n`);
   const [kept, check] = [new KeptBytes(), new ContentCheck()];
+  const verified = (): ByteSource => check.read(again?.() ?? kept.read(), label);
+  const form = new FormSearch(formatOf(args, file), args, verified);
+  if (args['like-input'] === true && fileBytes > EARLY_FORM_BYTES) form.begin();
   let bytes = 0;
   try {
-    for await (const piece of check.first(withProgress(io, `Hashing ${label}`, source))) {
+    for await (const piece of check.read(withProgress(io, `Reading ${label}`, source), label)) {
       bytes += piece.byteLength;
       if (bytes > BLOB_BYTES_MAX) throw new PolarisError('BAD_DATA', `it has more than ${BLOB_BYTES_MAX} bytes`);
       hashing.update(piece);
       if (again === undefined) await kept.add(piece);
     }
   } catch (thrown) {
+    form.stop();
     await kept.close();
     throw withLabel(label, thrown);
   }
@@ -118,7 +135,6 @@ export async function readInput(
   const name = inputName(hash);
   // The hash of Parquet leaves this option out, so that the same command finds the job of an earlier release.
   const exact = options.contentType === MEDIA_TYPES.parquet ? { ...options, asWritten: true } : options;
-  const verified = (): ByteSource => check.again(again?.() ?? kept.read(), label);
   const put = async (client: Pick<CliClient, 'datasets'>): Promise<number> => {
     const view = createTransferView(io, label, bytes);
     const send = (reading: Content['options']) =>
@@ -146,14 +162,14 @@ export async function readInput(
       }),
     read: (use) =>
       readHere(verified(), exact, use).catch((thrown: unknown) => Promise.reject(withLabel(label, thrown))),
-    form: async () => {
-      const { formOfInput } = await import('./request/input-form.ts');
-      const warn = (warning: string) => printWarnings(io, { warnings: [`${label}: ${warning}`] });
-      return formOfInput(formatOf(args, file), withProgress(io, `Checking ${label}`, verified()), args, warn).catch(
-        (thrown: unknown) => Promise.reject(withLabel(label, thrown)),
-      );
+    form: () =>
+      form
+        .result((warning) => printWarnings(io, { warnings: [`${label}: ${warning}`] }))
+        .catch((thrown: unknown) => Promise.reject(withLabel(label, thrown))),
+    dispose: () => {
+      form.stop();
+      return kept.close();
     },
-    dispose: () => kept.close(),
   };
 }
 
@@ -213,10 +229,10 @@ async function contentOf(io: CliIo, args: CliArguments, file: string, leavesOut:
   const charset = textOf(args, 'charset');
   const { decodeText, isKnownCharset } = await import('../../data/decode-text.ts');
   if (charset !== null && !isKnownCharset(charset)) throw new PolarisError('USAGE', `--charset ${charset} is unknown`);
-  const { source } = openSource(io, file);
+  const { source, bytes } = openSource(io, file);
   if ('isTTY' in source && source.isTTY === true)
     io.stderr.write('Reading the input from the terminal; end it with Ctrl-D.\n');
-  const opened = typeof source === 'function' ? { source: source(), again: source } : { source };
+  const opened = typeof source === 'function' ? { source: source(), again: source, fileBytes: bytes ?? 0 } : { source };
   if (format === 'text') {
     // Short values with NUL between them look like UTF-16.
     return listOf(decodeText(opened.source, { charset, bytesMax: BLOB_BYTES_MAX, needsMark: true }), args, leavesOut);

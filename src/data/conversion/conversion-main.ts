@@ -10,11 +10,12 @@ import { PolarisError } from '../../base/errors.ts';
 import { readArrowStream } from '../arrow/arrow-stream.ts';
 import { type BatchSource, type ByteSource, sourceOf } from '../arrow/sources.ts';
 import { type FormatName, formatNamed } from '../formats.ts';
+import { missingKeys } from '../text/json-reader.ts';
 import { Link } from './link.ts';
-import type { FromThread, Order, ToThread } from './messages.ts';
+import type { FromThread, Order, Task, ToThread } from './messages.ts';
 import { convertUpload, type Upload } from './read-body.ts';
 
-/** The time between two reports of progress. A client hears of it less often. */
+/** The time between two reports of progress. A client is notified less often. */
 const PROGRESS_MS = 100;
 
 type NodeLink = Link<FromThread, ToThread>;
@@ -22,12 +23,23 @@ type NodeLink = Link<FromThread, ToThread>;
 async function work({ task, port }: Order): Promise<void> {
   const link: NodeLink = new Link(port);
   try {
-    link.post(await (task.kind === 'read' ? read(link, task.upload) : write(link, task.format)));
+    link.post(await outcomeOf(link, task));
   } catch (thrown) {
     if (!(thrown instanceof PolarisError)) throw thrown;
     link.post({ kind: 'refused', code: thrown.code, detail: thrown.detail });
   }
   saveCodeCache();
+}
+
+async function outcomeOf(link: NodeLink, task: Task): Promise<FromThread> {
+  switch (task.kind) {
+    case 'read':
+      return read(link, task.upload);
+    case 'missing-keys':
+      return { kind: 'missing-keys', keys: await missingKeys(piecesOf(link)) };
+    case 'write':
+      return write(link, task.format);
+  }
 }
 
 async function read(link: NodeLink, upload: Upload): Promise<FromThread> {

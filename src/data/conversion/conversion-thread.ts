@@ -1,7 +1,7 @@
 /**
  * ConversionThread: one task in a worker thread, so that the conversion of a large table does not delay Raft.
  *
- * A slow client holds its thread for as long as it sends or reads. So nobody waits for a thread: without a free one, the caller
+ * A slow client holds its thread for as long as it sends or reads. So no request waits for a thread: without a free one, the caller
  * converts the table itself.
  *
  * Invariants: there are at most CONVERSION_THREADS_MAX threads · only a thread that has finished its task gets another one · an idle
@@ -59,7 +59,7 @@ export class ConversionThread {
   async receive(): Promise<Exclude<FromThread, { kind: 'refused' }>> {
     const message = await this.#link.receive();
     if (message.kind === 'refused') throw new PolarisError(message.code, message.detail);
-    this.#isFinished = message.kind === 'read' || message.kind === 'written';
+    this.#isFinished = message.kind === 'read' || message.kind === 'written' || message.kind === 'missing-keys';
     return message;
   }
 

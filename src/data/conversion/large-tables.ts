@@ -9,11 +9,12 @@
  */
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { must } from '../../base/assert.ts';
+import { assert, must } from '../../base/assert.ts';
 import { KIB, MIB } from '../../base/units.ts';
 import { writeArrowStream } from '../arrow/arrow-stream.ts';
 import { type BatchSource, type ByteSource, bytesOf, sourceOf } from '../arrow/sources.ts';
 import { type Format, type FormatName, formatOf } from '../formats.ts';
+import { missingKeys } from '../text/json-reader.ts';
 import { ConversionThread } from './conversion-thread.ts';
 import { type ConvertedTable, convertUpload, type Upload } from './read-body.ts';
 
@@ -174,6 +175,20 @@ export async function* writeTable({ name, write }: Format, batches: BatchSource,
     thread.feed(streams());
     for (let message = await thread.receive(); message.kind === 'piece'; message = await thread.receive())
       yield message.piece;
+  } finally {
+    await thread.end();
+  }
+}
+
+/** As `missingKeys`, for a large file. */
+export async function missingKeysInThread(source: ByteSource): Promise<Map<string, boolean>> {
+  const thread = ConversionThread.start({ kind: 'missing-keys' });
+  if (thread === null) return missingKeys(source);
+  try {
+    thread.feed(source);
+    const message = await thread.receive();
+    assert(message.kind === 'missing-keys', 'the outcome is that of the task');
+    return message.keys;
   } finally {
     await thread.end();
   }

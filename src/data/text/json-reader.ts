@@ -69,7 +69,7 @@ interface JsonRow extends Row<JsonObject> {
   /** Set if values are kept as written. */
   readonly spellings?: Spellings;
   /** These values stand as empty strings in `row` and `text`. */
-  readonly strings?: LongStrings;
+  readonly strings?: LongStrings | undefined;
 }
 
 /** Whether a column takes any string as it is, so that a long one need not be parsed with its row. */
@@ -144,12 +144,12 @@ async function* readRows(source: ByteSource, asWritten: boolean, takesText: Take
   }
 }
 
-function withSpellings(read: JsonRow): JsonRow {
+function withSpellings({ row, line, text, bytes, strings }: JsonRow): JsonRow {
   try {
-    return { ...read, spellings: spellingsOf(read.row, read.text) };
+    return { row, line, text, bytes, strings, spellings: spellingsOf(row, text) };
   } catch (cause) {
     if (!(cause instanceof SyntaxError)) throw cause;
-    throw new PolarisError('BAD_DATA', `Line ${read.line} cannot be read: ${cause.message}.`, { cause });
+    throw new PolarisError('BAD_DATA', `Line ${line} cannot be read: ${cause.message}.`, { cause });
   }
 }
 

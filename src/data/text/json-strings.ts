@@ -4,7 +4,7 @@
  *
  * Quotes, backslashes and control characters are never part of another character in UTF-8, so the bytes are searched directly.
  */
-import { isAscii } from 'node:buffer';
+import { isAscii, isUtf8 } from 'node:buffer';
 
 /** The bytes from which a string is copied. For a shorter one, the views cost more than they save. */
 export const LONG_STRING_BYTES = 256;
@@ -12,7 +12,7 @@ export const LONG_STRING_BYTES = 256;
 const [SPACE, QUOTE, COLON, BACKSLASH] = [0x20, 0x22, 0x3a, 0x5c];
 const [OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
 
-/** Values by their keys: a view of the line, or a decoded string if it has escapes. */
+/** Values by their keys: UTF-8 in most cases, and a view of the line if they have no escapes. */
 export type LongStrings = ReadonlyMap<string, Uint8Array | string>;
 
 export interface SplitObject {
@@ -31,24 +31,18 @@ export interface SplitObject {
  */
 export function splitLongStrings(object: Uint8Array, isWanted: (key: string) => boolean): SplitObject | null {
   const bytes = Buffer.from(object.buffer, object.byteOffset, object.byteLength);
-  const view = viewOf(object);
   const strings = new Map<string, Uint8Array | string>();
   let [rest, restEnd, depth, keyCount, keyStart, keyEnd, previous] = ['', 0, 0, 0, 0, 0, 0];
   for (let at = 0; at < bytes.length; at++) {
     const byte = bytes[at]!;
     if (byte === QUOTE) {
       const start = at;
-      const plainEnd = nextEscaped(view, start + 1);
-      at = closingQuote(view, plainEnd);
+      at = closingQuote(bytes, at);
       if (previous !== COLON) [keyStart, keyEnd] = [start, at + 1];
       else if (depth === 1 && at - start > LONG_STRING_BYTES) {
         const key: string = JSON.parse(bytes.toString('utf8', keyStart, keyEnd));
         if (isWanted(key)) {
-          const isPlain = plainEnd === at;
-          strings.set(
-            key,
-            isPlain ? object.subarray(start + 1, at) : JSON.parse(bytes.toString('utf8', start, at + 1)),
-          );
+          strings.set(key, stringIn(bytes.subarray(start, at + 1)));
           rest += bytes.toString('utf8', restEnd, start + 1);
           restEnd = at;
         }
@@ -59,6 +53,15 @@ export function splitLongStrings(object: Uint8Array, isWanted: (key: string) => 
     if (byte > SPACE) previous = byte;
   }
   return strings.size === 0 ? null : { rest: rest + bytes.toString('utf8', restEnd), strings, keyCount };
+}
+
+/** @throws SyntaxError */
+function stringIn(quoted: Buffer): Uint8Array | string {
+  const text = quoted.subarray(1, -1);
+  if (isPlain(text)) return text;
+  // Only `\u` can stand for more than ASCII. Without it, the other bytes pass as Latin-1, which is faster than to decode them.
+  if (text.includes('\\u')) return JSON.parse(quoted.toString());
+  return Buffer.from(JSON.parse(quoted.toString('latin1')), 'latin1');
 }
 
 /** The length that valid UTF-8 has as a string. */
@@ -72,63 +75,38 @@ export function decodedLength(bytes: Uint8Array): number {
   return length;
 }
 
-/** What `JSON.stringify` writes for each byte up to the backslash. */
-const ESCAPES = Array.from({ length: BACKSLASH + 1 }, (_, byte) =>
-  Buffer.from(JSON.stringify(String.fromCharCode(byte)).slice(1, -1)),
-);
-
-/** Returns what `JSON.stringify` writes between the quotes for this valid UTF-8: the same view if it needs no escape. */
-export function escaped(text: Uint8Array): Uint8Array {
-  const view = viewOf(text);
-  let length = text.length;
-  for (let at = nextEscaped(view, 0); at < text.length; at = nextEscaped(view, at + 1))
-    length += ESCAPES[text[at]!]!.length - 1;
-  if (length === text.length) return text;
-  const written = Buffer.allocUnsafe(length);
-  const target = viewOf(written);
-  for (let at = 0, end = 0; at < text.length; ) {
-    if (at + 4 <= text.length && isPlainWord(view.getInt32(at, true))) {
-      target.setInt32(end, view.getInt32(at, true), true);
-      at += 4;
-      end += 4;
-      continue;
-    }
-    const byte = text[at++]!;
-    if (needsEscape(byte)) for (const part of ESCAPES[byte]!) written[end++] = part;
-    else written[end++] = byte;
-  }
-  return written;
+/** Returns what `JSON.stringify` writes between the quotes for this UTF-8: the same bytes if they need no escape. */
+export function escaped(text: Buffer): Uint8Array {
+  if (!isUtf8(text)) return Buffer.from(JSON.stringify(text.toString())).subarray(1, -1);
+  // Only ASCII is escaped, so the other bytes can pass as Latin-1, which is neither decoded nor encoded.
+  return isPlain(text) ? text : Buffer.from(JSON.stringify(text.toString('latin1')), 'latin1').subarray(1, -1);
 }
 
-function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-}
-
-/** @param from a position in a string, but not within an escape. @throws SyntaxError */
-function closingQuote(view: DataView, from: number): number {
-  for (let at = from; at < view.byteLength; at = nextEscaped(view, at + 2)) {
-    const byte = view.getUint8(at);
-    if (byte === QUOTE) return at;
-    if (byte !== BACKSLASH) break;
+/** @throws SyntaxError */
+function closingQuote(bytes: Buffer, opening: number): number {
+  for (let at = bytes.indexOf(QUOTE, opening + 1); at >= 0; at = bytes.indexOf(QUOTE, at + 1)) {
+    let start = at;
+    while (bytes[start - 1] === BACKSLASH) start--;
+    if ((at - start) % 2 === 0) return at;
   }
   throw new SyntaxError('a closing quote is missing');
 }
 
-/** The position of the next byte that a string cannot have as it is, or one at or beyond the end. */
-function nextEscaped(view: DataView, from: number): number {
-  const end = view.byteLength;
-  let at = from;
-  while (at + 4 <= end && isPlainWord(view.getInt32(at, true))) at += 4;
-  while (at < end && !needsEscape(view.getUint8(at))) at++;
-  return at;
+/** Whether a string has these bytes as they are. */
+function isPlain(text: Buffer): boolean {
+  if (text.includes(BACKSLASH) || text.includes(QUOTE)) return false;
+  const view = new DataView(text.buffer, text.byteOffset, text.byteLength);
+  const end = text.length;
+  let [at, borrows] = [0, 0];
+  for (; at + 16 <= end; at += 16) {
+    borrows |= controls(view.getInt32(at, true)) | controls(view.getInt32(at + 4, true));
+    borrows |= controls(view.getInt32(at + 8, true)) | controls(view.getInt32(at + 12, true));
+  }
+  while (at < end && text[at]! >= SPACE) at++;
+  return borrows === 0 && at === end;
 }
 
-function needsEscape(byte: number): boolean {
-  return byte < SPACE || byte === QUOTE || byte === BACKSLASH;
-}
-
-/** Tests four bytes at once: a subtraction sets the top bit of an ASCII byte only if some byte is below the subtrahend. */
-function isPlainWord(word: number): boolean {
-  const borrows = (word - 0x20202020) | ((word ^ 0x22222222) - 0x01010101) | ((word ^ 0x5c5c5c5c) - 0x01010101);
-  return (borrows & ~word & 0x80808080) === 0;
+/** This is zero unless one of four bytes is a control character: only then does the subtraction set the top bit of an ASCII byte. */
+function controls(word: number): number {
+  return (word - 0x20202020) & ~word & 0x80808080;
 }

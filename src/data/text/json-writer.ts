@@ -5,7 +5,6 @@
  * readers would lose digits or fail; `json-reader.ts` converts them back. `value-text.ts` defines the text of decimals,
  * dates, times and bytes. A map is a list of objects with `key` and `value`.
  */
-import { isUtf8 } from 'node:buffer';
 import type { Data, DataType, Field } from 'apache-arrow';
 import { elementOf, kindOf } from '../arrow/column-type.ts';
 import { type StructValue, transientReader, type Value } from '../arrow/column-values.ts';
@@ -38,7 +37,7 @@ export function writeJsonLines(batches: BatchSource, optionalKeys: readonly stri
         if (value === null && isOptional) continue;
         if (isCopied && value !== null) {
           parts ??= [];
-          parts.push(`${text}${comma}${key}"`, escaped(value as Uint8Array));
+          parts.push(`${text}${comma}${key}"`, escaped(value as Buffer));
           text = '"';
         } else text += comma + key + write(value);
         comma = ',';
@@ -49,17 +48,14 @@ export function writeJsonLines(batches: BatchSource, optionalKeys: readonly stri
 }
 
 /** Reads the values of a column of long texts as bytes. Null for any other column. */
-function longTextReader(field: Field, data: Data): ((row: number) => Uint8Array | null) | null {
+function longTextReader(field: Field, data: Data): ((row: number) => Buffer | null) | null {
   const isMarked = hasWrittenJson(field) || hasWrittenFloats(field) || hasWrittenNumbers(field);
   if (kindOf(field.type) !== 'utf8' || isMarked || data.length === 0) return null;
-  const range = (from: number, to: number): Uint8Array =>
-    data.values.subarray(Number(data.valueOffsets[from]), Number(data.valueOffsets[to]));
+  const bytes = Buffer.from(data.values.buffer, data.values.byteOffset, data.values.byteLength);
+  const range = (from: number, to: number): Buffer =>
+    bytes.subarray(Number(data.valueOffsets[from]), Number(data.valueOffsets[to]));
   if (range(0, data.length).length <= data.length * LONG_STRING_BYTES) return null;
-  return (row) => {
-    if (!data.getValid(row)) return null;
-    const text = range(row, row + 1);
-    return isUtf8(text) ? text : Buffer.from(Buffer.from(text).toString());
-  };
+  return (row) => (data.getValid(row) ? range(row, row + 1) : null);
 }
 
 const JSON_NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/;

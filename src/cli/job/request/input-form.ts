@@ -27,8 +27,15 @@ export async function formOfInput(
   file: ByteSource,
   args: CliArguments,
   warn: (warning: string) => void,
+  isLarge: boolean,
 ): Promise<TableForm | null> {
-  if (format === 'jsonl' && (textOf(args, 'output') ?? format) === format) return formOfJson(file, args, warn);
+  if (format === 'jsonl' && (textOf(args, 'output') ?? format) === format) {
+    const text = decodeText(file, { charset: textOf(args, 'charset'), bytesMax: BLOB_BYTES_MAX });
+    const search = isLarge
+      ? (await import('../../../data/conversion/large-tables.ts')).missingKeysInThread
+      : missingKeys;
+    return formOfJson([...(await search(text))], warn);
+  }
   if (format !== 'csv') return format === 'text' ? null : { format };
   const [charset, reading] = [textOf(args, 'charset'), readingFrom(args)];
   let start = '';
@@ -53,10 +60,7 @@ export async function formOfInput(
 }
 
 /** A table has one kind of null, so a key is left out again only if no row has it as `null`. */
-async function formOfJson(file: ByteSource, args: CliArguments, warn: (warning: string) => void): Promise<TableForm> {
-  const missing = [
-    ...(await missingKeys(decodeText(file, { charset: textOf(args, 'charset'), bytesMax: BLOB_BYTES_MAX }))),
-  ];
+function formOfJson(missing: readonly [name: string, hasNull: boolean][], warn: (warning: string) => void): TableForm {
   const [first, ...others] = missing.filter(([, hasNull]) => hasNull).map(([name]) => name);
   if (first !== undefined) {
     const keys =

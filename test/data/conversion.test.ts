@@ -1,0 +1,160 @@
+// @module-tag process
+/** Large tables are converted in a thread, with the bytes, warnings and errors of the main thread. */
+import { createHash } from 'node:crypto';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Worker } from 'node:worker_threads';
+import { gzipSync } from 'node:zlib';
+import { afterAll, afterEach, expect, test, vi } from 'vitest';
+import { must } from '../../src/base/assert.ts';
+import { PolarisError } from '../../src/base/errors.ts';
+import { MIB } from '../../src/base/units.ts';
+import { type ByteSource, sourceOf } from '../../src/data/arrow/sources.ts';
+import { CONVERSION_THREADS_MAX, ConversionThread } from '../../src/data/conversion/conversion-thread.ts';
+import {
+  LARGE_CONVERSION_BYTES,
+  missingKeysInThread,
+  readUpload,
+  writeTable,
+} from '../../src/data/conversion/large-tables.ts';
+import { convertUpload, type Upload } from '../../src/data/conversion/read-body.ts';
+import { formatNamed } from '../../src/data/formats.ts';
+import { ANY_TABLE } from '../../src/data/table-limits.ts';
+import { readJsonLines } from '../../src/data/text/json-reader.ts';
+import { collect, inPieces } from './arbitrary.ts';
+
+const spoolDir = mkdtempSync(join(tmpdir(), 'polaris-conversion-'));
+const orders = vi.spyOn(Worker.prototype, 'postMessage');
+afterEach(() => {
+  expect(readdirSync(spoolDir)).toEqual([]);
+  orders.mockClear();
+});
+afterAll(() => {
+  orders.mockRestore();
+  rmSync(spoolDir, { recursive: true });
+});
+
+const UPLOAD: Upload = {
+  headers: { 'content-type': 'application/x-ndjson' },
+  reading: { asWritten: true },
+  ...{ types: null, origins: null, limits: ANY_TABLE, spoolDir, spoolName: 'spool' },
+};
+const TEXT = Array.from({ length: 150 }, (_, at) => createHash('md5').update(`${at}`).digest('hex')).join(' ');
+const LINES = Array.from({ length: 4_000 }, (_, id) => `{"id":${id},"text":"${TEXT}"}\n`).join('');
+const bodyOf = (last = ''): ByteSource => inPieces(Buffer.from(LINES + last), 60_000);
+
+async function hashOf(source: ByteSource): Promise<string> {
+  const hash = createHash('md5');
+  for await (const piece of source) hash.update(piece);
+  return hash.digest('hex');
+}
+
+async function outcomeOf(read: typeof convertUpload, body: ByteSource) {
+  let hash = '';
+  const store = async (file: ByteSource): Promise<void> => {
+    hash = await hashOf(file);
+  };
+  return read(UPLOAD, body, store, () => {}).then(
+    (table) => ({ ...table, hash }),
+    (thrown: Error) => ({ error: `${thrown.name} ${thrown.message}` }),
+  );
+}
+
+const anywhere: typeof convertUpload = (upload, body, store) => readUpload(upload, body, store);
+
+test.each([
+  ['rows of one shape', () => bodyOf(), { rows: 4_000 }],
+  ['a late type with a warning', () => bodyOf('{"id":"5"}'), { warnings: [expect.stringContaining('"id"')] }],
+  [
+    'an error in the last line',
+    () => bodyOf('{"id":'),
+    { error: expect.stringContaining('PolarisError BAD_DATA: Line 4001') },
+  ],
+  ['a small compressed body', () => sourceOf<Uint8Array>(gzipSync(LINES, { level: 1 })), { rows: 4_000 }],
+])('a thread reads %s as the main thread does', async (_, body, expected) => {
+  const outcome = await outcomeOf(anywhere, body());
+  expect(orders).toHaveBeenCalledOnce();
+  expect(outcome).toMatchObject(expected);
+  expect(outcome).toEqual(await outcomeOf(convertUpload, body()));
+});
+
+test('a small table needs no thread', async () => {
+  expect(await outcomeOf(anywhere, sourceOf(Buffer.from('{"id":1}')))).toMatchObject({ rows: 1 });
+  expect(orders).not.toHaveBeenCalled();
+});
+
+test('a large table is read on the main thread while all others are busy', async () => {
+  const start = () => ConversionThread.start({ kind: 'missing-keys' });
+  const busy = Array.from({ length: CONVERSION_THREADS_MAX }, () => must(start(), 'a thread is free'));
+  expect(await outcomeOf(anywhere, bodyOf())).toMatchObject({ rows: 4_000 });
+  expect(orders).toHaveBeenCalledTimes(CONVERSION_THREADS_MAX);
+  await Promise.all(busy.map((thread) => thread.end()));
+});
+
+test.each([
+  ['the request is aborted', 'gone', (_: Worker, stop: AbortController) => stop.abort(new Error('gone'))],
+  ['its thread exits', 'has exited', (thread: Worker) => void thread.terminate()],
+  [
+    'its thread has no memory',
+    'BLOB_TOO_LARGE',
+    (thread: Worker) => thread.emit('error', Object.assign(new Error(), { code: 'ERR_WORKER_OUT_OF_MEMORY' })),
+  ],
+])('an endless upload ends when %s, and the next one is read', async (_, message, disturb) => {
+  const stop = new AbortController();
+  let isClosed = false;
+  async function* endless(): ByteSource {
+    try {
+      for (;;) yield* bodyOf();
+    } finally {
+      isClosed = true;
+    }
+  }
+  const store = async (file: ByteSource): Promise<void> => {
+    for await (const _ of file) if (orders.mock.contexts.length > 0) disturb(orders.mock.contexts[0] as Worker, stop);
+  };
+  await expect(readUpload(UPLOAD, endless(), store, { signal: stop.signal })).rejects.toThrow(message);
+  expect([isClosed, (orders.mock.contexts[0] as Worker).threadId]).toEqual([true, -1]);
+  expect(await outcomeOf(anywhere, bodyOf())).toMatchObject({ rows: 4_000 });
+});
+
+test('a thread stays within a few batches of its store, whose error ends it', async () => {
+  let [readBytes, storedBytes, leadMax] = [0, 0, 0];
+  async function* endless(): ByteSource {
+    for (const piece = Buffer.from(LINES.slice(0, LINES.indexOf('\n', MIB) + 1)); ; readBytes += piece.length)
+      yield piece;
+  }
+  const store = async (file: ByteSource): Promise<void> => {
+    storedBytes = 0;
+    for await (const piece of file) {
+      storedBytes += piece.length;
+      leadMax = Math.max(leadMax, readBytes - storedBytes);
+      if (storedBytes > 48 * MIB) throw new PolarisError('BLOB_STORE_FULL');
+    }
+  };
+  await expect(readUpload(UPLOAD, endless(), store)).rejects.toThrow('BLOB_STORE_FULL');
+  expect(leadMax).toBeLessThan(32 * MIB);
+});
+
+test('an error of the body is thrown as it is', async () => {
+  const thrown = new RangeError('reset');
+  async function* broken(): ByteSource {
+    yield* bodyOf();
+    throw thrown;
+  }
+  expect(await outcomeOf(anywhere, broken())).toEqual({ error: 'RangeError reset' });
+});
+
+test.each(['csv', 'jsonl', 'parquet'])('a thread writes %s as the main thread does', async (name) => {
+  const format = must(formatNamed(name), 'the format exists');
+  const lines = '{"id":1.50,"tags":["a"],"text":"é,\\n"}\n{"id":2,"tags":null}\n'.repeat(600);
+  const batches = await collect(readJsonLines(sourceOf(Buffer.from(lines)), {}, undefined, { asWritten: true }));
+  const here = await hashOf(writeTable(format, sourceOf(...batches), 0));
+  expect(orders).not.toHaveBeenCalled();
+  expect(await hashOf(writeTable(format, sourceOf(...batches), LARGE_CONVERSION_BYTES))).toBe(here);
+  expect(orders).toHaveBeenCalledOnce();
+});
+
+test('a thread finds the keys that rows lack', async () => {
+  expect(await missingKeysInThread(bodyOf('{"id":null}'))).toEqual(new Map([['text', false]]));
+});
