@@ -40,7 +40,8 @@ const UPLOAD: Upload = {
   reading: { asWritten: true },
   ...{ types: null, origins: null, limits: ANY_TABLE, spoolDir, spoolName: 'spool' },
 };
-const TEXT = Array.from({ length: 150 }, (_, at) => createHash('md5').update(`${at}`).digest('hex')).join(' ');
+/** The text has no digits, which take a slower way through the parser, and is random enough for the limit of gzip. */
+const TEXT = createHash('shake128', { outputLength: 4_500 }).digest('base64').replace(/\d/g, '');
 const LINES = Array.from({ length: 4_000 }, (_, id) => `{"id":${id},"text":"${TEXT}"}\n`).join('');
 const bodyOf = (last = ''): ByteSource => inPieces(Buffer.from(LINES + last), 60_000);
 

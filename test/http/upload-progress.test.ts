@@ -91,7 +91,7 @@ test.each([
   expect(onRead).toHaveBeenCalledTimes(40);
 });
 
-test('Python waits for a node that reports progress', { ...needs('python3'), tags: 'process' }, async () => {
+test('Python waits for a node that reports progress', needs('python3'), async () => {
   const url = await slowNode((response) => response.end('{"version": 7}'));
   const script = `import polarisd; print(polarisd.PolarisClient("${url}", timeout=1).store("a", [{"id": 1}]))`;
   const env = { ...process.env, PYTHONPATH: `${PACKAGE_DIR}/src/client/python`, PYTHONDONTWRITEBYTECODE: '1' };
