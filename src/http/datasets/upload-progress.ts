@@ -16,7 +16,7 @@ const REPORT_MS = 1_000;
 export class UploadProgress implements Disposable {
   readonly #gone = new AbortController();
   /** This aborts when the client is gone. */
-  readonly signal = this.#gone.signal;
+  readonly signal: AbortSignal = this.#gone.signal;
   readonly #endWatch: () => void;
   readonly #reply: FastifyReply;
   readonly #timer: NodeJS.Timeout | undefined;
