@@ -16,7 +16,7 @@ import ssl
 import threading
 import time
 import urllib.parse
-from typing import IO, Any, Callable, Iterable, Mapping, Optional, Sequence, TypeVar, Union
+from typing import IO, Any, Callable, Iterable, Mapping, Optional, Sequence, TypeVar, Union, cast
 
 from .errors import PolarisError, problem_error
 from .process_local import ProcessLocal
@@ -69,7 +69,7 @@ class _FinalResponse(http.client.HTTPResponse):
         super().begin()
         while self.status == http.client.PROCESSING:
             # `begin` reads a head only while there is none.
-            setattr(self, "headers", None)
+            self.headers = cast(Any, None)
             super().begin()
 
 
