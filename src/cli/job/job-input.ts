@@ -7,12 +7,13 @@
  * Invariant: the bytes that are stored under a name are those that were hashed for it.
  */
 
-import { createHash, type Hash } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { existsSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import type { Options } from 'yargs';
 import { type ErrorCode, errorText, PolarisError } from '../../base/errors.ts';
 import { BLOB_BYTES_MAX, NAMING_TRIES_MAX } from '../../base/limits.ts';
+import { MIB } from '../../base/units.ts';
 import type { PutOptions } from '../../client/datasets.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import { formatOfFile, INPUT_TTL_MS, inputName } from '../../protocol/api/input-files.ts';
@@ -30,8 +31,10 @@ import {
 } from '../terminal/dataset-formats.ts';
 import { openSource } from '../terminal/file-source.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
-import { createTransferView } from '../terminal/transfer-progress.ts';
+import { createTransferView, withProgress } from '../terminal/transfer-progress.ts';
 import { printWarnings } from '../terminal/warnings.ts';
+import { ContentCheck } from './request/content-check.ts';
+import { FormSearch } from './request/form-search.ts';
 import { KeptBytes } from './request/kept-bytes.ts';
 
 export const INPUT_OPTIONS: { readonly [name: string]: Options } = {
@@ -49,11 +52,14 @@ export const INPUT_OPTIONS: { readonly [name: string]: Options } = {
 const FILE_OPTIONS = Object.keys(INPUT_OPTIONS).filter((name) => name !== 'input');
 const STDIN_NAMES: readonly string[] = ['-', STDOUT_FILE, '/dev/stdin'];
 const DATA_ERRORS: readonly ErrorCode[] = ['BAD_DATA', 'BAD_SCHEMA', 'BAD_ARROW'];
+/** The form of a larger file is searched while it is hashed, which saves more time than a thread needs to start. */
+const EARLY_FORM_BYTES = 16 * MIB;
 
 interface Content {
   readonly source: ByteSource;
   /** Set if the source can be read again. */
   readonly again?: () => ByteSource;
+  readonly fileBytes?: number;
   readonly options: Pick<PutOptions, 'contentType' | 'asWritten' | keyof TableReading>;
   readonly rows?: () => number;
   readonly leftOut?: () => number;
@@ -97,18 +103,30 @@ export async function readInput(
   leavesOut: LeavesOut = () => false,
 ): Promise<Input> {
   const [file, label] = isStdin(given) ? [STDOUT_FILE, 'stdin'] : [given, given];
-  const { source, again, options, rows, leftOut, first = [] } = await contentOf(io, args, file, leavesOut);
-  const newHash = (): Hash => createHash('sha256').update(`${JSON.stringify(options)}\n`);
-  const [kept, hashing] = [new KeptBytes(), newHash()];
+  const {
+    source,
+    again,
+    fileBytes = 0,
+    options,
+    rows,
+    leftOut,
+    first = [],
+  } = await contentOf(io, args, file, leavesOut);
+  const hashing = createHash('sha256').update(`${JSON.stringify(options)}\n`);
+  const [kept, check] = [new KeptBytes(), new ContentCheck()];
+  const verified = (): ByteSource => check.read(again?.() ?? kept.read(), label);
+  const form = new FormSearch(formatOf(args, file), args, verified);
+  if (args['like-input'] === true && fileBytes > EARLY_FORM_BYTES) form.begin();
   let bytes = 0;
   try {
-    for await (const piece of source) {
+    for await (const piece of check.read(withProgress(io, `Reading ${label}`, source), label)) {
       bytes += piece.byteLength;
       if (bytes > BLOB_BYTES_MAX) throw new PolarisError('BAD_DATA', `it has more than ${BLOB_BYTES_MAX} bytes`);
       hashing.update(piece);
       if (again === undefined) await kept.add(piece);
     }
   } catch (thrown) {
+    form.stop();
     await kept.close();
     throw withLabel(label, thrown);
   }
@@ -117,19 +135,15 @@ export async function readInput(
   const name = inputName(hash);
   // The hash of Parquet leaves this option out, so that the same command finds the job of an earlier release.
   const exact = options.contentType === MEDIA_TYPES.parquet ? { ...options, asWritten: true } : options;
-  async function* verified(): ByteSource {
-    const rehashing = newHash();
-    for await (const piece of again?.() ?? kept.read()) {
-      rehashing.update(piece);
-      yield piece;
-    }
-    if (rehashing.digest('hex') !== hash)
-      throw new PolarisError('FILE_FAILED', `${label} has changed while it was read`);
-  }
   const put = async (client: Pick<CliClient, 'datasets'>): Promise<number> => {
     const view = createTransferView(io, label, bytes);
     const send = (reading: Content['options']) =>
-      client.datasets.put(name, verified, { ...reading, ttlMs: INPUT_TTL_MS, onProgress: view.show });
+      client.datasets.put(name, verified, {
+        ...reading,
+        ttlMs: INPUT_TTL_MS,
+        onProgress: view.show,
+        onRead: view.showRead,
+      });
     const { version, warnings = [] } = await send(exact)
       // A node without `asWritten` still reads all values of Parquet.
       .catch((thrown: unknown) =>
@@ -148,14 +162,14 @@ export async function readInput(
       }),
     read: (use) =>
       readHere(verified(), exact, use).catch((thrown: unknown) => Promise.reject(withLabel(label, thrown))),
-    form: async () => {
-      const { formOfInput } = await import('./request/input-form.ts');
-      const warn = (warning: string) => printWarnings(io, { warnings: [`${label}: ${warning}`] });
-      return formOfInput(formatOf(args, file), verified(), args, warn).catch((thrown: unknown) =>
-        Promise.reject(withLabel(label, thrown)),
-      );
+    form: () =>
+      form
+        .result((warning) => printWarnings(io, { warnings: [`${label}: ${warning}`] }))
+        .catch((thrown: unknown) => Promise.reject(withLabel(label, thrown))),
+    dispose: () => {
+      form.stop();
+      return kept.close();
     },
-    dispose: () => kept.close(),
   };
 }
 
@@ -177,7 +191,7 @@ async function readHere<T>(
   use: (batches: BatchSource) => Promise<T>,
 ): Promise<T> {
   const [{ readBody }, { formatOf }, { parseTypes }, { ANY_TABLE }] = await Promise.all([
-    import('../../http/datasets/table-bytes.ts'),
+    import('../../data/conversion/read-body.ts'),
     import('../../data/formats.ts'),
     import('../../data/text/parse-types.ts'),
     import('../../data/table-limits.ts'),
@@ -215,10 +229,10 @@ async function contentOf(io: CliIo, args: CliArguments, file: string, leavesOut:
   const charset = textOf(args, 'charset');
   const { decodeText, isKnownCharset } = await import('../../data/decode-text.ts');
   if (charset !== null && !isKnownCharset(charset)) throw new PolarisError('USAGE', `--charset ${charset} is unknown`);
-  const { source } = openSource(io, file);
+  const { source, bytes } = openSource(io, file);
   if ('isTTY' in source && source.isTTY === true)
     io.stderr.write('Reading the input from the terminal; end it with Ctrl-D.\n');
-  const opened = typeof source === 'function' ? { source: source(), again: source } : { source };
+  const opened = typeof source === 'function' ? { source: source(), again: source, fileBytes: bytes ?? 0 } : { source };
   if (format === 'text') {
     // Short values with NUL between them look like UTF-16.
     return listOf(decodeText(opened.source, { charset, bytesMax: BLOB_BYTES_MAX, needsMark: true }), args, leavesOut);

@@ -1,0 +1,112 @@
+/**
+ * Long strings of JSON as ranges of bytes. Most bytes of documents are in such strings, and their UTF-8 is the same in a
+ * line and in a column unless it has an escape. To decode, search and encode it again takes many times as long as to copy it.
+ *
+ * Quotes, backslashes and control characters are never part of another character in UTF-8, so the bytes are searched directly.
+ */
+import { isAscii, isUtf8 } from 'node:buffer';
+
+/** The bytes from which a string is copied. For a shorter one, the views cost more than they save. */
+export const LONG_STRING_BYTES = 256;
+
+const [SPACE, QUOTE, COLON, BACKSLASH] = [0x20, 0x22, 0x3a, 0x5c];
+const [OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
+
+/** Values by their keys: UTF-8 in most cases, and a view of the line if they have no escapes. */
+export type LongStrings = ReadonlyMap<string, Uint8Array | string>;
+
+export interface SplitObject {
+  /** The object with `""` in place of each long string. It is valid JSON exactly if the whole object is. */
+  readonly rest: string;
+  readonly strings: LongStrings;
+  /** The number of keys as they are written. If the parsed object has fewer, a later value has replaced an earlier one. */
+  readonly keyCount: number;
+}
+
+/**
+ * Takes the long strings out of the values of an object, but not out of nested ones. Null if there is none.
+ *
+ * @param isWanted whether the string of this key may be taken
+ * @throws SyntaxError
+ */
+export function splitLongStrings(object: Uint8Array, isWanted: (key: string) => boolean): SplitObject | null {
+  const bytes = Buffer.from(object.buffer, object.byteOffset, object.byteLength);
+  const strings = new Map<string, Uint8Array | string>();
+  let [rest, restEnd, depth, keyCount, keyStart, keyEnd, previous] = ['', 0, 0, 0, 0, 0, 0];
+  for (let at = 0; at < bytes.length; at++) {
+    const byte = bytes[at]!;
+    if (byte === QUOTE) {
+      const start = at;
+      at = closingQuote(bytes, at);
+      if (previous !== COLON) [keyStart, keyEnd] = [start, at + 1];
+      else if (depth === 1 && at - start > LONG_STRING_BYTES) {
+        const key: string = JSON.parse(bytes.toString('utf8', keyStart, keyEnd));
+        if (isWanted(key)) {
+          strings.set(key, stringIn(bytes.subarray(start, at + 1)));
+          rest += bytes.toString('utf8', restEnd, start + 1);
+          restEnd = at;
+        }
+      }
+    } else if (byte === OPEN_OBJECT || byte === OPEN_LIST) depth++;
+    else if (byte === CLOSE_OBJECT || byte === CLOSE_LIST) depth--;
+    else if (byte === COLON && depth === 1) keyCount++;
+    if (byte > SPACE) previous = byte;
+  }
+  return strings.size === 0 ? null : { rest: rest + bytes.toString('utf8', restEnd), strings, keyCount };
+}
+
+/** @throws SyntaxError */
+function stringIn(quoted: Buffer): Uint8Array | string {
+  const text = quoted.subarray(1, -1);
+  if (isPlain(text)) return text;
+  // Only `\u` can stand for more than ASCII. Without it, the other bytes pass as Latin-1, which is faster than to decode them.
+  if (text.includes('\\u')) return JSON.parse(quoted.toString());
+  return Buffer.from(JSON.parse(quoted.toString('latin1')), 'latin1');
+}
+
+/** The length that valid UTF-8 has as a string. */
+export function decodedLength(bytes: Uint8Array): number {
+  if (isAscii(bytes)) return bytes.length;
+  let length = 0;
+  for (let at = 0; at < bytes.length; at++) {
+    const byte = bytes[at]!;
+    if ((byte & 0xc0) !== 0x80) length += byte >= 0xf0 ? 2 : 1;
+  }
+  return length;
+}
+
+/** Returns what `JSON.stringify` writes between the quotes for this UTF-8: the same bytes if they need no escape. */
+export function escaped(text: Buffer): Uint8Array {
+  if (!isUtf8(text)) return Buffer.from(JSON.stringify(text.toString())).subarray(1, -1);
+  // Only ASCII is escaped, so the other bytes can pass as Latin-1, which is neither decoded nor encoded.
+  return isPlain(text) ? text : Buffer.from(JSON.stringify(text.toString('latin1')), 'latin1').subarray(1, -1);
+}
+
+/** @throws SyntaxError */
+function closingQuote(bytes: Buffer, opening: number): number {
+  for (let at = bytes.indexOf(QUOTE, opening + 1); at >= 0; at = bytes.indexOf(QUOTE, at + 1)) {
+    let start = at;
+    while (bytes[start - 1] === BACKSLASH) start--;
+    if ((at - start) % 2 === 0) return at;
+  }
+  throw new SyntaxError('a closing quote is missing');
+}
+
+/** Whether a string has these bytes as they are. */
+function isPlain(text: Buffer): boolean {
+  if (text.includes(BACKSLASH) || text.includes(QUOTE)) return false;
+  const view = new DataView(text.buffer, text.byteOffset, text.byteLength);
+  const end = text.length;
+  let [at, borrows] = [0, 0];
+  for (; at + 16 <= end; at += 16) {
+    borrows |= controls(view.getInt32(at, true)) | controls(view.getInt32(at + 4, true));
+    borrows |= controls(view.getInt32(at + 8, true)) | controls(view.getInt32(at + 12, true));
+  }
+  while (at < end && text[at]! >= SPACE) at++;
+  return borrows === 0 && at === end;
+}
+
+/** This is zero unless one of four bytes is a control character: only then does the subtraction set the top bit of an ASCII byte. */
+function controls(word: number): number {
+  return (word - 0x20202020) & ~word & 0x80808080;
+}
