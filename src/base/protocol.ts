@@ -158,6 +158,8 @@ export const SINCE = {
   settings: 9,
   /** A job belongs to a named run, and keeps the rows of that run which its input lacks. */
   namedRuns: 9,
+  /** A lease spans the done points between scattered rows, and its outputs lie among the rows of those points. */
+  doneGaps: 9,
 } as const;
 
 /**

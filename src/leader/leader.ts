@@ -29,6 +29,7 @@ import type {
 } from '../protocol/interfaces/node-api.ts';
 import type { AdmittedMessage, LeaderMessage, WorkerMessage } from '../protocol/wire/messages.ts';
 import type { Command } from '../state/commands/table.ts';
+import { maySpanHoles } from '../state/model/done-gaps.ts';
 import type { StateEvent } from '../state/model/events.ts';
 import type { HookRight } from '../state/model/hook-rights.ts';
 import { protocolFor } from '../state/model/job-spec.ts';
@@ -247,7 +248,7 @@ export class Leader {
       understands: (worker, job) => this.#mayRun(worker, job) && this.#suspects.admits(worker, job),
       isCandidate: (worker, job) => this.#isCandidate(worker, job),
       keepsWidth: ({ id }) => !isRunner(id) && (this.#options.protocolOf(id) ?? 0) >= SINCE.widths,
-      skipsGaps: ({ id }, { spec }) => this.#skipsGaps(id, spec),
+      skipsGaps: ({ id }, job) => this.#skipsGaps(id, job),
       isBehind: (job) => this.#isBehind(job),
       expectedRows: ({ spec }) => this.#expectedRows(spec),
       settled: (worker) => this.#grantSettled(worker),
@@ -291,10 +292,12 @@ export class Leader {
   }
 
   /** A program gets its range as a whole. */
-  #skipsGaps(worker: NodeId, { points, exposure }: JobSpec): boolean {
+  #skipsGaps(worker: NodeId, { spec, doneGaps }: JobView): boolean {
     const { table, protocolOf } = this.#options;
-    if (points === undefined || exposure !== 'window' || table.protocol < SINCE.gaps) return false;
-    return !isRunner(worker) && (protocolOf(worker) ?? 0) >= SINCE.gaps;
+    const hasGaps = spec.points !== undefined || (doneGaps.count > 0 && maySpanHoles(spec));
+    const since = spec.points === undefined ? SINCE.doneGaps : SINCE.gaps;
+    if (!hasGaps || spec.exposure !== 'window' || table.protocol < since) return false;
+    return !isRunner(worker) && (protocolOf(worker) ?? 0) >= since;
   }
 
   #expectedRows({ stream, inputName, namespace }: JobSpec): number {

@@ -14,6 +14,7 @@ import type { Epoch, NodeId } from '../base/types.ts';
 import { MIB } from '../base/units.ts';
 import type { LeaderMessage, TaskOrder } from '../protocol/wire/messages.ts';
 import { isWatched } from '../state/job/failure-streak.ts';
+import { holesIn } from '../state/model/done-gaps.ts';
 import type { Controls, JobOptions } from '../state/model/job-types.ts';
 import { isMetered, pointRateOf, rowRateOf } from '../state/model/metering.ts';
 import { POINTS_PER_SECOND_MAX } from '../state/model/options.ts';
@@ -218,6 +219,7 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
   const code = task.formerCode ?? job.spec.code;
   const selection = selectionOf(job.spec);
   const keptKeys = keysWithin(job.spec.reuses?.keys, task);
+  const holes = Array.from(holesIn(job.doneGaps, task), (hole) => ({ ...hole, step: 1 }));
   const hasGaps = selection !== null && selection.count(start, end) < end - start;
   return {
     ...{ epoch, job: id, name, start, end, cursor, claimed, metadata, options, attempts, input, checkpoint, namespace },
@@ -231,6 +233,7 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
     ...(routing !== undefined && { routing }),
     ...(keptKeys.length > 0 && { keptKeys }),
     ...(hasGaps && { points: encodeRuns(selection.within(start, end)) }),
+    ...(holes.length > 1 && { points: encodeRuns(holes), hasDoneGaps: true }),
   };
 }
 

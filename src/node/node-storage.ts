@@ -46,6 +46,8 @@ export interface NodeData extends DataPlane {
   /** For the job code that runs on this node. */
   readonly tasks: TaskBlobs;
   start(): void;
+  /** The replica has applied an entry with this event. */
+  readonly applied: ChunkMerger['applied'];
   stop(): Promise<void>;
   /** Unlocks the database of small blobs, once no task stores any. */
   close(): Promise<void>;
@@ -116,6 +118,7 @@ export function createNodeData({ config, log, api, tls, store: unchecked, disk }
       reclaimer?.start();
       merger?.start();
     },
+    applied: (event, table) => merger?.applied(event, table),
     stop: async () => {
       await queries.stop();
       await merger?.stop();

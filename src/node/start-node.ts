@@ -141,6 +141,7 @@ export async function startNode(
   const node: Node = new Node(env, { ...member, slots, labels, sessionTtlMs, ...compaction }, contents);
   const data = createNodeData({ config, log, api: node.api, tls, store: blobs, disk });
   executor.useBlobs(data.tasks);
+  live.listener = data.applied;
   if (expectedType !== undefined) executor.startHost(expectedType);
   // A third of the start, for which that job host need not wait.
   const { createHttpServer } = await import('../http/server.ts');

@@ -29,6 +29,7 @@ import { MANY_FAILED_RANGES_MAX } from './job/failed-ranges.ts';
 import { isFinished } from './job/job-lifecycle.ts';
 import { firstWithLate } from './job/outputs.ts';
 import { SKIPPED_RANGES_MAX, skippedPoints } from './job/skipped-rows.ts';
+import { holesIn, openPointsOf } from './model/done-gaps.ts';
 import { IntervalSet } from './model/interval-set.ts';
 import { unsettledOf } from './model/overtaken.ts';
 import { wantsPauseNotices } from './model/pause-notices.ts';
@@ -54,6 +55,7 @@ export function* checkingInvariants(table: StateView): Steps {
     checkJob(job);
     const isShort = job.failures.count - job.skipped.count <= FAILED_RANGES_MAX && job.queued.count === 0;
     assert(isShort || table.protocol >= SINCE.manyFailures, 'older members can read the failed ranges');
+    assert(job.doneGaps.count === 0 || table.protocol >= SINCE.doneGaps, 'older members know no done gaps');
     checkPartitions(job, table);
     for (const task of job.tasks) {
       assert(task.epoch <= table.epochMax, 'an epoch was granted by an applied entry');
@@ -164,6 +166,7 @@ function checkPools(table: StateView): void {
 /** @throws InvariantError */
 export function checkJob(job: JobView): void {
   checkTiling(job);
+  checkDoneGaps(job);
   checkTasks(job);
   checkReturned(job);
   checkUncertain(job);
@@ -199,7 +202,8 @@ function checkTiling(job: JobView): void {
   assert(start <= end && Number.isSafeInteger(end - start), 'a job has from 0 to 2^53-1 points');
   assert(start <= job.frontier && job.frontier <= end, 'the frontier lies within the job');
   const rests = job.tasks.flatMap(unsettledOf);
-  const open: Range[] = [...rests, ...job.returned].sort((left, right) => left.start - right.start);
+  const holes = [...rests, ...job.returned].flatMap((range) => [...holesIn(job.doneGaps, range)]);
+  const open = holes.sort((left, right) => left.start - right.start);
   const lists = [job.coverage.spans(), open.values(), job.failures.spans(), job.queued.spans()];
   const heads = lists.map((list): Range | undefined => list.next().value);
   let reached = start;
@@ -221,6 +225,16 @@ function checkTiling(job: JobView): void {
   const points = pointsOf(job.spec);
   assert(countIn(points, job.coverage) === job.coveredPoints, 'the number of covered points is right');
   assert(countIn(points, job.failures) === job.failedPoints, 'the number of failed points is right');
+}
+
+function checkDoneGaps({ spec, doneGaps, coverage, tasks, returned, outputs }: JobView): void {
+  if (doneGaps.count === 0) return;
+  assert(spec.options.delivery === 'at-least-once' && !spec.confirms, 'only rows that stay covered are spanned');
+  for (const gap of doneGaps.spans()) assert(contains(coverage, gap), 'done gaps are covered');
+  const open = [...tasks.flatMap(unsettledOf), ...returned].sort((left, right) => left.start - right.start);
+  for (const edge of outputs.flatMap(({ start, end }) => [start, end - 1])) {
+    assert((open[firstAfter(open, edge)]?.start ?? Infinity) > edge, 'no output begins or ends within an open range');
+  }
 }
 
 function checkTasks(job: JobView): void {
@@ -247,7 +261,7 @@ function checkReturned(job: JobView): void {
   let before = job.spec.start;
   for (const { start, end, touched, attempts, error, deferral } of job.returned) {
     assert(before <= start, 'returned ranges are sorted');
-    assert(pointsOf(job.spec).count(start, end) > 0, 'a returned range has a point');
+    assert(openPointsOf(job).count(start, end) > 0, 'a returned range has a point');
     before = end;
     assert(start <= touched && touched <= end, 'touched lies within its range');
     assert(attempts > 0 || deferral !== undefined || error === '', 'only a failure or a deferral has an error');

@@ -3,9 +3,12 @@
  *
  * Invariant: one merge runs at a time. One that fails, or whose chunks have changed meanwhile, leaves the state as it was.
  */
+
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
+import type { StateEvent } from '../../state/model/events.ts';
+import type { StateView } from '../../state/model/views.ts';
 import { readLocalState } from './local-state.ts';
 import { dueMerges, type Merge, type MergeApi } from './merges.ts';
 import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
@@ -29,6 +32,10 @@ export class ChunkMerger {
   readonly #stopping = new AbortController();
   #timer: NodeJS.Timeout | null = null;
   #round: Promise<void> = Promise.resolve();
+  /** A job may have begun to wait for a merge since the last round began. */
+  #isAwaited = false;
+  /** A merge of the last round has failed, so the next one waits for its time. */
+  #hasFailed = false;
 
   constructor(options: ChunkMergerOptions) {
     this.#options = options;
@@ -36,11 +43,23 @@ export class ChunkMerger {
 
   start(): void {
     if (this.#stopping.signal.aborted) return;
+    const waitMs = this.#isAwaited && !this.#hasFailed ? 0 : LOOK_EVERY_MS;
     this.#timer = setTimeout(() => {
+      [this.#timer, this.#isAwaited, this.#hasFailed] = [null, false, false];
       this.#round = this.round().catch((cause: unknown) => this.#failed(cause));
       void this.#round.then(() => this.start());
-    }, LOOK_EVERY_MS);
+    }, waitMs);
     this.#timer.unref();
+  }
+
+  /** A job whose leases span done rows waits for merges before its grants and at its end, so those begin at once. */
+  applied(event: StateEvent, table: StateView): void {
+    if (event.kind !== 'job-state' && event.kind !== 'task-granted' && event.kind !== 'task-ended') return;
+    if (this.#isAwaited || (table.job(event.job)?.doneGaps.count ?? 0) === 0) return;
+    this.#isAwaited = true;
+    if (this.#timer === null || this.#hasFailed) return;
+    clearTimeout(this.#timer);
+    this.start();
   }
 
   /** Resolves when the merge in progress has ended. */
@@ -85,6 +104,7 @@ export class ChunkMerger {
   #failed(cause: unknown, merge?: Merge): void {
     if (this.#stopping.signal.aborted) return;
     const { api, log } = this.#options;
+    this.#hasFailed = true;
     log.warn({ error: errorText(cause) }, 'chunks-not-merged');
     if (cause instanceof PolarisError && !cause.row.retry) merge?.refused?.(api, errorText(cause));
   }

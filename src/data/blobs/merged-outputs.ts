@@ -14,6 +14,7 @@ import type { Output } from '../../state/model/job-types.ts';
 import { contains } from '../../state/model/range-list.ts';
 import type { JobView } from '../../state/model/views.ts';
 import type { BatchSource } from '../arrow/sources.ts';
+import type { PlacedRows } from './interleaved-rows.ts';
 import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
 import { batchesOf } from './task-blobs.ts';
 
@@ -30,8 +31,13 @@ export function mergedOutputs(
   keepsKinds = true,
 ): MergedOutputs {
   const { coverage, outputs: all } = job;
-  const staysEmpty = (gap: Range): boolean =>
-    contains(coverage, gap) && (all[firstFrom(all, gap.start)]?.start ?? gap.end) >= gap.end;
+  const hasLate = firstWithLate(outputs) === 0;
+  const staysEmpty = (gap: Range): boolean => {
+    const place = firstFrom(all, gap.start);
+    const before = all[place - 1];
+    const isInLate = hasLate && before !== undefined && before.start > outputs[0]!.start && before.end > gap.start;
+    return contains(coverage, gap) && !isInLate && (all[place]?.start ?? gap.end) >= gap.end;
+  };
   const wholes = outputs.map(({ start, end, handle }): Origin => ({ start, end, rows: handle.rows }));
   const texts: (string | null)[] = [];
   const encode = (origins: Origin[]): string =>
@@ -59,23 +65,19 @@ export function mergedOutputs(
         });
         for await (const batch of batches) yield common === null ? batch : fitted(batch, common);
       }
-      let next = 0;
-      if (firstWithLate(outputs) === 0) {
-        let [row, places]: [number, readonly number[] | null] = [0, null];
-        next = 1;
-        for await (const batch of read(0)) {
-          places ??= rowsBeforeEach(originsAt(0), outputs);
-          let from = 0;
-          for (; next < outputs.length && places[next]! < row + batch.numRows; next++) {
-            if (places[next]! - row > from) yield batch.slice(from, places[next]! - row);
-            from = places[next]! - row;
-            yield* read(next);
+      async function* placed(from: number, to: number): AsyncGenerator<PlacedRows, undefined> {
+        for (let at = from; at < to; at++) {
+          let pointsOf: ((count: number) => Float64Array) | undefined;
+          for await (const batch of read(at)) {
+            pointsOf ??= pointReader(originsOf(texts[at] ?? null, wholes[at]!));
+            if (batch.numRows > 0) yield { batch, points: pointsOf(batch.numRows) };
           }
-          yield batch.slice(from);
-          row += batch.numRows;
         }
       }
-      for (; next < outputs.length; next++) yield* read(next);
+      if (hasLate) {
+        const { interleavedRows } = await import('./interleaved-rows.ts');
+        yield* interleavedRows(placed(0, 1), placed(1, outputs.length));
+      } else for (const at of outputs.keys()) yield* read(at);
     },
     origins() {
       const text = encode(wholes.flatMap((_, at) => originsAt(at)));
@@ -97,11 +99,15 @@ function coarse(origins: readonly Origin[], staysEmpty: (gap: Range) => boolean)
   return joined;
 }
 
-/** For each output, the rows of the origins that begin before it. */
-function rowsBeforeEach(origins: readonly Origin[], outputs: readonly Output[]): readonly number[] {
-  let [at, rows] = [0, 0];
-  return outputs.map(({ start }) => {
-    for (; at < origins.length && origins[at]!.start < start; at++) rows += origins[at]!.rows;
-    return rows;
-  });
+/** Gives the first point of the origin of each of the next rows. */
+function pointReader(origins: Iterator<Origin, void>): (count: number) => Float64Array {
+  let [point, left] = [0, 0];
+  return (count) => {
+    const points = new Float64Array(count);
+    for (let row = 0; row < count; row++, left--) {
+      if (left === 0) ({ start: point, rows: left } = origins.next().value!);
+      points[row] = point;
+    }
+    return points;
+  };
 }

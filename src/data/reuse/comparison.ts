@@ -8,6 +8,7 @@ import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { partOf } from '../../protocol/api/job-fields.ts';
 import { type ComparisonJson, hasEffects } from '../../protocol/api/reuse.ts';
+import { maySpanHoles } from '../../state/model/done-gaps.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import type { AbsentRows, JobSpec, RowTable, StampedOutput } from '../../state/model/job-types.ts';
 import { hasRowsLeft } from '../../state/model/reuse.ts';
@@ -77,7 +78,11 @@ export async function takeRows(earlier: EarlierJob, rows: NewRows): Promise<Take
   }
   const { targets, ...plan } = await runSteps(planReuse(matched, job, callsOf(job.spec)), rows);
   const answers = { blobStore: earlier.blobStore, outputs: job.outputs, pointColumns };
-  const outputs = await reusedOutputs(answers, { targets, done: plan.done }, { ...rows, spoolPath: spoolPath(rows) });
+  const outputs = await reusedOutputs(
+    answers,
+    { targets, done: plan.done },
+    { ...rows, spoolPath: spoolPath(rows), spansHoles: maySpanHoles(job.spec) },
+  );
   const isStale = change !== null && plan.done.length > 0;
   return { ...plan, outputs, warnings: isStale ? [`${change} since job ${id}, whose rows keep their answers`] : [] };
 }

@@ -4,9 +4,11 @@
  * Invariants: each done or uncertain row of the run goes to exactly one of the two · of equal rows, the input gets those that have come
  * furthest · a change of columns is refused or reported.
  */
+
 import { PolarisError } from '../../base/errors.ts';
 import { KEPT_KEYS_MAX } from '../../base/kept-keys.ts';
 import { hasEffects } from '../../protocol/api/reuse.ts';
+import { maySpanHoles } from '../../state/model/done-gaps.ts';
 import { absentRowCount } from '../../state/model/named-run.ts';
 import { REUSED_OUTPUTS_MAX, REUSED_UNCERTAIN_MAX } from '../../state/model/reuse.ts';
 import { storeAbsentRows } from './absent-rows.ts';
@@ -42,7 +44,11 @@ export async function takeNamedRows(earlier: EarlierJob, rows: NewRows, amend: b
   const { sources, unpaired, warnings } = await pairRows(run, rows, amend);
   const calls = { ...callsOf(spec), isNamed: true };
   const { targets, ...plan } = await runSteps(planReuse({ states: run.states, sources }, run, calls), rows);
-  const outputs = await reusedOutputs(run, { targets, done: plan.done }, { ...rows, spoolPath: spoolPath(rows) });
+  const outputs = await reusedOutputs(
+    run,
+    { targets, done: plan.done },
+    { ...rows, spoolPath: spoolPath(rows), spansHoles: maySpanHoles(spec) },
+  );
   const absent = await storeAbsentRows(run, unpaired, calls, rows);
   const taken = { ...plan, outputs, warnings, ...(absent && { absent }) };
   checkEntrySize(taken);

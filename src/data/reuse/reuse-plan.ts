@@ -116,6 +116,8 @@ export function* planReuse(matched: Matched, earlier: Earlier, calls: Calls): St
   // A row that was cut off may have taken effect with its former cells. One that has failed has not.
   for (const { start, touched } of earlier.returned) {
     for (let point = start; point < touched; point++) {
+      // A returned range may span rows that are done.
+      if (states[point] === DONE) continue;
       const isMissing = targets[point] === NO_ROW;
       const leavesChunk = isMissing ? isNamed && rowsPerKey > 1 : (targets[point]! - point) % rowsPerKey !== 0;
       if (leavesChunk) throw movedToOtherChunk(earlier, point);

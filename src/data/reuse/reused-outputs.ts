@@ -16,6 +16,7 @@ import { firstAfter } from '../../base/search.ts';
 import type { Point, Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
 import { LATE_OUTPUTS_MAX } from '../../state/codec/range-shapes.ts';
+import { SEPARATE_HOLES } from '../../state/model/done-gaps.ts';
 import type { Output, StampedOutput } from '../../state/model/job-types.ts';
 import { REUSED_OUTPUTS_MAX } from '../../state/model/reuse.ts';
 import { readArrowStream, writeArrowStream } from '../arrow/arrow-stream.ts';
@@ -55,16 +56,18 @@ export interface OutputOptions {
   readonly blobStore: Pick<ReplicatedBlobStore, 'store'>;
   readonly spoolPath: string;
   readonly signal: AbortSignal;
+  /** One task can work all holes within an output. Absent: each hole is a task, with a late output of its own. */
+  readonly spansHoles?: boolean;
 }
 
 /** @throws PolarisError WRONG_STATE, BLOB_MISSING, TOO_FEW_COPIES */
 export async function reusedOutputs(
   earlier: EarlierAnswers,
   { targets, done }: Pick<ReusePlan, 'targets' | 'done'>,
-  { blobStore, spoolPath, signal }: OutputOptions,
+  { blobStore, spoolPath, signal, spansHoles = false }: OutputOptions,
 ): Promise<readonly StampedOutput[]> {
   if (done.length === 0) return [];
-  const parts = partsOf(done, earlier.outputs);
+  const parts = partsOf(done, earlier.outputs, spansHoles);
   await using buckets = new Buckets(`${spoolPath}.answers`);
   const common = await commonColumns(
     earlier.blobStore,
@@ -100,7 +103,7 @@ export async function reusedOutputs(
 }
 
 /** Ascending ranges that contain all done points. */
-function partsOf(done: readonly Range[], outputs: readonly Output[]): readonly Range[] {
+function partsOf(done: readonly Range[], outputs: readonly Output[], spansHoles: boolean): readonly Range[] {
   const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
   const widthOf = ({ start, end }: Range): number => end - start;
   const pointBytes = sum(outputs.map(({ handle }) => handle.bytes)) / Math.max(1, sum(outputs.map(widthOf)));
@@ -108,7 +111,8 @@ function partsOf(done: readonly Range[], outputs: readonly Output[]): readonly R
   // Half of the outputs are left for the parts that end with a range.
   const pointsMax = Math.max(fitting, Math.ceil(sum(done.map(widthOf)) / (REUSED_OUTPUTS_MAX / 2)));
   // One merge then takes in all late outputs of a part.
-  const rangesMax = done.length <= SEPARATE_RANGES_MAX ? 1 : LATE_OUTPUTS_MAX;
+  const merged = done.length <= SEPARATE_RANGES_MAX ? 1 : LATE_OUTPUTS_MAX;
+  const rangesMax = spansHoles && done.length > SEPARATE_HOLES + 1 ? Number.POSITIVE_INFINITY : merged;
   const parts: { start: Point; end: Point }[] = [];
   let [points, ranges] = [pointsMax, 0];
   for (const { start, end } of done) {

@@ -24,6 +24,7 @@ import { LISTED_RANGES_MAX } from '../../protocol/api/jobs.ts';
 import type { PartitionSummaryJson } from '../../protocol/api/partitions.ts';
 import { shownPoints } from '../../protocol/api/point-list.ts';
 import { SKIPPED_RANGES_MAX } from '../../state/job/skipped-rows.ts';
+import { holesIn, openPointsOf } from '../../state/model/done-gaps.ts';
 import { IntervalSet } from '../../state/model/interval-set.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import type { JobState, Uncertain } from '../../state/model/job-types.ts';
@@ -146,7 +147,8 @@ export function evictedJson(id: JobId, state: JobState): JobJson {
 export function progressJson(job: JobView, speed: JobSpeed | null): ProgressJson {
   const { total, covered, open } = countPoints(job);
   const points = pointsOf(job.spec);
-  const leased = job.tasks.flatMap(unsettledOf).reduce((sum, { start, end }) => sum + points.count(start, end), 0);
+  const openPoints = openPointsOf(job);
+  const leased = job.tasks.flatMap(unsettledOf).reduce((sum, { start, end }) => sum + openPoints.count(start, end), 0);
   const repeated = job.reexecuted.reduce((sum, { start, end }) => sum + points.count(start, end), 0);
   return {
     total,
@@ -173,14 +175,18 @@ export function rangesJson(job: JobView, range: Range = EVERYWHERE): RangesJson 
   const failed = firstOf(job.failures.overlapping(range), ERRORS_LISTED_MAX + 1);
   const queued = firstOf(job.queued.spans(range), LISTED_RANGES_MAX + 1);
   const ahead = job.frontier < job.end ? [{ start: job.frontier, end: job.end }] : [];
-  const open = [...job.returned, ...queued, ...ahead].filter(overlaps).sort((one, other) => one.start - other.start);
+  const holesOf = (ranges: readonly Range[]) => ranges.flatMap((one) => [...holesIn(job.doneGaps, one)]);
+  const open = [...holesOf(job.returned.filter(overlaps)), ...queued, ...ahead]
+    .filter(overlaps)
+    .sort((one, other) => one.start - other.start);
   const isCut = Math.max(done.length, open.length) > LISTED_RANGES_MAX || failed.length > ERRORS_LISTED_MAX;
   return {
     done: listed(done),
     pending: listed([...merged(open.slice(0, LISTED_RANGES_MAX))]),
     tasks: job.tasks.filter(overlaps).map((task) => {
       const { start, end, cursor, epoch, worker, overtaken } = task;
-      const open = overtaken && { open: unsettledOf(task).map(pair) };
+      const unsettled = holesOf(unsettledOf(task));
+      const open = (overtaken !== undefined || unsettled.length > 1) && { open: unsettled.map(pair) };
       return { start, end, cursor: overtaken?.[0]?.start ?? cursor, epoch, worker, ...open };
     }),
     failed: failed

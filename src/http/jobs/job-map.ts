@@ -9,6 +9,7 @@ import { isoTime } from '../../base/iso-time.ts';
 import { firstAfter } from '../../base/search.ts';
 import type { NodeId, Point, Range } from '../../base/types.ts';
 import { type JobMapJson, MAP_ITEMS_MAX } from '../../protocol/api/job-map.ts';
+import { holesIn } from '../../state/model/done-gaps.ts';
 import { unsettledOf } from '../../state/model/overtaken.ts';
 import { EVERYWHERE, firstOf, type RangeList } from '../../state/model/range-list.ts';
 import type { JobView } from '../../state/model/views.ts';
@@ -103,7 +104,7 @@ function leasedIn(job: JobView, view: Range, buckets: Buckets): Leased {
     if (start >= view.end || end <= view.start) continue;
     taskCount += 1;
     if (tasks.length < MAP_ITEMS_MAX) tasks.push({ start, end, cursor, epoch, worker, attempts });
-    for (const range of open) {
+    for (const range of open.flatMap((one) => [...holesIn(job.doneGaps, one)])) {
       for (let at = buckets.find(range.start), left = true; left; at++) {
         const points = buckets.shared(at, range.start, range.end);
         leased[at]! += points;

@@ -19,6 +19,8 @@ export class LiveState {
   readonly results = new ResultChanges();
   /** Jobs that made progress or changed since their progress was last sent. */
   readonly moved = new Set<JobId>();
+  /** It gets each event of the replica, too. */
+  listener: NodeObserver['applied'] | null = null;
   #followsProgress = false;
 
   /** Whether `moved` is kept: only while there is a client for it. */
@@ -54,6 +56,7 @@ export class LiveState {
     this.history.applied(event, table);
     this.streams.applied(event);
     this.results.applied(event);
+    this.listener?.(event, table);
     if (
       this.#followsProgress &&
       (event.kind === 'task-progressed' || event.kind === 'job-state' || event.kind === 'partitions-changed')

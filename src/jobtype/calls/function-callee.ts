@@ -55,6 +55,8 @@ export interface Series extends Range {
   readonly width: number;
   /** One row for each point; null if the job has no input, and the function gets the points. */
   readonly batches: readonly RecordBatch[] | null;
+  /** One point for each row, if the task spans done rows. `start` and `end` then only count the rows. */
+  readonly points?: readonly Point[] | undefined;
   /** They take the place of `batches`. */
   readonly given?: GivenRows;
   /** After so long no further call of the series begins. */
@@ -88,8 +90,17 @@ export interface FunctionCallee {
   update?(metadata: FunctionMetadata): Promise<void>;
 }
 
-/** The same in every attempt at these points. Only a chunk has an `end`. */
-export function idempotencyKey(task: KeyedTask, start: Point, end: Point | null): string {
+/**
+ * The same in every attempt at these points. Only a chunk has an `end`. One that spans done rows also names its `count`, since an
+ * earlier chunk with the same edges had more rows.
+ */
+export function idempotencyKey(task: KeyedTask, start: Point, end: Point | null, count?: number): string {
   const key = keyOfCall(task, { start, end: end ?? start + 1 });
-  return end === null ? `${key.job}/${key.start}` : `${key.job}/${key.start}-${key.end}`;
+  if (end === null) return `${key.job}/${key.start}`;
+  return `${key.job}/${key.start}-${key.end}${count === undefined || count === end - start ? '' : `/${count}`}`;
+}
+
+/** From the first point of these rows of a series to the last. */
+export function pointsIn({ start: first, points }: Pick<Series, 'start' | 'points'>, rows: Range): Range {
+  return points === undefined ? rows : { start: points[rows.start - first]!, end: points[rows.end - 1 - first]! + 1 };
 }

@@ -5,7 +5,7 @@ import { isThenable } from '../../base/thenable.ts';
 import type { Point } from '../../base/types.ts';
 import { rowReader } from '../../data/rows/input-values.ts';
 import { isList, isReordered, REORDERED } from './answers.ts';
-import { type CallingTask, type FunctionCallee, idempotencyKey, type Series } from './function-callee.ts';
+import { type CallingTask, type FunctionCallee, idempotencyKey, pointsIn, type Series } from './function-callee.ts';
 import type { FunctionContext, JobFunction } from './function-context.ts';
 
 export class LocalCallee implements FunctionCallee {
@@ -34,15 +34,16 @@ export class LocalCallee implements FunctionCallee {
   }
 
   async #callAll(series: Series): Promise<void> {
-    const { start, end, signal, task } = series;
+    const { start, end, points, signal, task } = series;
     const called = this.#function;
     const next = argumentsOf(series);
     const isChunk = task.metadata.chunk !== undefined;
     const members = membersOf(task);
+    const chunkEnd = isChunk ? pointsIn(series, series).end : null;
     // By the wall clock, so that a machine that wakes from its sleep asks for its lease before the next call.
     const begunAt = Date.now();
     for (let point = start; point < end && !signal.aborted; point = isChunk ? end : point + 1) {
-      const context = new CallContext(members, series, point, isChunk ? end : null);
+      const context = new CallContext(members, series, points?.[point - start] ?? point, chunkEnd);
       try {
         const given = isChunk ? Array.from({ length: end - start }, next) : null;
         const list = given && [...given];
@@ -126,7 +127,8 @@ class CallContext implements FunctionContext {
   }
 
   get idempotencyKey(): string {
-    return this.#series.given?.idempotencyKey ?? idempotencyKey(this.#series.task, this.point, this.#chunkEnd);
+    const { given, task, points } = this.#series;
+    return given?.idempotencyKey ?? idempotencyKey(task, this.point, this.#chunkEnd, points?.length);
   }
 
   get signal(): AbortSignal {

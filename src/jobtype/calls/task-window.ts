@@ -54,6 +54,8 @@ export interface BundledTask<Metadata> extends TaskContext<Metadata>, KeyedTask 
   readonly services: TaskServices | null;
   /** As `signal.aborted`, and true even before a thread that is never idle has got the message. */
   readonly stopped: boolean;
+  /** If the task spans done rows, its positions are places in this list of its points. Absent: they are points. */
+  readonly scattered?: readonly Point[];
   openWindow(): ThreadWindow;
   /** The Python function that was sent with the job. Its process stays for the next task. @throws SetUpError */
   openPython(): Promise<FunctionCallee>;

@@ -23,11 +23,13 @@ import type { Prng } from '../../base/prng.ts';
 import type { RetryAfter } from '../../base/retry-after.ts';
 import type { JobId, NodeId } from '../../base/types.ts';
 import type { Command } from '../../state/commands/table.ts';
+import { mergeAroundHoles } from '../../state/job/output-merge-plan.ts';
+import { inPlaces } from '../../state/model/done-gaps.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import { pointRateOf } from '../../state/model/metering.ts';
 import { NO_LIMITS } from '../../state/model/named-limits.ts';
-import { countPoints, inPlaces } from '../../state/model/selection.ts';
+import { countPoints } from '../../state/model/selection.ts';
 import { freshBeforePause } from '../../state/model/trial.ts';
 import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
 import { countCalls, mayShareSlots } from '../../state/model/width.ts';
@@ -53,6 +55,9 @@ export const GRANTS_IN_FLIGHT_MAX = 512;
 
 /** A job whose grant was empty is skipped for this long. */
 const HOLD_MS = 100;
+
+/** A merge around the holes of a retry takes about a second. If one takes this long, the job goes on with a task for each hole. */
+const MERGE_WAIT_MS = 10_000;
 
 /** Jobs examined by one plan: a new leader has to examine all of them, which must not delay its heartbeats. */
 export const JOBS_EXAMINED_MAX = 5_000;
@@ -138,6 +143,8 @@ export class GrantPlanner {
   readonly #sharer: SlotSharer;
   /** Jobs whose last grant was empty, and until when they are skipped, so that a wrong plan is not repeated at once. */
   readonly #heldUntil = new Map<JobId, number>();
+  /** Jobs that wait for a merge around their holes, and until when. */
+  readonly #mergeDueAt = new Map<JobId, number>();
   /** Rate limiters, for jobs with a rate. */
   readonly #rateLimiters = new Map<JobId, JobRateLimiter>();
   /** Open jobs that were examined. */
@@ -386,6 +393,7 @@ export class GrantPlanner {
     this.refusals.forget(job);
     this.holes.forgetJob(job);
     this.#heldUntil.delete(job);
+    this.#mergeDueAt.delete(job);
     this.#rateLimiters.delete(job);
     this.#changed.delete(job);
     const candidate = this.#candidates.get(job);
@@ -480,7 +488,7 @@ export class GrantPlanner {
     return taskCount + (this.#inFlightOfJob.get(spec.id)?.slots ?? 0);
   }
 
-  /** Whether the job waits for its start time, another job, its Master, a throttle, a service, or after an empty grant. */
+  /** Whether the job waits for its start time, another job, its Master, a throttle, a service, a merge, or after an empty grant. */
   #mustWait(candidate: Candidate, { now, at }: Moment): boolean {
     const { spec, waitsFor } = candidate.job;
     const waitsUntil = this.#options.waitOf(candidate.job, now)?.until ?? now;
@@ -489,10 +497,25 @@ export class GrantPlanner {
       this.#starting.set(candidate);
       return true;
     }
-    const until = Math.max(this.#heldUntil.get(spec.id) ?? now, waitsUntil);
+    const until = Math.max(
+      this.#heldUntil.get(spec.id) ?? now,
+      waitsUntil,
+      this.#mergeAwaitedUntil(candidate.job, now),
+    );
     if (until <= now) return false;
     lookAgainAt(candidate, until);
     return true;
+  }
+
+  /** Without the merge, each hole would become a task, whose output would in turn void the merge. */
+  #mergeAwaitedUntil(job: JobView, now: number): number {
+    const { id } = job.spec;
+    const dueAt = this.#mergeDueAt.get(id) ?? now + MERGE_WAIT_MS;
+    if (dueAt <= now) return now;
+    const isAwaited = mergeAroundHoles(job) !== null;
+    if (isAwaited) this.#mergeDueAt.set(id, dueAt);
+    else this.#mergeDueAt.delete(id);
+    return isAwaited ? dueAt : now;
   }
 
   #rateLimiterOf({ spec, controls, startedAt }: JobView, now: number): JobRateLimiter | null {
@@ -665,9 +688,9 @@ export class GrantPlanner {
   }
 
   /** What the tasks and the grants in flight of a job have left, as estimated for a grant to this worker. */
-  #pointsAtWork({ spec, tasks }: JobView, worker: NodeId, now: number): number {
-    let points = this.#inFlightOfJob.get(spec.id)?.points ?? 0;
-    for (const task of tasks) points += this.#options.rates.pointsLeft(inPlaces(spec, task), worker, now);
+  #pointsAtWork(job: JobView, worker: NodeId, now: number): number {
+    let points = this.#inFlightOfJob.get(job.spec.id)?.points ?? 0;
+    for (const task of job.tasks) points += this.#options.rates.pointsLeft(inPlaces(job, task), worker, now);
     return points;
   }
 }

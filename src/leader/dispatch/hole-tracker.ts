@@ -13,7 +13,7 @@
 
 import type { Epoch, JobId, NodeId } from '../../base/types.ts';
 import { isTried } from '../../state/job/returned-ranges.ts';
-import { placeOf } from '../../state/model/selection.ts';
+import { placeOf } from '../../state/model/done-gaps.ts';
 import type { JobView, Task } from '../../state/model/views.ts';
 
 /** Points that a probe may work. Other slots wait for it. */
@@ -94,7 +94,7 @@ export class HoleTracker {
     const holes = this.#jobs.get(job.spec.id);
     if (holes?.probe !== 'wanted' || holes.empty === null || !holes.skipping.has(worker)) return false;
     const first = job.returned.find((range) => !isTried(range))?.start ?? job.frontier;
-    return placeOf(job.spec, first) >= holes.empty.end;
+    return placeOf(job, first) >= holes.empty.end;
   }
 
   /** The grant of a probe is planned. */

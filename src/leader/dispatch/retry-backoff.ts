@@ -10,9 +10,10 @@ import { IndexedHeap } from '../../base/indexed-heap.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { ServiceId } from '../../base/services.ts';
 import type { JobId, Point } from '../../base/types.ts';
+import { openPointsOf } from '../../state/model/done-gaps.ts';
 import type { JobOptions } from '../../state/model/job-types.ts';
 import { BACKOFF_MS_MAX } from '../../state/model/options.ts';
-import { type JobPoints, pointsOf } from '../../state/model/selection.ts';
+import type { JobPoints } from '../../state/model/selection.ts';
 import type { Deferral, JobView, Returned } from '../../state/model/views.ts';
 
 /** Delay before the next attempt of a failed range, doubled with each attempt, unless the job sets its own. */
@@ -52,13 +53,14 @@ export class RetryBackoff {
    * The failed range of a job whose back-off ends first, without those in flight. Starts the back-off of ranges that have
    * failed since the last call.
    */
-  next({ spec, tried }: JobView, now: number): RetryRange | null {
+  next(job: JobView, now: number): RetryRange | null {
+    const { spec, tried } = job;
     const known = this.#byJob.get(spec.id);
     if (tried.length === 0) {
       if (known !== undefined) this.#byJob.delete(spec.id);
       return null;
     }
-    const retries = known ?? new JobRetries(this.#prng, pointsOf(spec), spec.options);
+    const retries = known ?? new JobRetries(this.#prng, () => openPointsOf(job), spec.options);
     if (known === undefined) this.#byJob.set(spec.id, retries);
     retries.follow(tried, now);
     return retries.next((service) => this.#heldUntil(spec.id, service));
@@ -97,7 +99,7 @@ export class RetryBackoff {
 
 class JobRetries {
   readonly #prng: Prng;
-  readonly #points: JobPoints;
+  readonly #points: () => JobPoints;
   readonly #options: BackoffOptions;
   /** Such a list never changes, and its unchanged ranges are the same objects in the next list. */
   #ranges: readonly Returned[] = [];
@@ -107,7 +109,7 @@ class JobRetries {
   /** Those that a hold of their service has moved back. */
   readonly #held = new Map<ServiceId, Set<RetryRange>>();
 
-  constructor(prng: Prng, points: JobPoints, options: BackoffOptions) {
+  constructor(prng: Prng, points: () => JobPoints, options: BackoffOptions) {
     this.#prng = prng;
     this.#points = points;
     this.#options = options;
@@ -180,7 +182,7 @@ class JobRetries {
   }
 
   #add({ start, end, attempts, error, deferral }: Returned, gone: ReadonlyMap<Point, RetryRange>, now: number): void {
-    const points = this.#points.count(start, end);
+    const points = this.#points().count(start, end);
     const before = gone.get(start);
     // It was granted again and came back without another failure, because its worker was lost or drained.
     const isSame =

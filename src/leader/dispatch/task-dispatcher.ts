@@ -19,6 +19,7 @@ import type { Env } from '../../protocol/interfaces/env.ts';
 import type { Done, JobPace, Result } from '../../protocol/interfaces/node-api.ts';
 import type { LeaseOffer, SetUpFailure, TaskReport } from '../../protocol/wire/messages.ts';
 import type { Command } from '../../state/commands/table.ts';
+import { inPlaces, openPointsOf, placeOf } from '../../state/model/done-gaps.ts';
 import type { StateEvent } from '../../state/model/events.ts';
 import type { HookRight } from '../../state/model/hook-rights.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
@@ -26,7 +27,7 @@ import type { TaskEnding } from '../../state/model/lease-types.ts';
 import { pointRateOf } from '../../state/model/metering.ts';
 import type { Outcome } from '../../state/model/outcomes.ts';
 import { REASONS } from '../../state/model/reasons.ts';
-import { countPoints, inPlaces, placeOf, pointsOf } from '../../state/model/selection.ts';
+import { countPoints } from '../../state/model/selection.ts';
 import { isOutdated } from '../../state/model/spec-changes.ts';
 import { pausePointOf, pointsToGrant } from '../../state/model/trial.ts';
 import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
@@ -307,12 +308,12 @@ export class TaskDispatcher {
   /** Estimates and budgets calculate with numbers of points, so they get places among the points of the job. */
   #inPlaces(task: Task): Task {
     const job = this.#options.table.job(task.job);
-    return job === undefined ? task : inPlaces(job.spec, task);
+    return job === undefined ? task : inPlaces(job, task);
   }
 
   #placeOf(id: JobId, point: Point): number {
     const job = this.#options.table.job(id);
-    return job === undefined ? point : placeOf(job.spec, point);
+    return job === undefined ? point : placeOf(job, point);
   }
 
   /** A worker reports on its tasks: how long they ran, and which points do not count for the rate limit of their job. */
@@ -437,7 +438,7 @@ export class TaskDispatcher {
     const worker = leased === undefined ? undefined : table.worker(leased.worker);
     const job = leased === undefined ? undefined : table.job(leased.job);
     if (leased === undefined || worker === undefined || job === undefined) return;
-    const task = inPlaces(job.spec, leased);
+    const task = inPlaces(job, leased);
     const expectedMs = this.#rates.expectedMs(job.spec, worker.id, task.end - task.cursor);
     if (task.sharesSlot || this.#queues.granted(worker, epoch, expectedMs, now)) this.#rates.granted(task, now, since);
   }
@@ -546,7 +547,7 @@ export class TaskDispatcher {
     const isSlower = this.#grantPlanner.updateRate(job, this.#options.env.clock.now());
     if (!isSlower || pointsPerSecond === null) return;
     // Large tasks granted at the old rate would run for too long, so they are granted again at the new one.
-    const points = pointsOf(job.spec);
+    const points = openPointsOf(job);
     const leased = job.tasks.reduce((sum, { cursor, end }) => sum + points.count(cursor, end), 0);
     if (leased > (pointsPerSecond * BUCKET_BURST_MS) / 1_000) this.#recall(job, job.tasks.length);
   }

@@ -13,8 +13,8 @@
 
 import type { Epoch, JobId, NodeId } from '../../base/types.ts';
 import type { LeaseOffer } from '../../protocol/wire/messages.ts';
+import { inPlaces } from '../../state/model/done-gaps.ts';
 import { pointRateOf } from '../../state/model/metering.ts';
-import { inPlaces } from '../../state/model/selection.ts';
 import { pointsToGrant } from '../../state/model/trial.ts';
 import type { JobView, StateView, Task } from '../../state/model/views.ts';
 import type { RateEstimator } from './rate-estimator.ts';
@@ -103,7 +103,7 @@ export class TaskSplitter {
     let slowest: Task | null = null;
     let longest = SHRINK_LEFT_MS_MIN;
     for (const leased of job.tasks) {
-      const task = inPlaces(job.spec, leased);
+      const task = inPlaces(job, leased);
       const points = task.end - Math.max(task.cursor, task.claimed);
       if (points < SHRINK_POINTS_MIN || task.checkpoint !== null) continue;
       if (this.#asked.has(task.epoch) || this.#proposed.has(task.epoch)) continue;

@@ -6,7 +6,7 @@
  */
 import type { Range } from '../../base/types.ts';
 import { isTried } from '../../state/job/returned-ranges.ts';
-import { pointsOf } from '../../state/model/selection.ts';
+import { openPointsOf } from '../../state/model/done-gaps.ts';
 import { isSuspect } from '../../state/model/suspects.ts';
 import type { JobView } from '../../state/model/views.ts';
 
@@ -17,7 +17,7 @@ import type { JobView } from '../../state/model/views.ts';
  */
 export function pointsOfNextRange(job: JobView, taken: number): number {
   if (taken >= job.freshPoints) return Number.POSITIVE_INFINITY;
-  const points = pointsOf(job.spec);
+  const points = openPointsOf(job);
   let passed = 0;
   for (const { start, end } of waitingRanges(job)) {
     passed += points.count(start, end);
@@ -26,7 +26,8 @@ export function pointsOfNextRange(job: JobView, taken: number): number {
   return Number.POSITIVE_INFINITY;
 }
 
-function* waitingRanges({ returned, queued }: JobView): Generator<Range> {
+function* waitingRanges({ returned, queued, doneGaps }: JobView): Generator<Range> {
   for (const range of returned) if (!isTried(range) && !isSuspect(range)) yield range;
-  yield* queued;
+  // Holes between done gaps are joined as they leave the queue.
+  if (doneGaps.count === 0) yield* queued;
 }

@@ -207,6 +207,7 @@ const ofTask: Fields<Omit<TaskOrder, keyof typeof ofJob>> = {
   mayOvertake: lateBit,
   sharedCalls: since(SINCE.sharedFailures, optional(natural), undefined),
   keepsKinds: since(SINCE.valueKinds, optional(flag), undefined),
+  hasDoneGaps: since(SINCE.doneGaps, optional(flag), undefined),
 };
 
 /** Before version 2, each order had all its fields. */
@@ -241,6 +242,7 @@ const singleOrders = list(
     mayOvertake: lateBit,
     sharedCalls: ofTask.sharedCalls,
     keepsKinds: ofTask.keepsKinds,
+    hasDoneGaps: ofTask.hasDoneGaps,
   }),
   limits.ORDERS_PER_MESSAGE_MAX,
 );

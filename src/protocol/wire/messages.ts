@@ -61,6 +61,8 @@ export interface TaskOrder {
   readonly namespace?: string;
   /** Which points of the range the task has (state/model/selection.ts). Absent: all. */
   readonly points?: Uint8Array;
+  /** The gaps between `points` are done rows (state/model/done-gaps.ts). Absent: the job does not have them. */
+  readonly hasDoneGaps?: boolean;
   /** Where the rows of the points from the cursor on are, for a job that works a stream. Absent: in `input`, if there is one. */
   readonly slices?: readonly Slice[];
   /** How the task gets the columns of that stream that were added or widened. Absent: there are none. */

@@ -8,6 +8,7 @@ import type { EarlierNode } from '../../http/request/context.ts';
 import { ReadQueue } from '../../http/request/read-queue.ts';
 import { hasInput } from '../../http/results/result-shape.ts';
 import { inputText } from '../../protocol/api/failures-csv.ts';
+import { holesIn } from '../../state/model/done-gaps.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import { unsettledOf } from '../../state/model/overtaken.ts';
 import { pointsOf } from '../../state/model/selection.ts';
@@ -20,7 +21,7 @@ const ROWS_SHOWN = 20;
 /** @param tasks of the job, when the stop began */
 export async function cutOffRows(node: EarlierNode, job: JobView, tasks: readonly Task[]): Promise<CutOff> {
   const [points, traits] = [pointsOf(job.spec), traitsOf(job.spec)];
-  const ranges = cutOffRanges(job, tasks);
+  const ranges = cutOffRanges(job, tasks).flatMap((range) => [...holesIn(job.doneGaps, range)]);
   const count = ranges.reduce((sum, { start, end }) => sum + points.count(start, end), 0);
   if (count === 0 || !hasInput(job.spec)) return { traits, count, ranges, rows: [] };
   const named: Point[] = [];

@@ -11,7 +11,7 @@
  * returned.
  */
 
-import { assert, must } from '../../base/assert.ts';
+import { assert } from '../../base/assert.ts';
 import { FAILED_RANGES_MAX, UNCERTAIN_RANGES_MAX } from '../../base/limits.ts';
 import type { NodeId, Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
@@ -70,6 +70,8 @@ export interface FailureRoom {
   readonly allowsFilters: boolean;
   /** Whether the protocol version in effect considers that a lost worker may have been killed. */
   readonly expectsKills: boolean;
+  /** Whether the protocol version in effect has leases that span done gaps. */
+  readonly spansHoles: boolean;
   /** Whether those of all open jobs leave room for more. */
   hasFailureBytes(): boolean;
 }
@@ -80,6 +82,7 @@ export const FEW_FAILURES: FailureRoom = {
   findsSharedFailures: false,
   allowsFilters: false,
   expectsKills: false,
+  spansHoles: false,
   hasFailureBytes: () => false,
 };
 
@@ -198,9 +201,9 @@ export class JobFailures {
     this.#firstFailures = firstFailures;
   }
 
-  /** Points that may have run before were granted to this worker. */
-  addReexecuted(range: Range, worker: NodeId): void {
-    const exact = this.#reexecutedPoints + this.#jobPoints.count(range.start, range.end);
+  /** Points that may have run before were granted to this worker. The range may have further ones, which are not counted. */
+  addReexecuted(range: Range, worker: NodeId, points = this.#jobPoints.count(range.start, range.end)): void {
+    const exact = this.#reexecutedPoints + points;
     this.#reexecuted = addReexecuted(this.#reexecuted, range, worker);
     this.#reexecutedPoints = reexecutedPoints(this.#reexecuted, this.#jobPoints);
     if (this.#room.countsRepetitions) this.#overstated += Math.max(this.#reexecutedPoints - exact, 0);
@@ -282,11 +285,10 @@ export class JobFailures {
     this.#queuedPoints += countIn(this.#jobPoints, ranges);
   }
 
-  /** Removes the first of them. */
-  dequeue(): void {
-    const first = must(this.#queued.first, 'a range is queued');
-    this.#queued = this.#queued.replace(first, []);
-    this.#queuedPoints -= this.#jobPoints.count(first.start, first.end);
+  /** Removes the queued ranges within this one. */
+  dequeue(range: Range): void {
+    this.#queuedPoints -= countIn(this.#jobPoints, this.#queued, range);
+    this.#queued = this.#queued.replace(range, []);
   }
 
   /** A task made progress. */

@@ -34,6 +34,7 @@ const FIELDS: { readonly [K in keyof JobView]: true } = {
   skipped: true,
   firstFailed: true,
   queued: true,
+  doneGaps: true,
   failedPoints: true,
   uncertain: true,
   uncertainPoints: true,

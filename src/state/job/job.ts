@@ -9,7 +9,7 @@
  * Reasons and errors are stored in the state, so their texts must not differ between versions that run side by side.
  *
  * A job may have only some points of its range. All numbers of points are those of the job, and gaps count as covered once the
- * points around them are.
+ * points around them are. Leased and returned ranges may also span done gaps, whose points are not theirs (model/done-gaps.ts).
  *
  * Invariants: covered, leased, returned, failed and queued ranges and [frontier, end) tile [start, end) · coverage grows only
  * by [old cursor, reported cursor) of a live lease, for at-most-once jobs by uncertain points, by gaps, and at the submit by reused rows; it shrinks
@@ -23,6 +23,7 @@ import {
   FAILED_RANGES_MAX,
   OPEN_RANGES_MAX,
   OUTPUTS_PER_JOB_MAX,
+  REEXECUTED_RANGES_MAX,
   RETURNED_RANGES_MAX,
   UNTOLD_RUNS_MAX,
 } from '../../base/limits.ts';
@@ -44,6 +45,7 @@ import type { Acknowledgement } from '../model/acknowledgement.ts';
 import type { Annotations } from '../model/annotations.ts';
 import type { BlobReferences } from '../model/blob-references.ts';
 import type { Version, VersionsView } from '../model/code-versions.ts';
+import { holesIn, maySpanHoles, openPointsOf, SEPARATE_HOLES } from '../model/done-gaps.ts';
 import type { StateEvent } from '../model/events.ts';
 import type { JobCode } from '../model/job-code.ts';
 import type { Controls, JobSpec, Output, OutputSchema, StampedOutput } from '../model/job-types.ts';
@@ -71,7 +73,7 @@ import { LOST_BY_SINK, LOST_RANGES_MAX, type SinkAnswer, type SinkView } from '.
 import { withPlacedPause } from '../model/spec-changes.ts';
 import { clipApplied } from '../model/text.ts';
 import { countBetween, hasReachedPause, pausePointOf } from '../model/trial.ts';
-import type { Deferral, JobStreak, JobView, MasterView, Returned, TrialClock } from '../model/views.ts';
+import type { Deferral, FailedRange, JobStreak, JobView, MasterView, Returned, TrialClock } from '../model/views.ts';
 import { countCalls, freeWidth, maySetAside, widthOf } from '../model/width.ts';
 import { newPartitions, PartitionTable } from '../partitions/partition-table.ts';
 import { failureText, isStuck, smallestPosition } from '../partitions/positions.ts';
@@ -83,6 +85,7 @@ import { belongsTo, causeOf, chunkOf, hasChunks, isWatched, lengthened, probes }
 import { type FailureRoom, FEW_FAILURES, JobFailures, type JobFailuresImage } from './job-failures.ts';
 import { JobLifecycle, type JobLifecycleImage } from './job-lifecycle.ts';
 import { JobVersions } from './job-versions.ts';
+import { joinedHoles } from './joined-holes.ts';
 import {
   begunEnd,
   type Emit,
@@ -123,6 +126,7 @@ export interface JobImage extends JobFailuresImage, JobLifecycleImage {
   readonly streak: JobStreak | null;
   readonly sharedCalls: number;
   readonly retriedEnd: Point | null;
+  readonly doneGaps: RangeList;
 }
 
 export interface GrantRequest {
@@ -161,6 +165,9 @@ export class Job implements JobView, JobImage {
   #coverage = NO_RANGES;
   #coveredPoints = 0;
   readonly #points: JobPoints;
+  #doneGaps = NO_RANGES;
+  /** Its points without the done gaps. */
+  #open: JobPoints;
   readonly #returned: ReturnedRanges;
   readonly #leases: Leases;
   readonly #failures: JobFailures;
@@ -203,6 +210,7 @@ export class Job implements JobView, JobImage {
     this.#controls = Object.freeze(controlsOf(spec.options));
     this.#frontier = spec.start;
     this.#points = pointsOf(spec);
+    this.#open = this.#points;
     const sink = spec.confirms === true ? new SinkRecord() : null;
     this.#sink = sink;
     this.#returned = new ReturnedRanges(this.#points, sink?.isBorder.bind(sink));
@@ -223,6 +231,7 @@ export class Job implements JobView, JobImage {
     job.#coveredPoints = countIn(job.#points, image.coverage);
     job.#lifecycle.restore(image);
     job.#frontier = image.frontier;
+    job.#setDoneGaps(image.doneGaps);
     for (const range of image.returned) job.#returned.restore(range);
     for (const lease of image.tasks) job.#leases.set(lease);
     job.#failures.restore(image, image.spec.stream !== undefined);
@@ -392,6 +401,10 @@ export class Job implements JobView, JobImage {
     return this.#failures.queued;
   }
 
+  get doneGaps(): JobView['doneGaps'] {
+    return this.#doneGaps;
+  }
+
   get failedPoints(): JobView['failedPoints'] {
     return this.#failures.failedPoints;
   }
@@ -513,12 +526,14 @@ export class Job implements JobView, JobImage {
     this.#coveredPoints = coverage.width;
     const reached = { start, end: last.end };
     const holes = [...gapsOf([coverage], reached)];
-    for (const hole of holes.splice(0, FAILED_RANGES_MAX)) this.#giveBack(untried(hole, hole.start));
+    if (this.#joins(holes.length)) this.#setDoneGaps(coverage);
+    this.#outputs.add(outputs);
     this.#failures.enqueue(failureList(holes.map(({ start, end }) => ({ start, end, ...NOT_RUN }))));
+    while (this.queued.first !== undefined && this.#returned.count < FAILED_RANGES_MAX)
+      this.#returnQueued(this.queued.first);
     for (const range of uncertain) this.#failures.addUncertain(range);
     this.#failures.forgive();
     this.#noteRetried(last.end);
-    this.#outputs.add(outputs);
     this.#versions = new JobVersions({ covered: [{ ...reached, versions }], earlier: [] });
     this.#checkPointCount();
   }
@@ -540,7 +555,7 @@ export class Job implements JobView, JobImage {
     const picked = this.#pickRange(request);
     if (picked === null) return null;
     const { touched, attempts, error, checkpoint, lostSessions, deferral } = picked;
-    const { start, end } = this.#points.trim(picked.start, picked.end);
+    const { start, end } = this.#open.trim(picked.start, picked.end);
     this.#cover(picked.start, start);
     this.#cover(end, picked.end);
     const { epoch, worker, incarnation } = request;
@@ -554,13 +569,13 @@ export class Job implements JobView, JobImage {
       ...(lostSessions && { lostSessions }),
       ...(deferral && { deferral }),
       ...(version && { version }),
-      ...(width && { width: Math.min(width, countCalls(this.spec, this.#points.count(start, end))) }),
+      ...(width && { width: Math.min(width, countCalls(this.spec, this.#open.count(start, end))) }),
       ...(sharesSlot && { sharesSlot }),
       ...(isMetered(this.#controls) && { reserved: NO_UNITS }),
     };
     const lease: Lease = { epoch, job, start, end, worker, incarnation, ...from };
     this.#leases.set(lease);
-    if (touched > start) this.#failures.addReexecuted(this.#points.trim(start, Math.min(touched, end)), worker);
+    if (touched > start) this.#addReexecuted(this.#open.trim(start, Math.min(touched, end)), worker);
     this.#checkPointCount();
     emit({ kind: 'task-granted', job: this.spec.id, epoch, worker });
     this.#lifecycle.started(request.at, emit);
@@ -613,7 +628,7 @@ export class Job implements JobView, JobImage {
     // A dry run works no points, so none of them can be the cause.
     const isCounted = reason !== null && !this.spec.options.dryRun;
     const error = isCounted ? clipApplied(lostSessionError(reason, this.#room.expectsKills), ERROR_TEXT_MAX) : '';
-    this.#close(lease, { how: 'expired', touched: exposedEnd(lease, this.spec), error, at }, emit);
+    this.#close(lease, { how: 'expired', touched: exposedEnd(lease, this.spec, this.#open), error, at }, emit);
   }
 
   /**
@@ -900,10 +915,10 @@ export class Job implements JobView, JobImage {
       return 'works a stream, whose rows are not known: give pauseAfter as a number';
     }
     const spec = withPlacedPause(this.spec, pauseAfter === null ? undefined : placedPause);
-    const { frontier, returned, freshPoints, tried, tasks } = this;
+    const { frontier, returned, freshPoints, doneGaps, tried, tasks } = this;
     const controls = { ...this.#controls, pauseAfter };
     // A user who means "so many more" would otherwise run all the rest with the next resume.
-    if (hasReachedPause({ spec, controls, frontier, returned, freshPoints, tried, tasks })) {
+    if (hasReachedPause({ spec, controls, frontier, returned, freshPoints, doneGaps, tried, tasks })) {
       return `is past pauseAfter=${pauseAfter}, which counts from its start: give a larger one`;
     }
     this.#spec = spec;
@@ -1088,7 +1103,9 @@ export class Job implements JobView, JobImage {
     if (withUncertain && this.#partitions !== null) return 'its partitions have passed the uncertain points';
     if (untold.length >= UNTOLD_RUNS_MAX) return `${UNTOLD_RUNS_MAX} completion notices are undelivered`;
     const cut = this.#failures.select(range && this.#points.widen(range.start, range.end), withUncertain);
-    const isQueued = cut.failed.count > FAILED_RANGES_MAX;
+    // A trial does not count queued points.
+    const joins = this.#joins(cut.failed.count) && this.#controls.pauseAfter === null;
+    const isQueued = joins || cut.failed.count > FAILED_RANGES_MAX;
     const back = [...(isQueued ? [] : cut.failed), ...cut.uncertain];
     const parts = back.flatMap((range) => this.#sink?.split(range) ?? [range]);
     const hasPoints = isQueued || parts.some(({ start, end }) => this.#points.count(start, end) > 0);
@@ -1100,6 +1117,7 @@ export class Job implements JobView, JobImage {
     for (const range of cut.uncertain) this.#subtract(range);
     for (const range of back) this.#giveBackRetried(range, this.wereRefused && !cut.uncertain.includes(range));
     if (isQueued) this.#failures.enqueue(cut.failed);
+    if (joins) this.#setDoneGaps(this.#coverage);
     const [last] = cut.failed.spansBackwards(EVERYWHERE);
     if (last !== undefined) this.#noteRetried(last.end);
     this.#checkPointCount();
@@ -1123,7 +1141,7 @@ export class Job implements JobView, JobImage {
     // Uncertain points count as covered, but must not make a cancelled job done.
     this.#isCancelling = this.#leases.points > 0 || !this.#isWorked || this.#isAwaited || this.#partitions !== null;
     for (const lease of this.#leases.list) {
-      this.#close(lease, { how: 'cancelled', touched: exposedEnd(lease, this.spec), error: '', at }, emit);
+      this.#close(lease, { how: 'cancelled', touched: exposedEnd(lease, this.spec, this.#open), error: '', at }, emit);
     }
     this.#isCancelling = false;
     if (this.finished) return true;
@@ -1168,9 +1186,35 @@ export class Job implements JobView, JobImage {
       if (first === undefined) return;
       const parts = this.#sink?.split(first).length ?? 1;
       if (this.#openRanges + parts > OPEN_RANGES_MAX) return;
-      this.#failures.dequeue();
-      if (hasRun(this.spec, first)) this.#giveBackRetried(first, this.wereRefused);
-      else this.#giveBack(untried(first, first.start));
+      this.#returnQueued(first);
+    }
+  }
+
+  #returnQueued(first: FailedRange): void {
+    const range = joinedHoles(this, first);
+    this.#failures.dequeue(range);
+    if (hasRun(this.spec, first)) this.#giveBackRetried(range, this.wereRefused);
+    else this.#giveBack(untried(range, range.start));
+  }
+
+  /** Whether so many holes are to share their leases. */
+  #joins(holeCount: number): boolean {
+    return holeCount > SEPARATE_HOLES && this.#room.spansHoles && maySpanHoles(this.spec) && this.#leases.count === 0;
+  }
+
+  #setDoneGaps(doneGaps: RangeList): void {
+    this.#doneGaps = doneGaps;
+    this.#open = openPointsOf(this);
+    this.#leases.countBy(this.#open);
+    this.#returned.countBy(this.#open);
+  }
+
+  /** Holes that do not fit into the list are named by the range around them, and still counted exactly. */
+  #addReexecuted(range: Range, worker: NodeId): void {
+    const holes = [...holesIn(this.#doneGaps, range)];
+    const fits = this.reexecuted.length + holes.length <= REEXECUTED_RANGES_MAX;
+    for (const part of fits ? holes : [range]) {
+      this.#failures.addReexecuted(part, worker, this.#open.count(part.start, part.end));
     }
   }
 
@@ -1184,7 +1228,7 @@ export class Job implements JobView, JobImage {
   #cover(start: Point, end: Point): number {
     if (start === end) return 0;
     const { width } = this.#coverage;
-    this.#coveredPoints += this.#points.count(start, end);
+    this.#coveredPoints += this.#open.count(start, end);
     this.#coverage = joined(this.#coverage, { start, end });
     return this.#coverage.width - width;
   }
@@ -1221,7 +1265,7 @@ export class Job implements JobView, JobImage {
 
   /** A range is waiting for a lease again, unless it is only a gap. */
   #giveBack(range: Returned): void {
-    if (this.#points.count(range.start, range.end) === 0) this.#cover(range.start, range.end);
+    if (this.#open.count(range.start, range.end) === 0) this.#cover(range.start, range.end);
     else this.#returned.add(range);
   }
 
@@ -1229,7 +1273,7 @@ export class Job implements JobView, JobImage {
   #sizeFrom(start: Point | null, size: number): number {
     if (start === null) return size;
     const pause = pausePointOf(this);
-    const allowed = pause === null ? size : Math.min(size, countBetween(this.spec, start, pause));
+    const allowed = pause === null ? size : Math.min(size, countBetween(this, start, pause));
     return this.#source === null ? allowed : Math.min(allowed, this.#source.endOfChunks(start) - start);
   }
 
@@ -1280,7 +1324,7 @@ export class Job implements JobView, JobImage {
   /** Takes the range at the cursor out of a lease, and ends it as if it were a lease of its own. */
   #setAside(lease: Lease, range: SetAside, at: number, emit: Emit): Lease {
     const { epoch, cursor: start } = lease;
-    const end = this.#points.next(range.end, lease.end);
+    const end = this.#open.next(range.end, lease.end);
     if (end <= start) return lease;
     const moved = { ...this.#withoutCheckpoint(lease), cursor: end, claimed: Math.max(lease.claimed, end) };
     const event = { kind: 'points-set-aside', job: this.spec.id, epoch, range: { start, end } } as const;
@@ -1301,7 +1345,7 @@ export class Job implements JobView, JobImage {
     const closing = endOfSetAside({ ...part, error: clipApplied(part.error, ERROR_TEXT_MAX) }, at);
     this.#handleRemaining({ ...lease, cursor: part.start, end: part.end, checkpoint: null }, closing, emit);
     // A chunk that was answered wrongly has not failed for what its single rows would show.
-    const isChunk = hasChunks(this.spec) && this.#points.count(part.start, part.end) > 1;
+    const isChunk = hasChunks(this.spec) && this.#open.count(part.start, part.end) > 1;
     const isAnswered = isChunk && part.how === 'reject' && !part.hadNoEffect;
     if (!isAnswered) this.#countFailure({ ...lease, cursor: part.start }, closing);
     if (this.#isPausedForStreak) this.#refundStreak();
@@ -1313,11 +1357,11 @@ export class Job implements JobView, JobImage {
     const { epoch, worker, overtaken = [] } = lease;
     const { start, how, output } = outcome;
     const around = rangeWith(overtaken, outcome);
-    if (around === undefined || this.#points.next(start, outcome.end) !== start) return lease;
-    const range = { start, end: this.#points.next(outcome.end, around.end) };
+    if (around === undefined || this.#open.next(start, outcome.end) !== start) return lease;
+    const range = { start, end: this.#open.next(outcome.end, around.end) };
     const settled = { ...lease, overtaken: withoutRange(overtaken, range) };
     this.#leases.set(settled);
-    if (outcome.isRepeated) this.#failures.addReexecuted(this.#points.trim(start, range.end), worker);
+    if (outcome.isRepeated) this.#addReexecuted(this.#open.trim(start, range.end), worker);
     if (how === 'done') {
       emit({ ...this.#coverFor(lease, range), isLate: true });
       const outputs = output === undefined ? [] : [output];
@@ -1331,7 +1375,7 @@ export class Job implements JobView, JobImage {
   }
 
   #coverUpTo(lease: Lease, point: Point, emit: Emit): Lease {
-    const cursor = this.#points.next(point, lease.end);
+    const cursor = this.#open.next(point, lease.end);
     if (cursor <= lease.cursor) return lease;
     const moved = {
       ...withoutLosses(this.#withoutCheckpoint(lease)),
@@ -1347,8 +1391,8 @@ export class Job implements JobView, JobImage {
   #coverFor({ epoch, worker, version }: Lease, range: Range): Extract<StateEvent, { kind: 'task-progressed' }> {
     const { start: from, end: to } = range;
     const added = this.#cover(from, to);
-    assert(added === to - from, 'a covered point is never leased again');
-    this.#versions?.cover(range, version ?? null);
+    assert(added + this.#doneGaps.extentIn(range).width === to - from, 'a covered point is never leased again');
+    for (const hole of holesIn(this.#doneGaps, range)) this.#versions?.cover(hole, version ?? null);
     this.#failures.acknowledged();
     // The calls that were in progress at the pause still belong to its streak.
     if (!this.#isPausedForStreak) [this.#streak, this.#sharedCalls] = [null, SHARED_CALLS];
@@ -1360,7 +1404,7 @@ export class Job implements JobView, JobImage {
       worker,
       from,
       to,
-      points: this.#points.count(from, to),
+      points: this.#open.count(from, to),
     };
   }
 
@@ -1499,7 +1543,7 @@ export class Job implements JobView, JobImage {
     const isUnproven = this.firstFailures !== null && this.#points.count(start, this.end) > 1;
     const isDoubtful = this.#room.expectsKills && isUnproven && !isRunner(lease.worker);
     const loss = { ...closing, isDoubtful };
-    const split = splitLostLease(this.#points, lease, loss, options.maxAttempts, this.#maySplitInThree);
+    const split = splitLostLease(this.#open, lease, loss, options.maxAttempts, this.#maySplitInThree);
     if (split.isAttempt) this.#failures.taskFailed();
     this.#applySplit(lease, split, closing, emit);
   }
@@ -1545,7 +1589,7 @@ export class Job implements JobView, JobImage {
     const begun = dryRun ? lease.cursor : touched;
     const split = isWhole
       ? retryWhole(lease, touched, error, nonRetryable ? 1 : maxAttempts)
-      : splitFailedLease(this.#points, lease, begun, { error, nonRetryable }, maxAttempts, this.#maySplitInThree);
+      : splitFailedLease(this.#open, lease, begun, { error, nonRetryable }, maxAttempts, this.#maySplitInThree);
     this.#applySplit(lease, split, closing, emit);
   }
 
@@ -1562,19 +1606,22 @@ export class Job implements JobView, JobImage {
     emit: Emit,
   ): void {
     const { attempts } = failed;
-    const { start, end } = this.#points.trim(failed.start, failed.end);
+    const { start, end } = this.#open.trim(failed.start, failed.end);
     this.#cover(end, failed.end);
     this.#withoutCheckpoint(lease);
     if (this.#partitions !== null && this.spec.options.skipFailed) {
       return this.#skipPoints(this.#partitions, { start, end, error }, lease.version ?? null);
     }
-    if (this.#failures.addFailed({ start, end, error, attempts, worker: lease.worker, at }, hadNoEffect)) {
-      emit({ kind: 'range-failed', job: this.spec.id, range: { start, end }, error });
-      return;
+    for (const range of holesIn(this.#doneGaps, { start, end })) {
+      if (this.#failures.addFailed({ ...range, error, attempts, worker: lease.worker, at }, hadNoEffect)) {
+        emit({ kind: 'range-failed', job: this.spec.id, range, error });
+        continue;
+      }
+      // The list of failed ranges is full, so the operator must decide.
+      this.#lifecycle.transition('paused', this.#failures.fullReason, emit);
+      const begun = Math.max(range.start, Math.min(touched, end));
+      return this.#returned.add({ start: range.start, end, touched: begun, attempts, error, checkpoint: null });
     }
-    // The list of failed ranges is full, so the operator must decide.
-    this.#lifecycle.transition('paused', this.#failures.fullReason, emit);
-    this.#returned.add({ start, end, touched: Math.min(touched, end), attempts, error, checkpoint: null });
   }
 
   /** They count as covered, so that the partitions pass them. */
@@ -1597,7 +1644,7 @@ export class Job implements JobView, JobImage {
     const isHeld = this.#isPausedForStreak && this.#streak !== null;
     const isFinal = closing.nonRetryable === true || closing.deferral !== undefined;
     if ((!isHeld || gistOf(cause) === this.#streak?.gist) && isWatched(this, lease, isFinal)) {
-      this.#streak = lengthened(this.#streak, { start, end, cause, points: this.#points.count(start, end) });
+      this.#streak = lengthened(this.#streak, { start, end, cause, points: this.#open.count(start, end) });
     }
     // After a resume, the pause for the first failures would come before that of the longer streak.
     if (this.#sharedCalls > SHARED_CALLS && isSuspicious(this.#streak)) this.#failures.acknowledged();
@@ -1689,6 +1736,7 @@ export class Job implements JobView, JobImage {
 
   #finish(at: number, emit: Emit): void {
     const { failedPoints } = this.#failures;
+    this.#setDoneGaps(NO_RANGES);
     if (failedPoints === 0) this.#lifecycle.finish('done', null, at, emit);
     else this.#lifecycle.finish('failed', reasonFor('failures', failedPoints), at, emit);
   }

@@ -79,11 +79,10 @@ export function windowEnd(
 }
 
 /** First point after all that a lost worker may have started. */
-export function exposedEnd(lease: Lease, spec: JobSpec): Point {
+export function exposedEnd(lease: Lease, spec: JobSpec, points = pointsOf(spec)): Point {
   if (spec.options.delivery === 'at-most-once') return lease.claimed;
   switch (spec.exposure) {
     case 'window': {
-      const points = pointsOf(spec);
       const room = spec.options.commitEvery - countOf(lease.overtaken, points);
       return room > 0 ? points.cut(lease.cursor, lease.end, room) : lease.cursor;
     }
@@ -112,7 +111,7 @@ const NONE: readonly Lease[] = Object.freeze([]);
 
 /** The live leases of a job, in order of their epochs. */
 export class Leases {
-  readonly #jobPoints: JobPoints;
+  #jobPoints: JobPoints;
   /** Insertion order is the order of epochs. The map is null without a lease, as for most jobs at most times. */
   #byEpoch: Map<Epoch, Lease> | null = null;
   #points = 0;
@@ -120,6 +119,11 @@ export class Leases {
   #list: readonly Lease[] | null = NONE;
 
   constructor(points: JobPoints) {
+    this.#jobPoints = points;
+  }
+
+  countBy(points: JobPoints): void {
+    assert(this.count === 0, 'the points of a lease never change');
     this.#jobPoints = points;
   }
 

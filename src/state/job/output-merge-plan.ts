@@ -8,8 +8,9 @@
 
 import { FAILED_RANGES_MAX, OUTPUTS_PER_JOB_MAX } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
+import { firstFrom } from '../../base/search.ts';
 import type { Point, Range } from '../../base/types.ts';
-import { KIB } from '../../base/units.ts';
+import { KIB, MIB } from '../../base/units.ts';
 import { LATE_OUTPUTS_MAX } from '../codec/range-shapes.ts';
 import type { Output } from '../model/job-types.ts';
 import { unsettledOf } from '../model/overtaken.ts';
@@ -17,6 +18,7 @@ import { contains } from '../model/range-list.ts';
 import { FOR_OUTPUTS, hasCause } from '../model/reasons.ts';
 import type { JobView } from '../model/views.ts';
 import { neighboursToMerge } from '../streams/merge-plan.ts';
+import { keepsChunks } from './joined-holes.ts';
 import { firstWithLate } from './outputs.ts';
 
 /** Fewer outputs stay as they are, since the result of a range of points consists of whole outputs. */
@@ -26,6 +28,10 @@ export const MERGE_RANGE_OUTPUTS_MIN = 3 * MERGE_OUTPUTS_MIN;
 
 /** A hole counts as so many bytes of its output. A merged one then has at most 65,536, and its origins have room for each. */
 const HOLE_BYTES = KIB;
+
+/** A retry waits for each merge around its holes, so that copies at most so much. */
+const AROUND_HOLES_BYTES = 32 * MIB;
+const AROUND_HOLES_OUTPUTS = 1_024;
 
 /** Whether the job's outputs are its result, and all members know how to merge them. */
 export function mergesOutputs({ spec, finishedAt, reason }: JobView, protocol: number): boolean {
@@ -55,8 +61,8 @@ export function nextOutputMerge(
 ): readonly Output[] | null {
   const { outputs, coverage, failures, skipped, queued, tried } = job;
   const isCrowded = outputs.length >= countMin;
-  const late = nextLateMerge(job, isCrowded);
-  if (late !== null || !isCrowded) return late;
+  const awaited = mergeAroundHoles(job) ?? nextLateMerge(job, isCrowded);
+  if (awaited !== null || !isCrowded) return awaited;
   const acrossHoles = failures.count - skipped.count + queued.count + tried.length >= holesMin;
   const leased = job.tasks.flatMap(unsettledOf);
   const sizes = outputs.map(({ start, end, handle }, at) => {
@@ -69,6 +75,29 @@ export function nextOutputMerge(
   });
   const places = neighboursToMerge(sizes);
   return places === null ? null : outputs.slice(places.start, places.end);
+}
+
+/**
+ * The outputs between the next holes of a retry. Each failure has ended one, and a lease can span only holes that lie within the
+ * same output. Null if that would join none.
+ */
+export function mergeAroundHoles(job: JobView): readonly Output[] | null {
+  const { outputs, coverage, queued, doneGaps } = job;
+  const { first } = queued;
+  if (first === undefined || doneGaps.count === 0 || keepsChunks(job, first)) return null;
+  const from = firstFrom(outputs, first.start);
+  const around: Output[] = [];
+  let bytes = 0;
+  for (const output of outputs.slice(from, from + AROUND_HOLES_OUTPUTS)) {
+    const hasLate = (outputs[from + around.length + 1]?.start ?? output.end) < output.end;
+    bytes += output.handle.bytes;
+    if (hasLate || bytes > AROUND_HOLES_BYTES || !contains(coverage, output)) break;
+    around.push(output);
+  }
+  if (around.length < 2) return null;
+  const range = mergeOf(around);
+  const isWithinOther = outputs.slice(0, from).some(({ end }) => end > first.start);
+  return isWithinOther || queued.extentIn(range).count < 2 ? null : around;
 }
 
 /** What the command says of the outputs that it replaces. */

@@ -5,7 +5,7 @@
  * range that runs again adds none twice. They are kept until a Master folds them or the job is evicted.
  *
  * A job with many failures merges outputs across them. What their retry emits is a late output: it lies within the merged one, until
- * it is merged into that.
+ * it is merged into that. A late output may span points whose rows are in the merged one (model/done-gaps.ts).
  *
  * Invariants: sorted by start, and disjoint but for late outputs · their rows are of covered points · all have the schema of the first one · each refers to
  * its blob · at most OUTPUTS_HELD_MAX.

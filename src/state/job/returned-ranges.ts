@@ -23,7 +23,7 @@ const NONE: readonly Returned[] = Object.freeze([]);
 const NO_BORDER = (): boolean => false;
 
 export class ReturnedRanges {
-  readonly #jobPoints: JobPoints;
+  #jobPoints: JobPoints;
   readonly #isBorder: (point: Point) => boolean;
   readonly #fresh: Returned[] = [];
   readonly #tried: Returned[] = [];
@@ -39,6 +39,11 @@ export class ReturnedRanges {
   constructor(points = ALL_POINTS, isBorder: (point: Point) => boolean = NO_BORDER) {
     this.#jobPoints = points;
     this.#isBorder = isBorder;
+  }
+
+  /** The ranges must have as many of these points as of the former ones. */
+  countBy(points: JobPoints): void {
+    this.#jobPoints = points;
   }
 
   get points(): number {

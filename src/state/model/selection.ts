@@ -13,7 +13,7 @@ import type { Point, Range } from '../../base/types.ts';
 import { KIB } from '../../base/units.ts';
 import type { JobSpec } from './job-types.ts';
 import { EVERYWHERE, type RangeList } from './range-list.ts';
-import type { JobView, Task } from './views.ts';
+import type { JobView } from './views.ts';
 
 /** The points start, start + step, … below end, which is the last of them plus one. */
 export interface Run extends Range {
@@ -289,18 +289,6 @@ export function countIn(points: JobPoints, ranges: RangeList, within = EVERYWHER
   let count = 0;
   for (const { start, end } of ranges.spans(within)) count += points.count(start, end);
   return count;
-}
-
-/** Where a point is among those of a job. For a job with all points of its range, that is the point itself. */
-export function placeOf(spec: Pick<JobSpec, 'start' | 'points'>, point: Point): number {
-  return selectionOf(spec)?.count(spec.start, point) ?? point;
-}
-
-/** A task with places instead of points, for code that calculates with their number. */
-export function inPlaces(spec: Pick<JobSpec, 'start' | 'points'>, task: Task): Task {
-  if (spec.points === undefined) return task;
-  const [start, end] = [placeOf(spec, task.start), placeOf(spec, task.end)];
-  return { ...task, start, end, cursor: placeOf(spec, task.cursor), claimed: placeOf(spec, task.claimed) };
 }
 
 type Counted = Pick<JobView, 'end' | 'frontier' | 'coveredPoints' | 'failedPoints'> & {

@@ -7,13 +7,15 @@
  *
  * Invariants: no point from the pause point on is granted for the first time · a running job has work before that point, or a lease.
  */
+
 import type { Point } from '../../base/types.ts';
+import { openPointsOf } from './done-gaps.ts';
 import type { JobSpec, Tolerance } from './job-types.ts';
 import { countPoints, pointsOf } from './selection.ts';
 import type { JobView, Returned } from './views.ts';
 
 type Controlled = Pick<JobView, 'spec' | 'controls'>;
-type Granted = Controlled & Pick<JobView, 'frontier' | 'returned' | 'freshPoints'>;
+type Granted = Controlled & Pick<JobView, 'frontier' | 'returned' | 'freshPoints' | 'doneGaps'>;
 
 /** How many of `total` an amount stands for: at least one. */
 export function trialSize(pauseAfter: Tolerance, total: number): number {
@@ -42,19 +44,19 @@ export function pausePointOf({ spec, controls: { pauseAfter } }: Controlled): Po
   return point < end ? point : null;
 }
 
-/** Points of the job in `[from, to)`, also if `to` comes first. */
-export function countBetween(spec: JobSpec, from: Point, to: Point): number {
-  return from < to ? pointsOf(spec).count(from, to) : 0;
+/** Open points of the job in `[from, to)`, also if `to` comes first. */
+export function countBetween(job: Pick<JobView, 'spec' | 'doneGaps'>, from: Point, to: Point): number {
+  return from < to ? openPointsOf(job).count(from, to) : 0;
 }
 
 /** Points before the pause that need no back-off; infinite without a pause. Of a stream, also rows that are yet to come. */
 export function freshBeforePause(job: Granted): number {
   const point = pausePointOf(job);
   if (point === null) return Number.POSITIVE_INFINITY;
-  if (job.frontier <= point) return job.freshPoints + countBetween(job.spec, job.frontier, point);
+  if (job.frontier <= point) return job.freshPoints + countBetween(job, job.frontier, point);
   // The pause was set after later points had been granted.
   const isFresh = ({ attempts, deferral }: Returned) => attempts === 0 && deferral === undefined;
-  const before = ({ start, end }: Returned) => countBetween(job.spec, start, Math.min(end, point));
+  const before = ({ start, end }: Returned) => countBetween(job, start, Math.min(end, point));
   return job.returned.filter(isFresh).reduce((sum, range) => sum + before(range), 0);
 }
 

@@ -232,6 +232,8 @@ export interface JobView {
   readonly firstFailed: FailedRange | undefined;
   /** Ranges of a large retry that are not returned ones yet. They have not failed since, and count as fresh. */
   readonly queued: RangeList<FailedRange>;
+  /** Covered ranges that leases and returned ranges may span (done-gaps.ts). */
+  readonly doneGaps: RangeList;
   readonly failedPoints: number;
   /** Part of what is covered. */
   readonly uncertain: readonly Uncertain[];

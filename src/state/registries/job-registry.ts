@@ -99,6 +99,10 @@ export class JobRegistry implements FailureRoom {
     return this.#protocol >= SINCE.filters;
   }
 
+  get spansHoles(): boolean {
+    return this.#protocol >= SINCE.doneGaps;
+  }
+
   get expectsKills(): boolean {
     return this.#protocol >= SINCE.killedWorkers;
   }

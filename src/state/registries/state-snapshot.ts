@@ -90,7 +90,7 @@ import {
   workerLabels,
 } from '../codec/log-shapes.ts';
 import { partition, partitionFailure, rowRange, runs } from '../codec/partition-shapes.ts';
-import { coveredRanges, failedRanges, NO_FAILURES } from '../codec/range-shapes.ts';
+import { coveredRanges, failedRanges, NO_FAILURES, NO_RANGES } from '../codec/range-shapes.ts';
 import { limitSpec, spent, units, unitsUpTo } from '../codec/spending-shapes.ts';
 import { columnChange, readerName, retention, slice } from '../codec/stream-shapes.ts';
 import { versions } from '../codec/version-shapes.ts';
@@ -324,6 +324,7 @@ const storedJob = struct<StoredJob>({
   ),
   sharedCalls: since(SINCE.sharedFailures, positive, SHARED_CALLS),
   retriedEnd: since(SINCE.sharedFailures, nullable(range.start), null),
+  doneGaps: since(SINCE.doneGaps, coveredRanges(COVERED_RANGES_MAX), NO_RANGES),
 });
 
 const job = mapped<JobImage, StoredJob>(storedJob, {

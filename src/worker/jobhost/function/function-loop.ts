@@ -14,7 +14,7 @@ import { namedPoints } from '../../../base/range-text.ts';
 import type { Epoch, Point, Range } from '../../../base/types.ts';
 import { CallTurns } from '../../../jobtype/calls/call-turns.ts';
 import { CommitClock, reportIntervalMs } from '../../../jobtype/calls/commit-clock.ts';
-import type { FunctionCallee, FunctionMetadata } from '../../../jobtype/calls/function-callee.ts';
+import { type FunctionCallee, type FunctionMetadata, pointsIn } from '../../../jobtype/calls/function-callee.ts';
 import type { Ended } from '../../../jobtype/calls/outcome.ts';
 import { type Callee, runCalls, throwIfUnfinished } from '../../../jobtype/calls/run-calls.ts';
 import type { BundledTask, ThreadWindow } from '../../../jobtype/calls/task-window.ts';
@@ -59,7 +59,7 @@ export class FunctionLoop {
   lastSeries = UNMEASURED;
   /** The function has called `take`. */
   takesItself = false;
-  /** The parts of a lease with gaps are tasks of their own, and may each be shorter than an interval. */
+  /** The parts of a lease with gaps in a selection are tasks of their own, and may each be shorter than an interval. */
   #lease: { readonly epoch: Epoch; readonly clock: CommitClock } | null = null;
 
   constructor(callee: FunctionCallee, directory: string) {
@@ -210,6 +210,7 @@ class TaskCalls {
     const series = new OpenSeries(this.#shared, range, {
       budgetMs,
       batches: this.#input?.rows(range) ?? null,
+      points: this.#task.scattered?.slice(range.start, range.end),
       signal: timeout?.signal ?? stop,
       take: this.#turns.begin(timer),
     });
@@ -234,7 +235,7 @@ class TaskCalls {
   #tookLong(series: OpenSeries, timeout: AbortController | null): void {
     if (timeout === null) {
       const text = `the call has not returned after ${LONG_CALL_MS / 1_000} s; the option taskTimeoutMs limits that time`;
-      return this.#task.log(`${namedPoints(series.current)}: ${text}`);
+      return this.#task.log(`${namedPoints(pointsIn(series, series.current))}: ${text}`);
     }
     const error = `timed out: the call ran longer than the taskTimeoutMs of ${this.#window.timeoutMs} ms`;
     timeout.abort(new DOMException(error, 'TimeoutError'));

@@ -13,7 +13,7 @@ import { namedPoints } from '../../../base/range-text.ts';
 import type { Point, Range } from '../../../base/types.ts';
 import { PlainRows } from '../../../data/rows/plain-rows.ts';
 import { answersOf, rowsOf, Unanswered, UnpairedAnswer, valueColumn } from '../../../jobtype/calls/answers.ts';
-import type { CallingTask, Series } from '../../../jobtype/calls/function-callee.ts';
+import { type CallingTask, pointsIn, type Series } from '../../../jobtype/calls/function-callee.ts';
 import { CUT_OFF, type Ended, type Outcome, outcomeOf } from '../../../jobtype/calls/outcome.ts';
 import { placeIn } from '../protocol/source-lines.ts';
 import { sentRowsOf } from './sent-rows.ts';
@@ -41,6 +41,7 @@ export class OpenSeries implements Series {
   readonly task: CallingTask;
   readonly width: number;
   readonly batches: readonly RecordBatch[] | null;
+  readonly points: Series['points'];
   readonly signal: AbortSignal;
   readonly take: Series['take'];
   readonly #shared: SeriesTask;
@@ -59,7 +60,7 @@ export class OpenSeries implements Series {
   constructor(
     shared: SeriesTask,
     { start, end }: Range,
-    { budgetMs, batches, signal, take }: Pick<Series, 'budgetMs' | 'batches' | 'signal' | 'take'>,
+    { budgetMs, batches, points, signal, take }: Pick<Series, 'budgetMs' | 'batches' | 'points' | 'signal' | 'take'>,
   ) {
     const { chunk, map = false } = shared.task.metadata;
     this.start = start;
@@ -67,6 +68,7 @@ export class OpenSeries implements Series {
     this.task = shared.task;
     this.width = shared.width;
     this.batches = batches;
+    this.points = points;
     this.signal = signal;
     this.take = take;
     this.#shared = shared;
@@ -93,7 +95,7 @@ export class OpenSeries implements Series {
     const count = this.#rows.count;
     try {
       if (this.#isChunk) this.#addChunk(value);
-      else this.#add(value, this.#next);
+      else this.#add(value, this.#pointAt(this.#next));
       this.#next = this.#isChunk ? this.end : this.#next + 1;
     } catch (thrown) {
       this.#rows.truncate(count);
@@ -116,7 +118,7 @@ export class OpenSeries implements Series {
       // A client's `map` reads the traceback of each failed row from the log.
       const isLogged = !outcome.isFinal || this.task.metadata.map === true;
       if (isLogged && thrown instanceof Error)
-        this.task.log(`${namedPoints(this.current)}: ${traceOf(thrown, directory)}`);
+        this.task.log(`${namedPoints(pointsIn(this, this.current))}: ${traceOf(thrown, directory)}`);
       const error = outcome.error || 'the function threw something without a message';
       this.#close(outcome.isFinal ? outcome : { ...outcome, error: placeIn(thrown, directory) + error });
     }
@@ -141,13 +143,22 @@ export class OpenSeries implements Series {
         while (answer.isLike(answers[at + 1])) at++;
         const range = { start: this.#next, end: this.start + at + 1 };
         this.#close({ kind: 'failed', error: answer.error, isFinal: true, effect: 'answered' }, range);
-      } else this.#add(answer, this.start + at);
+      } else this.#add(answer, this.#pointAt(this.start + at));
     }
   }
 
   #add(answer: unknown, point: Point): void {
     for (const row of rowsOf(answer, this.#column))
-      this.#rows.add(row, point - this.#returnedFrom, this.#namesPoints ? point : null, this.#inputColumns);
+      this.#rows.add(
+        row,
+        point - this.#pointAt(this.#returnedFrom),
+        this.#namesPoints ? point : null,
+        this.#inputColumns,
+      );
+  }
+
+  #pointAt(position: Point): Point {
+    return this.points?.[position - this.start] ?? position;
   }
 
   #close(outcome: Outcome<Returned>, range = this.current): void {

@@ -17,12 +17,13 @@ import { THREAD_HEAP_MB } from '../../../base/limits.ts';
 import type { Units } from '../../../base/spending.ts';
 import { keyColumn } from '../../../jobtype/calls/answer-matching.ts';
 import { REORDERED } from '../../../jobtype/calls/answers.ts';
-import type {
-  CallingTask,
-  FunctionCallee,
-  FunctionMetadata,
-  GivenRows,
-  Series,
+import {
+  type CallingTask,
+  type FunctionCallee,
+  type FunctionMetadata,
+  type GivenRows,
+  pointsIn,
+  type Series,
 } from '../../../jobtype/calls/function-callee.ts';
 import { pythonEntry } from '../../../jobtype/code/manifest.ts';
 import type { Taken } from '../../../jobtype/meter.ts';
@@ -193,7 +194,7 @@ class Interpreter {
     const [id, slot] = [++this.#lastId, this.#freeSlots.pop() ?? this.#open.size];
     const { job, attempts, delivery, metadata } = task;
     const isEager = delivery === 'at-most-once';
-    const keptKeys = task.keptKeys && keysWithin(task.keptKeys, series);
+    const keptKeys = task.keptKeys && keysWithin(task.keptKeys, pointsIn(series, series));
     const order = JSON.stringify({
       type: 'series',
       id,
@@ -208,6 +209,7 @@ class Interpreter {
       job,
       attempts,
       keptKeys,
+      points: series.points,
       idempotencyKey: series.given?.idempotencyKey,
     });
     this.#task = task;

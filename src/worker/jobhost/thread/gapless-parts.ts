@@ -15,11 +15,11 @@ import type { SetAside } from '../../../state/model/set-aside.ts';
 import type { RunningTaskOptions, TaskProgress, WorkOrder } from './running-task.ts';
 import type { TaskData } from './task-data.ts';
 
-/** The parts to work one after the other, each after the one before it was completed. */
+/** The parts to work one after the other, each after the one before it was completed. A `ScatteredTask` is one part. */
 export function* gaplessParts(options: RunningTaskOptions): Generator<RunningTaskOptions> {
   const { order, progress } = options;
   const selection = selectionOf(order);
-  if (selection === null) return yield options;
+  if (selection === null || order.hasDoneGaps === true) return yield options;
   const { epoch, job, attempts, metadata, pointsMax = Number.POSITIVE_INFINITY } = order;
   const { worker, codeHash, isWhole, isInOrder, log, secret, meter, openPython } = options;
   const { skipsBeyondWindow = false, services = null } = options;

@@ -49,7 +49,7 @@ export interface ThreadDataOptions {
   readonly routing: () => Routing | undefined;
   readonly checkpoint: FoundCheckpoint | null;
   readonly spool: string;
-  readonly progress: SharedProgress;
+  readonly progress: Pick<SharedProgress, 'hold' | 'seal'>;
   readonly send: (request: DataRequest) => void;
   readonly signal: AbortSignal;
 }

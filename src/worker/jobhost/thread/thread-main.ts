@@ -31,7 +31,8 @@ import { spoolOf } from '../protocol/spool-files.ts';
 import { FreshModule } from './fresh-module.ts';
 import { gaplessParts } from './gapless-parts.ts';
 import { RunningTask, type RunningTaskOptions } from './running-task.ts';
-import { ThreadData } from './task-data.ts';
+import { announcingPlaces, ScatteredTask } from './scattered-task.ts';
+import { ThreadData, type ThreadDataOptions } from './task-data.ts';
 import { ThreadOutput } from './thread-output.ts';
 import { importsForBatches, importsForFunctions, threadStart } from './thread-start.ts';
 
@@ -204,7 +205,7 @@ type Outcome = Pick<Ended, 'ending' | 'error' | 'nonRetryable' | 'setUp' | 'thre
 
 async function attempt(order: RunOrder, progress: SharedProgress, services: TaskServices | null): Promise<Outcome> {
   for (const part of gaplessParts(optionsOf(order, progress, services))) {
-    running = new RunningTask(part);
+    running = part.order.hasDoneGaps === true ? new ScatteredTask(part) : new RunningTask(part);
     const outcome = await work(running, order);
     if (outcome.ending !== 'complete') return outcome;
   }
@@ -266,7 +267,7 @@ function optionsOf({ order }: RunOrder, progress: SharedProgress, services: Task
     data: (signal) => {
       // Code that an earlier attempt left running would take the answers of this one.
       if (running?.epoch !== order.epoch) throw new PolarisError('STALE_EPOCH', 'this task is over');
-      const created: ThreadData = new ThreadData({
+      const options: ThreadDataOptions = {
         progress,
         signal,
         hasInput: order.input !== null || order.slices !== undefined,
@@ -278,7 +279,8 @@ function optionsOf({ order }: RunOrder, progress: SharedProgress, services: Task
         send: (request) => {
           if (data === created) report({ type: 'data', epoch: order.epoch, request });
         },
-      });
+      };
+      const created: ThreadData = new ThreadData(announcingPlaces(order, options));
       data = created;
       return created;
     },

@@ -22,7 +22,11 @@ def _idempotency_key(order: Mapping[str, Any], point: int, end: int | None) -> s
     for kept in order.get("keptKeys", ()):
         if kept["start"] <= point and (end or point + 1) <= kept["end"]:
             job, shift = kept["job"], kept["from"] - kept["start"]
-    return f"{job}/{point + shift}" if end is None else f"{job}/{point + shift}-{end + shift}"
+    if end is None:
+        return f"{job}/{point + shift}"
+    # An earlier chunk with the same edges had more rows than one that spans done rows.
+    count = order["end"] - order["start"]
+    return f"{job}/{point + shift}-{end + shift}" + ("" if count == end - point else f"/{count}")
 
 
 _TEXT = "<polarisd.Context>"
@@ -33,6 +37,10 @@ class Context(Taker):
     """The second argument of a function that has one."""
 
     def __init__(self, channel: Channel, order: Mapping[str, Any], stop: threading.Event, params: dict[str, Any], point: int, end: int | None) -> None:
+        points = order.get("points")
+        if points is not None:
+            # The series spans done rows, so its start and its end only count its own rows.
+            point, end = points[point - order["start"]], None if end is None else points[-1] + 1
         self.job: str = order["job"]
         """Id of the job."""
         self.attempts: int = order["attempts"]

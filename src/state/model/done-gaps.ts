@@ -1,0 +1,118 @@
+/**
+ * Done gaps: the covered ranges that a lease may span, so that one task and one chunk get many of the holes between them.
+ *
+ * A job that reuses or retries scattered rows keeps its coverage of that moment as `doneGaps`. Its leases and returned ranges then
+ * treat those points like the gaps of a selection (selection.ts), so code that counts or cuts them asks `openPointsOf` the job.
+ * Failed and queued ranges never span a done gap.
+ *
+ * Invariants: done gaps are covered · they change only while the job has no lease · no output begins or ends within an open range,
+ * so the rows of a lease lie within one output or within none (job/outputs.ts).
+ */
+import type { Point, Range } from '../../base/types.ts';
+import { isFunction } from './job-code.ts';
+import type { JobSpec } from './job-types.ts';
+import type { RangeList } from './range-list.ts';
+import { type JobPoints, pointsOf } from './selection.ts';
+import type { JobView, Task } from './views.ts';
+
+/** Up to so many holes get a task each, whose rows can be read as they arrive. Replicas apply it, so it never changes. */
+export const SEPARATE_HOLES = 32;
+
+type Gapped = Pick<JobView, 'spec' | 'doneGaps'>;
+
+/**
+ * Whether the job calls a function for independent rows, and a covered point stays covered. Other code gets each hole as a task of
+ * its own anyway.
+ */
+export function maySpanHoles({
+  code,
+  input,
+  points,
+  options,
+  collects,
+  confirms,
+  partitions,
+  stream,
+}: JobSpec): boolean {
+  const isPlain = points === undefined && stream === undefined && partitions === undefined && !collects && !confirms;
+  return isFunction(code) && input !== null && isPlain && options.delivery === 'at-least-once' && !options.dryRun;
+}
+
+/** The points that the leases and returned ranges of a job consist of. */
+export function openPointsOf({ spec, doneGaps }: Gapped): JobPoints {
+  return doneGaps.count === 0 ? pointsOf(spec) : new PointsBetween(doneGaps);
+}
+
+/** The parts of a range that lie between the gaps. */
+export function* holesIn(gaps: RangeList, { start, end }: Range): Generator<Range, undefined> {
+  let reached = start;
+  for (const gap of gaps.spans({ start, end })) {
+    if (reached < gap.start) yield { start: reached, end: gap.start };
+    reached = gap.end;
+  }
+  if (reached < end) yield { start: reached, end };
+}
+
+/** Where a point is among the open points of a job. For a job with all points of its range, that is the point itself. */
+export function placeOf(job: Gapped, point: Point): number {
+  return hasGaps(job) ? openPointsOf(job).count(job.spec.start, point) : point;
+}
+
+/** A task with places instead of points, for code that calculates with their number. */
+export function inPlaces(job: Gapped, task: Task): Task {
+  if (!hasGaps(job)) return task;
+  const [start, end] = [placeOf(job, task.start), placeOf(job, task.end)];
+  return { ...task, start, end, cursor: placeOf(job, task.cursor), claimed: placeOf(job, task.claimed) };
+}
+
+function hasGaps({ spec, doneGaps }: Gapped): boolean {
+  return spec.points !== undefined || doneGaps.count > 0;
+}
+
+/** All points but those of the gaps, which do not touch each other. */
+class PointsBetween implements JobPoints {
+  readonly #gaps: RangeList;
+
+  constructor(gaps: RangeList) {
+    this.#gaps = gaps;
+  }
+
+  count(start: Point, end: Point): number {
+    return end - start - this.#gaps.extentIn({ start, end }).width;
+  }
+
+  next(start: Point, end: Point): Point {
+    return Math.min(end, this.#gaps.find(start)?.end ?? start);
+  }
+
+  trim(start: Point, end: Point): Range {
+    return { start: this.next(start, end), end: this.#gaps.find(end - 1)?.start ?? end };
+  }
+
+  widen(start: Point, end: Point): Range {
+    return { start: this.#gaps.find(start - 1)?.start ?? start, end: this.#gaps.find(end)?.end ?? end };
+  }
+
+  cut(start: Point, end: Point, size: number): Point {
+    let left = size;
+    for (const hole of holesIn(this.#gaps, { start, end })) {
+      if (hole.end - hole.start >= left) return this.#unlessLast(hole.start + left, end);
+      left -= hole.end - hole.start;
+    }
+    return end;
+  }
+
+  cutAtGap(start: Point, end: Point, size: number): Point {
+    const [hole] = holesIn(this.#gaps, { start, end });
+    return hole === undefined ? end : this.#unlessLast(hole.start + Math.min(size, hole.end - hole.start), end);
+  }
+
+  cutAtRun(start: Point, end: Point, size: number): Point {
+    return this.cutAtGap(start, end, size);
+  }
+
+  /** A gap alone is not cut off. */
+  #unlessLast(cut: Point, end: Point): Point {
+    return this.next(cut, end) === end ? end : cut;
+  }
+}

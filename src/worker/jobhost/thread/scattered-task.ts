@@ -1,0 +1,113 @@
+/**
+ * ScatteredTask: a lease across done gaps (state/model/done-gaps.ts), which the loop of a function works as one task.
+ *
+ * Its positions are places among its points, so a series or a chunk spans the gaps, and its input has only the rows of those points.
+ * Its outputs will be merged with the rows of the gaps, so they are written with points, and announced to the node with places.
+ */
+
+import type { RecordBatch } from 'apache-arrow';
+import { must } from '../../../base/assert.ts';
+import type { Point, Range } from '../../../base/types.ts';
+import type { LateOutcome } from '../../../state/model/overtaken.ts';
+import { type Selection, selectionOf } from '../../../state/model/selection.ts';
+import type { SetAside } from '../../../state/model/set-aside.ts';
+import { RunningTask, type RunningTaskOptions, type WorkOrder } from './running-task.ts';
+import type { TaskData, ThreadDataOptions } from './task-data.ts';
+
+export class ScatteredTask extends RunningTask {
+  /** The point of each place. */
+  readonly scattered: readonly Point[];
+
+  constructor(options: RunningTaskOptions) {
+    const points: Point[] = [];
+    for (const { start, end } of selectionIn(options.order).runs) {
+      for (let point = start; point < end; point++) points.push(point);
+    }
+    const { data } = options;
+    super({ ...options, data: data && ((signal) => new ScatteredData(data(signal), points)) });
+    this.scattered = points;
+  }
+
+  override get workedPoints(): Range | undefined {
+    const places = super.workedPoints;
+    return places && pointsIn(this.scattered, places);
+  }
+}
+
+/** The options for data that is given points, and tells the host and the node places. */
+export function announcingPlaces(order: WorkOrder, options: ThreadDataOptions): ThreadDataOptions {
+  if (order.hasDoneGaps !== true) return options;
+  const { progress, send } = options;
+  const selection = selectionIn(order);
+  const placeOf = (point: Point): number => selection.count(selection.at(0), point);
+  return {
+    ...options,
+    progress: { seal: () => progress.seal(), hold: (start) => progress.hold(start === null ? null : placeOf(start)) },
+    send: (request) =>
+      send('start' in request ? { ...request, start: placeOf(request.start), end: placeOf(request.end) } : request),
+  };
+}
+
+function selectionIn(order: WorkOrder): Selection {
+  return must(selectionOf(order), 'an order with done gaps lists its points');
+}
+
+function pointsIn(points: readonly Point[], { start, end }: Range): Range {
+  return { start: points[start]!, end: points[end - 1]! + 1 };
+}
+
+/** Takes places, and passes on points. */
+class ScatteredData implements TaskData {
+  readonly #data: TaskData;
+  readonly #points: readonly Point[];
+
+  constructor(data: TaskData, points: readonly Point[]) {
+    this.#data = data;
+    this.#points = points;
+  }
+
+  get checkpoint(): TaskData['checkpoint'] {
+    return this.#data.checkpoint;
+  }
+
+  /** The rows of the gaps are read too, since a request for each hole would cost far more. */
+  async *rows(start: number, end: number): AsyncGenerator<RecordBatch> {
+    const { takeRows } = await import('../../../data/arrow/row-copies.ts');
+    const range = pointsIn(this.#points, { start, end });
+    let [place, first] = [start, range.start];
+    for await (const batch of this.#data.rows(range.start, range.end)) {
+      const rows: number[] = [];
+      while (place < end && this.#points[place]! < first + batch.numRows) rows.push(this.#points[place++]! - first);
+      first += batch.numRows;
+      if (rows.length > 0) yield takeRows(batch, rows);
+    }
+  }
+
+  emit(batch: unknown, work: Range): Promise<void> {
+    return this.#data.emit(batch, pointsIn(this.#points, work));
+  }
+
+  acknowledged(cursor: number): void {
+    this.#data.acknowledged(this.#points[cursor - 1]! + 1);
+  }
+
+  setAside(range: SetAside): void {
+    this.#data.setAside?.({ ...range, ...pointsIn(this.#points, range) });
+  }
+
+  settleLate(outcome: Omit<LateOutcome, 'output'>): void {
+    this.#data.settleLate?.({ ...outcome, ...pointsIn(this.#points, outcome) });
+  }
+
+  seal(): void {
+    this.#data.seal();
+  }
+
+  close(): void {
+    this.#data.close();
+  }
+
+  wake(): void {
+    this.#data.wake();
+  }
+}
