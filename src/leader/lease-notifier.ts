@@ -219,7 +219,9 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
   const code = task.formerCode ?? job.spec.code;
   const selection = selectionOf(job.spec);
   const keptKeys = keysWithin(job.spec.reuses?.keys, task);
-  const holes = Array.from(holesIn(job.doneGaps, task), (hole) => ({ ...hole, step: 1 }));
+  // After a split, a task may end with a gap although it has a single hole.
+  const hasDoneGaps = job.doneGaps.extentIn(task).count > 0;
+  const holes = hasDoneGaps ? Array.from(holesIn(job.doneGaps, task), (hole) => ({ ...hole, step: 1 })) : [];
   const hasGaps = selection !== null && selection.count(start, end) < end - start;
   return {
     ...{ epoch, job: id, name, start, end, cursor, claimed, metadata, options, attempts, input, checkpoint, namespace },
@@ -233,7 +235,7 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
     ...(routing !== undefined && { routing }),
     ...(keptKeys.length > 0 && { keptKeys }),
     ...(hasGaps && { points: encodeRuns(selection.within(start, end)) }),
-    ...(holes.length > 1 && { points: encodeRuns(holes), hasDoneGaps: true }),
+    ...(hasDoneGaps && { points: encodeRuns(holes), hasDoneGaps }),
   };
 }
 

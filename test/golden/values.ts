@@ -772,6 +772,7 @@ export function messagesOf(version: number): readonly WireMessage[] {
           metered: true,
         }),
         ...(version >= 8 && { keptKeys: KEPT_KEYS, sharedCalls: 40, keepsKinds: true }),
+        ...(version >= 9 && { hasDoneGaps: true }),
       };
       return { ...message, orders: message.orders.map((order) => ({ ...order, traceparent: TRACE, ...newer })) };
     });

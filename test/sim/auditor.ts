@@ -6,7 +6,7 @@
  *
  * Checked: only worked points are covered, each once, and only after their calls have succeeded · a cursor passes only points that are
  * covered, set aside or overtaken · each overtaken point gets one late outcome before its lease ends · a job that is done covers its
- * range · when a point begins, no later lease of it exists · nothing begins beyond the window · repeated points are listed, and with
+ * range · when a point begins, no later lease of it exists · nothing begins beyond the window or in a gap · repeated points are listed, and with
  * at-most-once only a retry repeats one · acknowledged cursors are committed · replicas with the same applied index have the same
  * bytes · the invariants of the state machine after each entry.
  */
@@ -21,11 +21,13 @@ import type { Entry } from '../../src/raft/core/types.ts';
 import type { Command } from '../../src/state/commands/table.ts';
 import { decodeCommand } from '../../src/state/commands/table.ts';
 import { isTried } from '../../src/state/job/returned-ranges.ts';
+import { holesIn, openPointsOf } from '../../src/state/model/done-gaps.ts';
 import type { StateEvent } from '../../src/state/model/events.ts';
 import { IntervalSet } from '../../src/state/model/interval-set.ts';
 import type { Outcome } from '../../src/state/model/outcomes.ts';
+import type { RangeList } from '../../src/state/model/range-list.ts';
 import { REASONS } from '../../src/state/model/reasons.ts';
-import { pointsOf, selectionOf } from '../../src/state/model/selection.ts';
+import { type JobPoints, selectionOf } from '../../src/state/model/selection.ts';
 import { isSuspect, SUSPECT_AFTER_SESSIONS } from '../../src/state/model/suspects.ts';
 import type { JobView, ReplicatedState, Task } from '../../src/state/model/views.ts';
 import { checkJob } from '../../src/state/state-invariants.ts';
@@ -48,6 +50,9 @@ export interface LeaseRecord {
   end: Point;
   readonly worker: NodeId;
   readonly grantedAt: number;
+  /** The done gaps and the open points of its job at the grant. */
+  readonly doneGaps: RangeList;
+  readonly points: JobPoints;
   cursor: Point;
   /** Points below the cursor that have no late outcome yet. */
   readonly overtaken: IntervalSet;
@@ -217,14 +222,22 @@ export class Auditor {
     lease.passed.subtract(from, to);
     if (isLate) this.#trace.count('overtaken: done late');
     const acknowledged = this.#acknowledged.get(id) ?? new IntervalSet();
-    const { points } = acknowledged;
-    acknowledged.add(from, to);
     this.#acknowledged.set(id, acknowledged);
-    expectThat(acknowledged.points - points === to - from, () => `some of [${from}, ${to}) of ${id} is done twice`);
+    const holes = [...holesIn(lease.doneGaps, { start: from, end: to })];
+    for (const { start, end } of holes) {
+      const { points } = acknowledged;
+      acknowledged.add(start, end);
+      expectThat(
+        acknowledged.points - points === end - start,
+        () => `some of [${start}, ${end}) of ${id} is done twice`,
+      );
+    }
     const job = this.table.job(id);
     const isCovered = job?.covered.some(({ start, end }) => start <= from && to <= end) ?? true;
     expectThat(isCovered, () => `epoch ${epoch} passed [${from}, ${to}), which is not covered`);
-    const unfinished = this.executionLog.unfinished(epoch, from, to);
+    const unfinished =
+      holes.map(({ start, end }) => this.executionLog.unfinished(epoch, start, end)).find((point) => point !== null) ??
+      null;
     expectThat(
       unfinished === null,
       () => `epoch ${epoch} acknowledged point ${unfinished}, whose call has not succeeded`,
@@ -257,7 +270,7 @@ export class Auditor {
     this.#trace.count(isLate ? 'overtaken: set aside late' : 'points set aside');
     const job = must(this.table.job(id), 'a job with a lease');
     const listed = [...job.returned, ...job.failed, ...job.uncertain].sort((left, right) => left.start - right.start);
-    const points = pointsOf(job.spec);
+    const { points } = lease;
     let next = start;
     for (const range of listed) if (range.start <= next && next < range.end) next = points.next(range.end, job.end);
     expectThat(
@@ -313,6 +326,7 @@ export class Auditor {
 
   #granted(job: JobId, epoch: Epoch): void {
     const task = must(this.table.task(epoch), 'a task that was granted');
+    const view = must(this.table.job(job), 'a job with a lease');
     const lease: LeaseRecord = {
       epoch,
       job,
@@ -320,6 +334,8 @@ export class Auditor {
       end: task.end,
       worker: task.worker,
       grantedAt: this.#scheduler.now,
+      doneGaps: view.doneGaps,
+      points: openPointsOf(view),
       cursor: task.start,
       overtaken: new IntervalSet(),
       passed: new IntervalSet(),
@@ -333,7 +349,7 @@ export class Auditor {
     };
     this.leases.set(epoch, lease);
     this.#suspectsRunAlone(task);
-    const view = must(this.table.job(job), 'a job with a lease');
+    if (view.doneGaps.extentIn(task).count > 0) this.#trace.count('lease across done gaps');
     checkWidths(view);
     checkTrialGrant(view, lease);
     this.calls.granted(epoch, view);
@@ -426,16 +442,16 @@ export class Auditor {
     expectThat(isOpen, () => `${what()}, though its cursor is at ${lease.cursor}`);
     const job = must(this.table.job(block.job), 'a job with a lease');
     expectThat(!job.spec.options.dryRun, () => `${what()} of a dry run`);
-    const selected = selectionOf(job.spec)?.count(block.from, block.to) ?? block.to - block.from;
+    const selected = lease.points.count(block.from, block.to);
     expectThat(selected === block.to - block.from, () => `${what()}, of which the job has only ${selected}`);
     if (job.spec.points !== undefined) this.#trace.count('points of a list begun');
     const { exposure, options } = job.spec;
     const claims = options.delivery === 'at-most-once';
-    const room = options.commitEvery - overtakenCount(lease, job);
+    const room = options.commitEvery - overtakenCount(lease);
     const windowEnd = claims
       ? lease.claimed
       : room > 0
-        ? pointsOf(job.spec).cut(lease.cursor, lease.end, room)
+        ? lease.points.cut(lease.cursor, lease.end, room)
         : lease.cursor;
     const within = (exposure === 'task' && !claims) || block.to <= windowEnd;
     expectThat(within, () => `${what()}, beyond the window that ends at ${windowEnd}`);
@@ -474,8 +490,8 @@ export class Auditor {
       const lease = must(this.leases.get(epoch), 'a live lease');
       const job = must(this.table.job(lease.job), 'a job with a lease');
       const { spec } = job;
-      const ahead = pointsOf(spec).count(lease.cursor, Math.max(lease.cursor, lease.begun));
-      const uncommitted = ahead + overtakenCount(lease, job);
+      const ahead = lease.points.count(lease.cursor, Math.max(lease.cursor, lease.begun));
+      const uncommitted = ahead + overtakenCount(lease);
       if (lease.begun > lease.cursor || uncommitted > 0) begun++;
       windows += Math.min(1, uncommitted / spec.options.commitEvery);
     }
@@ -600,8 +616,8 @@ function includes(set: IntervalSet, { start, end }: Range): boolean {
   return [...set.gaps(start, end)].length === 0;
 }
 
-function overtakenCount({ overtaken }: LeaseRecord, { spec }: JobView): number {
-  return overtaken.ranges.reduce((sum, { start, end }) => sum + pointsOf(spec).count(start, end), 0);
+function overtakenCount({ overtaken, points }: LeaseRecord): number {
+  return overtaken.ranges.reduce((sum, { start, end }) => sum + points.count(start, end), 0);
 }
 
 type RetriedJob = Pick<JobView, 'coveredPoints' | 'uncertainPoints' | 'failed' | 'uncertain'>;

@@ -51,7 +51,7 @@ export function sometimesWithCalls(spec: JobSpec, model: JobModel): { spec: JobS
   return prng.chance(1 / 3) ? withCalls(prng, spec, model) : { spec, model };
 }
 
-function withCalls(prng: Prng, spec: JobSpec, model: JobModel): { spec: JobSpec; model: JobModel } {
+export function withCalls(prng: Prng, spec: JobSpec, model: JobModel): { spec: JobSpec; model: JobModel } {
   const points = spec.stream === undefined ? spec.end - spec.start : 0;
   const least = Math.max(prng.chance(0.7) ? 1 : prng.integer(2, 6), Math.ceil(points / CALLS_PER_JOB_MAX));
   const chunk = Math.min(least, spec.options.commitEvery);

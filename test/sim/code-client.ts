@@ -81,7 +81,8 @@ export class CodeClient {
     const { code, nodes, blobStores, oracle } = this.#world;
     if (random < 0.3) return blobStores.reconcile(this.#pick([...nodes.keys()]));
     if (random < 0.7) return this.#client.changeData({ kind: 'condemn', hashes: [...code.hashes] }, () => {});
-    const submitted = new Set(oracle.specs.map(({ id }) => id));
+    // The histories do not know the requests of the client that reuses rows.
+    const submitted = new Set(oracle.specs.filter(({ reuses }) => reuses === undefined).map(({ id }) => id));
     const changeable = jobs.filter(
       ({ spec, finishedAt, state }) => submitted.has(spec.id) && (finishedAt === null || state === 'failed'),
     );

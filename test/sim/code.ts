@@ -20,6 +20,7 @@ import type { TaskOrder } from '../../src/protocol/wire/messages.ts';
 import type { Command } from '../../src/state/commands/table.ts';
 import { coveredByVersion } from '../../src/state/job/job-versions.ts';
 import { UNKNOWN, VERSION_RANGES_MAX, type VersionRange } from '../../src/state/model/code-versions.ts';
+import { holesIn } from '../../src/state/model/done-gaps.ts';
 import { IntervalSet } from '../../src/state/model/interval-set.ts';
 import {
   type Coded,
@@ -158,9 +159,11 @@ export class SimCode {
       if (event.kind === 'task-granted') {
         const isRecorded = table.protocol >= SINCE.codeVersions && !isRunner(event.worker);
         this.#granted.set(event.epoch, { job: event.job, code: job.spec.code, isRecorded });
-      } else if (event.kind === 'task-progressed')
-        this.#covered(job, event.epoch, { start: event.from, end: event.to });
-      else if (event.kind === 'task-ended') this.#ended(job, event.epoch, event.how);
+      } else if (event.kind === 'task-progressed') {
+        const { doneGaps } = must(auditor.leases.get(event.epoch), 'a lease was granted');
+        for (const hole of holesIn(doneGaps, { start: event.from, end: event.to }))
+          this.#covered(job, event.epoch, hole);
+      } else if (event.kind === 'task-ended') this.#ended(job, event.epoch, event.how);
       else if (event.kind === 'range-uncertain') this.#forget(event.job, event.range);
       else if (event.kind === 'code-set')
         trace.count(`code: changed by a ${command?.kind === 'retry-job' ? 'retry' : 'resume'}`);

@@ -19,10 +19,11 @@ import type { Replica } from '../../src/node/core/replica/replica.ts';
 import { HOOK_TIMEOUT_MS } from '../../src/node/system-hook-client.ts';
 import type { Command } from '../../src/state/commands/table.ts';
 import { isTried } from '../../src/state/job/returned-ranges.ts';
+import { openPointsOf } from '../../src/state/model/done-gaps.ts';
 import { neededOffers } from '../../src/state/model/job-code.ts';
 import type { Grant as GrantRequest } from '../../src/state/model/lease-types.ts';
 import type { Outcome } from '../../src/state/model/outcomes.ts';
-import { countPoints, pointsOf } from '../../src/state/model/selection.ts';
+import { countPoints } from '../../src/state/model/selection.ts';
 import { freshBeforePause } from '../../src/state/model/trial.ts';
 import type { JobView } from '../../src/state/model/views.ts';
 import { servesNamespace } from '../../src/state/namespaces/namespace.ts';
@@ -281,7 +282,7 @@ export class GrantChecker {
   #settled(watched: LeaderTerm, grant: Grant, epoch: Epoch | null): void {
     const task = epoch === null ? undefined : watched.replica.table.task(epoch);
     const job = task === undefined ? undefined : watched.replica.table.job(task.job);
-    const points = task === undefined || job === undefined ? 0 : pointsOf(job.spec).count(task.start, task.end);
+    const points = task === undefined || job === undefined ? 0 : openPointsOf(job).count(task.start, task.end);
     if (points === 0) watched.skippedUntil.set(grant.job, this.#options.now() + SKIP_MS);
     if (!watched.buckets.has(grant.job)) return;
     const { capacity } = this.#fill(watched, grant.job);
@@ -360,7 +361,7 @@ export class GrantChecker {
     // Not all runners and workers get these.
     if (spec.options.dryRun || spec.stream !== undefined || spec.partitions !== undefined) return false;
     const back = returned.reduce(
-      (points, one) => points + (!isTried(one) ? pointsOf(spec).count(one.start, one.end) : 0),
+      (points, one) => points + (!isTried(one) ? openPointsOf(job).count(one.start, one.end) : 0),
       0,
     );
     let wanted = 0;

@@ -1,6 +1,7 @@
 /**
  * ReuseClient: submits jobs, and during the faults lets later jobs take over their rows, as a repeated command does. It reads the earlier
- * job some time before its submit, while other requests resume, retry or take over the same job.
+ * job some time before its submit, while other requests resume, retry or take over the same job. Where code is sent, it also submits
+ * functions that reuse scattered rows, and retries those that fail.
  *
  * Checked: a job reuses exactly what the earlier one had covered at its hand-over · a job is continued by at most one job, and gets no
  * lease afterwards · a reused point is not leased · the jobs of a named run form one chain.
@@ -8,18 +9,20 @@
 
 import { v4 as uuidv4 } from 'uuid';
 import { must } from '../../src/base/assert.ts';
-import type { Prng } from '../../src/base/prng.ts';
+import { createPrng, type Prng } from '../../src/base/prng.ts';
 import { SINCE } from '../../src/base/protocol.ts';
 import type { JobId, Range } from '../../src/base/types.ts';
 import { runNameKey } from '../../src/protocol/api/named-run.ts';
+import { rangeList } from '../../src/state/codec/range-shapes.ts';
 import type { Change } from '../../src/state/commands/table.ts';
 import { UNKNOWN } from '../../src/state/model/code-versions.ts';
+import { SEPARATE_HOLES } from '../../src/state/model/done-gaps.ts';
 import type { JobSpec } from '../../src/state/model/job-types.ts';
 import { fillOptions } from '../../src/state/model/options.ts';
 import type { RangeList } from '../../src/state/model/range-list.ts';
 import { hasRowsLeft, type ReusedRows } from '../../src/state/model/reuse.ts';
 import type { AppliedCommand } from './auditor.ts';
-import { sometimesWithCalls } from './callee.ts';
+import { sometimesWithCalls, withCalls } from './callee.ts';
 import type { Client } from './clients.ts';
 import { expectThat } from './violation.ts';
 import type { World } from './world.ts';
@@ -30,12 +33,15 @@ export const REUSE_CHANCE = 0.3;
 const ACT_EVERY_MS = 400;
 const COMPARISON_MS_MAX = 300;
 const JOBS_MAX = 12;
+const SCATTERED_JOBS_MAX = 2;
 
 export class ReuseClient {
   readonly #world: World;
   readonly #prng: Prng;
   readonly #client: Client;
   readonly #jobs: JobSpec[] = [];
+  /** The jobs of functions with scattered rows. */
+  readonly #scattered: JobId[] = [];
   /** By job: the one that has continued it. */
   readonly #successors = new Map<JobId, JobId>();
   /** By job: the points that no lease may have, unless they were uncertain. */
@@ -54,14 +60,17 @@ export class ReuseClient {
   start(): void {
     this.#world.scheduler.after(-Math.log(1 - this.#prng.next()) * ACT_EVERY_MS, () => {
       if (!this.#isOn) return;
-      this.#act(this.#prng.next());
+      const random = this.#prng.next();
+      this.#act(random);
+      this.#scatter(createPrng(Math.floor(random * 2 ** 31)));
       this.start();
     });
   }
 
   stop(): void {
     this.#isOn = false;
-    for (const { id } of this.#jobs) this.#change({ kind: 'control-job', id, action: 'resume' });
+    for (const id of [...this.#jobs.map(({ id }) => id), ...this.#scattered])
+      this.#change({ kind: 'control-job', id, action: 'resume' });
   }
 
   #act(random: number): void {
@@ -76,8 +85,49 @@ export class ReuseClient {
     if (hasRoom) this.#continue(spec);
   }
 
-  #newSpec(): JobSpec {
-    const prng = this.#prng;
+  /** It has a PRNG of its own, so that the other requests do not depend on it. */
+  #scatter(prng: Prng): void {
+    const { auditor, code, models, oracle } = this.#world;
+    if (auditor.table.protocol < SINCE.doneGaps || code.share === 0) return;
+    const id = this.#scattered[prng.integer(0, SCATTERED_JOBS_MAX)];
+    if (id !== undefined) {
+      if (prng.chance(0.5)) return this.#change({ kind: 'retry-job', id, range: null, uncertain: false });
+      return this.#change({ kind: 'control-job', id, action: prng.chance(0.2) ? 'pause' : 'resume' });
+    }
+    const end = 6 * SEPARATE_HOLES;
+    const points = Array.from({ length: end }, (_, point) => point);
+    const coverage = rangeList(
+      points.filter((point) => point % 2 === 0 && prng.chance(0.8)).map((start) => ({ start, end: start + 1 })),
+    );
+    const poisonChance = prng.chance(0.5) ? 0.05 : 0.6;
+    const poison = new Set(points.filter(() => prng.chance(poisonChance)));
+    const options = fillOptions({
+      commitEvery: prng.integer(4, 40),
+      maxAttempts: prng.integer(1, 3),
+      tolerate: '100%',
+    });
+    const plain = { ...this.#newSpec(prng), end, options };
+    const { spec: calling, model } = withCalls(prng, plain, {
+      pointMs: prng.integer(1, 20),
+      poison,
+      exposure: 'window',
+    });
+    const reuses = { job: plain.id, points: coverage.width, reexecuted: 0, keys: [] };
+    const spec = { ...code.withCode(calling, plain.id), reuses };
+    if (spec.code === undefined) return;
+    const reused = { coverage, uncertain: [], outputs: [], versions: UNKNOWN, spent: {}, handOver: null };
+    this.#scattered.push(spec.id);
+    models.set(spec.id, model);
+    oracle.submits(spec);
+    code.upload(spec, (stamp) =>
+      this.#client.call<unknown>(
+        (node, answer) => node.api.submit(spec, answer, undefined, undefined, stamp, reused),
+        () => {},
+      ),
+    );
+  }
+
+  #newSpec(prng = this.#prng): JobSpec {
     const delivery = prng.chance(0.4) ? 'at-most-once' : 'at-least-once';
     const options = fillOptions({ delivery, commitEvery: prng.integer(1, 10), maxAttempts: 1, tolerate: '100%' });
     return {
@@ -134,7 +184,7 @@ export class ReuseClient {
   #applied({ command, outcome, events }: AppliedCommand): void {
     const { table } = this.#world.auditor;
     if (command?.kind === 'submit-job' && command.reused !== undefined && outcome.kind === 'created') {
-      this.#tookOver(command.spec, command.reused);
+      if (!this.#scattered.includes(command.spec.id)) this.#tookOver(command.spec, command.reused);
     }
     if (command?.kind === 'submit-job' && outcome.kind === 'created') this.#followed(command.spec);
     for (const event of events) {

@@ -7,3 +7,9 @@ it('the rows of a job are worked by one later job, which leases none that it has
   expect(failure).toBeNull();
   for (const kind of ['reuse: with a hand-over', 'reuse: refused']) expect(counts.get(kind), kind).toBeGreaterThan(0);
 });
+
+it('a lease across done gaps works only the holes between them', () => {
+  const { failure, counts } = runSeed(1, { reuseChance: 1, codeChance: 1 });
+  expect(failure).toBeNull();
+  expect(counts.get('lease across done gaps')).toBeGreaterThan(0);
+});

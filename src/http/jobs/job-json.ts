@@ -185,8 +185,8 @@ export function rangesJson(job: JobView, range: Range = EVERYWHERE): RangesJson 
     pending: listed([...merged(open.slice(0, LISTED_RANGES_MAX))]),
     tasks: job.tasks.filter(overlaps).map((task) => {
       const { start, end, cursor, epoch, worker, overtaken } = task;
-      const unsettled = holesOf(unsettledOf(task));
-      const open = (overtaken !== undefined || unsettled.length > 1) && { open: unsettled.map(pair) };
+      const isBroken = overtaken !== undefined || job.doneGaps.extentIn(task).count > 0;
+      const open = isBroken && { open: holesOf(unsettledOf(task)).map(pair) };
       return { start, end, cursor: overtaken?.[0]?.start ?? cursor, epoch, worker, ...open };
     }),
     failed: failed

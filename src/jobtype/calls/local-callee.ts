@@ -64,10 +64,15 @@ export class LocalCallee implements FunctionCallee {
 }
 
 /** Gives the row, or the point, of one point after the other. */
-export function argumentsOf({ start, batches, given }: Pick<Series, 'start' | 'batches' | 'given'>): () => unknown {
+export function argumentsOf({
+  start,
+  points,
+  batches,
+  given,
+}: Pick<Series, 'start' | 'points' | 'batches' | 'given'>): () => unknown {
   let at = 0;
   if (given !== undefined) return () => given.row(at++);
-  if (batches === null) return () => start + at++;
+  if (batches === null) return () => (points === undefined ? start + at++ : points[at++]);
   const readers = batches.map((batch) => ({ read: rowReader(batch), count: batch.numRows }));
   return () => {
     while (at === readers[0]!.count) {

@@ -24,18 +24,9 @@ type Gapped = Pick<JobView, 'spec' | 'doneGaps'>;
  * Whether the job calls a function for independent rows, and a covered point stays covered. Other code gets each hole as a task of
  * its own anyway.
  */
-export function maySpanHoles({
-  code,
-  input,
-  points,
-  options,
-  collects,
-  confirms,
-  partitions,
-  stream,
-}: JobSpec): boolean {
+export function maySpanHoles({ code, points, options, collects, confirms, partitions, stream }: JobSpec): boolean {
   const isPlain = points === undefined && stream === undefined && partitions === undefined && !collects && !confirms;
-  return isFunction(code) && input !== null && isPlain && options.delivery === 'at-least-once' && !options.dryRun;
+  return isFunction(code) && isPlain && options.delivery === 'at-least-once' && !options.dryRun;
 }
 
 /** The points that the leases and returned ranges of a job consist of. */

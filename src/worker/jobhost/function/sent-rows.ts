@@ -11,9 +11,14 @@ import { fieldOf, hasFields, type SentRows } from '../../../jobtype/calls/answer
 import { decodeValue } from '../../../jobtype/code/map-values.ts';
 
 /** A point, and an item of `map` that has no fields, is its own key under any name. */
-export function sentRowsOf({ start, end }: Range, batches: readonly RecordBatch[] | null, isMap: boolean): SentRows {
+export function sentRowsOf(
+  { start, end, points }: Range & { readonly points?: readonly number[] | undefined },
+  batches: readonly RecordBatch[] | null,
+  isMap: boolean,
+): SentRows {
   const count = end - start;
-  if (batches === null) return { count, columns: ['point'], value: (at) => start + at, isSame: () => false };
+  if (batches === null)
+    return { count, columns: ['point'], value: (at) => points?.[at] ?? start + at, isSame: () => false };
   const columns = batches[0]?.schema.fields.map(({ name }) => name) ?? [];
   const readers = new Map(columns.map((name, index) => [name, columnReader(batches, index)]));
   const value = (at: number, column: string) => readers.get(column)?.(at);

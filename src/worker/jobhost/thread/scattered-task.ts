@@ -71,16 +71,9 @@ class ScatteredData implements TaskData {
   }
 
   /** The rows of the gaps are read too, since a request for each hole would cost far more. */
-  async *rows(start: number, end: number): AsyncGenerator<RecordBatch> {
-    const { takeRows } = await import('../../../data/arrow/row-copies.ts');
-    const range = pointsIn(this.#points, { start, end });
-    let [place, first] = [start, range.start];
-    for await (const batch of this.#data.rows(range.start, range.end)) {
-      const rows: number[] = [];
-      while (place < end && this.#points[place]! < first + batch.numRows) rows.push(this.#points[place++]! - first);
-      first += batch.numRows;
-      if (rows.length > 0) yield takeRows(batch, rows);
-    }
+  rows(start: number, end: number): AsyncIterable<RecordBatch> {
+    const points = this.#points.slice(start, end);
+    return rowsOf(points, this.#data.rows(points[0]!, points.at(-1)! + 1));
   }
 
   emit(batch: unknown, work: Range): Promise<void> {
@@ -109,5 +102,17 @@ class ScatteredData implements TaskData {
 
   wake(): void {
     this.#data.wake();
+  }
+}
+
+/** @param batches begin with the row of the first point */
+async function* rowsOf(points: readonly Point[], batches: AsyncIterable<RecordBatch>): AsyncGenerator<RecordBatch> {
+  const { takeRows } = await import('../../../data/arrow/row-copies.ts');
+  let [place, first] = [0, points[0]!];
+  for await (const batch of batches) {
+    const rows: number[] = [];
+    while (place < points.length && points[place]! < first + batch.numRows) rows.push(points[place++]! - first);
+    first += batch.numRows;
+    if (rows.length > 0) yield takeRows(batch, rows);
   }
 }

@@ -126,7 +126,7 @@ class Series:
         order = self._order
         names, columns = order["names"], order["columns"]
         if names is None:
-            return iter(range(order["start"], order["end"]))
+            return iter(order.get("points") or range(order["start"], order["end"]))
         cells = zip(*columns) if columns else itertools.repeat((), order["end"] - order["start"])
         return map(dict, map(zip, itertools.repeat(names), cells))
 

@@ -1,0 +1,146 @@
+// @module-tag process
+/** `polaris run` over scattered rows, which reuse or a retry leaves: their tasks and chunks span the done rows between them. */
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { PROGRAM } from '../../chaos/cluster.ts';
+import { needs } from '../support/needs.ts';
+import { testDirectory } from '../support/test-directory.ts';
+import { Call, lastLine } from './calls.ts';
+
+const IDS = Array.from({ length: 600 }, (_, id) => id);
+const isChanged = (id: number): boolean => id % 3 === 1;
+const CHANGED = IDS.filter(isChanged);
+const cellOf = (id: number, version: number): number => (isChanged(id) ? version : 0);
+
+/** What a call notes of itself: its point, its key, and the ids of its rows. */
+type Noted = readonly [point: number, key: string, ids: readonly number[]];
+
+const NOTE = `import { appendFileSync, existsSync } from 'node:fs';
+  const note = ({ point, idempotencyKey }, ids) => appendFileSync('DIR/calls', JSON.stringify([point, idempotencyKey, ids]) + '\\n');`;
+
+function folder(file: string, code: string) {
+  const dir = testDirectory();
+  const log = join(dir, 'calls');
+  writeFileSync(join(dir, file.split(':')[0]!), code.replaceAll('DIR', dir));
+  const seen = (): Noted[] =>
+    (existsSync(log) ? readFileSync(log, 'utf8').split('\n').slice(0, -1) : []).map((line) => JSON.parse(line));
+  return {
+    ...{ dir, seen },
+    start(version: number | null, ...words: readonly string[]): Call {
+      rmSync(log, { force: true });
+      const rows = IDS.map((id) => `${id},${cellOf(id, version ?? 0)}\n`);
+      writeFileSync(join(dir, 'rows.csv'), `id,cell\n${rows.join('')}`);
+      const input = version === null ? [] : ['--input', 'rows.csv'];
+      return new Call(dir, [process.execPath, PROGRAM, 'run', `./${file}`, ...input, ...words]);
+    },
+  };
+}
+
+const resultOf = (version: number, rowsOf = (_id: number) => 1): string =>
+  `id,cell,sum\n${IDS.map((id) => `${id},${cellOf(id, version)},${id + cellOf(id, version)}\n`.repeat(rowsOf(id))).join('')}`;
+const idsIn = (calls: readonly Noted[]): number[] =>
+  calls.flatMap(([, , ids]) => ids).sort((one, other) => one - other);
+const keyOf = ([, key]: Noted): string => key.slice(key.indexOf('/') + 1);
+
+const CHUNKED = `${NOTE}
+  export default async (rows, context) => {
+    note(context, rows.map(({ id }) => id));
+    if (rows.some(({ id }) => id === 301) && existsSync('DIR/hang')) await new Promise(() => setInterval(() => {}, 1000));
+    return rows.map(({ id, cell }) => ({ sum: id + cell }));
+  };`;
+const PYTHON = `import json
+def f(given, context):
+    rows = given if isinstance(given, list) else [given]
+    with open("DIR/calls", "a") as log:
+        log.write(json.dumps([context.point, context.idempotency_key, [row["id"] for row in rows]]) + "\\n")
+    answers = [{"sum": row["id"] + row["cell"]} for row in rows]
+    return answers if rows is given else answers[0]
+`;
+
+async function expectChunks(file: string, code: string): Promise<void> {
+  const { start, seen } = folder(file, code);
+  await start(0, '--chunk', '64').ended;
+  const { stdout, stderr } = await start(1, '--chunk', '64', '--reuse').ended;
+  expect(stdout).toBe(resultOf(1));
+  expect(lastLine(stderr)).toMatch(/^Verified.* 200 ran, 400 reused.* none ran twice/);
+  const calls = seen().sort(([one], [other]) => one - other);
+  expect(calls.map(([, , ids]) => ids)).toEqual([0, 64, 128, 192].map((at) => CHANGED.slice(at, at + 64)));
+  expect(calls.map(([point]) => point)).toEqual([1, 193, 385, 577]);
+  expect(calls.map(keyOf)).toEqual(['1-191/64', '193-383/64', '385-575/64', '577-599/8']);
+}
+
+test('a chunk has 64 of the changed rows, and a key of its own', () => expectChunks('f.js', CHUNKED));
+
+test('so has a chunk of Python', needs('python3'), () => expectChunks('f.py:f', PYTHON));
+
+test('a call of Python has the point and the key of its row', needs('python3'), async () => {
+  const { start, seen } = folder('f.py:f', PYTHON);
+  await start(0, '-j', '1').ended;
+  expect((await start(1, '-j', '1', '--reuse').ended).stdout).toBe(resultOf(1));
+  expect(seen().map((call) => [call[0], keyOf(call), call[2]])).toEqual(CHANGED.map((id) => [id, `${id}`, [id]]));
+});
+
+test('after a kill, a chunk that was in progress comes again under its key', async () => {
+  const { dir, start, seen } = folder('f.js', CHUNKED);
+  const words = ['--chunk', '16', '-j', '2'];
+  await start(0, ...words).ended;
+  writeFileSync(join(dir, 'hang'), '');
+  const killed = start(1, ...words, '--reuse');
+  const hanging = () => seen().find(([, , ids]) => ids.includes(301));
+  await killed.until(() => hanging() !== undefined);
+  await killed.signalGroup('SIGKILL');
+  const before = hanging();
+  rmSync(join(dir, 'hang'));
+  const { stdout, stderr } = await start(1, ...words, '--reuse').ended;
+  expect(stdout).toBe(resultOf(1));
+  expect(lastLine(stderr)).toMatch(/^Verified: 600 of 600/);
+  expect(hanging()).toEqual(before);
+  expect(idsIn(seen()).every(isChanged)).toBe(true);
+});
+
+test('rows keep their order if calls are overtaken, fail once, or return several rows or none', async () => {
+  const { start, seen } = folder(
+    'f.js',
+    `${NOTE}
+    export default async ({ id, cell }, context) => {
+      note(context, [id]);
+      if (cell === 1 && id === 10) await new Promise((resolve) => setTimeout(resolve, 1500));
+      if (cell === 1 && id === 100 && context.attempts === 0) throw new Error('not yet');
+      return Array.from({ length: id % 4 }, () => ({ sum: id + cell }));
+    };`,
+  );
+  const words = ['-j', '4', '--slots', '1'];
+  await start(0, ...words).ended;
+  expect((await start(1, ...words, '--reuse').ended).stdout).toBe(resultOf(1, (id) => id % 4));
+  expect(idsIn(seen())).toEqual([...CHANGED, 100].sort((one, other) => one - other));
+  expect(seen().every((call) => call[0] === call[2][0] && keyOf(call) === `${call[0]}`)).toBe(true);
+});
+
+test('the second command gives the failed points of a range to few calls', async () => {
+  const { dir, start, seen } = folder(
+    'f.js',
+    `${NOTE}
+    export default (points, context) => {
+      note(context, points);
+      const isAnswered = (point) => point % 3 !== 1 || existsSync('DIR/fixed');
+      return points.filter(isAnswered).map((point) => ({ point, twice: 2 * point }));
+    };`,
+  );
+  const words = ['0:150', '--chunk', '64', 'match=point', '--option', 'tolerate=100%'];
+  expect(lastLine((await start(null, ...words).ended).stderr)).toContain('50 failed');
+  writeFileSync(join(dir, 'fixed'), '');
+  const { stdout, stderr } = await start(null, ...words).ended;
+  expect(lastLine(stderr)).toMatch(/^Verified: 150 of 150/);
+  expect(stdout).toBe(
+    `point,twice\n${IDS.slice(0, 150)
+      .map((id) => `${id},${2 * id}\n`)
+      .join('')}`,
+  );
+  // The first hole lies before the outputs that are merged.
+  expect(
+    seen()
+      .map(([, , ids]) => ids)
+      .sort((one, other) => one.length - other.length),
+  ).toEqual([[1], CHANGED.slice(1, 50)]);
+});
