@@ -14,8 +14,8 @@ export const POINTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/state/job/lease.ts',
-        find: 'const points = pointsOf(spec);',
-        replace: 'const points = pointsOf({});',
+        find: 'points.cut(lease.cursor, lease.end, room)',
+        replace: 'ALL_POINTS.cut(lease.cursor, lease.end, room)',
       },
     ],
     catchers: [
@@ -39,7 +39,7 @@ export const POINTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/leader/leader.ts',
-        find: 'return !isRunner(worker) && (protocolOf(worker) ?? 0) >= SINCE.gaps;',
+        find: 'return !isRunner(worker) && (protocolOf(worker) ?? 0) >= since;',
         replace: 'return !isRunner(worker);',
       },
     ],

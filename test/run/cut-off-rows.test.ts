@@ -1,9 +1,11 @@
 /** The last lines of a stopped run, which name the points that were cut off. */
+
 import { expect, test } from 'vitest';
 import { cutOffText } from '../../src/cli/run/advice.ts';
 import type { EarlierNode } from '../../src/http/request/context.ts';
 import type { JobJson } from '../../src/protocol/api/jobs.ts';
 import { cutOffRows } from '../../src/run/folder/cut-off-rows.ts';
+import { NO_RANGES } from '../../src/state/codec/range-shapes.ts';
 import type { JobView, Task } from '../../src/state/model/views.ts';
 
 /** The stop found point 1 overtaken and point 6 in progress. Point 3 had come back before it. */
@@ -15,6 +17,7 @@ async function textOf(name: string, metadata: object, delivery = 'at-least-once'
     spec: { name, metadata: JSON.stringify(metadata), start: 0, end: 8, input: null },
     returned,
     uncertain,
+    doneGaps: NO_RANGES,
   };
   const cutOff = await cutOffRows({} as EarlierNode, job as unknown as JobView, [task as unknown as Task]);
   return cutOffText({ options: { delivery } } as JobJson, cutOff);

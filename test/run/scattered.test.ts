@@ -23,16 +23,19 @@ function folder(file: string, code: string) {
   const dir = testDirectory();
   const log = join(dir, 'calls');
   writeFileSync(join(dir, file.split(':')[0]!), code.replaceAll('DIR', dir));
+  const variables: string[] = [];
   const seen = (): Noted[] =>
     (existsSync(log) ? readFileSync(log, 'utf8').split('\n').slice(0, -1) : []).map((line) => JSON.parse(line));
   return {
     ...{ dir, seen },
+    /** The variables of the next commands. A file that the function looks for would keep rows from being reused. */
+    variables,
     start(version: number | null, ...words: readonly string[]): Call {
       rmSync(log, { force: true });
       const rows = IDS.map((id) => `${id},${cellOf(id, version ?? 0)}\n`);
       writeFileSync(join(dir, 'rows.csv'), `id,cell\n${rows.join('')}`);
       const input = version === null ? [] : ['--input', 'rows.csv'];
-      return new Call(dir, [process.execPath, PROGRAM, 'run', `./${file}`, ...input, ...words]);
+      return new Call(dir, ['env', ...variables, process.execPath, PROGRAM, 'run', `./${file}`, ...input, ...words]);
     },
   };
 }
@@ -46,7 +49,7 @@ const keyOf = ([, key]: Noted): string => key.slice(key.indexOf('/') + 1);
 const CHUNKED = `${NOTE}
   export default async (rows, context) => {
     note(context, rows.map(({ id }) => id));
-    if (rows.some(({ id }) => id === 301) && existsSync('DIR/hang')) await new Promise(() => setInterval(() => {}, 1000));
+    if (rows.some(({ id }) => id === 301) && process.env.HANGS) await new Promise(() => setInterval(() => {}, 1000));
     return rows.map(({ id, cell }) => ({ sum: id + cell }));
   };`;
 const PYTHON = `import json
@@ -82,19 +85,19 @@ test('a call of Python has the point and the key of its row', needs('python3'), 
 });
 
 test('after a kill, a chunk that was in progress comes again under its key', async () => {
-  const { dir, start, seen } = folder('f.js', CHUNKED);
+  const { variables, start, seen } = folder('f.js', CHUNKED);
   const words = ['--chunk', '16', '-j', '2'];
   await start(0, ...words).ended;
-  writeFileSync(join(dir, 'hang'), '');
+  variables.push('HANGS=1');
   const killed = start(1, ...words, '--reuse');
   const hanging = () => seen().find(([, , ids]) => ids.includes(301));
   await killed.until(() => hanging() !== undefined);
   await killed.signalGroup('SIGKILL');
   const before = hanging();
-  rmSync(join(dir, 'hang'));
+  variables.pop();
   const { stdout, stderr } = await start(1, ...words, '--reuse').ended;
   expect(stdout).toBe(resultOf(1));
-  expect(lastLine(stderr)).toMatch(/^Verified: 600 of 600/);
+  expect(lastLine(stderr)).toMatch(/^Verified: 600 of 600.* 400 reused/);
   expect(hanging()).toEqual(before);
   expect(idsIn(seen()).every(isChanged)).toBe(true);
 });
@@ -127,7 +130,7 @@ test('the second command gives the failed points of a range to few calls', async
       return points.filter(isAnswered).map((point) => ({ point, twice: 2 * point }));
     };`,
   );
-  const words = ['0:150', '--chunk', '64', 'match=point', '--option', 'tolerate=100%'];
+  const words = ['--start', '0', '--end', '150', '--chunk', '64', 'match=point', '--option', 'tolerate=100%'];
   expect(lastLine((await start(null, ...words).ended).stderr)).toContain('50 failed');
   writeFileSync(join(dir, 'fixed'), '');
   const { stdout, stderr } = await start(null, ...words).ended;

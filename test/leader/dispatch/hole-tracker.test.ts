@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { HoleTracker } from '../../../src/leader/dispatch/hole-tracker.ts';
+import { NO_RANGES } from '../../../src/state/codec/range-shapes.ts';
 import type { JobView, Task } from '../../../src/state/model/views.ts';
 import { jobId, specOf } from '../../state/fixtures.ts';
 
@@ -14,7 +15,10 @@ function wishes(tasks: readonly (readonly [size: number, worked: number])[], wor
     frontier += size;
     holes.reported(task, frontier, size - worked);
     holes.ended(JOB, task.epoch, true);
-    return holes.wantsProbe({ spec: specOf(), returned: [], frontier } as unknown as JobView, worker);
+    return holes.wantsProbe(
+      { spec: specOf(), returned: [], frontier, doneGaps: NO_RANGES } as unknown as JobView,
+      worker,
+    );
   });
 }
 
