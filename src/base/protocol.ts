@@ -154,12 +154,12 @@ export const SINCE = {
 
   /** A program that exits with 1 and prints nothing does not count towards a shared failure. */
   filters: 9,
+  /** A lease spans the done points between scattered rows, and its outputs lie among the rows of those points. */
+  doneGaps: 9,
   /** Options such as `taskTimeoutMs` change after the submit, and so do the fields of functions and of programs that stay. */
   settings: 9,
   /** A job belongs to a named run, and keeps the rows of that run which its input lacks. */
   namedRuns: 9,
-  /** A lease spans the done points between scattered rows, and its outputs lie among the rows of those points. */
-  doneGaps: 9,
 } as const;
 
 /**
