@@ -83,6 +83,7 @@ test('a list without room for its bytes takes no further range, and one with roo
     findsSharedFailures: false,
     allowsFilters: false,
     expectsKills: false,
+    spansHoles: false,
     hasFailureBytes: () => hasRoom,
   });
   const add = (at: number) =>
