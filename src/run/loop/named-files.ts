@@ -18,8 +18,9 @@ import type { Labels } from '../../state/model/annotations.ts';
 import { RUNS } from '../folder/local-runs.ts';
 
 const [GROWN_LABEL, WRITTEN_LABEL] = ['polaris-grown', 'polaris-written'];
-/** So many entries fit into a label. */
-const [GROWN_MAX, WRITTEN_MAX] = [5, 14];
+/** So many entries fit into each of the two labels. */
+const GROWN_MAX = 5;
+const WRITTEN_MAX = 14;
 /** Reading the sizes takes at most this part of the time, since a folder may have millions of files. */
 const READING_SHARE = 0.02;
 /** Each call reads its files before its first row, so a larger one is known by its size and time. */
