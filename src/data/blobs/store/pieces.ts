@@ -9,10 +9,13 @@
  * list comes last because it is known only at the end. The lengths of both follow from the length of the content.
  *
  * Digests are computed off the main thread, which also drives Raft: a MiB takes up to 6 ms on a processor without SHA
- * instructions, and a large upload must not delay heartbeats.
+ * instructions, and a large upload must not delay heartbeats. A piece is mostly read soon after it was written, so the
+ * process remembers recent digests by a cheaper tag of their content.
  */
 import { createHash, subtle } from 'node:crypto';
+import { LRUCache } from 'lru-cache';
 import { assert } from '../../../base/assert.ts';
+import { ContentTag } from '../../../base/content-tag.ts';
 import { PolarisError } from '../../../base/errors.ts';
 import type { BlobHash } from '../../../base/handle.ts';
 import { BLOB_BYTES_MAX, BLOB_PIECE_BYTES } from '../../../base/limits.ts';
@@ -20,6 +23,11 @@ import type { ByteRange } from './blob-store.ts';
 
 /** SHA-256. */
 export const DIGEST_BYTES = 32;
+
+/** So many digests take 2 MB, and cover 16 GiB of full pieces. */
+const RECENT_DIGESTS = 16_384;
+
+const recentDigests = new LRUCache<string, string>({ maxSize: RECENT_DIGESTS, sizeCalculation: () => 1 });
 
 export function pieceCount(bytes: number): number {
   return Math.ceil(bytes / BLOB_PIECE_BYTES);
@@ -38,7 +46,10 @@ export function pieceRange(index: number, bytes: number): ByteRange {
 }
 
 export async function digestOf(piece: Uint8Array): Promise<Uint8Array> {
-  return new Uint8Array(await subtle.digest('SHA-256', piece));
+  const tag = new ContentTag().update(piece).end();
+  const digest = recentDigests.get(tag) ?? Buffer.from(await subtle.digest('SHA-256', piece)).toString('latin1');
+  recentDigests.set(tag, digest);
+  return new Uint8Array(Buffer.from(digest, 'latin1'));
 }
 
 /** The same, synchronously. For the store in memory. */
