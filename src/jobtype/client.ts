@@ -250,7 +250,7 @@ export interface TaskContext<M = Readonly<Record<string, Json>>> {
    * for it succeeds.
    *
    * @throws PolarisError BAD_OPTION when no point is being worked; BAD_DATA for a value that cannot be stored; BAD_SCHEMA
-   * when the columns of a batch differ from those of the task's first; BATCH_TOO_LARGE above 64 MiB per batch; BLOB_TOO_LARGE above 4 GiB per point.
+   * when the columns of a batch differ from those of the task's first; BATCH_TOO_LARGE above 272 MiB per batch; BLOB_TOO_LARGE above 4 GiB per point.
    */
   emit(rows: Rows | RecordBatch | Table): Promise<void>;
 }

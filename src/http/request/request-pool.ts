@@ -11,7 +11,7 @@ import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import type { HttpContext } from './context.ts';
 
 /**
- * Tables that clients upload or download at the same time. Each may hold a batch of 64 MiB; most are smaller than 1 MiB. Not
+ * Tables that clients upload or download at the same time. Each may hold a whole batch; most are smaller than 1 MiB. Not
  * counted are transfers between nodes, because an upload waits for its copies, and followers, which have pools of their own.
  */
 export const TABLE_STREAMS_MAX = 64;

@@ -7,7 +7,7 @@
 import { pathToFileURL } from 'node:url';
 import type { RecordBatch } from 'apache-arrow';
 import { assert } from '../../../base/assert.ts';
-import { errorText } from '../../../base/errors.ts';
+import { errorText, PolarisError } from '../../../base/errors.ts';
 import { OUTPUT_SEAL_BYTES } from '../../../base/limits.ts';
 import { namedPoints } from '../../../base/range-text.ts';
 import type { Point, Range } from '../../../base/types.ts';
@@ -101,7 +101,11 @@ export class OpenSeries implements Series {
       this.#rows.truncate(count);
       // The call has had its effect, and would return the same again. Halving a chunk finds the value that cannot be stored.
       const effect = thrown instanceof UnpairedAnswer || !this.#isChunk ? 'answered' : 'unknown';
-      this.#close({ kind: 'failed', error: errorText(thrown), isFinal: true, effect });
+      const error = errorText(thrown);
+      // The next answers would most likely be paid for and dropped as well.
+      const isTooLarge = thrown instanceof PolarisError && thrown.code === 'BATCH_TOO_LARGE';
+      const pause = { kind: 'pause', reason: error, effect } as const;
+      this.#close({ kind: 'failed', error, isFinal: true, effect, ...(isTooLarge && { pause }) });
     }
     this.#shared.noticeStop();
   }

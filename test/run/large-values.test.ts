@@ -1,0 +1,20 @@
+// @module-tag process
+/** `polaris run` of a function whose answers exceed the limit of a row. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { PROGRAM } from '../../chaos/cluster.ts';
+import { ROW_VALUES_BYTES_MAX } from '../../src/base/limits.ts';
+import { testDirectory } from '../support/test-directory.ts';
+import { Call } from './calls.ts';
+
+test('the first answer that is too large pauses the job, and the reason names the cure', async () => {
+  const dir = testDirectory();
+  const code = `import { appendFileSync } from 'node:fs';
+    export default (point) => (appendFileSync('calls', String(point)), { text: 'x'.repeat(${1.1 * ROW_VALUES_BYTES_MAX}) });`;
+  writeFileSync(join(dir, 'large.js'), code);
+  const words = ['run', './large.js', '--start', '0', '--end', '30', '-j', '1'];
+  const { stderr } = await new Call(dir, [process.execPath, PROGRAM, ...words]).ended;
+  expect(stderr).toMatch(/The job is paused: .*Write such a value to a file/);
+  expect(readFileSync(join(dir, 'calls'), 'utf8')).toBe('0');
+});
