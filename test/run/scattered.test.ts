@@ -120,30 +120,45 @@ test('rows keep their order if calls are overtaken, fail once, or return several
   expect(seen().every((call) => call[0] === call[2][0] && keyOf(call) === `${call[0]}`)).toBe(true);
 });
 
-test('the second command gives the failed points of a range to few calls', async () => {
+test.each([
+  // The first hole lies before the outputs that are merged.
+  ['rows to few calls', 0, [[1], CHANGED.slice(1, 50)]],
+  ['points of a range to chunks without gaps', null, CHANGED.slice(0, 50).map((id) => [id])],
+])('the second command gives the failed %s', async (_, version, chunks) => {
   const { dir, start, seen } = folder(
     'f.js',
     `${NOTE}
-    export default (points, context) => {
-      note(context, points);
-      const isAnswered = (point) => point % 3 !== 1 || existsSync('DIR/fixed');
-      return points.filter(isAnswered).map((point) => ({ point, twice: 2 * point }));
+    export default (rows, context) => {
+      const ids = rows.map((row) => row.id ?? row);
+      note(context, ids);
+      const isAnswered = (id) => id % 3 !== 1 || existsSync('DIR/fixed');
+      return ids.filter(isAnswered).map((id) => ({ [rows[0].id === undefined ? 'point' : 'id']: id, twice: 2 * id }));
     };`,
   );
-  const words = ['--start', '0', '--end', '150', '--chunk', '64', 'match=point', '--option', 'tolerate=100%'];
-  expect(lastLine((await start(null, ...words).ended).stderr)).toContain('50 failed');
+  const words = [
+    '--start',
+    '0',
+    '--end',
+    '150',
+    '--chunk',
+    '64',
+    `match=${version === null ? 'point' : 'id'}`,
+    '--option',
+    'tolerate=100%',
+  ];
+  expect(lastLine((await start(version, ...words).ended).stderr)).toContain('50 failed');
   writeFileSync(join(dir, 'fixed'), '');
-  const { stdout, stderr } = await start(null, ...words).ended;
+  const { stdout, stderr } = await start(version, ...words).ended;
   expect(lastLine(stderr)).toMatch(/^Verified: 150 of 150/);
-  expect(stdout).toBe(
-    `point,twice\n${IDS.slice(0, 150)
-      .map((id) => `${id},${2 * id}\n`)
-      .join('')}`,
-  );
-  // The first hole lies before the outputs that are merged.
+  const cells = stdout
+    .trim()
+    .split('\n')
+    .slice(1)
+    .map((line) => line.split(',').map(Number));
+  expect(cells.map((row) => [row[0], row.at(-1)])).toEqual(IDS.slice(0, 150).map((id) => [id, 2 * id]));
   expect(
     seen()
       .map(([, , ids]) => ids)
-      .sort((one, other) => one.length - other.length),
-  ).toEqual([[1], CHANGED.slice(1, 50)]);
+      .sort((one, other) => one[0]! - other[0]!),
+  ).toEqual(chunks);
 });

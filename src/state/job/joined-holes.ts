@@ -33,10 +33,14 @@ export function joinedHoles(job: Queuing, first: FailedRange): Range {
   return { start: first.start, end };
 }
 
-/** The edges of a chunk are part of its idempotency key, so rows that fill one, or have the key of an earlier job, stay apart. */
+/**
+ * The edges of a chunk are part of its idempotency key, so rows that fill one, or have the key of an earlier job, stay apart. So do the
+ * points of a job without an input, whose function may work all that lies between the first one and the last.
+ */
 export function keepsChunks({ spec }: Pick<JobView, 'spec'>, hole: Range): boolean {
   const chunk = chunkOf(spec);
-  return chunk > 1 && (hole.end - hole.start >= chunk || keysWithin(spec.reuses?.keys, hole).length > 0);
+  if (chunk <= 1) return false;
+  return spec.input === null || hole.end - hole.start >= chunk || keysWithin(spec.reuses?.keys, hole).length > 0;
 }
 
 /** Where the next output begins, or the one around this open point ends. */
