@@ -61,7 +61,7 @@ def row_of(id):
 if __name__ == "__main__":
     if os.environ.get("AS_TEXT"):
         # An earlier release stored its runs in this way.
-        backends.Cluster.packs_values, text_keys.mark = False, lambda run: None
+        backends.Folder.packs_values, text_keys.mark = False, lambda run: None
         backends.ScriptCall._has_run_with_text_keys = lambda call: True
     ids, more = range(int(sys.argv[1])), json.loads(sys.argv[2])
     answers = polarisd.map(work, map(row_of, ids), processes=1, options={"maxAttempts": 1}, return_exceptions=True, **more)

@@ -88,7 +88,6 @@ class ScriptCall(Call):
 class Cluster(Backend):
     front_end = "map"
     owns_jobs = True
-    packs_values = True
     call: ScriptCall
     failure: PolarisError | None = None
     """This is set once no machine of `on` can work."""
@@ -146,6 +145,8 @@ class Cluster(Backend):
 
 
 class Folder(Cluster):
+    packs_values = True
+
     def __init__(self, call: ScriptCall, child: Child) -> None:
         self._child, self._opened = child, child.ask("open", _open_request(call, child.cwd))
         child.is_reusable = self._opened.get("isReusable", False)

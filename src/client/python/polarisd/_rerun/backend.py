@@ -22,7 +22,7 @@ class Backend:
     owns_jobs = False
     """Whether a call pauses its job when it stops. The next one then resumes or replaces that job."""
     packs_values = False
-    """Whether a new job stores long values as raw bytes. Other programs may read the results of a client's jobs, and expect JSON."""
+    """Whether a new job stores long values as raw bytes. Other programs may read the results of a cluster's jobs, and expect JSON."""
 
     def __init__(self, call: Call, client: PolarisClient) -> None:
         self.call, self.client = call, client

@@ -111,7 +111,7 @@ class Driver:
             try:
                 return submit(id, "all" if reused is None and self._call.has_long_rows else "answers")
             except PolarisError as error:
-                # An older cluster does not know the field.
+                # The program `polaris` of an earlier release does not know the field.
                 if error.code not in ("BAD_METADATA", "NOT_UNDERSTOOD") or "binary" not in error.detail:
                     raise
         return submit(id, None)
