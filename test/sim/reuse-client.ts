@@ -85,7 +85,7 @@ export class ReuseClient {
     if (hasRoom) this.#continue(spec);
   }
 
-  /** It has a PRNG of its own, so that the other requests do not depend on it. */
+  /** This request has a PRNG of its own, so that it does not change the other requests of a seed. */
   #scatter(prng: Prng): void {
     const { auditor, code, models, oracle } = this.#world;
     if (auditor.table.protocol < SINCE.doneGaps || code.share === 0) return;

@@ -61,20 +61,20 @@ export function identityOf(mapper: (...args: never[]) => unknown, reach: Reach, 
   };
 }
 
-/** The first, the middle and the last row show whether the rows, or one of their fields, are paths. */
+/** The first, the middle and the last row show whether the rows, or which of their fields, are paths. */
 export function rowFilesOf(rows: readonly unknown[]): OpenCall['rowFiles'] {
   const partOf = (row: unknown, key: string | null): string => {
     const part = key === null ? row : Object.getOwnPropertyDescriptor(Object(row), key)?.value;
     return typeof part === 'string' && PATH.test(part) ? part : '';
   };
+  const keys = new Set<string | null>();
   for (const row of [rows[0], rows[rows.length >> 1], rows.at(-1)]) {
     const isRecord = typeof row === 'object' && row !== null && !ArrayBuffer.isView(row);
     for (const key of isRecord ? Object.keys(row).slice(0, PATHS_MAX) : [null]) {
-      if (!orNull(() => statSync(partOf(row, key), { throwIfNoEntry: false })?.isFile())) continue;
-      return { folder: process.cwd(), names: rows.map((one) => partOf(one, key)) };
+      if (orNull(() => statSync(partOf(row, key), { throwIfNoEntry: false })?.isFile())) keys.add(key);
     }
   }
-  return null;
+  return { folder: process.cwd(), columns: Array.from(keys, (key) => rows.map((one) => partOf(one, key))) };
 }
 
 function sourceOfFile(path: string): string | null {

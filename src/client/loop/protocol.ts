@@ -44,8 +44,8 @@ export interface OpenCall extends CallIdentity {
   readonly objects: string;
   /** The texts of the function that may name files, as absolute paths. */
   readonly paths: readonly string[];
-  /** If the rows name files: the file of each row or an empty text, and the working directory. */
-  readonly rowFiles: { readonly folder: string; readonly names: readonly string[] } | null;
+  /** The working directory, and each column of the rows that names files. A row without a file has an empty text. */
+  readonly rowFiles: { readonly folder: string; readonly columns: readonly (readonly string[])[] };
   /** Equal calls may be told apart by their order. Otherwise the user is asked before one of them is replayed. */
   readonly trustsOrder: boolean;
   readonly total: number;

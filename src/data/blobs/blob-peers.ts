@@ -62,7 +62,7 @@ export interface BlobPeers {
   copy(peer: Address, source: AsyncIterable<Uint8Array>, maxBytes: number): Promise<StoredBlob>;
   /** Sends small blobs in one request. Resolves with the smallest stamp once all copies are durable. As `copy` for older nodes. */
   pack(peer: Address, blobs: readonly SmallBlob[]): Promise<LogIndex>;
-  /** Those of the blobs that are in the peer's database of small ones and fit into a pack, unverified. Older builds answer NOT_FOUND. */
+  /** Returns the requested small blobs that the peer has and that fit into a pack, unverified. Older builds answer NOT_FOUND. */
   fetchPack(peer: Address, hashes: readonly BlobHash[]): Promise<readonly SmallBlob[]>;
   /** Has the peer store the content and replicate it to as many voters as are required. */
   store(peer: Address, source: AsyncIterable<Uint8Array>, maxBytes: number): Promise<StoredBlob>;

@@ -200,7 +200,7 @@ export class BlobReconciler {
     return entries;
   }
 
-  /** Those of the blobs that a shared place has lacked for so long that they are missing for certain. */
+  /** Returns the blobs that a shared place has lacked for so long that they are missing for certain. */
   #withoutLate(lacking: readonly BlobHash[]): BlobHash[] {
     const now = this.#options.clock.now();
     this.#missingSince = new Map(lacking.map((hash) => [hash, this.#missingSince.get(hash) ?? now]));

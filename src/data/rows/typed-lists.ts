@@ -1,7 +1,7 @@
 /**
  * Lists of numbers that stay one buffer from `emit` to their column: arrays of numpy, typed arrays, and long plain lists.
  *
- * Outputs store their items as any other numbers. A mark gives those of numpy their type again in Parquet and Arrow.
+ * Outputs store the items like other numbers. A mark restores the dtype of a numpy array in Parquet and Arrow.
  */
 import { floatCell, type Spelled } from '../text/spelled-cell.ts';
 
@@ -24,7 +24,7 @@ export const ITEM_TYPE = 'polaris.dtype';
 
 /** Rows that were spilled to disk come back without their class, so readers use `isNumberList`. */
 export interface NumberListCell {
-  /** It is never empty, and never modified. */
+  /** The array is never empty, and never modified. */
   readonly numbers: NumberArray;
   /** This is null for the numbers of JavaScript, which has no whole floats. */
   readonly dtype: ItemType | null;

@@ -19,7 +19,7 @@ export class LiveState {
   readonly results = new ResultChanges();
   /** Jobs that made progress or changed since their progress was last sent. */
   readonly moved = new Set<JobId>();
-  /** It gets each event of the replica, too. */
+  /** The listener is called with each event of the replica. */
   listener: NodeObserver['applied'] | null = null;
   #followsProgress = false;
 

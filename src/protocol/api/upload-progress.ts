@@ -6,7 +6,7 @@ import { MIB } from '../../base/units.ts';
 /** With this option in its Connection header, a request gets responses `102 Processing`. */
 export const PROGRESS_OPTION = 'polaris-progress';
 
-/** Such a response has the number of rows that were read so far in this header. */
+/** This header of a response `102 Processing` has the number of rows that the node has read. */
 export const READ_ROWS_HEADER = 'polaris-rows';
 
 /** 8 MiB/s: the slowest rate at which a node may copy the data to others before it responds. */

@@ -167,14 +167,16 @@ class Starter {
     const { call, files } = this.#start;
     const former = this.#filesOf(recorded);
     const ofFunction = await files.edited(former);
-    const ofRows = call.rowFiles?.names.map((name) => resolve(call.rowFiles!.folder, name)) ?? [];
-    const newer = await newerFiles(ofRows, former.seenAt);
+    const columns = call.rowFiles.columns.map((names) => names.map((name) => resolve(call.rowFiles.folder, name)));
+    const newer = await newerFiles(columns.flat(), former.seenAt);
     if (newer.length === 0) return ofFunction;
     await this.#storeDigests();
     const { doneRanges = [[0, call.total]] } = await this.#run.node.client.compare(recorded.json.id, {
       input: this.#input,
     });
-    const ofDoneRows = new Set(doneRanges.flatMap(([start, end]) => ofRows.slice(start, end)));
+    const ofDoneRows = new Set(
+      doneRanges.flatMap(([start, end]) => columns.flatMap((paths) => paths.slice(start, end))),
+    );
     const repaired = new Set(newer.filter((path) => !ofDoneRows.has(path) && !call.paths.includes(path)));
     return [...new Set([...ofFunction, ...newer])].filter((path) => !repaired.has(path));
   }

@@ -166,7 +166,7 @@ export class Job implements JobView, JobImage {
   #coveredPoints = 0;
   readonly #points: JobPoints;
   #doneGaps = NO_RANGES;
-  /** Its points without the done gaps. */
+  /** The points of the job without its done gaps. */
   #open: JobPoints;
   readonly #returned: ReturnedRanges;
   readonly #leases: Leases;

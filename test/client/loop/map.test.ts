@@ -215,7 +215,7 @@ test('an edit of a file that the mapper or a done row names needs a choice', asy
     import fs from 'node:fs';
     const read = (path) => fs.readFileSync(path, 'utf8');
     const rated = ({ path }) => (called(path), read('rate') + JSON.parse(read(path)));
-    console.log((await map([{ path: 'a' }, { path: 'b' }], rated, { concurrency: 1 })).join());`);
+    console.log((await map(['a', 'b'].map((path) => ({ other: 'main.mjs', path })), rated, { concurrency: 1 })).join());`);
   for (const [name, text] of Object.entries({ rate: 'old', a: '1', b: 'bad' })) write(name, text);
   await run();
   write('b', 'worse');

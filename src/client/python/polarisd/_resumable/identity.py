@@ -61,13 +61,11 @@ class Identity:
         return _without_code([*read, *reach.enclosed, *_unbound(function)[1], *([("initargs", arguments)] if arguments else [])])
 
 
-def row_files(rows: Sequence[Any]) -> dict[str, Any] | None:
-    """The first, the middle and the last row show whether the rows, or one of their parts, are paths."""
-    for row in (rows[0], rows[len(rows) // 2], rows[-1]):
-        for at, part in enumerate(_parts_of(row)):
-            if os.path.isfile(_path_of(part)):
-                return {"folder": os.getcwd(), "names": ["".join(map(_path_of, _parts_of(one)[at : at + 1])) for one in rows]}
-    return None
+def row_files(rows: Sequence[Any]) -> dict[str, Any]:
+    """The first, the middle and the last row show whether the rows, or which of their parts, are paths."""
+    samples = rows[0], rows[len(rows) // 2], rows[-1]
+    places = {at for row in samples for at, part in enumerate(_parts_of(row)) if os.path.isfile(_path_of(part))}
+    return {"folder": os.getcwd(), "columns": [["".join(map(_path_of, _parts_of(row)[at : at + 1])) for row in rows] for at in sorted(places)]}
 
 
 def _parts_of(row: Any) -> list[Any]:
