@@ -73,7 +73,7 @@ export const TOKEN_ROUTES: readonly Route<ReadContext & FinderContext>[] = [
   }),
   rawRoute('POST /v1/tokens', {
     id: 'putToken',
-    summary: 'Creates an access token from the hash of its secret, or changes the one with this hash',
+    summary: 'Creates an access token from the hash of its secret. If the token exists, updates its settings',
     access: { role: 'admin', namespace: 'request', showsMetadata: false },
     body: jsonBody(tokenSchema),
     answer: { 201: json(ref('TokenJson')) },

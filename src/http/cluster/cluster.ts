@@ -18,7 +18,7 @@ const fromLeader = z.literal('leader').describe('`leader`: as the leader sees th
 export const STATUS_ROUTES: readonly Route<HttpContext>[] = [
   rawRoute('GET /v1/cluster', {
     id: 'getCluster',
-    summary: 'Returns the cluster as this node sees it; never waits',
+    summary: 'Returns the cluster as this node sees it, even if there is no leader',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     query: readSchema.extend({ from: fromLeader }),
     answer: 'ClusterStatus',
@@ -45,7 +45,7 @@ export const STATUS_ROUTES: readonly Route<HttpContext>[] = [
 export const CACHE_ROUTES: readonly Route<DataContext>[] = [
   rawRoute('GET /v1/cache', {
     id: 'getCache',
-    summary: "Returns the counters of this node's cache of remote data",
+    summary: "Returns the hits and misses of this node's cache for data from other nodes or S3",
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     answer: 'CacheJson',
     async handle({ data }, request, reply) {

@@ -43,7 +43,7 @@ export const MEMBER_ROUTES: readonly Route<ReadContext>[] = [
   }),
   leaderRoute('POST /v1/cluster/members/:id/promote', {
     id: 'promoteMember',
-    summary: 'Promotes a learner that has caught up to a voter',
+    summary: 'Makes a learner a voter, for example one that joined with `--no-promote`',
     access: { role: 'admin', namespace: 'request', showsMetadata: false },
     params: { id: parseNodeId },
     answer: 'ClusterStatus',

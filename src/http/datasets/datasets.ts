@@ -94,7 +94,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
   }),
   rawRoute('PUT /v1/datasets/:name', {
     id: 'putDataset',
-    summary: 'Creates or replaces a dataset from a table, a query, or the handle of stored data',
+    summary: 'Creates or replaces a dataset from an uploaded table, a query, or an existing dataset or result',
     access: { role: 'submit', namespace: 'request', showsMetadata: false },
     streams: true,
     query: putQuerySchema,
@@ -137,7 +137,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
   }),
   rawRoute('DELETE /v1/datasets/:name', {
     id: 'deleteDataset',
-    summary: 'Deletes a dataset, and returns its description',
+    summary: 'Deletes a dataset',
     access: { role: 'operate', namespace: 'request', showsMetadata: false },
     headers: ['If-Match'],
     answer: 'DatasetJson',

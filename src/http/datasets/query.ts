@@ -54,7 +54,7 @@ export const QUERY_ROUTES: readonly Route<QueryContext>[] = [
   }),
   rawRoute('POST /v1/query/plan', {
     id: 'planQuery',
-    summary: 'Returns what a query would read, and how it could run as a job',
+    summary: 'Returns the datasets that a query would read, and whether it can be split over workers',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     body: jsonBody(querySchema),
     answer: 'PlanJson',

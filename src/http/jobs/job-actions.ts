@@ -104,7 +104,7 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
   controlRoute('pause', 'Pauses a job'),
   rawRoute('POST /v1/jobs/:id/resume', {
     id: 'resumeJob',
-    summary: 'Resumes a paused job, and returns it',
+    summary: 'Resumes a paused job',
     access: { role: 'operate', namespace: 'request', showsMetadata: true },
     body: RESUME_BODY,
     answer: 'JobJson',
@@ -181,7 +181,7 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
 function controlRoute(action: 'pause' | 'cancel' | 'approve', summary: string): Route<HttpContext> {
   return rawRoute(`POST /v1/jobs/:id/${action}`, {
     id: `${action}Job`,
-    summary: `${summary}, and returns it`,
+    summary,
     access: { role: 'operate', namespace: 'request', showsMetadata: true },
     answer: 'JobJson',
     errors: [...JOB_ERRORS, 'WRONG_STATE'],

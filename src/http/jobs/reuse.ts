@@ -51,7 +51,7 @@ const COMPARE_BODY = jsonBody(
 export const REUSE_ROUTES: readonly Route<HttpContext>[] = [
   rawRoute('POST /v1/jobs/:id/compare', {
     id: 'compareRows',
-    summary: 'Compares the rows of a dataset with the input of a job, and changes nothing',
+    summary: 'Reports which rows of a dataset a new job could reuse from this job',
     access: { role: 'submit', namespace: 'request', showsMetadata: false },
     since: SINCE.reuse,
     body: COMPARE_BODY,

@@ -88,7 +88,7 @@ export const SCHEDULE_ROUTES: readonly Route<ReadContext>[] = [
   }),
   leaderRoute('DELETE /v1/schedules/:key', {
     id: 'deleteSchedule',
-    summary: 'Deletes a schedule, and returns it. Its jobs stay',
+    summary: 'Deletes a schedule. Its jobs stay',
     access: { role: 'operate', namespace: 'request', showsMetadata: true },
     params: { key: parseKey },
     answer: 'ScheduleJson',

@@ -51,7 +51,7 @@ export const SUBMIT_ERRORS = [
 export const SUBMIT_ROUTES: readonly Route<WaitingContext>[] = [
   rawRoute('POST /v1/jobs', {
     id: 'submitJob',
-    summary: 'Submits a job. With an id or an Idempotency-Key, the request is safe to repeat and can await the result',
+    summary: 'Submits a job, and optionally waits for it to end',
     access: { role: 'submit', namespace: 'request', showsMetadata: true, submits: true },
     headers: ['Idempotency-Key', 'traceparent'],
     query: waitSchema,

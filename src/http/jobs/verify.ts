@@ -16,7 +16,7 @@ import { verifyJson } from './job-json.ts';
 export const VERIFY_ROUTES: readonly Route<ReadContext>[] = [
   readRoute('GET /v1/jobs/:id/verify', {
     id: 'verifyJob',
-    summary: 'Checks that every point is acknowledged',
+    summary: 'Checks that every point is acknowledged or uncertain',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     params: { id: parseGivenId },
     answer: 'VerifyJson',
@@ -25,7 +25,7 @@ export const VERIFY_ROUTES: readonly Route<ReadContext>[] = [
   }),
   rawRoute('POST /v1/jobs/:id/verify', {
     id: 'verifyJobWithSink',
-    summary: 'Rechecks the sink of a finished job, and marks lost points as failed',
+    summary: 'Checks the database that an exactly-once job wrote to, and marks points missing there as failed',
     access: { role: 'operate', namespace: 'request', showsMetadata: false },
     since: SINCE.sinks,
     answer: 'VerifyJson',

@@ -64,7 +64,7 @@ export const NAMED_LIMIT_ROUTES: readonly Route<ReadContext>[] = [
   }),
   leaderRoute('DELETE /v1/limits/:name', {
     id: 'deleteLimit',
-    summary: 'Deletes a limit that no unfinished job uses, and returns it',
+    summary: 'Deletes a limit that no unfinished job uses',
     access: OPERATE,
     since: SINCE.namedLimits,
     params: { name: parseName },

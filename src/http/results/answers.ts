@@ -28,7 +28,7 @@ import { partOf, resultState } from './result-state.ts';
 export const ANSWER_ROUTES: readonly Route<DatasetContext>[] = [
   rawRoute('GET /v1/jobs/:id/answers', {
     id: 'countAnswers',
-    summary: 'Counts done points that have no result row, and empty result fields',
+    summary: 'Counts the done points without a result row. Also counts the empty values in each result column',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     since: SINCE.answerCounts,
     query: readSchema,
@@ -58,7 +58,7 @@ export const ANSWER_ROUTES: readonly Route<DatasetContext>[] = [
   }),
   rawRoute('GET /v1/jobs/:id/rows', {
     id: 'readAllRows',
-    summary: 'Streams every input row of a job with its answer and its error',
+    summary: 'Streams each input row together with its result or error',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     since: SINCE.answerCounts,
     query: readSchema,

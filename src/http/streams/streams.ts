@@ -117,7 +117,7 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
   }),
   leaderRoute('DELETE /v1/streams/:name', {
     id: 'deleteStream',
-    summary: 'Deletes a stream that no unfinished job reads, and returns its description',
+    summary: 'Deletes a stream that no unfinished job reads',
     access: { role: 'operate', namespace: 'request', showsMetadata: false },
     since: SINCE.streams,
     params: { name: parseStreamName },

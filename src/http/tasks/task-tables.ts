@@ -91,7 +91,7 @@ export const TASK_DATA_ROUTES: readonly Route<DatasetContext>[] = [
   }),
   rawRoute('POST /v1/tasks/:epoch/output', {
     id: 'storeOutput',
-    summary: 'Uploads result rows, and returns a ticket with which a report commits them',
+    summary: 'Uploads result rows, which a later `progress` or `complete` request commits',
     access: { role: 'worker', namespace: 'request', showsMetadata: false },
     streams: true,
     query: outputQuery,

@@ -58,7 +58,7 @@ export const TASK_ROUTES: readonly Route<TaskContext>[] = [
   }),
   rawRoute('POST /v1/tasks/:epoch/demand', {
     id: 'demandCalls',
-    summary: 'Waits until the rate limits and budget allow more calls of a task',
+    summary: 'Waits until rate and spending limits let the task make more calls',
     access: { role: 'worker', namespace: 'request', showsMetadata: false },
     body: jsonBody(demandSchema),
     answer: 'AdmissionJson',
@@ -72,7 +72,7 @@ export const TASK_ROUTES: readonly Route<TaskContext>[] = [
       });
     },
   }),
-  reportRoute('progress', 'Commits the progress of a task, so that more points may start'),
+  reportRoute('progress', 'Commits the progress of a task, and returns how far the task may continue'),
   reportRoute('complete', 'Reports that a task is done'),
   reportRoute('release', 'Gives unfinished points back without counting a failed attempt'),
   reportRoute('fail', 'Reports that a point of a task has failed'),
