@@ -24,7 +24,7 @@ export interface Form extends Pick<Contender, 'missing'> {
 
 export const POOL: Form = {
   ours: '`resumable`',
-  theirs: 'the bare pool',
+  theirs: 'a plain pool',
   missing: PYTHON.missing,
   install: (dir) => [...installScripts(dir), join(dir, 'script/own_loop.py')],
   stepsPerMs: (dir) => runIn(dir, PANDAS_PYTHON, ['-B', sourceOf('pool.py')]),
@@ -77,7 +77,7 @@ export function besideBare(form: Form, callsMs: readonly number[], goal: number)
   const calls =
     work === 'wait'
       ? '20,000 waits of 50 ms, 200 at a time'
-      : `Calls of ${callsMs.join(', ')} ms, ${CPU_MS / 1_000} s of CPU in all`;
+      : `${CPU_MS / 1_000} s of work in calls of ${callsMs.join(' or ')} ms`;
   const seconds = (figures: readonly number[]): string => `${(median(figures) / 1_000).toFixed(1)} s`;
   const open = async (dir: string) => {
     const script = await openScript(form, dir);

@@ -47,7 +47,7 @@ export function besideJoblib(callsMs: readonly number[], goal: number, cpuMs = C
   const sizes = callsMs.map((callMs) => ({ callMs, ours: [] as number[], theirs: [] as number[] }));
   const seconds = (figures: readonly number[]): string => `${median(figures).toFixed(1)} s`;
   return {
-    title: `Calls of ${callsMs.join(', ')} ms, ${cpuMs / 1_000} s of CPU in all: time of \`joblib.Parallel\` ÷ that of \`polarisd.map\``,
+    title: `${cpuMs / 1_000} s of work in calls of ${callsMs.join(' or ')} ms: time of \`joblib.Parallel\` ÷ that of \`polarisd.map\``,
     unit: callsMs.length > 1 ? 'at the worst size' : 'times',
     goal: ['at-least', goal],
     samples: 3,

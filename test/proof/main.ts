@@ -45,7 +45,7 @@ function measurements(seeds: string): readonly Measurement[] {
     },
     {
       title: 'Mutants',
-      description: 'Classic bugs of Raft implementations are put back, one at a time. The tests must catch each.',
+      description: 'Known bugs are inserted into the source, one at a time. The tests must catch each.',
       command: ['npx', 'tsx', 'test/mutants/main.ts'],
     },
     {
@@ -98,7 +98,7 @@ function measurements(seeds: string): readonly Measurement[] {
     {
       title: 'Jobs with data',
       description:
-        'The words of 50 MB of text are counted and 4,000 files are hashed while a worker and the leader are killed, one worker joins and one drains. The results are compared with those of one process.',
+        'Jobs count words in 50 MB of text and hash 4,000 files, while nodes join, drain and are killed. At each cluster size, the results must match those of a single process.',
       command: ['npx', 'tsx', 'test/proof/data-jobs.ts'],
     },
     {
@@ -122,13 +122,13 @@ function measurements(seeds: string): readonly Measurement[] {
     {
       title: 'Backfill',
       description:
-        'A column of 1,000,000 rows with gaps is changed while a worker and the leader are killed twice each, all connections are cut, a lagging replica is promoted twice, and the database crashes with lazy commits. A counter per row says how often it was changed. `PG_BIN` names a second PostgreSQL, and `MYSQLD` the server of MySQL.',
+        'A backfill updates 1,000,000 rows while nodes are killed and connections are cut. The database also loses committed updates, in two failovers and a crash. Polaris must redo those, so that each row is changed exactly once.',
       command: ['npx', 'tsx', 'test/proof/backfill.ts'],
     },
     {
       title: 'Backfill beside pgbench',
       description:
-        'Backfills with the defaults change the 300,000 accounts, the tellers and the branches of pgbench, ten times. Its eight clients meanwhile run their own transaction, and transfers that lock two accounts against the order of the key. None may fail.',
+        'Backfills update the tables of pgbench while eight clients use them. Half of their transactions lock two accounts in descending key order, which invites deadlocks. No transaction may fail.',
       command: ['npx', 'tsx', 'test/proof/beside-pgbench.ts'],
     },
     {
@@ -146,7 +146,7 @@ function measurements(seeds: string): readonly Measurement[] {
     {
       title: 'Upgrade',
       description:
-        'Three voters of an earlier release are upgraded one by one while a Master collects word counts, under old and new leaders. What the release lacks must be refused until the last one is upgraded, and must never reach its worker.',
+        'Three voters are upgraded one by one while a job counts words. Until all are upgraded, requests for new features must be refused or stopped. An old worker must never get such work.',
       command: ['npx', 'tsx', 'test/proof/upgrade.ts'],
     },
     {

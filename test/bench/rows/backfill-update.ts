@@ -9,7 +9,7 @@ async function startUpdate(): Promise<Session> {
 }
 
 export const benchmark: Benchmark = {
-  title: `${TITLE}, beside one statement`,
+  title: TITLE,
   unit: 'rows/s',
   goal: ['at-least', 0.9],
   isLong: true,

@@ -3,7 +3,7 @@ import type { Benchmark } from '../benchmark.ts';
 import { dask, python, TITLE } from '../mapped-rows.ts';
 
 export const benchmark: Benchmark = {
-  title: `${TITLE} Python function, beside Dask`,
+  title: `${TITLE} Python function`,
   unit: 'rows/s',
   goal: null,
   polaris: python,

@@ -6,7 +6,7 @@ import { startNoopCluster } from '../noop-jobs.ts';
 const POINTS = 1_000_000;
 
 export const benchmark: Benchmark = {
-  title: 'No-op `points()` with default options, three nodes with one slot each',
+  title: 'A job that does nothing per point, on three nodes with one slot each',
   unit: 'points/s',
   goal: ['at-least', 10],
   polaris: {

@@ -43,7 +43,7 @@ async function sample(dir: string): Promise<number> {
 }
 
 export const benchmark: Benchmark = {
-  title: `Peak memory (PSS) of \`polaris run\` with ${PROCESSES} Python processes, without those`,
+  title: `Peak memory (PSS) of \`polaris run\`, not counting its ${PROCESSES} Python processes`,
   unit: 'MB',
   goal: ['at-most', 400],
   samples: 1,

@@ -1,7 +1,7 @@
 import { fileBesidePool } from '../real-data.ts';
 
 export const benchmark = fileBesidePool({
-  title: '50,000 texts in Parquet to 768 float32 each, 0.1 ms each, `--chunk 64 -o parquet`',
+  title: 'Embedding 50,000 texts (768 floats, 0.1 ms each), Parquet in and out',
   goal: 0.7,
   module: 'work',
   name: 'embed',

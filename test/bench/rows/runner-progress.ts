@@ -76,7 +76,7 @@ async function startPeer(dir: string): Promise<Session> {
 }
 
 export const benchmark: Benchmark = {
-  title: 'Runner progress, 64 tasks at a time',
+  title: 'Replicated writes: progress reports of 64 concurrent tasks over HTTP',
   unit: 'reports/s',
   goal: ['at-least', 1],
   polaris: { name: 'Polaris', missing: always, open: startPolaris },

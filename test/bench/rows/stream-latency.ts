@@ -14,7 +14,7 @@ async function latencyMs({ append, followed, end }: Ends): Promise<number> {
 }
 
 export const benchmark: Benchmark = {
-  title: 'From the append of one row to its follower, three nodes',
+  title: 'Time until a client receives an appended row, on three nodes',
   unit: 'ms',
   // Polaris answers when two nodes have the row on disk, and Redis when one has.
   goal: null,

@@ -23,7 +23,7 @@ async function rowsPerSecond({ append, followed, end }: Ends): Promise<number> {
 }
 
 export const benchmark: Benchmark = {
-  title: 'Rows appended to a stream, a thousand at a time, and followed to their end, three nodes',
+  title: 'Appending to a stream in batches of 1,000 while a client reads, on three nodes',
   unit: 'rows/s',
   goal: ['at-least', 1],
   polaris: polarisStreams(rowsPerSecond),
