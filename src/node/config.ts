@@ -113,7 +113,7 @@ export const SETTINGS = {
   peers: {
     kind: 'list',
     flag: 'peers',
-    defaultText: 'none: a one-node cluster',
+    defaultText: 'only this node',
     text: 'The founding voters including this node: n1=HOST:PORT,n2=HOST:PORT,n3=HOST:PORT',
   },
   join: {
@@ -129,7 +129,12 @@ export const SETTINGS = {
     defaultText: 'true',
     text: 'With --join: become a voter after catching up; --no-promote stays a learner',
   },
-  dataDir: { kind: 'text', flag: 'data-dir', defaultText: '.polaris/<id>', text: 'Data directory, for this node only' },
+  dataDir: {
+    kind: 'text',
+    flag: 'data-dir',
+    defaultText: '.polaris/<id>',
+    text: 'Data directory; each node needs its own',
+  },
   jobs: {
     kind: 'text',
     flag: 'jobs',
@@ -224,7 +229,7 @@ export const SETTINGS = {
   tlsCa: {
     kind: 'text',
     flag: 'tls-ca',
-    defaultText: 'those that Node.js knows',
+    defaultText: 'the CAs that Node.js trusts',
     text: 'PEM file of the CA that signed the certificates of the nodes',
   },
   tlsCert: {
@@ -250,7 +255,7 @@ export const SETTINGS = {
     kind: 'text',
     flag: 'namespace',
     defaultText: 'that of the access token',
-    text: 'For administrators: the namespace of jobs, schedules and datasets; * reads all',
+    text: 'Namespace to work in, for administrators; with *, lists show all namespaces',
   },
   tokenFile: {
     kind: 'text',

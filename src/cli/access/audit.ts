@@ -26,7 +26,11 @@ export const audit: CliCommand = {
   build: (parser) =>
     parser
       .options({
-        since: { type: 'string', requiresArg: true, describe: 'Only changes since 2h ago, or 2026-01-31T09:00Z' },
+        since: {
+          type: 'string',
+          requiresArg: true,
+          describe: 'Only changes newer than this age or time: 2h, 2026-01-31T09:00Z',
+        },
         token: { type: 'string', requiresArg: true, describe: 'Only changes with this access token, by name or id' },
         action: { type: 'string', requiresArg: true, describe: 'Only actions that match, such as "job cancel" or job' },
         object: { type: 'string', requiresArg: true, describe: 'Only changes of this job, dataset, token or member' },

@@ -29,7 +29,7 @@ const FLAGS = { openJobs: 'open-jobs', slots: 'slots', datasetBytes: 'dataset-by
 
 export const namespaceSet: CliCommand = {
   command: 'set <name>',
-  describe: 'Set quotas of a namespace; omitted quotas are kept',
+  describe: 'Set quotas of a namespace (the jobs and data of one team); omitted quotas are kept',
   build: (parser) =>
     parser
       .positional('name', requiredArgument('Name of the namespace'))

@@ -28,7 +28,7 @@ import { type IncompleteJob, renderIncomplete } from './incomplete-jobs.ts';
 
 export const clusterBackup: CliCommand = {
   command: 'backup <file>',
-  describe: 'Write a backup of the state and the data of unfinished jobs to a file; - is stdout',
+  describe: 'Back up the cluster state, plus the data of unfinished jobs, to a file; - is stdout',
   build: (parser) =>
     parser
       .positional('file', {

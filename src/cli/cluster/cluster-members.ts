@@ -24,7 +24,11 @@ export const clusterAdd: CliCommand = {
   describe: 'Add the node at HOST:PORT, which must run with --join and an empty data directory',
   build: (parser) =>
     parser.positional('address', requiredArgument('HOST:PORT of the node')).options({
-      promote: { type: 'boolean', default: true, describe: 'Make it a voter once it has caught up; see --no-promote' },
+      promote: {
+        type: 'boolean',
+        default: true,
+        describe: 'Make it a voter once it has caught up; with --no-promote it stays a learner',
+      },
       ...outputOption(),
       ...settingOptions(CLIENT_KEYS),
     }),

@@ -45,12 +45,13 @@ export const clusterRestore: CliCommand = {
         above: {
           type: 'string',
           requiresArg: true,
-          describe: 'When restoring a backup again: the last commit index of the previous cluster',
+          describe:
+            'If you restored this backup before: the last commit index that cluster status showed for that cluster',
         },
         'take-blobs': {
           type: 'boolean',
           default: false,
-          describe: 'Transfer the --blobs directory or bucket to the new cluster; old nodes then refuse it',
+          describe: 'Make the new cluster the owner of the --blobs location; old nodes can no longer use it',
         },
         ...outputOption(),
         ...settingOptions(KEYS),

@@ -10,7 +10,7 @@ import { renderJson, renderSettings } from '../terminal/render.ts';
 
 export const clusterSet: CliCommand = {
   command: 'set [change..]',
-  describe: 'Show or change the limits openJobs, finishedJobs and finishedDays',
+  describe: 'Show or change how many jobs the cluster accepts and retains: openJobs, finishedJobs, finishedDays',
   build: (parser) =>
     parser
       .positional('change', { type: 'string', array: true, describe: 'key=value' })

@@ -26,7 +26,11 @@ export const events: CliCommand = {
     parser
       .options({
         job: { type: 'string', requiresArg: true, describe: 'Only events of this job' },
-        topic: { type: 'string', requiresArg: true, describe: `Only some of ${TOPICS.join(',')}` },
+        topic: {
+          type: 'string',
+          requiresArg: true,
+          describe: `Only these topics, separated by commas: ${TOPICS.join(',')}`,
+        },
         since: { type: 'string', requiresArg: true, describe: 'Also show past events after this log index' },
         ...outputOption(),
         ...settingOptions(CLIENT_KEYS),

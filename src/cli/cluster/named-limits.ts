@@ -25,7 +25,7 @@ const IDS_SHOWN = 3;
 
 export const limitSet: CliCommand = {
   command: 'set <name> <change..>',
-  describe: 'Create or change a shared limit; omitted values are kept',
+  describe: 'Create or change a rate or task limit that several jobs share; omitted values are kept',
   build: (parser) =>
     parser
       .positional('name', NAME)
@@ -56,7 +56,7 @@ export const limitSet: CliCommand = {
 
 export const limitList: CliCommand = {
   command: 'list',
-  describe: 'List shared limits with their usage, spending and waiting jobs',
+  describe: 'List shared limits with their usage and waiting jobs',
   build: (parser) => parser.options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) }),
   async run(io, args) {
     const limits = await (await clientOf(io, args)).namedLimits.list();

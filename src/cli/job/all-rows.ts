@@ -13,7 +13,7 @@ import { formOf, type ResultChoice } from './result-output.ts';
 export const ALL_ROWS_OPTION = {
   'all-rows': {
     type: 'boolean',
-    describe: 'At the end, write every input row, even unanswered ones, with an `error` column',
+    describe: 'When the job ends, write every input row, including failed and unfinished ones, with an `error` column',
   },
 } as const;
 

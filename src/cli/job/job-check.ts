@@ -38,7 +38,7 @@ const EXIT_INCOMPLETE = 1;
 
 export const jobCheck: CliCommand = {
   command: 'check <id>',
-  describe: 'Check the rows of a backfill, and print the keys of wrong ones',
+  describe: 'Run the check query of a backfill, and print the keys of the wrong rows that it finds',
   build: (parser) =>
     parser
       .positional('id', JOB_ID)

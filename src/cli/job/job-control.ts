@@ -17,7 +17,7 @@ import { renderJson } from '../terminal/render.ts';
 import { CHANGE_OPTION, codeChangeOf } from './job-code.ts';
 import { actOnMany, JOB_OPERANDS, jobLine, withJobOperands } from './many-jobs.ts';
 
-export const jobPause = control('pause', 'Pause jobs: their tasks commit after their current point and stop');
+export const jobPause = control('pause', 'Pause jobs; each task saves its progress and stops');
 export const jobCancel = control('cancel', 'Cancel jobs permanently; completed points stay acknowledged');
 export const jobDelete = control('delete', 'Delete finished jobs and any data that nothing else uses');
 export const jobApprove = review('approve', 'Approve a job that someone else has submitted, so that it starts');

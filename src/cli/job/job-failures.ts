@@ -33,7 +33,7 @@ export const jobFailures: CliCommand = {
         'with-input': {
           type: 'boolean',
           describe: 'Add the input row of every point',
-          defaultDescription: 'a table shows only the first row of each range',
+          defaultDescription: '-o table shows it only for the first point of each range',
         },
         ...settingOptions(CLIENT_KEYS),
       })

@@ -10,7 +10,11 @@ import { labelsOf } from './job-labels.ts';
 
 export const FILTER_OPTIONS: { readonly [name: string]: Options } = {
   label: { type: 'string', array: true, nargs: 1, describe: 'Only jobs with this label key=value; repeatable' },
-  since: { type: 'string', requiresArg: true, describe: 'Only jobs submitted since 2h ago, or 2026-01-31T09:00Z' },
+  since: {
+    type: 'string',
+    requiresArg: true,
+    describe: 'Only jobs newer than this age or time: 2h, 2026-01-31T09:00Z',
+  },
 };
 
 /** Those of the options that the command has. @throws PolarisError USAGE */

@@ -27,7 +27,7 @@ export const jobList: CliCommand = {
       state: { choices: STATES, describe: 'Only jobs in this state; repeatable' },
       ...FILTER_OPTIONS,
       name: { type: 'string', requiresArg: true, describe: 'Only jobs of this job type' },
-      until: { type: 'string', requiresArg: true, describe: 'Only jobs submitted until 2h ago, or 2026-01-31T09:00Z' },
+      until: { type: 'string', requiresArg: true, describe: 'Only jobs older than this age or time' },
       search: {
         type: 'string',
         requiresArg: true,

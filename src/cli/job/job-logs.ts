@@ -33,7 +33,7 @@ export const jobLogs: CliCommand = {
       .positional('id', JOB_ID)
       .options({
         follow: { alias: 'f', type: 'boolean', default: false, describe: 'Go on until the job ends' },
-        failed: { type: 'boolean', default: false, describe: 'Only attempts that failed, one after the other' },
+        failed: { type: 'boolean', default: false, describe: 'Only the output of failed attempts, grouped by attempt' },
         range: { type: 'string', requiresArg: true, describe: 'A:B, only what concerns points A to B-1' },
         tail: { type: 'string', requiresArg: true, describe: `Only the last N lines, at most ${TAIL_MAX}` },
         since: {

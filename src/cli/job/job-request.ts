@@ -31,19 +31,19 @@ export const REQUEST_OPTIONS: { readonly [name: string]: Options } = {
   metadata: {
     type: 'string',
     requiresArg: true,
-    describe: 'Fields as one JSON object, such as \'{"to":"all"}\', or @FILE',
+    describe: 'Parameters (fields) of the job as one JSON object, or @FILE',
   },
   delivery: {
     type: 'string',
     requiresArg: true,
     describe: 'at-least-once, at-most-once or exactly-once, if the job type supports it',
-    defaultDescription: 'at-least-once',
+    defaultDescription: 'at-least-once for most job types',
   },
   parallel: {
     alias: 'j',
     type: 'string',
     requiresArg: true,
-    describe: 'Maximum number of programs, calls or batches at once in the whole job',
+    describe: 'Maximum number of concurrent programs, requests, function calls or SQL batches in the whole job',
     defaultDescription: 'one per slot',
   },
   rate: {
@@ -66,10 +66,11 @@ export const SUBMIT_OPTIONS: { readonly [name: string]: Options } = {
   points: {
     type: 'string',
     requiresArg: true,
-    describe: 'Run only these points: 1,5,9:100:10, or @FILE with one point per line, or - for stdin',
+    describe:
+      'Run only these points, such as 1,5,9:100:10 (start:end:step); @FILE reads them from a file, and - from stdin',
   },
   ...INPUT_OPTIONS,
-  tag: { type: 'boolean', describe: 'Begin each line that a program prints with its row and a tab' },
+  tag: { type: 'boolean', describe: 'Prefix each output line of a program with its input value and a tab' },
   from: {
     type: 'string',
     requiresArg: true,

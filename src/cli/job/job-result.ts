@@ -48,12 +48,16 @@ export const jobResult: CliCommand = {
         ...JOB_RESULT_OPTIONS,
         output: {
           ...JOB_RESULT_OPTIONS.output,
-          defaultDescription: `what programs print, unchanged; a table ${FORMAT_OPTION.output.defaultDescription}`,
+          defaultDescription: `${FORMAT_OPTION.output.defaultDescription}. The output of programs is written unchanged`,
         },
         ...ALL_ROWS_OPTION,
         follow: { type: 'boolean', default: false, describe: 'Write rows as they are committed, until the job ends' },
         range: { type: 'string', requiresArg: true, describe: 'A:B, only the rows of points A to B-1' },
-        numbered: { type: 'boolean', default: false, describe: 'With partitions: add the columns partition and row' },
+        numbered: {
+          type: 'boolean',
+          default: false,
+          describe: 'With keyed state: add the partition of each row, and its number within that partition',
+        },
         tcp: {
           type: 'string',
           requiresArg: true,

@@ -53,7 +53,7 @@ export const jobRetry: CliCommand = {
 
 export const jobSkip: CliCommand = {
   command: 'skip <id>',
-  describe: 'Permanently skip the failed rows of a stream job or partitioned job',
+  describe: 'Permanently give up on the failed rows of a job over a stream or with keyed state',
   build: (parser) =>
     parser.positional('id', JOB_ID).options({
       range: { type: 'string', requiresArg: true, describe: 'A:B, only failures at the rows A to B-1' },

@@ -25,7 +25,7 @@ import { printWarnings } from '../terminal/warnings.ts';
 
 export const jobSet: CliCommand = {
   command: 'set <id> <change..>',
-  describe: 'Change the speed, priority, limits, budget, time-out, attempts or settable metadata of a job',
+  describe: 'Change options or fields of a job, such as parallel or priority',
   build: (parser) =>
     parser
       .positional('id', JOB_ID)

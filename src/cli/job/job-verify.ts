@@ -35,7 +35,8 @@ export const jobVerify: CliCommand = {
       .options({
         sink: {
           type: 'boolean',
-          describe: 'Recheck the sink of a finished exactly-once job, and mark lost points as failed',
+          describe:
+            'For a finished exactly-once job: ask the target system which points it has stored, and mark missing ones as failed',
         },
         ...outputOption(),
         ...settingOptions(CLIENT_KEYS),

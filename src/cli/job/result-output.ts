@@ -33,7 +33,7 @@ export const JOB_RESULT_OPTIONS = {
     alias: 'o',
     choices: OUTPUT_FORMATS,
     describe: 'Format of the result',
-    defaultDescription: 'what programs print; otherwise csv',
+    defaultDescription: 'csv, but the output of programs is written unchanged',
   },
   ...STYLE_OPTIONS,
   'with-input': { type: 'boolean', describe: 'Begin each row of the result with its input row' },

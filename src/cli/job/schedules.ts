@@ -87,7 +87,7 @@ export const scheduleList: CliCommand = {
 
 export const scheduleShow: CliCommand = {
   command: 'show <key>',
-  describe: 'Show one schedule: its job, its next time, and why the last submit was refused',
+  describe: 'Show a schedule with its job, its next time, and the error if its last submit failed',
   build: (parser) => parser.positional('key', KEY).options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) }),
   async run(io, args) {
     const schedule = await (await clientOf(io, args)).schedule(positionalOf(args, 'key'));

@@ -14,7 +14,12 @@ export const dev: CliCommand = {
   build: (parser) =>
     parser
       .options({
-        nodes: { type: 'string', requiresArg: true, describe: 'Voters', defaultDescription: String(NODES_DEFAULT) },
+        nodes: {
+          type: 'string',
+          requiresArg: true,
+          describe: 'Number of nodes, all voters',
+          defaultDescription: String(NODES_DEFAULT),
+        },
         'data-dir': {
           type: 'string',
           requiresArg: true,
@@ -23,7 +28,7 @@ export const dev: CliCommand = {
         jobs: {
           type: 'string',
           requiresArg: true,
-          describe: 'Directory of job types, in addition to the bundled ones; changes restart the nodes',
+          describe: 'Directory of your own job types; the nodes restart when a file in it changes',
         },
         slots: {
           type: 'string',

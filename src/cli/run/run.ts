@@ -33,29 +33,31 @@ export const run: CliCommand = {
         amend: {
           type: 'boolean',
           default: false,
-          describe: 'Keep the done rows, and run the rest with the changed code or command',
+          describe: 'After changing the code or command: keep the done rows, and run the rest',
         },
         reuse: {
           type: 'boolean',
           default: false,
-          describe: 'Run only the rows that the last job of the command has not done',
+          describe: 'After changing the input: keep earlier answers, and run only new or changed rows',
         },
         'catch-up': {
           type: 'boolean',
           default: false,
-          describe: 'After a backfill, also process new rows beyond its planned key range',
+          describe: 'For sql: also process rows that were inserted with higher keys after the backfill began',
         },
         files: {
           type: 'string',
           array: true,
           nargs: 1,
-          describe: 'Rerun a row when its file changes: {} or {row.COLUMN}; repeatable',
+          describe:
+            'Placeholder that holds a file path, such as {}; a row counts as changed if that file has changed; repeatable',
         },
         on: {
           type: 'string',
           array: true,
           nargs: 1,
-          describe: "Add a worker through a command such as 'ssh HOST', or all nodes of slurm; repeatable",
+          describe:
+            "Start a worker through a command such as 'ssh HOST'; --on slurm starts one per allocated node; repeatable",
         },
         env: { type: 'string', array: true, nargs: 1, describe: 'Environment variable for --on workers; repeatable' },
         'dry-run': { type: 'boolean', default: false, describe: 'Only print what the job would do' },

@@ -18,7 +18,11 @@ export const runsRemove: CliCommand = {
     parser
       .positional('runs', { type: 'string', array: true, describe: 'Names, or ids as the list shows them' })
       .options({
-        finished: { type: 'boolean', default: false, describe: 'The runs that are done, cancelled or replaced' },
+        finished: {
+          type: 'boolean',
+          default: false,
+          describe: 'Runs that are done, cancelled, or superseded by a run with corrected input',
+        },
         'older-than': { type: 'string', requiresArg: true, describe: 'Runs older than, for example, 12h or 7d' },
         all: { type: 'boolean', default: false, describe: 'All runs that are not running' },
         ...outputOption(),

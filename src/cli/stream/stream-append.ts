@@ -43,7 +43,7 @@ export const streamAppend: CliCommand = {
         ...READING_OPTIONS,
         types: {
           ...READING_OPTIONS.types,
-          describe: 'Column types of the first rows, if CSV or JSON lines, such as zip:utf8,amount:float64',
+          describe: 'Column types of a new stream, for CSV or JSON lines, such as zip:utf8,amount:float64',
         },
         ...settingOptions(CLIENT_KEYS),
       })

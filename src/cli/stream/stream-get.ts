@@ -33,7 +33,7 @@ export const streamGet: CliCommand = {
         reader: {
           type: 'string',
           requiresArg: true,
-          describe: 'Resume where this named reader stopped; the stream keeps its unread rows',
+          describe: 'Save your position under this name, and continue there next time; the stream keeps unread rows',
         },
         ...settingOptions(CLIENT_KEYS),
       })

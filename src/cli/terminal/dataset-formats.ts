@@ -22,9 +22,12 @@ export const READING_OPTIONS = {
     describe: 'Column types for CSV and JSON lines, such as zip:utf8,amount:decimal,day:date',
   },
   header: { type: 'boolean', describe: 'The first row of CSV has the column names; --no-header: it is data' },
-  detect: { choices: ['all'], describe: 'Also find dates, formatted numbers and missing values in CSV' },
+  detect: {
+    choices: ['all'],
+    describe: 'Also recognize dates, formatted numbers and missing values in CSV. Accepts one value',
+  },
   'date-order': { choices: DATE_ORDERS, describe: 'Order of day, month and year in dates such as 01/02/2026' },
-  'decimal-mark': { choices: DECIMAL_MARKS, describe: 'Decimal mark of numbers such as 1,200' },
+  'decimal-mark': { choices: DECIMAL_MARKS, describe: 'Decimal mark of the numbers in the input' },
   sheet: {
     type: 'string',
     requiresArg: true,
