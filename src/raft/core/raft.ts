@@ -14,7 +14,7 @@
  *   configuration.ts, confchange.ts, quorum.ts   members, membership changes, majorities
  *   trace.ts            names of trace events
  *
- * Each node uses a configuration from the moment it applies it (divergence.md). This is safe because a change is
+ * Each node uses a configuration from the moment it applies it (docs/internals/raft.md). This is safe because a change is
  * proposed only after the previous one was applied, so a change in any log implies that the previous one is committed;
  * and because a node campaigns only after it has applied everything it knows to be committed. The configurations in use
  * at any time are therefore equal or adjacent, and quorums of adjacent configurations share a voter.

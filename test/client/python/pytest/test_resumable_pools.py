@@ -138,6 +138,19 @@ def test_a_rate_and_parallel_limit_the_calls():
         assert max(executor.map(alone, range(41))) - began >= 1
 
 
+def interval_of_call(row):
+    began = time.monotonic()
+    time.sleep(0.005)
+    return began, time.monotonic()
+
+
+@pytest.mark.parametrize("backend", ["threading", "loky", "multiprocessing"])
+def test_parallel_limits_the_workers_of_joblib(backend):
+    pool = polarisd.resumable(joblib.Parallel(3, backend=backend), parallel=1)
+    calls = sorted(pool(joblib.delayed(interval_of_call)((backend, row)) for row in range(20)))
+    assert len(calls) == 20 and all(ended <= began for (_, ended), (began, _) in zip(calls, calls[1:]))
+
+
 def test_what_is_not_recorded_is_said_once(capsys):
     with polarisd.resumable(futures.ThreadPoolExecutor(1)) as executor:
         assert [executor.submit(abs, -row).result() for row in (1, 2)] == [1, 2]

@@ -55,7 +55,7 @@ class ResumableParallel(Wrapper):
         parallel, options = self._pool, self._options
         with closing(call), nullcontext() if parallel._managed_backend else parallel:
             sizer = ChunkSizer(options.chunk_size(None if parallel.batch_size == "auto" else parallel.batch_size), width)
-            dispatch(call, parallel._backend._pool, (None, tasks, "task"), sizer, width, options)
+            dispatch(call, parallel._backend._pool, (None, tasks, "task"), sizer, options.parallel or width, options)
             call.wait(lambda: call.left == 0 or call.first_error is not None)
             if (failure := call.first_error) is not None:
                 raise failure
@@ -70,6 +70,9 @@ class ResumableParallel(Wrapper):
         stops = not options.return_exceptions and options.attempts == 1
         streams = hasattr(parallel, "return_ordered") and parallel._backend.supports_return_generator
         settings = {"return_generator": streams, "return_ordered": not streams, **({"batch_size": 1} if is_free or options.is_exact else {})}
+        if options.parallel is not None:
+            # joblib starts so many tasks, and then one for each that ends.
+            settings["pre_dispatch"] = options.parallel
 
         def chunks() -> Iterator[Any]:
             while taken := call.take(sizer.size(call.left)):
