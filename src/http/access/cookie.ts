@@ -30,7 +30,7 @@ const bodySchema = z.strictObject({
 export const OWN_TOKEN_ROUTES: readonly Route<FinderContext>[] = [
   rawRoute('GET /v1/access', {
     id: 'getAccess',
-    summary: 'Returns the access token of the request, with its role',
+    summary: 'Returns the name and role of the token that you sent',
     // Answers with what the token of the request may do, or why it is refused.
     access: { role: 'none', namespace: 'all', showsMetadata: false },
     answer: 'AccessJson',

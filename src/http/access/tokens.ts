@@ -63,7 +63,7 @@ const tokenSchema = z.strictObject({
 export const TOKEN_ROUTES: readonly Route<ReadContext & FinderContext>[] = [
   pageRoute('GET /v1/tokens', {
     id: 'listTokens',
-    summary: 'Lists access tokens by id, without their secrets',
+    summary: 'Lists access tokens, without their secrets',
     access: { role: 'admin', namespace: 'request', showsMetadata: false },
     list: 'tokens',
     answer: 'TokenJson',

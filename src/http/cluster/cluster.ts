@@ -45,7 +45,7 @@ export const STATUS_ROUTES: readonly Route<HttpContext>[] = [
 export const CACHE_ROUTES: readonly Route<DataContext>[] = [
   rawRoute('GET /v1/cache', {
     id: 'getCache',
-    summary: "Returns the hits and misses of this node's cache for data from other nodes or S3",
+    summary: "Returns the hit and miss counts of this node's data cache",
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     answer: 'CacheJson',
     async handle({ data }, request, reply) {
@@ -68,7 +68,7 @@ export const HEALTH_ROUTES: readonly Route<HttpContext>[] = [
   }),
   rawRoute('GET /readyz', {
     id: 'isReady',
-    summary: 'Answers 503, listing the failed checks, until the node is ready',
+    summary: 'Returns 200 if the node is ready, and otherwise 503 with the reasons',
     access: { role: 'none', namespace: 'all', showsMetadata: false },
     query: z.object({ verbose: z.string().optional() }),
     answer: { 200: PLAIN_TEXT, 503: PLAIN_TEXT },

@@ -31,7 +31,7 @@ export const JOB_TYPE_ROUTES: readonly Route<ReadContext>[] = [
   }),
   leaderRoute('DELETE /v1/job-types/:name', {
     id: 'forgetJobType',
-    summary: 'Stops requiring approval for a job type, after you have removed `approval` from its code',
+    summary: 'Makes the cluster forget that a job type needs approval. First remove `approval` from its code',
     access: { role: 'admin', namespace: 'request', showsMetadata: false },
     since: SINCE.declaredTypes,
     params: { name: parseName },

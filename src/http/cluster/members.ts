@@ -18,7 +18,7 @@ import { leaderRoute } from '../route/state-routes.ts';
 export const MEMBER_ROUTES: readonly Route<ReadContext>[] = [
   leaderRoute('POST /v1/cluster/members', {
     id: 'addMember',
-    summary: 'Adds a node with the identity that its /v1/node returns',
+    summary: 'Adds a member. As the body, send the response of the new node to `GET /v1/node`',
     access: { role: 'admin', namespace: 'request', showsMetadata: false },
     body: jsonBody(memberSchema),
     answer: 'ClusterStatus',

@@ -26,7 +26,7 @@ import { leaderRoute, pageRoute } from '../route/state-routes.ts';
 export const WORKER_ROUTES: readonly Route<ReadContext>[] = [
   pageRoute('GET /v1/workers', {
     id: 'listWorkers',
-    summary: 'Lists workers by id',
+    summary: 'Lists workers',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     list: 'workers',
     answer: 'WorkerJson',

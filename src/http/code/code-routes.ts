@@ -25,7 +25,7 @@ import { storeUpload } from './uploads.ts';
 export const CODE_ROUTES: readonly Route<DataContext>[] = [
   rawRoute('PUT /v1/code/:version', {
     id: 'uploadCode',
-    summary: 'Uploads a code archive, and returns the value for `code` in other requests',
+    summary: 'Uploads a code archive. Pass the response as `code` when you submit a job',
     access: { role: 'submit', namespace: 'request', showsMetadata: false },
     since: SINCE.code,
     streams: true,
@@ -42,7 +42,7 @@ export const CODE_ROUTES: readonly Route<DataContext>[] = [
   }),
   rawRoute('GET /v1/code/:version', {
     id: 'getCode',
-    summary: 'Describes uploaded code that is in use, with its metadata schema',
+    summary: 'Describes a code archive that a job or schedule uses, including its parameters',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     since: SINCE.code,
     answer: 'CodeInfoJson',

@@ -24,7 +24,7 @@ import { UploadProgress } from './upload-progress.ts';
 export const DATASET_BATCH_ROUTES: readonly Route<DatasetContext>[] = [
   rawRoute('POST /v1/datasets', {
     id: 'putDatasets',
-    summary: 'Stores several datasets independently; answers 207 if some were refused',
+    summary: 'Stores several datasets. If some are refused, the rest are still stored, and the status is 207',
     access: { role: 'submit', namespace: 'request', showsMetadata: false },
     streams: true,
     body: { media: () => ({ [TABLES_TYPE]: BINARY }) },

@@ -57,7 +57,7 @@ const JSON_TYPE = 'application/json';
 export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
   pageRoute('GET /v1/datasets', {
     id: 'listDatasets',
-    summary: 'Lists datasets by name',
+    summary: 'Lists datasets',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     list: 'datasets',
     answer: 'DatasetJson',
@@ -154,7 +154,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
   }),
   readRoute('GET /v1/datasets/:name/info', {
     id: 'getDataset',
-    summary: 'Returns a dataset without its rows',
+    summary: 'Returns the version, size and expiry of a dataset',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     params: { name: parseName },
     answer: 'DatasetJson',

@@ -32,7 +32,7 @@ const lookSchema = z.strictObject({
 export const QUERY_ROUTES: readonly Route<QueryContext>[] = [
   rawRoute('POST /v1/query', {
     id: 'query',
-    summary: 'Streams the answer to a query',
+    summary: 'Runs an SQL query, and streams its rows',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     body: jsonBody(querySchema),
     answer: { 200: TABLE },

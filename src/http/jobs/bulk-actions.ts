@@ -52,7 +52,7 @@ interface Leader {
 export const BULK_ACTION_ROUTES: readonly Route<ReadContext>[] = [
   leaderRoute('POST /v1/jobs/actions', {
     id: 'actOnJobs',
-    summary: 'Pauses, resumes, cancels, retries or deletes the jobs with these ids or labels',
+    summary: 'Pauses, resumes, cancels, retries or deletes several jobs, selected by id or label',
     access: { role: 'operate', namespace: 'request', showsMetadata: false },
     since: SINCE.deletion,
     body: { ...jsonBody(actionsSchema), read: parseActions },

@@ -96,7 +96,7 @@ interface InputWish {
 export const FAILURES_ROUTES: readonly Route<FailuresContext>[] = [
   rawRoute('GET /v1/jobs/:id/failures', {
     id: 'listFailures',
-    summary: 'Lists failed and uncertain ranges, and those that have attempts left',
+    summary: 'Lists ranges that have failed, are uncertain, or will be retried after an error',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     query: failuresSchema,
     answer: { 200: { ...json(ref('FailuresJson')), 'text/csv': TEXT } },

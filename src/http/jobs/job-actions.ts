@@ -120,7 +120,7 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
     },
   }),
   controlRoute('cancel', 'Cancels a job'),
-  controlRoute('approve', 'Approves a job that was submitted with another access token'),
+  controlRoute('approve', 'Approves a job that waits for approval. The submitter cannot do this'),
   rawRoute('POST /v1/jobs/:id/acknowledge', {
     id: 'acknowledgeJob',
     summary: 'Hides a job from `polaris doctor` until something new goes wrong',

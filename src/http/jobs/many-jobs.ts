@@ -25,7 +25,7 @@ import { submitWarnings } from './submit-warnings.ts';
 export const MANY_JOBS_ROUTES: readonly Route<HttpContext>[] = [
   rawRoute('POST /v1/jobs/batch', {
     id: 'submitJobs',
-    summary: 'Submits many jobs, which are committed together',
+    summary: 'Submits many jobs in one request',
     access: { role: 'submit', namespace: 'request', showsMetadata: false, submits: true },
     headers: ['traceparent'],
     body: { media: () => json(accepted(manySchema, { jobs: listOf(describeSubmission()) })) },

@@ -40,7 +40,7 @@ export interface MapContext extends ReadContext {
 export const MAP_ROUTES: readonly Route<MapContext>[] = [
   rawRoute('GET /v1/jobs/:id/map', {
     id: 'getMap',
-    summary: 'Splits the range into buckets, and counts the points of each by state',
+    summary: 'Splits the range of a job into equal parts, and returns the progress of each part',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     query: mapSchema,
     answer: 'JobMapJson',

@@ -15,7 +15,7 @@ import { readRoute } from '../route/state-routes.ts';
 export const PARTITIONS_ROUTES: readonly Route<ReadContext>[] = [
   readRoute('GET /v1/jobs/:id/partitions', {
     id: 'listPartitions',
-    summary: 'Lists owner, position, lag and number of keys of each partition',
+    summary: 'For each partition, returns its worker, its position, and how many keys and unprocessed rows it has',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     params: { id: parseGivenId },
     answer: 'PartitionsJson',

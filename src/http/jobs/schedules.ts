@@ -33,7 +33,7 @@ import { submitWarnings } from './submit-warnings.ts';
 export const SCHEDULE_ROUTES: readonly Route<ReadContext>[] = [
   pageRoute('GET /v1/schedules', {
     id: 'listSchedules',
-    summary: 'Lists schedules by key',
+    summary: 'Lists schedules',
     access: { role: 'read', namespace: 'request', showsMetadata: true },
     list: 'schedules',
     answer: 'ScheduleJson',

@@ -31,7 +31,7 @@ const OPERATE = { ...READ, role: 'operate' } as const;
 export const NAMED_LIMIT_ROUTES: readonly Route<ReadContext>[] = [
   pageRoute('GET /v1/limits', {
     id: 'listLimits',
-    summary: 'Lists shared limits by name, with their usage',
+    summary: 'Lists the rate limits that jobs share, with their usage',
     access: READ,
     since: SINCE.namedLimits,
     list: 'limits',

@@ -19,7 +19,7 @@ const amount = z
 export const NAMESPACE_ROUTES: readonly Route<ReadContext>[] = [
   pageRoute('GET /v1/namespaces', {
     id: 'listNamespaces',
-    summary: 'Lists namespaces that have quotas or usage, by name',
+    summary: 'Lists the namespaces that have quotas, unfinished jobs or datasets',
     access: { role: 'admin', namespace: 'request', showsMetadata: false },
     list: 'namespaces',
     answer: 'NamespaceJson',

@@ -50,7 +50,7 @@ const pageSchema = readSchema.extend({
 export const RESULT_PAGE_ROUTES: readonly Route<DatasetContext>[] = [
   rawRoute('GET /v1/jobs/:id/result/page', {
     id: 'readResultPage',
-    summary: 'Waits for the next page of a result, skipping failed points',
+    summary: 'Returns a result page by page while the job runs. Failed points are left out',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     since: SINCE.resultPages,
     query: pageSchema,

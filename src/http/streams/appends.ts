@@ -43,7 +43,7 @@ export const appendingOf = perNamespace(async (context: DatasetContext): Promise
 export const APPEND_ROUTES: readonly Route<DatasetContext>[] = [
   rawRoute('POST /v1/streams/:name', {
     id: 'appendRows',
-    summary: 'Appends rows, and returns their numbers. The first append creates the stream',
+    summary: 'Appends rows, and returns their positions in the stream. The first append creates the stream',
     access: { role: 'submit', namespace: 'request', showsMetadata: false },
     since: SINCE.streams,
     streams: true,

@@ -34,7 +34,7 @@ import {
 export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
   pageRoute('GET /v1/streams', {
     id: 'listStreams',
-    summary: 'Lists streams by name',
+    summary: 'Lists streams',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     since: SINCE.streams,
     list: 'streams',
@@ -57,7 +57,7 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
   ...APPEND_ROUTES,
   readRoute('GET /v1/streams/:name/info', {
     id: 'getStream',
-    summary: 'Returns a stream without its rows',
+    summary: 'Returns the size, settings and readers of a stream',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     since: SINCE.streams,
     params: { name: parseStreamName },
@@ -72,7 +72,7 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
   }),
   rawRoute('PATCH /v1/streams/:name', {
     id: 'changeStream',
-    summary: 'Changes how long rows are kept, and adds or widens columns. Creates the stream if there is none',
+    summary: 'Changes the columns of a stream, or how long it keeps rows. Creates the stream if there is none',
     access: { role: 'operate', namespace: 'request', showsMetadata: false },
     since: SINCE.streams,
     body: optionalBody(streamChangesSchema),
@@ -131,7 +131,7 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
   }),
   rawRoute('PUT /v1/streams/:name/readers/:reader', {
     id: 'setReader',
-    summary: 'Commits how far a named reader has read. The stream keeps the rows from there on',
+    summary: 'Saves your read position under the name `:reader`. The stream keeps the rows from there on',
     // A reader keeps rows from being dropped.
     access: { role: 'submit', namespace: 'request', showsMetadata: false },
     since: SINCE.streams,
@@ -154,7 +154,7 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
   }),
   rawRoute('DELETE /v1/streams/:name/readers/:reader', {
     id: 'deleteReader',
-    summary: 'Removes a named reader, so that its unread rows may be dropped',
+    summary: 'Removes a saved read position, so that unread rows may be dropped',
     access: { role: 'submit', namespace: 'request', showsMetadata: false },
     since: SINCE.streams,
     answer: 'StreamJson',

@@ -52,7 +52,7 @@ const uploadsOf = perNamespace(() => new Map<Epoch, number>());
 export const TASK_DATA_ROUTES: readonly Route<DatasetContext>[] = [
   rawRoute('GET /v1/tasks/:epoch', {
     id: 'getTask',
-    summary: 'Returns a live lease',
+    summary: 'Returns a task, unless its lease has ended',
     access: { role: 'worker', namespace: 'request', showsMetadata: false },
     answer: 'LeaseJson',
     errors: ['STALE_EPOCH'],

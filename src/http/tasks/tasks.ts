@@ -42,7 +42,7 @@ interface TaskContext extends HttpContext {
 export const TASK_ROUTES: readonly Route<TaskContext>[] = [
   rawRoute('POST /v1/tasks/claim', {
     id: 'claimTasks',
-    summary: 'Begins a session, or claims tasks in one',
+    summary: 'Starts a session for a runner, or asks for tasks',
     access: { role: 'worker', namespace: 'request', showsMetadata: false },
     body: { media: () => json({ anyOf: [accepted(joinSchema, { labels: listOf(TEXT) }), accepted(claimSchema)] }) },
     answer: 'RunnerJson',
