@@ -15,6 +15,7 @@ import {
 } from './terminal/command.ts';
 import { helpWidth } from './terminal/help-text.ts';
 import type { CliIo } from './terminal/io.ts';
+import { listedChoices } from './terminal/table-form.ts';
 
 type Commands = readonly (CliCommand | CommandGroup)[];
 type Run = (command: CliCommand, args: CliArguments) => void;
@@ -64,8 +65,7 @@ export function createParser(commands: Commands, io: Pick<CliIo, 'stdout'>, run:
     const build = (sub: Argv, isHelp?: boolean): Argv => {
       parsed = command;
       command.build(sub);
-      // Only there: a hidden option is not completed.
-      if (isHelp === true) for (const flag of connectionFlagsOf(declaredBy(command).options)) sub.hide(flag);
+      if (isHelp === true) trimHelp(sub, command);
       return sub;
     };
     const spellings = command.isDefault ? [command.command, '$0'] : command.command;
@@ -85,8 +85,18 @@ export function createParser(commands: Commands, io: Pick<CliIo, 'stdout'>, run:
   return parser.completion(COMPLETION.name, COMPLETION.describe);
 }
 
-/** yargs renders the help whenever a command has been parsed, which takes longer than the rest of most commands. */
+/** Only for the help, since a hidden option is not completed, and a choice that is removed is not parsed. */
+function trimHelp(parser: Argv, command: CliCommand): void {
+  const { options } = declaredBy(command);
+  for (const flag of connectionFlagsOf(options)) parser.hide(flag);
+  const formats = listedChoices(options['output'] ?? {});
+  if (formats !== undefined) (parser as Argv & YargsInternals).getOptions().choices['output'] = formats;
+}
+
 interface YargsInternals {
+  /** `choices()` can only add values. */
+  getOptions(): { choices: Record<string, unknown> };
+  /** yargs renders the help whenever a command has been parsed, which takes longer than the rest of most commands. */
   getInternalMethods(): { getUsageInstance(): { cacheHelpMessage: () => void } };
 }
 

@@ -114,7 +114,7 @@ export const SETTINGS = {
     kind: 'list',
     flag: 'peers',
     defaultText: 'only this node',
-    text: 'The founding voters including this node: n1=HOST:PORT,n2=HOST:PORT,n3=HOST:PORT',
+    text: 'The initial voters of a new cluster, including this node: n1=HOST:PORT,n2=HOST:PORT,n3=HOST:PORT',
   },
   join: {
     kind: 'list',
@@ -127,7 +127,7 @@ export const SETTINGS = {
     kind: 'switch',
     flag: 'promote',
     defaultText: 'true',
-    text: 'With --join: become a voter after catching up; --no-promote stays a learner',
+    text: 'With --join: become a voter after catching up. With --no-promote, the node stays a learner',
   },
   dataDir: {
     kind: 'text',
@@ -223,7 +223,7 @@ export const SETTINGS = {
     kind: 'list',
     flag: 'allowed-hosts',
     defaultText: 'none',
-    text: 'Host names to accept from a reverse proxy, for a node on loopback without access tokens',
+    text: 'Additional names to accept in the Host header, such as that of a reverse proxy',
   },
   logLevel: { kind: 'text', flag: 'log-level', defaultText: 'info', text: 'debug, info, warn, error or silent' },
   tlsCa: {
@@ -255,7 +255,7 @@ export const SETTINGS = {
     kind: 'text',
     flag: 'namespace',
     defaultText: 'that of the access token',
-    text: 'Namespace to work in, for administrators; with *, lists show all namespaces',
+    text: 'Namespace to work in (administrators only). Pass * to list items from all namespaces',
   },
   tokenFile: {
     kind: 'text',

@@ -33,7 +33,7 @@ export const tokenCreate: CliCommand = {
           type: 'string',
           requiresArg: true,
           describe:
-            'Job types that the token may use, separated by commas. Even with *, you must name exec, sql, http, append, hash-files, code and throttle:command. For the role worker, you must name every bundled type',
+            'Job types that the token may use, separated by commas. The wildcard * does not cover exec, sql, http, append, hash-files, code (uploaded code) or throttle:command. For the role worker, it covers no bundled job type',
           defaultDescription: '*',
         },
         expires: { type: 'string', requiresArg: true, describe: 'Lifetime, such as 90d', defaultDescription: 'none' },

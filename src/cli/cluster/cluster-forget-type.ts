@@ -7,7 +7,7 @@ import { type CliCommand, clientOf, positionalOf, requiredArgument, settingOptio
 
 export const clusterForgetType: CliCommand = {
   command: 'forget-type <name>',
-  describe: 'Stop requiring approval for a job type, after you have removed the requirement from its code',
+  describe: 'Make the cluster forget that a job type needs approval. First remove the requirement from its code',
   build: (parser) =>
     parser
       .positional('name', requiredArgument('Name of the job type, whose code no longer asks for them'))

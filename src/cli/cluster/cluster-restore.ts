@@ -46,7 +46,7 @@ export const clusterRestore: CliCommand = {
           type: 'string',
           requiresArg: true,
           describe:
-            'If you restored this backup before: the last commit index that cluster status showed for that cluster',
+            'Needed when you restore a backup a second time: the last commit index of the previously restored cluster, from cluster status',
         },
         'take-blobs': {
           type: 'boolean',

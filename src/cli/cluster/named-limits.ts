@@ -25,7 +25,8 @@ const IDS_SHOWN = 3;
 
 export const limitSet: CliCommand = {
   command: 'set <name> <change..>',
-  describe: 'Create or change a rate or task limit that several jobs share; omitted values are kept',
+  describe:
+    'Create or change a limit that several jobs share, such as requests=100/min, or tasks=4 for four tasks at once',
   build: (parser) =>
     parser
       .positional('name', NAME)

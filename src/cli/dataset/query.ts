@@ -52,8 +52,12 @@ export const query: CliCommand = {
         },
         ...STYLE_OPTIONS,
         plan: { type: 'boolean', default: false, describe: 'Print how the query would run, without running it' },
-        job: { type: 'boolean', default: false, describe: 'Run on all workers, as a job over ranges of rows' },
-        into: { type: 'string', describe: 'Store the answer as this dataset instead of printing it' },
+        job: {
+          type: 'boolean',
+          default: false,
+          describe: 'Split the query across the workers, for data too large for one node',
+        },
+        into: { type: 'string', describe: 'Store the result as this dataset instead of printing it' },
         ...settingOptions(CLIENT_KEYS),
       })
       .example('$0 query "SELECT region, sum(amount) AS total FROM trades GROUP BY region"', 'a table on a terminal')

@@ -38,7 +38,7 @@ const EXIT_INCOMPLETE = 1;
 
 export const jobCheck: CliCommand = {
   command: 'check <id>',
-  describe: 'Run the check query of a backfill, and print the keys of the wrong rows that it finds',
+  describe: 'Find the rows that a backfill has left wrong, using the SQL in its field "check", and print their keys',
   build: (parser) =>
     parser
       .positional('id', JOB_ID)

@@ -31,7 +31,7 @@ export const CODE_OPTIONS: { readonly [name: string]: Options } = {
   processes: {
     type: 'string',
     requiresArg: true,
-    describe: 'Number of Python processes; if -j is higher, each runs several calls at once',
+    describe: 'Maximum number of Python processes in the whole job. If -j is higher, each runs several calls at once',
   },
 };
 
@@ -41,7 +41,7 @@ export const CHANGE_OPTION: { readonly code: Options } = {
     type: 'string',
     array: true,
     nargs: 1,
-    describe: 'Replace the code with this file or folder; to replace both, pass --code FILE --code DIR',
+    describe: 'Replace the code file of the job, or the folder that was sent with it; repeatable',
   },
 };
 

@@ -33,7 +33,7 @@ export const jobFailures: CliCommand = {
         'with-input': {
           type: 'boolean',
           describe: 'Add the input row of every point',
-          defaultDescription: '-o table shows it only for the first point of each range',
+          defaultDescription: 'one input row per range, and only with -o table',
         },
         ...settingOptions(CLIENT_KEYS),
       })

@@ -39,7 +39,7 @@ export const jobLogs: CliCommand = {
         since: {
           type: 'string',
           requiresArg: true,
-          describe: 'Only what was printed in the last 10m, or since a time',
+          describe: 'Only lines newer than this age or time, such as 10m',
         },
         output: { alias: 'o', choices: ['text', 'json'], default: 'text', describe: 'Format (json is JSON lines)' },
         ...settingOptions(CLIENT_KEYS),

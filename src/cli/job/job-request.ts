@@ -31,7 +31,7 @@ export const REQUEST_OPTIONS: { readonly [name: string]: Options } = {
   metadata: {
     type: 'string',
     requiresArg: true,
-    describe: 'Parameters (fields) of the job as one JSON object, or @FILE',
+    describe: 'All fields of the job as one JSON object; @FILE reads it from a file',
   },
   delivery: {
     type: 'string',
@@ -49,7 +49,7 @@ export const REQUEST_OPTIONS: { readonly [name: string]: Options } = {
   rate: {
     type: 'string',
     requiresArg: true,
-    describe: 'Points per s, min, h or day, such as 20/min; for sql also 1000rows/s',
+    describe: 'Rate limit in points, such as 5/s, 20/min, 100/h or 500/day. A sql job also takes 1000rows/s',
   },
   ...CODE_OPTIONS,
   ...LABEL_OPTIONS,
@@ -57,7 +57,7 @@ export const REQUEST_OPTIONS: { readonly [name: string]: Options } = {
     type: 'string',
     array: true,
     nargs: 1,
-    describe: 'Job option key=value, such as pauseAfter=1000, limits=models or tolerate=5%; repeatable',
+    describe: 'Set an option of the job, such as maxAttempts=5 or priority=1; repeatable',
   },
 };
 
@@ -67,20 +67,20 @@ export const SUBMIT_OPTIONS: { readonly [name: string]: Options } = {
     type: 'string',
     requiresArg: true,
     describe:
-      'Run only these points, such as 1,5,9:100:10 (start:end:step); @FILE reads them from a file, and - from stdin',
+      'Run only these points: numbers or start:end:step ranges, separated by commas. @FILE reads a file, and "-" reads stdin',
   },
   ...INPUT_OPTIONS,
   tag: { type: 'boolean', describe: 'Prefix each output line of a program with its input value and a tab' },
   from: {
     type: 'string',
     requiresArg: true,
-    describe: 'Where a job over a stream begins: the number of a row, first, or end',
+    describe: 'Where to start in a stream: a row number, "first", or "end" for new rows only',
     defaultDescription: 'first',
   },
   id: {
     type: 'string',
     requiresArg: true,
-    describe: 'UUIDv4 of the job, so that the submit can be retried safely',
+    describe: 'Choose the id of the job (a UUIDv4). Submitting the same id again creates no second job',
   },
   after: { type: 'string', requiresArg: true, describe: 'Start once the job with this id is done' },
   at: { type: 'string', requiresArg: true, describe: 'Start at 2026-01-31T09:00Z, or in +10m' },

@@ -56,7 +56,7 @@ export const jobResult: CliCommand = {
         numbered: {
           type: 'boolean',
           default: false,
-          describe: 'With keyed state: add the partition of each row, and its number within that partition',
+          describe: 'For jobs with keyed state: add two columns, the partition and the row number within it',
         },
         tcp: {
           type: 'string',

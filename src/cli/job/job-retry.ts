@@ -53,7 +53,7 @@ export const jobRetry: CliCommand = {
 
 export const jobSkip: CliCommand = {
   command: 'skip <id>',
-  describe: 'Permanently give up on the failed rows of a job over a stream or with keyed state',
+  describe: 'Permanently give up on failed rows. Only for jobs that read a stream or keep state per key',
   build: (parser) =>
     parser.positional('id', JOB_ID).options({
       range: { type: 'string', requiresArg: true, describe: 'A:B, only failures at the rows A to B-1' },

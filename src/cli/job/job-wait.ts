@@ -29,7 +29,7 @@ export const jobWait: CliCommand = {
       .positional('ids', { type: 'string', array: true, describe: 'Ids of the jobs; their first characters suffice' })
       .options({
         ...FILTER_OPTIONS,
-        row: { type: 'string', requiresArg: true, describe: 'Wait only until this row has been processed' },
+        row: { type: 'string', requiresArg: true, describe: 'Wait only for this input row, counted from 0' },
         timeout: { type: 'string', requiresArg: true, describe: 'Stop waiting after 30s, 10m or 2h (exit code 6)' },
         ...outputOption(),
         ...settingOptions(CLIENT_KEYS),

@@ -29,7 +29,7 @@ export const run: CliCommand = {
           requiresArg: true,
           describe: 'Name of the run; rows already done under this name are skipped',
         },
-        again: { type: 'boolean', default: false, describe: 'Run all rows, although the command has run before' },
+        again: { type: 'boolean', default: false, describe: 'Run all rows, even if the command has run before' },
         amend: {
           type: 'boolean',
           default: false,
@@ -50,7 +50,7 @@ export const run: CliCommand = {
           array: true,
           nargs: 1,
           describe:
-            'Placeholder that holds a file path, such as {}; a row counts as changed if that file has changed; repeatable',
+            'The file that each row refers to, such as {row.path}. With --reuse, a row runs again if its file has changed; repeatable',
         },
         on: {
           type: 'string',
@@ -59,7 +59,12 @@ export const run: CliCommand = {
           describe:
             "Start a worker through a command such as 'ssh HOST'; --on slurm starts one per allocated node; repeatable",
         },
-        env: { type: 'string', array: true, nargs: 1, describe: 'Environment variable for --on workers; repeatable' },
+        env: {
+          type: 'string',
+          array: true,
+          nargs: 1,
+          describe: 'Name of an environment variable to copy to the workers that --on starts; repeatable',
+        },
         'dry-run': { type: 'boolean', default: false, describe: 'Only print what the job would do' },
         timeout: { type: 'string', requiresArg: true, describe: 'Give up after 30s, 10m or 2h (exit code 6)' },
         // So that a line of `job submit` can be reused.

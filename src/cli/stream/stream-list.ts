@@ -67,7 +67,7 @@ export const streamSet: CliCommand = {
           type: 'string',
           array: true,
           nargs: 1,
-          describe: `Add a column, or give one a wider type: NAME:${COLUMN_TYPES.join('|')}; repeatable`,
+          describe: `Add a column, or widen the type of an existing column: NAME:${COLUMN_TYPES.join('|')}; repeatable`,
         },
         ...outputOption(),
         ...settingOptions(CLIENT_KEYS),

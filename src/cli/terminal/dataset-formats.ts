@@ -24,7 +24,7 @@ export const READING_OPTIONS = {
   header: { type: 'boolean', describe: 'The first row of CSV has the column names; --no-header: it is data' },
   detect: {
     choices: ['all'],
-    describe: 'Also recognize dates, formatted numbers and missing values in CSV. Accepts one value',
+    describe: 'Also recognize dates, formatted numbers and missing values in CSV. The only choice is',
   },
   'date-order': { choices: DATE_ORDERS, describe: 'Order of day, month and year in dates such as 01/02/2026' },
   'decimal-mark': { choices: DECIMAL_MARKS, describe: 'Decimal mark of the numbers in the input' },
@@ -35,7 +35,7 @@ export const READING_OPTIONS = {
     defaultDescription: 'the first',
   },
   'skip-rows': { type: 'string', requiresArg: true, describe: 'Number of lines or rows to skip above the table' },
-  quotes: { type: 'boolean', describe: 'Quotes enclose cells of CSV and TSV; --no-quotes: they are ordinary text' },
+  quotes: { type: 'boolean', describe: 'Treat " as the quote character in CSV and TSV; --no-quotes treats it as text' },
 } as const satisfies { readonly [name: string]: Options };
 
 /** How a file is read. */

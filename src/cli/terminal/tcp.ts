@@ -18,7 +18,7 @@ export const INSECURE_OPTION: { readonly insecure: Options } = {
   insecure: {
     type: 'boolean',
     default: false,
-    describe: 'Allow --tcp with other machines, although plain TCP is neither encrypted nor protected',
+    describe: 'Allow --tcp with other machines. The connection has no encryption or authentication',
   },
 };
 
