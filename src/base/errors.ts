@@ -45,13 +45,13 @@ export const ERRORS = {
     status: 400,
     exit: 2,
     retry: false,
-    text: 'The job was refused or could not be planned, such as a backfill for its statement or by its database; the detail says why.',
+    text: 'A check before the start of the job failed, for example because the database rejected its SQL; the detail says why.',
   },
   UNKNOWN_JOB_TYPE: {
     status: 400,
     exit: 2,
     retry: false,
-    text: 'No worker has offered this job type, or the nodes that have it cannot load it; the detail says why. Start a node with --jobs DIR, or a runner that offers it.',
+    text: 'No node or runner has this job type, or it cannot be loaded; the detail says why. Start a node with --jobs DIR, or a runner for this type.',
   },
   BAD_CODE: {
     status: 400,
@@ -87,7 +87,7 @@ export const ERRORS = {
     status: 400,
     exit: 1,
     retry: false,
-    text: 'The data does not match its format; the detail says where.',
+    text: 'The input cannot be read in its format, such as CSV or JSON; the detail says where.',
   },
   BAD_SCHEMA: {
     status: 400,
@@ -111,7 +111,7 @@ export const ERRORS = {
     status: 413,
     exit: 2,
     retry: false,
-    text: 'The metadata exceeds 64 KiB as canonical JSON; store the data as a dataset and pass its name.',
+    text: 'The parameters of the job (its metadata) exceed 64 KiB; store the data as a dataset and pass its name.',
   },
   BODY_TOO_LARGE: { status: 413, exit: 2, retry: false, text: 'The request body exceeds the limit.' },
   NOT_FOUND: { status: 404, exit: 1, retry: false, text: 'The requested resource does not exist.' },
@@ -150,7 +150,7 @@ export const ERRORS = {
     status: 409,
     exit: 1,
     retry: false,
-    text: 'The cluster cannot make this change of its members; the detail says why.',
+    text: 'This change of members is refused, for example because too few running voters would remain; the detail says why.',
   },
   STALE_EPOCH: {
     status: 410,
@@ -174,13 +174,13 @@ export const ERRORS = {
     status: 409,
     exit: 1,
     retry: false,
-    text: 'PostgreSQL has rolled back the transaction of a fenced sink, because an error in it was caught; the detail says what to change.',
+    text: 'Job code ignored a failed statement or ended the transaction itself, so the PostgreSQL sink could not commit; the detail says what to change.',
   },
   SERVICE_UNAVAILABLE: {
     status: 503,
     exit: 5,
     retry: true,
-    text: 'A service that job code uses is not available; the points run again, without losing an attempt, when it is back.',
+    text: 'A service that the job uses is down. The points run again when the service is back, which does not use up an attempt.',
   },
   SINK_UNREADABLE: {
     status: 424,
@@ -192,7 +192,7 @@ export const ERRORS = {
     status: 404,
     exit: 1,
     retry: false,
-    text: 'The job has no rows to return: its points have emitted none, or its Master has made no result.',
+    text: 'The job has produced no result rows, or none for the requested points.',
   },
   DATASET_CONFLICT: {
     status: 412,
@@ -216,7 +216,7 @@ export const ERRORS = {
     status: 409,
     exit: 1,
     retry: false,
-    text: 'The sequence number is not the next one of this producer; the detail names it.',
+    text: 'A client must number its appends to a stream consecutively, and this append is out of sequence; the detail names the next number.',
   },
   STREAM_SEALED: { status: 409, exit: 1, retry: false, text: 'The stream is sealed, and takes no more rows.' },
   STREAM_FULL: {
@@ -241,7 +241,7 @@ export const ERRORS = {
     status: 503,
     exit: 5,
     retry: true,
-    text: 'Too few of the remaining members have a copy of all data; wait until they have fetched it, or use force.',
+    text: 'The voter cannot be removed until other voters have copied its data; wait, or pass --force.',
   },
   TRANSFER_BROKEN: {
     status: 502,
@@ -473,16 +473,16 @@ export const ERRORS = {
     status: 500,
     exit: 1,
     retry: false,
-    text: 'Run the command in a folder of your own that has room and can be written, or on a cluster with --url.',
+    text: 'A local run needs a writable folder that you own, with free space; change to one, or use a cluster with --url.',
   },
   ALREADY_RUNNING: {
     status: 409,
     exit: 1,
     retry: false,
-    text: 'Wait for that process, or end it; polaris job list shows its progress.',
+    text: 'Wait for the other process that uses this run, or end it; polaris job list shows its progress.',
   },
-  NO_WORKER: { status: 503, exit: 5, retry: false, text: 'No machine of --on can work on the run.' },
-  RUN_REMOVED: { status: 410, exit: 1, retry: false, text: 'To run it anew, add --again.' },
+  NO_WORKER: { status: 503, exit: 5, retry: false, text: 'None of the machines listed in --on can run tasks.' },
+  RUN_REMOVED: { status: 410, exit: 1, retry: false, text: 'To repeat a command whose job was deleted, add --again.' },
   DISK_FAILED: {
     status: 500,
     exit: 1,
@@ -499,7 +499,7 @@ export const ERRORS = {
     status: 400,
     exit: 2,
     retry: false,
-    text: 'The definition of the windows is invalid, or a batch or saved state does not fit it; the detail says which and why.',
+    text: 'The settings for time windows are invalid, or do not match the rows or the saved state; the detail says which and why.',
   },
   TOO_MANY_WINDOWS: {
     status: 413,
@@ -517,13 +517,13 @@ export const ERRORS = {
     status: 400,
     exit: 2,
     retry: false,
-    text: 'The definition of the pipeline is invalid, or a stage returned columns that it did not declare; the detail names the stage.',
+    text: 'The pipeline of the job type is invalid, or one of its stages returned undeclared columns; the detail names the stage.',
   },
   BAD_QUERY: {
     status: 400,
     exit: 2,
     retry: false,
-    text: 'The SQL is invalid, or does more than read datasets; the detail says what and where.',
+    text: 'The SQL is invalid, or is not a read-only query of datasets; the detail says what and where.',
   },
   QUERY_TOO_LARGE: {
     status: 413,
@@ -553,7 +553,7 @@ export const ERRORS = {
     status: 200,
     exit: 3,
     retry: false,
-    text: 'The job has finished, but some ranges failed; see job failures.',
+    text: 'The job has finished, but some points failed; polaris job failures lists them.',
   },
 } as const satisfies Record<string, ErrorRow>;
 
