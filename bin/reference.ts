@@ -9,7 +9,6 @@ import type { Options } from 'yargs';
 import { HELP_SECTIONS } from '../src/cli/commands.ts';
 import { declaredBy } from '../src/cli/plain-call.ts';
 import { type CliCommand, connectionFlagsOf, settingOptions } from '../src/cli/terminal/command.ts';
-import { listedChoices } from '../src/cli/terminal/table-form.ts';
 import { SETTING_KEYS, SETTINGS } from '../src/node/config.ts';
 
 export const CLI_PAGE = join(import.meta.dirname, '../docs/reference/cli.md');
@@ -65,8 +64,7 @@ function commandLines(prefix: string, command: CliCommand, explained: Set<string
 
 function flagText(name: string, option: Options): string {
   const spellings = option.alias === undefined ? `\`--${name}\`` : `\`-${option.alias}\`, \`--${name}\``;
-  const listed = listedChoices(option);
-  const choices = listed === undefined ? '' : `: ${listed.join(', ')}`;
+  const choices = option.choices === undefined ? '' : `: ${option.choices.join(', ')}`;
   const fallback = option.defaultDescription ?? option.default ?? false;
   const sentences = [`${option.describe}${choices}.`];
   if (option.demandOption === true) sentences.push('Required.');

@@ -15,7 +15,6 @@ import {
 } from './terminal/command.ts';
 import { helpWidth } from './terminal/help-text.ts';
 import type { CliIo } from './terminal/io.ts';
-import { listedChoices } from './terminal/table-form.ts';
 
 type Commands = readonly (CliCommand | CommandGroup)[];
 type Run = (command: CliCommand, args: CliArguments) => void;
@@ -65,7 +64,8 @@ export function createParser(commands: Commands, io: Pick<CliIo, 'stdout'>, run:
     const build = (sub: Argv, isHelp?: boolean): Argv => {
       parsed = command;
       command.build(sub);
-      if (isHelp === true) trimHelp(sub, command);
+      // Only there: a hidden option is not completed.
+      if (isHelp === true) for (const flag of connectionFlagsOf(declaredBy(command).options)) sub.hide(flag);
       return sub;
     };
     const spellings = command.isDefault ? [command.command, '$0'] : command.command;
@@ -85,18 +85,8 @@ export function createParser(commands: Commands, io: Pick<CliIo, 'stdout'>, run:
   return parser.completion(COMPLETION.name, COMPLETION.describe);
 }
 
-/** Only for the help, since a hidden option is not completed, and a choice that is removed is not parsed. */
-function trimHelp(parser: Argv, command: CliCommand): void {
-  const { options } = declaredBy(command);
-  for (const flag of connectionFlagsOf(options)) parser.hide(flag);
-  const formats = listedChoices(options['output'] ?? {});
-  if (formats !== undefined) (parser as Argv & YargsInternals).getOptions().choices['output'] = formats;
-}
-
+/** yargs renders the help whenever a command has been parsed, which takes longer than the rest of most commands. */
 interface YargsInternals {
-  /** `choices()` can only add values. */
-  getOptions(): { choices: Record<string, unknown> };
-  /** yargs renders the help whenever a command has been parsed, which takes longer than the rest of most commands. */
   getInternalMethods(): { getUsageInstance(): { cacheHelpMessage: () => void } };
 }
 

@@ -106,6 +106,6 @@ function renderFindings(io: CliIo, findings: readonly Located[]): string {
   });
   const first = findings.find(({ job, code }) => job !== null && code !== 'job-lacks-data');
   if (first === undefined) return lines.join('');
-  const advice = `To leave a job out until something new goes wrong: polaris job acknowledge ${first.job}\n`;
+  const advice = `To hide a job until something new goes wrong: polaris job acknowledge ${first.job}\n`;
   return lines.join('') + hint(inNamespace(io, first.namespace), advice);
 }

@@ -18,11 +18,6 @@ import type { CliIo } from './io.ts';
 
 export const OUTPUT_FORMATS = [...FORMAT_NAMES, 'tsv', 'xlsx'] as const;
 
-/** The choices that the help lists. `-o text` passes the parser, but no command can write that format. */
-export function listedChoices({ choices }: Options): Options['choices'] {
-  return choices === OUTPUT_FORMATS ? OUTPUT_FORMATS.filter((name) => name !== 'text') : choices;
-}
-
 const SEPARATORS = { comma: ',', semicolon: ';', tab: '\t', pipe: '|' } as const;
 const SEPARATOR_NAMES = Object.keys(SEPARATORS) as (keyof typeof SEPARATORS)[];
 
