@@ -107,8 +107,8 @@ export function callSizes(language: Language): Benchmark {
   const ratios = CALLS_MS.map((): number[] => []);
   const spin = sourceOf(language.spin);
   return {
-    title: `${language.name} calls of ${CALLS_MS[0]} to ${CALLS_MS.at(-1)} ms, ${CPU_MS / 1_000} s of CPU in all: time of ${language.peerName} ÷ that of \`polaris run\``,
-    unit: 'at the worst size',
+    title: `${language.name} calls of ${CALLS_MS[0]} to ${CALLS_MS.at(-1)} ms, ${CPU_MS / 1_000} s of CPU in all: \`polaris run\` compared with ${language.peerName}`,
+    unit: 'times as fast in the worst case',
     goal: ['at-least', 0.85],
     samples: 3,
     polaris: {

@@ -24,7 +24,7 @@ export interface Form extends Pick<Contender, 'missing'> {
 
 export const POOL: Form = {
   ours: '`resumable`',
-  theirs: 'a plain pool',
+  theirs: 'a plain process pool',
   missing: PYTHON.missing,
   install: (dir) => [...installScripts(dir), join(dir, 'script/own_loop.py')],
   stepsPerMs: (dir) => runIn(dir, PANDAS_PYTHON, ['-B', sourceOf('pool.py')]),
@@ -99,14 +99,16 @@ export function besideBare(form: Form, callsMs: readonly number[], goal: number)
     return { sample, close: async () => undefined };
   };
   return {
-    title: `${calls}: time of ${form.theirs} ÷ that of ${form.ours}`,
-    unit: sizes.length > 1 ? 'at the worst size' : 'times',
+    title: `${calls}: ${form.ours} compared with ${form.theirs}`,
+    unit: sizes.length > 1 ? 'times as fast in the worst case' : 'times as fast',
     goal: ['at-least', goal],
     samples: 3,
     polaris: { name: 'Polaris', missing: form.missing, open },
     peer: null,
     remark: () =>
-      sizes.map(({ callMs, polaris, bare }) => `${callMs} ms: ${seconds(bare)} ÷ ${seconds(polaris)}`).join(', '),
+      sizes
+        .map(({ callMs, polaris, bare }) => `with ${callMs} ms calls, ${seconds(polaris)} against ${seconds(bare)}`)
+        .join('; '),
   };
 }
 

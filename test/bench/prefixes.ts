@@ -56,7 +56,7 @@ export function prefixBenchmark(title: string, load: Load): Benchmark {
   const seconds = (name: keyof Sample): string => `${(median(samples.map((one) => one[name])) / 1_000).toFixed(1)} s`;
   return {
     title,
-    unit: load.figure === 'rate' ? '% of the best rate' : '% busy',
+    unit: load.figure === 'rate' ? '% of the theoretical rate' : '% busy',
     goal: ['at-least', 90],
     isLong: true,
     polaris: {
@@ -72,6 +72,6 @@ export function prefixBenchmark(title: string, load: Load): Benchmark {
       }),
     },
     peer: null,
-    remark: () => `after a start of ${seconds('startMs')}, in a command of ${seconds('wholeMs')}`,
+    remark: () => `this excludes startup, which took ${seconds('startMs')} of ${seconds('wholeMs')}`,
   };
 }

@@ -47,8 +47,8 @@ export function besideJoblib(callsMs: readonly number[], goal: number, cpuMs = C
   const sizes = callsMs.map((callMs) => ({ callMs, ours: [] as number[], theirs: [] as number[] }));
   const seconds = (figures: readonly number[]): string => `${median(figures).toFixed(1)} s`;
   return {
-    title: `${cpuMs / 1_000} s of work in calls of ${callsMs.join(' or ')} ms: time of \`joblib.Parallel\` ÷ that of \`polarisd.map\``,
-    unit: callsMs.length > 1 ? 'at the worst size' : 'times',
+    title: `${cpuMs / 1_000} s of work in calls of ${callsMs.join(' or ')} ms: \`polarisd.map\` compared with \`joblib.Parallel\``,
+    unit: callsMs.length > 1 ? 'times as fast in the worst case' : 'times as fast',
     goal: ['at-least', goal],
     samples: 3,
     polaris: {
@@ -70,6 +70,8 @@ export function besideJoblib(callsMs: readonly number[], goal: number, cpuMs = C
     },
     peer: null,
     remark: () =>
-      sizes.map(({ callMs, ours, theirs }) => `${callMs} ms: ${seconds(theirs)} ÷ ${seconds(ours)}`).join(', '),
+      sizes
+        .map(({ callMs, ours, theirs }) => `with ${callMs} ms calls, ${seconds(ours)} against ${seconds(theirs)}`)
+        .join('; '),
   };
 }

@@ -17,12 +17,12 @@ const VALUES = {
   array: ['20,000 arrays of 1,536 float32 out, 0.3 ms each', 0.7],
   numbers: ['10,000 lists of 1,536 floats out, 0.3 ms each', 0.6],
   text: ['20,000 texts of 20 KB in and out, 0.3 ms each', 0.6],
-  large: ['20 arrays of 32 MB in and out, 200 ms each', 0.5],
+  large: ['20 calls of 200 ms that each take and return a 32 MB array', 0.5],
 } as const;
 
 export function valuesBesideJoblib(way: 'map' | 'resumable', name: keyof typeof VALUES): Benchmark {
   const [work, goal] = VALUES[name];
-  return beside(`${work}: time of \`joblib.Parallel\` ÷ that of \`polarisd.${way}\``, goal, async (dir, python) => {
+  return beside(`${work}: \`polarisd.${way}\` compared with \`joblib.Parallel\``, goal, async (dir, python) => {
     return async (side, cwd) => {
       const printed = await runIn(cwd, 'env', [
         ...python,
@@ -45,7 +45,7 @@ export interface FileWork {
 }
 
 export function fileBesidePool({ title, goal, module, name, extension, flags }: FileWork): Benchmark {
-  return beside(`${title}: time of a pool ÷ that of \`polaris run\``, goal, async (dir, python) => {
+  return beside(`${title}: \`polaris run\` compared with a process pool`, goal, async (dir, python) => {
     const [input, output] = [join(dir, `in.${extension}`), `out.${extension}`];
     const step = (word: string, path: string) => [...python, join(dir, 'real/files.py'), word, name, path];
     const polaris = [process.execPath, POLARIS, 'run', join(dir, `real/${module}.py:${name}`), '--input', input];
@@ -91,11 +91,11 @@ function beside(
   const missing = async () => (joblibVersion() === null ? 'joblib is not installed in python3 or in PYTHON' : null);
   return {
     title,
-    unit: 'times',
+    unit: 'times as fast',
     goal: ['at-least', goal],
     samples: 3,
     polaris: { name: 'Polaris', missing, open },
     peer: null,
-    remark: () => `${seconds('theirs')} ÷ ${seconds('ours')}`,
+    remark: () => `${seconds('ours')} against ${seconds('theirs')}`,
   };
 }

@@ -79,8 +79,7 @@ async function run(trees: Trees, mutants: readonly Mutant[]): Promise<number> {
   const count = (wanted: Verdict['kind']): number => kinds.filter((kind) => kind === wanted).length;
   const [caught, survived, broken] = [count('caught'), count('survived'), count('broken')];
   print(`${broken} broken, ${secondsSince(startedAt)} in all`);
-  // There are no exceptions: mutants.test.ts requires a mutant for each row.
-  print(`caught ${caught}, survived ${survived}, excused 0`);
+  print(`${caught} bugs were caught, and ${survived} went unnoticed`);
   return caught === mutants.length ? 0 : 1;
 }
 

@@ -27,6 +27,7 @@ const FAULTS: readonly Fault[] = [
   'crash',
 ];
 
+/** @returns the name and version of the database */
 async function backfill(server: LazyServer, rows: number): Promise<string> {
   const dir = mkdtempSync(join(tmpdir(), 'polaris-backfill-'));
   const nodes = ['n1', 'n2', 'n3'].map((id) => ({ id, role: 'voter' as const, slots: 1 }));
@@ -46,7 +47,8 @@ async function backfill(server: LazyServer, rows: number): Promise<string> {
     if (flaw !== null) throw new Error(`${name}: ${flaw}: ${JSON.stringify(result)}`);
     const lost = (kind: Fault) => result.injected.flatMap(({ fault, lost }) => (fault === kind ? [text(lost)] : []));
     const losses = `the failovers lost ${lost('failover').join(' and ')}, the crash ${lost('crash').join()}`;
-    return `${name}: ${text(rows)} rows changed once and counted (${losses})`;
+    process.stdout.write(`${name}: ${text(rows)} rows changed once and counted (${losses})\n`);
+    return name;
   } finally {
     await cluster.stop();
     rmSync(dir, { recursive: true, force: true });
@@ -69,11 +71,11 @@ function text(count: number): string {
 }
 
 const [rows = ROWS_DEFAULT, only] = process.argv.slice(2);
-const results: string[] = [];
+const passed: string[] = [];
 for (const server of LAZY_SERVERS.filter(({ name }) => only === undefined || name === only)) {
   if (isMissing(server.need) && /^(PostgreSQL|MariaDB)$/.test(server.name))
     throw new Error(`${server.name} is not installed`);
-  results.push(isMissing(server.need) ? `${server.name}: not installed` : await backfill(server, Number(rows)));
-  process.stdout.write(`${results.at(-1)}\n`);
+  if (isMissing(server.need)) process.stdout.write(`${server.name}: not installed\n`);
+  else passed.push(await backfill(server, Number(rows)));
 }
-process.stdout.write(`${results.join('; ')}\n`);
+process.stdout.write(`each row was changed exactly once on ${passed.join(', ') || 'no database'}\n`);

@@ -35,7 +35,7 @@ function measurements(seeds: string): readonly Measurement[] {
     {
       title: 'Simulator',
       description:
-        'Clusters in virtual time with lost, late, reordered and duplicated messages, partitions, crashes that lose unsynced writes, pauses and disk failures. Every invariant is checked at every step, and every job must finish.',
+        'Each random seed simulates a cluster in virtual time, with network faults, crashes, pauses and disk failures. A seed fails if an invariant breaks or a job does not finish.',
       command: ['npx', 'tsx', 'test/sim/main.ts', '--seeds', seeds],
     },
     {
@@ -128,7 +128,7 @@ function measurements(seeds: string): readonly Measurement[] {
     {
       title: 'Backfill beside pgbench',
       description:
-        'Backfills update the tables of pgbench while eight clients use them. Half of their transactions lock two accounts in descending key order, which invites deadlocks. No transaction may fail.',
+        'Backfills update the tables of pgbench while eight clients use them. Half of the transactions lock two accounts in descending key order, which invites deadlocks. No transaction may fail.',
       command: ['npx', 'tsx', 'test/proof/beside-pgbench.ts'],
     },
     {
@@ -146,7 +146,7 @@ function measurements(seeds: string): readonly Measurement[] {
     {
       title: 'Upgrade',
       description:
-        'Three voters are upgraded one by one while a job counts words. Until all are upgraded, requests for new features must be refused or stopped. An old worker must never get such work.',
+        'Three voters are upgraded one by one while a job counts words. Until all are upgraded, requests for new features must fail. A worker of the old release must never get a task that needs a new feature.',
       command: ['npx', 'tsx', 'test/proof/upgrade.ts'],
     },
     {

@@ -82,8 +82,7 @@ class Upgrade {
     await this.#workUnder('n3');
     await this.#checkResult();
     await this.#checkNewJobs();
-    const rows = `${LINES.length.toLocaleString('en-US')} rows of a ${this.#scene.hasStreams ? 'stream' : 'dataset'}`;
-    return `${rows} counted exactly, ${this.#refused} early requests refused, ${this.#failed} keyed jobs accepted by an old leader and stopped with the reason`;
+    return `the word counts were exact, and all ${this.#refused + this.#failed} premature requests for new features ended with an error`;
   }
 
   async #begin(): Promise<void> {

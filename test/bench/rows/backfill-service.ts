@@ -94,7 +94,7 @@ async function embedInLoops({ database, service }: Places): Promise<void> {
 }
 
 export const benchmark: Benchmark = {
-  title: `Embeddings for ${ROWS.toLocaleString('en-US')} rows, ${CALLS} calls of ${CHUNK} rows at a time, ${DELAY_MS} ms each`,
+  title: `Backfill of ${ROWS.toLocaleString('en-US')} embeddings with ${CALLS} concurrent calls. A call has ${CHUNK} rows and takes ${DELAY_MS} ms`,
   unit: 'rows/s',
   goal: ['at-least', 0.9],
   isLong: true,

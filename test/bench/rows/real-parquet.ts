@@ -1,7 +1,7 @@
 import { fileBesidePool } from '../real-data.ts';
 
 export const benchmark = fileBesidePool({
-  title: 'Embedding 50,000 texts (768 floats, 0.1 ms each), Parquet in and out',
+  title: 'Embedding 50,000 texts from Parquet to Parquet (768 floats and 0.1 ms per text)',
   goal: 0.7,
   module: 'work',
   name: 'embed',

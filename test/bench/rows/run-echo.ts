@@ -15,7 +15,7 @@ async function session(dir: string, program: string, args: readonly string[]): P
 }
 
 export const benchmark: Benchmark = {
-  title: '`polaris run -- echo` of one line, until it has exited',
+  title: 'Total time of `polaris run -- echo` with one input line',
   unit: 'ms',
   goal: ['at-most', 2.5],
   polaris: {

@@ -19,7 +19,7 @@ async function session(
 }
 
 export const benchmark: Benchmark = {
-  title: '`polaris run http` of 20,000 rows with `-j 200`, answers after 50 ms',
+  title: '`polaris run http` of 20,000 rows with `-j 200`, against a server that responds in 50 ms',
   unit: 'calls/s',
   goal: ['at-least', 0.8],
   samples: 3,
