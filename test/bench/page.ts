@@ -61,7 +61,7 @@ export function pageWith(page: string, { benchmarks, proofs }: Recorded): string
   const originOf = ({ date, commit, machine }: Origin) => `${date}, ${commit}, M${machines.indexOf(machine) + 1}`;
   const figureTable = (rows: readonly (readonly [string, Figure])[]): string =>
     table(
-      ['what', 'Polaris', 'peer', 'samples', 'row', 'origin'],
+      ['what', 'Polaris', 'peer', 'samples', 'name', 'origin'],
       rows.map(([row, one]) => [one.what, one.polaris, one.peer, one.samples, `\`${row}\``, originOf(one)]),
     );
   const versions = new Set(figures.flatMap((figure) => figure.versions.split(', ')));

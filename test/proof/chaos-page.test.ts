@@ -84,7 +84,7 @@ describe('the page', () => {
   test('says on which machine the runs were made, and that none broke a guarantee', () => {
     expect(summaryOf([KEPT])).toBe('none of 1 runs broke a guarantee');
     expect(pageWith(EMPTY, [KEPT], PARTS)).toContain(
-      'None of 1 runs broke a guarantee. They ran on 2 cores (slow), Node v20, at these commits: abc1234.\n',
+      'None of 1 runs broke a guarantee. They ran on 2 cores (slow), Node v20, at commit abc1234.\n',
     );
   });
 

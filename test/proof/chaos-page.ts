@@ -138,8 +138,8 @@ export function pageWith(page: string, recorded: readonly Measured[], parts: rea
 
 function originOf(recorded: readonly Measured[]): string {
   const machines = [...new Set(recorded.map(({ machine }) => machine))].join(' and ');
-  const commits = [...new Set(recorded.map(({ commit }) => commit))].join(', ');
-  return `They ran on ${machines}, at these commits: ${commits}.`;
+  const commits = [...new Set(recorded.map(({ commit }) => commit))].join(' or ');
+  return `They ran on ${machines}, at commit ${commits}.`;
 }
 
 /** `2 of 64 runs broke a guarantee` */

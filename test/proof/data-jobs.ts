@@ -201,7 +201,7 @@ async function main(): Promise<number> {
   const numbers = counts.split(',').map(Number);
   for (const workers of numbers) isRight = (await wordcount(text, expected, workers)) && isRight;
   for (const workers of numbers) isRight = (await hashFiles(workers)) && isRight;
-  say(`${isRight ? 'equal to one process' : 'WRONG'} with ${numbers.join(', ')} workers`);
+  say(`the results ${isRight ? 'matched' : 'were WRONG'} with ${numbers.join(', ')} workers`);
   return isRight ? 0 : 1;
 }
 

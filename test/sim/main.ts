@@ -50,9 +50,10 @@ async function campaign(from: number, count: number): Promise<number> {
     },
   });
   print(countsText(result.counts));
-  print(line(result));
   const missing = unfired(result.counts);
   if (missing.length > 0) print(`never fired: ${missing.join(', ')}`);
+  const [seeds, events] = [result.seedCount, result.eventCount].map((number) => number.toLocaleString('en-US'));
+  print(`${result.failures.length} of ${seeds} seeds failed; they simulated ${events} events`);
   const isUncovered = missing.length > 0 && count >= SEEDS_FOR_COVERAGE;
   return result.failures.length > 0 || isUncovered ? 1 : 0;
 }
