@@ -100,7 +100,7 @@ describe('the page', () => {
     expect(page.match(/^\| `--compress.*$/gm)).toEqual([
       '| `--compress 10 --mode kill --sink redis` | 2 | 5,000 | 30 | 1 | 0 | 43 (0.86 %) | 1.00 % | 1.2 s | 0.6 s |',
     ]);
-    expect(page).toContain('abc1234, def5678');
+    expect(page).toContain('abc1234 or def5678');
   });
 
   test('keeps the text around the measured part, and replaces that part', () => {
