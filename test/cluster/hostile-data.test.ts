@@ -17,9 +17,10 @@ import { peakMib } from './large-content.ts';
 import { type RawAnswer, type RawRequest, sendRaw } from './raw-http.ts';
 
 const MIB = 1024 * 1024;
-/** Memory growth of a node that is allowed in total. Each body claims more. */
-const GROWTH_MIB_MAX = 192;
-const BOMB_BYTES = 256 * MIB;
+/** The node reads some 64 MiB of each bomb before it refuses it, and may not have collected the garbage of the previous ones. */
+const GROWTH_MIB_MAX = 384;
+/** A bomb has four gzip members of this size. */
+const BOMB_MEMBER_BYTES = 256 * MIB;
 const ROWS = 500;
 /** Of a table that is stored as a file. */
 const LARGE_ROWS = 20_000;
@@ -159,8 +160,8 @@ function hostileBodies(): Body[] {
   const cuts = [0, 3, 8, 100, good.length >> 1, good.length - 9].map((length): Body => {
     return { what: `a stream truncated at ${length}`, type: STREAM, body: good.subarray(0, length) };
   });
-  const zeros = Buffer.alloc(BOMB_BYTES);
-  const bomb = gzipSync(zeros, { level: 1 });
+  const member = gzipSync(Buffer.alloc(BOMB_MEMBER_BYTES), { level: 1 });
+  const bomb = Buffer.concat([member, member, member, member]);
   return [
     ...cuts,
     { what: 'noise as a stream', type: STREAM, body: noise },

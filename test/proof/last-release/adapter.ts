@@ -12,6 +12,7 @@ import { ENTRIES, importsOf, testSources } from './imports.ts';
 const PYTHON_PACKAGE = 'src/client/python';
 
 interface Manifest {
+  readonly version: string;
   readonly bin: { readonly polaris: string };
   readonly exports: Readonly<Record<string, Readonly<Record<string, string>>>>;
 }
@@ -39,6 +40,11 @@ export function adapt(root: string, present: string): void {
   // This file finds the commands on the first page of the help, which lists them under several titles.
   const listed = "(words.length > 0 ? sectionOf(text, 'Commands') : text.split('\\nOptions:')[0].split('\\n'))";
   replace(root, 'test/golden/public-commands.ts', "sectionOf(text, 'Commands')", listed);
+  // A program that ends just before a stop signal is cut off, so this file must wait until its first row is done.
+  const started = "made.read('pids').endsWith('\\n')";
+  replace(root, 'test/cli/run/machines/on.test.ts', started, `${started} && call.stdout === 'a\\n'`);
+  // Some tests compare the version of the Python package with this one.
+  replace(root, 'package.json', /"version": "[^"]+"/, `"version": "${manifestOf(present).version}"`);
   writeFileSync(join(root, 'vitest.config.ts'), vitestConfig(present));
 }
 

@@ -6,7 +6,7 @@ export interface Difference {
   readonly file: string;
   /** The titles of the suites and of the test, joined by spaces. */
   readonly test: string;
-  /** The wrong result that was corrected, the wording that changed, or the internals that the test uses. Nothing else excuses a failure. */
+  /** The wrong result or needless refusal that was corrected, the changed wording, or the internals that the test uses. Nothing else excuses a failure. */
   readonly reason: string;
 }
 
@@ -15,6 +15,31 @@ export const DIFFERENCES: readonly Difference[] = [
     file: 'test/cli/run/installed.test.ts',
     test: 'a list of files gives the output of sha256sum, and a second call says that nothing ran',
     reason: 'Wrong result: the old sum of a file that had changed was printed as verified.',
+  },
+  {
+    file: 'test/client/python-map.test.ts',
+    test: 'a script has several maps at once, and one that is dropped or left open ends its node',
+    reason: 'Wrong result: a map whose answers were never read did not run its rows.',
+  },
+  {
+    file: 'test/cli/run/machines/on.test.ts',
+    test: 'a program needs its folder, its script and the files of its rows, or --code',
+    reason: 'Needless refusal: a machine was not used because of a file that the program never reads.',
+  },
+  {
+    file: 'test/client/python-package.test.ts',
+    test: 'buffers and rows of databases are whole, and a row that is too long fails its point',
+    reason: 'Needless refusal: a function may return 8 MiB for a row.',
+  },
+  {
+    file: 'test/cluster/hostile-data.test.ts',
+    test: 'malformed and truncated data, wrong lengths and gzip bombs are refused in little memory',
+    reason: 'Needless refusal: a line may exceed 8 MiB, so the node reads more of a gzip bomb before it refuses it.',
+  },
+  {
+    file: 'test/cli/run/backfill-rows.test.ts',
+    test: 'a backfill counts the rows beyond its plan, and catches up exactly once, also after its folder was lost in a round',
+    reason: 'Wording: a digest of the keys shows that no row was inserted, so no warning says that one may have been.',
   },
   {
     file: 'test/cli/run/cluster.test.ts',
