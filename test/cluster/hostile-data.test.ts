@@ -17,7 +17,7 @@ import { peakMib } from './large-content.ts';
 import { type RawAnswer, type RawRequest, sendRaw } from './raw-http.ts';
 
 const MIB = 1024 * 1024;
-/** The node reads some 64 MiB of each bomb before it refuses it, and may not have collected the garbage of the previous ones. */
+/** The node reads tens of MiB of each bomb before it refuses it, and may not have collected the garbage of the previous ones. */
 const GROWTH_MIB_MAX = 384;
 /** A bomb has four gzip members of this size. */
 const BOMB_MEMBER_BYTES = 256 * MIB;
