@@ -18,7 +18,7 @@ import { leaderRoute } from '../route/state-routes.ts';
 export const MEMBER_ROUTES: readonly Route<ReadContext>[] = [
   leaderRoute('POST /v1/cluster/members', {
     id: 'addMember',
-    summary: 'Adds a member. As the body, send the response of the new node to `GET /v1/node`',
+    summary: 'Adds a member. Call `GET /v1/node` on the new node, and post the JSON that it returns',
     access: { role: 'admin', namespace: 'request', showsMetadata: false },
     body: jsonBody(memberSchema),
     answer: 'ClusterStatus',
