@@ -58,7 +58,7 @@ function commandLines(prefix: string, command: CliCommand, explained: Set<string
     else lines.push(`  - ${text}`);
     explained.add(text);
   }
-  const shared = named.length === 0 ? '' : ` Takes ${named.join(', ')}.`;
+  const shared = named.length === 0 ? '' : ` Also takes ${named.join(', ')}.`;
   return [`- **\`${prefix} ${command.command}\`**: ${literal(command.describe)}.${shared}`, ...lines];
 }
 

@@ -57,7 +57,7 @@ export const ERRORS = {
     status: 400,
     exit: 2,
     retry: false,
-    text: 'The code of the job does not compile, cannot be sent, or does not fit the job; the detail says what and where.',
+    text: 'The code of the job does not compile, cannot be sent, or is of another kind than the job type runs; the detail says what and where.',
   },
   CODE_TOO_LARGE: {
     status: 413,
@@ -223,7 +223,7 @@ export const ERRORS = {
     status: 503,
     exit: 5,
     retry: true,
-    text: 'The stream has as many rows as it may keep, because a job or a reader still needs them; the detail names it.',
+    text: 'The stream is full, and cannot drop its oldest rows because a job or a reader still needs them; the detail says which.',
   },
   ROWS_DROPPED: {
     status: 410,
@@ -304,7 +304,7 @@ export const ERRORS = {
     status: 403,
     exit: 4,
     retry: false,
-    text: 'A node on loopback without access tokens serves requests to an IP address, localhost, its own name and --allowed-hosts.',
+    text: 'The Host header is refused. A node on loopback without access tokens accepts only an IP address, localhost, its own name and --allowed-hosts.',
   },
   UNAUTHORIZED: {
     status: 401,
@@ -334,7 +334,7 @@ export const ERRORS = {
     status: 409,
     exit: 1,
     retry: false,
-    text: 'The access tokens of the cluster cannot be changed like this; the detail says why.',
+    text: 'The change of an access token is refused, for example because no administrator would remain; the detail says why.',
   },
   TLS_REQUIRED: {
     status: 400,
@@ -505,7 +505,7 @@ export const ERRORS = {
     status: 413,
     exit: 1,
     retry: false,
-    text: 'The job has more open windows and keys than allowed; use larger windows, fewer keys or less lateness.',
+    text: 'The job aggregates too many time windows and keys at once; use larger windows or fewer keys, or wait less for late rows.',
   },
   SUM_OVERFLOW: {
     status: 400,

@@ -217,7 +217,7 @@ export const SETTINGS = {
     kind: 'switch',
     flag: 'insecure',
     defaultText: 'false',
-    text: 'Allow addresses other than loopback, although every client that reaches them can run programs',
+    text: 'Listen beyond loopback without access tokens or TLS. Without tokens, anyone who reaches the node can run programs',
   },
   allowedHosts: {
     kind: 'list',

@@ -46,7 +46,7 @@ export const clusterRestore: CliCommand = {
           type: 'string',
           requiresArg: true,
           describe:
-            'Needed when you restore a backup a second time: the last commit index of the previously restored cluster, from cluster status',
+            'If you restored this backup before, give the last commit index of that cluster, so that lease epochs are not reused',
         },
         'take-blobs': {
           type: 'boolean',

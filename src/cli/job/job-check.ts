@@ -43,7 +43,11 @@ export const jobCheck: CliCommand = {
     parser
       .positional('id', JOB_ID)
       .options({
-        timeout: { type: 'string', requiresArg: true, describe: 'Stop waiting after 30s, 10m or 2h (exit code 6)' },
+        timeout: {
+          type: 'string',
+          requiresArg: true,
+          describe: 'Stop waiting after this time, such as 10m (exit code 6)',
+        },
         ...outputOption(),
         ...settingOptions(CLIENT_KEYS),
       })

@@ -63,7 +63,11 @@ export const jobSubmit: CliCommand = {
         'time-zone': { type: 'string', requiresArg: true, describe: 'Time zone of --every', defaultDescription: 'UTC' },
         wait: { type: 'boolean', default: false, describe: 'Wait until the job ends, and show its progress' },
         'dry-run': { type: 'boolean', default: false, describe: 'Only print what the job would do' },
-        timeout: { type: 'string', requiresArg: true, describe: 'Stop waiting after 30s, 10m or 2h; needs --wait' },
+        timeout: {
+          type: 'string',
+          requiresArg: true,
+          describe: 'Stop waiting after this time, such as 10m; needs --wait',
+        },
         ...outputOption(),
         ...settingOptions(CLIENT_KEYS),
       })

@@ -30,7 +30,11 @@ export const jobWait: CliCommand = {
       .options({
         ...FILTER_OPTIONS,
         row: { type: 'string', requiresArg: true, describe: 'Wait only for this input row, counted from 0' },
-        timeout: { type: 'string', requiresArg: true, describe: 'Stop waiting after 30s, 10m or 2h (exit code 6)' },
+        timeout: {
+          type: 'string',
+          requiresArg: true,
+          describe: 'Stop waiting after this time, such as 10m (exit code 6)',
+        },
         ...outputOption(),
         ...settingOptions(CLIENT_KEYS),
       })

@@ -21,7 +21,7 @@ export const runsRemove: CliCommand = {
         finished: {
           type: 'boolean',
           default: false,
-          describe: 'Runs whose state is done, cancelled or replaced',
+          describe: 'Select the runs that are done or cancelled, or that a later run has replaced',
         },
         'older-than': { type: 'string', requiresArg: true, describe: 'Runs older than, for example, 12h or 7d' },
         all: { type: 'boolean', default: false, describe: 'All runs that are not running' },

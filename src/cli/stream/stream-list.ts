@@ -57,11 +57,15 @@ export const streamSet: CliCommand = {
     parser
       .positional('name', NAME)
       .options({
-        'max-age': { type: 'string', requiresArg: true, describe: `Drop rows that are older, such as 7d, or ${NONE}` },
+        'max-age': {
+          type: 'string',
+          requiresArg: true,
+          describe: `Drop rows older than this, such as 7d; "${NONE}" removes the limit`,
+        },
         'max-bytes': {
           type: 'string',
           requiresArg: true,
-          describe: `Drop the oldest rows beyond this size, or ${NONE}`,
+          describe: `Drop the oldest rows beyond this size; "${NONE}" removes the limit`,
         },
         'add-column': {
           type: 'string',

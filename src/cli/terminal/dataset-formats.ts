@@ -24,7 +24,7 @@ export const READING_OPTIONS = {
   header: { type: 'boolean', describe: 'The first row of CSV has the column names; --no-header: it is data' },
   detect: {
     choices: ['all'],
-    describe: 'Also recognize dates, formatted numbers and missing values in CSV. The only choice is',
+    describe: 'Also recognize dates, formatted numbers and missing values in CSV. The flag needs this value',
   },
   'date-order': { choices: DATE_ORDERS, describe: 'Order of day, month and year in dates such as 01/02/2026' },
   'decimal-mark': { choices: DECIMAL_MARKS, describe: 'Decimal mark of the numbers in the input' },

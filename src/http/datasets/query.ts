@@ -71,7 +71,7 @@ export const QUERY_ROUTES: readonly Route<QueryContext>[] = [
   }),
   rawRoute(`POST ${LOOK}`, {
     id: 'lookUpDatasets',
-    summary: 'Returns the versions of several datasets in one consistent read',
+    summary: 'Returns the current version of each of several datasets, all read at the same moment',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     body: jsonBody(lookSchema),
     answer: 'LookJson',
