@@ -24,7 +24,7 @@ type Rule = readonly [name: string, why: string, file: string, find: string, rep
 // biome-ignore format: one rule per line
 const RULES: readonly Rule[] = [
   ['an order does not list its holes', REPEATS, 'src/leader/lease-notifier.ts', '...(hasDoneGaps && { points: encodeRuns(holes), hasDoneGaps }),', '', SIMULATED],
-  ['a job ends before its late outputs are merged', DISORDERS, JOB, 'if (firstWithLate(this.outputs) >= 0) return true;', '', SIMULATED],
+  ['a job ends before its late outputs are merged', DISORDERS, JOB, 'if (firstWithLate(this.outputs) >= 0) return true;', '', ofState('a job ends only when the outputs of its holes are merged into the reused ones')],
   ['a lease spans the edge of an output', DISORDERS, JOINED, 'nextOutputEdge(job.outputs, first.start) }', 'spec.end }', ofState('a lease gets the holes of one output, and only they count as leased')],
   ['a worker that knows no gaps gets several holes', REPEATS, 'src/state/model/done-gaps.ts', 'const [hole] = holesIn(this.#gaps, { start, end });', 'const hole = { start, end };', ofState('a worker that does not skip gaps gets one hole')],
   ['at-most-once spans done rows', MISREPORTS, 'src/state/model/done-gaps.ts', " && options.delivery === 'at-least-once'", '', ofState('only a job whose covered points stay covered spans them')],

@@ -169,6 +169,19 @@ test('only the holes of a failed lease fail, and their retry joins them again', 
   expect(pen.job().reexecutedPoints).toBe(failed.length);
 });
 
+test('a job ends only when the outputs of its holes are merged into the reused ones', () => {
+  const pen = new ScatteredPen();
+  for (let task = pen.take(1_000); task !== undefined; task = pen.take(1_000)) {
+    const outputs = [pen.outputOf(pen.pointsOf(task))];
+    pen.apply({ kind: 'complete', epoch: task.epoch, cursor: task.end, begun: task.end, outputs });
+  }
+  expect(pen.job()).toMatchObject({ state: 'running', coveredPoints: END });
+  while (pen.job().state === 'running') expect(pen.merge()).toBe(true);
+  expect(pen.job().state).toBe('done');
+  const { outputs } = pen.job();
+  expect(outputs.slice(1).every(({ start }, at) => start >= outputs[at]!.end)).toBe(true);
+});
+
 function actAtRandom(pen: ScatteredPen, prng: Prng, failChance: number): void {
   const { tasks, tried, state, failedPoints } = pen.job();
   const random = prng.next();
