@@ -3,10 +3,10 @@
  *
  *   npm run bench [-- [--runs 5] [--long-runs 1] [--only WORD]… [--renew | --profile]]
  *
- * The figures are recorded at the end, each with its commit and machine. `--only` prints the rows whose name contains a word;
- * with `--renew` it also records them. A row that fails and a peer that is not
- * installed are named in their place; after a failed row the exit code is 1. `--profile` writes a CPU profile of each
- * thread of Node.js during the last sample of Polaris into `profiles/ROW/`, and leaves the page as it is.
+ * The figures are recorded at the end, each with its commit and machine. `--only` prints the row of that name, or else the rows
+ * whose name contains the word; with `--renew` it also records them. A row that fails and a peer that is not installed are named in
+ * their place; after a failed row the exit code is 1. `--profile` writes a CPU profile of each thread of Node.js during the last
+ * sample of Polaris into `profiles/ROW/`, and leaves the page as it is.
  */
 import '../support/no-cloud.ts';
 import { fork } from 'node:child_process';
@@ -74,7 +74,8 @@ async function main(): Promise<number> {
     },
   });
   const samples = { runs: Number(values.runs), longRuns: Number(values['long-runs']) };
-  const rows = ROWS.filter((row) => values.only?.some((word) => row.includes(word)) ?? true);
+  const selects = (word: string, row: string): boolean => (ROWS.includes(word) ? row === word : row.includes(word));
+  const rows = ROWS.filter((row) => values.only?.some((word) => selects(word, row)) ?? true);
   if (rows.length === 0 || !Object.values(samples).every((count) => Number.isInteger(count) && count > 0)) {
     process.stderr.write(`--runs and --long-runs take an integer above 0, and --only a part of ${ROWS.join(', ')}.\n`);
     return EXIT_USAGE;
