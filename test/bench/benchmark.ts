@@ -25,7 +25,7 @@ export interface Benchmark {
   readonly goal: readonly ['at-least' | 'at-most', number, 'figure'?] | null;
   /** A figure takes some 20 seconds or more, so the row has `--long-runs` samples. Absent: no. */
   readonly isLong?: boolean;
-  /** The row has so many samples, whatever the options say. */
+  /** The row has at most so many samples, even if the options ask for more. */
   readonly samples?: number;
   readonly polaris: Contender;
   readonly peer: Contender | null;

@@ -38,7 +38,8 @@ async function measure(benchmark: Benchmark, samples: number, dir: string): Prom
 
 const [row, runs, longRuns, dir = ''] = process.argv.slice(2);
 const { benchmark }: { readonly benchmark: Benchmark } = await import(`./rows/${row}.ts`);
-const samples = benchmark.samples ?? Number(benchmark.isLong ? longRuns : runs);
+const wanted = Number(benchmark.isLong ? longRuns : runs);
+const samples = Math.min(wanted, benchmark.samples ?? wanted);
 const outcome: Outcome = await measure(benchmark, samples, dir).catch((thrown: unknown) => ({
   title: benchmark.title,
   failure: errorText(thrown),
