@@ -127,7 +127,8 @@ describe('docs/internals/chaos.md', () => {
   const recorded = JSON.parse(read('chaos.json')) as Measured[];
 
   test('has the recorded runs', () => {
-    expect(read('internals/chaos.md')).toBe(pageWith(read('internals/chaos.md'), recorded, PARTS));
+    const parts = partsOf({ lengths: '1000,5000', compress: '5' });
+    expect(read('internals/chaos.md')).toBe(pageWith(read('internals/chaos.md'), recorded, parts));
   });
 
   test('counts the goals that the recorded runs missed', () => {
