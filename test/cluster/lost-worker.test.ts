@@ -23,7 +23,8 @@ test('after kill -9 of a worker its tasks are granted again at once, and only un
   const { id, ranges: before } = await fixture.submitUntil(
     { name: 'append', start: 0, end: POINTS, metadata: fixture.sink('out', 10), options },
     'a task of the victim in progress',
-    (ranges) => inProgress(ranges, victim).length > 0,
+    // A task that the victim got later would be missing from `before`.
+    (ranges) => ranges.pending.length === 0 && inProgress(ranges, victim).length > 0,
   );
 
   const killedAt = Date.now();
