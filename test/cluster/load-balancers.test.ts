@@ -8,7 +8,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join, resolve } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { takePorts } from '../../chaos/ports.ts';
 import { must } from '../../src/base/assert.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
@@ -80,6 +80,18 @@ function impatient(balancer: Balancer): Balancer {
   return { ...balancer, complete: (config, dir) => balancer.complete(config.replace(timeouts, '$1 300ms'), dir) };
 }
 
+/** Sends the request again if a busy machine has sent it too late for the short timeout of the client. */
+async function fetchInTime(url: string): Promise<Response> {
+  return vi.waitFor(
+    async () => {
+      const response = await fetch(url);
+      expect(response.status).not.toBe(408);
+      return response;
+    },
+    { timeout: 60_000 },
+  );
+}
+
 /** Answers each request below /v1 with one line, and then is silent until the test ends the answer. */
 async function silentNode(): Promise<{ readonly address: string; readonly open: readonly ServerResponse[] }> {
   const open: ServerResponse[] = [];
@@ -125,10 +137,10 @@ for (const balancer of BALANCERS) {
       '/v1/jobs/1/logs?tail=0&follow=true',
       '/v1/jobs/1/result?follow&range=0:5',
     ];
-    const follows = await Promise.all(paths.map((path) => fetch(url + path)));
+    const follows = await Promise.all(paths.map((path) => fetchInTime(url + path)));
     // These begin later, so the same timeouts would have ended the follows before them.
     for (const path of ['/v1/jobs?search=follow', '/v1/jobs/1/result']) {
-      const response = await fetch(url + path);
+      const response = await fetchInTime(url + path);
       // On a busy machine the timeout may come before the headers.
       if (response.status !== 504) await expect(response.text()).rejects.toThrow('terminated');
     }
