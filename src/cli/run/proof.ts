@@ -10,7 +10,7 @@ import { doneText, plainText } from '../../protocol/api/message-text.ts';
 import { aboutOf, countOf, inputNameOf, pointUnitOf, shownProgress, unitOf } from '../../protocol/api/point-names.ts';
 import { restoredText } from '../../protocol/api/restored-jobs.ts';
 import { changedText, newRowsTexts, sinkName } from '../../protocol/api/sink-text.ts';
-import { DONE_BEFORE_LABEL, PROGRAM_LABEL, SEVERAL_PROGRAMS } from '../../run/model/previous.ts';
+import { DIFFERING_FILE_LABEL, DONE_BEFORE_LABEL, PROGRAM_LABEL, SEVERAL_PROGRAMS } from '../../run/model/previous.ts';
 import { isProven } from '../../run/run-steps.ts';
 import { traitsOf, traitsOfName } from '../../state/model/job-traits.ts';
 import { shortId } from '../terminal/render.ts';
@@ -31,6 +31,7 @@ export function proofLine(
   const notes = [
     ...emptyNote(job),
     ...doneBeforeNote(job),
+    ...differingFileNote(job),
     ...(job.labels[PROGRAM_LABEL] === SEVERAL_PROGRAMS ? ['; the program was edited on the way'] : []),
     ...(verified.fieldChanges === undefined ? [] : [`; changed on the way: ${plainText(fieldChangesText(verified))}`]),
     ...(!isStored && job.reused?.points === total ? ['; nothing ran now, all rows are from that job'] : []),
@@ -116,6 +117,12 @@ function doneBeforeNote({ labels, input, reused }: JobJson): readonly string[] {
   return [
     `; but job ${shortId(plainText(job))} had done ${countOf(Number(count))} of these ${input === null || reused !== undefined ? 'points before' : 'rows before, which --reuse leaves out'}`,
   ];
+}
+
+function differingFileNote({ labels }: JobJson): readonly string[] {
+  const path = labels[DIFFERING_FILE_LABEL];
+  if (path === undefined) return [];
+  return [`; not checked: whether rows read a file that differs on a machine of --on, such as ${plainText(path)}`];
 }
 
 function codeText({ versions = [], codeChange }: JobJson): string | null {

@@ -46,6 +46,7 @@ export class FileComparison {
   readonly #recordFile: string;
   readonly #job: JobFiles;
   readonly #signal: AbortSignal;
+  readonly #recordDiffering: (path: string) => Promise<unknown>;
   readonly #beganMs = Date.now();
   /** All workers ask for the same files, so each version of them is hashed once. */
   readonly #digests = new LRUCache<string, Promise<string>>({ max: LISTED_MAX });
@@ -56,11 +57,20 @@ export class FileComparison {
     digests: (paths) => digestsOf(paths, (path) => this.#digestOf(path)),
   };
 
-  /** @param signal ends the reading of large files */
-  constructor(recordFile: string, job: JobFiles, signal: AbortSignal) {
+  /**
+   * @param signal ends the reading of large files
+   * @param recordDiffering stores a difference for the proof. If it rejects, the worker is refused.
+   */
+  constructor(
+    recordFile: string,
+    job: JobFiles,
+    signal: AbortSignal,
+    recordDiffering: (path: string) => Promise<unknown>,
+  ) {
     this.#recordFile = recordFile;
     this.#job = job;
     this.#signal = signal;
+    this.#recordDiffering = recordDiffering;
   }
 
   /**
@@ -114,8 +124,12 @@ export class FileComparison {
     const further =
       (await this.#compare(there, hidden, MAY_READ, { mayLack: true })) ??
       (await this.#compare(there, ['.'], MAY_READ, scope(isUnrelated)));
-    if (further === null) warn(other.how === TOO_MANY ? `the folder ${TOO_MANY}` : `${other.path} ${other.how}`);
-    return further;
+    if (further !== null) return further;
+    // What a program opens cannot be observed, so the proof must keep the doubt.
+    if (startsPrograms && (await this.#recordDiffering(other.path).catch(() => null)) === null)
+      return difference(other.path, MAY_READ, other.how);
+    warn(other.how === TOO_MANY ? `the folder ${TOO_MANY}` : `${other.path} ${other.how}`);
+    return null;
   }
 
   /** Says why the worker must not be used; null if the files are accepted. @throws errors of the disk */

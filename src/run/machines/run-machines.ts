@@ -7,9 +7,12 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { must } from '../../base/assert.ts';
+import { headOf } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { withoutPasswords } from '../../base/secrets.ts';
 import type { JobId, NodeId } from '../../base/types.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
+import { LABEL_VALUE_LENGTH_MAX } from '../../state/model/annotations.ts';
 import {
   OpenedRecord,
   openedDirOf,
@@ -22,6 +25,7 @@ import { RunFolder } from '../folder/run-folder.ts';
 import type { Machines } from '../model/backend.ts';
 import type { RunHost } from '../model/host.ts';
 import type { MachineNotice } from '../model/notices.ts';
+import { DIFFERING_FILE_LABEL } from '../model/previous.ts';
 import { programFunctions } from '../versions/program-version.ts';
 import { PICKLE } from './channel.ts';
 import { FileComparison, type JobFiles } from './file-comparison.ts';
@@ -105,7 +109,7 @@ class RunMachines implements Machines {
   }
 
   async start(job: JobId, notify: (notice: MachineNotice) => void): Promise<void> {
-    const [{ started }, { prefixes, worksHere }] = [this.#run, this.#options];
+    const [{ started, client }, { prefixes, worksHere }] = [this.#run, this.#options];
     const recordFile = join(this.#openedDir, job);
     const { files, ...setup } = await this.#setupOf(job, new OpenedRecord(recordFile));
     const unmet = worksHere ? unmetNeed(setup.needs) : null;
@@ -113,12 +117,14 @@ class RunMachines implements Machines {
     this.#worksHere = worksHere && unmet === null;
     // The own worker has joined all the same, since that ends the session of a command that was killed.
     if (!this.#worksHere) await new Promise((done) => started.node.api.drainWorker(started.node.id, true, done));
+    const recordDiffering = (path: string): Promise<unknown> =>
+      client.label(job, { labels: { [DIFFERING_FILE_LABEL]: headOf(plainText(path), LABEL_VALUE_LENGTH_MAX) } });
     const options: MachineOptions = {
       ...{
         started,
         setup,
         notify,
-        files: new FileComparison(recordFile, files, this.#ended.signal),
+        files: new FileComparison(recordFile, files, this.#ended.signal, recordDiffering),
         pickleFile: join(this.#directory, PICKLE),
       },
       newId: (name) => this.#newId(name),

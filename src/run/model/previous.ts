@@ -21,6 +21,8 @@ export const FUNCTIONS_LABEL = 'polaris-functions';
 export const COMMAND_LABEL = 'polaris-command';
 /** Has a text such as `19 by ID`: that job had done so many of the rows, which this one has run again. */
 export const DONE_BEFORE_LABEL = 'polaris-done-before';
+/** Has the path of a file that differed on a machine of `--on`. The job does not mention it, but its programs may have read it. */
+export const DIFFERING_FILE_LABEL = 'polaris-differing-file';
 
 export interface StoredJob {
   readonly job: JobJson;

@@ -8,7 +8,13 @@ import { hasEffects } from '../../protocol/api/reuse.ts';
 import { LABELS_MAX } from '../../state/model/annotations.ts';
 import { DEFAULT_ATTEMPTS_LABEL } from '../../state/model/aside-workers.ts';
 import type { Invocation } from '../model/backend.ts';
-import { FUNCTIONS_LABEL, INPUT_LABEL, PROGRAM_LABEL, SEVERAL_PROGRAMS } from '../model/previous.ts';
+import {
+  DIFFERING_FILE_LABEL,
+  FUNCTIONS_LABEL,
+  INPUT_LABEL,
+  PROGRAM_LABEL,
+  SEVERAL_PROGRAMS,
+} from '../model/previous.ts';
 import type { Submission } from '../model/submission.ts';
 
 /** The user's labels come first if there is no room for all. @param reused the job whose rows are taken over */
@@ -20,7 +26,9 @@ export function withOwnLabels(
 ): Submission {
   const { source } = invocation.work;
   const program = programLabel(invocation, reused);
+  const differing = reused?.labels[DIFFERING_FILE_LABEL];
   const own = {
+    ...(differing !== undefined && { [DIFFERING_FILE_LABEL]: differing }),
     ...(source !== null && { [INPUT_LABEL]: source }),
     ...program,
     ...functionsLabel(invocation),

@@ -155,6 +155,23 @@ test('a file that the job does not mention only causes a warning, unless it is h
   expect(read.stderr).toContain('a.csv, which the job may read, differs there');
 });
 
+test(
+  'the proof names a differing file that a program may have read, also in later commands',
+  needs('mount'),
+  async () => {
+    const { run, write, dir, elsewhere } = project();
+    write('notes.txt', 'new');
+    const stale = onlyOn(elsewhere(`mkdir ${dir}; printf old > ${dir}/notes.txt`));
+    const command = ['--', 'cat $(echo txt.seton | rev); echo'];
+    const stderr = expect.stringMatching(/Verified.*; not checked: .* such as notes\.txt/);
+    expect(await run([...stale, ...command], 'a\n').ended).toMatchObject({ stdout: 'olda\n', stderr });
+    expect(await run(command, 'a\n').ended).toMatchObject({ stdout: 'olda\n', stderr });
+    expect(await run(['--reuse', ...command], 'a\nb\n').ended).toMatchObject({ stdout: 'olda\nnewb\n', stderr });
+    const again = await run(['--again', ...command], 'a\nb\n').ended;
+    expect(again).toMatchObject({ stdout: 'newa\nnewb\n', stderr: expect.not.stringContaining('not checked') });
+  },
+);
+
 test('a missing home and a banner that looks like a prompt are no obstacle', async () => {
   const { run, bin, write } = project();
   write('homeless.cjs', "require('os').homedir = () => { throw new Error('uv_os_homedir returned ENOENT'); };");
