@@ -42,7 +42,7 @@ export interface Proof extends Origin {
   readonly command: string;
 }
 
-/** The content of docs/measurements.json: the latest figure of each row, and the latest result of each proof by its title. */
+/** The content of docs/measurements.json: the latest figure of each row of the page, and the latest result of each proof by its title. */
 export interface Recorded {
   readonly benchmarks: Readonly<Record<string, Figure>>;
   readonly proofs: Readonly<Record<string, Proof>>;

@@ -3,7 +3,7 @@
  *
  *   npm run bench [-- [--runs 5] [--long-runs 1] [--only WORD]… [--renew | --profile]]
  *
- * The figures are recorded at the end, each with its commit and machine. `--only` prints the row of that name, or else the rows
+ * The figures of the page are recorded at the end, each with its commit and machine. `--only` prints the row of that name, or else the rows
  * whose name contains the word; with `--renew` it also records them. A row that fails and a peer that is not installed are named in
  * their place; after a failed row the exit code is 1. `--profile` writes a CPU profile of each thread of Node.js during the last
  * sample of Polaris into `profiles/ROW/`, and leaves the page as it is.

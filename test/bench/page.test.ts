@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { lineOf, type Measured, type Outcome, type Recorded, withOutcomes, withProof } from './figures.ts';
-import { chartOf, FURTHER_ROWS, HEADLINES, pageWith } from './page.ts';
+import { chartOf, FURTHER_ROWS, HEADLINES, pageWith, shownOf } from './page.ts';
 import { CHART, PAGE, readRecord } from './record.ts';
 import { ROWS } from './topics.ts';
 
@@ -31,7 +31,8 @@ test('every file of rows/ is listed once, and the page shows only such rows, eac
   expect(shown.toSorted()).toEqual(ROWS.filter((row) => shown.includes(row)).toSorted());
 });
 
-test('the page and the chart show the recorded figures', () => {
+test('the page and the chart show all recorded figures', () => {
+  expect(readRecord()).toEqual(shownOf(readRecord()));
   expect(TEXT, 'run: npx tsx test/bench/record.ts').toBe(pageWith(TEXT, readRecord()));
   expect(readFileSync(CHART, 'utf8')).toBe(chartOf(readRecord()));
   expect(() => pageWith('nothing', NOTHING)).toThrow('headlines: begin');

@@ -28,7 +28,7 @@ export const HEADLINES: readonly Headline[] = [
   { row: 'function-dask', label: 'A cheap function, beside Dask', kind: 'rate' },
 ];
 
-/** The page has one or two rows for each other use of Polaris. The record has all of them. */
+/** The page has one or two rows for each other use of Polaris. */
 export const FURTHER_ROWS = [
   'loop-p-map',
   'map-long',
@@ -47,6 +47,12 @@ export const FURTHER_ROWS = [
 
 /** The page has the proofs of the main guarantees. */
 const PROOFS = ['Simulator', 'Mutants', 'Jobs with data', 'Backfill', 'Backfill beside pgbench', 'Upgrade'];
+
+/** The record keeps only what the page shows, since other figures would go out of date unnoticed. */
+export function shownOf({ benchmarks, proofs }: Recorded): Recorded {
+  const rows = [...HEADLINES.map(({ row }) => row), ...FURTHER_ROWS];
+  return { benchmarks: Object.fromEntries(pick(benchmarks, rows)), proofs: Object.fromEntries(pick(proofs, PROOFS)) };
+}
 
 /** @throws if the page lacks the marks of a table */
 export function pageWith(page: string, { benchmarks, proofs }: Recorded): string {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { PACKAGE_DIR } from '../../src/base/package.ts';
 import { origin } from '../support/origin.ts';
 import type { Origin, Recorded } from './figures.ts';
-import { chartOf, pageWith } from './page.ts';
+import { chartOf, pageWith, shownOf } from './page.ts';
 
 const RECORD = join(PACKAGE_DIR, 'docs/measurements.json');
 export const PAGE = join(PACKAGE_DIR, 'docs/internals/measurements.md');
@@ -16,7 +16,7 @@ export function readRecord(): Recorded {
 }
 
 export function writeRecord(recorded: Recorded): void {
-  writeFileSync(RECORD, `${JSON.stringify(recorded, null, 2)}\n`);
+  writeFileSync(RECORD, `${JSON.stringify(shownOf(recorded), null, 2)}\n`);
   writeFileSync(PAGE, pageWith(readFileSync(PAGE, 'utf8'), recorded));
   writeFileSync(CHART, chartOf(recorded));
 }

@@ -1,5 +1,5 @@
 /**
- * `npm run proof`: runs the long measurements and records their results for docs/internals/measurements.md.
+ * `npm run proof`: runs the long measurements, and records the results that docs/internals/measurements.md shows.
  *
  *   npm run proof [-- [--seeds 2000] [--only TITLE]…]
  *
