@@ -120,11 +120,7 @@ export class SimBlobStores {
    */
   store(entrance: NodeId, hash: BlobHash, done: (stored: Stored | null) => void, fewAtFirst = 0.6): void {
     const { world, prng } = this.#options;
-    const known =
-      world
-        .node(entrance)
-        .node?.api.status()
-        .members.filter(({ role }) => role !== 'learner') ?? [];
+    const known = this.#votersKnownAt(entrance);
     const made = new Map<NodeId, Copy>();
     const wanted = Math.floor(known.length / 2) + 1;
     let settled = false;
@@ -150,6 +146,14 @@ export class SimBlobStores {
         if (made.size >= wanted) settle(this.#storedOn(made));
       });
     }
+  }
+
+  /** A worker may have missed a removal. That does not delay its blobs, since RemoteBlobStore lets a voter count the copies. */
+  #votersKnownAt(entrance: NodeId): readonly { readonly id: NodeId }[] {
+    const { world } = this.#options;
+    const { node, plan } = world.node(entrance);
+    const voters = node?.api.status().members.filter(({ role }) => role !== 'learner') ?? [];
+    return plan.config.role === 'worker' ? voters.filter(({ id }) => !world.auditor.membership.wasRemoved(id)) : voters;
   }
 
   /** Copies on a disk that was removed meanwhile are gone, but their stamp was already reported. */
