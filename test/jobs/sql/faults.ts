@@ -208,9 +208,14 @@ class Experiment {
   /** Lets the job change so many more rows, and holds it. @returns all that are changed */
   async #advance(rows: number): Promise<number> {
     const goal = (await this.#changed()) + rows;
-    this.#front.release();
-    await this.#run.cluster.until(`${goal} changed rows`, async () => (await this.#changed()) >= goal || null);
-    this.#front.hold();
+    if (goal > this.#run.rows) throw new Error('too few rows are left for the next fault');
+    await this.#run.cluster.until(`${goal} changed rows`, async () => {
+      // The job is held during the count, since it could otherwise use up the rows of later faults.
+      this.#front.hold();
+      if ((await this.#changed()) >= goal) return true;
+      this.#front.release();
+      return null;
+    });
     const { state, reason } = await this.#job();
     if (state !== 'running') throw new Error(`the job is ${state} before a fault: ${reason}`);
     return this.#changed();
