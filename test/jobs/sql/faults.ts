@@ -184,7 +184,8 @@ class Experiment {
   async #crash(): Promise<Injected> {
     for (let crashes = 1; ; crashes++) {
       const writer = this.#primary.kind === 'postgres' ? await this.#stallWalWriter() : null;
-      const changed = await this.#advance(crashes === 1 ? this.#share : this.#run.batchRows);
+      // InnoDB flushes its log during a pause, and a crash would then lose nothing.
+      const changed = await this.#advance(crashes === 1 ? this.#share : this.#run.batchRows, false);
       const crashing = this.#primary.crash();
       if (writer !== null) process.kill(writer, 'SIGKILL');
       await crashing;
@@ -205,17 +206,20 @@ class Experiment {
     return Number(pid);
   }
 
-  /** Lets the job change so many more rows, and holds it. @returns all that are changed */
-  async #advance(rows: number): Promise<number> {
+  /**
+   * Lets the job change so many more rows, and holds it.
+   * @param holdsDuringCounts otherwise the job may use up the rows of later faults. @returns all that are changed
+   */
+  async #advance(rows: number, holdsDuringCounts = true): Promise<number> {
     const goal = (await this.#changed()) + rows;
     if (goal > this.#run.rows) throw new Error('too few rows are left for the next fault');
     await this.#run.cluster.until(`${goal} changed rows`, async () => {
-      // The job is held during the count, since it could otherwise use up the rows of later faults.
-      this.#front.hold();
+      if (holdsDuringCounts) this.#front.hold();
       if ((await this.#changed()) >= goal) return true;
       this.#front.release();
       return null;
     });
+    this.#front.hold();
     const { state, reason } = await this.#job();
     if (state !== 'running') throw new Error(`the job is ${state} before a fault: ${reason}`);
     return this.#changed();
