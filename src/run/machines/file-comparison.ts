@@ -95,8 +95,16 @@ export class FileComparison {
     if (folder === 'own') return this.#compareCopy(there, use, warn);
     const needed = use.names.find(use.isMentioned);
     if (needed !== undefined) return `${lacksFolder(process.cwd())}, and the job may read ${needed}`;
-    if (use.names.length > 0) warn(`the files of ${process.cwd()} are missing there`);
+    const [missing] = use.names;
+    if (missing === undefined) return null;
+    if (!(await this.#tolerates(missing))) return difference(missing, MAY_READ, 'is missing there');
+    warn(`the files of ${process.cwd()} are missing there`);
     return null;
+  }
+
+  /** What a program opens cannot be observed, so a difference is accepted only once it is recorded for the proof. */
+  async #tolerates(path: string): Promise<boolean> {
+    return !this.#job.startsPrograms || (await this.#recordDiffering(path).catch(() => null)) !== null;
   }
 
   async #compareCopy(there: Disk, { names, isMentioned }: FolderUse, warn: (difference: string) => void) {
@@ -125,9 +133,7 @@ export class FileComparison {
       (await this.#compare(there, hidden, MAY_READ, { mayLack: true })) ??
       (await this.#compare(there, ['.'], MAY_READ, scope(isUnrelated)));
     if (further !== null) return further;
-    // What a program opens cannot be observed, so the proof must keep the doubt.
-    if (startsPrograms && (await this.#recordDiffering(other.path).catch(() => null)) === null)
-      return difference(other.path, MAY_READ, other.how);
+    if (!(await this.#tolerates(other.path))) return difference(other.path, MAY_READ, other.how);
     warn(other.how === TOO_MANY ? `the folder ${TOO_MANY}` : `${other.path} ${other.how}`);
     return null;
   }

@@ -169,6 +169,8 @@ test(
     expect(await run(['--reuse', ...command], 'a\nb\n').ended).toMatchObject({ stdout: 'olda\nnewb\n', stderr });
     const again = await run(['--again', ...command], 'a\nb\n').ended;
     expect(again).toMatchObject({ stdout: 'newa\nnewb\n', stderr: expect.not.stringContaining('not checked') });
+    const lacking = run([...onlyOn(elsewhere()), '--', 'cat $(echo txt.seton | rev) || echo'], 'a\n');
+    expect(await lacking.ended).toMatchObject({ stdout: 'a\n', stderr });
   },
 );
 
