@@ -15,10 +15,11 @@ import { decodeCommand } from '../../src/state/commands/table.ts';
 import { normal } from '../protocol/wire/frames.ts';
 import { BACKUP_AT, type GoldenFrames, KEEP_FROM, makeBackup, makeFrames, replay, TERM, viewOf } from './make.ts';
 import { openGolden } from './open.ts';
+import { digestOfVersion, RELEASED_DIGESTS } from './released.ts';
 import * as values from './values.ts';
 
 const HERE = import.meta.dirname;
-const WHY = 'the files of a released version never change; for the newest one, run test/golden/main.ts';
+const WHY = 'the files of a released version never change; for an unreleased one, run test/golden/main.ts';
 const VERSIONS = Array.from({ length: PROTOCOL - PROTOCOL_MIN + 1 }, (_, at) => PROTOCOL_MIN + at);
 
 function read<T>(version: number, name: string): T {
@@ -33,6 +34,13 @@ test('there are golden files for each supported protocol version, and for no oth
   const folders = readdirSync(HERE, { withFileTypes: true }).filter((entry) => entry.isDirectory());
   expect(folders.map((entry) => entry.name).sort()).toEqual(VERSIONS.map((version) => `v${version}`));
 });
+
+test.each([...RELEASED_DIGESTS])(
+  'the files and the features of the released version %i are frozen',
+  (version, digest) => {
+    expect(digestOfVersion(version), 'a change needs a version that is not released').toBe(digest);
+  },
+);
 
 describe.each(VERSIONS)('messages and commands of version %i', (version) => {
   const golden = read<GoldenFrames>(version, 'frames.json');

@@ -9,6 +9,11 @@ import { join } from 'node:path';
 import { PROTOCOL } from '../../src/base/protocol.ts';
 import { makeBackup, makeDataDir, makeFrames, replay, viewOf } from './make.ts';
 import { openGolden } from './open.ts';
+import { RELEASED_DIGESTS } from './released.ts';
+
+if (RELEASED_DIGESTS.has(PROTOCOL)) {
+  throw new Error(`version ${PROTOCOL} is released: set PROTOCOL in src/base/protocol.ts to ${PROTOCOL + 1} first`);
+}
 
 const dir = join(import.meta.dirname, `v${PROTOCOL}`);
 const json = (value: unknown) => `${JSON.stringify(value, null, 2)}\n`;
