@@ -1,9 +1,8 @@
 /**
  * One mutant for each rule of tasks that span the done rows between scattered ones (src/state/model/done-gaps.ts).
  */
-import { builtTest, type Catcher, type Mutant, test } from './mutant.ts';
+import { builtTest, type Mutant, mutantsOf, type Rule, test } from './mutant.ts';
 
-const FIRST_ROW = 200;
 const JOB = 'src/state/job/job.ts';
 const JOINED = 'src/state/job/joined-holes.ts';
 const CALLS = 'jobs/http/calls.ts';
@@ -18,8 +17,6 @@ const SIMULATED = test(
   'test/sim/reuse.test.ts',
   'a lease across done gaps works only the holes between them, and each has its output in the result once',
 );
-
-type Rule = readonly [name: string, why: string, file: string, find: string, replace: string, catcher: Catcher];
 
 // biome-ignore format: one rule per line
 const RULES: readonly Rule[] = [
@@ -40,10 +37,4 @@ const RULES: readonly Rule[] = [
   ['job code gets places for points', REPEATS, 'src/worker/jobhost/thread/lane.ts', '=== true && runsBundledCode(this.#setup)', '=== true', ofRun('an own type under the name of a bundled one gets its points and rows, without the done ones')],
 ];
 
-export const HOLES: readonly Mutant[] = RULES.map(([name, why, file, find, replace, catcher], at) => ({
-  row: FIRST_ROW + at,
-  name,
-  why,
-  edits: [{ file, find, replace }],
-  catchers: [catcher],
-}));
+export const HOLES: readonly Mutant[] = mutantsOf(200, RULES);

@@ -2,6 +2,7 @@
  * All mutants: at least one for each row of the classic bugs, and for each rule of the contract of calls and of the planner.
  */
 import { ADMISSION } from './admission.ts';
+import { BACKFILLS } from './backfills.ts';
 import { CALLS } from './calls.ts';
 import { DELETION } from './deletion.ts';
 import { DISKS } from './disks.ts';
@@ -15,6 +16,7 @@ import { READS } from './reads.ts';
 import { REPLICATION } from './replication.ts';
 import { RERUNS } from './reruns.ts';
 import { SICK_WORKERS } from './sick-workers.ts';
+import { SIGNALS } from './signals.ts';
 import { SNAPSHOTS } from './snapshots.ts';
 import { SPACE } from './space.ts';
 import { STREAMS } from './streams.ts';
@@ -43,4 +45,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...HOLES,
   ...SICK_WORKERS,
   ...RERUNS,
+  ...BACKFILLS,
+  ...SIGNALS,
 ].sort((left, right) => left.row - right.row);

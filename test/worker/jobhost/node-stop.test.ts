@@ -14,17 +14,16 @@ async function verdictOf(stop: NodeStop, steps: readonly [StopStep, number][], h
   return verdict;
 }
 
-test.each(['signalled', 'terminated'] as const)(
-  'a call without a slot is cut off by a later step: %s',
-  async (step) => {
-    const { signal } = new AbortController();
+test('a call without a slot is cut off by a later signal of its host or its run', async () => {
+  const { signal } = new AbortController();
+  for (const step of ['signalled', 'terminated'] as const) {
     const steps: [StopStep, number][] = [
       [step, 40],
       ['stopping', 500],
     ];
-    expect(await verdictOf(new NodeStop(), steps, signal)).toEqual([true, expect.any(Number)]);
-  },
-);
+    expect(await verdictOf(new NodeStop(), steps, signal), step).toEqual([true, expect.any(Number)]);
+  }
+});
 
 test('a slot waits only for the answer of its local run, which passes its SIGTERM on first', async () => {
   const stop = new NodeStop();

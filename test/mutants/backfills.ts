@@ -1,0 +1,41 @@
+/**
+ * One mutant for each rule by which a backfill changes each row exactly once, and keeps the writes of the application.
+ */
+import { builtTest, type Mutant, mutantsOf, type Rule, test } from './mutant.ts';
+
+const FENCE = 'jobs/sql/fence/range-fence.ts';
+const PROGRESS = 'jobs/sql/fence/task-progress.ts';
+const PROOF = 'jobs/sql/fence/proof.ts';
+const BACKFILL = 'jobs/sql/backfill.ts';
+
+const DOUBLES = 'Rows are changed twice.';
+const MISSES = 'The job is verified, and rows are unchanged.';
+const OVERWRITES = 'A write of the application is lost.';
+const MISCOUNTS = 'The proof has a wrong number of changed rows.';
+const SPREADS = 'Good rows fail together with a bad one.';
+
+const of = (file: string, title: string) => test(`test/jobs/sql/${file}.test.ts`, title);
+const SPLIT_AND_MERGED = of(
+  'fence',
+  'the fence holds what tasks acknowledged, keeps the count when it is split and merged, and stays as one row',
+);
+
+// biome-ignore format: one rule per line
+const RULES: readonly Rule[] = [
+  ['a batch does not move the cursor of the fence', DOUBLES, PROGRESS, 'const reached = (await fence?.advance(session, this.#epoch, points, rowsEnd, counts.changed)) ?? points.end;', 'const reached = points.end;', of('databases', 'a hole is skipped, and each row is changed once, however often its points run')],
+  ['a lease begins at the start of a segment that is partly done', DOUBLES, FENCE, '({ start: one.cursor, end: one.end }));\n    return { parts', '({ start: range.start, end: one.end }));\n    return { parts', SPLIT_AND_MERGED],
+  ['a batch commits although the fence has moved', DOUBLES, FENCE, 'segment.end < least) break;', 'segment.end < least) return reached;', of('databases', 'the batch that a lost lease left running does not take effect twice')],
+  ['a split segment gives its count to each part', MISCOUNTS, FENCE, '[at === 0 ? changed : 0]', '[changed]', SPLIT_AND_MERGED],
+  ['a new job takes over the progress of an earlier one with its id', MISSES, PROOF, "if (delivery !== 'exactly-once') return;", 'return;', SPLIT_AND_MERGED],
+  ['points without rows are acknowledged before the fence has them', 'The database never confirms the job.', BACKFILL, 'await this.#pass(progress, { start: range.start, end: batch.start });\n      if (progress.first?.start !== batch.start) return true;', ';', of('fence', 'a hole before a bad row is in the fence when it is acknowledged')],
+  ['a replica confirms a job', MISSES, PROOF, '(await session.query(IS_REPLICA[session.dialect])).rows.length > 0', 'false', of('fence', 'a server that is read-only confirms nothing')],
+  ['a former owner goes on after a takeover', 'Two folders work one backfill.', PROGRESS, 'await this.#checkOwner(fence, start);', '', of('takeover', 'a takeover gets the open points of higher epochs, and the first owner pauses')],
+  ['a batch commits rows that its check selects', 'Wrong rows are committed.', 'jobs/sql/batch-run.ts', 'if (wrong !== 0)', 'if (false)', of('fence', 'a row that the check selects fails alone, and is never committed')],
+  ['a batch has points that its task did not get', 'A rate limit or a trial is exceeded.', BACKFILL, 'if (batch.end > this.#taken) batch =', 'if (false) batch =', of('bad-rows', 'a batch whose points the task does not get is not committed')],
+  ['a batch with a bad row is not halved', SPREADS, BACKFILL, 'if (this.#isOfRows(session, thrown)) return await', 'if (false) return await', of('databases', 'of a batch with a bad row only that row fails')],
+  ['a statement that reads other rows runs at READ COMMITTED', OVERWRITES, 'jobs/sql/task-link.ts', 'if (this.#isRepeatable || this.#joined.length === 0) return { isRepeatable: this.#isRepeatable };', 'return { isRepeatable: false };', of('bad-rows', 'a counter that a function recomputes keeps an increment that commits while the batch waits')],
+  ['a row that changed during its call is written', OVERWRITES, 'jobs/sql/compute/versions.ts', 'this.#read.get(cells) !== versions[at]', 'false', of('compute', 'a row that changes during every call fails by name, and keeps the value of the application')],
+  ['rows beyond the plan are not counted', MISSES, 'jobs/sql/fence/late-rows.ts', 'await read(() => rowsBeyond(session, table, rows.edge));', 'undefined;', builtTest('test/run/backfill-rows.test.ts', 'counts the rows beyond its plan, and catches up exactly once, also after its folder was lost in a round')],
+];
+
+export const BACKFILLS: readonly Mutant[] = mutantsOf(300, RULES);
