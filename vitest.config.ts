@@ -8,7 +8,16 @@ import { LostWorkers } from './test/support/lost-workers.ts';
 import { SkipList } from './test/support/skip-list.ts';
 import { SlowFiles } from './test/support/slow-files.ts';
 import { TEST_FILES, testFilesAt, testFilesWith } from './test/support/test-files.ts';
-import { CORE_FILES, IS_QUICK, MODULE_TAG, PROCESS_TAG, SLOW_FILES, TIER } from './test/support/tiers.ts';
+import {
+  CORE_FILES,
+  IS_NIGHTLY,
+  IS_QUICK,
+  MODULE_TAG,
+  NIGHTLY_TAG,
+  PROCESS_TAG,
+  SLOW_FILES,
+  TIER,
+} from './test/support/tiers.ts';
 
 /** What takes longest begins first, so that no core is left alone with it in the end. */
 const FIRST = [
@@ -92,6 +101,7 @@ function filesOutsideTier(): string[] {
   const slow = testFilesAt(SLOW_FILES);
   switch (TIER) {
     case 'all':
+    case 'gate':
       return [];
     case 'core':
       return TEST_FILES.filter((file) => !core.includes(file));
@@ -101,14 +111,18 @@ function filesOutsideTier(): string[] {
       // Vitest would load tagged files before it filters their tests, and some start a process when they are loaded.
       return [...slow, ...testFilesWith((text) => text.startsWith(MODULE_TAG))];
     default:
-      throw new Error(`TEST_TIER must be all, core, rest or quick, not "${TIER}"`);
+      throw new Error(`TEST_TIER must be all, gate, core, rest or quick, not "${TIER}"`);
   }
 }
 
 export default defineConfig({
   plugins: [constantImports],
   test: {
-    tags: [{ name: PROCESS_TAG, description: 'starts a process or uses the build' }],
+    tags: [
+      { name: PROCESS_TAG, description: 'starts a process or uses the build' },
+      { name: NIGHTLY_TAG, description: 'repeats what the gate checks' },
+    ],
+    tagsFilter: [...(IS_NIGHTLY ? [] : [`!${NIGHTLY_TAG}`]), ...(IS_QUICK ? [`!${PROCESS_TAG}`] : [])],
     exclude: filesOutsideTier(),
     globalSetup: IS_QUICK ? [] : ['test/support/build.ts'],
     setupFiles: [

@@ -9,18 +9,23 @@ permissions:
   contents: read
 
 jobs:
-  all:
+  gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 40
     # .ci/install-programs needs root and the packages of Debian. The init process reaps the children of killed nodes.
     container:
       image: node:20-bookworm
       options: --init
     steps:
+      # The differential check builds the last release from the history.
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      # In a container, the checkout belongs to another user.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
 
   macos:

@@ -3,6 +3,7 @@
  * Short runs with real processes, as a user starts them: code that crashes, and the faults of the mode `leader`, which has those of
  * `kill`. Counts are checked, times only printed.
  */
+
 import { execFile } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,6 +11,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { PROGRAM } from '../../chaos/cluster.ts';
 import type { ChaosReport, Row } from '../../chaos/row.ts';
+import { nightly } from '../support/tiers.ts';
 import { rowWith } from './rows.ts';
 
 const SEED = 7;
@@ -61,7 +63,8 @@ async function run(
 }
 
 describe('a short run', () => {
-  test('soft: code that throws loses and repeats no point', async () => {
+  // In the gate, the next test runs the same harness with kills.
+  test('soft: code that throws loses and repeats no point', nightly(), async () => {
     // There is no redis-server in this PATH.
     const row = await run('soft', ['--mode', 'soft', '--lengths', '80'], { PATH: dir });
     expect(row.stderr).toContain('Using a file as the sink: there is no redis-server in the PATH.\n');

@@ -2,6 +2,7 @@
 /**
  * `polaris job init` writes a project whose test passes as written.
  */
+
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,6 +11,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { PROGRAM } from '../../chaos/cluster.ts';
 import { PACKAGE_DIR } from '../../src/base/package.ts';
+import { nightly } from '../support/tiers.ts';
 
 const run = promisify(execFile);
 let directory: string;
@@ -30,10 +32,7 @@ function install(project: string, packages: readonly string[]): void {
   symlinkSync(PACKAGE_DIR, join(modules, 'polarisd'));
 }
 
-test.each([
-  ['send-mail', [], ['tsx', 'typescript', '@types']],
-  ['plain', ['--js'], []],
-])('the test of %s passes, and its types are right', async (name, flags, packages) => {
+async function checkProject(name: string, flags: readonly string[], packages: string[]): Promise<void> {
   const { stdout } = await init(name, ...flags);
   expect(stdout).toContain(`cd ${name} && npm install && npm test\n`);
   const project = join(directory, name);
@@ -46,7 +45,12 @@ test.each([
   const shell = (command: string) => run('sh', ['-c', command], { cwd: project, env }).catch((failed) => failed);
   expect((await shell(scripts.test)).stdout).toMatch(/^[#ℹ] pass 2$/m);
   if (packages.length > 0) expect((await shell('tsc')).stdout).toBe('');
-});
+}
+
+test('the test of a new project passes, and its types are right', () =>
+  checkProject('send-mail', [], ['tsx', 'typescript', '@types']));
+
+test('the test of a new project in JavaScript passes', nightly(), () => checkProject('plain', ['--js'], []));
 
 test('a folder that exists is left alone, and a wrong name is refused', async () => {
   mkdirSync(join(directory, 'taken'));

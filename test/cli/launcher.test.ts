@@ -100,7 +100,7 @@ test('a process that keeps running writes its cache without blocking its thread 
   const body = `function (exports, require, module, folder) { ${code} }`;
   writeFileSync(join(installation, 'dist/program/polaris.js'), `({ './polaris.js': ${body} })`);
   const args = ['--require', preload, join(installation, 'dist/bin/polaris.js')];
-  const { stdout, signal } = spawnSync(process.execPath, args, { encoding: 'utf8', env: {}, timeout: 20_000 });
+  const { stdout, signal } = spawnSync(process.execPath, args, { encoding: 'utf8', env: {}, timeout: 120_000 });
   expect({ stdout, signal }).toEqual({ stdout: '', signal: 'SIGKILL' });
 });
 

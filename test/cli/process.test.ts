@@ -35,7 +35,7 @@ async function startNode(dataDir: string) {
       log += chunk;
     });
   }
-  const logged = (pattern: RegExp) => expect.poll(() => log, { timeout: 60_000, interval: 20 }).toMatch(pattern);
+  const logged = (pattern: RegExp) => expect.poll(() => log).toMatch(pattern);
   await logged(/"listening"/);
   const port = Number(/"address":"127\.0\.0\.1:(\d+)"/.exec(log)?.[1]);
   return { child, port, logged, exit: once(child, 'exit') };

@@ -1,19 +1,26 @@
 // @module-tag process
 /** `map` and the change of code, from the SDK against a real node. */
+
 import { execFileSync } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { builtPath, PACKAGE_DIR } from '../../src/base/package.ts';
-import { type JobJson, type MapItemsOptions, PolarisClient, RowFailedError } from '../../src/index.ts';
-import { shareCluster, voters } from '../cluster/harness.ts';
+import { type JobJson, type MapItemsOptions, type PolarisClient, RowFailedError } from '../../src/index.ts';
+import { namespacePerTest } from '../cluster/namespaces.ts';
 import { needs } from '../support/needs.ts';
 import { barePython } from '../support/python-interpreter.ts';
 import { project } from './code-project.ts';
 
-const shared = shareCluster(voters(1, ['n1']));
-const urls = (): string[] => [`http://${shared().cluster.address('n1')}`];
-const connect = (): PolarisClient => new PolarisClient({ urls: urls() });
+const cluster = namespacePerTest();
+const urls = (): string[] => [cluster().url];
+const connect = (): PolarisClient => cluster().client;
+
+function runPython(cwd: string, program: string, ...args: readonly string[]): string {
+  const [python, ...flags] = barePython();
+  const env = { ...cluster().env, PYTHONPATH: join(PACKAGE_DIR, 'src/client/python'), PYTHONDONTWRITEBYTECODE: '1' };
+  return execFileSync(python, [...flags, '-c', program, ...args], { cwd, env, encoding: 'utf8' });
+}
 
 async function collect(answers: AsyncIterable<unknown>): Promise<{ answers: unknown[]; thrown?: unknown }> {
   const all: unknown[] = [];
@@ -147,30 +154,7 @@ class Paused:
 Driver(Backend(Call(old, ["0", "1"], {"metadata": {"map": True, "python": "absent"}, "options": {}}, False, False, False, None), Paused()))._continue({**polaris.show(id), "state": "paused", "reason": "by request"})
 try: start(old, dryRun=True)
 except Exception as error: print(error.code)`;
-  const [python, ...flags] = barePython();
-  const env = { PYTHONPATH: join(PACKAGE_DIR, 'src/client/python'), PYTHONDONTWRITEBYTECODE: '1' };
-  expect(execFileSync(python, [...flags, '-c', program], { cwd, env, encoding: 'utf8' })).toBe('BAD_OPTION\n');
-});
-
-test('a corrected item runs alone, and with reuse only the items that the last call has not done', async () => {
-  const folder = project({
-    'twice.ts': `import { appendFileSync } from 'node:fs';
-      export default (item, { params, nonRetryable }) => {
-        if (item === 'bad') throw nonRetryable('bad');
-        appendFileSync(params.folder + '/calls', String(item));
-        return [item, item];
-      };`,
-  });
-  const call = async (items: readonly unknown[], reuse = false) => {
-    writeFileSync(join(folder, 'calls'), '');
-    const { answers } = await collect(connect().map(join(folder, 'twice.ts'), items, { params: { folder }, reuse }));
-    return { answers: answers.join(' '), calls: [...readFileSync(join(folder, 'calls'), 'utf8')].sort().join('') };
-  };
-  await call([1, 2, 'bad']);
-  expect(await call([1, 2, 3])).toEqual({ answers: '1,1 2,2 3,3', calls: '3' });
-  expect(await call([3, 4, 1, 1], true)).toEqual({ answers: '3,3 4,4 1,1 1,1', calls: '14' });
-  expect(await call([3, 4])).toEqual({ answers: '3,3 4,4', calls: '34' });
-  expect(await call([1, 2, 3], true)).toEqual({ answers: '1,1 2,2 3,3', calls: '12' });
+  expect(runPython(cwd, program)).toBe('BAD_OPTION\n');
 });
 
 test('other code repeats no item of an at-most-once call, and a job that waits does not hold up a corrected call', async () => {
@@ -271,36 +255,6 @@ test('a call with another chunk size joins a running job, unless it has other pa
   for (const id of new Set(jobs)) await client.cancel(id);
 });
 
-test('Python repairs and reuses the same way', needs('python3'), () => {
-  const cwd = project({
-    'f.py': 'def f(item, context):\n    open(context.params["log"], "a").write(str(item))\n    return 10 // item\n',
-  });
-  const program = `
-from pathlib import Path
-from polarisd import PolarisClient, PolarisError, RowFailed
-polaris, log = PolarisClient(${JSON.stringify(urls()[0])}), Path("calls").resolve()
-def call(rows, options={"maxAttempts": 1}, **more):
-    log.write_text("")
-    answers = list(polaris.map("f.py:f", rows, params={"log": str(log)}, options=options, **more))
-    print(answers, "".join(sorted(log.read_text())))
-try: call([1, 2, 0])
-except RowFailed: pass
-call([1, 2, 5])
-call([5, 3, 1], reuse=True)
-call([1, 2, 5], reuse=True)
-once = {"delivery": "at-most-once"}
-call([1], once)
-Path("f.py").write_text(Path("f.py").read_text().replace("10", "20"))
-try: call([1, 2], once, reuse=True)
-except PolarisError as error: print(error.code)
-call([1, 2], once, reuse=True, amend=True)`;
-  const [python, ...flags] = barePython();
-  const env = { PYTHONPATH: join(PACKAGE_DIR, 'src/client/python'), PYTHONDONTWRITEBYTECODE: '1' };
-  expect(execFileSync(python, [...flags, '-c', program], { cwd, env, encoding: 'utf8' })).toBe(
-    '[10, 5, 2] 5\n[2, 3, 10] 3\n[10, 5, 2] 2\n[10] 1\nWRONG_STATE\n[10, 10] 2\n',
-  );
-});
-
 test('in Python, another chunk size repeats no row of an at-most-once job', needs('python3'), () => {
   const cwd = project({
     'sizes.py': `import polarisd
@@ -314,11 +268,7 @@ polaris, options = PolarisClient(${JSON.stringify(urls()[0])}), {"delivery": "at
 for chunk in 1, 2:
     answers = list(polaris.map("sizes.py:f", [1, 2, 3, 3], chunk=chunk, options=options, return_exceptions=True))
     print(*("uncertain" if "may or may not" in str(one) else one for one in answers))`;
-  const [python, ...flags] = barePython();
-  const env = { PYTHONPATH: join(PACKAGE_DIR, 'src/client/python'), PYTHONDONTWRITEBYTECODE: '1' };
-  expect(execFileSync(python, [...flags, '-c', program], { cwd, env, encoding: 'utf8' })).toBe(
-    '1 1 uncertain uncertain\n'.repeat(2),
-  );
+  expect(runPython(cwd, program)).toBe('1 1 uncertain uncertain\n'.repeat(2));
 });
 
 test('a call whose last job was deleted needs again, even after an edit of a comment', async () => {
@@ -364,7 +314,5 @@ assert "last job was deleted" in call()
 assert call(again=True) == call() == [2, 4]
 print("passed")`;
   const cwd = project({ 'double.py': 'def double(item): return 2 * item\n' });
-  const [python, ...flags] = barePython();
-  const env = { PYTHONPATH: join(PACKAGE_DIR, 'src/client/python'), PYTHONDONTWRITEBYTECODE: '1' };
-  expect(execFileSync(python, [...flags, '-c', script, ...urls()], { cwd, env, encoding: 'utf8' })).toBe('passed\n');
+  expect(runPython(cwd, script, ...urls())).toBe('passed\n');
 });

@@ -12,7 +12,6 @@ const PYTHON = needs('python3', 'Linux');
 /** So long that a slow machine costs no session. */
 const TTL_MS = 60_000;
 const SHORT_TTL_MS = 3_000;
-const PATIENT = { timeout: 60_000 };
 const TIMED_OUT = 'timed out: the task ran longer than its taskTimeoutMs of 300 ms';
 
 const FUNCTIONS = `
@@ -115,7 +114,7 @@ async function started(ttlMs: number, options = '', main?: string): Promise<Scri
 }
 
 async function ended(pids: readonly string[]): Promise<void> {
-  await expect.poll(() => pids.map(Number).filter(isRunning), PATIENT).toEqual([]);
+  await expect.poll(() => pids.map(Number).filter(isRunning)).toEqual([]);
 }
 
 describe.each([

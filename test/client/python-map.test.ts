@@ -12,7 +12,6 @@ import { NO_CLUSTER } from '../support/no-cluster.ts';
 import { barePython } from '../support/python-interpreter.ts';
 import { project } from './code-project.ts';
 
-const PATIENT = { timeout: 60_000 };
 /** `run` returns the answers of a call, the rows that have printed themselves, and its notices. */
 const TOOLS = `import contextlib, io, pathlib, polarisd
 def write(path, text): pathlib.Path(path).write_text(text)
@@ -61,7 +60,7 @@ function processesIn(cwd: string): string[] {
   });
 }
 
-describe('a script', { ...needs('python3', '/proc'), timeout: 120_000 }, () => {
+describe('a script', needs('python3', '/proc'), () => {
   test.each(['SIGKILL', 'SIGINT'] as const)('leaves no process after %s, and continues', async (signal) => {
     const cwd = folderWith({
       'main.py': `import os, time, polarisd
@@ -76,16 +75,14 @@ def double(n):
 for answer in polarisd.map(double, range(4), processes=1, options={"taskSize": 1}): print("got", answer, flush=True)`,
     });
     const first = start(cwd);
-    await expect
-      .poll(() => first.printed.stdout.includes('got 2') && existsSync(join(cwd, 'begun')), PATIENT)
-      .toBe(true);
+    await expect.poll(() => first.printed.stdout.includes('got 2') && existsSync(join(cwd, 'begun'))).toBe(true);
     first.child.kill(signal);
     if (signal === 'SIGINT') {
-      await expect.poll(() => first.printed.stderr, PATIENT).toContain('Ctrl-C stops at once');
+      await expect.poll(() => first.printed.stderr).toContain('Ctrl-C stops at once');
       first.child.kill(signal);
     }
     await first.ended;
-    await expect.poll(() => processesIn(cwd), PATIENT).toEqual([]);
+    await expect.poll(() => processesIn(cwd)).toEqual([]);
     writeFileSync(join(cwd, 'gate'), '');
     const second = await start(cwd).ended;
     expect(second.stderr).toContain('with 2 of 4 rows done');
@@ -201,7 +198,7 @@ left = call([6])`,
     });
     const { code, stderr } = await start(cwd).ended;
     expect(code, stderr).toBe(0);
-    await expect.poll(() => processesIn(cwd), PATIENT).toEqual([]);
+    await expect.poll(() => processesIn(cwd)).toEqual([]);
   });
 
   test('has the values that its function reads in the version, and is refused where a worker would miss them', () =>
@@ -295,7 +292,7 @@ if __name__ == "__main__":
     }));
 });
 
-describe('a cell', { ...needs('pandas'), timeout: 120_000 }, () => {
+describe('a cell', needs('pandas'), () => {
   const cell = (text: string) => passes({}, [PANDAS_PYTHON, '-c', `from tools import *\n${text}`]);
 
   test('continues only under a name, and not after a change that can be seen', () =>

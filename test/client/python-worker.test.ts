@@ -92,7 +92,7 @@ test(`reads the row of each point and emits one output row`, needs('python3'), a
   });
   const { handle } = (await answer.json()) as DatasetJson;
   submit({ input: handle, inputName: 'lines' });
-  await expect.poll(() => bench.pen.job().state, { timeout: 60_000 }).toBe('done');
+  await expect.poll(() => bench.pen.job().state).toBe('done');
   expect(bench.pen.job().reexecuted).toEqual([]);
   expect(await made()).toEqual(WORDS.map((word, at) => ({ point: BigInt(at), text: word.toUpperCase() })));
 });
@@ -105,14 +105,14 @@ def work(point, row, task):
 `;
   start(pythonWorkers().rows.replace('offers, lease =', `${work}offers, lease =`));
   submit({ end: 3, options: { taskSize: 3, maxAttempts: 1 } });
-  await expect.poll(() => bench.pen.job().state, { timeout: 60_000 }).toBe('failed');
+  await expect.poll(() => bench.pen.job().state).toBe('failed');
   expect(await made()).toEqual([0n, 2n].map((point) => ({ point, text: null })));
 });
 
 test(`runs without an input and with at-most-once`, needs('python3'), async () => {
   start(pythonWorkers().rows);
   submit({ options: { commitEvery: 3, taskSize: 5, delivery: 'at-most-once' } });
-  await expect.poll(() => bench.pen.job().state, { timeout: 60_000 }).toBe('done');
+  await expect.poll(() => bench.pen.job().state).toBe('done');
   expect(bench.pen.job().uncertain).toEqual([]);
   expect(await made()).toEqual(WORDS.map((_word, at) => ({ point: BigInt(at), text: null })));
 });

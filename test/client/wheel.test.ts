@@ -1,5 +1,6 @@
 // @module-tag process
 /** The wheel and the archive as a user has them: installed without an index, and run with a PATH that has no Node.js. */
+
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -23,6 +24,7 @@ import { PACKAGE_DIR, packageVersion } from '../../src/base/package.ts';
 import { needs } from '../support/needs.ts';
 import { NO_CLOUD } from '../support/no-cloud.ts';
 import { NO_CLUSTER } from '../support/no-cluster.ts';
+import { nightly } from '../support/tiers.ts';
 
 const run = promisify(execFile);
 const IDS = Array.from({ length: 640 }, (_, id) => id);
@@ -36,7 +38,7 @@ def predict(id):
     return id * id
 `;
 
-describe('the wheel', needs('pip', 'portable Node.js'), () => {
+describe('the wheel', nightly(needs('pip', 'portable Node.js')), () => {
   let [top, venv, archive, wheel, cwd] = ['', '', '', '', ''];
   let killed: ChildProcess | undefined;
 

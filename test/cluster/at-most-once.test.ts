@@ -3,8 +3,10 @@
  * At-most-once delivery: workers are killed repeatedly, and no point runs twice. Points whose execution is uncertain are
  * listed.
  */
+
 import { expect, test } from 'vitest';
 import { must } from '../../src/base/assert.ts';
+import { nightly } from '../support/tiers.ts';
 import { missingAndForeign, repeated } from './append-lines.ts';
 import { report, startCluster, type Task, voters, worker } from './harness.ts';
 
@@ -13,7 +15,8 @@ const KILLS = 4;
 
 const isBegun = ({ cursor, start }: Task): boolean => cursor > start;
 
-test('kill -9 of workers repeats no point, and leaves at most one uncertain point per kill', async () => {
+// In the gate, the conformance test kills a node once under this delivery.
+test('kill -9 of workers repeats no point, and leaves at most one uncertain point per kill', nightly(), async () => {
   const fixture = await startCluster([...voters(0, ['n1']), worker('w1', 1), worker('w2', 1)]);
   const { cluster } = fixture;
   const options = { delivery: 'at-most-once', commitEvery: 1, taskSize: 50 };

@@ -3,6 +3,7 @@
  * Datasets: linearizable while nodes are killed, paused or isolated, and durable across crashes, the replacement of all nodes
  * and damaged copies.
  */
+
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -14,6 +15,7 @@ import { CLUSTER_HEADER } from '../../src/data/blobs/blob-peers.ts';
 import { openFileBlobs } from '../../src/data/blobs/files/file-blobs.ts';
 import type { DatasetJson } from '../../src/protocol/api/datasets.ts';
 import { type RegisterAnswer, RegisterHistories, type RegisterQuestion } from '../sim/register-history.ts';
+import { nightly } from '../support/tiers.ts';
 import { ask, countOf, DatasetClient, PAUSED_MS, putDataset, versionOf } from './dataset-clients.ts';
 import { type ClusterFixture, prepareCluster, report, startCluster, voters } from './harness.ts';
 
@@ -133,44 +135,50 @@ function isolate(links: Links, id: string): () => void {
   return links.addRule((from, to) => (from === id || to === id ? { kind: 'drop' } : PASS));
 }
 
-test('the answers about a dataset are linearizable while nodes are killed, paused and isolated', async () => {
-  await overLinks(async (fixture, links) => {
-    const { cluster } = fixture;
-    const clients = new DatasetClients(fixture);
-    // After a failure they would keep a core busy for the files that share this process.
-    onTestFinished(() => clients.stop());
-    await clients.writeMore('without faults');
-    const leader = await cluster.leader();
-    await cluster.signal(leader, 'SIGKILL');
-    await clients.writeMore('without the leader');
-    cluster.start(leader);
-    const paused = await cluster.leader();
-    await cluster.signal(paused, 'SIGSTOP');
-    await clients.writeMore('while the leader is paused');
-    await cluster.signal(paused, 'SIGCONT');
-    const isolated = await cluster.leader();
-    const heal = isolate(links, isolated);
-    await clients.writeMore('while the leader is isolated');
-    heal();
-    const follower = otherThan(fixture, isolated);
-    await cluster.signal(follower, 'SIGSTOP');
-    await clients.writeMore('while a follower is paused');
-    await cluster.signal(follower, 'SIGCONT');
-    await clients.stop();
-    const [client] = clients.all;
-    for (const id of cluster.ids) {
-      for (const name of NAMES) {
-        await cluster.until(`a read of ${name} through ${id}`, async () => (await client?.read(id, name)) || null);
+// In the gate, the simulator checks the same histories.
+test(
+  'the answers about a dataset are linearizable while nodes are killed, paused and isolated',
+  nightly(),
+  async () => {
+    await overLinks(async (fixture, links) => {
+      const { cluster } = fixture;
+      const clients = new DatasetClients(fixture);
+      // After a failure they would keep a core busy for the files that share this process.
+      onTestFinished(() => clients.stop());
+      await clients.writeMore('without faults');
+      const leader = await cluster.leader();
+      await cluster.signal(leader, 'SIGKILL');
+      await clients.writeMore('without the leader');
+      cluster.start(leader);
+      const paused = await cluster.leader();
+      await cluster.signal(paused, 'SIGSTOP');
+      await clients.writeMore('while the leader is paused');
+      await cluster.signal(paused, 'SIGCONT');
+      const isolated = await cluster.leader();
+      const heal = isolate(links, isolated);
+      await clients.writeMore('while the leader is isolated');
+      heal();
+      const follower = otherThan(fixture, isolated);
+      await cluster.signal(follower, 'SIGSTOP');
+      await clients.writeMore('while a follower is paused');
+      await cluster.signal(follower, 'SIGCONT');
+      await clients.stop();
+      const [client] = clients.all;
+      for (const id of cluster.ids) {
+        for (const name of NAMES) {
+          await cluster.until(`a read of ${name} through ${id}`, async () => (await client?.read(id, name)) || null);
+        }
       }
-    }
-    const checked = clients.histories.checkAll();
-    report(`${clients.total('operationCount')} operations, ${checked} of them in the histories, all linearizable`);
-    expect(clients.total('wrongAnswers')).toBe(0);
-    expect(checked).toBeGreaterThan(5 * WRITES_EACH);
-  });
-});
+      const checked = clients.histories.checkAll();
+      report(`${clients.total('operationCount')} operations, ${checked} of them in the histories, all linearizable`);
+      expect(clients.total('wrongAnswers')).toBe(0);
+      expect(checked).toBeGreaterThan(5 * WRITES_EACH);
+    });
+  },
+);
 
-test('a stale local read from an isolated follower fails the same check', async () => {
+// This test checks the checker of the one above.
+test('a stale local read from an isolated follower fails the same check', nightly(), async () => {
   await overLinks(async (fixture, links) => {
     const { cluster } = fixture;
     const leader = await cluster.leader();
@@ -315,46 +323,51 @@ test(`kill -9 of every node in the middle of ${PUTS} writes leaves no dangling n
   }
 });
 
-test('no dataset is lost when all nodes are replaced one by one, also after the loss of a disk', async () => {
-  const newcomers = ['n4', 'n5', 'n6'].map((id): NodeSpec => ({ id, role: 'voter', slots: 0, joins: true }));
-  const fixture = await prepareCluster([...voters(0), ...newcomers]);
-  const { cluster } = fixture;
-  const old = ['n1', 'n2', 'n3'];
-  for (const id of old) cluster.start(id);
-  await cluster.leader();
-  const counts = [3, 1_000, 20_000];
-  for (const [at, count] of counts.entries()) {
-    const through = must(old[at], 'a node');
-    await cluster.until(`a put of ${count} rows through ${through}`, async () => {
-      return (await putDataset(cluster.url(through), `d${count}`, count)).status === 200 ? true : null;
-    });
-    for (const id of old) expect(await rowsThrough(fixture, id, `d${count}`)).toBe(count);
-  }
-  const hashes = (await listed(fixture)).map(({ handle }) => handle.hash);
-  for (const [at, id] of old.entries()) {
-    // The first node is removed while it runs; the others have lost their disks.
-    if (at > 0) {
-      await cluster.signal(id, 'SIGKILL');
-      rmSync(cluster.dataDir(id), { recursive: true });
+// In the gate, the simulator replaces nodes, and lost-disk.test.ts loses a disk.
+test(
+  'no dataset is lost when all nodes are replaced one by one, also after the loss of a disk',
+  nightly(),
+  async () => {
+    const newcomers = ['n4', 'n5', 'n6'].map((id): NodeSpec => ({ id, role: 'voter', slots: 0, joins: true }));
+    const fixture = await prepareCluster([...voters(0), ...newcomers]);
+    const { cluster } = fixture;
+    const old = ['n1', 'n2', 'n3'];
+    for (const id of old) cluster.start(id);
+    await cluster.leader();
+    const counts = [3, 1_000, 20_000];
+    for (const [at, count] of counts.entries()) {
+      const through = must(old[at], 'a node');
+      await cluster.until(`a put of ${count} rows through ${through}`, async () => {
+        return (await putDataset(cluster.url(through), `d${count}`, count)).status === 200 ? true : null;
+      });
+      for (const id of old) expect(await rowsThrough(fixture, id, `d${count}`)).toBe(count);
     }
-    const newcomer = must(newcomers[at], 'a newcomer').id;
-    cluster.start(newcomer);
-    await untilRoles(fixture, `${newcomer} votes`, (roles) =>
-      ['follower', 'leader'].includes(roles.get(newcomer) ?? ''),
-    );
-    await cluster.until(`${newcomer} has copies of all`, async () => {
-      const headers = { [CLUSTER_HEADER]: (await cluster.status(newcomer))?.id ?? '' };
-      const found = hashes.map((hash) =>
-        fetch(`${cluster.url(newcomer)}/data/blobs/${hash}`, { method: 'HEAD', headers }),
+    const hashes = (await listed(fixture)).map(({ handle }) => handle.hash);
+    for (const [at, id] of old.entries()) {
+      // The first node is removed while it runs; the others have lost their disks.
+      if (at > 0) {
+        await cluster.signal(id, 'SIGKILL');
+        rmSync(cluster.dataDir(id), { recursive: true });
+      }
+      const newcomer = must(newcomers[at], 'a newcomer').id;
+      cluster.start(newcomer);
+      await untilRoles(fixture, `${newcomer} votes`, (roles) =>
+        ['follower', 'leader'].includes(roles.get(newcomer) ?? ''),
       );
-      return (await Promise.all(found)).every(({ ok }) => ok) ? true : null;
-    });
-    await removed(fixture, id);
-  }
-  for (const { id } of newcomers) {
-    for (const count of counts) expect(await rowsThrough(fixture, id, `d${count}`)).toBe(count);
-  }
-});
+      await cluster.until(`${newcomer} has copies of all`, async () => {
+        const headers = { [CLUSTER_HEADER]: (await cluster.status(newcomer))?.id ?? '' };
+        const found = hashes.map((hash) =>
+          fetch(`${cluster.url(newcomer)}/data/blobs/${hash}`, { method: 'HEAD', headers }),
+        );
+        return (await Promise.all(found)).every(({ ok }) => ok) ? true : null;
+      });
+      await removed(fixture, id);
+    }
+    for (const { id } of newcomers) {
+      for (const count of counts) expect(await rowsThrough(fixture, id, `d${count}`)).toBe(count);
+    }
+  },
+);
 
 test('a damaged copy is never served, and is repaired by the read that finds it', async () => {
   const fixture = await startCluster(voters(0), ['--replicas', '3']);

@@ -2,12 +2,14 @@
 /**
  * Exactly-once delivery: workers and leaders are killed during a job with a fenced sink, and the sink has each point once.
  */
+
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
 import { startRedis } from '../../chaos/servers.ts';
 import { must } from '../../src/base/assert.ts';
 import { needs } from '../support/needs.ts';
+import { nightly } from '../support/tiers.ts';
 import { expectExactlyOnce, type Line } from './append-lines.ts';
 import { type ClusterFixture, report, startCluster, voters, worker } from './harness.ts';
 
@@ -15,39 +17,44 @@ const POINTS = 2_000;
 const KILLS = 3;
 const WORKERS = ['w1', 'w2'];
 
-test(`kill -9 of workers and leaders leaves each point in the sink exactly once`, needs('redis-server'), async () => {
-  const fixture = await startCluster([...voters(0), ...WORKERS.map((id) => worker(id, 1))]);
-  const server = await startRedis(join(fixture.dir, 'redis'));
-  const redis = new Redis(server.port, '127.0.0.1');
-  try {
-    await expectFenceRequired(fixture);
-    const { id } = await fixture.submit({
-      name: 'append',
-      start: 0,
-      end: POINTS,
-      metadata: { sink: `fenced-redis://127.0.0.1:${server.port}/0?list=lines`, intervalMs: 5 },
-      options: { delivery: 'exactly-once', commitEvery: 50, taskSize: 200 },
-    });
-    for (let kill = 0; kill < KILLS; kill++) await killDuringTask(fixture, id, kill);
+// In the gate, jobs/sql/faults.test.ts kills a worker and a leader of an exactly-once job.
+test(
+  `kill -9 of workers and leaders leaves each point in the sink exactly once`,
+  nightly(needs('redis-server')),
+  async () => {
+    const fixture = await startCluster([...voters(0), ...WORKERS.map((id) => worker(id, 1))]);
+    const server = await startRedis(join(fixture.dir, 'redis'));
+    const redis = new Redis(server.port, '127.0.0.1');
+    try {
+      await expectFenceRequired(fixture);
+      const { id } = await fixture.submit({
+        name: 'append',
+        start: 0,
+        end: POINTS,
+        metadata: { sink: `fenced-redis://127.0.0.1:${server.port}/0?list=lines`, intervalMs: 5 },
+        options: { delivery: 'exactly-once', commitEvery: 50, taskSize: 200 },
+      });
+      for (let kill = 0; kill < KILLS; kill++) await killDuringTask(fixture, id, kill);
 
-    expect((await fixture.finished(id)).state).toBe('done');
-    const lines = (await redis.lrange('lines', 0, -1)).map(lineOf);
-    expectExactlyOnce(lines, POINTS);
-    const verify = await fixture.verify(id);
-    const again = verify.reexecuted.reduce((sum, { start, end }) => sum + (end - start), 0);
-    report(`${KILLS} workers and ${KILLS} leaders killed: ${again} points were granted again`);
-    // Otherwise the test would not have used the fence.
-    expect(again).toBeGreaterThan(0);
-    expect(verify).toMatchObject({ covered: true, missing: [], failed: [], uncertain: [] });
-    expect(verify.claim).toMatch(/^0 duplicates/);
-    expect((await fixture.polaris(['job', 'verify', id])).exit).toBe(0);
-    // The sink retains one segment of a finished job.
-    expect(await redis.zcard(`polaris:{${id}}:ends`)).toBe(1);
-  } finally {
-    redis.disconnect();
-    await server.stop();
-  }
-});
+      expect((await fixture.finished(id)).state).toBe('done');
+      const lines = (await redis.lrange('lines', 0, -1)).map(lineOf);
+      expectExactlyOnce(lines, POINTS);
+      const verify = await fixture.verify(id);
+      const again = verify.reexecuted.reduce((sum, { start, end }) => sum + (end - start), 0);
+      report(`${KILLS} workers and ${KILLS} leaders killed: ${again} points were granted again`);
+      // Otherwise the test would not have used the fence.
+      expect(again).toBeGreaterThan(0);
+      expect(verify).toMatchObject({ covered: true, missing: [], failed: [], uncertain: [] });
+      expect(verify.claim).toMatch(/^0 duplicates/);
+      expect((await fixture.polaris(['job', 'verify', id])).exit).toBe(0);
+      // The sink retains one segment of a finished job.
+      expect(await redis.zcard(`polaris:{${id}}:ends`)).toBe(1);
+    } finally {
+      redis.disconnect();
+      await server.stop();
+    }
+  },
+);
 
 /** For a sink without a fence this delivery is refused, and the error names the option. */
 async function expectFenceRequired(fixture: ClusterFixture): Promise<void> {

@@ -3,6 +3,7 @@
  * Jobs with data: the output of each point is in the result once, although nodes are killed. A worker without blobs of its own
  * serves the result too.
  */
+
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { tableFromIPC } from 'apache-arrow';
@@ -10,6 +11,7 @@ import { expect, test } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import type { CacheJson } from '../../src/protocol/api/cluster.ts';
+import { nightly } from '../support/tiers.ts';
 import { ask, STREAM } from './dataset-clients.ts';
 import { type ClusterFixture, inProgress, jobsFor, startCluster, UNSPLIT, voters, worker } from './harness.ts';
 
@@ -44,7 +46,8 @@ async function resultOf({ cluster }: ClusterFixture, id: string, node: string): 
     .map(({ point, square }) => ({ point: Number(point), square: Number(square) }));
 }
 
-test('the result is that of one process, although a worker and a voter are killed', async () => {
+// In the gate, masters.test.ts and streams.test.ts check results after kills.
+test('the result is that of one process, although a worker and a voter are killed', nightly(), async () => {
   const fixture = await startCluster([...voters(1), worker('w1', 2)], jobsFor('data'));
   const { cluster } = fixture;
   await fixture.joined('w1', 'n1', 'n2', 'n3');

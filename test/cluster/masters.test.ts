@@ -3,11 +3,13 @@
  * Masters that collect outputs: each output is in the result once, and in order for an ordered Master, although the job host
  * of the Master and the leader are killed in between.
  */
+
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
+import { nightly } from '../support/tiers.ts';
 import { expectedTurnover, parseTurnover, TRADES_JOB } from './expected-trades.ts';
 import { type ClusterFixture, jobsFor, report, startCluster, voters } from './harness.ts';
 import { countWords } from './word-counts.ts';
@@ -67,7 +69,8 @@ test('an ordered Master has each output once and in order, although its job host
   for (const node of fixture.cluster.ids) report(`${node}: ${collectionsOf(fixture, node, id)} collections`);
 });
 
-test('wordcount and trades return the same as one process, although the leader is killed', async () => {
+// In the gate, the test above kills the leader of a Master, and bundled.test.ts checks such results.
+test('wordcount and trades return the same as one process, although the leader is killed', nightly(), async () => {
   // All nodes share one blob directory.
   const shared = mkdtempSync(join(tmpdir(), 'polaris-shared-'));
   onTestFinished(() => rmSync(shared, { recursive: true, force: true }));

@@ -2,9 +2,11 @@
 /**
  * Adding, removing and replacing nodes while jobs run.
  */
+
 import { expect, test } from 'vitest';
 import type { NodeSpec } from '../../chaos/cluster.ts';
 import { JOBS_PER_REQUEST_MAX } from '../../src/protocol/api/jobs.ts';
+import { nightly } from '../support/tiers.ts';
 import { missingAndForeign } from './append-lines.ts';
 import { type ClusterFixture, prepareCluster, report, sessionTtl, startCluster, voters } from './harness.ts';
 
@@ -92,7 +94,8 @@ class Jobs {
   }
 }
 
-test('jobs complete while a cluster grows from one to five voters and shrinks to three', async () => {
+// In the gate, the replacement of a node adds and removes a voter.
+test('jobs complete while a cluster grows from one to five voters and shrinks to three', nightly(), async () => {
   const fixture = await prepareCluster([...voters(1, ['n1']), joiner('n2'), joiner('n3'), joiner('n4'), joiner('n5')]);
   const { cluster } = fixture;
   cluster.start('n1');

@@ -3,9 +3,11 @@
  * Pipelines of four stages: their worker is killed in each stage and between any two, and another one continues after the last
  * checkpoint.
  */
+
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { IS_NIGHTLY } from '../support/tiers.ts';
 import { ask } from './dataset-clients.ts';
 import { jobsFor, prepareCluster, voters, worker } from './harness.ts';
 
@@ -21,8 +23,9 @@ interface Case {
   readonly resumesAt: (point: number) => number;
 }
 
+/** Each task needs a thread on both workers, so the gate takes one kill within a stage and one between two. */
 const CASES: readonly Case[] = [
-  { name: 'staging', points: POINTS, resumesAt: (point) => Math.floor(point / 2) },
+  { name: 'staging', points: IS_NIGHTLY ? POINTS : [3, 4], resumesAt: (point) => Math.floor(point / 2) },
   { name: 'staging-in-pairs', points: [3, 4], resumesAt: (point) => (point === 3 ? 0 : 2) },
   { name: 'staging-at-once', points: [4], resumesAt: () => 0 },
   { name: 'staging-at-once', checkpoints: 3, points: [5, 6], resumesAt: (point) => (point === 5 ? 0 : 3) },
@@ -74,5 +77,5 @@ test('after kill -9 in each stage and between stages, another worker runs no fin
     }
   }
   const result = await ask(`${cluster.url('n2')}/v1/jobs/${jobs[0]}/result`, { headers: { accept: 'text/csv' } });
-  expect(new TextDecoder().decode(result.bytes).trim().split(/\r?\n/)).toEqual(['n', ...POINTS.map(String)]);
+  expect(new TextDecoder().decode(result.bytes).trim().split(/\r?\n/)).toEqual(['n', ...CASES[0]!.points.map(String)]);
 });

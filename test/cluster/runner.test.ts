@@ -2,6 +2,7 @@
 /**
  * External workers: the Python worker of the guide, and the runner of the SDK.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, writeFileSync } from 'node:fs';
@@ -14,6 +15,7 @@ import { runner } from '../../src/client/runner/runner.ts';
 import type { Work } from '../../src/client/runner/runner-attempt.ts';
 import { needs } from '../support/needs.ts';
 import { pythonWorkers } from '../support/python-worker.ts';
+import { nightly } from '../support/tiers.ts';
 import { expectBoundedRepeats, expectExactlyOnce, repeated } from './append-lines.ts';
 import { type ClusterFixture, report, sessionTtl, startCluster, voters } from './harness.ts';
 
@@ -47,9 +49,10 @@ function rowsOf(table: Table): unknown[] {
   return table.toArray().map((row: { toJSON(): unknown }) => row.toJSON());
 }
 
+// In the gate, the conformance test kills such a worker, and python-client.test.ts its leader.
 test(
   `a job of two Python workers completes after kill -9 of one of them and of the leader`,
-  needs('python3'),
+  nightly(needs('python3')),
   async () => {
     const fixture = await startCluster(voters(0), sessionTtl(TTL_MS));
     const { cluster } = fixture;

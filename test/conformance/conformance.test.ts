@@ -5,6 +5,7 @@
  *
  * A slow machine may cost any worker its session, so the judge asks for the guarantees, and not for one course of events.
  */
+
 import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -18,6 +19,7 @@ import type { Delivery } from '../../src/state/model/job-types.ts';
 import { SUSPECT_AFTER_SESSIONS } from '../../src/state/model/suspects.ts';
 import { ClusterFixture, sessionTtl } from '../cluster/harness.ts';
 import { needs } from '../support/needs.ts';
+import { nightly } from '../support/tiers.ts';
 import { APPEND_FAULTS, APPENDERS, type Appending, answersOf, ROWS } from './appends.ts';
 import { appliesTo, FAULTS, type Fault, TTL_MS } from './faults.ts';
 import { lossyProxy } from './lossy-proxy.ts';
@@ -153,16 +155,20 @@ function judge(fault: Fault, delivery: Delivery, log: Log, verify: VerifyJson, f
 describe.concurrent('each point is finished or listed, and runs no more often than its delivery allows', () => {
   for (const one of CASES) {
     const { id, subject, fault } = one;
-    test(`${subject.name}: ${fault.name}`, optionsOf(subject), async () => {
-      const proxy = fault.answers === undefined ? null : await lossyProxy(url, fault.answers());
-      const worker = subject.start({ fixture, id, url: proxy?.url ?? url, copies: fault.isForked ? 2 : 1 });
-      try {
-        for (const delivery of subject.deliveries) await runJob(one, worker, delivery);
-      } finally {
-        await worker.close();
-        proxy?.close();
-      }
-    });
+    test(
+      `${subject.name}: ${fault.name}`,
+      subject.isNightly ? nightly(optionsOf(subject)) : optionsOf(subject),
+      async () => {
+        const proxy = fault.answers === undefined ? null : await lossyProxy(url, fault.answers());
+        const worker = subject.start({ fixture, id, url: proxy?.url ?? url, copies: fault.isForked ? 2 : 1 });
+        try {
+          for (const delivery of subject.deliveries) await runJob(one, worker, delivery);
+        } finally {
+          await worker.close();
+          proxy?.close();
+        }
+      },
+    );
   }
 });
 

@@ -25,7 +25,7 @@ import { readCsv } from '../../src/data/text/csv-reader.ts';
 import { writeCsv } from '../../src/data/text/csv-writer.ts';
 import { INFER_ROWS_MAX } from '../../src/data/text/row-chunks.ts';
 import { cellKind, type GivenTypes, mergeKinds, parseCell, typeOfKind } from '../../src/data/text/text-cells.ts';
-import { runsOfTier } from '../support/tiers.ts';
+import { nightly, runsOfTier } from '../support/tiers.ts';
 import {
   batchesOf,
   bytesOfAll,
@@ -369,7 +369,8 @@ describe('reading CSV', () => {
     });
   });
 
-  test('a quoted cell above the maximum length of a row is refused', async () => {
+  // In the gate, limits.test.ts checks this limit with a line of text.
+  test('a quoted cell above the maximum length of a row is refused', nightly(), async () => {
     await expect(
       read(`a\n"${`${'x'.repeat(1_023)}\n`.repeat(LINE_BYTES_MAX / 1_000)}`, {}, 1 << 20),
     ).rejects.toMatchObject({

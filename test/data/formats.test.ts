@@ -1,6 +1,7 @@
 /**
  * The table of formats: selection, round trips, compressed bodies and memory.
  */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
@@ -16,6 +17,7 @@ import { charsetOf, FORMATS, formatFor, formatNamed, formatOf } from '../../src/
 import { decodeBody, GUNZIP_RATIO_FREE_BYTES, gunzip } from '../../src/data/gunzip.ts';
 import { unzstd } from '../../src/data/unzstd.ts';
 import { testProgram } from '../support/test-program.ts';
+import { nightly } from '../support/tiers.ts';
 import { batchesOf, bytesOfAll, collect, inPieces, stored, tableOf, valuesOfAll } from './arbitrary.ts';
 
 const name = (find: () => { name: string }) => {
@@ -255,25 +257,30 @@ describe('memory', { tags: 'process' }, () => {
   const MIB_MAX = 300;
   const program = testProgram(join(import.meta.dirname, 'memory-child.ts'));
 
-  test.each([
+  const WAYS = [
     ['256 MiB of text', 'text', 256],
     ['256 MiB of Arrow', 'arrow', 250],
     ['256 MiB of CSV', 'csv', 256],
     ['256 MiB of JSON lines', 'jsonl', 256],
     ['256 MiB to and from Parquet', 'parquet', 256],
-  ])('converting %s takes less than 300 MiB', async (_, way, mibMin) => {
-    const folder = await mkdtemp(join(tmpdir(), 'polaris-formats-'));
-    try {
-      const args = [program, way, join(folder, 'spool')];
-      const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
-      const [output, [code]] = await Promise.all([bytesOfAll(child.stdout), once(child, 'exit')]);
-      expect(code).toBe(0);
-      const { peakMib, bytes } = JSON.parse(Buffer.from(output).toString());
-      expect(bytes / 2 ** 20).toBeGreaterThan(mibMin);
-      expect(peakMib).toBeGreaterThan(20);
-      expect(peakMib).toBeLessThan(MIB_MAX);
-    } finally {
-      await rm(folder, { recursive: true });
-    }
-  });
+  ] as const;
+
+  for (const [what, way, mibMin] of WAYS) {
+    // The three formats of text share their batching, so the gate takes one.
+    test(`converting ${what} takes less than 300 MiB`, way === 'text' || way === 'jsonl' ? nightly() : {}, async () => {
+      const folder = await mkdtemp(join(tmpdir(), 'polaris-formats-'));
+      try {
+        const args = [program, way, join(folder, 'spool')];
+        const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+        const [output, [code]] = await Promise.all([bytesOfAll(child.stdout), once(child, 'exit')]);
+        expect(code).toBe(0);
+        const { peakMib, bytes } = JSON.parse(Buffer.from(output).toString());
+        expect(bytes / 2 ** 20).toBeGreaterThan(mibMin);
+        expect(peakMib).toBeGreaterThan(20);
+        expect(peakMib).toBeLessThan(MIB_MAX);
+      } finally {
+        await rm(folder, { recursive: true });
+      }
+    });
+  }
 });

@@ -2,6 +2,7 @@
  * Limits for untrusted tables: input just below and at each limit is read completely, and input just above it is
  * refused with the documented code.
  */
+
 import {
   Binary,
   Field,
@@ -22,6 +23,7 @@ import type { BatchSource, ByteSource } from '../../src/data/arrow/sources.ts';
 import { readCsv } from '../../src/data/text/csv-reader.ts';
 import { readJsonLines } from '../../src/data/text/json-reader.ts';
 import { readText } from '../../src/data/text/text-reader.ts';
+import { nightly } from '../support/tiers.ts';
 import { inPieces, rangesOf } from './arbitrary.ts';
 
 const PIECE = 1 << 20;
@@ -36,6 +38,8 @@ interface Limit {
   /** Expected number of rows. */
   readonly rows: (size: number) => number;
   readonly code: string;
+  /** The gate checks the same limit in another format. */
+  readonly isNightly?: true;
 }
 
 /** Rows without columns, which take no memory. */
@@ -95,6 +99,7 @@ const LIMITS: readonly Limit[] = [
   },
   {
     what: 'bytes of a batch of an Arrow file',
+    isNightly: true,
     max: BATCH_BYTES_MAX,
     step: 8,
     rows: one,
@@ -131,6 +136,7 @@ const LIMITS: readonly Limit[] = [
   },
   {
     what: 'bytes of a row of CSV',
+    isNightly: true,
     max: LINE_BYTES_MAX,
     rows: one,
     code: 'BAD_DATA',
@@ -138,6 +144,7 @@ const LIMITS: readonly Limit[] = [
   },
   {
     what: 'bytes of a line of JSON',
+    isNightly: true,
     max: LINE_BYTES_MAX,
     rows: one,
     code: 'BAD_DATA',
@@ -157,10 +164,12 @@ async function outcome({ read }: Limit, size: number): Promise<number | string> 
 }
 
 describe('limits', () => {
-  test.each(LIMITS)('$what: at most $max', async (limit) => {
-    const { max, step = 1, rows, code } = limit;
-    expect(await outcome(limit, max - step)).toBe(rows(max - step));
-    expect(await outcome(limit, max)).toBe(rows(max));
-    expect(await outcome(limit, max + step)).toBe(code);
-  });
+  for (const limit of LIMITS) {
+    const { what, max, step = 1, rows, code, isNightly } = limit;
+    test(`${what}: at most ${max}`, isNightly ? nightly() : {}, async () => {
+      expect(await outcome(limit, max - step)).toBe(rows(max - step));
+      expect(await outcome(limit, max)).toBe(rows(max));
+      expect(await outcome(limit, max + step)).toBe(code);
+    });
+  }
 });

@@ -1,11 +1,13 @@
 /**
  * Reading plain text, one row per line.
  */
+
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { BATCH_BYTES_TARGET, BATCH_ROWS, LINE_BYTES_MAX } from '../../src/base/limits.ts';
 import { readText } from '../../src/data/text/text-reader.ts';
 import { codePoint } from '../support/code-point.ts';
+import { nightly } from '../support/tiers.ts';
 import { collect, inPieces, SEED, valuesOfAll } from './arbitrary.ts';
 
 const lines = (bytes: Uint8Array | string, size = 7) => valuesOfAll(readText(inPieces(Buffer.from(bytes), size)));
@@ -56,7 +58,8 @@ describe('plain text', () => {
     }
   });
 
-  test('a line of the maximum length is read, a longer one is refused', async () => {
+  // In the gate, limits.test.ts checks this limit.
+  test('a line of the maximum length is read, a longer one is refused', nightly(), async () => {
     const long = Buffer.alloc(LINE_BYTES_MAX + 1, 'x');
     const [[line]] = (await lines(Buffer.concat([long.subarray(1), Buffer.from('\n')]), 1 << 16)) as [[string]];
     expect(line.length).toBe(LINE_BYTES_MAX);

@@ -12,6 +12,7 @@
  * `ID` is the newest job, and at the beginning of a page that is one which starts later. `polaris dev` and `polaris node`
  * run until the end of the page.
  */
+
 import { spawn } from 'node:child_process';
 import {
   chmodSync,
@@ -33,6 +34,7 @@ import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { needs } from '../support/needs.ts';
 import { NO_CLOUD } from '../support/no-cloud.ts';
 import { NO_CLUSTER } from '../support/no-cluster.ts';
+import { nightly } from '../support/tiers.ts';
 import { blocksOf, isRun } from './blocks.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
@@ -137,7 +139,9 @@ for (const page of PAGES) {
     .filter(isRun)
     .flatMap((block) => block.lines);
   const options = lines.some((line) => line.startsWith('pip ')) ? needs('pip') : {};
-  if (lines.length > 0) test(`the commands of ${page} run`, options, () => runPage(page));
+  // In the gate, commands.test.ts parses the commands of the further pages, and code.test.ts compiles their programs.
+  const isGuide = /^docs\/(start|tasks)\//.test(page);
+  if (lines.length > 0) test(`the commands of ${page} run`, isGuide ? options : nightly(options), () => runPage(page));
 }
 
 async function runPage(page: string): Promise<void> {

@@ -1,6 +1,6 @@
 /**
  * `npm run mutants [-- --row N]`: applies each known bug to a copy of the source tree, and checks that the named tests
- * or simulator seeds fail. All of them must pass without a bug. The exit code is 1 if a mutant survives or cannot be
+ * or simulator seeds fail. Only those of the gate count. All of them must pass without a bug. The exit code is 1 if a mutant survives or cannot be
  * judged.
  */
 import { parseArgs } from 'node:util';

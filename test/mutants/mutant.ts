@@ -2,6 +2,7 @@
  * A mutant is a known bug: a text replacement in the source, and the tests that must detect it. Rows up to 35
  * are those of test/raft/core/classic.test.ts.
  */
+import { GATE_SEEDS } from '../support/tiers.ts';
 
 /** `find` must occur exactly once in the file. */
 export interface Edit {
@@ -39,6 +40,19 @@ export interface Mutant {
   readonly catchers: readonly Catcher[];
 }
 
+/** The short form of a mutant with one edit and one catcher. */
+export type Rule = readonly [name: string, why: string, file: string, find: string, replace: string, catcher: Catcher];
+
+export function mutantsOf(firstRow: number, rules: readonly Rule[]): readonly Mutant[] {
+  return rules.map(([name, why, file, find, replace, catcher], at) => ({
+    row: firstRow + at,
+    name,
+    why,
+    edits: [{ file, find, replace }],
+    catchers: [catcher],
+  }));
+}
+
 export function test(file: string, title: string): CatchingTest {
   return { kind: 'test', file, title };
 }
@@ -47,11 +61,8 @@ export function builtTest(file: string, title: string): CatchingTest {
   return { ...test(file, title), needsBuild: true };
 }
 
-/**
- * For mutants that the simulator detects within a few seeds. The margin allows for changes of the simulator, after
- * which a seed has other events.
- */
-export const SEEDS: CatchingSeeds = { kind: 'seeds', from: 1, count: 40 };
+/** For mutants that the simulator detects with the seeds of the gate. */
+export const SEEDS: CatchingSeeds = { kind: 'seeds', from: 1, count: GATE_SEEDS };
 
 /** The number of occurrences of the text. */
 export function occurrences(source: string, text: string): number {

@@ -40,7 +40,7 @@ export async function runNode({
     // As the leader of a process group, so that its own workers are killed with it.
     detached: true,
     stdio: ['ignore', 'pipe', 'pipe'],
-    env: { ...process.env, DIST_IS_BUILT: builds ? '0' : '1', NO_COLOR: '1' },
+    env: { ...process.env, DIST_IS_BUILT: builds ? '0' : '1', NO_COLOR: '1', TEST_TIER: 'gate' },
   });
   running.add(child);
   let isStuck = false;

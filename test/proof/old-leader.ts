@@ -15,9 +15,10 @@ import { join } from 'node:path';
 import { LocalCluster } from '../../chaos/cluster.ts';
 import { PROTOCOL } from '../../src/base/protocol.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
-import { buildRelease, startRelease } from './release.ts';
+import { installRelease, programOf, startRelease } from './release.ts';
 
 const RELEASES = [
+  { commit: 'dd1764ae', callees: ['http', 'program', 'javascript', 'python'], hasWidth: true },
   { commit: '54b2acac', callees: ['http', 'program', 'javascript', 'python'], hasWidth: true },
   { commit: '73bea397', callees: ['http', 'program', 'javascript', 'python'], hasWidth: true },
   { commit: 'e3ef97b', callees: ['http'], hasWidth: false },
@@ -85,7 +86,7 @@ async function check(client: PolarisClient, id: string, path: string, delivery: 
 
 async function runBeside({ commit, callees, hasWidth }: Release): Promise<string> {
   const dir = mkdtempSync(join(tmpdir(), 'polaris-release-'));
-  const program = buildRelease(commit, join(dir, 'release'));
+  const program = programOf(installRelease(commit));
   const code = mkdtempSync(join(dir, 'code-'));
   writeFileSync(join(code, 'call.mjs'), JAVASCRIPT);
   writeFileSync(join(code, 'call.py'), PYTHON);

@@ -1,10 +1,10 @@
 /**
  * Does the present build continue the runs of earlier releases without repeating a done row?
  *
- *   tsx test/proof/old-runs.ts [--builds FOLDER] [--only TEXT]
+ *   tsx test/proof/old-runs.ts [--only TEXT]
  *
  * An earlier release runs a command until it finishes, fails or is killed, and the present build repeats it. Each call appends its
- * row to a file outside the folder of the run. `--builds` keeps the built releases, and `--only` selects stories by their title.
+ * row to a file outside the folder of the run. `--only` selects stories by their title.
  */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -13,7 +13,7 @@ import { appendFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSyn
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
-import { delimiter, join, resolve } from 'node:path';
+import { delimiter, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -21,10 +21,9 @@ import { LocalCluster } from '../../chaos/cluster.ts';
 import { PACKAGE_DIR } from '../../src/base/package.ts';
 import type { JobJson } from '../../src/protocol/api/jobs.ts';
 import { RunFolder } from '../../src/run/folder/run-folder.ts';
-import { buildRelease, startRelease } from './release.ts';
+import { installRelease, LAST_RELEASE, programOf, startRelease } from './release.ts';
 
-const LAST_RELEASE = '54b2acac';
-const RELEASES = ['73bea397', LAST_RELEASE];
+const RELEASES = ['73bea397', '54b2acac', LAST_RELEASE];
 const ROWS = [1, 2, 3, 4, 5, 6];
 const COMMAND_TIMEOUT_MS = 60_000;
 const POLL_MS = 50;
@@ -39,9 +38,8 @@ interface Outcome {
   readonly stderr: string;
 }
 
-const { values: flags } = parseArgs({ options: { builds: { type: 'string' }, only: { type: 'string', default: '' } } });
+const { values: flags } = parseArgs({ options: { only: { type: 'string', default: '' } } });
 const root = mkdtempSync(join(tmpdir(), 'polaris-old-runs-'));
-const builds = resolve(flags.builds ?? root);
 /** This folder has the file `calls`. A row fails while `fail-ROW` exists there, and waits while `hold-ROW` does. */
 const side = join(root, 'side');
 
@@ -95,10 +93,6 @@ function commandOf(kind: Kind, ...more: string[]): string[] {
     http: run('http', `url=http://127.0.0.1:${port}/{row.n}`, 'method=POST', 'result.answer=answer'),
     'polarisd.map': ['python3', 'script.py'],
   }[kind];
-}
-
-function programOf(tree: string): string {
-  return join(tree, 'dist/bin/polaris.js');
 }
 
 /** Runs a command with the program and the Python package of this tree. */
@@ -214,10 +208,8 @@ function storiesOf(commit: string): Map<string, (tree: string, cwd: string) => P
     ['a larger time-out', raiseTimeout],
   ]);
   const kinds: Kind[] = ['program', 'TypeScript', 'Python', 'http'];
-  if (commit === LAST_RELEASE) {
-    kinds.push('polarisd.map');
-    stories.set('a node of the release', useOldNode);
-  }
+  if (commit !== '73bea397') kinds.push('polarisd.map');
+  if (commit === '54b2acac') stories.set('a node without named runs', useOldNode);
   for (const kind of kinds) {
     for (const ending of ['finished', 'failed', 'killed'] as const) {
       stories.set(`${kind}, ${ending}`, (tree, cwd) => repeat(tree, cwd, kind, ending));
@@ -229,11 +221,10 @@ function storiesOf(commit: string): Map<string, (tree: string, cwd: string) => P
 await once(service.listen(0, '127.0.0.1'), 'listening');
 const counts = { passed: 0, failed: 0 };
 for (const commit of RELEASES) {
-  const tree = join(builds, commit);
   for (const [name, story] of storiesOf(commit)) {
     const title = `${commit}: ${name}`;
     if (!title.includes(flags.only)) continue;
-    if (!existsSync(programOf(tree))) buildRelease(commit, tree);
+    const tree = installRelease(commit);
     const cwd = mkdtempSync(join(root, 'run-'));
     for (const [file, content] of Object.entries(FILES)) writeFileSync(join(cwd, file), content);
     try {

@@ -7,19 +7,23 @@ import { join } from 'node:path';
 import type { LocalCluster } from '../../chaos/cluster.ts';
 import { PACKAGE_DIR } from '../../src/base/package.ts';
 
+export const LAST_RELEASE = 'dd1764ae';
+
 export function extractRelease(commit: string, dir: string): void {
   mkdirSync(dir);
   execFileSync('git', ['archive', '--output', join(dir, 'tree.tar'), commit], { cwd: PACKAGE_DIR });
   execFileSync('tar', ['-xf', 'tree.tar'], { cwd: dir });
 }
 
-/** Returns the path of its program. */
-export function buildRelease(commit: string, dir: string): string {
-  extractRelease(commit, dir);
-  const run = (program: string, ...args: string[]) => execFileSync(program, args, { cwd: dir, stdio: 'pipe' });
-  run('npm', 'ci', '--no-audit', '--no-fund', '--prefer-offline', '--ignore-scripts');
-  run('npx', 'tsx', 'bin/build.ts');
-  return join(dir, 'dist/bin/polaris.js');
+/** Returns the path of its built checkout, which is cached outside the project. */
+export function installRelease(commit: string): string {
+  const tree = execFileSync(join(PACKAGE_DIR, '.ci/install-release'), [commit], { encoding: 'utf8' }).trim();
+  if (tree === '') throw new Error(`the release ${commit} needs a clone with the whole history`);
+  return tree;
+}
+
+export function programOf(tree: string): string {
+  return join(tree, 'dist/bin/polaris.js');
 }
 
 export function startRelease(cluster: LocalCluster, id: string, program: string): void {

@@ -16,7 +16,7 @@ import { PROTOCOL } from '../../src/base/protocol.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import type { JobJson } from '../../src/protocol/api/jobs.ts';
 import type { Problem } from '../../src/protocol/api/problem.ts';
-import { buildRelease, startRelease } from './release.ts';
+import { installRelease, programOf, startRelease } from './release.ts';
 
 const RELEASES = [
   { commit: 'c1b8854', hasStreams: false },
@@ -223,7 +223,7 @@ class Upgrade {
 async function upgradeFrom({ commit, hasStreams }: (typeof RELEASES)[number]): Promise<string> {
   const dir = mkdtempSync(join(tmpdir(), 'polaris-release-'));
   say(`${commit} in ${dir}, which stays after a failure`);
-  const oldProgram = buildRelease(commit, join(dir, 'release'));
+  const oldProgram = programOf(installRelease(commit));
   const jobsDir = join(dir, 'jobs');
   mkdirSync(jobsDir);
   const cluster = await LocalCluster.create({

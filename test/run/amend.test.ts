@@ -8,20 +8,18 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { PROGRAM } from '../../chaos/cluster.ts';
 import { MIB } from '../../src/base/units.ts';
-import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { removeFinished } from '../../src/run/folder/clean-up.ts';
 import { RunFolder } from '../../src/run/folder/run-folder.ts';
 import { formerKeyOf } from '../../src/run/model/identity.ts';
-import { run } from '../cli/fake-io.ts';
-import { shareCluster, voters } from '../cluster/harness.ts';
-import { type Database, SERVERS, startDatabase } from '../jobs/sql/leases.ts';
+import { namespacePerTest } from '../cluster/namespaces.ts';
+import { type Database, takeDatabase } from '../support/databases.ts';
 import { needs } from '../support/needs.ts';
 import { testDirectory } from '../support/test-directory.ts';
-import { Call, type Ended, lastLine, writeScript } from './calls.ts';
+import { type Ended, lastLine, writeScript } from './calls.ts';
+import { polarisIn } from './in-process.ts';
 
-const fixture = shareCluster(voters(2, ['n1']));
+const shared = namespacePerTest();
 const idIn = ({ stderr }: Ended): string => /\(job (\S+)\)$/.exec(lastLine(stderr))?.[1] ?? stderr;
 
 /** Four rows, and a service that answers the last two with the status of `statusOf`. */
@@ -39,14 +37,8 @@ async function setUp(place: 'folder' | 'cluster', statusOf: (request: string) =>
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   onTestFinished(() => void server.close());
-  const polaris = (...words: readonly string[]): Promise<Ended> => {
-    if (place === 'folder') return new Call(dir, [process.execPath, PROGRAM, ...words]).ended;
-    const url = fixture().cluster.url('n1');
-    return run(words, {
-      client: new PolarisClient({ urls: [url], onWarning() {} }),
-      environment: { POLARIS_URL: url },
-    });
-  };
+  const polaris = (...words: readonly string[]): Promise<Ended> =>
+    polarisIn(dir, words, { env: place === 'folder' ? {} : shared().env });
   const url = `url=http://127.0.0.1:${(server.address() as AddressInfo).port}/{row.id}`;
   return {
     ...{ dir, rows, polaris, accepted },
@@ -211,9 +203,9 @@ test('a failed program shows its stdout and its error once, and the advice needs
 describe('a backfill', needs('postgres'), () => {
   let server: Database;
   beforeAll(async () => {
-    server = await startDatabase(SERVERS[0]);
+    server = await takeDatabase();
   });
-  afterAll(() => server.stop());
+  afterAll(() => server.release());
 
   /** The server takes any password. */
   const fieldsOf = (table: string, password: string, value: string) => ({

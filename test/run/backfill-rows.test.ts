@@ -1,25 +1,26 @@
 // @module-tag process
 /** What `polaris run sql` says in rows and keys, its rate in rows, and `--catch-up`. */
-import { resolve } from 'node:path';
+
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type Database, SERVERS, startDatabase } from '../jobs/sql/leases.ts';
+import { type Database, takeDatabase } from '../support/databases.ts';
 import { needs } from '../support/needs.ts';
 import { testDirectory } from '../support/test-directory.ts';
-import { Call, lastLine } from './calls.ts';
+import { nightly } from '../support/tiers.ts';
+import { lastLine } from './calls.ts';
+import { polarisIn } from './in-process.ts';
 
-const POLARIS = resolve(import.meta.dirname, '../../dist/bin/polaris.js');
 const RANGE = 'WHERE id >= :start AND id < :end';
 
 describe('a backfill', needs('postgres'), () => {
   let db: Database;
   beforeAll(async () => {
-    db = await startDatabase(SERVERS[0]);
+    db = await takeDatabase();
   });
-  afterAll(() => db.stop());
+  afterAll(() => db.release());
 
   async function backfill(dir: string, table: string, ...more: readonly string[]) {
     const fields = [`url=${db.url}`, `table=${table}`, `statement=UPDATE ${table} SET n = n + 1 ${RANGE}`];
-    const ended = await new Call(dir, [process.execPath, POLARIS, 'run', 'sql', ...fields, ...more]).ended;
+    const ended = await polarisIn(dir, ['run', 'sql', ...fields, ...more]);
     return { ...ended, last: lastLine(ended.stderr) };
   }
 
@@ -52,7 +53,8 @@ describe('a backfill', needs('postgres'), () => {
     expect(await db.query('SELECT n FROM named ORDER BY id')).toEqual([{ n: '2' }, { n: '1' }]);
   });
 
-  test('catches up with a UUID right behind the largest one of its plan', async () => {
+  // In the gate, jobs/sql/plan-edge.test.ts checks the edge of each kind of key.
+  test('catches up with a UUID right behind the largest one of its plan', nightly(), async () => {
     const row = (head: string) => `('${head.padEnd(32, '0')}', 0)`;
     await db.query(`CREATE TABLE v (id uuid PRIMARY KEY, n int); INSERT INTO v VALUES ${row('018')}, ${row('019')}`);
     const dir = testDirectory();
@@ -62,19 +64,23 @@ describe('a backfill', needs('postgres'), () => {
     expect(await db.query('SELECT DISTINCT n FROM v')).toEqual([{ n: '1' }]);
   });
 
-  test('catches up with a table that was empty, and says how to repair the statement of a round', async () => {
-    await db.query('CREATE TABLE e (id int PRIMARY KEY, n int CHECK (n < 5))');
-    const dir = testDirectory();
-    expect((await backfill(dir, 'e')).last).toMatch(/^Verified: 0 of 0 rows done[^;]*$/);
-    await db.query('INSERT INTO e VALUES (1, 0)');
-    expect((await backfill(dir, 'e', '--catch-up')).last).toMatch(/^Verified: 1 of 1 row/);
-    await db.query('INSERT INTO e VALUES (2, 0), (3, 4)');
-    const [, id = ''] = /polaris job set (\S+)/.exec((await backfill(dir, 'e', '--catch-up')).stderr) ?? [];
-    await new Call(dir, [process.execPath, POLARIS, 'job', 'set', id, `statement=UPDATE e SET n = n - 3 ${RANGE}`])
-      .ended;
-    expect((await backfill(dir, 'e', '--catch-up')).last).toMatch(/^Verified: 2 of 2 rows/);
-    expect(await db.query('SELECT DISTINCT n FROM e')).toEqual([{ n: '1' }]);
-  });
+  // In the gate, the last test of this file catches up across a failed round.
+  test(
+    'catches up with a table that was empty, and says how to repair the statement of a round',
+    nightly(),
+    async () => {
+      await db.query('CREATE TABLE e (id int PRIMARY KEY, n int CHECK (n < 5))');
+      const dir = testDirectory();
+      expect((await backfill(dir, 'e')).last).toMatch(/^Verified: 0 of 0 rows done[^;]*$/);
+      await db.query('INSERT INTO e VALUES (1, 0)');
+      expect((await backfill(dir, 'e', '--catch-up')).last).toMatch(/^Verified: 1 of 1 row/);
+      await db.query('INSERT INTO e VALUES (2, 0), (3, 4)');
+      const [, id = ''] = /polaris job set (\S+)/.exec((await backfill(dir, 'e', '--catch-up')).stderr) ?? [];
+      await polarisIn(dir, ['job', 'set', id, `statement=UPDATE e SET n = n - 3 ${RANGE}`]);
+      expect((await backfill(dir, 'e', '--catch-up')).last).toMatch(/^Verified: 2 of 2 rows/);
+      expect(await db.query('SELECT DISTINCT n FROM e')).toEqual([{ n: '1' }]);
+    },
+  );
 
   test('repeats the warning about a key that may move in its last line, and does not catch up by it', async () => {
     await db.query(
@@ -86,12 +92,12 @@ describe('a backfill', needs('postgres'), () => {
       'key=place',
       `statement=UPDATE m SET n = n + 1 ${RANGE.replaceAll('id', 'place')}`,
     ];
-    const [dir, line] = [testDirectory(), [process.execPath, POLARIS, 'run', 'sql', ...fields]];
-    const { stderr } = await new Call(dir, line).ended;
+    const [dir, line] = [testDirectory(), ['run', 'sql', ...fields]];
+    const { stderr } = await polarisIn(dir, line);
     expect(lastLine(stderr)).toMatch(/^Verified.*WARNING: a row whose place/);
     expect(stderr.split('a row whose place'), stderr).toHaveLength(2);
     await db.query('UPDATE m SET place = 2');
-    expect((await new Call(dir, [...line, '--catch-up']).ended).stderr).toContain('would be changed twice');
+    expect((await polarisIn(dir, [...line, '--catch-up'])).stderr).toContain('would be changed twice');
     expect(await db.query('SELECT n FROM m')).toEqual([{ n: '1' }]);
   });
 
@@ -101,7 +107,7 @@ describe('a backfill', needs('postgres'), () => {
     const run = (statement: string, ...more: readonly string[]) => {
       const url = db.url.replace(/^\w+/, 'postgresql+psycopg2').replace('@', ':hunter2@');
       const fields = [`url=${url}`, 'table=c', `statement=BEGIN; UPDATE c SET ${statement}; COMMIT;`];
-      return new Call(dir, [process.execPath, POLARIS, 'run', 'sql', ...fields, ...more]).ended;
+      return polarisIn(dir, ['run', 'sql', ...fields, ...more]);
     };
     const trial = ['--option', 'pauseAfter=1'];
     expect((await run(`n = 1 ${RANGE} AND n > 0`, ...trial)).exit).toBe(7);
@@ -118,7 +124,7 @@ describe('a backfill', needs('postgres'), () => {
     const dir = testDirectory();
     const run = (condition: string, ...more: readonly string[]) => {
       const fields = [`url=${db.url}`, 'table=r', `statement=UPDATE r SET n = n + 1 ${RANGE} AND ${condition}`];
-      return new Call(dir, [process.execPath, POLARIS, 'run', 'sql', ...fields, ...more]).ended;
+      return polarisIn(dir, ['run', 'sql', ...fields, ...more]);
     };
     expect((await run('id > 1', '--option', 'pauseAfter=1')).exit).toBe(7);
     expect((await run('id > 0')).exit).toBe(0);

@@ -1,21 +1,24 @@
 // @module-tag process
 /** One command line of `polaris run sql` that reaches several databases, and one whose folder is moved or lost. */
+
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../jobs/sql/connection/connect.ts';
 import { parseAddress } from '../../jobs/sql/connection/read-address.ts';
-import { type Database, SERVERS, startDatabase } from '../jobs/sql/leases.ts';
+import { type Database, POSTGRES, SERVERS, takeDatabase } from '../support/databases.ts';
 import { needs } from '../support/needs.ts';
 import { testDirectory } from '../support/test-directory.ts';
+import { nightly } from '../support/tiers.ts';
 import { Call, type Ended, lastLine } from './calls.ts';
+import { polarisIn } from './in-process.ts';
 
 const POLARIS = resolve(import.meta.dirname, '../../dist/bin/polaris.js');
 const RANGE = 'WHERE id >= :start AND id < :end';
 const TRIAL = ['--option', 'pauseAfter=40'];
 
-function polaris(dir: string, variables: readonly string[], ...words: readonly string[]): Promise<Ended> {
-  return new Call(dir, ['env', ...variables, process.execPath, POLARIS, ...words]).ended;
+function polaris(dir: string, env: Record<string, string>, ...words: readonly string[]): Promise<Ended> {
+  return polarisIn(dir, words, { env });
 }
 
 function idIn({ stderr }: Ended): string {
@@ -25,9 +28,9 @@ function idIn({ stderr }: Ended): string {
 describe('a backfill whose url names no database', needs('postgres'), () => {
   let server: Database;
   beforeAll(async () => {
-    server = await startDatabase(SERVERS[0]);
+    server = await takeDatabase();
   });
-  afterAll(() => server.stop());
+  afterAll(() => server.release());
   const host = () => server.url.replace(/\/\w+$/, '');
 
   async function query(database: string, text: string) {
@@ -48,7 +51,7 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
 
   function backfill(dir: string, database: string, step = 1, ...more: readonly string[]): Promise<Ended> {
     const fields = [`statement=UPDATE t SET n = n + ${step} ${RANGE}`, `check=SELECT id FROM t ${RANGE} AND n = 0`];
-    return polaris(dir, [`PGDATABASE=${database}`], 'run', 'sql', `url=${host()}`, 'table=t', ...fields, ...more);
+    return polaris(dir, { PGDATABASE: database }, 'run', 'sql', `url=${host()}`, 'table=t', ...fields, ...more);
   }
 
   test('has a job of its own in each database, and a check that ends', async () => {
@@ -59,7 +62,7 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     const production = await backfill(dir, 'production');
     expect([trial.exit, production.exit, await counts('production')]).toEqual([7, 0, ['100 x 1']]);
     expect(await counts('staging')).toEqual(['60 x 0', '40 x 1']);
-    const check = (database: string) => polaris(dir, [`PGDATABASE=${database}`], 'job', 'check', idIn(trial));
+    const check = (database: string) => polaris(dir, { PGDATABASE: database }, 'job', 'check', idIn(trial));
     expect(await check('staging')).toMatchObject({ exit: 3, stderr: expect.stringContaining('60 rows are wrong') });
     expect(await check('production')).toMatchObject({ exit: 2, stderr: expect.stringContaining('another database') });
     const staging = await backfill(dir, 'staging');
@@ -67,7 +70,8 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     expect(await backfill(dir, 'missing')).toMatchObject({ exit: 2, stderr: expect.not.stringContaining('Verified') });
   });
 
-  test('runs in production after it was amended in staging', async () => {
+  // In the gate, the test above separates two databases, and amend.test.ts amends a backfill.
+  test('runs in production after it was amended in staging', nightly(), async () => {
     const dir = testDirectory();
     await create('first');
     await create('second');
@@ -95,11 +99,12 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     expect([(await backfill(dir, 'restored')).exit, await counts('restored')]).toEqual([0, ['100 x 1']]);
   });
 
-  test('is not repeated under another spelling of its url, which takes it over with --amend', async () => {
+  // In the gate, the last test of this file refuses a backfill in another spelling, and jobs/sql/takeover.test.ts takes one over.
+  test('is not repeated under another spelling of its url, which takes it over with --amend', nightly(), async () => {
     await create('spelled');
     const fields = ['table=t', `statement=UPDATE t SET n = n + 1 ${RANGE}`];
     const call = (url: string, ...flags: readonly string[]) =>
-      polaris(testDirectory(), [], 'run', 'sql', `url=${host()}/${url}`, ...fields, ...flags);
+      polaris(testDirectory(), {}, 'run', 'sql', `url=${host()}/${url}`, ...fields, ...flags);
     const trial = await call('spelled', ...TRIAL);
     const other = 'spelled?application_name=pod';
     expect((await call(other)).stderr).toMatch(/has done about 40% of the same backfill.*--amend/);
@@ -114,7 +119,7 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     await query('teams', 'CREATE TABLE bob.copy (id int); GRANT ALL ON bob.copy TO bob');
     const call = (role: string, statement = 'UPDATE t SET n = n + 1') => {
       const url = `url=${host().replace(/\/\/\w+@/, `//${role}@`)}/teams`;
-      return polaris(testDirectory(), [], 'run', 'sql', url, 'table=t', `statement=${statement} ${RANGE}`);
+      return polaris(testDirectory(), {}, 'run', 'sql', url, 'table=t', `statement=${statement} ${RANGE}`);
     };
     expect((await call('ann')).exit).toBe(0);
     expect((await call('bob')).stderr).toMatch(/role ann may have run this backfill.*schema ann.*--again/);
@@ -131,7 +136,7 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     const other = await backfill(testDirectory(), 'shop', 2);
     expect(other).toMatchObject({ exit: 1, stderr: expect.stringMatching(/unfinished backfill of t.*--again/) });
     const statement = `statement=UPDATE t SET n = n + 2 ${RANGE}`;
-    expect(await polaris(dir, ['PGDATABASE=shop'], 'job', 'set', idIn(trial), statement)).toMatchObject({ exit: 0 });
+    expect(await polaris(dir, { PGDATABASE: 'shop' }, 'job', 'set', idIn(trial), statement)).toMatchObject({ exit: 0 });
     rmSync(join(dir, '.polaris'), { recursive: true });
     const rest = await backfill(dir, 'shop', 2);
     expect([rest.exit, idIn(rest), await counts('shop')]).toEqual([0, idIn(trial), ['40 x 1', '60 x 2']]);
@@ -139,10 +144,11 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
 });
 
 describe.each(SERVERS)('$name', (kind) => {
-  test('notices an emptied table but no index, and a job of an earlier release', needs(kind.need), async () => {
-    const server = await startDatabase(kind);
-    onTestFinished(() => server.stop());
-    const isPostgres = kind === SERVERS[0];
+  const options = kind === POSTGRES ? needs(kind.need) : nightly(needs(kind.need));
+  test('notices an emptied table but no index, and a job of an earlier release', options, async () => {
+    const server = await takeDatabase(kind);
+    onTestFinished(() => server.release());
+    const isPostgres = kind.kind === 'postgres';
     await server.query(
       `CREATE TABLE t (id int PRIMARY KEY, n int) PARTITION BY HASH (id)${isPostgres ? '' : ' PARTITIONS 2'}`,
     );
@@ -151,7 +157,7 @@ describe.each(SERVERS)('$name', (kind) => {
     const call = async (before: readonly string[], end = '') => {
       for (const text of before) await server.query(text);
       const statement = `statement=UPDATE t SET n = n + 1 ${RANGE}${end}`;
-      return (await polaris(dir, [], 'run', 'sql', `url=${server.url}`, 'table=t', statement)).stderr;
+      return (await polaris(dir, {}, 'run', 'sql', `url=${server.url}`, 'table=t', statement)).stderr;
     };
     const fill = 'INSERT INTO t VALUES (1, 0), (2, 0)';
     expect(await call([fill])).toContain('2 rows changed');

@@ -1,5 +1,6 @@
 // @module-tag process
 /** A local JavaScript function runs in place: what it finds there, and what counts as its code. */
+
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -8,8 +9,9 @@ import { availableCores } from '../../src/base/available-cores.ts';
 import { PACKAGE_DIR } from '../../src/base/package.ts';
 import { project, type Tree } from '../client/code-project.ts';
 import { Call, lastLine, writeScript } from './calls.ts';
+import { polarisIn } from './in-process.ts';
 
-const polaris = (dir: string, ...words: string[]) => new Call(dir, [process.execPath, PROGRAM, ...words]).ended;
+const polaris = (dir: string, ...words: string[]) => polarisIn(dir, words);
 const run = (dir: string, entry: string, end: number, ...words: string[]) =>
   polaris(dir, 'run', entry, '--start', '0', '--end', String(end), '-o', 'jsonl', ...words);
 

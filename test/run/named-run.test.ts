@@ -1,5 +1,6 @@
 // @module-tag process
 /** `polaris run --run-name`, in a folder and on a cluster. */
+
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -7,25 +8,34 @@ import { PROGRAM } from '../../chaos/cluster.ts';
 import { runNameKey } from '../../src/protocol/api/named-run.ts';
 import { cleanUp } from '../../src/run/folder/clean-up.ts';
 import { RunFolder } from '../../src/run/folder/run-folder.ts';
-import { shareCluster, voters } from '../cluster/harness.ts';
+import { namespacePerTest } from '../cluster/namespaces.ts';
 import { testDirectory } from '../support/test-directory.ts';
 import { Call } from './calls.ts';
+import { polarisIn } from './in-process.ts';
 
-const fixture = shareCluster(voters(1, ['n1']));
+const cluster = namespacePerTest();
 
 function folder(...common: string[]) {
   const dir = testDirectory();
   const [log, script] = [join(dir, 'calls'), join(dir, 'work.sh')];
   const edit = (version: string) => writeFileSync(script, `echo $1 >> ${log}; printf ${version}$1,`);
   edit('old-');
+  const lineOf = (rows: string, words: readonly string[]) => [
+    'run',
+    ...common,
+    ...words,
+    '--',
+    'sh',
+    script,
+    rows === '' ? '{point}' : '{}',
+  ];
+  const stdinOf = (rows: string) => ({ stdin: [...rows].join('\n') });
   return {
     dir,
     edit,
-    run(rows: string, ...words: string[]) {
-      const program = ['--', 'sh', script, rows === '' ? '{point}' : '{}'];
-      const stdin = [...rows].join('\n');
-      return new Call(dir, [process.execPath, PROGRAM, 'run', ...common, ...words, ...program], { stdin }).ended;
-    },
+    run: (rows: string, ...words: string[]) => polarisIn(dir, lineOf(rows, words), stdinOf(rows)),
+    start: (rows: string, ...words: string[]) =>
+      new Call(dir, [process.execPath, PROGRAM, ...lineOf(rows, words)], stdinOf(rows)),
     /** Returns the rows that have run since its last call, sorted. */
     calls(): string {
       const rows = existsSync(log) ? readFileSync(log, 'utf8').split('\n') : [];
@@ -63,7 +73,7 @@ test('the rest of a range does not run with code that an amended trial has repla
   const run = (version: string, ...words: string[]) => {
     writeFileSync(join(dir, 'f.mjs'), `export default () => '${version}';`);
     const range = ['--run-name', 'trial', '--start', '0', '--end', '2'];
-    return new Call(dir, [process.execPath, PROGRAM, 'run', './f.mjs', ...range, ...words]).ended;
+    return polarisIn(dir, ['run', './f.mjs', ...range, ...words]);
   };
   await run('old', '--option', 'pauseAfter=1');
   await run('new', '--option', 'pauseAfter=1', '--amend');
@@ -72,8 +82,8 @@ test('the rest of a range does not run with code that an amended trial has repla
 });
 
 test('two commands with one name share a job on a cluster, and a command without it has its own', async () => {
-  const { run, edit, calls } = folder('--url', fixture().cluster.url('n1'));
-  const both = await Promise.all([run('ab', '--run-name', 'mails'), run('ab', '--run-name', 'mails')]);
+  const { run, start, edit, calls } = folder('--url', cluster().url, '--namespace', cluster().namespace);
+  const both = await Promise.all([start('ab', '--run-name', 'mails').ended, start('ab', '--run-name', 'mails').ended]);
   expect(both.map(({ stdout }) => stdout)).toEqual(['old-a,old-b,', 'old-a,old-b,']);
   expect(calls()).toBe('ab');
   await run('abc', '--reuse');
@@ -92,7 +102,7 @@ test('rows from an older content of a file on the command line are not verified,
   const run = (stdin: string, settings: string) => {
     writeFileSync(join(dir, 'settings'), settings);
     writeFileSync(join(dir, 'log'), settings);
-    return new Call(dir, [process.execPath, PROGRAM, ...words], { stdin }).ended;
+    return polarisIn(dir, words, { stdin });
   };
   expect((await run('a', 'a=1\nb=1\n')).exit).toBe(0);
   expect(await run('a\nb', 'a=2\nb=2\n')).toMatchObject({

@@ -1,4 +1,5 @@
 /** The files that a function opens beside its code: which of them count, and what a command says when they have changed. */
+
 import { execFileSync } from 'node:child_process';
 import {
   appendFileSync,
@@ -25,6 +26,7 @@ import {
 import { needs } from '../support/needs.ts';
 import { testDirectory } from '../support/test-directory.ts';
 import { Call } from './calls.ts';
+import { polarisIn } from './in-process.ts';
 
 function enterProject(files: Readonly<Record<string, string>>): void {
   const before = process.cwd();
@@ -40,8 +42,8 @@ function write(files: Readonly<Record<string, string>>): void {
   }
 }
 
-const run = (entry: string, ...words: string[]) =>
-  new Call('.', [process.execPath, PROGRAM, 'run', entry, '--input', 'in.csv', '-j', '1', ...words]);
+const lineOf = (entry: string, ...words: string[]) => ['run', entry, '--input', 'in.csv', '-j', '1', ...words];
+const run = (entry: string, ...words: string[]) => polarisIn('.', lineOf(entry, ...words));
 
 function recordOfOnlyJob(): OpenedRecord {
   const folder = new RunFolder();
@@ -123,7 +125,7 @@ for (const { name, options, file, entry, manyOpens, stalling, flood } of LANGUAG
       write(Object.fromEntries([...photos, ...others].map((path) => [path, ''])));
       const rows = (lang: string) => ids.map((id) => `${id},./photos/p${id}.jpg,n${id}.png,${lang}\n`).join('');
       write({ 'in.csv': `id,path,name,lang\n${rows('de')}` });
-      const { exit, stderr } = await run(`../code/${entry}`).ended;
+      const { exit, stderr } = await run(`../code/${entry}`);
       expect([exit, stderr]).toEqual([0, expect.not.stringContaining('has read')]);
       expect(recordOfOnlyJob().codeFiles.sort()).toEqual([
         '../code/beside',
@@ -138,12 +140,12 @@ for (const { name, options, file, entry, manyOpens, stalling, flood } of LANGUAG
     test('after a model is replaced, an unfinished job needs --amend, and a finished one starts anew', async () => {
       enterProject({ [file]: stalling, 'in.csv': 'id,x\n0,a\n1,b\n', model: 'one', fail: '' });
       const words = ['--option', 'maxAttempts=1'];
-      expect((await run(`./${entry}`, ...words).ended).exit).toBe(3);
+      expect((await run(`./${entry}`, ...words)).exit).toBe(3);
 
       // A checkout is not a change, and the record outlives the kill.
       for (const path of ['model', 'fail']) rmSync(path);
       write({ model: 'one', stall: '' });
-      const killed = run(`./${entry}`, '--option', 'maxAttempts=3');
+      const killed = new Call('.', [process.execPath, PROGRAM, ...lineOf(`./${entry}`, '--option', 'maxAttempts=3')]);
       await killed.until(() => existsSync('stalled'));
       expect((await killed.kill()).stderr).not.toContain('has read');
 
@@ -152,24 +154,24 @@ for (const { name, options, file, entry, manyOpens, stalling, flood } of LANGUAG
       for (const cell of ['repaired', 'b']) {
         write({ 'in.csv': `id,x\n0,a\n1,${cell}\n` });
         const refusal = expect.stringMatching(/model, .* nothing ran. Add --amend/);
-        expect(await run(`./${entry}`).ended).toMatchObject({ stdout: '', stderr: refusal });
+        expect(await run(`./${entry}`)).toMatchObject({ stdout: '', stderr: refusal });
       }
-      const { stdout, stderr } = await run(`./${entry}`, '--option', 'maxAttempts=3', '--amend').ended;
+      const { stdout, stderr } = await run(`./${entry}`, '--option', 'maxAttempts=3', '--amend');
       expect(stdout).toBe('id,x,model\n0,a,one\n1,b,two\n');
       expect(stderr).toMatch(
         /warning: model, .* the 1 point done so far came from its earlier .*--again.*\nContinuing/s,
       );
-      expect((await run(`./${entry}`).ended).stderr).toContain('NOTHING RAN');
+      expect((await run(`./${entry}`)).stderr).toContain('NOTHING RAN');
 
       write({ model: 'one' });
-      expect((await run(`./${entry}`).ended).stdout).toBe('id,x,model\n0,a,one\n1,b,one\n');
+      expect((await run(`./${entry}`)).stdout).toBe('id,x,model\n0,a,one\n1,b,one\n');
     });
 
     test('the record has a bound', async () => {
       const count = OPENED_FILES_MAX + 5;
       const parts = Array.from({ length: count }, (_, at) => [`parts/part-${at}`, '']);
       enterProject({ [file]: flood, 'in.csv': `count,x\n${count},a\n`, ...Object.fromEntries(parts) });
-      expect((await run(`./${entry}`).ended).exit).toBe(0);
+      expect((await run(`./${entry}`)).exit).toBe(0);
       expect(recordOfOnlyJob().codeFiles).toHaveLength(OPENED_FILES_MAX);
     });
   });
@@ -193,7 +195,7 @@ def f(row, weights):
 compileall.compile_dir("lib")
 for name in "lookup.db", "cache.db": sqlite3.connect(name).execute("CREATE TABLE t (n)")`;
     execFileSync('python3', ['-c', prepare]);
-    const { exit, stderr } = await run('./code/f.py:f', 'params.weights=w.safetensors').ended;
+    const { exit, stderr } = await run('./code/f.py:f', 'params.weights=w.safetensors');
     expect([exit, stderr]).toEqual([0, expect.not.stringContaining('has read')]);
     expect(recordOfOnlyJob().codeFiles.sort()).toEqual(['lib/helper.py', 'lookup.db', 'net.onnx', 'w.safetensors']);
   },
@@ -203,9 +205,9 @@ test('a model that is replaced before any point is done gets no warning', { tags
   const code = `import { readFileSync } from 'node:fs';
     export default () => JSON.parse(readFileSync('model', 'utf8'));`;
   enterProject({ 'f.mjs': code, 'in.csv': 'id,x\n0,a\n', model: 'broken' });
-  expect((await run('./f.mjs', '--option', 'maxAttempts=1').ended).exit).toBe(3);
+  expect((await run('./f.mjs', '--option', 'maxAttempts=1')).exit).toBe(3);
   write({ model: '1' });
-  expect(await run('./f.mjs').ended).toMatchObject({ exit: 0, stderr: expect.not.stringContaining('has read') });
+  expect(await run('./f.mjs')).toMatchObject({ exit: 0, stderr: expect.not.stringContaining('has read') });
 });
 
 test.for([
@@ -219,7 +221,7 @@ test.for([
 ] as const)('rows of %s from two contents of a model are not verified', needs('python3'), async ([entry, code]) => {
   enterProject({ [entry.replace(':f', '')]: code, 'in.csv': 'id,x\n0,a\n1,b\n', model: 'one' });
   const stderr = expect.stringMatching(/\nNot verified: model, .*--amend.*\n$/);
-  expect(await run(`./${entry}`).ended).toMatchObject({ exit: 3, stderr });
+  expect(await run(`./${entry}`)).toMatchObject({ exit: 3, stderr });
 });
 
 test.for([
@@ -244,7 +246,7 @@ def f(row):
   ],
 ] as const)('what a child process of %s writes is no changed model', needs('python3'), async ([entry, code]) => {
   enterProject({ [entry.replace(':f', '')]: code, 'in.csv': 'id,x\n0,a\n1,b\n' });
-  expect(await run(`./${entry}`).ended).toMatchObject({ exit: 0, stderr: expect.not.stringContaining('has read') });
+  expect(await run(`./${entry}`)).toMatchObject({ exit: 0, stderr: expect.not.stringContaining('has read') });
 });
 
 test.for([
@@ -257,9 +259,9 @@ test.for([
       return ${skips} ? 'default' : readFileSync('extra', 'utf8');
     };`;
   enterProject({ 'f.mjs': code, 'in.csv': 'id,x\n0,a\n1,b\n' });
-  expect((await run('./f.mjs', '--option', 'maxAttempts=1').ended).exit).toBe(3);
+  expect((await run('./f.mjs', '--option', 'maxAttempts=1')).exit).toBe(3);
   write({ extra: 'one' });
-  expect(await run('./f.mjs').ended).toMatchObject({ exit, stderr: expect.stringMatching(line) });
+  expect(await run('./f.mjs')).toMatchObject({ exit, stderr: expect.stringMatching(line) });
 });
 
 describe('a file that the function had no time to hash', () => {

@@ -1,4 +1,5 @@
 /** The defaults under which a Python function with a model runs on this machine. */
+
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -17,6 +18,7 @@ import { OpenedRecord, openedDirOf } from '../../src/worker/jobhost/function/ope
 import { needs, PANDAS_PYTHON } from '../support/needs.ts';
 import { testDirectory } from '../support/test-directory.ts';
 import { Call } from './calls.ts';
+import { polarisIn } from './in-process.ts';
 
 function enterProject(files: Readonly<Record<string, string>>): void {
   const [before, folder] = [process.cwd(), join(testDirectory(), 'src')];
@@ -176,7 +178,7 @@ test('integers that come back as floats are floats, also in a list', needs('pyth
     'in.jsonl': '{"a":1,"b":1,"l":[1]}\n',
   });
   const words = ['run', './f.py:f', '--input', 'in.jsonl', '-o', 'jsonl'];
-  expect((await new Call('.', [process.execPath, PROGRAM, ...words]).ended).stdout).toBe('{"a":1.0,"b":1,"l":[1.0]}\n');
+  expect((await polarisIn('.', words)).stdout).toBe('{"a":1.0,"b":1,"l":[1.0]}\n');
 });
 
 test('from Parquet to Parquet, a DataFrame and the returned arrays keep their dtypes', needs('pandas'), async () => {

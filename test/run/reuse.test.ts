@@ -1,5 +1,6 @@
 // @module-tag process
 /** `polaris run` with another input than its last job: repairs, `--reuse` and `--files`, in a folder and on a cluster. */
+
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -14,6 +15,7 @@ import { shareCluster, voters } from '../cluster/harness.ts';
 import { needs } from '../support/needs.ts';
 import { testDirectory } from '../support/test-directory.ts';
 import { Call, type Ended, lastLine, writeScript } from './calls.ts';
+import { polarisIn } from './in-process.ts';
 
 const fixture = shareCluster(voters(2, ['n1', 'n2']));
 const idIn = ({ stderr }: Ended): string => /\(job (\S+)\)$/.exec(lastLine(stderr))?.[1] ?? stderr;
@@ -27,7 +29,7 @@ function folder(place: 'folder' | 'cluster' = 'folder') {
     new Call(dir, [process.execPath, PROGRAM, 'run', ...url, ...words], { stdin });
   return {
     ...{ dir, log, seen, start },
-    run: (words: readonly string[], stdin = '') => start(words, stdin).ended,
+    run: (words: readonly string[], stdin = '') => polarisIn(dir, ['run', ...url, ...words], { stdin }),
     write: (name: string, text: string) => writeFileSync(join(dir, name), text),
     /** The calls since the last look, sorted. */
     calls(): string[] {
@@ -381,7 +383,7 @@ test('an edited script reuses nothing, and repeats no effects', async () => {
   const script = (word: string) => writeScript(dir, 'work', `echo $1 >> ${log}; echo ${word}$1`);
   const line = ['--reuse', '--delivery', 'at-most-once', '--', script('old')];
   const plain = ['--reuse', '--', './work'];
-  await Promise.all([run(line, 'a\n'), run(plain, 'a\n')]);
+  for (const words of [line, plain]) await run(words, 'a\n');
   calls();
   script('new');
   expect(await run(plain, 'a\n')).toMatchObject({
@@ -425,7 +427,8 @@ test('reused rows outlive the earlier run, and --reuse is refused once the last 
 test('the directory that a killed command has left without a job does not hide the earlier run', async () => {
   const [one, other] = [folder(), folder()];
   const line = ['--', 'echo {} >> calls; test {} != bad'];
-  await Promise.all([one.run(line, 'a\nbad\n'), other.run(line, 'a\nb\n')]);
+  await one.run(line, 'a\nbad\n');
+  await other.run(line, 'a\nb\n');
   const [key = ''] = readdirSync(join(other.dir, '.polaris/runs')).filter((name) => name.includes('-'));
   mkdirSync(join(one.dir, '.polaris/runs', key), { mode: 0o700 });
   one.calls();

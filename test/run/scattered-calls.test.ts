@@ -1,5 +1,6 @@
 // @module-tag process
 /** `polaris run` of programs and requests over scattered rows: one task spans the done rows between them. */
+
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -7,9 +8,9 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { PROGRAM } from '../../chaos/cluster.ts';
 import { testDirectory } from '../support/test-directory.ts';
-import { Call, lastLine } from './calls.ts';
+import { lastLine } from './calls.ts';
+import { polarisIn } from './in-process.ts';
 
 const IDS = Array.from({ length: 120 }, (_, id) => id);
 const isChanged = (id: number): boolean => id % 3 === 1;
@@ -20,7 +21,7 @@ const ascending = (numbers: readonly number[]): number[] => numbers.toSorted((on
 
 async function run(dir: string, version: number, ...words: readonly string[]) {
   writeFileSync(join(dir, 'rows.csv'), linesOf(['value', ...IDS.map((id) => valueIn(version, id))]));
-  return new Call(dir, [process.execPath, PROGRAM, 'run', '--input', 'rows.csv', ...words]).ended;
+  return polarisIn(dir, ['run', '--input', 'rows.csv', ...words]);
 }
 
 /** The service echoes each request, and refuses the changed rows while it is broken. */
@@ -57,8 +58,7 @@ test('the programs of changed rows share tasks, and their stdout is in the order
 test('retried requests share tasks, and have the points and the keys of their rows', async () => {
   const [dir, crm] = [testDirectory(), await service()];
   const words = ['http', `${crm.url}/{point}`, 'result=body', '--option', 'tolerate=100%', '-o', 'jsonl'];
-  const runRange = () =>
-    new Call(dir, [process.execPath, PROGRAM, 'run', '--start', '0', '--end', '120', ...words]).ended;
+  const runRange = () => polarisIn(dir, ['run', '--start', '0', '--end', '120', ...words]);
   crm.isBroken = true;
   expect(lastLine((await runRange()).stderr)).toContain('40 failed');
   [crm.isBroken, crm.calls] = [false, []];

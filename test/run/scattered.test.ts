@@ -1,5 +1,6 @@
 // @module-tag process
 /** `polaris run` over scattered rows, which reuse or a retry leaves: their tasks and chunks span the done rows between them. */
+
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -7,6 +8,7 @@ import { PROGRAM } from '../../chaos/cluster.ts';
 import { needs } from '../support/needs.ts';
 import { testDirectory } from '../support/test-directory.ts';
 import { Call, lastLine } from './calls.ts';
+import { polarisIn } from './in-process.ts';
 
 const IDS = Array.from({ length: 600 }, (_, id) => id);
 const isChanged = (id: number): boolean => id % 3 === 1;
@@ -23,19 +25,23 @@ function folder(file: string, code: string) {
   const dir = testDirectory();
   const log = join(dir, 'calls');
   writeFileSync(join(dir, file.split(':')[0]!), code.replaceAll('DIR', dir));
-  const variables: string[] = [];
+  const env: Record<string, string> = {};
   const seen = (): Noted[] =>
     (existsSync(log) ? readFileSync(log, 'utf8').split('\n').slice(0, -1) : []).map((line) => JSON.parse(line));
+  const prepare = (version: number | null, words: readonly string[]): readonly string[] => {
+    rmSync(log, { force: true });
+    const rows = IDS.map((id) => `${id},${cellOf(id, version ?? 0)}\n`);
+    writeFileSync(join(dir, 'rows.csv'), `id,cell\n${rows.join('')}`);
+    return ['run', `./${file}`, ...(version === null ? [] : ['--input', 'rows.csv']), ...words];
+  };
   return {
     ...{ dir, seen },
     /** The variables of the next commands. A file that the function looks for would keep rows from being reused. */
-    variables,
+    env,
+    run: (version: number | null, ...words: readonly string[]) => polarisIn(dir, prepare(version, words), { env }),
     start(version: number | null, ...words: readonly string[]): Call {
-      rmSync(log, { force: true });
-      const rows = IDS.map((id) => `${id},${cellOf(id, version ?? 0)}\n`);
-      writeFileSync(join(dir, 'rows.csv'), `id,cell\n${rows.join('')}`);
-      const input = version === null ? [] : ['--input', 'rows.csv'];
-      return new Call(dir, ['env', ...variables, process.execPath, PROGRAM, 'run', `./${file}`, ...input, ...words]);
+      const variables = Object.entries(env).map(([name, value]) => `${name}=${value}`);
+      return new Call(dir, ['env', ...variables, process.execPath, PROGRAM, ...prepare(version, words)]);
     },
   };
 }
@@ -62,9 +68,9 @@ def f(given, context):
 `;
 
 async function expectChunks(file: string, code: string): Promise<void> {
-  const { start, seen } = folder(file, code);
-  await start(0, '--chunk', '64').ended;
-  const { stdout, stderr } = await start(1, '--chunk', '64', '--reuse').ended;
+  const { run, seen } = folder(file, code);
+  await run(0, '--chunk', '64');
+  const { stdout, stderr } = await run(1, '--chunk', '64', '--reuse');
   expect(stdout).toBe(resultOf(1));
   expect(lastLine(stderr)).toMatch(/^Verified.* 200 ran, 400 reused.* none ran twice/);
   const calls = seen().sort(([one], [other]) => one - other);
@@ -78,24 +84,24 @@ test('a chunk has 64 of the changed rows, and a key of its own', () => expectChu
 test('so has a chunk of Python', needs('python3'), () => expectChunks('f.py:f', PYTHON));
 
 test('a call of Python has the point and the key of its row', needs('python3'), async () => {
-  const { start, seen } = folder('f.py:f', PYTHON);
-  await start(0, '-j', '1').ended;
-  expect((await start(1, '-j', '1', '--reuse').ended).stdout).toBe(resultOf(1));
+  const { run, seen } = folder('f.py:f', PYTHON);
+  await run(0, '-j', '1');
+  expect((await run(1, '-j', '1', '--reuse')).stdout).toBe(resultOf(1));
   expect(seen().map((call) => [call[0], keyOf(call), call[2]])).toEqual(CHANGED.map((id) => [id, `${id}`, [id]]));
 });
 
 test('after a kill, a chunk that was in progress comes again under its key', async () => {
-  const { variables, start, seen } = folder('f.js', CHUNKED);
+  const { env, run, start, seen } = folder('f.js', CHUNKED);
   const words = ['--chunk', '16', '-j', '2'];
-  await start(0, ...words).ended;
-  variables.push('HANGS=1');
+  await run(0, ...words);
+  env['HANGS'] = '1';
   const killed = start(1, ...words, '--reuse');
   const hanging = () => seen().find(([, , ids]) => ids.includes(301));
   await killed.until(() => hanging() !== undefined);
   await killed.signalGroup('SIGKILL');
   const before = hanging();
-  variables.pop();
-  const { stdout, stderr } = await start(1, ...words, '--reuse').ended;
+  delete env['HANGS'];
+  const { stdout, stderr } = await run(1, ...words, '--reuse');
   expect(stdout).toBe(resultOf(1));
   expect(lastLine(stderr)).toMatch(/^Verified: 600 of 600.* 400 reused/);
   expect(hanging()).toEqual(before);
@@ -103,7 +109,7 @@ test('after a kill, a chunk that was in progress comes again under its key', asy
 });
 
 test('rows keep their order if calls are overtaken, fail once, or return several rows or none', async () => {
-  const { start, seen } = folder(
+  const { run, seen } = folder(
     'f.js',
     `${NOTE}
     export default async ({ id, cell }, context) => {
@@ -114,8 +120,8 @@ test('rows keep their order if calls are overtaken, fail once, or return several
     };`,
   );
   const words = ['-j', '4', '--slots', '1'];
-  await start(0, ...words).ended;
-  expect((await start(1, ...words, '--reuse').ended).stdout).toBe(resultOf(1, (id) => id % 4));
+  await run(0, ...words);
+  expect((await run(1, ...words, '--reuse')).stdout).toBe(resultOf(1, (id) => id % 4));
   expect(idsIn(seen())).toEqual([...CHANGED, 100].sort((one, other) => one - other));
   expect(seen().every((call) => call[0] === call[2][0] && keyOf(call) === `${call[0]}`)).toBe(true);
 });
@@ -125,7 +131,7 @@ test.each([
   ['rows to few calls', 0, [[1], CHANGED.slice(1, 50)]],
   ['points of a range to chunks without gaps', null, CHANGED.slice(0, 50).map((id) => [id])],
 ])('the second command gives the failed %s', async (_, version, chunks) => {
-  const { dir, start, seen } = folder(
+  const { dir, run, seen } = folder(
     'f.js',
     `${NOTE}
     export default (rows, context) => {
@@ -146,9 +152,9 @@ test.each([
     '--option',
     'tolerate=100%',
   ];
-  expect(lastLine((await start(version, ...words).ended).stderr)).toContain('50 failed');
+  expect(lastLine((await run(version, ...words)).stderr)).toContain('50 failed');
   writeFileSync(join(dir, 'fixed'), '');
-  const { stdout, stderr } = await start(version, ...words).ended;
+  const { stdout, stderr } = await run(version, ...words);
   expect(lastLine(stderr)).toMatch(/^Verified: 150 of 150/);
   const cells = stdout
     .trim()

@@ -1,4 +1,5 @@
 /** Which changes of scripts and of the files that rows name make a result stale. */
+
 import { appendFileSync, readFileSync, rmSync, statSync, truncateSync, utimesSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { tableFromArrays } from 'apache-arrow';
@@ -10,6 +11,7 @@ import { compareSources, HASHED_SOURCE_BYTES_MAX } from '../../src/run/versions/
 import { findNamedFiles, ROWS_WITHOUT_FILE_MAX } from '../../src/run/versions/named-files.ts';
 import { testDirectory } from '../support/test-directory.ts';
 import { Call, lastLine, writeScript } from './calls.ts';
+import { polarisIn } from './in-process.ts';
 
 const SILENT = { stale: [], touched: [] };
 
@@ -135,13 +137,14 @@ test('the search finds a path in a word of the command, and soon leaves rows tha
 });
 
 describe('polaris run', { tags: 'process' }, () => {
+  const runIn = (dir: string, words: readonly string[], stdin = '') =>
+    polarisIn(dir, ['run', '-j', '1', ...words], { stdin });
   const start = (dir: string, words: readonly string[], stdin = '') =>
     new Call(dir, [process.execPath, PROGRAM, 'run', '-j', '1', ...words], { stdin });
 
   test('a script over a range may be repaired, and an edit after the end is stale until --amend', async () => {
     const dir = testDirectory();
-    const run = (...flags: string[]) =>
-      start(dir, [...flags, '--start', '0', '--end', '2', '--', './work', '{point}']).ended;
+    const run = (...flags: string[]) => runIn(dir, [...flags, '--start', '0', '--end', '2', '--', './work', '{point}']);
     writeScript(dir, 'work', 'test $1 = 0 && echo first');
     await run();
     writeScript(dir, 'work', 'echo second');
@@ -157,7 +160,7 @@ describe('polaris run', { tags: 'process' }, () => {
   test('an edit of another file of the command line is stale until --amend, even if it repairs a row', async () => {
     const dir = testDirectory();
     const run = (...flags: string[]) =>
-      start(dir, [...flags, '--option', 'maxAttempts=1', '--', 'grep', '{}', 'c'], 'a\nb\n').ended;
+      runIn(dir, [...flags, '--option', 'maxAttempts=1', '--', 'grep', '{}', 'c'], 'a\nb\n');
     writeFileSync(join(dir, 'c'), 'a old\n');
     expect(await run()).toMatchObject({ exit: 3, stdout: 'a old\n' });
     for (const content of ['a new\nb new\n', 'a new\nb new\n', 'a old\n']) {
@@ -184,7 +187,7 @@ describe('polaris run', { tags: 'process' }, () => {
       while (statSync(file).ctimeMs <= killedAtMs + 1) appendFileSync(file, 'more');
     }
     rmSync(join(dir, 'hold'));
-    const { exit, stderr } = await start(dir, words, 'first\nheld\n').ended;
+    const { exit, stderr } = await runIn(dir, words, 'first\nheld\n');
     expect([exit, lastLine(stderr)]).toEqual([3, expect.stringMatching(/^Not verified: read has changed/)]);
   });
 
@@ -198,7 +201,7 @@ describe('polaris run', { tags: 'process' }, () => {
     await killed.signalGroup('SIGKILL');
     const killedAtMs = Date.now();
     while (statSync(join(dir, 'read')).ctimeMs <= killedAtMs + 1) writeFileSync(join(dir, 'read'), 'two');
-    const { exit, stderr } = await start(dir, words, 'read\nwritten\nrepaired\n').ended;
+    const { exit, stderr } = await runIn(dir, words, 'read\nwritten\nrepaired\n');
     expect([exit, lastLine(stderr)]).toEqual([3, expect.stringMatching(/^Not verified: read has changed/)]);
     expect(readFileSync(join(dir, 'written'), 'utf8')).toBe('onemore\n');
   });

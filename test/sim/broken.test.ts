@@ -1,7 +1,9 @@
 /**
  * Tests of the checkers: each broken rule must be found within a few seeds.
  */
+
 import { describe, expect, it } from 'vitest';
+import { nightly } from '../support/tiers.ts';
 import { BROKEN_RULES, type BrokenRule } from './broken-rules.ts';
 import { runSeed } from './run.ts';
 
@@ -51,7 +53,7 @@ function provoke(rule: BrokenRule, seed: number): string | null {
   }).failure;
 }
 
-describe('broken rules are caught', () => {
+describe('broken rules are caught', nightly(), () => {
   for (const rule of BROKEN_RULES) {
     it(rule.name, { timeout: 300_000 }, () => {
       const found = find(rule);

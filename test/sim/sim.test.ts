@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { IS_QUICK, runsOfTier } from '../support/tiers.ts';
+import { GATE_SEEDS, IS_QUICK, runsOfTier } from '../support/tiers.ts';
 import { runCampaign } from './campaign.ts';
 import { SEEDS_FOR_COVERAGE, unfired } from './coverage.ts';
 import { type RunResult, runSeed } from './run.ts';
 
-const SEED_COUNT = runsOfTier(25);
+const SEED_COUNT = IS_QUICK ? runsOfTier(GATE_SEEDS) : GATE_SEEDS;
 const CAMPAIGN_TIMEOUT_MS = 600_000;
 
 describe('the cluster in virtual time', () => {

@@ -67,6 +67,9 @@ function preparePython(): void {
   const program = `import compileall, shlex, sys
 compileall.compile_dir("src/client/python/polarisd", quiet=2)
 print("#!/bin/sh\\nexec", shlex.quote(sys.executable), '"$@"')`;
+  // Bytecode belongs to one version of Python.
+  const other = process.env['PYTHON'];
+  if (other !== undefined) spawnSync(other, ['-c', program], { timeout: COMMAND_MS });
   const { status, stdout } = spawnSync('python3', ['-c', program], { timeout: COMMAND_MS });
   if (status !== 0) return;
   mkdirSync(PROGRAMS, { recursive: true });

@@ -19,7 +19,7 @@ import {
 import { availableCores } from '../../src/base/available-cores.ts';
 import { NEW_MACHINE } from '../run/hosts/machine.ts';
 import { canSeeOthers, procShowsOthers } from './processes.ts';
-import { IS_QUICK, PROCESS_TAG } from './tiers.ts';
+import { IS_NIGHTLY, IS_QUICK, NIGHTLY_TAG, PROCESS_TAG } from './tiers.ts';
 
 declare module 'vitest' {
   interface TaskMeta {
@@ -41,6 +41,8 @@ interface Requirement {
   readonly hint?: string;
   /** A test that needs only such things can be in the quick tier. */
   readonly startsNoProcess?: true;
+  /** The gate has another server of this kind, so tests with this one are nightly. */
+  readonly isFurtherKind?: true;
 }
 
 const REQUIREMENTS = {
@@ -49,11 +51,13 @@ const REQUIREMENTS = {
   'second postgres': {
     isMet: () => otherPostgresBinDir() !== null,
     hint: 'PG_BIN names the folder of another version',
+    isFurtherKind: true,
   },
   pgbouncer: { isMet: () => pgbouncerPath() !== null },
-  mariadbd: { isMet: () => mariadbPath() !== null },
+  mariadbd: { isMet: () => mariadbPath() !== null, isFurtherKind: true },
   mysqld: { isMet: () => mysqlPath() !== null, hint: 'of MySQL, on the PATH or named by MYSQLD' },
   python3: { isMet: () => works('python3', '--version') },
+  curl: { isMet: () => works('curl', '--version') },
   pip: { isMet: () => works('python3', '-m', 'pip', '--version') },
   pandas: {
     isMet: () => works(PANDAS_PYTHON, '-c', findsAll('pandas', 'pyarrow', 'cloudpickle')),
@@ -68,7 +72,7 @@ const REQUIREMENTS = {
   prometheus: { isMet: () => works('prometheus', '--version') },
   promtool: { isMet: () => works('promtool', '--version') },
   nginx: { isMet: () => works('nginx', '-v') },
-  haproxy: { isMet: () => works('haproxy', '-v') },
+  haproxy: { isMet: () => works('haproxy', '-v'), isFurtherKind: true },
   bash: { isMet: () => works('bash', '--version') },
   zsh: { isMet: () => works('zsh', '--version') },
   tini: { isMet: () => works('tini', '--version') },
@@ -101,6 +105,10 @@ const REQUIREMENTS = {
   },
   'I/O accounting': { isMet: () => existsSync('/proc/self/io'), hint: 'a kernel with /proc/self/io' },
   Linux: { isMet: () => process.platform === 'linux', startsNoProcess: true },
+  release: {
+    isMet: () => process.env['RELEASE'] !== undefined,
+    hint: 'RELEASE names the checkout that .ci/install-release builds',
+  },
   'S3 server': {
     isMet: () => process.env['POLARIS_TEST_S3'] !== undefined,
     hint: 'POLARIS_TEST_S3=http://KEY:SECRET@127.0.0.1:PORT/BUCKET',
@@ -122,6 +130,10 @@ export function isMissing(need: Need): boolean {
 /** The options of a test or a suite. */
 export function needs(...wanted: readonly Need[]): TestOptions {
   const tags = wanted.every((need) => requirementOf(need).startsNoProcess) ? [] : [PROCESS_TAG];
+  if (wanted.some((need) => requirementOf(need).isFurtherKind)) {
+    tags.push(NIGHTLY_TAG);
+    if (!IS_NIGHTLY) return { tags };
+  }
   // The quick tier leaves the test out, and a probe would start a process.
   const missing = IS_QUICK && tags.length > 0 ? [] : wanted.filter(isMissing);
   return missing.length === 0 ? { tags } : { tags, skip: true, meta: { missing } };

@@ -3,17 +3,19 @@
  *
  * Variables are kept by name and not dropped by name, since Polaris, its drivers and the programs of the tests read hundreds.
  */
+
 import { chmodSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { NO_CLOUD } from './no-cloud.ts';
 import { NO_CLUSTER } from './no-cluster.ts';
+import { killPooled } from './pool.ts';
 
 const KEPT = [
   // Programs are found and loaded through these. own-folder.ts replaces HOME after the build.
   ...['PATH', 'HOME', 'TMPDIR', 'LD_LIBRARY_PATH', 'DYLD_LIBRARY_PATH'],
   // These name the programs that some tests need.
-  ...['CHROMIUM', 'MYSQLD', 'PG_BIN', 'POLARIS_TEST_S3', 'PYTHON'],
+  ...['CHROMIUM', 'MYSQLD', 'PG_BIN', 'POLARIS_TEST_S3', 'PYTHON', 'RELEASE'],
   // These choose what the tests do.
   ...['DIST_IS_BUILT', 'FC_RUNS', 'FC_SEED', 'REWRITE', 'SEED', 'SEEDS', 'TEST', 'TEST_TIER'],
 ];
@@ -42,11 +44,17 @@ if (process.env['TEST_SCRATCH'] === undefined) {
   }
   process.umask(0o022);
   const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'polaris-tests-')));
-  process.once('exit', () => rmSync(scratch, { recursive: true, force: true }));
+  process.once('exit', () => cleanUp(scratch));
   // Database servers run as another user, and inherit a working directory in it.
   chmodSync(scratch, 0o755);
   mkdirSync(join(scratch, 'bin'));
   writeFileSync(join(scratch, 'bin/polaris'), NO_POLARIS, { mode: 0o755 });
   const PATH = [join(scratch, 'bin'), process.env['PATH']].join(delimiter);
   Object.assign(process.env, FIXED, { PATH, TEST_SCRATCH: scratch });
+}
+
+function cleanUp(scratch: string): void {
+  killPooled(scratch);
+  // A process that is being killed may still create a file.
+  rmSync(scratch, { recursive: true, force: true, maxRetries: 10 });
 }

@@ -2,12 +2,14 @@
  * Set-up of every test file: the tag `process` says the truth (tiers.ts). A test without it fails if it starts a process or uses
  * the build, and a file with it fails if it does neither. Every tier checks that, so CI keeps the quick tier right.
  */
+
 import childProcess from 'node:child_process';
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import workerThreads from 'node:worker_threads';
 import { afterAll, afterEach, beforeEach, type RunnerTask, type RunnerTestCase } from 'vitest';
 import { builtPath } from '../../src/base/package.ts';
+import { POOL_USES } from './pool.ts';
 import { IS_QUICK, MODULE_TAG, PROCESS_TAG } from './tiers.ts';
 
 const DIST = builtPath('/');
@@ -28,6 +30,7 @@ if (shared[NAME] === undefined) {
   for (const name of ['readFileSync', 'readdirSync', 'cpSync']) watch(fs, name, built);
   for (const name of ['readFile', 'readdir']) watch(fs.promises, name, built);
   syncBuiltinESMExports();
+  POOL_USES.subscribe((key) => uses.push(`uses the shared ${key}`));
 }
 
 let countBeforeTest = 0;

@@ -1,4 +1,4 @@
-/** CI runs `npm test` and `npm run test:rest` in place of `npm run test:all`. */
+/** CI runs `npm test` and `npm run test:rest`, which together are the gate. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -23,6 +23,18 @@ function filesOf(script: string): string[] {
 test('npm test and test:rest together run each test file exactly once, as test:all does', { tags: 'process' }, () => {
   expect([...filesOf('test'), ...filesOf('test:rest')].toSorted()).toEqual(TEST_FILES.toSorted());
   expect(filesOf('test:all').toSorted()).toEqual(TEST_FILES.toSorted());
+});
+
+test('only test:all has the tests that are tagged as nightly', { tags: 'process' }, () => {
+  const titlesOf = (TEST_TIER: string): string =>
+    execFileSync('node_modules/.bin/vitest', ['list', 'test/data/text.test.ts'], {
+      cwd: PACKAGE_DIR,
+      env: { ...process.env, TEST_TIER },
+      encoding: 'utf8',
+    });
+  const [ofGate, ofAll] = [titlesOf('rest'), titlesOf('all')];
+  expect(ofGate).toContain('plain text');
+  expect([ofGate, ofAll].map((titles) => titles.includes('a line of the maximum length'))).toEqual([false, true]);
 });
 
 test('an entry of a list that matches no test file is an error', () => {

@@ -1,11 +1,26 @@
 /**
  * The tiers of tests. The scripts of package.json choose one with TEST_TIER.
  *
- * `core` is `npm test`, and `rest` has all other files. Both run whole files with all their seeds, so together they equal `all`.
+ * The gate is what CI runs for each change, in two parts: `core` is `npm test`, and `rest` has all other files. `all` runs every
+ * night. It adds the tests that are tagged as nightly, and takes more runs of each property and more kills.
  * `quick` is a sample of all folders: it starts no process, needs no build, and takes fewer seeds.
  */
+import type { TestOptions } from 'vitest';
+
 export const TIER = process.env['TEST_TIER'] ?? 'all';
 export const IS_QUICK = TIER === 'quick';
+export const IS_NIGHTLY = TIER === 'all';
+
+/**
+ * Only `all` runs a test with this tag. It repeats what a test of the gate checks, with another kind of server, at full size, or
+ * under further faults; or it checks the packaging or the checkers. No mutant may depend on it.
+ */
+export const NIGHTLY_TAG = 'nightly';
+
+/** Adds the tag to the options of a test or a suite. */
+export function nightly(options: TestOptions = {}): TestOptions {
+  return { ...options, tags: [options.tags ?? [], NIGHTLY_TAG].flat() };
+}
 
 /** A test that starts a process or uses the build has this tag. process-guard.ts fails a test whose tag is wrong. */
 export const PROCESS_TAG = 'process';
@@ -42,8 +57,7 @@ export const CORE_FILES: readonly string[] = [
 
 /** The quick tier leaves these files out. Each takes seconds of CPU time, and has no count of runs that could be lowered. */
 export const SLOW_FILES: readonly string[] = [
-  // These check the checkers of the simulator, or are long scenarios beside its seeds.
-  'test/sim/broken.test.ts',
+  // These are long scenarios of the simulator.
   'test/sim/ended-jobs.test.ts',
   'test/sim/many-failures.test.ts',
   'test/sim/overload.test.ts',
@@ -63,11 +77,15 @@ export const SLOW_FILES: readonly string[] = [
   'test/client/runner-data.test.ts',
 ];
 
-/** How many seeds, runs, rounds or rows of a slow test this tier takes: the quick one an eighth. */
+/** How many runs, rounds, kills or rows of a slow test this tier takes: the gate a quarter, and the quick tier an eighth. */
 export function runsOfTier(count: number): number {
-  return IS_QUICK ? Math.ceil(count / 8) : count;
+  return IS_NIGHTLY ? count : Math.ceil(count / (IS_QUICK ? 8 : 4));
 }
 
+/** The gate takes all seeds of the simulator, since each finds other bugs. */
 export function seedsOfTier(seeds: readonly number[]): readonly number[] {
-  return seeds.slice(0, runsOfTier(seeds.length));
+  return IS_QUICK ? seeds.slice(0, runsOfTier(seeds.length)) : seeds;
 }
+
+/** The gate runs the simulator with the seeds from 1 to this one. */
+export const GATE_SEEDS = 25;

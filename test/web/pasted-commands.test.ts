@@ -38,7 +38,7 @@ describe.each(['bash', 'zsh'] as const)('%s', (shell) => {
     const input = `${[...['polaris', 'curl', 'cd', 'env'].map(define), ...lines].join('\n')}\n`;
     const env = { PATH: process.env['PATH'], HOME: home, LANG: 'C.UTF-8' };
     // A session of its own, or it would take the terminal of the test.
-    const options = { input, env, cwd: home, encoding: 'utf8', timeout: 10_000, detached: true } as const;
+    const options = { input, env, cwd: home, encoding: 'utf8', timeout: 120_000, detached: true } as const;
     const calls = spawnSync(shell, SHELLS[shell], options).stdout.split('END-OF-CALL\0');
     return calls.slice(0, -1).map((call) => call.split('\0').slice(0, -1));
   }

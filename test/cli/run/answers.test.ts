@@ -1,20 +1,20 @@
 // @module-tag process
 /** The last line of `polaris run` counts the rows that are done without an answer. */
+
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { PROGRAM } from '../../../chaos/cluster.ts';
-import { Call, lastLine } from '../../run/calls.ts';
+import { lastLine } from '../../run/calls.ts';
+import { polarisIn } from '../../run/in-process.ts';
 import { testDirectory } from '../../support/test-directory.ts';
 
 function folder() {
   const dir = testDirectory();
   return {
-    run: (words: readonly string[], stdin = '') =>
-      new Call(dir, [process.execPath, PROGRAM, 'run', ...words], { stdin }).ended,
+    run: (words: readonly string[], stdin = '') => polarisIn(dir, ['run', ...words], { stdin }),
     write: (name: string, text: string) => writeFileSync(join(dir, name), text),
   };
 }

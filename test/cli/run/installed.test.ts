@@ -1,23 +1,24 @@
 // @module-tag process
 /** The five examples of `polaris run --help` from an installed package, and two of them under `kill -9`. */
+
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { type PostgresServer, startPostgres } from '../../../chaos/servers.ts';
-import { connect } from '../../../jobs/sql/connection/connect.ts';
-import { parseAddress } from '../../../jobs/sql/connection/read-address.ts';
-import type { Session } from '../../../jobs/sql/connection/session.ts';
+import { PROGRAM } from '../../../chaos/cluster.ts';
 import { Call, type Ended, lastLine, writeScript } from '../../run/calls.ts';
+import { type Database, takeDatabase } from '../../support/databases.ts';
 import { installPackage } from '../../support/installed-package.ts';
 import { needs } from '../../support/needs.ts';
 import { testDirectory } from '../../support/test-directory.ts';
+import { IS_NIGHTLY, nightly, runsOfTier } from '../../support/tiers.ts';
 
-const KILLS = 20;
+const KILLS = runsOfTier(20);
+const COUNTERS = 50_000 * KILLS;
 const ODD_NAMES = [
   'a b',
   ' lead',
@@ -39,7 +40,8 @@ let base = '';
 let bin = '';
 beforeAll(() => {
   base = mkdtempSync(join(tmpdir(), 'polaris-installed-'));
-  bin = installPackage(base);
+  // Packing takes longer than most of the tests, so the gate runs them with the program of the clone.
+  bin = IS_NIGHTLY ? installPackage(base) : dirname(writeScript(base, 'polaris', `exec node '${PROGRAM}' "$@"`));
 });
 afterAll(() => rmSync(base, { recursive: true, force: true }));
 
@@ -93,7 +95,7 @@ test(`the sums are the same after ${KILLS} kills`, async () => {
     const call = new Call(dir, words, { bin, stdin });
     // Before the submit; then several times in a row before any progress; then with each new result.
     if (kills === 0) await call.until(() => existsSync(join(dir, '.polaris')));
-    else if (kills < 7) await call.until(() => /^(pending|running) /m.test(call.stderr));
+    else if (kills < KILLS / 3) await call.until(() => /^(pending|running) /m.test(call.stderr));
     else await call.until(() => call.stdout.length > longest);
     const { exit, stdout } = await call.kill();
     expect([exit, stdout]).toEqual([137, sums.slice(0, stdout.length)]);
@@ -140,22 +142,15 @@ test('the answers of an API stand beside their rows', async () => {
 });
 
 describe('a backfill', needs('postgres'), () => {
-  let home = '';
-  let server: PostgresServer;
-  let session: Session;
+  let server: Database;
   beforeAll(async () => {
-    home = mkdtempSync(join(tmpdir(), 'polaris-sql-'));
-    server = await startPostgres(home);
-    session = await connect(parseAddress(server.url));
+    server = await takeDatabase();
   });
-  afterAll(async () => {
-    session.close();
-    await server.stop();
-    rmSync(home, { recursive: true, force: true });
-  });
-  const rowsOf = async (query: string) => (await session.query(query)).rows;
+  afterAll(() => server.release());
+  const rowsOf = (query: string) => server.query(query);
 
-  test('changes every row, and does not start over in a folder that has lost its record', async () => {
+  // In the gate, run/databases.test.ts and run/amend.test.ts find a backfill without its folder.
+  test('changes every row, and does not start over in a folder that has lost its record', nightly(), async () => {
     await rowsOf(
       "CREATE TABLE users (id int PRIMARY KEY, plan text); INSERT INTO users SELECT generate_series(1, 2000), 'pro'",
     );
@@ -184,8 +179,8 @@ describe('a backfill', needs('postgres'), () => {
     expect(await plans()).toEqual([{ plan: 'free', count: '2000' }]);
   });
 
-  test(`counts each of 1,000,000 rows once after ${KILLS} kills, and is named to another statement meanwhile`, async () => {
-    await rowsOf('CREATE TABLE counters AS SELECT generate_series(1, 1000000) AS id, 0 AS n');
+  test(`counts each of ${COUNTERS} rows once after ${KILLS} kills, and is named to another statement meanwhile`, async () => {
+    await rowsOf(`CREATE TABLE counters AS SELECT generate_series(1, ${COUNTERS}) AS id, 0 AS n`);
     await rowsOf('ALTER TABLE counters ADD PRIMARY KEY (id); CREATE SCHEMA own');
     const dir = testDirectory();
     const call = (step: number, ...tuning: readonly string[]): Call => {
@@ -211,7 +206,10 @@ describe('a backfill', needs('postgres'), () => {
       stderr: expect.stringMatching(/unfinished backfill of counters.*n \+ 1.*--again/),
     });
     const { exit, stderr } = await call(1, 'batchRows=100000', 'pauseSeconds=0').ended;
-    expect([exit, lastLine(stderr)]).toEqual([0, expect.stringContaining('1,000,000 rows changed')]);
-    expect(await rowsOf('SELECT n, count(*) FROM counters GROUP BY n')).toEqual([{ n: '1', count: '1000000' }]);
+    expect([exit, lastLine(stderr)]).toEqual([
+      0,
+      expect.stringContaining(`${COUNTERS.toLocaleString('en-US')} rows changed`),
+    ]);
+    expect(await rowsOf('SELECT n, count(*) FROM counters GROUP BY n')).toEqual([{ n: '1', count: String(COUNTERS) }]);
   });
 });

@@ -1,15 +1,16 @@
 // @module-tag process
 /** A program or a service that answers "no" for many rows in a row is not broken. */
+
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { PROGRAM } from '../../../chaos/cluster.ts';
-import { Call, type Ended } from '../../run/calls.ts';
+import type { Ended } from '../../run/calls.ts';
+import { polarisIn } from '../../run/in-process.ts';
 import { testDirectory } from '../../support/test-directory.ts';
 
 function run(words: readonly string[], stdin = ''): Promise<Ended> {
-  return new Call(testDirectory(), [process.execPath, PROGRAM, 'run', ...words], { stdin }).ended;
+  return polarisIn(testDirectory(), ['run', ...words], { stdin });
 }
 
 test('grep prints the matches behind 60 rows without one', async () => {

@@ -26,6 +26,7 @@ import { bashSyntaxIn } from '../../../src/worker/jobhost/process/program-shell.
 import { CommandTemplate } from '../../../src/worker/jobhost/process/program-template.ts';
 import { taggedLines } from '../../../src/worker/jobhost/process/tagged-lines.ts';
 import { Call } from '../../run/calls.ts';
+import { polarisIn } from '../../run/in-process.ts';
 import { testDirectory } from '../../support/test-directory.ts';
 import { FakeClient, jobOf, run } from '../fake-io.ts';
 
@@ -316,7 +317,7 @@ test('a line that spans two pieces gets one tag', () => {
 
 test('a run tags both outputs, and a failure behind &> fails its row', { tags: 'process' }, async () => {
   const line = "run tag={#}:{2} -- 'echo {1} >&2; seq {1}; test {1} = 2 &> log' ::: 1 2 ::: x";
-  const { exit, stdout, stderr } = await new Call(testDirectory(), [process.execPath, PROGRAM, ...wordsOf(line)]).ended;
+  const { exit, stdout, stderr } = await polarisIn(testDirectory(), wordsOf(line));
   expect({ exit, stdout }).toEqual({ exit: 3, stdout: '2:x\t1\n2:x\t2\n' });
   expect(stderr).toContain('1:x\t1\n');
 });

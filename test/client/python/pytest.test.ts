@@ -1,4 +1,5 @@
 /** Runs each file of `pytest/`, with the package of this checkout and its `polaris`. */
+
 import { execFile } from 'node:child_process';
 import { readdirSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
@@ -7,6 +8,7 @@ import { PROGRAM } from '../../../chaos/cluster.ts';
 import { PACKAGE_DIR } from '../../../src/base/package.ts';
 import { needs, PANDAS_PYTHON } from '../../support/needs.ts';
 import { testDirectory } from '../../support/test-directory.ts';
+import { IS_NIGHTLY } from '../../support/tiers.ts';
 
 const FOLDER = join(import.meta.dirname, 'pytest');
 
@@ -18,10 +20,9 @@ for (const file of readdirSync(FOLDER).filter((name) => /^test_.*\.py$/.test(nam
       ...process.env,
       PATH: `${cwd}${delimiter}${process.env['PATH']}`,
       PYTHONPATH: join(PACKAGE_DIR, 'src/client/python'),
-      // The scripts of the tests would otherwise compile the package at each start.
-      ...{ PYTHONDONTWRITEBYTECODE: '', PYTHONPYCACHEPREFIX: join(cwd, 'cache') },
     };
     const args = ['-m', 'pytest', '-q', '-p', 'no:cacheprovider', `--basetemp=${cwd}/tmp`, join(FOLDER, file)];
+    if (!IS_NIGHTLY) args.push('-m', 'not nightly');
     const failure = await new Promise((resolve) => {
       execFile(PANDAS_PYTHON, args, { cwd, env }, (error, stdout, stderr) => resolve(error && stdout + stderr));
     });

@@ -133,6 +133,8 @@ const TABLE: readonly Row[] = [
   ['other rows beside another process, effects', { concurrent: { hasEffects: true } }, { run: 'refuse concurrent' }],
   ['other rows, reuse', { reuse, ...latest(finished) }, 'reuse requested'],
   ['other rows, reuse, changed code', { reuse, ...latest(finished, code) }, 'start-over changed'],
+  ['other rows, reuse, changed code, effects', { reuse, ...latest(finished, atMostOnce, code, shares(0, 5)) }, 'refuse changed'],
+  ['other rows, reuse, changed code, effects, amend', { reuse, amend, ...latest(finished, atMostOnce, code, shares(0, 5)) }, 'reuse requested'],
   ['other rows, reuse, two versions', { reuse, ...latest(finished, changed('mixed-versions')) }, 'start-over changed'],
   ['other rows, reuse, another token', { reuse, ...latest(finished, posts, shares(0, 5), changed('token')) }, { run: 'refuse changed' }],
   ['other rows, unfinished', latest(), 'compare a'],

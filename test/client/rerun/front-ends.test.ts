@@ -1,15 +1,17 @@
 // @module-tag process
 /**
- * Stages the main cases of the table with each front end on a real node. The table gives the action, and the rows that ran show it.
+ * One table of stories, which each front end plays on a real node. The table of the planner gives the action of each step, and the
+ * rows that ran show it.
  */
 import { execFile } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { builtPath, PACKAGE_DIR } from '../../../src/base/package.ts';
+import { PACKAGE_DIR } from '../../../src/base/package.ts';
 import type { Facts, FrontEnd } from '../../../src/client/rerun/facts.ts';
 import { PolarisClient } from '../../../src/index.ts';
-import { shareCluster, voters } from '../../cluster/harness.ts';
+import { namespacePerTest } from '../../cluster/namespaces.ts';
+import { polarisIn } from '../../run/in-process.ts';
 import { needs } from '../../support/needs.ts';
 import { barePython } from '../../support/python-interpreter.ts';
 import { project } from '../code-project.ts';
@@ -18,67 +20,121 @@ import { CASES } from './cases.ts';
 /** Each letter is a row, and `x` fails. The code has this version, and another comment in each step. */
 type Step = readonly [title: string, rows: string, version: number];
 
-const STORIES: { readonly [name: string]: readonly Step[] } = {
-  unnamed: [
-    ['a first command', 'abx', 1],
-    ['a failed row', 'abx', 1],
-    ['changed code, amend', 'abx', 2],
-    ['a repair', 'ab', 2],
-    ['finished', 'ab', 2],
-    ['changed code, finished', 'ab', 3],
-    ['other rows, reuse', 'cax', 3],
-    ['changed code', 'cax', 4],
-  ],
-  named: [
-    ['a new name', 'ab', 1],
-    ['a name, other rows', 'c', 1],
-    ['a name, changed code', 'c', 2],
-    ['a name, other rows, changed code, amend', 'abd', 2],
-    ['a name, again', 'abd', 2],
-  ],
-};
+interface Story {
+  readonly name: string;
+  readonly delivery?: 'at-most-once';
+  readonly steps: readonly Step[];
+}
 
-const shared = shareCluster(voters(1, ['n1']));
-const url = (): string => `http://${shared().cluster.address('n1')}`;
-
-/** Resolves with all that the front end has printed or thrown. The function is `NAME.py:f`. */
-type Invoke = (cwd: string, name: string, rows: readonly object[], facts: Facts) => Promise<string>;
-
-const FRONT_ENDS: { readonly [frontEnd in FrontEnd]: Invoke } = {
-  run(cwd, name, rows, facts) {
-    writeFileSync(join(cwd, 'rows.jsonl'), rows.map((row) => `${JSON.stringify(row)}\n`).join(''));
-    const flags = (['again', 'amend', 'reuse'] as const).filter((flag) => facts[flag]).map((flag) => `--${flag}`);
-    if (facts.isNamed) flags.push('--run-name', name);
-    const args = ['run', `./${name}.py:f`, '--input', 'rows.jsonl', '--url', url(), '-j', '1', ...flags];
-    return outputOf(cwd, [process.execPath, builtPath('bin/polaris.js'), ...args]);
+const STORIES: readonly Story[] = [
+  {
+    name: 'amend and repair',
+    steps: [
+      ['a first command', 'abx', 1],
+      ['a failed row', 'abx', 1],
+      ['changed code, amend', 'abx', 2],
+      ['a repair', 'ab', 2],
+      ['finished', 'ab', 2],
+      ['changed code, finished', 'ab', 3],
+      ['other rows, reuse', 'cax', 3],
+      ['changed code', 'cax', 4],
+    ],
   },
-  map(cwd, name, rows, { again, amend, reuse, isNamed }) {
-    const options = { again, amend, reuse, run_name: isNamed ? name : null, url: url(), parallel: 1 };
-    const script = 'import json, sys, polarisd; print(*polarisd.map(**json.loads(sys.argv[1])))';
-    return outputOf(cwd, [
-      ...barePython(),
-      '-c',
-      script,
-      JSON.stringify({ function: `${name}.py:f`, rows, ...options }),
-    ]);
+  {
+    name: 'reuse',
+    steps: [
+      ['a first command', 'abx', 1],
+      ['a repair', 'abc', 1],
+      ['other rows, reuse', 'cdaa', 1],
+      ['more than a repair', 'cd', 1],
+      ['reuse, the rows of an older job', 'abc', 1],
+    ],
   },
-  async client(cwd, name, rows, { again, amend, reuse, isNamed }) {
-    const lines: unknown[] = [];
-    const client = new PolarisClient({ urls: [url()], onWarning: (text) => lines.push(text) });
-    const options = { again, amend, reuse, parallel: 1, ...(isNamed && { runName: name }) };
-    try {
-      for await (const answer of client.map(join(cwd, `${name}.py:f`), rows, options)) lines.push(answer);
-    } catch (thrown) {
-      lines.push(thrown);
-    }
-    for (const { id } of await client.list({ state: 'running' })) await client.wait(id);
-    return lines.join('\n');
+  {
+    name: 'effects',
+    delivery: 'at-most-once',
+    steps: [
+      ['a first command', 'a', 1],
+      ['other rows, reuse, changed code, effects', 'ab', 2],
+      ['other rows, reuse, changed code, effects, amend', 'ab', 2],
+    ],
   },
-};
+  {
+    name: 'a name',
+    steps: [
+      ['a new name', 'ab', 1],
+      ['a name, other rows', 'c', 1],
+      ['a name, changed code', 'c', 2],
+      ['a name, other rows, changed code, amend', 'abd', 2],
+      ['a name, again', 'abd', 2],
+    ],
+  },
+];
 
-function outputOf(cwd: string, [program = '', ...args]: readonly string[]): Promise<string> {
-  const env = { ...process.env, PYTHONPATH: join(PACKAGE_DIR, 'src/client/python') };
-  return new Promise((resolve) => execFile(program, args, { cwd, env }, (_, out, errors) => resolve(out + errors)));
+const RUN_NAME = 'story';
+const cluster = namespacePerTest();
+
+interface Command extends Pick<Facts, 'again' | 'amend' | 'reuse' | 'isNamed'>, Pick<Story, 'delivery'> {
+  readonly cwd: string;
+  readonly rows: readonly object[];
+}
+
+interface Player {
+  readonly name: string;
+  readonly frontEnd: FrontEnd;
+  /** Resolves with all that the front end has printed or thrown. The function is `work.py:f`. */
+  readonly invoke: (command: Command) => Promise<string>;
+}
+
+const PLAYERS: readonly Player[] = [
+  { name: 'polaris run in a folder', frontEnd: 'run', invoke: (command) => run(command, {}) },
+  { name: 'polaris run on a cluster', frontEnd: 'run', invoke: (command) => run(command, cluster().env) },
+  { name: 'polarisd.map', frontEnd: 'map', invoke: (command) => mapInPython(command, 'polarisd.map') },
+  {
+    name: 'the Python client',
+    frontEnd: 'client',
+    invoke: (command) => mapInPython(command, `polarisd.PolarisClient("${cluster().url}").map`),
+  },
+  { name: 'the TypeScript client', frontEnd: 'client', invoke: mapInTypeScript },
+];
+
+async function run(command: Command, env: Readonly<Record<string, string>>): Promise<string> {
+  const { cwd, rows, isNamed, delivery } = command;
+  writeFileSync(join(cwd, 'rows.jsonl'), rows.map((row) => `${JSON.stringify(row)}\n`).join(''));
+  const flags = (['again', 'amend', 'reuse'] as const).filter((flag) => command[flag]).map((flag) => `--${flag}`);
+  if (isNamed) flags.push('--run-name', RUN_NAME);
+  if (delivery !== undefined) flags.push('--delivery', delivery);
+  const words = ['run', './work.py:f', '--input', 'rows.jsonl', '-j', '1', ...flags];
+  const { stdout, stderr } = await polarisIn(cwd, words, { env });
+  return stdout + stderr;
+}
+
+function mapInPython({ cwd, rows, again, amend, reuse, isNamed, delivery }: Command, map: string): Promise<string> {
+  const options = { again, amend, reuse, run_name: isNamed ? RUN_NAME : null, parallel: 1, options: { delivery } };
+  const script = `import json, logging, sys, polarisd
+logging.basicConfig(level="INFO")
+print(*${map}("work.py:f", json.loads(sys.argv[1]), **json.loads(sys.argv[2])))`;
+  const [python, ...flags] = barePython();
+  const args = [...flags, '-c', script, JSON.stringify(rows), JSON.stringify(options)];
+  const env = { ...process.env, ...cluster().env, PYTHONPATH: join(PACKAGE_DIR, 'src/client/python') };
+  return new Promise((resolve) => execFile(python, args, { cwd, env }, (_, out, errors) => resolve(out + errors)));
+}
+
+async function mapInTypeScript({ cwd, rows, again, amend, reuse, isNamed, delivery }: Command): Promise<string> {
+  const lines: unknown[] = [];
+  const { url, namespace } = cluster();
+  const client = new PolarisClient({ urls: [url], namespace, onWarning: (text) => lines.push(text) });
+  const options = {
+    ...{ again, amend, reuse, parallel: 1 },
+    ...(isNamed && { runName: RUN_NAME }),
+    ...(delivery !== undefined && { options: { delivery } }),
+  };
+  try {
+    for await (const answer of client.map(join(cwd, 'work.py:f'), rows, options)) lines.push(answer);
+  } catch (thrown) {
+    lines.push(thrown);
+  }
+  return lines.join('\n');
 }
 
 function sourceOf([title, , version]: Step, log: string): string {
@@ -90,32 +146,47 @@ def f(row):
 `;
 }
 
-describe.each(['run', 'map', 'client'] as const)('%s', { ...needs('python3'), timeout: 120_000 }, (frontEnd) => {
-  test.each(Object.entries(STORIES))('runs the rows that the table says: %s', async (story, steps) => {
-    const cwd = project({});
-    const [name, log] = [`${frontEnd}_${story}`, join(cwd, 'calls')];
-    const answers = new Map<string, string>();
-    for (const step of steps) {
-      const [title, [...rows], version] = step;
-      const { facts, outcome } = CASES.find((one) => one.title === `${frontEnd}: ${title}`)!;
-      const isRefused = outcome.startsWith('refuse');
-      if (outcome.startsWith('start-over')) answers.clear();
-      const expected = isRefused ? [] : rows.filter((row) => !answers.has(row));
-      for (const row of expected) if (row !== 'x') answers.set(row, `${row}@${version}`);
+/** Each kept answer serves one equal row. The other rows are called. */
+function expectedOf([, [...rows], version]: Step, kept: readonly string[]) {
+  const unused = [...kept];
+  const called: string[] = [];
+  const answers = rows.flatMap((row) => {
+    const at = unused.findIndex((answer) => answer.startsWith(row));
+    if (at >= 0) return unused.splice(at, 1);
+    called.push(row);
+    return row === 'x' ? [] : [`${row}@${version}`];
+  });
+  return { called: called.sort(), answers, unused };
+}
 
+describe.each(PLAYERS)('$name', needs('python3'), ({ frontEnd, invoke }) => {
+  test.each(STORIES)('runs the rows that the table says: $name', async ({ steps, delivery }) => {
+    const cwd = project({});
+    const log = join(cwd, 'calls');
+    let kept: readonly string[] = [];
+    for (const step of steps) {
+      const [title, letters] = step;
+      const { facts, outcome } = CASES.find((one) => one.title === `${frontEnd}: ${title}`)!;
       writeFileSync(log, '');
-      writeFileSync(join(cwd, `${name}.py`), sourceOf(step, log));
-      const output = await FRONT_ENDS[frontEnd](
-        cwd,
-        name,
-        rows.map((id) => ({ id })),
-        facts,
-      );
-      expect([...readFileSync(log, 'utf8')].sort(), `${title}\n${output}`).toEqual(expected.toSorted());
+      writeFileSync(join(cwd, 'work.py'), sourceOf(step, log));
+      const rows = Array.from(letters, (id) => ({ id }));
+      const output = await invoke({ ...facts, cwd, rows, ...(delivery && { delivery }) });
+      // A client throws at a failed row, and leaves its job running.
+      for (const { id } of await cluster().client.list({ state: 'running' })) await cluster().client.wait(id);
+
+      const called = [...readFileSync(log, 'utf8')].sort();
+      const context = `${title}\n${output}`;
+      if (outcome.startsWith('refuse')) {
+        expect([called, output], context).toEqual([[], expect.stringContaining('amend')]);
+        continue;
+      }
+      const expected = expectedOf(step, outcome.startsWith('start-over') ? [] : kept);
+      expect(called, context).toEqual(expected.called);
       if (outcome === 'start-over changed') expect(output, title).toContain('code');
-      if (isRefused) expect(output, title).toContain('amend');
-      else if (rows.includes('x')) expect(output, title).toContain('bad row');
-      else expect(output.match(/\w@\d/g), `${title}\n${output}`).toEqual(rows.map((row) => answers.get(row)));
+      if (letters.includes('x')) expect(output, title).toContain('bad row');
+      else expect(output.match(/\w@\d/g), context).toEqual(expected.answers);
+      // Only a name remembers the rows that an input has left out.
+      kept = facts.isNamed ? [...expected.answers, ...expected.unused] : expected.answers;
     }
   });
 });

@@ -2,6 +2,7 @@
 /**
  * checkDelivery() ends real threads of job code, and its report says what happened to the points.
  */
+
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,6 +10,7 @@ import { pathToFileURL } from 'node:url';
 import { afterAll, expect, test } from 'vitest';
 import { builtPath } from '../../../src/base/package.ts';
 import { checkDelivery, type DeliveryOptions } from '../../../src/client/testing/index.ts';
+import { nightly } from '../../support/tiers.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'polaris-delivery-'));
 let count = 0;
@@ -103,7 +105,8 @@ test('a pipeline repeats the stages since its last checkpoint, and loses what th
   });
 });
 
-test('the option checkpoints replaces the policy of a pipeline', async () => {
+// In the gate, the test above checks a pipeline, and cluster/pipeline.test.ts this option.
+test('the option checkpoints replaces the policy of a pipeline', nightly(), async () => {
   const [module, file] = [join(dir, 'policy.mjs'), join(dir, 'policy-effects')];
   writeFileSync(
     module,

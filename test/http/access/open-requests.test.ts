@@ -125,7 +125,7 @@ test('a worker node without a leader keeps a request open, until the known expir
   onTestFinished(() => {
     cluster.worker.leader = leader;
   });
-  await expect.poll(() => cluster.worker.waits, { timeout: 10_000 }).toBeGreaterThan(waits + 1);
+  await expect.poll(() => cluster.worker.waits).toBeGreaterThan(waits + 1);
   expect(ended).not.toHaveBeenCalled();
   cluster.data.now += 1;
   expect(await end).toBe('cut');

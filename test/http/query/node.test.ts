@@ -49,14 +49,14 @@ test('the queries of a killed node end, and the next start removes their files',
   const client = await start();
   await client.store(tableFromArrays({ id: Int32Array.from({ length: 20_000 }, (_, at) => at) }), { name: 'many' });
   const failed = client.query(ENDLESS).catch((thrown: unknown) => thrown);
-  await expect.poll(recorded, { timeout: 60_000 }).toHaveLength(1);
+  await expect.poll(recorded).toHaveLength(1);
   const [pid] = recorded();
   await expect.poll(() => readdirSync(join(dataDir, 'spool'))).toHaveLength(2);
   expect(isRunning(Number(pid))).toBe(true);
   const exited = once(node as ChildProcess, 'exit');
   node?.kill('SIGKILL');
   await exited;
-  await expect.poll(() => isRunning(Number(pid)), { timeout: 60_000 }).toBe(false);
+  await expect.poll(() => isRunning(Number(pid))).toBe(false);
   expect(await failed).toMatchObject({ code: 'UNREACHABLE' });
   expect(readdirSync(join(dataDir, 'spool')).filter((name) => name !== QUERY_ENGINES_DIR)).toHaveLength(1);
   const again = await start();

@@ -2,14 +2,16 @@
 /**
  * The advice of each refusal leads to a job that is accepted, and that leaves the tables as the whole statement does.
  */
+
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { fenceDdl } from '../../../jobs/sql/fence/fence-tables.ts';
 import { preflight } from '../../../jobs/sql/preflight/preflight.ts';
 import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { errorText } from '../../../src/base/errors.ts';
+import { type Database, takeDatabase } from '../../support/databases.ts';
 import { needs } from '../../support/needs.ts';
-import { type Database, planLease, runLease, SERVERS, startDatabase } from './leases.ts';
+import { planLease, runLease } from './leases.ts';
 import { TABLES } from './migrations.ts';
 
 /** `{o.id}` stands for the range on that column. The default table is `orders`. */
@@ -230,9 +232,9 @@ const ALL_ROWS = `${Object.keys(SHOP)
 describe('on PostgreSQL', needs('postgres'), () => {
   let db: Database;
   beforeAll(async () => {
-    db = await startDatabase(SERVERS[0]);
+    db = await takeDatabase();
   });
-  afterAll(() => db?.stop());
+  afterAll(() => db?.release());
 
   function metadataOf(job: Job): SqlMetadata & { readonly statement: string } {
     const fields = typeof job === 'string' ? { statement: job } : job;

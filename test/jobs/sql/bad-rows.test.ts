@@ -1,23 +1,25 @@
 /** A backfill finds its bad rows within a task, and tells slow rows from a cost that each batch pays in full. */
+
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runSql } from '../../../chaos/replicas.ts';
 import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { must } from '../../../src/base/assert.ts';
 import { isNonRetryable } from '../../../src/base/non-retryable.ts';
+import { type Database, SERVERS, takeDatabase } from '../../support/databases.ts';
 import { describeEach } from '../../support/needs.ts';
-import { ALL_SERVERS, type Database, type LeaseOptions, planLease, runLease, startDatabase } from './leases.ts';
+import { type LeaseOptions, planLease, runLease } from './leases.ts';
 
 const WHERE = 'WHERE id >= :start AND id < :end';
 
-describeEach(ALL_SERVERS, (server) => {
+describeEach(SERVERS, (server) => {
   const isPostgres = server.name.startsWith('PostgreSQL');
   const onPostgres = isPostgres ? test : () => {};
   let started: Database | null = null;
 
   beforeAll(async () => {
-    started = await startDatabase(server);
+    started = await takeDatabase(server);
   });
-  afterAll(() => started?.stop());
+  afterAll(() => started?.release());
 
   const db = () => must(started, 'the server runs');
   const column = async (text: string) => (await db().query(text)).map((row) => Number(Object.values(row)[0]));
@@ -108,7 +110,7 @@ describeEach(ALL_SERVERS, (server) => {
     const waiting = isPostgres
       ? "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock'"
       : "SELECT count(*) FROM information_schema.processlist WHERE info LIKE '%likes%' AND id <> connection_id() AND time > 1";
-    await expect.poll(() => column(waiting), { timeout: 60_000 }).not.toEqual([0]);
+    await expect.poll(() => column(waiting)).not.toEqual([0]);
     await application.commit();
     application.close();
     expect(await working).toMatchObject({ error: null, cursor: lease.end });

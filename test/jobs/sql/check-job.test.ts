@@ -1,23 +1,25 @@
 /**
  * `polaris job check` against a real node and real servers: it finds each wrong row once, and writes nothing.
  */
+
 import { describe, expect, test } from 'vitest';
 import { runSql } from '../../../chaos/replicas.ts';
-import { PolarisClient } from '../../../src/client/polaris-client.ts';
 import { FakeClient, ID, jobOf, run } from '../../cli/fake-io.ts';
-import { shareCluster, voters } from '../../cluster/harness.ts';
+import { namespacePerTest } from '../../cluster/namespaces.ts';
+import { POSTGRES, SERVERS, takeDatabase } from '../../support/databases.ts';
 import { needs } from '../../support/needs.ts';
-import { ALL_SERVERS, startDatabase } from './leases.ts';
+import { nightly } from '../../support/tiers.ts';
 
 const RANGE = 'id >= :start AND id < :end';
 
 describe('on a server', () => {
-  const fixture = shareCluster(voters(2, ['n1']));
+  const cluster = namespacePerTest();
 
-  for (const server of ALL_SERVERS) {
-    test(`${server.name}: wrong rows are listed, also beyond the range of the job`, needs(server.need), async () => {
-      const client = new PolarisClient({ urls: [fixture().cluster.url('n1')] });
-      const database = await startDatabase(server);
+  for (const server of SERVERS) {
+    const options = server === POSTGRES ? needs(server.need) : nightly(needs(server.need));
+    test(`${server.name}: wrong rows are listed, also beyond the range of the job`, options, async () => {
+      const { client } = cluster();
+      const database = await takeDatabase(server);
       const kind = server.name.startsWith('PostgreSQL') ? 'postgres' : 'mysql';
       const sql = (text: string) => runSql({ kind, url: database.url }, text);
       const check = (id: string, ...flags: string[]) => run(['job', 'check', id, ...flags], { client });
@@ -64,7 +66,7 @@ describe('on a server', () => {
         await client.wait(sly.id, { untilStalled: true });
         expect(JSON.stringify(await client.failures(sly.id))).toContain('read-only transaction');
       } finally {
-        await database.stop();
+        await database.release();
       }
     });
   }

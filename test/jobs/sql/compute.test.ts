@@ -3,6 +3,7 @@
  * Jobs with `select` on real servers: each row is written once with its own answer, no answer is paid twice, and values arrive as
  * they were.
  */
+
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -30,9 +31,10 @@ import type { JobTypeInfo } from '../../../src/state/model/job-type.ts';
 import { timeoutOfTask } from '../../../src/worker/jobhost/process/attempt.ts';
 import { nodeStop } from '../../../src/worker/jobhost/protocol/node-stop.ts';
 import { RunningTask } from '../../../src/worker/jobhost/thread/running-task.ts';
-import { Call } from '../../run/calls.ts';
+import { polarisIn } from '../../run/in-process.ts';
+import { type Database, SERVERS, takeDatabase } from '../../support/databases.ts';
 import { describeEach } from '../../support/needs.ts';
-import { ALL_SERVERS, type Database, type LeaseOptions, planLease, runLease, startDatabase } from './leases.ts';
+import { type LeaseOptions, planLease, runLease } from './leases.ts';
 
 const sent = vi.hoisted(() => ({ directory: '' }));
 vi.mock('../../../jobs/sql/compute/sent-code.ts', () => ({
@@ -122,14 +124,14 @@ test('an answer is found by the key of a changed row only if no other row can be
   expect(again.map((row) => [first, second].indexOf(row))).toEqual([0, -1, -1]);
 });
 
-describeEach(ALL_SERVERS, (server) => {
+describeEach(SERVERS, (server) => {
   const isPostgres = server.name.startsWith('PostgreSQL');
   let started: Database | null = null;
   let count = 0;
   beforeAll(async () => {
-    started = await startDatabase(server);
+    started = await takeDatabase(server);
   });
-  afterAll(() => started?.stop());
+  afterAll(() => started?.release());
   const db = () => must(started, 'the server runs');
 
   const update = (table: string, set: string, and = '') =>
@@ -379,7 +381,7 @@ describeEach(ALL_SERVERS, (server) => {
       return embed(texts);
     };
     const running = run({ ...metadata, ...http(), lockSeconds: 0.01 }, { end: 11 });
-    await expect.poll(async () => (await bodies('n = 1')).length, { timeout: 20_000 }).toBeGreaterThan(0);
+    await expect.poll(async () => (await bodies('n = 1')).length).toBeGreaterThan(0);
     await holder.rollback();
     expect([(await running).error, await bodies('n <> 1 AND id < 11'), paid.length]).toEqual([null, [], 10]);
   });
@@ -402,9 +404,9 @@ describeEach(ALL_SERVERS, (server) => {
     const waiting = async () => Number(Object.values((await db().query(waits))[0] ?? {}).at(-1));
     const session = isPostgres ? { session: { deadlock_timeout: '10ms' } } : {};
     const running = run({ ...metadata, ...http(), ...session, lockSeconds: 60 }, { end: 11 });
-    await expect.poll(waiting, { timeout: 20_000 }).toBe(1);
+    await expect.poll(waiting).toBe(1);
     const locking = rival.query(`SELECT 1 FROM ${table} WHERE id = 1 FOR UPDATE`);
-    await expect.poll(waiting, { timeout: 20_000 }).toBe(2);
+    await expect.poll(waiting).toBe(2);
     await gate.rollback();
     await locking;
     expect(await bodies('n = 1')).toEqual([]);
@@ -868,7 +870,7 @@ describeEach(ALL_SERVERS, (server) => {
       ];
       const inNewFolder = (...own: readonly string[]) => {
         const cwd = mkdtempSync(join(sent.directory, 'run-'));
-        return new Call(cwd, [process.execPath, PROGRAM, 'run', 'sql', ...fields, ...own]).ended;
+        return polarisIn(cwd, ['run', 'sql', ...fields, ...own]);
       };
       // Other tests leave unfinished jobs in the fence, which would refuse a first command without --again.
       expect(await inNewFolder('http.body.input={"0":"x"}', '--again')).toMatchObject({ exit: 0 });
@@ -915,7 +917,7 @@ describeEach(ALL_SERVERS, (server) => {
       onTestFinished(() => void [opening.mockRestore(), held.mockRestore()]);
       serve = (texts) => (texts[0] === 'b3' ? never : embed(texts));
       const running = run({ ...metadata, http: { ...http(1).http!, concurrency: 8 } });
-      await expect.poll(() => held.mock.calls.length, { timeout: 20_000 }).toBe(7);
+      await expect.poll(() => held.mock.calls.length).toBe(7);
       (opening.mock.contexts[0] as RunningTask).stop();
       await nodeStop.closeKept();
       expect([await bodies('n <> 1'), (await running).setAside]).toMatchObject([

@@ -1,42 +1,16 @@
 /**
- * Servers and sessions for tests, and a relay that can lose what passes through it.
+ * Sessions for tests, and a relay that can lose what passes through it.
  */
 import { once } from 'node:events';
 import { connect as connectSocket, createServer, type Socket } from 'node:net';
 import { onTestFinished } from 'vitest';
 import { takePorts } from '../../../chaos/ports.ts';
-import type { Primary } from '../../../chaos/replicas.ts';
-import {
-  mariadbPath,
-  mysqlPath,
-  otherPostgresBinDir,
-  postgresBinDir,
-  startMariadb,
-  startMysql,
-  startPostgres,
-} from '../../../chaos/servers.ts';
 import { connect } from '../../../jobs/sql/connection/connect.ts';
 import type { Failure } from '../../../jobs/sql/connection/failures.ts';
 import { readAddress } from '../../../jobs/sql/connection/read-address.ts';
 import type { Session } from '../../../jobs/sql/connection/session.ts';
 
 type Fields = Omit<Parameters<typeof readAddress>[0], 'url'>;
-
-export const SERVERS = [
-  { name: 'PostgreSQL', kind: 'postgres', need: 'postgres', program: postgresBinDir() },
-  { name: 'the other PostgreSQL', kind: 'postgres', need: 'second postgres', program: otherPostgresBinDir() },
-  { name: 'MariaDB', kind: 'mariadb', need: 'mariadbd', program: mariadbPath() },
-  { name: 'MySQL', kind: 'mysql', need: 'mysqld', program: mysqlPath() },
-] as const;
-
-export function startServer(
-  { kind, program }: (typeof SERVERS)[number],
-  dir: string,
-  more: readonly string[],
-): Promise<Primary> {
-  if (kind === 'postgres') return startPostgres(dir, more, program);
-  return (kind === 'mysql' ? startMysql : startMariadb)(dir, more);
-}
 
 /** Closed after the test. */
 export async function open(url: string, fields: Fields = {}): Promise<Session> {

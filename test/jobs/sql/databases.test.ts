@@ -3,20 +3,20 @@
  * The job type `sql` on real servers: each row is changed exactly once, and messy tables get the right result or an error that
  * names the cause.
  */
+
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createConnection } from 'mysql2/promise';
 import { Client } from 'pg';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { connect } from '../../../jobs/sql/connection/connect.ts';
-import { parseAddress } from '../../../jobs/sql/connection/read-address.ts';
 import { countLockWaits } from '../../../jobs/sql/guards/load.ts';
 import { readKeys } from '../../../jobs/sql/keys/key-rows.ts';
 import { findTable } from '../../../jobs/sql/keys/table.ts';
 import { readSettings, type SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { must } from '../../../src/base/assert.ts';
+import { type Database, SERVERS, takeDatabase } from '../../support/databases.ts';
 import { describeEach } from '../../support/needs.ts';
-import { type Database, failedAlone, planLease, runLease, SERVERS, startDatabase } from './leases.ts';
+import { failedAlone, planLease, runLease } from './leases.ts';
 
 const plan = async (metadata: SqlMetadata) => {
   const { start, end } = await planLease(metadata);
@@ -26,14 +26,14 @@ const WHERE = 'WHERE id >= :start AND id < :end';
 
 describeEach(SERVERS, (server) => {
   const { name } = server;
-  const isPostgres = name === 'PostgreSQL';
+  const isPostgres = server.kind === 'postgres';
   let started: Database | null = null;
   let jobs = 0;
 
   beforeAll(async () => {
-    started = await startDatabase(server);
+    started = await takeDatabase(server);
   });
-  afterAll(() => started?.stop());
+  afterAll(() => started?.release());
 
   const db = () => must(started, 'the server runs');
   const nextJob = () => `${name}-${++jobs}`;
@@ -125,10 +125,8 @@ describeEach(SERVERS, (server) => {
 
   test('a user that cannot see what a guard waits for is told the missing right', async () => {
     await create('guarded', [1]);
-    const admin = await connect(parseAddress(db().url.replace('polaris@', isPostgres ? 'polaris@' : 'root@')));
-    await admin.query(isPostgres ? 'CREATE USER blind' : "CREATE USER 'blind'@'%'");
-    await admin.query(isPostgres ? 'GRANT SELECT, UPDATE ON guarded TO blind' : "GRANT ALL ON test.* TO 'blind'@'%'");
-    admin.close();
+    await db().query('CREATE USER blind');
+    await db().query(`GRANT ${isPostgres ? 'SELECT, UPDATE ON guarded' : `ALL ON ${db().name}.*`} TO blind`);
     const url = db().url.replace('polaris@', 'blind@');
     const right = isPostgres ? 'GRANT pg_monitor TO "blind"' : 'GRANT PROCESS ON *.* TO this user';
     const guards: Partial<SqlMetadata>[] = [
@@ -194,8 +192,7 @@ describeEach(SERVERS, (server) => {
   test('a dry run estimates a table without statistics', async () => {
     await create('unknown', []);
     const count = 20_000;
-    const series = isPostgres ? `generate_series(1, ${count}) AS s(i)` : `(SELECT seq AS i FROM seq_1_to_${count}) s`;
-    await db().query(`INSERT INTO unknown (id) SELECT 3 * i FROM ${series}`);
+    await db().query(`INSERT INTO unknown (id) VALUES ${Array.from({ length: count }, (_, at) => `(${3 * at + 3})`)}`);
     const dryRun = { job: nextJob(), dryRun: true, metadata: metadata('unknown', { batchRows: 100 }) };
     const whole = await runLease({ ...dryRun, start: 3, end: 3 * count + 1 });
     const [, found = '0'] = /There are about ([\d,]+) rows/.exec(whole.lines.join('\n')) ?? [];

@@ -5,13 +5,14 @@
  * A fault often takes longer than the whole job would. So the traffic to the database is held during each, and the job goes on
  * for a share of the rows between two of them.
  */
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { LocalCluster } from '../../../chaos/cluster.ts';
 import { type Primary, type Replica, runSql, startReplica } from '../../../chaos/replicas.ts';
-import { otherPostgresBinDir, startMariadb, startMysql, startPostgres } from '../../../chaos/servers.ts';
 import type { JobJson, RangesJson } from '../../../src/protocol/api/jobs.ts';
+import { SERVERS, startServer } from '../../support/databases.ts';
 import type { Need } from '../../support/needs.ts';
 import { type Front, startFront } from './faults-front.ts';
 
@@ -33,16 +34,12 @@ export interface LazyServer {
   start(dir: string): Promise<Primary>;
 }
 
-export const LAZY_SERVERS: readonly LazyServer[] = [
-  { name: 'PostgreSQL', need: 'postgres', start: (dir) => startPostgres(dir, LAZY_POSTGRES) },
-  {
-    name: 'PostgreSQL of PG_BIN',
-    need: 'second postgres',
-    start: (dir) => startPostgres(dir, LAZY_POSTGRES, otherPostgresBinDir()),
-  },
-  { name: 'MariaDB', need: 'mariadbd', start: (dir) => startMariadb(dir, LAZY_MARIADB) },
-  { name: 'MySQL', need: 'mysqld', start: (dir) => startMysql(dir, LAZY_MYSQL) },
-];
+const LAZY_SETTINGS = { postgres: LAZY_POSTGRES, mariadb: LAZY_MARIADB, mysql: LAZY_MYSQL };
+
+export const LAZY_SERVERS: readonly LazyServer[] = SERVERS.map((server) => ({
+  ...server,
+  start: (dir) => startServer(server, dir, LAZY_SETTINGS[server.kind]),
+}));
 
 /** After a `crash` the binary log of MySQL has commits that its tables lack, so no `failover` may follow. */
 export type Fault = 'worker' | 'leader' | 'connections' | 'failover' | 'crash';

@@ -2,6 +2,7 @@
  * The fence of a backfill as its proof: what a server has lost is done again, rows are counted exactly, and tables of older
  * versions keep working. And what shares the transaction of a batch: several statements and the check.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runBatch } from '../../../jobs/sql/batch-run.ts';
@@ -11,16 +12,9 @@ import { SqlPlan } from '../../../jobs/sql/index.ts';
 import { findTable } from '../../../jobs/sql/keys/table.ts';
 import { readSettings, type SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { must } from '../../../src/base/assert.ts';
+import { type Database, SERVERS, takeDatabase } from '../../support/databases.ts';
 import { describeEach } from '../../support/needs.ts';
-import {
-  ALL_SERVERS,
-  type Database,
-  failedAlone,
-  type LeaseOptions,
-  planLease,
-  runLease,
-  startDatabase,
-} from './leases.ts';
+import { failedAlone, type LeaseOptions, planLease, runLease } from './leases.ts';
 
 const ROWS = 40;
 const WHERE = 'WHERE id >= :start AND id < :end';
@@ -32,16 +26,16 @@ test('a change of the metadata is refused if a guard is wrong', async () => {
   await expect(new SqlPlan().validate({ ...metadata, window: 'at night' })).rejects.toThrow('write a time of day');
 });
 
-describeEach(ALL_SERVERS, (server) => {
+describeEach(SERVERS, (server) => {
   const isPostgres = server.name.startsWith('PostgreSQL');
   const onPostgres = isPostgres ? test : () => {};
   let started: Database | null = null;
   let tables = 0;
 
   beforeAll(async () => {
-    started = await startDatabase(server);
+    started = await takeDatabase(server);
   });
-  afterAll(() => started?.stop());
+  afterAll(() => started?.release());
 
   const db = () => must(started, 'the server runs');
   const number = async (text: string) => Number(Object.values((await db().query(text))[0] ?? {})[0]);
@@ -172,7 +166,7 @@ describeEach(ALL_SERVERS, (server) => {
     const set = (to: string) =>
       db().query(
         isPostgres
-          ? `ALTER DATABASE postgres SET default_transaction_read_only = ${to}`
+          ? `ALTER DATABASE ${db().name} SET default_transaction_read_only = ${to}`
           : `SET GLOBAL read_only = ${to}`,
       );
     await set('ON');

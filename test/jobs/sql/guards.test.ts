@@ -2,6 +2,7 @@
 /**
  * Guards beside real replicas: a job waits when it should, and says why.
  */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -14,9 +15,10 @@ import type { PostgresServer } from '../../../chaos/servers.ts';
 import { parseAddress } from '../../../jobs/sql/connection/read-address.ts';
 import type { GuardMetadata } from '../../../jobs/sql/guards/fields.ts';
 import { Guards, readGuards } from '../../../jobs/sql/guards/guards.ts';
+import { SERVERS, startServer } from '../../support/databases.ts';
 import { describeEach } from '../../support/needs.ts';
 import { testDirectory } from '../../support/test-directory.ts';
-import { attempt, firstValue, open, SERVERS, startServer } from './connections.ts';
+import { attempt, firstValue, open } from './connections.ts';
 
 describeEach(SERVERS, (entry) => {
   const isPostgres = entry.kind === 'postgres';

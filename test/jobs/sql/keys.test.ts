@@ -2,6 +2,7 @@
 /**
  * Every kind of key on real servers: each row is changed once, no batch exceeds `batchRows`, and a bad row fails alone.
  */
+
 import type { RecordBatch } from 'apache-arrow';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { readKeys } from '../../../jobs/sql/keys/key-rows.ts';
@@ -13,8 +14,9 @@ import { readSettings, type SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { bind } from '../../../jobs/sql/syntax/statement.ts';
 import { placePause } from '../../../jobs/sql/trial.ts';
 import { must } from '../../../src/base/assert.ts';
+import { type Database, SERVERS, takeDatabase } from '../../support/databases.ts';
 import { describeEach } from '../../support/needs.ts';
-import { ALL_SERVERS, type Database, type LeaseOptions, planLease, runLease, startDatabase } from './leases.ts';
+import { type LeaseOptions, planLease, runLease } from './leases.ts';
 
 const BATCH_ROWS = 4;
 
@@ -99,7 +101,7 @@ const KINDS: Readonly<Record<string, Kind>> = {
   },
 };
 
-describeEach(ALL_SERVERS, (server) => {
+describeEach(SERVERS, (server) => {
   const isPostgres = POSTGRES.test(server.name);
   const onPostgres = isPostgres ? test : () => {};
   const onMysql = isPostgres ? () => {} : test;
@@ -108,13 +110,13 @@ describeEach(ALL_SERVERS, (server) => {
   let tables = 0;
 
   beforeAll(async () => {
-    started = await startDatabase(server);
+    started = await takeDatabase(server);
     await started.query('CREATE TABLE sizes (name varchar(9), found int)');
     if (!isPostgres) return void (await started.query("SET GLOBAL time_zone = '+01:00'"));
-    await started.query("ALTER DATABASE postgres SET timezone = 'Europe/Berlin'");
-    await started.query("ALTER DATABASE postgres SET datestyle = 'German'");
+    await started.query(`ALTER DATABASE ${started.name} SET timezone = 'Europe/Berlin'`);
+    await started.query(`ALTER DATABASE ${started.name} SET datestyle = 'German'`);
   });
-  afterAll(() => started?.stop());
+  afterAll(() => started?.release());
 
   const db = () => must(started, 'the server runs');
   const value = async (text: string) => Object.values((await db().query(text))[0] ?? {})[0];

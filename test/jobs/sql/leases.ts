@@ -1,15 +1,5 @@
-/**
- * Runs the job type `sql` in this process, one lease at a time, and databases for it.
- */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import type { RecordBatch } from 'apache-arrow';
 import { expect } from 'vitest';
-import { otherPostgresBinDir, startMariadb, startMysql, startPostgres } from '../../../chaos/servers.ts';
-import { connect } from '../../../jobs/sql/connection/connect.ts';
-import { parseAddress } from '../../../jobs/sql/connection/read-address.ts';
-import type { Row, Session } from '../../../jobs/sql/connection/session.ts';
 import { Sql } from '../../../jobs/sql/index.ts';
 import { planRange } from '../../../jobs/sql/plan.ts';
 import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
@@ -21,47 +11,6 @@ import type { LateOutcome } from '../../../src/state/model/overtaken.ts';
 import type { SetAside } from '../../../src/state/model/set-aside.ts';
 import { SharedProgress } from '../../../src/worker/jobhost/protocol/shared-progress.ts';
 import { RunningTask } from '../../../src/worker/jobhost/thread/running-task.ts';
-
-export interface Database {
-  readonly url: string;
-  /** Runs SQL with a connection of its own. */
-  query(text: string): Promise<readonly Row[]>;
-  session(): Promise<Session>;
-  stop(): Promise<void>;
-}
-
-export const SERVERS = [
-  { name: 'PostgreSQL', need: 'postgres', start: startPostgres },
-  { name: 'MariaDB', need: 'mariadbd', start: startMariadb },
-] as const;
-
-/** With the servers that PG_BIN and MYSQLD name. */
-export const ALL_SERVERS = [
-  ...SERVERS,
-  {
-    name: 'PostgreSQL of PG_BIN',
-    need: 'second postgres',
-    start: (dir: string) => startPostgres(dir, [], otherPostgresBinDir()),
-  },
-  { name: 'MySQL', need: 'mysqld', start: startMysql },
-] as const;
-
-export async function startDatabase({ start }: (typeof ALL_SERVERS)[number]): Promise<Database> {
-  const dir = mkdtempSync(join(tmpdir(), 'polaris-sql-'));
-  const server = await start(dir);
-  const session = () => connect(parseAddress(server.url));
-  const own = await session();
-  return {
-    url: server.url,
-    session,
-    query: async (text) => (await own.query(text)).rows,
-    async stop() {
-      own.close();
-      await server.stop();
-      rmSync(dir, { recursive: true, force: true });
-    },
-  };
-}
 
 export interface LeaseOptions extends Range {
   readonly job: string;

@@ -2,9 +2,9 @@
 /**
  * A backfill gives the result of its whole statement, or is refused; with parameters, settings and procedures too.
  */
+
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { runSql } from '../../../chaos/replicas.ts';
-import { mysqlPath } from '../../../chaos/servers.ts';
 import { validateChange } from '../../../jobs/sql/change.ts';
 import { inspectFence } from '../../../jobs/sql/fence/proof.ts';
 import { preflight } from '../../../jobs/sql/preflight/preflight.ts';
@@ -12,8 +12,10 @@ import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { errorText, waitReason } from '../../../src/base/errors.ts';
 import { SINCE } from '../../../src/base/protocol.ts';
 import { SQL } from '../../../src/http/jobs/bundled/sql.ts';
+import { type Database, POSTGRES, SERVERS, takeDatabase } from '../../support/databases.ts';
 import { describeEach } from '../../support/needs.ts';
-import { ALL_SERVERS, type Database, planLease, runLease, startDatabase } from './leases.ts';
+import { nightly } from '../../support/tiers.ts';
+import { planLease, runLease } from './leases.ts';
 import { migrations, TABLES } from './migrations.ts';
 import { ACCOUNTS, accountMigrations, BONUS, write } from './writer.ts';
 
@@ -57,7 +59,7 @@ test.each([
   expect(SQL.features?.(metadata as never)).toMatchObject([{ since: SINCE.sqlStatements }]);
 });
 
-describeEach(ALL_SERVERS, (server) => {
+describeEach(SERVERS, (server) => {
   const isPostgres = server.name.startsWith('PostgreSQL');
   let db: Database;
   const sql = (text: string) => runSql({ kind: isPostgres ? 'postgres' : 'mysql', url: db.url }, text);
@@ -90,17 +92,17 @@ describeEach(ALL_SERVERS, (server) => {
   }
 
   beforeAll(async () => {
-    db = await startDatabase(server);
+    db = await takeDatabase(server);
     for (const [name, { columns }] of Object.entries(TABLES)) await db.query(`CREATE TABLE ${name} (${columns})`);
     await sql('CREATE INDEX by_customer ON orders (customer)');
     await sql('CREATE VIEW largest AS SELECT max(total) AS most FROM orders');
   });
   beforeEach(() => fill());
-  afterAll(() => db?.stop());
+  afterAll(() => db?.release());
 
-  // MariaDB and MySQL get the same statements, which take long, so one of them is enough.
-  const compared = server.name === 'MariaDB' && mysqlPath() !== null ? [] : ['migrations'];
-  test.each(compared)('%s end as they do in one piece or are refused, and few right ones are refused', async () => {
+  // One judge reads both dialects, and the statements take long, so the gate runs them on one server.
+  const options = server === POSTGRES ? {} : nightly();
+  test('migrations end as they do in one piece or are refused, and few right ones are refused', options, async () => {
     const untouched = await takeTables();
     const results: { statement: string; refusal: string | null; isEqual: boolean }[] = [];
     for (const [place, statement] of migrations(isPostgres)) {

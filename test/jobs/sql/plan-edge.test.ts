@@ -1,11 +1,13 @@
 // @module-tag process
 /** The rows that a plan counts, those beyond its edge, and the rows of each statement. */
+
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { compactFence, inspectFence } from '../../../jobs/sql/fence/proof.ts';
 import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
+import { type Database, SERVERS, takeDatabase } from '../../support/databases.ts';
 import { needs } from '../../support/needs.ts';
-import { ALL_SERVERS, type Database, planLease, runLease, startDatabase } from './leases.ts';
+import { planLease, runLease } from './leases.ts';
 
 type Planned = Awaited<ReturnType<typeof planLease>>;
 
@@ -13,13 +15,13 @@ const inspect = async (id: string, plan: Planned, isFinal = true) =>
   (await inspectFence({ ...plan, id, isFinal, log: () => {}, secret: () => '' })).details;
 const edgeOf = ({ metadata: { planned } }: Planned) => ({ edge: planned?.rows?.edge ?? '', key: planned?.key ?? [] });
 
-for (const server of ALL_SERVERS) {
+for (const server of SERVERS) {
   describe(`on ${server.name}`, needs(server.need), () => {
     let db: Database;
     beforeAll(async () => {
-      db = await startDatabase(server);
+      db = await takeDatabase(server);
     });
-    afterAll(() => db.stop());
+    afterAll(() => db.release());
     const isPostgres = server.name.startsWith('PostgreSQL');
     const uuids = (...heads: string[]) => heads.map((head) => `${isPostgres ? '' : 'x'}'${head.padEnd(32, '0')}'`);
     const insert = (ids: readonly string[]) => db.query(`INSERT INTO t (id) VALUES (${ids.join('), (')})`);

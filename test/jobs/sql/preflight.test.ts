@@ -3,6 +3,7 @@
  * The preflight, the dry run and a job that only checks, on real servers: what would give a wrong result is refused with its fix,
  * everything else is accepted, and nothing stays behind.
  */
+
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runSql } from '../../../chaos/replicas.ts';
 import { SqlPlan } from '../../../jobs/sql/index.ts';
@@ -12,8 +13,9 @@ import { must } from '../../../src/base/assert.ts';
 import { errorText } from '../../../src/base/errors.ts';
 import { ERROR_TEXT_MAX } from '../../../src/base/limits.ts';
 import type { StartingJob } from '../../../src/jobtype/master.ts';
+import { type Database, SERVERS, takeDatabase } from '../../support/databases.ts';
 import { describeEach } from '../../support/needs.ts';
-import { ALL_SERVERS, type Database, planLease, runLease, startDatabase } from './leases.ts';
+import { planLease, runLease } from './leases.ts';
 
 const RANGE = 'id >= :start AND id < :end';
 const BUMP = 'UPDATE t SET n = n + 1 WHERE';
@@ -23,7 +25,7 @@ const VALUES = Array.from({ length: ROWS }, (_, at) => `(${7 * (at + 1)}, ${at +
 
 type More = Partial<SqlMetadata> & Partial<Pick<StartingJob, 'delivery' | 'range' | 'startsLater'>>;
 
-describeEach(ALL_SERVERS, (server) => {
+describeEach(SERVERS, (server) => {
   const isPostgres = server.name.startsWith('PostgreSQL');
   const onPostgres = isPostgres ? test : () => {};
   const onMysql = isPostgres ? () => {} : test;
@@ -42,11 +44,11 @@ describeEach(ALL_SERVERS, (server) => {
   const urlOf = (user: string) => db().url.replace('polaris@', `${user}@`);
 
   beforeAll(async () => {
-    started = await startDatabase(server);
+    started = await takeDatabase(server);
     await create('t');
     await sql('CREATE TABLE copies (id bigint, place bigint)');
   });
-  afterAll(() => started?.stop());
+  afterAll(() => started?.release());
 
   /** `refused: …`, `warned: …` or `accepted` */
   async function verdict(statement: string | readonly string[], more: More = {}): Promise<string> {
@@ -359,7 +361,7 @@ describeEach(ALL_SERVERS, (server) => {
       `DELETE FROM audited WHERE ${RANGE}`,
     ]) {
       expect(await verdict(statement, { delivery: 'at-least-once' }), statement).toMatch(
-        /^refused: test.archive, which the job writes.*MyISAM.*ALTER TABLE test.archive ENGINE = InnoDB/,
+        /^refused: db\d+.archive, which the job writes.*MyISAM.*ALTER TABLE db\d+.archive ENGINE = InnoDB/,
       );
     }
     expect(await verdict(joined('n = note + 1'))).toBe('accepted');
@@ -368,7 +370,7 @@ describeEach(ALL_SERVERS, (server) => {
     expect(String((await dryRun({ statement: copy })).error)).toContain('MyISAM');
     expect((await dryRun({ statement: copy, allow: ['no-transactions'] })).lines[0]).toContain('was not run');
     expect(await numberOf('SELECT count(*) + sum(note) FROM archive')).toBe(1);
-    await sql("CREATE USER 'blind'@'%'", "GRANT SELECT, DELETE ON test.audited TO 'blind'@'%'");
+    await sql("CREATE USER 'blind'@'%'", "GRANT SELECT, DELETE ON audited TO 'blind'@'%'");
     const blind = { url: urlOf('blind'), table: 'audited', delivery: 'at-least-once' } as const;
     expect(await verdict(`DELETE FROM audited WHERE ${RANGE}`, blind)).toMatch(
       /^refused: (a trigger.*has left its rows|.*violates GTID consistency)/,

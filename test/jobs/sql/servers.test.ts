@@ -1,6 +1,7 @@
 /**
  * What a backfill does about the state of its server: read-only, roles, errors of single rows, and writes of the application.
  */
+
 import { randomUUID } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,9 +14,10 @@ import { answerOfQuery } from '../../../jobs/sql/guards/query.ts';
 import { preflight } from '../../../jobs/sql/preflight/preflight.ts';
 import { readSettings, type SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { joinedWrites, needsRepeatableRead } from '../../../jobs/sql/syntax/isolation.ts';
+import { SERVERS, startServer } from '../../support/databases.ts';
 import { describeEach } from '../../support/needs.ts';
 import { testDirectory } from '../../support/test-directory.ts';
-import { attempt, firstValue, open, outcomeOf, SERVERS, startRelay, startServer } from './connections.ts';
+import { attempt, firstValue, open, outcomeOf, startRelay } from './connections.ts';
 import { planLease, runLease } from './leases.ts';
 
 const RANGE = 'id >= :start AND id < :end';

@@ -2,6 +2,7 @@
 /**
  * Sessions on real servers with awkward defaults: TLS, settings, limits, and what errors mean.
  */
+
 import { chmodSync, chownSync, copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,8 +12,9 @@ import { type Primary, runSql } from '../../../chaos/replicas.ts';
 import { runsAsRoot, userNamed } from '../../../chaos/server-process.ts';
 import { type PostgresServer, startPgbouncer } from '../../../chaos/servers.ts';
 import { Certificates } from '../../base/tls/certificates.ts';
+import { SERVERS, startServer } from '../../support/databases.ts';
 import { describeEach, needs } from '../../support/needs.ts';
-import { attempt, firstValue, open, outcomeOf, SERVERS, startRelay, startServer } from './connections.ts';
+import { attempt, firstValue, open, outcomeOf, startRelay } from './connections.ts';
 import { planLease, runLease } from './leases.ts';
 
 const LIMITS = { lockMs: 60_000, statementMs: 60_000 };

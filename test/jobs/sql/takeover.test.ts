@@ -2,6 +2,7 @@
  * The plan beside the fence: a job that takes a backfill over changes each row once, also beside its first owner. And what `job set`
  * may change of a backfill.
  */
+
 import type { RecordBatch } from 'apache-arrow';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { answerQuestion } from '../../../jobs/sql/fence/answer.ts';
@@ -10,8 +11,9 @@ import { SqlPlan } from '../../../jobs/sql/index.ts';
 import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { must } from '../../../src/base/assert.ts';
 import { fieldsHash, type RunMark } from '../../../src/protocol/api/backfill-run.ts';
+import { type Database, SERVERS, takeDatabase } from '../../support/databases.ts';
 import { describeEach } from '../../support/needs.ts';
-import { ALL_SERVERS, type Database, type LeaseOptions, runLease, startDatabase } from './leases.ts';
+import { type LeaseOptions, runLease } from './leases.ts';
 
 const ROWS = 40;
 const TAKEOVER = { isTakeover: true, owner: 2 ** 32 } as const;
@@ -25,13 +27,13 @@ const KEYS = {
   pair: { columns: 'a int, b varchar(9)', key: 'a, b', of: (i: number) => `${i >> 2}, 'k${i & 3}'` },
 };
 
-describeEach(ALL_SERVERS, (server) => {
+describeEach(SERVERS, (server) => {
   let started: Database | null = null;
   let tables = 0;
   beforeAll(async () => {
-    started = await startDatabase(server);
+    started = await takeDatabase(server);
   });
-  afterAll(() => started?.stop());
+  afterAll(() => started?.release());
   const db = () => must(started, 'the server runs');
   const command = (table: string) => ({ key: table, range: '', code: null, isFenced: true });
   const tally = async (table: string) =>

@@ -5,7 +5,7 @@
  * programs can run by mistake. All paths in this file are those of the release; the present ones come from package.json.
  */
 import { copyFileSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { dirname, join } from 'node:path';
 import { ENTRIES, importsOf, testSources } from './imports.ts';
 
 /** This path is the same in both packages, since users put it on their PYTHONPATH. */
@@ -27,22 +27,13 @@ export function adapt(root: string, present: string): void {
     const types = exportedFile(present, name.replace('polarisd', '.'), 'types');
     replace(root, 'test/docs/code.test.ts', `join(ROOT, '${ENTRIES[name]}')`, JSON.stringify(types));
   }
-  // This file looks for an export in the packed package.
-  const testing = relative(present, exportedFile(present, './testing', 'default'));
-  replace(root, 'test/cli/job-init.test.ts', 'dist/src/testing/index.js', testing);
-  // This file waits until a new cluster has raised its protocol version, which may now be above 8.
-  replace(root, 'test/cluster/hooks.test.ts', /\$\{PROTOCOL\}/, '([89]|[1-9][0-9])');
+  // This file waits until a new cluster has raised its protocol version, which may now be above 9.
+  replace(root, 'test/cluster/hooks.test.ts', /\$\{PROTOCOL\}/, '(9|[1-9][0-9])');
   // This file mounts the package on its hosts, where the links would lead nowhere.
-  replace(root, 'test/cli/run/hosts/ssh-hosts.ts', 'quoted(ROOT)', `quoted(${JSON.stringify(present)})`);
+  replace(root, 'test/run/hosts/ssh-hosts.ts', 'quoted(ROOT)', `quoted(${JSON.stringify(present)})`);
   // A process needs the address of the cluster in place of its client.
   const withUrl = '{ client, environment: { POLARIS_URL } }';
   replace(root, 'test/cluster/sent-code.test.ts', /(?<=run\(\w+, )\{ client \}/g, withUrl);
-  // This file finds the commands on the first page of the help, which lists them under several titles.
-  const listed = "(words.length > 0 ? sectionOf(text, 'Commands') : text.split('\\nOptions:')[0].split('\\n'))";
-  replace(root, 'test/golden/public-commands.ts', "sectionOf(text, 'Commands')", listed);
-  // A program that ends just before a stop signal is cut off, so this file must wait until its first row is done.
-  const started = "made.read('pids').endsWith('\\n')";
-  replace(root, 'test/cli/run/machines/on.test.ts', started, `${started} && call.stdout === 'a\\n'`);
   // Some tests compare the version of the Python package with this one.
   replace(root, 'package.json', /"version": "[^"]+"/, `"version": "${manifestOf(present).version}"`);
   writeFileSync(join(root, 'vitest.config.ts'), vitestConfig(present));

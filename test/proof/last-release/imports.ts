@@ -7,8 +7,8 @@ import { dirname, join } from 'node:path';
 /** The source of each entry of the release's `exports`. */
 export const ENTRIES = {
   polarisd: 'src/index.ts',
-  'polarisd/sinks': 'src/sinks/index.ts',
-  'polarisd/testing': 'src/testing/index.ts',
+  'polarisd/sinks': 'src/jobtype/sinks/index.ts',
+  'polarisd/testing': 'src/client/testing/index.ts',
 } as const;
 
 const RELATIVE_IMPORT = /^(?:import|export) \{([^}]+)\} from '(\.[^']+\.ts)';$/gm;

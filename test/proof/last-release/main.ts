@@ -11,13 +11,11 @@ import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { parseArgs } from 'node:util';
 import { PACKAGE_DIR } from '../../../src/base/package.ts';
-import { extractRelease } from '../release.ts';
+import { extractRelease, LAST_RELEASE } from '../release.ts';
 import { adapt } from './adapter.ts';
 import { DIFFERENCES } from './differences.ts';
 import { selectFiles } from './selection.ts';
 import { type FileResult, judge } from './verdict.ts';
-
-const RELEASE = '54b2acac';
 
 function runTests(root: string, files: readonly string[]): readonly FileResult[] {
   const report = join(root, 'report.json');
@@ -33,12 +31,12 @@ function runTests(root: string, files: readonly string[]): readonly FileResult[]
 function check(root: string): number {
   const { values, positionals } = parseArgs({ options: { list: { type: 'boolean' } }, allowPositionals: true });
   const paths = positionals.length > 0 ? positionals : ['test/'];
-  extractRelease(RELEASE, root);
+  extractRelease(LAST_RELEASE, root);
   adapt(root, PACKAGE_DIR);
   const selected = selectFiles(root);
   const unknown = paths.find((path) => !selected.some((file) => file.startsWith(path)));
   if (unknown !== undefined) {
-    process.stderr.write(`No test of ${RELEASE} is selected under ${unknown}.\n`);
+    process.stderr.write(`No test of ${LAST_RELEASE} is selected under ${unknown}.\n`);
     return 2;
   }
   const files = selected.filter((file) => paths.some((path) => file.startsWith(path)));
@@ -51,7 +49,7 @@ function check(root: string): number {
   const { counts, problems } = judge(runTests(root, files), differences);
   for (const problem of problems) process.stderr.write(`${problem}\n`);
   process.stdout.write(
-    `${files.length} test files of ${RELEASE}: ${problems.length} problems, and ${counts.differing} tests differ as listed; ` +
+    `${files.length} test files of ${LAST_RELEASE}: ${problems.length} problems, and ${counts.differing} tests differ as listed; ` +
       `${counts.skipped} were skipped, since they need a fake client or a missing program\n`,
   );
   return problems.length === 0 ? 0 : 1;
@@ -61,7 +59,7 @@ const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'polaris-release-')));
 try {
   // Some tests run the command as another user.
   chmodSync(scratch, 0o755);
-  process.exitCode = check(join(scratch, RELEASE));
+  process.exitCode = check(join(scratch, LAST_RELEASE));
 } finally {
   rmSync(scratch, { recursive: true, force: true });
 }

@@ -13,7 +13,7 @@ const IMPORTS_PACKAGE = /^import .* from 'polarisd[/']/m;
 /** A path into the build, as `builtPath('web')` or as `'../dist/web'`. */
 const BUILT_FILE = /builtPath\(['`]?([^'`)]+)|(?:\.\.\/|ROOT, ['`])dist\/([^'`]+)/g;
 /** With these modules a test runs a node or the command line of the release in its own process. */
-const RUNS_RELEASE = /^src\/(?:daemon\/node|http\/server|cli\/main)\.ts$/;
+const RUNS_RELEASE = /^src\/(?:node\/core\/node|http\/server|cli\/main)\.ts$/;
 
 export function selectFiles(root: string): readonly string[] {
   return testSources(root)

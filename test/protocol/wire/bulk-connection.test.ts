@@ -167,7 +167,7 @@ describe('the bulk channel', () => {
     expect(n2.count('message')).toBe(0);
   });
 
-  test('carries a snapshot of 8 MiB while control messages are exchanged', { timeout: 60_000 }, async () => {
+  test('carries a snapshot of 8 MiB while control messages are exchanged', async () => {
     const [n1, n2] = await pair();
     const data = createPrng(8).bytes(8 * 2 ** 20);
     const meta = { index: 20, term: 1, configuration: configurationOf(['n1', 'n2']) };

@@ -1,5 +1,6 @@
 // @module-tag process
 /** `--on` with OpenSSH, to hosts that share no folder and no network with the command. */
+
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -8,6 +9,7 @@ import { must } from '../../../src/base/assert.ts';
 import { PACKAGE_DIR } from '../../../src/base/package.ts';
 import { needs } from '../../support/needs.ts';
 import { testDirectory } from '../../support/test-directory.ts';
+import { nightly } from '../../support/tiers.ts';
 import { Call, lastLine, writeScript } from '../calls.ts';
 import { HeldService } from './held-service.ts';
 import { type SshHost, startSshHosts } from './ssh-hosts.ts';
@@ -70,47 +72,51 @@ async function expectClean(...hosts: readonly SshHost[]): Promise<void> {
 }
 
 describe('over ssh', needs('namespaces', 'sshd'), () => {
-  test.each(Object.entries(WORK))(
-    'a killed ssh, a host that is cut off and kill -9 change no output, and leave nothing on the hosts: %s',
-    async (_, wordsOf) => {
-      const hosts = await twoHosts();
-      const [killed, cutOff] = hosts;
-      const service = await HeldService.start(hosts);
-      const [dir, words] = [project(), ['-j', '2', ...wordsOf(service.port)]];
-      const callsOf = (host: SshHost) => service.calls.filter((call) => call.host === host);
+  for (const [at, [kind, wordsOf]] of Object.entries(WORK).entries()) {
+    // The channel is the same for all kinds of work, so the gate takes the first.
+    test(
+      `a killed ssh, a host that is cut off and kill -9 change no output, and leave nothing on the hosts: ${kind}`,
+      at === 0 ? {} : nightly(),
+      async () => {
+        const hosts = await twoHosts();
+        const [killed, cutOff] = hosts;
+        const service = await HeldService.start(hosts);
+        const [dir, words] = [project(), ['-j', '2', ...wordsOf(service.port)]];
+        const callsOf = (host: SshHost) => service.calls.filter((call) => call.host === host);
 
-      service.pass(({ host }) => host !== null && callsOf(host).length <= 3);
-      const first = run(dir, hosts.map(withOneSlot), words);
-      await first.until(() => hosts.every((host) => service.heldOf(host).length > 0));
-      for (const host of hosts) expect(await host.openPorts()).toEqual([SSH_PORT, service.port]);
-      expect(await killed.leftovers()).not.toEqual([]);
+        service.pass(({ host }) => host !== null && callsOf(host).length <= 3);
+        const first = run(dir, hosts.map(withOneSlot), words);
+        await first.until(() => hosts.every((host) => service.heldOf(host).length > 0));
+        for (const host of hosts) expect(await host.openPorts()).toEqual([SSH_PORT, service.port]);
+        expect(await killed.leftovers()).not.toEqual([]);
 
-      // Both sessions end in the same ten seconds. Only the prefix that is started again can take their rows.
-      const lost = hosts.flatMap((host) => service.heldOf(host));
-      const callsOfRow = (row: number): number => service.calls.filter((call) => call.row === row).length;
-      const haveMoved = (): boolean => lost.every(({ row }) => callsOfRow(row) > 1);
-      await cutOff.setNetwork('down');
-      killed.killSsh();
-      await first.until(() => hosts.every(({ prefix }) => first.stderr.includes(prefix)));
-      await expectClean(cutOff);
-      service.pass((call) => !lost.includes(call) && !haveMoved());
-      await first.until(haveMoved);
+        // Both sessions end in the same ten seconds. Only the prefix that is started again can take their rows.
+        const lost = hosts.flatMap((host) => service.heldOf(host));
+        const callsOfRow = (row: number): number => service.calls.filter((call) => call.row === row).length;
+        const haveMoved = (): boolean => lost.every(({ row }) => callsOfRow(row) > 1);
+        await cutOff.setNetwork('down');
+        killed.killSsh();
+        await first.until(() => hosts.every(({ prefix }) => first.stderr.includes(prefix)));
+        await expectClean(cutOff);
+        service.pass((call) => !lost.includes(call) && !haveMoved());
+        await first.until(haveMoved);
 
-      await first.kill();
-      await expectClean(killed);
+        await first.kill();
+        await expectClean(killed);
 
-      await cutOff.setNetwork('up');
-      service.pass(() => true);
-      const second = await run(dir, [withOneSlot(cutOff)], words).ended;
-      expect([second.exit, lastLine(second.stderr)]).toEqual([0, expect.stringContaining(`Verified: ${ROWS} of`)]);
-      await expectClean(...hosts);
-      expect(service.calls.filter(({ host }) => host === null)).toEqual([]);
+        await cutOff.setNetwork('up');
+        service.pass(() => true);
+        const second = await run(dir, [withOneSlot(cutOff)], words).ended;
+        expect([second.exit, lastLine(second.stderr)]).toEqual([0, expect.stringContaining(`Verified: ${ROWS} of`)]);
+        await expectClean(...hosts);
+        expect(service.calls.filter(({ host }) => host === null)).toEqual([]);
 
-      const local = await run(project(), [], words).ended;
-      expect(local.stdout).toContain(String((ROWS - 1) ** 2));
-      expect(second.stdout).toBe(local.stdout);
-    },
-  );
+        const local = await run(project(), [], words).ended;
+        expect(local.stdout).toContain(String((ROWS - 1) ** 2));
+        expect(second.stdout).toBe(local.stdout);
+      },
+    );
+  }
 
   test('all hosts together keep to one rate, and a refused login stops no other host', async () => {
     const hosts = await twoHosts();

@@ -293,7 +293,7 @@ test('what rows write into the copy of their code outlasts a worker that is kill
   const { stderr } = await run([...onlyOn('env POLARIS_SLOTS=1'), '--code', 'tools', '--', 'sh', 'write.sh', '{}'])
     .ended;
   expect(lastLine(stderr)).toMatch(/^Verified/);
-  await expect.poll(leftFiles, { timeout: 10_000 }).toEqual([]);
+  await expect.poll(leftFiles).toEqual([]);
   const kept = join(dir, '.polaris/written');
   const [killed, last] = readdirSync(kept)
     .sort()

@@ -10,6 +10,7 @@ import { expect, test } from 'vitest';
 import type { Handle } from '../../../src/base/handle.ts';
 import type { Epoch } from '../../../src/base/types.ts';
 import type { StageCheckpoint } from '../../../src/state/model/job-types.ts';
+import { nightly } from '../../support/tiers.ts';
 import { type Bench, openBench, shareBench } from './harness.ts';
 import { MemoryTaskBlobs } from './memory-task-blobs.ts';
 
@@ -147,7 +148,8 @@ test('a stage that drops all batches writes a checkpoint without rows, and the t
   expect(await fixture.bench.fullEnding(second)).toMatchObject({ ending: 'complete', cursor: 6, outputs: [] });
 });
 
-test('a checkpoint and an output may have more than 64 MiB', async () => {
+// In the gate, cluster/large-checkpoint.test.ts stores 10 MiB.
+test('a checkpoint and an output may have more than 64 MiB', nightly(), async () => {
   const opened = await open();
   const halves = [VALUES.slice(0, 3), VALUES.slice(3)].flatMap((values) => {
     return new Table({ value: vectorFromArray(values, new Int32()) }).batches;

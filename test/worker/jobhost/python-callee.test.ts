@@ -23,7 +23,6 @@ import { barePython } from '../../support/python-interpreter.ts';
 const root = realpathSync(mkdtempSync(join(tmpdir(), 'polaris-callee-')));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
-const PATIENT = { timeout: 30_000 };
 /** Evaluates the expression in its row, so that one process serves many cases. */
 const EVALUATES = `import ctypes, os, signal, subprocess, sys, threading
 from datetime import *
@@ -391,7 +390,7 @@ async def f(point, unit, scale=1):
     const timeout = new AbortController();
     const hang = '(libc := ctypes.PyDLL(None)).write(1, b"hangs", 5) + libc.pause()';
     const answers = evaluate(['1', hang, '3'], { signal: timeout.signal });
-    await vi.waitFor(() => expect(printed.stdout).toBe('hangs'), PATIENT);
+    await vi.waitFor(() => expect(printed.stdout).toBe('hangs'));
     timeout.abort(new Error('timed out'));
     callee.abandon();
     expect(shown(await answers)).toEqual([1, 'threw timed out']);
@@ -401,7 +400,7 @@ async def f(point, unit, scale=1):
     const { evaluate, printed } = await open({ 'f.py': EVALUATES }, 'f.py:f');
     const stop = new AbortController();
     const answers = evaluate(['until_stopped(context)', '2'], { signal: stop.signal });
-    await vi.waitFor(() => expect(printed.stdout).toBe('waits\n'), PATIENT);
+    await vi.waitFor(() => expect(printed.stdout).toBe('waits\n'));
     stop.abort();
     expect(shown(await answers)).toEqual(['threw InterruptedError: the function was stopped']);
   });

@@ -97,6 +97,10 @@ class Project:
             time.sleep(0.02)
 
 
+def pytest_configure(config):
+    config.addinivalue_line("markers", "nightly: repeats what a test of the gate checks")
+
+
 @pytest.fixture
 def project(tmp_path):
     return Project(tmp_path.resolve())

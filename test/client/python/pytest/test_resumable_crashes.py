@@ -35,7 +35,11 @@ def plain_loop():
     return str([(row, collections.Counter(str(row))) for row in range(ROWS)])
 
 
-@pytest.mark.parametrize("kind", LOOPS)
+# The gate kills one loop of each family: a pool, an executor and joblib.
+FURTHER_LOOPS = ["ThreadPool.imap_unordered", "ProcessPoolExecutor"]
+
+
+@pytest.mark.parametrize("kind", [pytest.param(kind, marks=pytest.mark.nightly) if kind in FURTHER_LOOPS else kind for kind in LOOPS])
 def test_a_killed_script_ends_with_the_answers_of_the_plain_loop(project, kind):
     draw = random.Random(f"{kind} {os.environ.get('SEED', 1)}")
     project.write(SCRIPT.format(rows=ROWS, loop=LOOPS[kind]))

@@ -179,7 +179,7 @@ print(answers)
 """
 
 
-@pytest.mark.parametrize("crash", [None, "c"])
+@pytest.mark.parametrize("crash", [pytest.param(None, marks=pytest.mark.nightly), "c"])
 @pytest.mark.parametrize(
     "edited, text, is_asked", [("rate.txt", "new", True), ("units/a", "g", True), ("a", "7", True), ("rate.txt", "old", False), ("c", "4", False)]
 )

@@ -2,6 +2,7 @@
 /**
  * Blob stores in real processes: killed while writing, racing in a shared directory, and with bounded memory.
  */
+
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
@@ -11,6 +12,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { createPrng } from '../../../../src/base/prng.ts';
 import { needs } from '../../../support/needs.ts';
 import { testProgram } from '../../../support/test-program.ts';
+import { nightly } from '../../../support/tiers.ts';
 import { directoryHarness } from './directory.ts';
 
 const PROGRAM = testProgram(join(import.meta.dirname, 'worker.ts'));
@@ -101,7 +103,8 @@ test(KILLED, { timeout: MANY_PROCESSES_MS }, async () => {
   expect([...acknowledged].filter((hash) => !found.has(hash))).toEqual([]);
 });
 
-test('two processes keep their blobs in a directory where a third one deletes garbage', async () => {
+// In the gate, the conformance test deletes garbage during writes, in one process.
+test('two processes keep their blobs in a directory where a third one deletes garbage', nightly(), async () => {
   const collector = start('clear', harness.directory, 'n3');
   await next(collector);
   const writers = ['n1', 'n2'].map((owner) => start('keep', harness.directory, owner, '300'));

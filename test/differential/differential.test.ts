@@ -1,0 +1,45 @@
+/**
+ * A few stories of the differential check, one for each front end. `npm run stories` plays many.
+ */
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { PACKAGE_DIR } from '../../src/base/package.ts';
+import { LAST_RELEASE } from '../proof/release.ts';
+import { takeDatabase } from '../support/databases.ts';
+import { needs } from '../support/needs.ts';
+import { describeMismatch, findMismatch } from './comparison.ts';
+import { type Observation, play } from './player.ts';
+import { RELEASES } from './releases.ts';
+import { FRONT_END_NAMES, generateStory } from './story.ts';
+
+/** Each of these stories has a kill, an edit and --amend. */
+const STORIES = [12, 20, 71, 165, 168, 472, 569].map(generateStory);
+
+test('the stories of the gate cover each front end, and a seed always gives the same story', () => {
+  expect(STORIES.map(({ frontEnd }) => frontEnd).sort()).toEqual(FRONT_END_NAMES.toSorted());
+  expect(STORIES.map(({ seed }) => generateStory(seed))).toEqual(STORIES);
+});
+
+test('a mismatch is the first command with another exit code, output or call; messages may differ', () => {
+  const story = STORIES[0]!;
+  const same: Observation = { exit: 0, stdout: 'a\n', stderr: 'Verified', called: ['1:ok'] };
+  const released = story.commands.map(() => same);
+  const positionOf = (change: Partial<Observation>) =>
+    findMismatch(story, released, released.with(1, { ...same, ...change }))?.position;
+  const changes = [{ exit: 3 }, { stdout: 'b\n' }, { called: [] }, { table: ['1'] }, { stderr: 'Done' }];
+  expect(changes.map(positionOf)).toEqual([1, 1, 1, 1, undefined]);
+});
+
+describe(`beside ${LAST_RELEASE}`, needs('release', 'python3', 'curl', 'postgres'), () => {
+  test.each(STORIES)('$frontEnd does the same in the story of seed $seed', async (story) => {
+    const createDatabase = async () => {
+      const database = await takeDatabase();
+      onTestFinished(database.release);
+      return database.url;
+    };
+    const released = await play(story, String(process.env['RELEASE']), createDatabase);
+    expect(released[0]?.called, released[0]?.stderr).not.toEqual([]);
+    const mismatch = findMismatch(story, released, await play(story, PACKAGE_DIR, createDatabase));
+    const isListed = mismatch === null || RELEASES[LAST_RELEASE]?.changes.some(({ explains }) => explains(mismatch));
+    expect(isListed, mismatch === null ? '' : describeMismatch(mismatch)).toBe(true);
+  });
+});

@@ -1,0 +1,113 @@
+/**
+ * A target is what the calls of a story reach: a service, or the table of a backfill. It records the calls, fails the rows that must
+ * fail, and holds the call during which the command is to be killed.
+ */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import pg from 'pg';
+import type { JobJson, RangesJson } from '../../src/protocol/api/jobs.ts';
+import type { Holder } from '../../src/run/folder/run-folder.ts';
+import { BAD, type Command, type Row } from './story.ts';
+
+export interface Effects {
+  /** The rows that were called since `prepare`, sorted. */
+  readonly called: readonly string[];
+  /** The content of the table after a backfill. */
+  readonly table?: readonly string[];
+}
+
+export interface Target {
+  readonly url: string;
+  prepare(command: Command): Promise<void>;
+  /** Returns true once a call is held and all earlier calls are committed. A kill then has only one possible outcome. */
+  isHolding(node: Holder): Promise<boolean>;
+  effects(): Promise<Effects>;
+  close(): Promise<void>;
+}
+
+/** Longer than any story. */
+const HOLD_SECONDS = 3_600;
+
+/** A request names its rows as `/ID:TEXT/ID:TEXT`. */
+export async function startService(): Promise<Target> {
+  let command: Command;
+  let called = new Set<string>();
+  let heldPosition: number | null = null;
+  const server = createServer(({ url = '' }, response) => {
+    const names = url.split('/').slice(1);
+    for (const name of names) called.add(name);
+    const positions = names.map((name) => command.rows.findIndex(({ id, text }) => name === `${id}:${text}`));
+    if (positions.some((position) => isHeld(command, position))) heldPosition = Math.min(...positions);
+    else response.writeHead(positions.some((position) => fails(command, command.rows[position])) ? 422 : 200).end();
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  return {
+    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    async prepare(next) {
+      command = next;
+      called = new Set();
+      heldPosition = null;
+    },
+    isHolding: async (node) => heldPosition !== null && (await isSettledBelow(node, heldPosition)),
+    effects: async () => ({ called: [...called].sort() }),
+    close: async () => server.close().closeAllConnections(),
+  };
+}
+
+/** The statement of the backfill fails where `divisor` is 0, and sleeps for `delay` seconds. */
+export async function createTable(url: string): Promise<Target> {
+  const client = new pg.Client(url);
+  await client.connect();
+  await client.query(
+    'CREATE TABLE story (id int PRIMARY KEY, text text, divisor int, delay int, calls int DEFAULT 0, answer text)',
+  );
+  const SLEEPERS = "FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'";
+  const read = async () => (await client.query('SELECT id, text, calls, answer FROM story ORDER BY id')).rows;
+  let callsBefore = new Map<number, number>();
+  return {
+    url,
+    async prepare(command) {
+      const rows = command.rows.toSorted((one, other) => one.id - other.id);
+      await client.query('DELETE FROM story WHERE id <> ALL ($1)', [rows.map(({ id }) => id)]);
+      for (const [position, row] of rows.entries()) {
+        await client.query(
+          'INSERT INTO story VALUES ($1, $2, $3, $4) ON CONFLICT (id) DO UPDATE SET text = $2, divisor = $3, delay = $4',
+          [row.id, row.text, fails(command, row) ? 0 : 1, isHeld(command, position) ? HOLD_SECONDS : 0],
+        );
+      }
+      callsBefore = new Map((await read()).map(({ id, calls }) => [id, calls]));
+    },
+    // The table has the progress of a backfill, so a kill loses no batch that has ended.
+    isHolding: async () => (await client.query(`SELECT ${SLEEPERS}`)).rowCount !== 0,
+    async effects() {
+      await client.query(`SELECT pg_terminate_backend(pid) ${SLEEPERS}`);
+      const rows = await read();
+      const changed = rows.filter(({ id, calls }) => calls !== callsBefore.get(id));
+      return {
+        called: changed.map(({ id, text }) => `${id}:${text}`).sort(),
+        table: rows.map(({ id, calls, answer }) => `${id} ×${calls} ${answer}`),
+      };
+    },
+    close: () => client.end(),
+  };
+}
+
+function fails({ failingId }: Command, row: Row | undefined): boolean {
+  return row?.text === BAD || row?.id === failingId;
+}
+
+function isHeld({ killPosition }: Command, position: number): boolean {
+  return killPosition !== null && position >= killPosition;
+}
+
+/** Returns true if each point below the position is done or has failed in the newest job of the node. */
+async function isSettledBelow({ url, token }: Holder, position: number): Promise<boolean> {
+  const get = async (path: string): Promise<unknown> =>
+    (await fetch(`${url}/v1/jobs${path}`, { headers: { authorization: `Bearer ${token}` } })).json();
+  const [job] = ((await get('')) as { readonly jobs: readonly JobJson[] }).jobs;
+  if (job === undefined) return false;
+  const { done, failed } = (await get(`/${job.id}/ranges`)) as RangesJson;
+  const settled = [...done, ...failed.map(({ start, end }) => [start, end] as const)];
+  return settled.reduce((sum, [start, end]) => sum + Math.max(0, Math.min(end, position) - start), 0) === position;
+}
