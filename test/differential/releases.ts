@@ -1,8 +1,8 @@
 /**
  * The releases that stories are played against, and the changes by which the present build may differ from each.
  */
-import type { Mismatch } from './comparison.ts';
-import type { Story } from './story.ts';
+import { differingFields, type Mismatch } from './comparison.ts';
+import type { Edit, Story } from './story.ts';
 
 export interface Change {
   readonly name: string;
@@ -17,11 +17,46 @@ export interface Release {
   readonly changes: readonly Change[];
 }
 
+function hasEdit({ story, position }: Mismatch, ...edits: readonly Edit[]): boolean {
+  return story.commands.slice(0, position + 1).some((command) => command.edits.some((edit) => edits.includes(edit)));
+}
+
+function callsFewer({ released, present }: Mismatch): boolean {
+  return present.called.length < released.called.length && present.called.every((row) => released.called.includes(row));
+}
+
+/** docs/reference/releases.md lists these changes. */
+const SINCE_VERSION_8: readonly Change[] = [
+  {
+    name: '--amend keeps the done rows of a finished job after a change of code',
+    seed: 512,
+    explains: (mismatch) =>
+      mismatch.command.flags.includes('amend') && hasEdit(mismatch, 'code', 'data') && callsFewer(mismatch),
+  },
+  {
+    name: 'a stale result exits with 3',
+    seed: 588,
+    explains: (mismatch) =>
+      hasEdit(mismatch, 'code', 'data') && String(differingFields(mismatch)) === 'exit' && mismatch.present.exit === 3,
+  },
+  {
+    name: 'after reuse or a retry, the rows of a chunk may not be consecutive',
+    seed: 499,
+    explains: (mismatch) =>
+      mismatch.story.frontEnd === 'chunks' && mismatch.position > 0 && String(differingFields(mismatch)) === 'stdout',
+  },
+  {
+    name: 'the deletion of an unfinished row, or the edit of a comment, no longer runs all rows',
+    seed: 148,
+    explains: (mismatch) => hasEdit(mismatch, 'delete bad rows', 'delete a row', 'comment') && callsFewer(mismatch),
+  },
+];
+
 export const RELEASES: Readonly<Record<string, Release>> = {
   dd1764ae: { canPlay: () => true, changes: [] },
   '54b2acac': {
     canPlay: ({ frontEnd, commands }) =>
       frontEnd !== 'resumable' && frontEnd !== 'loop' && commands.every(({ flags }) => !flags.includes('run-name')),
-    changes: [],
+    changes: SINCE_VERSION_8,
   },
 };

@@ -95,7 +95,8 @@ export function generateStory(seed: number): Story {
       ...files,
       edits,
       flags,
-      parallel: isKilled || prng.chance(0.5) ? 1 : 4,
+      // Parallel tasks would divide these few rows, so that no chunk has scattered ones.
+      parallel: isKilled || prng.chance(0.5) || frontEnd === 'chunks' ? 1 : 4,
       failingId: prng.chance(0.15) ? pick(prng, files.rows).id : null,
       killPosition: isKilled ? prng.integer(0, files.rows.length) : null,
     };
