@@ -12,7 +12,7 @@ import { RELEASES } from './releases.ts';
 import { FRONT_END_NAMES, generateStory } from './story.ts';
 
 /** Each of these stories has a kill, an edit and --amend. */
-const STORIES = [12, 20, 71, 165, 168, 472, 569].map(generateStory);
+const STORIES = [12, 20, 71, 165, 168, 472, 842].map(generateStory);
 
 test('the stories of the gate cover each front end, and a seed always gives the same story', () => {
   expect(STORIES.map(({ frontEnd }) => frontEnd).sort()).toEqual(FRONT_END_NAMES.toSorted());

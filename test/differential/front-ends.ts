@@ -27,6 +27,8 @@ const RUN_FLAGS: Readonly<Record<Flag, readonly string[]>> = {
 const BACKFILL_FLAGS = { ...RUN_FLAGS, reuse: ['--catch-up'], 'at-most-once': [] };
 /** Further attempts would only add the waits between them. */
 const ONE_ATTEMPT = ['--option', 'maxAttempts=1'];
+/** By default the size of a task follows the speed of its calls, and so would the rows that share a chunk. */
+const EQUAL_TASKS = ['--option', `taskSize=${10 * CHUNK_ROWS}`];
 
 export const FRONT_ENDS: Readonly<Record<FrontEndName, FrontEnd>> = {
   program: (command, url) => ({
@@ -54,7 +56,7 @@ export default async (row) => ({ answer: (await work([row]))[0] });
 export default async (rows, context) => (await work(rows)).map((answer, i) => ({ answer, point: context.point + i }));
 `,
     },
-    argv: runOf(command, './work.mjs', '--input', 'rows.csv', '--chunk', String(CHUNK_ROWS)),
+    argv: runOf(command, './work.mjs', '--input', 'rows.csv', '--chunk', String(CHUNK_ROWS), ...EQUAL_TASKS),
   }),
 
   map(command, url) {

@@ -1,7 +1,7 @@
 /**
  * The differential check: plays generated stories with a release and with the present build, and compares each command.
  *
- *   npm run stories -- [--release dd1764ae] [--stories 200] [--from 1] [--verbose]
+ *   npm run stories -- [--release dd1764ae] [--stories 200] [--from 1] [--front-end NAME] [--verbose]
  *
  * It also plays the story of each change that releases.ts lists. The exit code is 1 if the builds differ in another way, or if a
  * listed change is not found.
@@ -17,7 +17,7 @@ import { installRelease, LAST_RELEASE } from '../proof/release.ts';
 import { describeMismatch, findMismatch } from './comparison.ts';
 import { type CreateDatabase, play } from './player.ts';
 import { type Change, RELEASES } from './releases.ts';
-import { describeCommand, generateStory } from './story.ts';
+import { describeCommand, generateStory, type Story } from './story.ts';
 
 /** Each lane plays a story with both builds at once. Commands also wait, so two lanes keep two cores busy. */
 const LANES = 2;
@@ -27,6 +27,7 @@ const { values: flags } = parseArgs({
     release: { type: 'string', default: LAST_RELEASE },
     stories: { type: 'string', default: '200' },
     from: { type: 'string', default: '1' },
+    'front-end': { type: 'string' },
     verbose: { type: 'boolean', default: false },
   },
 });
@@ -41,7 +42,8 @@ async function check(createDatabase: CreateDatabase): Promise<number> {
   const trees = [installRelease(flags.release), PACKAGE_DIR];
   const seeds = new Set(release.changes.map(({ seed }) => seed));
   for (let at = 0; at < Number(flags.stories); at++) seeds.add(Number(flags.from) + at);
-  const stories = Array.from(seeds, generateStory).filter(release.canPlay);
+  const isWanted = ({ frontEnd }: Story) => frontEnd === (flags['front-end'] ?? frontEnd);
+  const stories = Array.from(seeds, generateStory).filter(isWanted).filter(release.canPlay);
 
   const found: Change[] = [];
   let unlisted = 0;

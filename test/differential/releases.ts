@@ -41,7 +41,7 @@ const SINCE_VERSION_8: readonly Change[] = [
   },
   {
     name: 'after reuse or a retry, the rows of a chunk may not be consecutive',
-    seed: 499,
+    seed: 492,
     explains: (mismatch) =>
       mismatch.story.frontEnd === 'chunks' && mismatch.position > 0 && String(differingFields(mismatch)) === 'stdout',
   },

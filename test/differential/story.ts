@@ -12,7 +12,9 @@ export type FrontEndName = (typeof FRONT_END_NAMES)[number];
 /** A row with this text fails until it is repaired. */
 export const BAD = 'bad';
 export const CHUNK_ROWS = 3;
-const FIRST_ROWS = 12;
+const FEW_ROWS = 12;
+/** A job joins scattered rows only if they leave more than SEPARATE_HOLES holes, so the stories with chunks have more rows. */
+const MANY_ROWS = 240;
 
 export interface Row {
   readonly id: number;
@@ -80,8 +82,9 @@ export function generateStory(seed: number): Story {
   const prng = createPrng(seed);
   const frontEnd = FRONT_END_NAMES[seed % FRONT_END_NAMES.length]!;
   const standingFlags = pickFlags(prng, { reuse: 0.3, 'run-name': 0.15, 'at-most-once': 0.12 });
-  const badId = prng.chance(0.4) ? prng.integer(1, FIRST_ROWS + 1) : null;
-  const rows = Array.from({ length: FIRST_ROWS }, (_, at) => ({ id: at + 1, text: at + 1 === badId ? BAD : 'ok' }));
+  const rowCount = frontEnd === 'chunks' ? MANY_ROWS : FEW_ROWS;
+  const badId = prng.chance(0.4) ? prng.integer(1, rowCount + 1) : null;
+  const rows = Array.from({ length: rowCount }, (_, at) => ({ id: at + 1, text: at + 1 === badId ? BAD : 'ok' }));
   let files: Files = { rows, code: 1, data: 1, comment: 1 };
 
   const count = prng.integer(2, 5);
@@ -95,8 +98,7 @@ export function generateStory(seed: number): Story {
       ...files,
       edits,
       flags,
-      // Parallel tasks would divide these few rows, so that no chunk has scattered ones.
-      parallel: isKilled || prng.chance(0.5) || frontEnd === 'chunks' ? 1 : 4,
+      parallel: isKilled || prng.chance(0.5) ? 1 : 4,
       failingId: prng.chance(0.15) ? pick(prng, files.rows).id : null,
       killPosition: isKilled ? prng.integer(0, files.rows.length) : null,
     };
@@ -108,7 +110,9 @@ export function generateStory(seed: number): Story {
 export function describeCommand({ edits, flags, parallel, failingId, killPosition, rows }: Command): string {
   const parts = [
     edits.length > 0 && `after the edits: ${edits.join(', ')}`,
-    `rows ${rows.map(({ id, text }) => (text === 'ok' ? id : `${id}:${text}`)).join(' ')}`,
+    [`${rows.length} rows`, ...rows.filter(({ text }) => text !== 'ok').map(({ id, text }) => `${id}:${text}`)].join(
+      ' ',
+    ),
     [...flags, `-j ${parallel}`].join(', '),
     failingId !== null && `the row with id ${failingId} fails`,
     killPosition !== null && `killed at position ${killPosition}`,
