@@ -259,7 +259,7 @@ describe('a backfill', needs('postgres'), () => {
     const [cluster, folder] = [await setUp('cluster'), await setUp('folder')];
     await create('b');
     const metadata = fieldsOf('b', 'first', '1');
-    const id = formerKeyOf({ name: 'sql', metadata }, null);
+    const id = formerKeyOf({ name: 'sql', metadata }, null, shared().namespace);
     await cluster.polaris('job', 'submit', 'sql', ...wordsOf(metadata), '--id', id, '--wait');
     expect(idIn(await cluster.polaris('run', 'sql', ...wordsOf(fieldsOf('b', 'second', '1'))))).toBe(id);
     const { stderr } = await folder.polaris('run', 'sql', ...wordsOf(metadata));
@@ -270,7 +270,7 @@ describe('a backfill', needs('postgres'), () => {
     const [cluster, folder] = [await setUp('cluster'), await setUp('folder')];
     await create('c');
     const metadata = fieldsOf('c', 'first', '1');
-    const id = formerKeyOf({ name: 'sql', metadata }, null);
+    const id = formerKeyOf({ name: 'sql', metadata }, null, shared().namespace);
     await cluster.polaris(
       'job',
       'submit',

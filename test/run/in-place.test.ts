@@ -134,7 +134,7 @@ test.each([
   const words = ['run', './f.mjs', '--start', '0', '--end', '2', '-o', 'jsonl'];
   const failing = before.length > 0 ? [...before, '--env', 'FAILS'] : [];
   expect((await new Call(dir, ['env', 'FAILS=1', 'polaris', ...words, ...failing]).ended).exit).toBe(3);
-  const continued = await polaris(dir, ...words, ...after);
+  const continued = await new Call(dir, ['polaris', ...words, ...after]).ended;
   expect(lastLine(continued.stderr)).toMatch(/^Verified/);
   expect([resultsOf(continued), readFileSync(join(dir, 'calls'), 'utf8')]).toEqual([[began, 'sent'], '01']);
 });

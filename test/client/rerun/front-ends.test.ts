@@ -17,12 +17,14 @@ import { barePython } from '../../support/python-interpreter.ts';
 import { project } from '../code-project.ts';
 import { CASES } from './cases.ts';
 
-/** Each letter is a row, and `x` fails. The code has this version, and another comment in each step. */
+/** Each letter is a row, and `x` fails. The code has this version. */
 type Step = readonly [title: string, rows: string, version: number];
 
 interface Story {
   readonly name: string;
   readonly delivery?: 'at-most-once';
+  /** Otherwise the code has another comment in each step. */
+  readonly keepsComment?: true;
   readonly steps: readonly Step[];
 }
 
@@ -42,6 +44,8 @@ const STORIES: readonly Story[] = [
   },
   {
     name: 'reuse',
+    // A repair after the edit of a comment leaves rows of two versions, which are not reused.
+    keepsComment: true,
     steps: [
       ['a first command', 'abx', 1],
       ['a repair', 'abc', 1],
@@ -137,8 +141,8 @@ async function mapInTypeScript({ cwd, rows, again, amend, reuse, isNamed, delive
   return lines.join('\n');
 }
 
-function sourceOf([title, , version]: Step, log: string): string {
-  return `import polarisd  # ${title}
+function sourceOf(comment: string, version: number, log: string): string {
+  return `import polarisd  # ${comment}
 def f(row):
     with open(${JSON.stringify(log)}, "a") as log: log.write(row["id"])
     if row["id"] == "x": raise polarisd.NonRetryable("bad row")
@@ -160,15 +164,15 @@ function expectedOf([, [...rows], version]: Step, kept: readonly string[]) {
 }
 
 describe.each(PLAYERS)('$name', needs('python3'), ({ frontEnd, invoke }) => {
-  test.each(STORIES)('runs the rows that the table says: $name', async ({ steps, delivery }) => {
+  test.each(STORIES)('runs the rows that the table says: $name', async ({ steps, delivery, keepsComment }) => {
     const cwd = project({});
     const log = join(cwd, 'calls');
     let kept: readonly string[] = [];
     for (const step of steps) {
-      const [title, letters] = step;
+      const [title, letters, version] = step;
       const { facts, outcome } = CASES.find((one) => one.title === `${frontEnd}: ${title}`)!;
       writeFileSync(log, '');
-      writeFileSync(join(cwd, 'work.py'), sourceOf(step, log));
+      writeFileSync(join(cwd, 'work.py'), sourceOf(keepsComment ? '' : title, version, log));
       const rows = Array.from(letters, (id) => ({ id }));
       const output = await invoke({ ...facts, cwd, rows, ...(delivery && { delivery }) });
       // A client throws at a failed row, and leaves its job running.
