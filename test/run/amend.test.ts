@@ -255,11 +255,17 @@ describe('a backfill', needs('postgres'), () => {
     expect([amended.exit, await valuesOf('t')], amended.stderr).toEqual([0, '1,1,5']);
   });
 
+  /** The key of an earlier release includes its namespace, and a folder has only the default one. */
+  function inDefaultNamespace() {
+    const [dir, env] = [testDirectory(), { POLARIS_URL: shared().url }];
+    return { polaris: (...words: readonly string[]) => polarisIn(dir, words, { env }) };
+  }
+
   test('with the key of an earlier release is found with another password, and by its fence', async () => {
-    const [cluster, folder] = [await setUp('cluster'), await setUp('folder')];
+    const [cluster, folder] = [inDefaultNamespace(), await setUp('folder')];
     await create('b');
     const metadata = fieldsOf('b', 'first', '1');
-    const id = formerKeyOf({ name: 'sql', metadata }, null, shared().namespace);
+    const id = formerKeyOf({ name: 'sql', metadata }, null);
     await cluster.polaris('job', 'submit', 'sql', ...wordsOf(metadata), '--id', id, '--wait');
     expect(idIn(await cluster.polaris('run', 'sql', ...wordsOf(fieldsOf('b', 'second', '1'))))).toBe(id);
     const { stderr } = await folder.polaris('run', 'sql', ...wordsOf(metadata));
@@ -267,10 +273,10 @@ describe('a backfill', needs('postgres'), () => {
   });
 
   test('of an earlier release is known by its fence once it has gone on with another password', async () => {
-    const [cluster, folder] = [await setUp('cluster'), await setUp('folder')];
+    const [cluster, folder] = [inDefaultNamespace(), await setUp('folder')];
     await create('c');
     const metadata = fieldsOf('c', 'first', '1');
-    const id = formerKeyOf({ name: 'sql', metadata }, null, shared().namespace);
+    const id = formerKeyOf({ name: 'sql', metadata }, null);
     await cluster.polaris(
       'job',
       'submit',
