@@ -23,7 +23,7 @@ const POLL_MS = 25;
 
 export interface Observation extends Effects {
   readonly exit: number | 'killed';
-  /** It is empty after a kill, since a killed command may not have printed all that it has committed. */
+  /** The stdout of a killed command counts as empty, since the command may not have printed all that it has committed. */
   readonly stdout: string;
   /** Messages may change between releases, so they only explain a difference. */
   readonly stderr: string;
