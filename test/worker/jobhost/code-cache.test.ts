@@ -158,10 +158,14 @@ test('sent files that a job has changed, removed or replaced are put back, and i
   expect(kept.sort()).toEqual(['.replaced/N/run.sh #!new', 'own own']);
 });
 
-function textsIn(folder: string): Record<string, string> {
-  const files = fs.readdirSync(folder, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
-  const paths = files.map(({ parentPath, name }) => join(parentPath, name));
-  return Object.fromEntries(paths.map((path) => [relative(folder, path), fs.readFileSync(path, 'utf8')]));
+/** A recursive `readdir` would follow links in Node.js 24. */
+function textsIn(root: string, folder = root): Record<string, string> {
+  const texts = fs.readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
+    const path = join(folder, entry.name);
+    if (entry.isDirectory()) return Object.entries(textsIn(root, path));
+    return entry.isFile() ? [[relative(root, path), fs.readFileSync(path, 'utf8')]] : [];
+  });
+  return Object.fromEntries(texts);
 }
 
 test.each(['stops', 'crashes'])(

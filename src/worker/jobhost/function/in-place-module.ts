@@ -3,10 +3,9 @@
  * and all imports lead to the user's folder.
  */
 import { readFileSync } from 'node:fs';
-import { createRequire, register } from 'node:module';
+import { createRequire } from 'node:module';
 import { dirname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { orNull } from '../../../base/or-null.ts';
 import {
   IN_PLACE_ENTRY,
@@ -19,32 +18,9 @@ import {
 import type { Exports } from '../protocol/job-module.ts';
 import { SetUpError } from '../protocol/set-up.ts';
 import type { UnpackedCode } from '../protocol/unpacked-code.ts';
+import { registerImportHooks } from './import-hooks.ts';
 import { watchOf } from './opened-record.ts';
 import { replaceFile } from './python-command.ts';
-
-/**
- * The hooks resolve what the module imports from the origin, or else from the copy, where `polarisd` is found, and refuse second copies.
- * The reads of their thread are not watched, so they first have the function's thread read each of the user's files.
- */
-const HOOKS = `let given;
-  export const initialize = (data) => void (given = data);
-  export async function resolve(specifier, context, next) {
-    const from = (parentURL) => next(specifier, { ...context, parentURL });
-    const found = await (context.parentURL === given.url
-      ? from(given.origin).catch((thrown) => from(given.url).catch(() => Promise.reject(thrown)))
-      : next(specifier, context));
-    if (given.errors.has(found.url)) throw new Error(given.errors.get(found.url));
-    return found;
-  }
-  export async function load(url, context, next) {
-    if (url.startsWith('file:') && !url.includes('/node_modules/')) {
-      const { port1, port2: reply } = new MessageChannel();
-      given.port.postMessage({ url, reply }, [reply]);
-      await new Promise((done) => port1.once('message', done));
-      port1.close();
-    }
-    return next(url, context);
-  }`;
 
 export class InPlaceModule {
   readonly #origin: string;
@@ -110,7 +86,7 @@ export class InPlaceModule {
     return { placeOf, require: Object.assign((name: string) => (isOnlyInCopy(name) ? ofCopy : own)(name), own) };
   }
 
-  /** Hooks take a thread of their own, so only a module that needs them gets them. */
+  /** Hooks may take a thread of their own, so only a module that needs them gets them. */
   #registerHooks(): void {
     if (this.#hasHooks) return;
     this.#hasHooks = true;
@@ -126,15 +102,8 @@ export class InPlaceModule {
         },
       });
     }
-    const [url, origin] = [this.#file, join(this.#origin, '/')].map((path) => pathToFileURL(path).href);
-    const { port1, port2: port } = new MessageChannel();
-    port1.on('message', (loaded: { readonly url: string; readonly reply: MessagePort }) => {
-      orNull(() => readFileSync(new URL(loaded.url)));
-      loaded.reply.postMessage(null);
-    });
-    register(`data:text/javascript,${encodeURIComponent(HOOKS)}`, {
-      data: { url, origin, errors, port },
-      transferList: [port],
-    });
+    const url = pathToFileURL(this.#file).href;
+    const origin = pathToFileURL(join(this.#origin, '/')).href;
+    registerImportHooks({ url, origin, errors });
   }
 }

@@ -67,10 +67,16 @@ export class ProgramInput {
 
 /** Tells of an error of a source where it happens: the other end of a pipe has errors of its own. */
 async function* reported(source: AsyncIterable<Uint8Array>, failed: (thrown: unknown) => void) {
+  // A stream may throw the error of the other end in at a `yield`, as those of Node.js 24 do.
+  let isYielding = false;
   try {
-    yield* source;
+    for await (const piece of source) {
+      isYielding = true;
+      yield piece;
+      isYielding = false;
+    }
   } catch (thrown) {
-    failed(thrown);
+    if (!isYielding) failed(thrown);
     throw thrown;
   }
 }
