@@ -164,12 +164,15 @@ export class RunFolder {
   /** @throws PolarisError FOLDER_UNUSABLE */
   ids(): readonly string[] {
     return usable(this.runsDir, () => {
-      for (const path of this.#private) {
-        if (lstatSync(path, { throwIfNoEntry: false }) === undefined) return [];
-        makePrivate(path);
+      try {
+        for (const path of this.#private) makePrivate(path);
+        const entries = readdirSync(this.runsDir, { withFileTypes: true });
+        return entries.flatMap((entry) => (entry.isDirectory() && RUN_ID.test(entry.name) ? [entry.name] : []));
+      } catch (thrown) {
+        // Another command may remove the empty folder at any moment.
+        if ((thrown as NodeJS.ErrnoException).code === 'ENOENT') return [];
+        throw thrown;
       }
-      const entries = readdirSync(this.runsDir, { withFileTypes: true });
-      return entries.flatMap((entry) => (entry.isDirectory() && RUN_ID.test(entry.name) ? [entry.name] : []));
     });
   }
 
