@@ -8,10 +8,15 @@
  * A batch with a bad row is halved, and the good halves are committed, until the row is alone. Its point is set aside, and the task
  * goes on behind it. Under a leader that takes no such points, the task ends at the first error, and the leader halves its points.
  *
- * Invariants: a point is acknowledged after the fence has it on disk · a batch commits only rows of points that the task got.
+ * A task gets at most `commitEvery` points at once, which hold a single row if the keys are far apart. The fence prevents repeats
+ * whatever the window is, so with exactly-once a batch may extend beyond the points that the task got. The task then skips those.
+ *
+ * Invariants: a point is acknowledged after the fence has it on disk · a batch begins at a point that the task got · under a rate of
+ * points, or a `commitEvery` that the user has lowered, it also ends within them.
  */
 
 import { errorText, PolarisError } from '../../src/base/errors.ts';
+import { COMMIT_EVERY_MAX } from '../../src/base/limits.ts';
 import { SUSPICIOUS_CALLS } from '../../src/base/shared-failures.ts';
 import type { Point, Range } from '../../src/base/types.ts';
 import type { BundledTask, ThreadWindow } from '../../src/jobtype/calls/task-window.ts';
@@ -19,6 +24,7 @@ import type { TaskContext } from '../../src/jobtype/client.ts';
 import { runBatch, WrongRows } from './batch-run.ts';
 import { SLOW_FIX } from './batch-size.ts';
 import type { Batch } from './batches.ts';
+import { dependsOnOtherRows } from './connection/failures.ts';
 import { blockerOf } from './connection/lock-watch.ts';
 import type { Limits, Session } from './connection/session.ts';
 import type { PointRest } from './fence/point-rest.ts';
@@ -27,7 +33,7 @@ import type { Effect, TaskProgress } from './fence/task-progress.ts';
 import { type Handover, handOver, takeOver } from './handover.ts';
 import { countWithin, outerKeys, rowsText } from './keys/key-queries.ts';
 import type { Bounds } from './keys/keys.ts';
-import { awaitRows, countRows, rowsAtOnce } from './row-meter.ts';
+import { awaitRows, countRows, hasPointsMax, rowsAtOnce } from './row-meter.ts';
 import { readSettings, type Settings, type SqlMetadata } from './settings.ts';
 import { fixedCostText } from './slow-batches.ts';
 import { type Ready, TaskLink } from './task-link.ts';
@@ -74,6 +80,8 @@ class Backfill {
   readonly #link: TaskLink;
   /** The task has got the points below this one. */
   #taken: Point;
+  /** The window was too small for the last batch, so batches may extend beyond `#taken`. */
+  #isSparse = false;
   /** Without a fence: the first point that may not be done. */
   #reached: Point;
   /** The first open point, while it is worked in several batches. */
@@ -134,7 +142,10 @@ class Backfill {
       await this.#workWithin(ready, this.#rest);
       return true;
     }
-    const range = { start: first.start, end: isTaken ? Math.min(first.end, this.#taken) : first.end };
+    const range = {
+      start: first.start,
+      end: isTaken && !this.#isSparse ? Math.min(first.end, this.#taken) : first.end,
+    };
     let batch: Batch | null = first.isPartial
       ? { ...range, next: range.end, isFull: false, isCrowded: true }
       : (this.#firstHalf(range) ?? (await batches.next(session, range, this.#rows)));
@@ -142,12 +153,13 @@ class Backfill {
       await this.#pass(progress, range);
       return true;
     }
-    if (!isTaken) {
+    if (batch.start >= this.#taken) {
       // Points without rows are acknowledged too, so the fence has to have them first.
       if (batch.start > range.start) await this.#pass(progress, { start: range.start, end: batch.start });
       if (progress.first?.start !== batch.start) return true;
       if (!(await this.#take(batch))) return false;
-      if (batch.end > this.#taken) batch = { ...batch, end: this.#taken, next: this.#taken, isFull: false };
+      if (batch.end > this.#taken && !this.#isSparse)
+        batch = { ...batch, end: this.#taken, next: this.#taken, isFull: false };
     }
     await this.#work(ready, batch);
     return true;
@@ -184,6 +196,8 @@ class Backfill {
     const { value: piece } = await task.chunks(Math.min((end - start) * count, own, task.commitEvery)).next();
     if (piece === undefined) return false;
     this.#taken = piece.end;
+    const isWindowFull = piece.end < end && piece.end - piece.start === COMMIT_EVERY_MAX;
+    this.#isSparse = isWindowFull && task.delivery === 'exactly-once' && !hasPointsMax(task);
     return true;
   }
 
@@ -226,19 +240,20 @@ class Backfill {
     this.#search = { end, isDense: ready.table.isUnique && rows === end - start };
     // Batches settle at about the distance between bad rows, which keeps the searches short.
     if (isWhole) this.#pace.size.shrink();
-    if (isLast) await this.#fail(ready.progress, start, await failureText(ready, bounds, thrown));
+    if (isLast)
+      await this.#fail(ready.progress, start, await failureText(ready, bounds, thrown), dependsOnOtherRows(thrown));
   }
 
-  /** Leaves a point open in the fence, and sets it aside. @throws NonRetryableError if the task cannot go on behind it */
-  async #fail(progress: TaskProgress, point: Point, error: string): Promise<void> {
+  /** Leaves a point open in the fence, and sets it aside. @throws Error if the task cannot go on behind it */
+  async #fail(progress: TaskProgress, point: Point, error: string, mayRetry: boolean): Promise<void> {
     const window = this.#window;
-    if (window === null) throw this.#task.nonRetryable(error);
+    if (window === null) throw mayRetry ? new Error(error) : this.#task.nonRetryable(error);
     await this.#passTo(progress, point);
     if (progress.first?.start !== point) return;
     const failed = { start: point, end: point + 1 };
     await progress.leave(failed);
     window.acknowledge(point);
-    window.setAside({ ...failed, how: 'fail', error });
+    window.setAside({ ...failed, how: mayRetry ? 'retry' : 'fail', error });
     [this.#own, this.#reached, this.#rest] = [failed.end, failed.end, null];
     // The leader pauses a job whose rows all fail alike, so it has to count them before the task tries many more.
     if (++this.#failedInRow >= SUSPICIOUS_CALLS) await window.until(window.report());
@@ -258,7 +273,7 @@ class Backfill {
 
   async #workWithin(ready: Ready, rest: PointRest): Promise<void> {
     const { session, table, batches, progress } = ready;
-    if (rest.next === null) return this.#fail(progress, rest.point, rest.error.message);
+    if (rest.next === null) return this.#fail(progress, rest.point, rest.error.message, rest.mayRetry);
     const rows = Math.min(this.#rows, rest.rowsMax);
     const cut = await batches.cut(session, rest.next, rows, this.#settings.rowsMax);
     const left = rest.after(cut);
@@ -279,7 +294,7 @@ class Backfill {
       if (rest.rowsMax === Number.POSITIVE_INFINITY) await this.#checkExtent(ready, cut.bounds, thrown, true);
       const found = await countWithin(session, table, cut.bounds, rows);
       if (found > 1) rest.halve(found);
-      else rest.setAside(cut, error);
+      else rest.setAside(cut, error, dependsOnOtherRows(thrown));
     }
   }
 

@@ -15,14 +15,14 @@ import { databaseAway, type Limits, type Session } from './connection/session.ts
 import { FenceMoved } from './fence/range-fence.ts';
 import { fenceOf, TaskProgress, transaction } from './fence/task-progress.ts';
 import type { Connected, Handover } from './handover.ts';
-import { outerKeys, rowsText, rowsWithin } from './keys/key-queries.ts';
+import { type LockFirst, lockingOwnRows, lockingWrittenRows } from './hot-rows.ts';
+import { keyText, outerKeys, rowsText } from './keys/key-queries.ts';
 import type { Bounds } from './keys/keys.ts';
 import { parseName } from './keys/names.ts';
 import { findTable } from './keys/table.ts';
 import { callsReader } from './preflight/routines.ts';
 import { ROW_MS_MAX, type Settings, type SqlMetadata } from './settings.ts';
 import { joinedWrites, needsRepeatableRead } from './syntax/isolation.ts';
-import { Parameters } from './syntax/statement.ts';
 import { isSameName } from './syntax/syntax.ts';
 import type { Write } from './syntax/writes.ts';
 
@@ -67,6 +67,8 @@ export class TaskLink {
   #ready: Ready | null = null;
   /** The batch of the current step, once its keys are known. */
   #batch: { readonly isSingleRow: boolean; readonly bounds: Bounds | null } = NO_BATCH;
+  /** The first key of the last batch of one row that had a conflict. */
+  #conflict: { readonly start: string; readonly lockFirst: LockFirst | null } | null = null;
   /** When the first try of the current step failed. */
   #failedAt = 0;
 
@@ -128,16 +130,20 @@ export class TaskLink {
     };
   }
 
-  /** A row that is always busy would never pass REPEATABLE READ. So a join over a single row locks it first, which has the same effect. */
+  /** A hot row would never pass REPEATABLE READ, so a batch of one row with a join locks it instead. */
   #isolation(row: Bounds | null): Pick<Limits, 'isRepeatable' | 'lockFirst'> {
     if (this.#isRepeatable || this.#joined.length === 0) return { isRepeatable: this.#isRepeatable };
-    const table = this.#connected?.table;
+    if (row === null || this.#connected === null) return { isRepeatable: true };
+    const { session, table } = this.#connected;
+    if (this.#updatesOwnRows) return { lockFirst: lockingOwnRows(session, table, row) };
+    // The trial repeats the statement, so only a batch that has had a conflict gets one.
+    const isHot = this.#conflict?.start === keyText(row.start);
+    return isHot && this.#conflict?.lockFirst ? { lockFirst: this.#conflict.lockFirst } : { isRepeatable: true };
+  }
+
+  get #updatesOwnRows(): boolean {
     const own = parseName(this.#settings.table, 'table').at(-1)?.text;
-    const isOwn = this.#joined.every(({ verb, path }) => verb !== 'delete' && isSameName(own, path.at(-1)));
-    if (row === null || table === undefined || !isOwn) return { isRepeatable: true };
-    const parameters = new Parameters('postgres');
-    const text = `SELECT ${rowsWithin(table, row, parameters)} FOR NO KEY UPDATE`;
-    return { lockFirst: { text, values: parameters.values } };
+    return this.#joined.every(({ verb, path }) => verb !== 'delete' && isSameName(own, path.at(-1)));
   }
 
   /** Before a batch. @throws PolarisError SERVICE_UNAVAILABLE while a guard holds the job */
@@ -172,12 +178,21 @@ export class TaskLink {
       const why = `${this.#settings.table} is busy or locked: ${errorText(thrown)}`;
       throw new PolarisError('SERVICE_UNAVAILABLE', why, { cause: thrown });
     }
+    if (failure === 'conflict') await this.#noteConflict(session);
     const { size } = this.#pace;
     // Batches that grow from one row reach a locked or busy row with fewer waits than batches that are halved.
     const isBusy = isLocked || (failure === 'conflict' && tries >= BATCH_TRIES_MAX / 2);
     do size.shrink();
     while (isBusy && size.rows > 1);
     await sleep(CONFLICT_PAUSE_MS * 2 ** tries * (0.5 + Math.random() / 2));
+  }
+
+  async #noteConflict(session: Session): Promise<void> {
+    const { isSingleRow, bounds } = this.#batch;
+    if (!isSingleRow || bounds === null || this.#joined.length === 0 || this.#updatesOwnRows) return;
+    // If the connection is lost, the next try says so.
+    const lockFirst = await lockingWrittenRows(session, this.#settings.statements).catch(() => null);
+    this.#conflict = { start: keyText(bounds.start), lockFirst };
   }
 
   async #blockedText(session: Session, thrown: unknown): Promise<string> {
@@ -198,5 +213,6 @@ export class TaskLink {
   #forgetProgress(): void {
     this.#connected = null;
     this.#ready = null;
+    this.#conflict = null;
   }
 }

@@ -96,8 +96,8 @@ class ComputedTask {
   #spanMax: number | null = null;
   /** The first open point, while it is worked in several parts. */
   #rest: PointRest | null = null;
-  /** Whether another attempt can help the rows of that point that have failed, and whether others were delivered. */
-  #ofRest = { mayRetry: false, hasDelivered: false };
+  /** Whether rows of that point were delivered. */
+  #hasDeliveredOfRest = false;
   /** After a commit without an answer, held rows may have been written. */
   #isHeldUnwritten = true;
   /** The points that are settled next, if a call for one of their rows was repeated. */
@@ -238,7 +238,7 @@ class ComputedTask {
   /** The next parts are within this point. */
   async #enter({ progress }: Ready, point: Point, bounds: Bounds): Promise<true> {
     this.#rest = await progress.restOf(point, bounds);
-    this.#ofRest = { mayRetry: false, hasDelivered: false };
+    this.#hasDeliveredOfRest = false;
     this.#beginOutput();
     return true;
   }
@@ -252,7 +252,7 @@ class ComputedTask {
     const points = { start: rest.point, end: rest.point + 1 };
     if (rest.next === null) {
       return this.#setAside(ready, points, {
-        how: this.#ofRest.mayRetry ? 'retry' : 'reject',
+        how: rest.mayRetry ? 'retry' : 'reject',
         error: rest.error.message,
       });
     }
@@ -318,7 +318,7 @@ class ComputedTask {
     countRows(this.#task, found);
     within?.rest.committed(within.cut);
     if (left.length === 0) this.#rest = null;
-    this.#ofRest.hasDelivered = true;
+    this.#hasDeliveredOfRest = true;
     this.#options.pace.pause.begin();
     this.#ended(rows, span * Math.min(2, room));
   }
@@ -363,9 +363,8 @@ class ComputedTask {
     if (!isWhole && (await this.#narrow(ready, part, 0.5))) return true;
     const error = `${await rowsText(ready.session, ready.table, bounds)}: ${why}`;
     if (within !== null && keepsParts) {
-      within.rest.setAside(within.cut, error);
-      this.#ofRest.mayRetry ||= how === 'retry';
-    } else if (within !== null && this.#ofRest.hasDelivered) {
+      within.rest.setAside(within.cut, error, how === 'retry');
+    } else if (within !== null && this.#hasDeliveredOfRest) {
       // Only the end of the task discards what the point has emitted.
       return this.#interrupt(how === 'retry' ? withoutStack(new Error(error)) : this.#task.nonRetryable(error));
     } else await this.#setAside(ready, batch, { how, error });

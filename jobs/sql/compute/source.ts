@@ -6,8 +6,10 @@
  *
  * Invariant: a read returns all rows of its bounds or none, and leaves no transaction open.
  */
+
 import { MIB } from '../../../src/base/units.ts';
 import type { Limits, Session } from '../connection/session.ts';
+import { checkSnapshot } from '../connection/snapshot.ts';
 import type { Bounds } from '../keys/keys.ts';
 import { quoted } from '../keys/names.ts';
 import type { Table } from '../keys/table.ts';
@@ -69,12 +71,14 @@ export class Source {
     limits: Limits,
     inSnapshot?: (rows: readonly Cells[]) => Promise<void>,
   ): Promise<Read> {
+    const isRepeatable = inSnapshot !== undefined || limits.isRepeatable === true;
     const body = async () => {
       const read = await this.#query(session, bounds);
       await inSnapshot?.(read.rows);
+      if (isRepeatable) await checkSnapshot(session);
       return read;
     };
-    return reading(session, body, { ...limits, readOnly: true, ...(inSnapshot && { isRepeatable: true }) });
+    return reading(session, body, { ...limits, readOnly: true, isRepeatable });
   }
 
   async #query(session: Session, bounds: Bounds): Promise<Read> {

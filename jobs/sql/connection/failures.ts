@@ -33,6 +33,16 @@ export function failureOf(thrown: unknown): Failure {
   return FAILURES.get(thrown) ?? (isSocketError(thrown) ? 'away' : 'rows');
 }
 
+/** A violated CHECK on PostgreSQL and on MariaDB. It reads one row only. */
+const CHECK_CODES: readonly unknown[] = ['23514', 4025];
+
+/** Whether an error of a row may depend on other rows, so that another batch can cure it: a violated constraint, such as a foreign key. */
+export function dependsOnOtherRows(thrown: unknown): boolean {
+  if (!(thrown instanceof Error)) return false;
+  const { code = '', sqlState = code, errno } = thrown as ServerError;
+  return sqlState.startsWith('23') && !CHECK_CODES.includes(errno ?? code);
+}
+
 /** Null if the work fails in one of these ways. */
 export function nullOn<T>(failures: readonly Failure[], work: Promise<T>): Promise<T | null> {
   return work.catch((thrown) => (failures.includes(failureOf(thrown)) ? null : Promise.reject(thrown)));

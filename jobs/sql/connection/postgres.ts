@@ -124,7 +124,8 @@ class PostgresSession implements Session {
   }
 
   /** PostgreSQL changes no value with only a warning. */
-  change(text: string, values?: readonly (string | null)[]): Promise<Answer> {
+  async change(text: string, values: readonly (string | null)[] = []): Promise<Answer> {
+    if (!this.#limits?.readOnly) await this.#limits?.lockFirst?.(text, values);
     return this.query(text, values);
   }
 

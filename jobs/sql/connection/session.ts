@@ -42,8 +42,8 @@ export interface Limits {
   readonly statementCount?: number;
   /** REPEATABLE READ in place of READ COMMITTED. */
   readonly isRepeatable?: boolean;
-  /** A query that locks rows of the batch, so that its statements see all that was committed during the wait. */
-  readonly lockFirst?: { readonly text: string; readonly values: readonly string[] };
+  /** Runs before each statement of the user, and locks the rows that it will write (hot-rows.ts). */
+  readonly lockFirst?: (text: string, values: readonly (string | null)[]) => Promise<unknown>;
   /** A statement that writes is then failure `wrong`. */
   readonly readOnly?: boolean;
   /** The transaction is a batch of rows that the application may need, and its lock waits are watched (lock-watch.ts). */

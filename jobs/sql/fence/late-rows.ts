@@ -1,7 +1,7 @@
 /**
  * The rows that a finished backfill may have missed: those that the table has got since the plan, and those that its check selects.
  *
- * Invariant: `gained` is 0 only if a census or the check has found no such row before the edge. It is absent if that is unknown.
+ * Invariant: `gained` is 0 only if a census has found no new row before the edge, or the check no wrong one. It is absent if that is unknown.
  */
 import { abridged } from '../../../src/base/cut-text.ts';
 import { countOf } from '../../../src/protocol/api/point-names.ts';
@@ -44,10 +44,15 @@ export async function lateRows(session: Session, job: Finished): Promise<SinkDet
   const counted = await read(() => gainedRows(session, job, bounds)).catch(() => undefined);
   const isChecked = job.isWhole && settings.check !== null;
   const wrong = isChecked && (await read(() => countWrong({ session, settings, table }, bounds)).catch(() => null));
-  const gained = counted ?? (wrong === 0 ? 0 : undefined);
+  const gained = wrong === 0 ? 0 : counted;
   const details = { beyond, ...(gained !== undefined && { gained }) };
-  if (!wrong) return details;
-  const found = `the check now selects ${countOf(wrong)} ${wrong === 1 ? 'row' : 'rows'}, which polaris job check lists`;
+  const rowsText = (count: number) => `${countOf(count)} ${count === 1 ? 'row' : 'rows'}`;
+  const found = wrong
+    ? `the check now selects ${rowsText(wrong)}, which polaris job check lists`
+    : wrong === 0 && counted
+      ? `the job may have passed over ${rowsText(counted)} inserted between the planned keys; the check selects none`
+      : null;
+  if (found === null) return details;
   return { ...details, warning: abridged([found, planned.warning].filter(Boolean).join('; '), KEYS_LENGTH_MAX - 1) };
 }
 

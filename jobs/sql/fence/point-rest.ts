@@ -22,6 +22,7 @@ export class PointRest {
   #left: readonly Bounds[];
   readonly #failed: Bounds[] = [];
   readonly #errors: string[] = [];
+  #mayRetry = false;
   #rowsMax = Number.POSITIVE_INFINITY;
 
   constructor(point: Point, left: readonly Bounds[], isStored: boolean) {
@@ -47,6 +48,11 @@ export class PointRest {
     return this.#rowsMax;
   }
 
+  /** Whether another attempt may cure one of the rows that were set aside. */
+  get mayRetry(): boolean {
+    return this.#mayRetry;
+  }
+
   get error(): Error {
     const more = this.#errors.length > SHOWN_MAX ? [`${this.#errors.length - SHOWN_MAX} more rows fail`] : [];
     const untried = this.#left.length > 0 ? ['later rows of this point were not tried'] : [];
@@ -69,7 +75,8 @@ export class PointRest {
     this.#rowsMax = Math.max(1, Math.floor(rows / 2));
   }
 
-  setAside(cut: Cut, error: string): void {
+  setAside(cut: Cut, error: string, mayRetry: boolean): void {
+    this.#mayRetry ||= mayRetry;
     this.#failed.push(cut.bounds);
     this.#errors.push(error);
     this.#left = this.#behind(cut);

@@ -10,6 +10,7 @@ import type { TaskContext } from '../../../src/jobtype/client.ts';
 import { staleEpoch } from '../../../src/jobtype/sinks/fence.ts';
 import { type RunMark, runMarkOf } from '../../../src/protocol/api/backfill-run.ts';
 import type { Limits, Session } from '../connection/session.ts';
+import { checkSnapshot } from '../connection/snapshot.ts';
 import type { Bounds } from '../keys/keys.ts';
 import { pointsWithDoneRows, withoutDoneRows } from '../keys/planned-keys.ts';
 import type { Table } from '../keys/table.ts';
@@ -209,8 +210,8 @@ export async function transaction<T>(
 ): Promise<T> {
   await session.begin(limits);
   try {
-    if (limits.lockFirst && !limits.readOnly) await session.query(limits.lockFirst.text, limits.lockFirst.values);
     const result = await body();
+    if (limits.isRepeatable) await checkSnapshot(session);
     await session.commit(synced(result));
     return result;
   } catch (thrown) {

@@ -34,11 +34,11 @@ describeEach(SERVERS, (server) => {
   }
 
   /** @returns the points that one task has set aside */
-  async function failedPoints(lease: LeaseOptions): Promise<readonly number[]> {
+  async function failedPoints(lease: LeaseOptions, how = 'fail'): Promise<readonly number[]> {
     const { cursor, error, setAside } = await runLease({ ...lease, mayOvertake: true });
     expect([cursor, error]).toEqual([lease.end, null]);
     for (const { start, ...rest } of setAside) {
-      expect(rest).toEqual({ end: start + 1, how: 'fail', error: expect.stringContaining(`.id = ${start}: `) });
+      expect(rest).toEqual({ end: start + 1, how, error: expect.stringContaining(`.id = ${start}: `) });
     }
     return setAside.map(({ start }) => start);
   }
@@ -60,7 +60,7 @@ describeEach(SERVERS, (server) => {
     const statement = `UPDATE twins SET n = n + 1, place = CASE WHEN id = 90 THEN 10 ELSE id END ${WHERE}`;
     const lease = await create('twins', 100, [], { statement });
     await db().query('CREATE UNIQUE INDEX twins_place ON twins (place)');
-    expect(await failedPoints(lease)).toEqual([90]);
+    expect(await failedPoints(lease, 'retry')).toEqual([90]);
     await db().query('UPDATE twins SET place = NULL WHERE id = 10');
     expect(await runLease({ ...lease, epoch: 9 })).toMatchObject({ error: null, cursor: lease.end });
     expect(await column('SELECT DISTINCT n FROM twins')).toEqual([1]);
@@ -115,6 +115,39 @@ describeEach(SERVERS, (server) => {
     application.close();
     expect(await working).toMatchObject({ error: null, cursor: lease.end });
     expect(await column('SELECT id FROM posts WHERE n = 1')).toEqual([3]);
+  });
+
+  test('a row whose parent another batch has yet to copy gets another attempt', async () => {
+    const statement = `INSERT INTO tree SELECT id, CASE id WHEN 3 THEN 9 END FROM nodes ${WHERE}`;
+    await db().query('CREATE TABLE tree (id int PRIMARY KEY, parent int, FOREIGN KEY (parent) REFERENCES tree (id))');
+    const lease = { ...(await create('nodes', 10, [], { statement, batchRows: 4 })), mayOvertake: true };
+    expect((await runLease(lease)).setAside).toMatchObject([{ start: 3, end: 4, how: 'retry' }]);
+    expect(await runLease({ ...lease, start: 3, end: 4, epoch: 2, attempts: 1 })).toMatchObject({ setAside: [] });
+    expect(await column('SELECT count(*) FROM tree')).toEqual([10]);
+  });
+
+  /** The column `place` gets the number of the batch. */
+  async function sparse(table: string, bad: number): Promise<LeaseOptions> {
+    await db().query(`CREATE TABLE ${table} (id bigint PRIMARY KEY, n int CHECK (n < 9), place bigint)`);
+    const values = Array.from({ length: 200 }, (_, at) => `(${(at + 1) * 1e9}, ${at + 1 === bad ? 8 : 0})`);
+    await db().query(`INSERT INTO ${table} (id, n) VALUES ${values}`);
+    const statement = `UPDATE ${table} SET n = n + 1, place = :start ${WHERE}`;
+    return { job: table, ...(await planLease({ url: db().url, table, statement, batchRows: 50, batchSeconds: 60 })) };
+  }
+
+  test('batches are full although the keys are a billion apart', async () => {
+    expect(await failedPoints(await sparse('far', 0))).toEqual([]);
+    expect(await column('SELECT sum(n) FROM far GROUP BY place')).toEqual([50, 50, 50, 50]);
+  });
+
+  test('a bad row among such keys fails alone', async () => {
+    expect(await failedPoints(await sparse('far_bad', 77))).toEqual([77e9]);
+    expect(await column('SELECT id FROM far_bad WHERE n <> 1')).toEqual([77e9]);
+  });
+
+  test('a rate of points also holds for such keys', async () => {
+    await runLease({ ...(await sparse('far_limited', 0)), pointsMax: 2e6 });
+    expect(await column('SELECT sum(n) FROM far_limited')).toEqual([2]);
   });
 
   /** Batches are cancelled after 0.3 s, and count as slow after half of that. */

@@ -262,6 +262,10 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
     return rate?.unit === 'rows' ? perSecond(rate) : null;
   }
 
+  get hasPointsMax(): boolean {
+    return this.#options.order.pointsMax !== undefined;
+  }
+
   spend(cost: Units): void {
     this.#meter ??= this.#options.meter?.() ?? null;
     this.#meter?.spend(cost);

@@ -1,0 +1,102 @@
+/**
+ * Lets a batch of one row write rows that the application updates all the time, on PostgreSQL.
+ *
+ * A statement with a join runs in REPEATABLE READ (syntax/isolation.ts), which fails whenever one of its rows was updated since the
+ * snapshot. A hot row would fail it for ever. Such a batch locks the rows first, and then runs in READ COMMITTED. The statement
+ * takes its snapshot after the wait, so it sees all that the application has committed together with those rows.
+ */
+import { ask, type Limits, type Session } from './connection/session.ts';
+import { rowsWithin } from './keys/key-queries.ts';
+import type { Bounds } from './keys/keys.ts';
+import { quoted, spellings } from './keys/names.ts';
+import type { Table } from './keys/table.ts';
+import { Parameters, type Statement } from './syntax/statement.ts';
+import { has, type Terms, termsOf } from './syntax/syntax.ts';
+import { type Write, writesOf } from './syntax/writes.ts';
+
+export type LockFirst = NonNullable<Limits['lockFirst']>;
+
+/** A written table, and a unique key of it that the statement leaves alone. */
+interface Target {
+  readonly name: string;
+  /** The name of the table without its schema, which is its default alias. */
+  readonly alias: string;
+  readonly key: readonly { readonly name: string; readonly type: string }[];
+}
+
+const UNIQUE_KEYS = `SELECT i.indrelid::regclass::text AS name, quote_ident(c.relname) AS alias,
+    json_agg(json_build_object('name', a.attname, 'type', format_type(a.atttypid, a.atttypmod)))::text AS key
+  FROM pg_index i JOIN pg_class c ON c.oid = i.indrelid JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = ANY (i.indkey)
+  WHERE i.indrelid = to_regclass(?) AND i.indisunique AND i.indexprs IS NULL AND i.indpred IS NULL
+  GROUP BY i.indexrelid, i.indrelid, i.indisprimary, c.relname HAVING bool_and(a.attnotnull) ORDER BY i.indisprimary DESC`;
+
+/** For statements that update only the rows of the batch itself. */
+export function lockingOwnRows(session: Session, table: Table, bounds: Bounds): LockFirst {
+  const parameters = new Parameters('postgres');
+  const text = `SELECT ${rowsWithin(table, bounds, parameters)} FOR NO KEY UPDATE`;
+  return () => session.query(text, parameters.values);
+}
+
+/**
+ * For statements that write any rows. Only the server knows which, so each statement is tried and rolled back to learn their keys.
+ *
+ * @returns null if a statement cannot return those keys
+ */
+export async function lockingWrittenRows(
+  session: Session,
+  statements: readonly Statement[],
+): Promise<LockFirst | null> {
+  const targets = new Map<string, Target>();
+  const idOf = ({ path, columns }: Write): string => JSON.stringify([path, columns]);
+  for (const { source } of statements) {
+    const terms = termsOf(source, 'postgres');
+    const writes = writesOf(terms);
+    const write = writes.find(({ verb }) => verb !== 'insert');
+    if (write === undefined) continue;
+    const isPlain = writes.length === 1 && has(terms, /^(INSERT|UPDATE|DELETE)$/) && !has(terms, /^MERGE$/);
+    const target = isPlain ? await targetOf(session, write) : null;
+    if (target === null) return null;
+    targets.set(idOf(write), target);
+  }
+  return async (text, values) => {
+    const terms = termsOf(text, 'postgres');
+    const [write] = writesOf(terms);
+    const target = write?.verb === 'insert' ? undefined : write && targets.get(idOf(write));
+    if (target === undefined) return;
+    const alias = aliasOf(terms) ?? target.alias;
+    const columns = target.key.map(({ name }) => quoted([name], 'postgres'));
+    const key = `(SELECT to_jsonb(polaris_row) FROM (SELECT ${columns.map((name) => `${alias}.${name}`)}) AS polaris_row)`;
+    // The line break ends a comment.
+    const trial = `${text}\n${has(terms, /^RETURNING$/) ? ',' : 'RETURNING'} ${key} AS polaris_key`;
+    await session.query('SAVEPOINT polaris_trial');
+    const { rows } = await session.query(trial, values);
+    await session.query('ROLLBACK TO SAVEPOINT polaris_trial');
+    const typed = target.key.map(({ type }, at) => `${columns[at]} ${type}`);
+    const written = `(${columns}) IN (SELECT * FROM jsonb_to_recordset($1) AS written (${typed}))`;
+    const keys = `[${rows.map((row) => row['polaris_key'])}]`;
+    const strength = write?.verb === 'delete' ? 'UPDATE' : 'NO KEY UPDATE';
+    await session.query(`SELECT FROM ${target.name} WHERE ${written} FOR ${strength}`, [keys]);
+  };
+}
+
+async function targetOf(session: Session, { path, columns }: Write): Promise<Target | null> {
+  const assigned = columns.map((name) => name.toLowerCase());
+  for (const spelling of spellings(path.slice(-2).map((text) => ({ text, isQuoted: false })))) {
+    for (const row of (await ask(session, UNIQUE_KEYS, [quoted(spelling, 'postgres')])).rows) {
+      const key = JSON.parse(row['key'] ?? '[]') as Target['key'];
+      if (key.some(({ name }) => assigned.includes(name.toLowerCase()))) continue;
+      return { name: row['name'] ?? '', alias: row['alias'] ?? '', key };
+    }
+  }
+  return null;
+}
+
+/** Returns the alias in `UPDATE t a`, `DELETE FROM t AS a` or `INSERT INTO t AS a`, as SQL. */
+function aliasOf(terms: Terms): string | null {
+  const tail = terms.slice(terms.findIndex(({ word }) => /^(INSERT|UPDATE|DELETE)$/.test(word)) + 1);
+  const [, next, behind] = tail.filter(({ word }) => !/^(INTO|FROM|ONLY|\*)$/.test(word));
+  const isBare = !has(terms, /^INSERT$/) && !/^(SET|USING|WHERE|RETURNING)$/.test(next?.word ?? '');
+  const alias = next?.word === 'AS' ? behind : isBare ? next : undefined;
+  if (alias === undefined) return null;
+  return alias.word === '' ? quoted(alias.path, 'postgres') : alias.path.join();
+}

@@ -1,0 +1,119 @@
+/** A backfill gives the result of its whole statement, while another session reloads, rewrites and locks the tables that it uses. */
+
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
+import type { Session } from '../../../jobs/sql/connection/session.ts';
+import { transaction } from '../../../jobs/sql/fence/task-progress.ts';
+import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
+import { waitReason } from '../../../src/base/errors.ts';
+import { type Database, SERVERS, takeDatabase } from '../../support/databases.ts';
+import { describeEach } from '../../support/needs.ts';
+import { planLease, runLease } from './leases.ts';
+
+const RANGE = 'u.id >= :start AND u.id < :end';
+const USERS = 6;
+const HOT = 4;
+const LIMITS = { lockMs: 60_000, statementMs: 60_000, idleMs: 600_000 };
+const fill = (table: string) => `INSERT INTO ${table} VALUES (0, 100), (1, 101)`;
+
+let jobs = 0;
+
+describeEach(SERVERS, (server) => {
+  const isPostgres = server.name.startsWith('PostgreSQL');
+  let db: Database;
+  const column = async (text: string) => (await db.query(text)).map((row) => Number(Object.values(row)[0]));
+
+  async function connect(): Promise<Session> {
+    const session = await db.session();
+    onTestFinished(() => session.close());
+    return session;
+  }
+
+  /** A job that waits for busy rows goes on with another lease. */
+  async function backfill(fields: Partial<SqlMetadata>): Promise<void> {
+    const lease = { ...(await planLease({ url: db.url, table: 'users', ...fields })), job: `job-${jobs++}` };
+    let worked = await runLease(lease);
+    for (let epoch = 2; epoch < 5 && waitReason(worked.error) !== null; epoch++)
+      worked = await runLease({ ...lease, epoch });
+    expect(worked).toMatchObject({ error: null, setAside: [], cursor: lease.end });
+  }
+
+  beforeAll(async () => {
+    db = await takeDatabase(server);
+  });
+  afterAll(() => db?.release());
+  beforeEach(async () => {
+    await db.query('DROP TABLE IF EXISTS users, plans, staged, former, likes, stats');
+    await db.query('CREATE TABLE users (id int PRIMARY KEY, price int)');
+    await db.query(`INSERT INTO users (id) VALUES ${Array.from({ length: USERS }, (_, at) => `(${at + 1})`)}`);
+    for (const table of ['plans', 'staged']) await db.query(`CREATE TABLE ${table} (id int PRIMARY KEY, price int)`);
+    await db.query(fill('plans'));
+    await db.query('CREATE TABLE likes (id int)');
+    await db.query('CREATE TABLE stats (id int PRIMARY KEY, likes int NOT NULL)');
+    await db.query('INSERT INTO stats SELECT id, -1000 FROM users');
+  });
+
+  const PRICE = '(SELECT p.price FROM plans p WHERE p.id = u.id % 2)';
+  const SWAP = [fill('staged'), 'ALTER TABLE plans RENAME TO former', 'ALTER TABLE staged RENAME TO plans'];
+  const RELOADS: readonly (readonly [string, readonly string[]])[] = isPostgres
+    ? [
+        ['truncates and fills', ['TRUNCATE plans', fill('plans')]],
+        ['rewrites', ['ALTER TABLE plans ALTER price TYPE bigint']],
+        ['drops and creates', ['DROP TABLE plans', 'CREATE TABLE plans (id int, price int)', fill('plans')]],
+        ['swaps', SWAP],
+      ]
+    : // MySQL commits a TRUNCATE by itself, so a reload in one transaction deletes the rows.
+      [['deletes and fills', ['DELETE FROM plans', fill('plans')]]];
+  const WAITING = isPostgres
+    ? "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database()"
+    : "SELECT count(*) FROM information_schema.processlist WHERE info LIKE '%plans%' AND id <> connection_id() AND time > 1";
+
+  test.each(RELOADS)(
+    'a batch that has waited for a session which %s a joined table sees its rows',
+    async (_, reload) => {
+      const other = await connect();
+      await other.begin(LIMITS);
+      for (const statement of reload) await other.query(statement);
+      const statement = `UPDATE users u SET price = ${PRICE} WHERE ${RANGE}`;
+      const working = backfill({ statement, lockSeconds: 60, batchSeconds: 15 });
+      await expect.poll(() => column(WAITING)).not.toEqual([0]);
+      await other.commit();
+      await working;
+      expect(await column('SELECT price FROM users ORDER BY id')).toEqual([101, 100, 101, 100, 101, 100]);
+    },
+  );
+
+  const COUNT = '(SELECT count(*) FROM likes l WHERE l.id = u.id)';
+  const COPY = `SELECT u.id, ${COUNT} FROM users u WHERE ${RANGE}`;
+  const RECOUNTS = isPostgres
+    ? [
+        `INSERT INTO stats ${COPY} ON CONFLICT (id) DO UPDATE SET likes = excluded.likes`,
+        `UPDATE stats AS "S" SET likes = ${COUNT} FROM users u WHERE "S".id = u.id AND ${RANGE} RETURNING u.id -- a comment`,
+        `WITH counted (id, n) AS (${COPY}) UPDATE stats s SET likes = n FROM counted c WHERE c.id = s.id`,
+      ]
+    : [`INSERT INTO stats ${COPY} ON DUPLICATE KEY UPDATE likes = VALUES(likes)`];
+
+  test.each(RECOUNTS)(
+    'a backfill ends beside a row that is always locked, and loses no increment: %s',
+    async (statement) => {
+      const stop = new AbortController();
+      const like = async (session: Session) => {
+        await session.query(`UPDATE stats SET likes = likes + 1 WHERE id = ${HOT}`);
+        await session.query(`INSERT INTO likes VALUES (${HOT})`);
+        await session.query(isPostgres ? 'SELECT pg_sleep(0.005)' : 'SELECT sleep(0.005)');
+      };
+      // While one session has the row, the other one waits for it.
+      const application = [await connect(), await connect()].map(async (session) => {
+        while (!stop.signal.aborted) {
+          await transaction(session, LIMITS, () => like(session)).catch((thrown) => {
+            if (session.failureOf(thrown) !== 'conflict') throw thrown;
+          });
+        }
+      });
+      await expect.poll(() => column('SELECT count(*) FROM likes')).not.toEqual([0]);
+      await backfill({ statement, lockSeconds: 60 }).finally(() => stop.abort());
+      await Promise.all(application);
+      const [likes] = await column('SELECT count(*) FROM likes');
+      expect(await column('SELECT likes FROM stats ORDER BY id')).toEqual([0, 0, 0, likes, 0, 0]);
+    },
+  );
+});
