@@ -7,7 +7,7 @@
  */
 
 /** The version of this build, and the oldest that it supports. */
-export const PROTOCOL = 9;
+export const PROTOCOL = 10;
 export const PROTOCOL_MIN = 1;
 
 export const SINCE = {
@@ -174,6 +174,9 @@ export const SINCE = {
   sqlSpellings: 9,
   /** A backfill without `select` sets its bad rows aside. Rows that fail again in a retry are no sign that a job is broken. */
   badRows: 9,
+
+  /** The chunks of a function that takes a context do not span done gaps. */
+  consecutiveChunks: 10,
 } as const;
 
 /**

@@ -292,10 +292,11 @@ export class Leader {
   }
 
   /** A program gets its range as a whole. */
-  #skipsGaps(worker: NodeId, { spec, doneGaps }: JobView): boolean {
+  #skipsGaps(worker: NodeId, { spec, doneGaps, hasConsecutiveChunks }: JobView): boolean {
     const { table, protocolOf } = this.#options;
     const hasGaps = spec.points !== undefined || (doneGaps.count > 0 && maySpanHoles(spec));
-    const since = spec.points === undefined ? SINCE.doneGaps : SINCE.gaps;
+    const sinceDoneGaps = hasConsecutiveChunks ? SINCE.consecutiveChunks : SINCE.doneGaps;
+    const since = spec.points === undefined ? sinceDoneGaps : SINCE.gaps;
     if (!hasGaps || spec.exposure !== 'window' || table.protocol < since) return false;
     return !isRunner(worker) && (protocolOf(worker) ?? 0) >= since;
   }

@@ -237,6 +237,7 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
     ...(keptKeys.length > 0 && { keptKeys }),
     ...(hasGaps && { points: encodeRuns(selection.within(start, end)) }),
     ...(hasDoneGaps && { points: encodeRuns(holes), hasDoneGaps }),
+    ...(hasDoneGaps && job.hasConsecutiveChunks && { hasConsecutiveChunks: true }),
   };
 }
 

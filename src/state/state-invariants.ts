@@ -56,6 +56,7 @@ export function* checkingInvariants(table: StateView): Steps {
     const isShort = job.failures.count - job.skipped.count <= FAILED_RANGES_MAX && job.queued.count === 0;
     assert(isShort || table.protocol >= SINCE.manyFailures, 'older members can read the failed ranges');
     assert(job.doneGaps.count === 0 || table.protocol >= SINCE.doneGaps, 'older members know no done gaps');
+    assert(!job.hasConsecutiveChunks || table.protocol >= SINCE.consecutiveChunks, 'older members cut no chunks');
     checkPartitions(job, table);
     for (const task of job.tasks) {
       assert(task.epoch <= table.epochMax, 'an epoch was granted by an applied entry');

@@ -26,6 +26,15 @@ function callsFewer({ released, present }: Mismatch): boolean {
 }
 
 /** docs/reference/releases.md lists these changes. */
+const SINCE_VERSION_9: readonly Change[] = [
+  {
+    name: 'after reuse or a retry, a function that takes a context gets consecutive rows in a chunk',
+    seed: 492,
+    explains: (mismatch) =>
+      mismatch.story.frontEnd === 'chunks' && mismatch.position > 0 && String(differingFields(mismatch)) === 'stdout',
+  },
+];
+
 const SINCE_VERSION_8: readonly Change[] = [
   {
     name: '--amend keeps the done rows of a finished job after a change of code',
@@ -40,12 +49,6 @@ const SINCE_VERSION_8: readonly Change[] = [
       hasEdit(mismatch, 'code', 'data') && String(differingFields(mismatch)) === 'exit' && mismatch.present.exit === 3,
   },
   {
-    name: 'after reuse or a retry, the rows of a chunk may not be consecutive',
-    seed: 492,
-    explains: (mismatch) =>
-      mismatch.story.frontEnd === 'chunks' && mismatch.position > 0 && String(differingFields(mismatch)) === 'stdout',
-  },
-  {
     name: 'the deletion of an unfinished row, or the edit of a comment, no longer runs all rows',
     seed: 148,
     explains: (mismatch) => hasEdit(mismatch, 'delete bad rows', 'delete a row', 'comment') && callsFewer(mismatch),
@@ -53,7 +56,7 @@ const SINCE_VERSION_8: readonly Change[] = [
 ];
 
 export const RELEASES: Readonly<Record<string, Release>> = {
-  dd1764ae: { canPlay: () => true, changes: [] },
+  dd1764ae: { canPlay: () => true, changes: SINCE_VERSION_9 },
   '54b2acac': {
     canPlay: ({ frontEnd, commands }) =>
       frontEnd !== 'resumable' && frontEnd !== 'loop' && commands.every(({ flags }) => !flags.includes('run-name')),

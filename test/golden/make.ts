@@ -179,7 +179,8 @@ export function viewOf(table: StateMachine, members: readonly RosterMember[]): u
     const spec = { ...named, options };
     const { annotations, submitter, partitions, sink, pauseNotices, acknowledgement, versions, trial, ...unwatched } =
       stored;
-    const { streak, sharedCalls, retriedEnd, doneGaps, asideWorkers, failingWorkers, ...others } = unwatched;
+    const { streak, sharedCalls, retriedEnd, doneGaps, asideWorkers, failingWorkers, ...later } = unwatched;
+    const { hasConsecutiveChunks, ...others } = later;
     const { parallel: _present, pauseAfter: _pause, ...unmetered } = others.controls;
     const { rate: _rate, limits: _limits, budget: _budget, ...firstControls } = unmetered;
     const known = {
@@ -199,6 +200,7 @@ export function viewOf(table: StateMachine, members: readonly RosterMember[]): u
       ...(asideWorkers.length > 0 && { asideWorkers }),
       ...(failingWorkers.length > 0 && { failingWorkers }),
       ...(doneGaps.count > 0 && { doneGaps: [...doneGaps] }),
+      ...(hasConsecutiveChunks && { hasConsecutiveChunks }),
       ...(Object.keys(spent).length > 0 && { spent }),
       ...(queued.count > 0 && { queued: [...queued] }),
     };

@@ -67,21 +67,43 @@ def f(given, context):
     return answers if rows is given else answers[0]
 `;
 
-async function expectChunks(file: string, code: string): Promise<void> {
+async function expectConsecutiveChunks(file: string, code: string): Promise<void> {
   const { run, seen } = folder(file, code);
   await run(0, '--chunk', '64');
   const { stdout, stderr } = await run(1, '--chunk', '64', '--reuse');
   expect(stdout).toBe(resultOf(1));
   expect(lastLine(stderr)).toMatch(/^Verified.* 200 ran, 400 reused.* none ran twice/);
   const calls = seen().sort(([one], [other]) => one - other);
-  expect(calls.map(([, , ids]) => ids)).toEqual([0, 64, 128, 192].map((at) => CHANGED.slice(at, at + 64)));
-  expect(calls.map(([point]) => point)).toEqual([1, 193, 385, 577]);
-  expect(calls.map(keyOf)).toEqual(['1-191/64', '193-383/64', '385-575/64', '577-599/8']);
+  expect(calls.map((call) => [call[0], keyOf(call), call[2]])).toEqual(
+    CHANGED.map((id) => [id, `${id}-${id + 1}`, [id]]),
+  );
 }
 
-test('a chunk has 64 of the changed rows, and a key of its own', () => expectChunks('f.js', CHUNKED));
+test('a function that takes a context gets chunks of consecutive rows', () => expectConsecutiveChunks('f.js', CHUNKED));
 
-test('so has a chunk of Python', needs('python3'), () => expectChunks('f.py:f', PYTHON));
+test('so does one of Python', needs('python3'), () => expectConsecutiveChunks('f.py:f', PYTHON));
+
+const WITHOUT_CONTEXT = `${NOTE}
+  export default (rows) => {
+    note({}, rows.map(({ id }) => id));
+    return rows.map(({ id, cell }) => ({ sum: id + cell }));
+  };`;
+const PYTHON_WITHOUT_CONTEXT = PYTHON.replace('given, context', 'given').replace(/context\.\w+/g, '0');
+
+async function expectFullChunks(file: string, code: string): Promise<void> {
+  const { run, seen } = folder(file, code);
+  await run(0, '--chunk', '64');
+  expect((await run(1, '--chunk', '64', '--reuse')).stdout).toBe(resultOf(1));
+  const chunks = seen().map(([, , ids]) => ids);
+  expect(chunks.sort((one, other) => one[0]! - other[0]!)).toEqual(
+    [0, 64, 128, 192].map((at) => CHANGED.slice(at, at + 64)),
+  );
+}
+
+test('a function without a context gets 64 of the changed rows in a chunk', () =>
+  expectFullChunks('f.js', WITHOUT_CONTEXT));
+
+test('so does one of Python without it', needs('python3'), () => expectFullChunks('f.py:f', PYTHON_WITHOUT_CONTEXT));
 
 test('a call of Python has the point and the key of its row', needs('python3'), async () => {
   const { run, seen } = folder('f.py:f', PYTHON);
@@ -134,9 +156,9 @@ test.each([
   const { dir, run, seen } = folder(
     'f.js',
     `${NOTE}
-    export default (rows, context) => {
+    export default (rows) => {
       const ids = rows.map((row) => row.id ?? row);
-      note(context, ids);
+      note({}, ids);
       const isAnswered = (id) => id % 3 !== 1 || existsSync('DIR/fixed');
       return ids.filter(isAnswered).map((id) => ({ [rows[0].id === undefined ? 'point' : 'id']: id, twice: 2 * id }));
     };`,

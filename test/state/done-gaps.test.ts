@@ -41,7 +41,8 @@ class ScatteredPen extends Pen {
     const reuses = { job: jobId(9), points: even.length, reexecuted: 0, keys: [] };
     const spec = { ...specOf({ name: './score.ts', code: sentCode(1), end: END, ...changes }), reuses };
     const reused = { coverage, outputs, uncertain: [], versions: [null], spent: {}, handOver: null };
-    expect(this.apply({ kind: 'submit-job', stamp: null, codeStamp: 1, spec, reused }).kind).toBe('created');
+    const stamp = spec.input === null ? null : 1;
+    expect(this.apply({ kind: 'submit-job', stamp, codeStamp: 1, spec, reused }).kind).toBe('created');
   }
 
   outputOf(points: readonly number[]): StampedOutput {
@@ -80,6 +81,17 @@ test('a lease gets the holes of one output, and only they count as leased', () =
   expect([...tasks[0]!.open!, ...pending]).toEqual(ODD.map((point) => [point, point + 1]));
   const others = [1, 2, 3].map(() => pen.pointsOf(pen.take(1_000)!));
   expect(others).toEqual([ODD.slice(64, 99), [199], ODD.slice(100)]);
+});
+
+test('gaps from before version 10 keep their chunks after the upgrade, and later ones end the chunks', () => {
+  const chunked = { metadata: '{"chunk":8}', input: { ...handleOf(1), rows: END } };
+  const older = new ScatteredPen(chunked, SINCE.consecutiveChunks - 1);
+  older.apply({ kind: 'set-protocol', protocol: PROTOCOL });
+  const orders = [older, new ScatteredPen(chunked)].map((pen) => orderOf(pen.job(), pen.take(64)!, null));
+  expect(orders.map((order) => [order.hasDoneGaps, order.hasConsecutiveChunks])).toEqual([
+    [true, undefined],
+    [true, true],
+  ]);
 });
 
 test.each([

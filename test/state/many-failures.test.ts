@@ -84,6 +84,7 @@ test('a list without room for its bytes takes no further range, and one with roo
     allowsFilters: false,
     expectsKills: false,
     spansHoles: false,
+    cutsChunksAtGaps: false,
     judgesWorkers: false,
     expectsBadRows: false,
     hasFailureBytes: () => hasRoom,

@@ -30,7 +30,7 @@ export interface FunctionContext<P = Params> {
   readonly attempts: number;
   /**
    * `<job>/<point>`, the same in every attempt. That of a chunk is `<job>/<start>-<end>`, and changes when the chunk is cut in
-   * another place. A chunk of scattered rows adds `/<count>`.
+   * another place. In a job that release 0.3.0 began, a chunk of scattered rows adds `/<count>`.
    */
   readonly idempotencyKey: string;
   /**

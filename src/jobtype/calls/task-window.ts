@@ -56,6 +56,8 @@ export interface BundledTask<Metadata> extends TaskContext<Metadata>, KeyedTask 
   readonly stopped: boolean;
   /** If the task spans done rows, its positions are places in this list of its points. Absent: they are points. */
   readonly scattered?: readonly Point[];
+  /** A chunk has only consecutive ones of those points if its function takes a context. Absent: false. */
+  readonly hasConsecutiveChunks?: boolean;
   openWindow(): ThreadWindow;
   /** The Python function that was sent with the job. Its process stays for the next task. @throws SetUpError */
   openPython(): Promise<FunctionCallee>;

@@ -208,6 +208,7 @@ const ofTask: Fields<Omit<TaskOrder, keyof typeof ofJob>> = {
   sharedCalls: since(SINCE.sharedFailures, optional(natural), undefined),
   keepsKinds: since(SINCE.valueKinds, optional(flag), undefined),
   hasDoneGaps: since(SINCE.doneGaps, optional(flag), undefined),
+  hasConsecutiveChunks: since(SINCE.consecutiveChunks, optional(flag), undefined),
 };
 
 /** Before version 2, each order had all its fields. */
@@ -243,6 +244,7 @@ const singleOrders = list(
     sharedCalls: ofTask.sharedCalls,
     keepsKinds: ofTask.keepsKinds,
     hasDoneGaps: ofTask.hasDoneGaps,
+    hasConsecutiveChunks: ofTask.hasConsecutiveChunks,
   }),
   limits.ORDERS_PER_MESSAGE_MAX,
 );

@@ -63,6 +63,8 @@ export interface TaskOrder {
   readonly points?: Uint8Array;
   /** The gaps between `points` are done rows (state/model/done-gaps.ts). Absent: the job does not have them. */
   readonly hasDoneGaps?: boolean;
+  /** No chunk of a function that takes a context spans those gaps. Absent: it may. */
+  readonly hasConsecutiveChunks?: boolean;
   /** Where the rows of the points from the cursor on are, for a job that works a stream. Absent: in `input`, if there is one. */
   readonly slices?: readonly Slice[];
   /** How the task gets the columns of that stream that were added or widened. Absent: there are none. */

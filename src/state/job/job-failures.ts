@@ -72,6 +72,8 @@ export interface FailureRoom {
   readonly expectsKills: boolean;
   /** Whether the protocol version in effect has leases that span done gaps. */
   readonly spansHoles: boolean;
+  /** A function that takes a context gets chunks without done gaps. */
+  readonly cutsChunksAtGaps: boolean;
   /** Whether the protocol version in effect sets workers aside. */
   readonly judgesWorkers: boolean;
   /** Whether the protocol version in effect lets every backfill set rows aside, and expects retried rows to fail again. */
@@ -87,6 +89,7 @@ export const FEW_FAILURES: FailureRoom = {
   allowsFilters: false,
   expectsKills: false,
   spansHoles: false,
+  cutsChunksAtGaps: false,
   judgesWorkers: false,
   expectsBadRows: false,
   hasFailureBytes: () => false,

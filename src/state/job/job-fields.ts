@@ -35,6 +35,7 @@ const FIELDS: { readonly [K in keyof JobView]: true } = {
   firstFailed: true,
   queued: true,
   doneGaps: true,
+  hasConsecutiveChunks: true,
   failedPoints: true,
   uncertain: true,
   uncertainPoints: true,

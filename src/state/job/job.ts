@@ -138,6 +138,7 @@ export interface JobImage extends JobFailuresImage, JobLifecycleImage {
   readonly sharedCalls: number;
   readonly retriedEnd: Point | null;
   readonly doneGaps: RangeList;
+  readonly hasConsecutiveChunks: boolean;
   readonly asideWorkers: readonly AsideWorker[];
   readonly failingWorkers: readonly NodeId[];
 }
@@ -179,6 +180,7 @@ export class Job implements JobView, JobImage {
   #coveredPoints = 0;
   readonly #points: JobPoints;
   #doneGaps = NO_RANGES;
+  #hasConsecutiveChunks = false;
   /** The points of the job without its done gaps. */
   #open: JobPoints;
   readonly #returned: ReturnedRanges;
@@ -247,6 +249,7 @@ export class Job implements JobView, JobImage {
     job.#lifecycle.restore(image);
     job.#frontier = image.frontier;
     job.#setDoneGaps(image.doneGaps);
+    job.#hasConsecutiveChunks = image.hasConsecutiveChunks;
     for (const range of image.returned) job.#returned.restore(range);
     for (const lease of image.tasks) job.#leases.set(lease);
     job.#failures.restore(image, image.spec.stream !== undefined);
@@ -422,6 +425,10 @@ export class Job implements JobView, JobImage {
     return this.#doneGaps;
   }
 
+  get hasConsecutiveChunks(): boolean {
+    return this.#hasConsecutiveChunks;
+  }
+
   get failedPoints(): JobView['failedPoints'] {
     return this.#failures.failedPoints;
   }
@@ -551,7 +558,7 @@ export class Job implements JobView, JobImage {
     this.#coveredPoints = coverage.width;
     const reached = { start, end: last.end };
     const holes = [...gapsOf([coverage], reached)];
-    if (this.#joins(holes.length)) this.#setDoneGaps(coverage);
+    if (this.#joins(holes.length)) this.#spanCoverage();
     this.#outputs.add(outputs);
     this.#failures.enqueue(failureList(holes.map(({ start, end }) => ({ start, end, ...NOT_RUN }))));
     while (this.queued.first !== undefined && this.#returned.count < FAILED_RANGES_MAX)
@@ -1187,7 +1194,7 @@ export class Job implements JobView, JobImage {
     for (const range of cut.uncertain) this.#subtract(range);
     for (const range of back) this.#giveBackRetried(range, this.wereRefused && !cut.uncertain.includes(range));
     if (isQueued) this.#failures.enqueue(cut.failed);
-    if (joins) this.#setDoneGaps(this.#coverage);
+    if (joins) this.#spanCoverage();
     const [last] = cut.failed.spansBackwards(EVERYWHERE);
     if (last !== undefined) this.#noteRetried(last.end);
     this.#checkPointCount();
@@ -1270,6 +1277,12 @@ export class Job implements JobView, JobImage {
   /** Whether so many holes are to share their leases. */
   #joins(holeCount: number): boolean {
     return holeCount > SEPARATE_HOLES && this.#room.spansHoles && maySpanHoles(this.spec) && this.#leases.count === 0;
+  }
+
+  /** Lets leases span what is covered now. The edges of chunks change with the gaps, so this is when their rule may change. */
+  #spanCoverage(): void {
+    this.#setDoneGaps(this.#coverage);
+    this.#hasConsecutiveChunks = this.#room.cutsChunksAtGaps && chunkOf(this.spec) > 1;
   }
 
   #setDoneGaps(doneGaps: RangeList): void {

@@ -242,6 +242,11 @@ export interface JobView {
   readonly queued: RangeList<FailedRange>;
   /** Covered ranges that leases and returned ranges may span (done-gaps.ts). */
   readonly doneGaps: RangeList;
+  /**
+   * A chunk ends at a done gap if its function takes a context, since it may derive positions from `context.point`. Gaps from before
+   * version 10 keep their chunks, whose edges are part of idempotency keys.
+   */
+  readonly hasConsecutiveChunks: boolean;
   readonly failedPoints: number;
   /** Part of what is covered. */
   readonly uncertain: readonly Uncertain[];

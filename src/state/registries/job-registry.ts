@@ -103,6 +103,10 @@ export class JobRegistry implements FailureRoom {
     return this.#protocol >= SINCE.doneGaps;
   }
 
+  get cutsChunksAtGaps(): boolean {
+    return this.#protocol >= SINCE.consecutiveChunks;
+  }
+
   get judgesWorkers(): boolean {
     return this.#protocol >= SINCE.asideWorkers;
   }

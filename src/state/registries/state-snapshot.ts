@@ -338,6 +338,7 @@ const storedJob = struct<StoredJob>({
   doneGaps: since(SINCE.doneGaps, coveredRanges(COVERED_RANGES_MAX), NO_RANGES),
   asideWorkers: since(SINCE.asideWorkers, list(asideWorker, ASIDE_WORKERS_MAX), NO_WORKERS),
   failingWorkers: since(SINCE.asideWorkers, list(id, ASIDE_WORKERS_MAX), NO_WORKERS),
+  hasConsecutiveChunks: since(SINCE.consecutiveChunks, flag, false),
 });
 
 const job = mapped<JobImage, StoredJob>(storedJob, {

@@ -10,4 +10,15 @@ export interface Difference {
   readonly reason: string;
 }
 
-export const DIFFERENCES: readonly Difference[] = [];
+export const DIFFERENCES: readonly Difference[] = [
+  ...['a chunk has 64 of the changed rows, and a key of its own', 'so has a chunk of Python'].map(ofScatteredChunks),
+  ofScatteredChunks('the second command gives the failed rows to few calls'),
+];
+
+function ofScatteredChunks(test: string): Difference {
+  return {
+    file: 'test/run/scattered.test.ts',
+    test,
+    reason: '`context.point + i` was wrong in a chunk of scattered rows',
+  };
+}

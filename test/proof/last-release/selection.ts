@@ -12,8 +12,8 @@ const RUNS_PROGRAM = /bin\/polaris\.js|installPackage\(|src\/client\/python'/;
 const IMPORTS_PACKAGE = /^import .* from 'polarisd[/']/m;
 /** A path into the build, as `builtPath('web')` or as `'../dist/web'`. */
 const BUILT_FILE = /builtPath\(['`]?([^'`)]+)|(?:\.\.\/|ROOT, ['`])dist\/([^'`]+)/g;
-/** With these modules a test runs a node or the command line of the release in its own process. */
-const RUNS_RELEASE = /^src\/(?:node\/core\/node|http\/server|cli\/main)\.ts$/;
+/** With these modules a test runs a node, the loader of job types or the command line of the release in its own process. */
+const RUNS_RELEASE = /^src\/(?:node\/core\/node|http\/server|cli\/main|worker\/jobhost\/node\/type-loader)\.ts$/;
 
 export function selectFiles(root: string): readonly string[] {
   return testSources(root)

@@ -55,6 +55,7 @@ export class FunctionLoop {
   readonly callee: FunctionCallee;
   /** The folder of the user's files. */
   readonly directory: string;
+  readonly takesContext: () => boolean;
   /** The next series is sized by this one. */
   lastSeries = UNMEASURED;
   /** The function has called `take`. */
@@ -62,8 +63,9 @@ export class FunctionLoop {
   /** The parts of a lease with gaps in a selection are tasks of their own, and may each be shorter than an interval. */
   #lease: { readonly epoch: Epoch; readonly clock: CommitClock } | null = null;
 
-  constructor(callee: FunctionCallee, directory: string) {
+  constructor(callee: FunctionCallee, directory: string, takesContext = (): boolean => true) {
     this.callee = callee;
+    this.takesContext = takesContext;
     this.directory = directory;
   }
 
@@ -187,8 +189,7 @@ class TaskCalls {
   #sizeAt(start: Point): number {
     const { end, attempts, commitEvery, metadata } = this.#task;
     const { chunk } = metadata;
-    // Chunks end at multiples of their size, so that the next attempt cuts them in the same places.
-    if (chunk !== undefined) return Math.min(chunk - (((start % chunk) + chunk) % chunk), commitEvery);
+    if (chunk !== undefined) return Math.min(this.#chunkAt(start, chunk), commitEvery);
     if (attempts > 0 || this.#turns.isImplicit) return 1;
     // All that may be in progress get points, and half of the window is left for those that wait for their commit.
     const share = Math.min(end - start, commitEvery / 2) / this.#window.width;
@@ -196,6 +197,17 @@ class TaskCalls {
     // It aims at four fifths, so that most series reach all their points.
     const fitting = 0.8 * this.#budgetMs * callsPerMs;
     return Math.max(1, Math.floor(Math.min(fitting, SERIES_GROWTH_MAX * calls, SERIES_CALLS_MAX, share)));
+  }
+
+  /** Chunks end at multiples of their size, so that the next attempt cuts them in the same places. */
+  #chunkAt(start: Point, chunk: number): number {
+    const { scattered, hasConsecutiveChunks } = this.#task;
+    const toMultiple = (position: number): number => chunk - (((position % chunk) + chunk) % chunk);
+    if (scattered === undefined || !hasConsecutiveChunks || !this.#loop.takesContext()) return toMultiple(start);
+    const first = scattered[start]!;
+    let size = 1;
+    while (size < toMultiple(first) && scattered[start + size] === first + size) size++;
+    return size;
   }
 
   async #call(range: Range): Promise<readonly Ended<Returned>[]> {

@@ -1,6 +1,7 @@
 /**
  * The job type that a sent function stands for.
  */
+
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
@@ -10,6 +11,7 @@ import type { FunctionCallee, FunctionMetadata } from '../../../jobtype/calls/fu
 import type { JobFunction } from '../../../jobtype/calls/function-context.ts';
 import { collecting } from '../../../jobtype/calls/generator-function.ts';
 import { argumentsOf, LocalCallee } from '../../../jobtype/calls/local-callee.ts';
+import { maySeeContext } from '../../../jobtype/calls/parameters.ts';
 import { IN_PLACE_ENTRY } from '../../../jobtype/code/in-place.ts';
 import { pythonEntry } from '../../../jobtype/code/manifest.ts';
 import type { ClientClass } from '../../../jobtype/exported-type.ts';
@@ -63,8 +65,8 @@ export async function functionType(
 ): Promise<ClientClass> {
   const inPlace = code.manifest.entry === IN_PLACE_ENTRY ? new InPlaceModule(code) : null;
   const watched = watchFiles(code, job, inPlace?.folders);
-  const callee = await calleeOf(code, metadata as FunctionMetadata, inPlace, surroundings);
-  const loop = new FunctionLoop(watched(callee), code.directory);
+  const { callee, takesContext } = await calleeOf(code, metadata as FunctionMetadata, inPlace, surroundings);
+  const loop = new FunctionLoop(watched(callee), code.directory, takesContext);
   return class {
     async work(task: unknown): Promise<void> {
       const own = task as FunctionTask;
@@ -79,9 +81,12 @@ async function calleeOf(
   metadata: FunctionMetadata,
   inPlace: InPlaceModule | null,
   surroundings: Surroundings | undefined,
-): Promise<FunctionCallee> {
+): Promise<{ readonly callee: FunctionCallee; readonly takesContext: () => boolean }> {
   const { directory, manifest } = code;
-  if (manifest.kind === 'python') return (await import('./python-callee.ts')).openPython(code, metadata, surroundings);
+  if (manifest.kind === 'python') {
+    const callee = await (await import('./python-callee.ts')).openPython(code, metadata, surroundings);
+    return { callee, takesContext: () => callee.takesContext };
+  }
   if ((metadata.chunkAs ?? 'list') !== 'list') throw new Error('chunkAs is for Python functions');
   const exported: { readonly default?: unknown } = await (inPlace?.import() ??
     import(pathToFileURL(join(directory, manifest.entry)).href));
@@ -93,7 +98,8 @@ async function calleeOf(
   const callee = new LocalCallee(metadata.map === true ? mapped(called, metadata.chunk !== undefined) : called);
   // The calls that have finished are settled only when their series ends.
   nodeStop.listen((step) => step === 'cut-off' && callee.abandon());
-  return callee;
+  const isTaken = maySeeContext(exported.default as JobFunction<unknown>);
+  return { callee, takesContext: () => isTaken };
 }
 
 /** A dry run: counts the calls, and shows what the first ones would get. */

@@ -43,7 +43,7 @@ type Thrown = { readonly place: string; readonly text: string; readonly trace: s
 );
 
 type Message =
-  | { readonly type: 'ready' }
+  | { readonly type: 'ready'; readonly takesContext: boolean }
   | { readonly type: 'signalled' }
   | { readonly type: 'failed'; readonly error: string }
   | { readonly type: 'log'; readonly text: string }
@@ -98,13 +98,20 @@ class PythonCallee implements FunctionCallee {
   readonly #start: (metadata: FunctionMetadata) => Interpreter;
   #metadata: FunctionMetadata;
   #interpreter: Interpreter | null = null;
+  /** What the last process said that was ready. */
+  #tookContext = true;
 
   constructor(metadata: FunctionMetadata, start: (metadata: FunctionMetadata) => Interpreter) {
     this.#metadata = metadata;
     this.#start = start;
   }
 
+  get takesContext(): boolean {
+    return this.#interpreter?.takesContext ?? this.#tookContext;
+  }
+
   interpreter(): Interpreter {
+    this.#tookContext = this.takesContext;
     if (this.#interpreter === null || this.#interpreter.hasEnded) this.#interpreter = this.#start(this.#metadata);
     return this.#interpreter;
   }
@@ -143,6 +150,8 @@ class PythonCallee implements FunctionCallee {
 class Interpreter {
   readonly ready: Promise<void>;
   isReady = false;
+  /** Null until it is ready. */
+  takesContext: boolean | null = null;
   hasEnded = false;
   readonly #process: PythonProcess;
   readonly #open = new Map<number, OpenSeries>();
@@ -271,6 +280,7 @@ class Interpreter {
     switch (message.type) {
       case 'ready':
         this.isReady = true;
+        this.takesContext = message.takesContext;
         return this.#imported();
       case 'signalled':
         this.#isSignalled = true;

@@ -18,11 +18,13 @@ import type { TaskData, ThreadDataOptions } from './task-data.ts';
 export class ScatteredTask extends RunningTask {
   /** The point of each place. */
   readonly scattered: readonly Point[];
+  readonly hasConsecutiveChunks: boolean;
 
   constructor(options: RunningTaskOptions) {
     const points = listPoints(options.order);
     super(takingPlaces(options, points));
     this.scattered = points;
+    this.hasConsecutiveChunks = options.order.hasConsecutiveChunks === true;
   }
 
   override get workedPoints(): Range | undefined {

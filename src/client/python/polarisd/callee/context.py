@@ -29,6 +29,8 @@ def _idempotency_key(order: Mapping[str, Any], point: int, end: int | None) -> s
     return f"{job}/{point + shift}-{end + shift}" + ("" if count == end - point else f"/{count}")
 
 
+_FIELDS = ("job", "attempts", "params", "point", "end", "idempotency_key", "slot", "stopped", "log", "secret")
+"""The members by which a stand-in is recognised. `take` is not among them, since arrays and data frames have one."""
 _TEXT = "<polarisd.Context>"
 _MISTAKE = "its parameter `context`, or a second one without a default, gets the context of Polaris. Give that parameter a default other than None"
 

@@ -15,6 +15,7 @@ from types import ModuleType
 from typing import Any, Callable, Mapping, NamedTuple
 
 from ._originals import moved, spec_of
+from .context import _FIELDS
 
 FOLDER_PACKAGE = "polaris_code"
 
@@ -97,7 +98,7 @@ def _execute(names: list[str], path: str, place: Callable[[str], str]) -> Module
 def _bound(function: Callable[..., Any], name: str, params: Mapping[str, Any]) -> Function:
     """Parameters get the `params` of their names. The context goes to one called `context`, or to a second one that needs a value.
 
-    A default other than None shows that the parameter means something else, such as the context of a prompt.
+    A default shows that the parameter means something else, such as the context of a prompt, unless it is None or a stand-in.
     """
     is_async = any(_is_async(one) for one in (function, type(function).__call__))
     try:
@@ -108,7 +109,7 @@ def _bound(function: Callable[..., Any], name: str, params: Mapping[str, Any]) -
     others = list(signature.parameters.values())[1:]
     named = [one for one in others if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)]
     unfilled = [one for one in named[:1] if one.default is one.empty and one.kind != one.KEYWORD_ONLY and one.name not in params]
-    called = [one for one in named if one.name == "context" and (one.default is one.empty or one.default is None)]
+    called = [one for one in named if one.name == "context" and (one.default is one.empty or one.default is None or _is_stand_in(one.default))]
     context = next(iter(called or unfilled), None)
     given = dict(params)
     if context is not None and all(one.kind != one.VAR_KEYWORD for one in others):
@@ -130,6 +131,11 @@ def _bound(function: Callable[..., Any], name: str, params: Mapping[str, Any]) -
             with_params = f" and the params {', '.join(params)}" if params else ""
             raise Unusable(f"{name}({', '.join(signature.parameters)}) cannot be called with a row{with_params}: {error}") from None
     return Function(calling(function), context is not None, is_async, function)
+
+
+def _is_stand_in(default: object) -> bool:
+    """Whether the value has a field of our context, as one does with which tests call the function."""
+    return any(hasattr(default, name) for name in _FIELDS)
 
 
 def _is_async(function: Any) -> bool:

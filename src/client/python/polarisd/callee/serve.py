@@ -123,7 +123,7 @@ class _Server:
             self._loop = _main_loop()
         self._catch_sigterm(setting.channel)
         flush_output()
-        setting.channel.send({"type": "ready"})
+        setting.channel.send({"type": "ready", "takesContext": setting.function.takes_context})
         if self._loop is None:
             self._work()
         else:
