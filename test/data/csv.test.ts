@@ -154,7 +154,16 @@ describe('reading CSV', () => {
     expect(await read('\ufeffa\n1')).toEqual({ schema: 'a: int64', values: [[1n]] });
   });
 
+  test.each([',', ';'])('a header may end with the separator %s although no row does', async (separator) => {
+    const text = 'a,b,\n1,x\n2,y\n'.replaceAll(',', separator);
+    expect(await read(text)).toEqual(await read('a,b\n1,x\n2,y\n'));
+  });
+
   test.each([
+    [
+      '"Card:";"0";\n\n"Balance:";"0 EUR";\n"Day";"Text";"Amount";\n"02.01.2019";"Tea";"-3,50";\n"03.01.2019";"Tea";"-2,50";\n',
+      'The table seems to begin in line 4 ("Day,Text,Amount,"); pass over the text above it with --skip-rows 3 (skipRows in HTTP and the SDK).',
+    ],
     ['', 'The file is empty; CSV must begin with a line of column names.'],
     [
       'a,b\n1,2\n3\n',

@@ -4,14 +4,18 @@
  * Spreadsheets write semicolons or tabs where the comma is the decimal point, titles above the header, and `sep=;` in
  * the first line. The separator is the one with which the first rows have as many cells as the header.
  */
+
 import { PolarisError } from '../../base/errors.ts';
 import { KIB } from '../../base/units.ts';
+import { looksLikeData } from './csv-header.ts';
 import { type Cells, type Dialect, recordsOf } from './csv-records.ts';
 import type { Row } from './row-chunks.ts';
 
 export interface CsvLayout extends Dialect {
   /** The line of the header, counted from 1. What stands above it is not part of the table. */
   readonly headerLine: number;
+  /** The header ends with a separator that no row has. Absent: false. */
+  readonly hasLongHeader?: boolean;
 }
 
 /** In the order of preference. */
@@ -57,6 +61,7 @@ export function detectLayout(
       const table = named === undefined ? rows : rows.filter((row) => row.line > 1);
       const measures =
         headless?.width === undefined ? measure(table, hasComments) : measureFrom(table, nextFilled(table, 0));
+      if (headless !== null && measures.hasLongHeader) return { ...measures, fit: 0, hasLongHeader: false };
       return isBroken && measures.fit > 0 ? { ...measures, fit: 1 } : measures;
     };
     const plain = measured(false);
@@ -78,6 +83,31 @@ export function detectLayout(
   // Without names, the commas of `1,5;2,5` divide each row as evenly as the semicolons.
   const others = possible.filter(({ separator, fit }) => (separator === ';' || separator === '\t') && fit === 3);
   return best(others.length > 0 && !/\D,|,\D/.test(text) ? others : possible);
+}
+
+/** A header and so many rows of one width are a table, whatever stands above them. */
+const TABLE_ROWS_MIN = 2;
+
+/** Returns the header of a table that fills the rest of the sample, below lines of other widths; null if there is none. */
+export function lowerHeader(sample: Buffer, isWhole: boolean, layout: CsvLayout): Row<Cells> | null {
+  for (const separator of SEPARATORS) {
+    const { rows, isBroken } = firstRows(sample, { ...layout, separator }, isWhole);
+    const filled = rows.filter(({ row }) => row.some((cell) => cell.trim() !== ''));
+    const width = filled.at(-1)?.row.length ?? 0;
+    const from = filled.findLastIndex(({ row }) => row.length !== width) + 1;
+    const [header, ...below] = filled.slice(from);
+    if (isBroken || width < 2 || header === undefined || below.length < TABLE_ROWS_MIN) continue;
+    // Below a bad row, a table just goes on.
+    if (filled.slice(0, from).some(({ row }) => row.length === width) || header.line <= layout.headerLine) continue;
+    if (
+      !looksLikeData(
+        header.row,
+        below.map(({ row }) => row),
+      )
+    )
+      return header;
+  }
+  return null;
 }
 
 function isBetter(one: Measures, other: Measures): boolean {
@@ -106,8 +136,7 @@ function firstRows(
   }
 }
 
-interface Measures {
-  readonly headerLine: number;
+interface Measures extends Pick<CsvLayout, 'headerLine' | 'hasLongHeader'> {
   /** Number of cells of the header. */
   readonly cells: number;
   /**
@@ -135,6 +164,10 @@ function measureFrom(rows: readonly Row<Cells>[], from: number): Measures {
   if (header === undefined) return { headerLine: 1, cells: 0, fit: 0, isSpaced: false };
   const cells = header.row.length;
   const filled = rows.slice(from).filter(({ row }) => row.length > 0);
+  const isOneShorter = ({ row }: Row<Cells>): boolean => row.length === cells - 1;
+  if (cells > 2 && header.row.at(-1) === '' && filled.length > 1 && filled.slice(1).every(isOneShorter)) {
+    return { headerLine: header.line, cells: cells - 1, fit: 2, isSpaced: false, hasLongHeader: true };
+  }
   const even = filled.filter(({ row }) => row.length === cells).length;
   // A quote inside a name stood at the start of a cell with the right separator.
   const isWhole = even === filled.length && !header.row.some((name) => name.includes('"'));

@@ -6,7 +6,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { BATCH_BYTES_TARGET, BATCH_ROWS, COLUMNS_MAX } from '../../base/limits.ts';
 import type { ByteSource } from '../arrow/sources.ts';
 import type { Reading } from './as-written.ts';
-import { type CsvLayout, detectLayout, LAYOUT_SAMPLE_BYTES, SEPARATOR_LINE } from './csv-dialect.ts';
+import { type CsvLayout, detectLayout, LAYOUT_SAMPLE_BYTES, lowerHeader, SEPARATOR_LINE } from './csv-dialect.ts';
 import { HEADER_SAMPLE_ROWS, headerWarning, requireHeader } from './csv-header.ts';
 import { type Cells, CsvRecords, type CsvRows, isEmptyText, NO_QUOTES_ADVICE } from './csv-records.ts';
 import { JoinedLines } from './joined-lines.ts';
@@ -96,11 +96,11 @@ export class CsvTable {
         if (sample.byteLength < LAYOUT_SAMPLE_BYTES) continue;
         records = begin(false);
       } else records.add(piece);
-      yield* this.#groups(records);
+      yield* this.#groupsOrAdvice(records, sample, false);
     }
     records ??= begin(true);
     records.end();
-    yield* this.#groups(records, true);
+    yield* this.#groupsOrAdvice(records, sample, true);
     this.#joined?.requireRows();
     if (this.#header !== null) return this.#checkNames(records);
     // A pipe without a header may send a group of empty rows.
@@ -110,7 +110,23 @@ export class CsvTable {
     else throw new PolarisError('BAD_DATA', 'The file is empty; CSV must begin with a line of column names.');
   }
 
-  *#groups(records: CsvRecords, isLast = false): Generator<CsvRows> {
+  /** Lines above the table cause errors about quotes or cells, whose own advice would not help. */
+  *#groupsOrAdvice(records: CsvRecords, sample: Buffer, isLast: boolean): Generator<CsvRows> {
+    try {
+      yield* this.#groups(records, isLast);
+    } catch (cause) {
+      const layout = must(this.#layout, 'the layout is detected before the first row');
+      const isOfLines =
+        cause instanceof PolarisError && cause.code === 'BAD_DATA' && !this.#isChecked && !this.#isSheet;
+      const header = isOfLines ? lowerHeader(sample, sample.byteLength < LAYOUT_SAMPLE_BYTES, layout) : null;
+      if (header === null || records.line > header.line) throw cause;
+      const found = `The table seems to begin in line ${header.line} (${excerpt(header.row.join(','))})`;
+      const advice = `pass over the text above it with --skip-rows ${header.line - 1}`;
+      throw new PolarisError('BAD_DATA', `${found}; ${advice} (skipRows in HTTP and the SDK).`, { cause });
+    }
+  }
+
+  *#groups(records: CsvRecords, isLast: boolean): Generator<CsvRows> {
     while (this.#isFull(records) || (isLast && this.#count > 0)) {
       this.#checkNames(records);
       const { bytes, bounds } = records;
@@ -167,9 +183,14 @@ export class CsvTable {
 
   /** Skips what stands above the header. @returns the number of columns, or null if the header is not complete. */
   #readHeader(records: CsvRecords): number | null {
-    const { headerLine, separator } = must(this.#layout, 'the layout is detected before the first row');
+    const {
+      headerLine,
+      separator,
+      hasLongHeader = false,
+    } = must(this.#layout, 'the layout is detected before the first row');
     while (records.next()) {
-      const { cells: count, line } = records;
+      const { line } = records;
+      const count = hasLongHeader && line === headerLine ? records.cells - 1 : records.cells;
       const cells = Array.from({ length: count }, (_, cell) => {
         return records.isQuoted(cell) ? records.text(cell) : records.text(cell).trim();
       });
