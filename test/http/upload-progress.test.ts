@@ -1,4 +1,5 @@
 /** A node reports the progress of an upload to the clients that ask for it, and they wait for as long as it does. */
+
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, request, type ServerResponse } from 'node:http';
@@ -10,6 +11,7 @@ import { PACKAGE_DIR } from '../../src/base/package.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { endpointsOf } from '../../src/client/transport/endpoint.ts';
 import { Upload } from '../../src/client/transport/upload.ts';
+import { PROGRESS_HEADERS } from '../../src/protocol/api/upload-progress.ts';
 import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 import { needs } from '../support/needs.ts';
 
@@ -48,6 +50,10 @@ async function reportCount(connection: string): Promise<number> {
 test('a node reports once for each advance, and only to a client that asks for it', async () => {
   expect(await reportCount('keep-alive, Polaris-Progress')).toBe(1);
   expect(await reportCount('keep-alive')).toBe(0);
+});
+
+test('a node does not report through a proxy that passes on Connection and drops TE', async () => {
+  expect(await reportCount(PROGRESS_HEADERS.connection)).toBe(0);
 });
 
 test('the SDK tells how many rows the node has read', async () => {

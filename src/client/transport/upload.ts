@@ -10,7 +10,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
 import { whenConnected } from '../../base/tls/connected.ts';
 import { KIB } from '../../base/units.ts';
-import { COPY_BYTES_PER_MS, PROGRESS_OPTION, READ_ROWS_HEADER } from '../../protocol/api/upload-progress.ts';
+import { COPY_BYTES_PER_MS, PROGRESS_HEADERS, READ_ROWS_HEADER } from '../../protocol/api/upload-progress.ts';
 import { type AnswerHead, noAnswer, parseAnswer, problemError, type Tried } from './answers.ts';
 import type { Endpoint } from './endpoint.ts';
 import { ask, openRequest } from './exchange.ts';
@@ -62,7 +62,7 @@ export class Upload {
       stall.await(tryMs);
       const options = {
         method,
-        headers: { ...headers, connection: `keep-alive, ${PROGRESS_OPTION}` },
+        headers: { ...headers, ...PROGRESS_HEADERS },
         signal: stall.signal,
       };
       const { text, ...head } = await request(node, path, options, this.#chunks(node, stall, tryMs, failed), (rows) => {

@@ -3,7 +3,7 @@
  * they arrive, and gives up on a node that hangs.
  *
  * Python's http.client and nginx take such a response for the final one. So a client asks for them with an option of its
- * Connection header, which no proxy passes on.
+ * Connection header, which is meant for one hop.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { COPY_BYTES_PER_MS, PROGRESS_OPTION, READ_ROWS_HEADER } from '../../protocol/api/upload-progress.ts';
@@ -28,7 +28,8 @@ export class UploadProgress implements Disposable {
     this.#reply = reply;
     this.#endWatch = whenGone(reply, () => this.#gone.abort(disconnected()));
     const options = (headers.connection ?? '').split(',').map((option) => option.trim().toLowerCase());
-    const isAsked = raw.httpVersion === '1.1' && options.includes(PROGRESS_OPTION);
+    const isProxied = options.includes('te') && headers['te'] === undefined;
+    const isAsked = raw.httpVersion === '1.1' && options.includes(PROGRESS_OPTION) && !isProxied;
     this.#timer = isAsked ? setInterval(() => this.#report(), REPORT_MS) : undefined;
   }
 

@@ -6,6 +6,12 @@ import { MIB } from '../../base/units.ts';
 /** With this option in its Connection header, a request gets responses `102 Processing`. */
 export const PROGRESS_OPTION = 'polaris-progress';
 
+/**
+ * The headers that ask for them. nginx can be configured to pass on `Connection`, but it always drops `TE`, so a node that finds only
+ * the option `te` knows that a proxy is in between.
+ */
+export const PROGRESS_HEADERS = { connection: `keep-alive, te, ${PROGRESS_OPTION}`, te: 'trailers' };
+
 /** This header of a response `102 Processing` has the number of rows that the node has read. */
 export const READ_ROWS_HEADER = 'polaris-rows';
 

@@ -206,7 +206,9 @@ class Nodes:
             data = json.dumps(body, allow_nan=False).encode()
             sent["Content-Type"] = "application/json"
         if data is body and body is not None:
-            sent["Connection"] = "keep-alive, polaris-progress"
+            # protocol/api/upload-progress.ts explains these headers.
+            sent["Connection"] = "keep-alive, te, polaris-progress"
+            sent["TE"] = "trailers"
         sent.update(headers or {})
         text = urllib.parse.urlencode([(name, _text(value)) for name, value in fields], doseq=True)
         separator = "&" if "?" in path else "?"
