@@ -356,6 +356,17 @@ export class PolarisClient {
   }
 
   /**
+   * Returns the URL of the node that gets the next request. That is the one which has answered last.
+   *
+   * ```ts
+   * console.log(`${client.currentUrl()}/#/jobs`);
+   * ```
+   */
+  currentUrl(): string {
+    return this.#retries.preferredUrl;
+  }
+
+  /**
    * Submits a job and returns it. If a job with this id exists and is the same, returns that one. `warnings` of the answer are
    * those of the job type's preflight, and one about a password in the metadata.
    *

@@ -70,10 +70,10 @@ test.each<[string, string[], string | Uint8Array, string[]]>([
   ['nothing', [], '', []],
   ['NUL, which looks like UTF-16', ['-0'], 'a\0b\0c\0d\0', ['a', 'b', 'c', 'd']],
   ['NUL keeps line ends and empty values', ['-0'], 'a\r\n\0\0b', ['a\r\n', '', 'b']],
-])('stdin is a list: %s', async (_, flags, stdin, values) => {
+])('stdin is a list: %s', async (title, flags, stdin, values) => {
   expect(await submit(['--input', '-', ...flags], stdin)).toMatchObject({
     exit: 0,
-    stderr: '',
+    stderr: title.includes('empty lines') ? expect.stringContaining('left out 2 empty lines of stdin') : '',
     rows: values.map((line) => ({ line })),
   });
 });
@@ -117,7 +117,10 @@ test('a name that is a file and a dataset means the dataset', async () => {
   const both = await submit(['--input', 'LICENSE']);
   expect(both).toMatchObject({ input: 'LICENSE', stderr: expect.stringContaining('write ./LICENSE for the file') });
   for (const given of ['./LICENSE', 'Dockerfile']) {
-    expect(await submit(['--input', given])).toMatchObject({ input: expect.stringMatching(/^input-/), stderr: '' });
+    expect(await submit(['--input', given, '--empty-lines'])).toMatchObject({
+      input: expect.stringMatching(/^input-/),
+      stderr: '',
+    });
   }
   expect(await submit(['--input', 'src'])).toMatchObject({
     input: 'src',

@@ -54,6 +54,15 @@ test('a failed row leaves the others printed, and only it runs again after the s
   expect([controls.parallel, options.taskTimeoutMs, options.maxAttempts]).toEqual([3, 9_000, 5]);
 });
 
+test('the link of a job names a node that has answered', async () => {
+  const [dead, living] = ['http://127.0.0.1:1', fixture().cluster.url('n1')];
+  const { stderr } = await run(['run', '--start', '0', '--end', '1', '--', 'echo', '{point}'], {
+    client: new PolarisClient({ urls: [dead, living], onWarning: () => {} }),
+    environment: { POLARIS_URL: `${dead},${living}` },
+  });
+  expect(stderr).toContain(`Started: ${living}/`);
+});
+
 test('-j runs more programs for ranges than there are slots', async () => {
   // None ends before all have begun.
   const work = program('until test $(wc -l < log) -ge 9; do sleep 0.02; done');

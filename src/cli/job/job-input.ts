@@ -18,6 +18,8 @@ import type { PutOptions } from '../../client/datasets.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import { formatOfFile, INPUT_TTL_MS, inputName } from '../../protocol/api/input-files.ts';
 import { MEDIA_TYPES, type SourceFormat } from '../../protocol/api/media-types.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
+import { countOf } from '../../protocol/api/point-names.ts';
 import type { TableReading } from '../../protocol/api/table-reading.ts';
 import type { Input } from '../../run/model/input.ts';
 import { isDatasetName } from '../../state/model/dataset-registry.ts';
@@ -46,11 +48,15 @@ export const INPUT_OPTIONS: { readonly [name: string]: Options } = {
   ...FORMAT_OPTIONS,
   type: { ...FORMAT_OPTIONS.type, describe: 'Format of the input file', defaultDescription: 'by extension, or text' },
   null: { type: 'boolean', alias: '0', describe: 'Values of the input end with NUL, as from find -print0' },
+  'empty-lines': { type: 'boolean', describe: 'Each empty line of a list is a row, too' },
 };
 
 /** The options that only a file has. */
 const FILE_OPTIONS = Object.keys(INPUT_OPTIONS).filter((name) => name !== 'input');
+const LIST_OPTIONS: readonly string[] = ['null', 'empty-lines'];
 const STDIN_NAMES: readonly string[] = ['-', STDOUT_FILE, '/dev/stdin'];
+/** In these formats, one cell can change the type of all others in its column. */
+const UNTYPED_FORMATS: readonly SourceFormat[] = ['csv', 'xlsx'];
 const DATA_ERRORS: readonly ErrorCode[] = ['BAD_DATA', 'BAD_SCHEMA', 'BAD_ARROW'];
 /** The form of a larger file is searched while it is hashed, which saves more time than a thread needs to start. */
 const EARLY_FORM_BYTES = 16 * MIB;
@@ -63,6 +69,7 @@ interface Content {
   readonly options: Pick<PutOptions, 'contentType' | 'asWritten' | keyof TableReading>;
   readonly rows?: () => number;
   readonly leftOut?: () => number;
+  readonly skippedLines?: () => number;
   /** The first values of a list. */
   readonly first?: readonly string[];
 }
@@ -92,7 +99,10 @@ export function missingInput(given: string, cause: unknown): unknown {
 
 /** The first option of this call that needs a file as input; null if there is none. */
 export function fileOptionOf(args: CliArguments): string | null {
-  return FILE_OPTIONS.find((name) => args[name] !== undefined && (args[name] !== false || name !== 'null')) ?? null;
+  return (
+    FILE_OPTIONS.find((name) => args[name] !== undefined && (args[name] !== false || !LIST_OPTIONS.includes(name))) ??
+    null
+  );
 }
 
 /** @param given a path, or `-`. @throws PolarisError USAGE, FILE_FAILED, BAD_DATA */
@@ -110,6 +120,7 @@ export async function readInput(
     options,
     rows,
     leftOut,
+    skippedLines,
     first = [],
   } = await contentOf(io, args, file, leavesOut);
   const hashing = createHash('sha256').update(`${JSON.stringify(options)}\n`);
@@ -130,16 +141,18 @@ export async function readInput(
     await kept.close();
     throw withLabel(label, thrown);
   }
+  sayLinesSkipped(io, label, skippedLines?.() ?? 0);
   if (args['type'] === undefined && args['null'] !== true) await warnOfTable(io, label, first);
   const hash = hashing.digest('hex');
   const name = inputName(hash);
   // The hash of Parquet leaves this option out, so that the same command finds the job of an earlier release.
   const exact = options.contentType === MEDIA_TYPES.parquet ? { ...options, asWritten: true } : options;
-  const put = async (client: Pick<CliClient, 'datasets'>): Promise<number> => {
+  const put = async (client: Pick<CliClient, 'datasets'>, name: string, types?: string): Promise<number> => {
     const view = createTransferView(io, label, bytes);
     const send = (reading: Content['options']) =>
       client.datasets.put(name, verified, {
         ...reading,
+        ...(types !== undefined && { types }),
         ttlMs: INPUT_TTL_MS,
         onProgress: view.show,
         onRead: view.showRead,
@@ -151,15 +164,27 @@ export async function readInput(
       )
       .catch((thrown: unknown) => Promise.reject(withLabel(label, thrown)))
       .finally(() => view.end(null));
-    printWarnings(io, { warnings: warnings.map((warning) => `${label}: ${warning}`) });
+    // With other types, the file is stored for the second time.
+    if (types === undefined) printWarnings(io, { warnings: warnings.map((warning) => `${label}: ${warning}`) });
     return version;
   };
   return {
     ...{ hash, name, label, rows: rows?.() ?? null, leftOut: leftOut?.() ?? 0 },
     store: (client, submit) =>
-      whileStored(client, name, put, submit).catch((thrown: unknown) => {
+      whileStored(client, name, () => put(client, name), submit).catch((thrown: unknown) => {
         throw /[,;\t]/.test(first[0] ?? '') ? withCsvAdvice(label, thrown) : thrown;
       }),
+    async asText(wanted) {
+      const given = (await import('../../data/text/parse-types.ts')).parseTypes(options.types ?? null);
+      const columns = wanted.filter((column) => !Object.hasOwn(given, column));
+      if (columns.length === 0 || !UNTYPED_FORMATS.includes(formatOf(args, file))) return null;
+      const types = JSON.stringify({ ...given, ...Object.fromEntries(columns.map((column) => [column, 'utf8'])) });
+      const retyped = inputName(createHash('sha256').update(`${hash}\n${types}`).digest('hex'));
+      return {
+        columns,
+        store: (client, submit) => whileStored(client, retyped, () => put(client, retyped, types), submit),
+      };
+    },
     read: (use) =>
       readHere(verified(), exact, use).catch((thrown: unknown) => Promise.reject(withLabel(label, thrown))),
     form: () =>
@@ -171,6 +196,12 @@ export async function readInput(
       return kept.close();
     },
   };
+}
+
+function sayLinesSkipped(io: CliIo, label: string, count: number): void {
+  if (count === 0) return;
+  const lines = count === 1 ? '1 empty line' : `${countOf(count)} empty lines`;
+  io.stderr.write(`polaris: left out ${lines} of ${plainText(label)}; --empty-lines makes each a row\n`);
 }
 
 /** Most lists are names of files. Their first lines have none of these signs, so the reader of CSV is not loaded for them. */
@@ -205,11 +236,11 @@ async function readHere<T>(
 async function whileStored<T>(
   client: Pick<CliClient, 'datasets'>,
   name: string,
-  put: (client: Pick<CliClient, 'datasets'>) => Promise<number>,
+  put: () => Promise<number>,
   submit: (name: string) => Promise<T>,
 ): Promise<T> {
   for (let tries = 1; ; tries++) {
-    const version = await put(client);
+    const version = await put();
     try {
       return await submit(name);
     } catch (thrown) {
@@ -226,6 +257,7 @@ async function contentOf(io: CliIo, args: CliArguments, file: string, leavesOut:
   const format = formatOf(args, file);
   const reading = readingFrom(args);
   if (format === 'text') requireNoTableOption(args);
+  else if (args['empty-lines'] === true) throw new PolarisError('USAGE', '--empty-lines needs a list, or --type text');
   const charset = textOf(args, 'charset');
   const { decodeText, isKnownCharset } = await import('../../data/decode-text.ts');
   if (charset !== null && !isKnownCharset(charset)) throw new PolarisError('USAGE', `--charset ${charset} is unknown`);
@@ -268,9 +300,15 @@ const FIRST_VALUES = 20;
 async function listOf(text: ByteSource, args: CliArguments, leavesOut: LeavesOut): Promise<Content> {
   const { readValues } = await import('./request/lines.ts');
   const first: string[] = [];
-  let [rows, leftOut] = [0, 0];
+  let rows = 0;
+  let leftOut = 0;
+  let skippedLines = 0;
+  const keepsEmpty = (): boolean => {
+    if (args['empty-lines'] !== true) skippedLines++;
+    return args['empty-lines'] === true;
+  };
   async function* source(): ByteSource {
-    for await (const read of readValues(text, args['null'] === true)) {
+    for await (const read of readValues(text, args['null'] === true, keepsEmpty)) {
       const values = read.filter((value) => !leavesOut(value));
       leftOut += read.length - values.length;
       first.push(...values.slice(0, FIRST_VALUES - first.length));
@@ -279,7 +317,14 @@ async function listOf(text: ByteSource, args: CliArguments, leavesOut: LeavesOut
     }
   }
   const options = { contentType: MEDIA_TYPES.jsonl, types: 'line:utf8' };
-  return { source: source(), options, rows: () => rows, leftOut: () => leftOut, first };
+  return {
+    source: source(),
+    options,
+    rows: () => rows,
+    leftOut: () => leftOut,
+    skippedLines: () => skippedLines,
+    first,
+  };
 }
 
 function withCsvAdvice(label: string, cause: unknown): unknown {

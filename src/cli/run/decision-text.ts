@@ -12,7 +12,13 @@ import { doneText, plainText, pointsOf } from '../../protocol/api/message-text.t
 import { countOf } from '../../protocol/api/point-names.ts';
 import { isUnfinished } from '../../protocol/api/reuse.ts';
 import { tableOf } from '../../run/backfill/backfills.ts';
-import { NOTHING_TO_AMEND, namesOf, needsConsent, requestedChanges } from '../../run/model/amendments.ts';
+import {
+  differencesOf,
+  NOTHING_TO_AMEND,
+  namesOf,
+  needsConsent,
+  requestedChanges,
+} from '../../run/model/amendments.ts';
 import { AMEND_OR_AGAIN, changedFilesText } from '../../run/model/change-text.ts';
 import type { RunJob, RunRefused } from '../../run/model/previous.ts';
 import type { Submission } from '../../run/model/submission.ts';
@@ -95,7 +101,7 @@ export function newJobText(
         ? `${repetitionText(repeated)}, and they run again`
         : 'no earlier job of this command has these rows, so all rows run';
     case 'other-rows':
-      return allRowsText('the input has changed', reason.job, reason.job.comparison?.isLoose === true);
+      return otherRowsText(reason.job, request);
     case 'changed':
       return restartText(reason, facts, request);
     case 'repair':
@@ -129,6 +135,17 @@ function restartText({ job, change }: Changed<RunJob>, facts: Facts<RunJob>, req
   return job.comparison ? allRowsText(why, job, true) : `${why} since job ${job.id}, so this is a new one`;
 }
 
+/** The job has another key than the command. That has the input, but also the range, the files of the rows and all fields. */
+function otherRowsText(job: RunJob, request: Submission): string | null {
+  const needsAmend = job.comparison?.isLoose === true;
+  if (job.json.input?.dataset !== request.input) return allRowsText('the input has changed', job, needsAmend);
+  const names = namesOf(differencesOf(job.json, request));
+  // Such fields judge the answers, and `--reuse` would keep those that they have not seen.
+  if (names.length > 0) return `${changeText({ kind: 'fields', names })} than job ${job.id}, so all rows run`;
+  const why = request.files === undefined ? 'this command has another range' : 'files of the rows have changed';
+  return allRowsText(why, job, needsAmend);
+}
+
 function allRowsText(why: string, { json, comparison }: RunJob, needsAmend: boolean): string | null {
   if (!comparison) return null;
   const head = `${why}, so all ${countOf(comparison.rows)} rows run`;
@@ -137,7 +154,7 @@ function allRowsText(why: string, { json, comparison }: RunJob, needsAmend: bool
   return `${head}; job ${json.id} had done ${countOf(comparison.done)} of them, and ${flags} runs only the others`;
 }
 
-function changeText({ kind, names = [] }: Change): string {
+export function changeText({ kind, names = [] }: Change): string {
   const [fields, files] = [plainText(names.join(', ')), plainText(names.slice(0, NAMES_SHOWN).join(' or '))];
   switch (kind) {
     case 'delivery':

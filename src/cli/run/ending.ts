@@ -9,6 +9,7 @@ import { plainText } from '../../protocol/api/message-text.ts';
 import type { CutOff, Interruption, Start } from '../../run/model/backend.ts';
 import { AMEND_OR_AGAIN, changedFilesText } from '../../run/model/change-text.ts';
 import { finishWork, isProven } from '../../run/run-steps.ts';
+import { changedVariables } from '../../run/versions/variables.ts';
 import { answerParts } from '../terminal/answer-counts.ts';
 import { styled } from '../terminal/escape-codes.ts';
 import { type CliClient, colours, hint } from '../terminal/io.ts';
@@ -17,6 +18,7 @@ import { renderSeconds } from '../terminal/render.ts';
 import { exitAfter } from '../terminal/stops.ts';
 import { afterStopText, cutOffText, explainFailures, uncertainAdvice } from './advice.ts';
 import type { CliInvocation } from './cli-host.ts';
+import { changeText } from './decision-text.ts';
 import type { Followed } from './follow-job.ts';
 import { sameCommand } from './notice-text.ts';
 import { proofLine, stoppedText } from './proof.ts';
@@ -55,9 +57,19 @@ export async function conclude(
   const mixedFiles = await finishWork(invocation, job, how, verified);
   const objection = isProven(verified) ? objectionOf(invocation, { mixedFiles, staleFiles, isWritten }) : null;
   if (start.hidesTruncate === true) say(TRUNCATE_UNCHECKED);
-  if (objection === null) say(proofLine(job, verified, how === 'stored', answers));
+  if (objection === null)
+    say(proofLine(job, verified, how === 'stored', answers, differencesOf(invocation, start, job)));
   else say(`Not verified: ${objection} (job ${job.id})`);
   return exitOf(job) || (isProven(verified) && objection === null ? 0 : ERRORS.FAILED_RANGES.exit);
+}
+
+/** Names what differs from the command that did some of the rows, although it has not made them run again. */
+function differencesOf(invocation: CliInvocation, { acceptedEdit }: Start, job: JobJson): readonly string[] {
+  const variables = changedVariables(invocation, job).map((name) => `$${name}`);
+  return [
+    ...(acceptedEdit === undefined ? [] : [`${changeText(acceptedEdit)}, and --amend keeps the earlier answers`]),
+    ...(variables.length === 0 ? [] : [`done rows had another value of ${variables.join(', ')}`]),
+  ];
 }
 
 interface Findings extends Pick<Followed, 'isWritten'> {

@@ -18,6 +18,7 @@ import { sourcesChangedText } from './source-text.ts';
 const NAMES_SHOWN = 3;
 const STILL_INSERTING = 'Incomplete: the application still inserts rows beyond the plan';
 const BETWEEN_KEYS = '--catch-up does not reach rows that were inserted between the planned keys';
+const TYPES_ADVICE = 'In a new run, --types sets the type from the start';
 const FORMER_BODY =
   'the run of this command has objects with the keys 0, 1, … in its body, and keeps them. For lists, add --amend to continue it, or --again to run all rows';
 const FORMER_NUMBERING =
@@ -42,6 +43,8 @@ export function noticeText(notice: Notice): string | null {
       );
     case 'rows-of-other-fields':
       return warning(`the rows of job ${notice.jobId} count as done, though it had another ${listText(notice.fields)}`);
+    case 'types-kept':
+      return warning(`the done rows got ${listText(notice.columns)} as text, so the others do too. ${TYPES_ADVICE}`);
     case 'shell-function-changed':
       return warning(
         `an exported function has changed since job ${notice.jobId}, and the rows that are done stay as they are; --again runs all rows`,

@@ -19,12 +19,14 @@ import { reusedText } from './notice-text.ts';
 /**
  * @param isStored the command has run nothing
  * @param answers what the answers of the done points lack
+ * @param differences how the command differs from the one that did these points
  */
 export function proofLine(
   job: JobJson,
   verified: VerifyJson,
   isStored = false,
   answers: readonly string[] = [],
+  differences: readonly string[] = [],
 ): string {
   const { total } = job.progress;
   const missed = backfillNotes(job, verified);
@@ -36,7 +38,7 @@ export function proofLine(
     ...(verified.fieldChanges === undefined ? [] : [`; changed on the way: ${plainText(fieldChangesText(verified))}`]),
     ...(!isStored && job.reused?.points === total ? ['; nothing ran now, all rows are from that job'] : []),
     ...(isStored ? [`; nothing ran now, the result is from ${job.finishedAt?.replace(/\.\d+Z$/, 'Z')}`] : []),
-    ...missed.map((note) => `; ${plainText(note)}`),
+    ...[...differences, ...missed].map((note) => `; ${plainText(note)}`),
   ].join('');
   if (isProven(verified)) {
     // The check of a large table may not have run to its end.

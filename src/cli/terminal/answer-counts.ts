@@ -33,12 +33,13 @@ export async function answerParts(client: CliClient, job: JobJson, signal: Abort
   }
 }
 
-function partsOf({ unanswered, answers, emptyFields }: AnswersJson): readonly string[] {
+function partsOf({ unanswered, accepted, answers, emptyFields }: AnswersJson): readonly string[] {
   const often = emptyFields.filter(({ empty }) => empty >= EMPTY_SHARE_MIN * answers);
   const shown = often.toSorted((one, other) => other.empty - one.empty).slice(0, FIELDS_SHOWN);
+  const status = accepted === undefined ? '' : ` (${countOf(accepted)} with the status 202 Accepted)`;
   const more = often.length - shown.length;
   return [
-    ...(unanswered > 0 ? [`${countOf(unanswered)} without an answer`] : []),
+    ...(unanswered > 0 ? [`${countOf(unanswered)} without an answer${status}`] : []),
     ...shown.map(
       ({ name, empty }) => `"${plainText(abridged(name, NAME_CHARACTERS_SHOWN))}" empty in ${countOf(empty)}`,
     ),

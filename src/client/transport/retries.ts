@@ -64,6 +64,10 @@ export class Retries {
     this.#relocate = relocate;
   }
 
+  get preferredUrl(): string {
+    return (this.nodes[this.#preferred] ?? this.nodes[0]!).url;
+  }
+
   /** @throws PolarisError of the last attempt */
   async run<T>(options: TryOptions, tryOnce: TryOnce<T>): Promise<T> {
     const watch = new Stopwatch();

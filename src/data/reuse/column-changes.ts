@@ -50,6 +50,17 @@ export function changeOfColumns(spec: JobSpec, schemas: Schemas): string | null 
   return `the type of ${listed(retyped.map(([{ field }]) => field.name))}, which --types can set, has changed`;
 }
 
+/** Returns the columns that the code of the job got as text, and would get as numbers or booleans from the new input. */
+export function formerTextColumns(spec: JobSpec, [before, after]: Schemas): readonly string[] {
+  if (traitsOf(spec).runsPrograms) return [];
+  const now = columnsOf(after);
+  const isText = (field: Field): boolean => valueKind(field, false) === 'utf8';
+  return [...columnsOf(before)].flatMap(([key, { field }]) => {
+    const other = now.get(key)?.field;
+    return other !== undefined && isText(field) && !isText(other) ? [field.name] : [];
+  });
+}
+
 export function listed(names: readonly string[]): string {
   const shown = names.slice(0, NAMES_SHOWN).map((name) => JSON.stringify(name));
   const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : '';

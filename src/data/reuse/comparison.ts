@@ -13,7 +13,7 @@ import { traitsOf } from '../../state/model/job-traits.ts';
 import type { AbsentRows, JobSpec, RowTable, StampedOutput } from '../../state/model/job-types.ts';
 import { hasRowsLeft } from '../../state/model/reuse.ts';
 import type { JobView } from '../../state/model/views.ts';
-import { changeOfColumns, listed, unpairedColumns } from './column-changes.ts';
+import { changeOfColumns, formerTextColumns, listed, unpairedColumns } from './column-changes.ts';
 import { NO_ROW } from './match-rows.ts';
 import {
   digesterFor,
@@ -45,7 +45,8 @@ export interface Taken extends Omit<ReusePlan, 'targets'> {
 /** @throws PolarisError BAD_REQUEST, BLOB_MISSING, BLOB_STORE_FULL */
 export async function compareRows(earlier: EarlierJob, rows: NewRows): Promise<ComparisonJson> {
   const { job } = earlier;
-  const matched = await match(earlier, rows, await digesterFor(storedTableOf(earlier), rows));
+  const digester = await digesterFor(storedTableOf(earlier), rows);
+  const matched = await match(earlier, rows, digester);
   const { done, doneRanges, begun, equal, edit } = await runSteps(
     differenceOf(matched, job.coveredPoints - job.uncertainPoints),
     rows,
@@ -53,7 +54,9 @@ export async function compareRows(earlier: EarlierJob, rows: NewRows): Promise<C
   // Two inputs without a row in common are not related, unless a row must stay uncertain.
   const isRelated = equal > 0 || (edit === 'corrected' && job.uncertainPoints > 0);
   const isRepair = hasRowsLeft(job) && isRelated && edit !== 'other';
-  return { rows: rows.input.rows, done, ...(doneRanges && { doneRanges }), begun, isRepair };
+  const formerTexts = formerTextColumns(job.spec, digester.schemas);
+  const optional = { ...(doneRanges && { doneRanges }), ...(formerTexts.length > 0 && { formerTexts }) };
+  return { rows: rows.input.rows, done, ...optional, begun, isRepair };
 }
 
 /** @throws as `compareRows`; PolarisError WRONG_STATE, BAD_SCHEMA, TOO_FEW_COPIES */

@@ -20,6 +20,8 @@ import { type InputContext, JobInput } from './job-input.ts';
 import { outputOpener } from './output-opener.ts';
 import type { OutputPart } from './result-state.ts';
 
+const ACCEPTED = 202;
+
 export interface CountedJob {
   readonly id: JobId;
   readonly shape: AnswerShape;
@@ -50,14 +52,14 @@ export async function countAnswers(context: InputContext, job: CountedJob, signa
       else tally.addFields(batch, shape);
     }
   }
-  const { points, answers, filled } = tally;
+  const { points, answers, accepted, filled } = tally;
   const partial = [...filled].filter(([, count]) => count < answers);
   // A function that returns `{ ...row, score }` also returns the empty cells of its input.
   const given = shape.kind === 'rows' && job.hasInput && partial.length > 0 ? await inputColumns(context, job) : [];
   const emptyFields = partial.flatMap(([name, count]) =>
     given.includes(name) ? [] : { name, empty: answers - count },
   );
-  return { done, unanswered: Math.max(0, done - points), answers, emptyFields };
+  return { done, unanswered: Math.max(0, done - points), ...(accepted > 0 && { accepted }), answers, emptyFields };
 }
 
 class Tally {
@@ -65,6 +67,8 @@ class Tally {
   points = 0;
   /** A point for which a function has returned several rows has several answers. */
   answers = 0;
+  /** These points have no answer, and the status ACCEPTED. */
+  accepted = 0;
   /** The number of answers with a value, by field. */
   readonly filled = new Map<string, number>();
   #lastPoint: unknown = null;
@@ -87,9 +91,14 @@ class Tally {
   addFields(batch: RecordBatch, { fields, isChunked }: Extract<AnswerShape, { kind: 'fields' }>): void {
     const columns = fields.map((name) => ({ name, data: columnOf(batch, name) }));
     const [startAt, endAt] = isChunked ? ['start', 'end'].map((name) => reader(columnOf(batch, name)!)) : [];
+    const status = fields.includes('status') ? undefined : columnOf(batch, 'status');
+    const statusAt = status && reader(status);
     for (let row = 0; row < batch.numRows; row++) {
-      if (!columns.some(({ data }) => isFilled(data, row))) continue;
       const points = startAt === undefined || endAt === undefined ? 1 : Number(endAt(row)) - Number(startAt(row));
+      if (!columns.some(({ data }) => isFilled(data, row))) {
+        if (Number(statusAt?.(row)) === ACCEPTED) this.accepted += points;
+        continue;
+      }
       this.points += points;
       this.answers += points;
       for (const { name, data } of columns) this.#fill(name, isFilled(data, row) ? points : 0);

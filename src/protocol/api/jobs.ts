@@ -402,6 +402,8 @@ export interface AnswersJson {
   readonly done: number;
   /** For so many of them the function has returned nothing, the program has printed nothing, or all fields of `result` are empty. */
   readonly unanswered: number;
+  /** So many of the unanswered points got the status `202 Accepted`, so their answers may exist by now. Absent: none. */
+  readonly accepted?: number;
   /** The number of answers. Each row that a function returns is one. */
   readonly answers: number;
   /** The fields that are null or an empty text in some answers, except those that the input has. */

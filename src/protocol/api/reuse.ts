@@ -29,6 +29,8 @@ export interface ComparisonJson {
   readonly begun: number;
   /** Whether the dataset differs only in rows that the job has left, so that it continues the job. */
   readonly isRepair: boolean;
+  /** The columns that the code of the job got as text, and that have another type in this input. Absent: none. */
+  readonly formerTexts?: readonly string[];
 }
 
 /** Whether a job has rows that are open, failed or uncertain, so that a repair continues it. A cancel gives them up. */

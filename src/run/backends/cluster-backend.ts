@@ -19,7 +19,7 @@ export async function clusterBackend(host: RunHost, settings: Settings): Promise
   const engine: Engine = {
     client,
     cores: null,
-    pageOf: (id) => `${new URL(url).origin}/#/jobs/${id}`,
+    pageOf: (id) => `${new URL(client.currentUrl?.() ?? url).origin}/#/jobs/${id}`,
     startWork: () => {},
     async stop({ id }, cause) {
       if (cause === 'SIGHUP' || cause === 'timeout') return null;

@@ -3,6 +3,7 @@
  */
 
 import type { Point, Range } from '../../base/types.ts';
+import type { Change } from '../../client/rerun/facts.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { JobTraits } from '../../state/model/job-traits.ts';
 import type { RunClient, RunHost } from './host.ts';
@@ -69,6 +70,8 @@ export interface Start {
   readonly retried: number;
   /** The database of a backfill would not show that its table was emptied since the job began. */
   readonly hidesTruncate?: boolean;
+  /** `--amend` has kept the answers of a finished job despite this change. */
+  readonly acceptedEdit?: Change | undefined;
 }
 
 /** One execution of a command. */

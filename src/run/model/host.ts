@@ -75,4 +75,5 @@ export type RunClient = Pick<
   | 'audit'
   | 'namespaces'
   | 'namedLimits'
-> & { map(id: string, options?: MapOptions): Promise<JobMapJson> };
+> &
+  Partial<Pick<PolarisClient, 'currentUrl'>> & { map(id: string, options?: MapOptions): Promise<JobMapJson> };

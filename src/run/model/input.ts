@@ -20,6 +20,8 @@ export interface Input {
   readonly leftOut: number;
   /** Keeps it as a dataset while `submit` runs, which is called again if another command has removed that too early. */
   store<T>(client: Pick<RunClient, 'datasets'>, submit: (name: string) => Promise<T>): Promise<T>;
+  /** Returns the same rows with these columns as text, unless the user has given their types or the format has its own. */
+  asText(columns: readonly string[]): Promise<(Pick<Input, 'store'> & { readonly columns: readonly string[] }) | null>;
   /** Parses it here as a node would. `use` is called a second time if later rows need other types. */
   read<T>(use: (batches: BatchSource) => Promise<T>): Promise<T>;
   /** How the file is written; null for a list. */

@@ -33,6 +33,7 @@ export type JobNotice =
     }
   | { readonly kind: 'not-compared'; readonly job: JobJson; readonly detail: string }
   | { readonly kind: 'rows-of-other-fields'; readonly jobId: string; readonly fields: readonly string[] }
+  | { readonly kind: 'types-kept'; readonly columns: readonly string[] }
   | { readonly kind: 'shell-function-changed'; readonly jobId: string }
   | { readonly kind: 'former-body' }
   | { readonly kind: 'former-numbering' }

@@ -76,10 +76,21 @@ export async function codeChanges(work: Work, stored: StoredJob): Promise<Change
   const comparesProgram = run !== null || (work.runName !== undefined && PROGRAM_LABEL in job.labels);
   return [
     ...flagged('code', hasOtherCode(job, work.request.code) && hasOtherCode(job, await work.otherPacking?.())),
+    ...named('script', await scriptsOfAddedCode(work, job)),
     ...flagged('file-digests', work.files !== null && job.hasFiles !== true),
     ...named('opened-files', await openedFiles(work, stored)),
     ...(comparesProgram && work.request.name === 'exec' ? await programChanges(work, job) : []),
   ];
+}
+
+/** With `--code`, a program runs the scripts in that folder. Returns them if they differ from those that the job has run without it. */
+async function scriptsOfAddedCode({ request, codePaths }: Work, job: JobJson): Promise<readonly string[]> {
+  if (request.name !== 'exec' || job.code !== undefined || codePaths?.folder === undefined) return [];
+  const { programFiles, programVersion } = await import('../versions/program-version.ts');
+  const { cwd } = request.metadata ?? {};
+  const sent = { ...request.metadata, cwd: resolve(codePaths.folder, typeof cwd === 'string' ? cwd : '.') };
+  const isSame = (await programVersion(sent)) === (job.labels[PROGRAM_LABEL] ?? null);
+  return isSame ? [] : programFiles(sent).map((file) => relative('.', file));
 }
 
 async function hasMixedCode({ request, otherPacking }: Work, { versions = [] }: JobJson): Promise<boolean> {

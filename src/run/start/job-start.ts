@@ -11,7 +11,7 @@ import { randomUUID } from 'node:crypto';
 import { derivedId } from '../../base/derived-id.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { drive } from '../../client/rerun/driver.ts';
-import type { Facts, Keep, Reuse, StartOver } from '../../client/rerun/facts.ts';
+import type { Change, ChangeKind, Facts, Keep, Reuse, StartOver } from '../../client/rerun/facts.ts';
 import { withNewestJob } from '../../client/rerun/named-run.ts';
 import { isWanted, plan } from '../../client/rerun/planner.ts';
 import { plannedOf } from '../../protocol/api/backfill-run.ts';
@@ -47,12 +47,14 @@ import { continueJob, takesCode, waitsForOthers } from './continue-job.ts';
 import { acceptCommand, namedRequest, refuseChangedTakeover } from './named-start.ts';
 import { refuseDeleted } from './refuse-deleted.ts';
 import { compareRows, submitReusing } from './reuse-rows.ts';
-import { renewFingerprint, renewProgramLabel, withOwnLabels } from './run-labels.ts';
+import { renewFingerprint, renewProgramLabel, renewVariables, withOwnLabels } from './run-labels.ts';
 
 /** Older jobs of a command are open only after a crash during `--again`, but a backfill has one for each of its databases. */
 const JOBS_SEEN = 1_000;
 /** The ids of the jobs of one command end alike, so a job to which the label was copied does not pass for one of them. */
 const SHARED_DIGITS = 12;
+
+const EDITS: readonly ChangeKind[] = ['code', 'script', 'opened-files', 'shell-function'];
 
 type NewJob = Reuse<RunJob> | StartOver<RunJob>;
 
@@ -150,10 +152,11 @@ async function keepJob(
   const invocation = inThisDatabase(given, status, job.json);
   if (action === 'print') {
     await changeFields(invocation, job.json);
-    return { job: job.json, how: 'stored', retried: 0 };
+    return { job: job.json, how: 'stored', retried: 0, acceptedEdit: acceptedEdit(work, job) };
   }
   const start = await continueJob(invocation, job);
   await renewProgramLabel(invocation, job.json);
+  await renewVariables(invocation, job.json);
   if (takesCode(work, job)) await renewFingerprint(invocation, job.json);
   return start;
 }
@@ -176,7 +179,15 @@ async function replaceJobs(
     engine.client,
     known.filter(({ id }) => id !== job.reused?.job),
   );
-  return lost === null ? { job, how: 'new', retried: 0 } : takenOver(invocation, job, lost);
+  if (lost !== null) return takenOver(invocation, job, lost);
+  const edit =
+    decision.action === 'reuse' && job.reused ? acceptedEdit(invocation.work, decision.reason.job) : undefined;
+  return { job, how: 'new', retried: 0, acceptedEdit: edit };
+}
+
+/** In release 0.2.0 an edit ran all rows of a finished job again, even with `--amend`, so a script may not expect old answers. */
+function acceptedEdit({ isAmend }: Work, { state, changes }: RunJob): Change | undefined {
+  return isAmend && state === 'done' ? changes.find(({ kind }) => EDITS.includes(kind)) : undefined;
 }
 
 /** Leaves out the warning about a moving key if the last line will have it, where it qualifies the proof. */

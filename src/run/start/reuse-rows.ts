@@ -13,6 +13,7 @@ import { isActive, isUnfinished } from '../../protocol/api/reuse.ts';
 import { differencesOf, namesOf } from '../model/amendments.ts';
 import type { Invocation } from '../model/backend.ts';
 import type { RunClient } from '../model/host.ts';
+import type { Input } from '../model/input.ts';
 import type { RunJob } from '../model/previous.ts';
 import { isReusable } from '../model/reusable.ts';
 import { defaultOptions, type Submission } from '../model/submission.ts';
@@ -98,14 +99,29 @@ export function submitReusing(
     const options = isUnfinished(stopped)
       ? continuedOptions(invocation, stopped)
       : successorOptions(invocation, stopped, request);
+    const retyped = await withFormerTypes(invocation, job, request);
     await engine.inherit?.(job, must(request.id, 'the id is chosen first'));
-    return submit({
+    const reusing = {
       ...request,
       ...(options && { options }),
       ...(job.comparison?.isLoose && request.named === undefined && { loose: true }),
       reuse: job.id,
-    });
+    };
+    if (retyped === null) return submit(reusing);
+    host.notify({ kind: 'types-kept', columns: retyped.columns });
+    return retyped.store(engine.client, (input) => submit({ ...reusing, input }));
   });
+}
+
+/**
+ * One bad cell makes its whole column text. If its repair turned the column into numbers, the rows that are left would get other
+ * values than the done ones, and code that parses `-3,50` would get -3.5.
+ */
+async function withFormerTypes(invocation: Invocation, job: RunJob, request: Submission): ReturnType<Input['asText']> {
+  const { input } = invocation.work;
+  if (input === null || input.rows !== null || job.done === 0 || !isUnfinished(job.json)) return null;
+  const { done, formerTexts } = job.comparison ?? (await compare(invocation, job, request));
+  return done === 0 || formerTexts === undefined ? null : input.asText(formerTexts);
 }
 
 /** Returns the job once none of its tasks runs. */

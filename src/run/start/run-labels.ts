@@ -16,6 +16,7 @@ import {
   SEVERAL_PROGRAMS,
 } from '../model/previous.ts';
 import type { Submission } from '../model/submission.ts';
+import { changedVariables, variablesLabel } from '../versions/variables.ts';
 
 /** The user's labels come first if there is no room for all. @param reused the job whose rows are taken over */
 export function withOwnLabels(
@@ -35,6 +36,7 @@ export function withOwnLabels(
     ...further,
     ...fingerprintLabel(request.code),
     ...attemptsLabel(invocation, request),
+    ...variablesLabel(invocation, reused),
   };
   const room = Math.max(0, LABELS_MAX - Object.keys(request.labels ?? {}).length);
   return { ...request, labels: { ...Object.fromEntries(Object.entries(own).slice(0, room)), ...request.labels } };
@@ -47,6 +49,12 @@ export async function renewProgramLabel(invocation: Invocation, job: JobJson): P
   const labels = { ...(isKnown && programLabel(invocation, job)), ...(hasRoom && functionsLabel(invocation)) };
   if (Object.entries(labels).some(([name, value]) => job.labels[name] !== value))
     await invocation.engine.client.label(job.id, { labels });
+}
+
+/** For a job that goes on, perhaps with other values. */
+export async function renewVariables(invocation: Invocation, job: JobJson): Promise<void> {
+  if (changedVariables(invocation, job).length === 0) return;
+  await invocation.engine.client.label(job.id, { labels: variablesLabel(invocation, job) });
 }
 
 /** Records the fingerprint of the code with which `--amend` has continued the job. */

@@ -2,7 +2,7 @@
  * Reads a list of values, such as file names: one per line, or each ended by NUL.
  *
  * Spaces, quotes and backslashes are part of a value. Of lines, CR before LF and a byte order mark are not, and empty ones are
- * skipped: `rm -r dir/{}` must not run for the blank line at the end of a file. With NUL, every other byte counts.
+ * skipped by default: `rm -r dir/{}` must not run for the blank line at the end of a file. With NUL, every other byte counts.
  *
  * Invariant: a value is passed on unchanged or refused. Node.js cannot give a program an argument that is not UTF-8.
  */
@@ -19,8 +19,12 @@ export const LIST_VALUE_BYTES_MAX = 1 * MIB;
 const SHOWN_LENGTH = 200;
 const [NUL, LF, CR] = [0x00, 0x0a, 0x0d];
 
-/** Yields the values in groups. @throws PolarisError BAD_DATA */
-export async function* readValues(source: ByteSource, endsWithNul: boolean): AsyncGenerator<readonly string[]> {
+/** Yields the values in groups. @param keepsEmpty is asked for each empty line. @throws PolarisError BAD_DATA */
+export async function* readValues(
+  source: ByteSource,
+  endsWithNul: boolean,
+  keepsEmpty = (): boolean => false,
+): AsyncGenerator<readonly string[]> {
   const [separator, noun] = endsWithNul ? [NUL, 'value'] : [LF, 'line'];
   let number = 0;
   const refuse = (why: string): never => {
@@ -36,7 +40,7 @@ export async function* readValues(source: ByteSource, endsWithNul: boolean): Asy
     number += 1;
     if (endsWithNul) return [bytes.toString()];
     const line = bytes.toString('utf8', 0, bytes.at(-1) === CR ? bytes.length - 1 : bytes.length);
-    return line === '' ? [] : [line];
+    return line === '' && !keepsEmpty() ? [] : [line];
   };
   let rest = Buffer.alloc(0);
   for await (const piece of endsWithNul ? source : withLineFeeds(withoutByteOrderMark(source))) {

@@ -1,0 +1,131 @@
+// @module-tag process
+/** A command that differs from the previous one gives the result of a plain loop, or says truly what differs. */
+
+import { once } from 'node:events';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { dirname, join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { needs } from '../support/needs.ts';
+import { testDirectory } from '../support/test-directory.ts';
+import { lastLine } from './calls.ts';
+import { type CommandOptions, polarisIn } from './in-process.ts';
+
+function folder() {
+  const dir = testDirectory();
+  return {
+    write(name: string, text: string): void {
+      mkdirSync(dirname(join(dir, name)), { recursive: true });
+      writeFileSync(join(dir, name), text);
+    },
+    run: (words: string, options?: CommandOptions) => polarisIn(dir, ['run', ...words.split(' ')], options),
+    shell: (script: string, env: Record<string, string>) =>
+      polarisIn(dir, ['run', '--', script, ':::', 'a', 'b'], { env }),
+  };
+}
+
+const BOOK = `export default ({ amount }) => {
+  const euros = Number(String(amount).replace(',', '.'));
+  if (Number.isNaN(euros)) throw new Error('no amount');
+  return { got: typeof amount };
+};`;
+const bank = (...amounts: readonly string[]) => `text;amount\n${amounts.map((one, at) => `t${at};${one}\n`).join('')}`;
+const typesIn = (stdout: string) => stdout.match(/string|number/g);
+
+test.each(['', ' --reuse', ' --run-name bank'])('a repair%s keeps the type that the done rows got', async (flags) => {
+  const { write, run } = folder();
+  const book = (...amounts: readonly string[]) => {
+    write('bank.csv', bank(...amounts));
+    return run(`./book.mjs --input bank.csv --option maxAttempts=1${flags}`);
+  };
+  write('book.mjs', BOOK);
+  expect((await book('-2,50', 'open')).exit).toBe(3);
+  const { exit, stdout, stderr } = await book('-2,50', '-3,50');
+  expect([exit, typesIn(stdout)]).toEqual([0, ['string', 'string']]);
+  expect(stderr).toMatch(/warning: the done rows got amount as text.*--types/);
+  expect((await book('-2,50', '-3,50')).stdout).toBe(stdout);
+});
+
+test('until a row is done, a repair infers the types afresh', async () => {
+  const { write, run } = folder();
+  write('book.mjs', 'export default ({ amount }) => ({ got: typeof amount, cents: amount.toFixed(2) });');
+  write('bank.csv', bank('2', 'open'));
+  expect((await run('./book.mjs --input bank.csv --option maxAttempts=1')).exit).toBe(3);
+  write('bank.csv', bank('2', '3'));
+  expect(typesIn((await run('./book.mjs --input bank.csv')).stdout)).toEqual(['number', 'number']);
+});
+
+test.each([
+  ['another script runs all rows', 'new', 'new bob\n'],
+  ['the same script runs none', 'old', 'old bob\n'],
+])('--reuse after --code was added with %s', async (_, word, result) => {
+  const { write, run } = folder();
+  write('mail.sh', 'echo "old $1"\n');
+  write('mailer/mail.sh', `echo "${word} $1"\n`);
+  write('people.csv', 'name\nbob\n');
+  await run('--input people.csv -- sh mail.sh {row.name}');
+  const { exit, stdout, stderr } = await run('--input people.csv --code mailer --reuse -- sh mail.sh {row.name}');
+  expect([exit, stdout, lastLine(stderr).includes('1 reused')]).toEqual([0, result, word === 'old']);
+});
+
+test('the last line says that --amend has kept the answers of other code', async () => {
+  const { write, run } = folder();
+  write('rows.csv', 'n\n1\n');
+  write('f.mjs', 'export default (row) => row.n * 2;');
+  await run('./f.mjs --input rows.csv');
+  expect(lastLine((await run('./f.mjs --input rows.csv --amend')).stderr)).not.toContain('--amend');
+  write('f.mjs', 'export default (row) => row.n * 10;');
+  const { exit, stdout, stderr } = await run('./f.mjs --input rows.csv --amend');
+  expect([exit, stdout]).toEqual([0, 'n,result\n1,2\n']);
+  expect(lastLine(stderr)).toContain('the code has changed, and --amend keeps the earlier answers');
+});
+
+test('the last line names a variable of the command that had another value for some rows', async () => {
+  const { shell } = folder();
+  const call = (MODEL: string) => shell('test {}$MODEL != bsmall && echo $MODEL $SIZE {}', { MODEL, SIZE: '1' });
+  expect(lastLine((await call('small')).stderr)).toMatch(/^Incomplete(?!.*MODEL)/);
+  for (const model of ['large', 'small']) {
+    const { exit, stdout, stderr } = await call(model);
+    expect([exit, stdout]).toEqual([0, 'small 1 a\nlarge 1 b\n']);
+    expect(lastLine(stderr)).toContain('done rows had another value of $MODEL (job');
+  }
+});
+
+test('the last line names answers that were only accepted, and a new rule is not called a changed input', async () => {
+  const { write, run } = folder();
+  const server = createServer(({ url }, response) => {
+    const isReady = url === '/known';
+    response.writeHead(isReady ? 200 : 202, { 'content-type': 'application/json' }).end(isReady ? '{"total":7}' : '{}');
+  }).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  write('repos.csv', 'name\nknown\nalpha\n');
+  const { port } = server.address() as AddressInfo;
+  const words = `http --input repos.csv url=http://127.0.0.1:${port}/{row.name} result.total=total`;
+  const first = await run(words);
+  expect(first.exit).toBe(0);
+  expect(lastLine(first.stderr)).toContain('1 without an answer (1 with the status 202 Accepted)');
+  const { stderr } = await run(`${words} when.status=404 when.then=done`);
+  expect(stderr).toMatch(/warning: this command has another when than job \S+, so all rows run/);
+});
+
+test('empty lines are counted in a message, and --empty-lines keeps them', async () => {
+  const { run } = folder();
+  const stdin = 'one\n\ntwo\n\n';
+  const skipping = await run('stdin=text -- tr a-z A-Z', { stdin });
+  expect(skipping.stdout).toBe('ONE\nTWO\n');
+  expect(skipping.stderr).toContain('left out 2 empty lines of stdin; --empty-lines');
+  const keeping = await run('stdin=text --empty-lines -- tr a-z A-Z', { stdin });
+  expect([keeping.stdout, keeping.stderr.includes('left out')]).toEqual(['ONE\n\nTWO\n\n', false]);
+});
+
+test('a default of `context` that stands in for it gets the real one', needs('python3'), async () => {
+  const { write, run } = folder();
+  write('rows.csv', 'name\nada\nbob\n');
+  write(
+    'pay.py',
+    'from types import SimpleNamespace\ndef pay(row, context=SimpleNamespace(point=-1)):\n    return context.point\n',
+  );
+  expect((await run('./pay.py:pay --input rows.csv')).stdout).toBe('name,result\nada,0\nbob,1\n');
+});
