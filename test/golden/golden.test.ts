@@ -32,7 +32,7 @@ function bytesOf(hex: string | undefined): Uint8Array {
 
 test('there are golden files for each supported protocol version, and for no other', () => {
   const folders = readdirSync(HERE, { withFileTypes: true }).filter((entry) => entry.isDirectory());
-  expect(folders.map((entry) => entry.name).sort()).toEqual(VERSIONS.map((version) => `v${version}`));
+  expect(folders.map((entry) => entry.name).sort()).toEqual(VERSIONS.map((version) => `v${version}`).sort());
 });
 
 test.each([...RELEASED_DIGESTS])(
