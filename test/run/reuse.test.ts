@@ -351,7 +351,7 @@ def score(row, context):
     const first = await run(line);
     calls();
     write('rows.csv', 'n\n1\n2\n3\n');
-    const second = await run(line);
+    const second = await run([...line, '--types', 'n:int64']);
     expect(calls()).toEqual([`2 ${idIn(second)}/1`, `3 ${idIn(first)}/2`]);
     expect(second).toMatchObject({
       stdout: 'n,twice\n1,2\n2,4\n3,6\n',

@@ -13,6 +13,11 @@ export interface Difference {
 export const DIFFERENCES: readonly Difference[] = [
   ...['a chunk has 64 of the changed rows, and a key of its own', 'so has a chunk of Python'].map(ofScatteredChunks),
   ofScatteredChunks('the second command gives the failed rows to few calls'),
+  {
+    file: 'test/run/reuse.test.ts',
+    test: 'a Python function gets the key that a row had before, also when its column becomes numbers',
+    reason: 'a repair gave the rows that were left another type than the done ones',
+  },
 ];
 
 function ofScatteredChunks(test: string): Difference {
