@@ -129,3 +129,14 @@ test('a default of `context` that stands in for it gets the real one', needs('py
   );
   expect((await run('./pay.py:pay --input rows.csv')).stdout).toBe('name,result\nada,0\nbob,1\n');
 });
+
+test('a default of `context` that also has other fields is replaced with a warning', needs('python3'), async () => {
+  const { write, run } = folder();
+  write('rows.csv', 'name\nada\n');
+  const code =
+    'from types import SimpleNamespace\ndef f(row, NAME=SimpleNamespace(start=0, end=50)):\n    return NAME.end\n';
+  write('f.py', code.replaceAll('NAME', 'context'));
+  expect((await run('./f.py:f --input rows.csv')).stderr).toContain('to keep the default, rename the parameter');
+  write('f.py', code.replaceAll('NAME', 'window'));
+  expect((await run('./f.py:f --input rows.csv')).stdout).toBe('name,result\nada,50\n');
+});

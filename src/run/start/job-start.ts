@@ -185,7 +185,7 @@ async function replaceJobs(
   return { job, how: 'new', retried: 0, acceptedEdit: edit };
 }
 
-/** In release 0.2.0 an edit ran all rows of a finished job again, even with `--amend`, so a script may not expect old answers. */
+/** A script may keep `--amend` from an earlier repair, and then does not expect the answers of old code. */
 function acceptedEdit({ isAmend }: Work, { state, changes }: RunJob): Change | undefined {
   return isAmend && state === 'done' ? changes.find(({ kind }) => EDITS.includes(kind)) : undefined;
 }

@@ -11,6 +11,7 @@ import importlib.util
 import inspect
 import os
 import sys
+import warnings
 from types import ModuleType
 from typing import Any, Callable, Mapping, NamedTuple
 
@@ -135,7 +136,14 @@ def _bound(function: Callable[..., Any], name: str, params: Mapping[str, Any]) -
 
 def _is_stand_in(default: object) -> bool:
     """Whether the value has a field of our context, as one does with which tests call the function."""
-    return any(hasattr(default, name) for name in _FIELDS)
+    shared = [name for name in _FIELDS if hasattr(default, name)]
+    if not shared:
+        return False
+    own = [name for name in dir(default) if name[0] != "_" and name not in _FIELDS and not callable(getattr(default, name, None))]
+    if own:
+        found = f"the default of `context` has the field {shared[0]}, so the context of Polaris replaces it, which has no {own[0]}"
+        warnings.warn(f"{found}; to keep the default, rename the parameter", stacklevel=1)
+    return True
 
 
 def _is_async(function: Any) -> bool:
