@@ -82,7 +82,7 @@ function load(name: string): unknown {
 
 /**
  * The build replaces `{ ...source, more }` by calls of this. Node.js 20 makes a new hidden class for each property that
- * follows a source: that takes 1 µs, and only a full garbage collection frees it.
+ * follows a source: that takes 1 µs, and only a full garbage collection frees it. A getter that follows a source becomes a value.
  */
 function spread(target: object, source: object | null | undefined): object {
   if (source == null || !Object.hasOwn(source, '__proto__')) return Object.assign(target, source);

@@ -4,7 +4,7 @@
  * Each injects a fault and then repairs it, even if the run ends meanwhile. Strikes are counted before they begin, since the
  * guarantees allow a number of affected points for each.
  */
-import { closeSync, openSync, rmSync, writeFileSync, writeSync } from 'node:fs';
+import { closeSync, openSync, readdirSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { faketimeLibrary } from './clocks.ts';
 import { injectionRefusal, mountRefusal, tamperWithSync } from './disk-faults.ts';
@@ -47,6 +47,8 @@ const CLOCK_JUMP_SECONDS: Span = { minMs: -86_400, maxMs: 86_400 };
 /** A node that has nothing to write does not notice a full disk. */
 const FULL_DISK_MS = 5_000;
 const PAGE_BYTES = 4_096;
+/** The voter that gets the request may be frozen. */
+const REMOVAL_MS = 3_000;
 
 const alwaysPossible = (): null => null;
 
@@ -70,6 +72,7 @@ export const NEMESIS: { readonly [name in NemesisName]: Nemesis } = {
   'flaky-worker': sickWorker({ failureChance: 1 / 3, slowdown: 1 }),
   'crawling-worker': sickWorker({ failureChance: 0, slowdown: 50 }),
   rolling: { refusal: alwaysPossible, strike: restartEach },
+  'lost-disk': { refusal: alwaysPossible, strike: loseDisk },
 };
 
 /** The voter with the small disk. */
@@ -262,4 +265,29 @@ async function restartEach(target: FaultTarget): Promise<void> {
     });
     await target.untilReady(node);
   }
+}
+
+/** Kills a voter and empties its disk. Once it is removed from the cluster, it restarts with its old settings and joins again. */
+async function loseDisk(target: FaultTarget, { victimShare }: Strike): Promise<void> {
+  await target.withOne(target.voters, victimShare, async (id) => {
+    const { cluster } = target;
+    await target.kill(id);
+    // The directory itself may be a mount point.
+    const dir = cluster.dataDir(id);
+    for (const name of readdirSync(dir)) rmSync(join(dir, name), { recursive: true });
+    const others = target.voters.filter((voter) => voter !== id);
+    await cluster.until(`the removal of ${id}`, async () => {
+      const entrance = others.find((voter) => cluster.running(voter)) ?? id;
+      const answer = await cluster
+        .request(entrance, 'DELETE', `/v1/cluster/members/${id}`, undefined, REMOVAL_MS)
+        .catch(() => null);
+      return answer?.status === 200 ? true : null;
+    });
+    target.start(id);
+    // A second lost disk is survivable only after the first voter has its vote again.
+    await target.until(async () => {
+      const members = (await cluster.status(id))?.members ?? [];
+      return members.some((member) => member.id === id && member.role !== 'learner');
+    });
+  });
 }

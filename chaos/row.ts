@@ -26,6 +26,7 @@ export const NEMESES = [
   'flaky-worker',
   'crawling-worker',
   'rolling',
+  'lost-disk',
 ] as const;
 export type NemesisName = (typeof NEMESES)[number];
 

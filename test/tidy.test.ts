@@ -219,6 +219,11 @@ describe('safety', () => {
     expect(offenders(product, bare)).toEqual([]);
   });
 
+  test('no getter follows a spread, since the build would replace it with its value', () => {
+    const getter = /^( +)\.\.\..*\n(?:\1.*\n)*?\1get \w+\(\)/m;
+    expect(product.filter(({ text }) => getter.test(text)).map(({ path }) => path)).toEqual([]);
+  });
+
   test('no check is silenced', () => {
     expect(offenders(everything, /@ts-(ignore|nocheck|expect-error)|\bas any\b|: any\b/)).toEqual([]);
     expect(offenders(tests, /\b(test|it|describe)\.(only|todo)\(/)).toEqual([]);

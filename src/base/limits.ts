@@ -51,6 +51,8 @@ export const SNAPSHOT_TRANSFER_MS_MAX = 64_000;
 
 /** Default time to live of a session without messages from its worker. */
 export const SESSION_TTL_MS = 5_000;
+/** The leader extends the sessions of a large fleet up to this TTL. The tasks of a dead worker wait that long for another one. */
+export const EXTENDED_TTL_MS_MAX = 60_000;
 /** A worker of `polaris run --on` gets this one: its connection may stall for seconds, and its rows wait so long after its loss. */
 export const PIPED_SESSION_TTL_MS = 10_000;
 /** Keep-alives per TTL: nine may be lost before a session ends. */

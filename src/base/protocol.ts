@@ -187,6 +187,8 @@ export const SINCE = {
   keptOutputs: 10,
   /** `job set` is one entry, lets calls in progress end, and gives them its time-out. */
   wholeChanges: 10,
+  /** The sessions of workers last longer in a large fleet. */
+  extendedSessions: 10,
 } as const;
 
 /**

@@ -75,7 +75,6 @@ function guardedIo(outside: CliIo, clientOptions: readonly string[]): CliIo {
   const { stdin, environment, connect, interruptible, now } = outside;
   let stderr: Output | undefined;
   return {
-    ...{ stdin, environment, connect, interruptible, now, clientOptions },
     isStdinTerminal: () => outside.isStdinTerminal?.() === true,
     stdout: guarded(outside.stdout),
     // Opened at its first use.
@@ -83,6 +82,7 @@ function guardedIo(outside: CliIo, clientOptions: readonly string[]): CliIo {
       stderr ??= guarded(outside.stderr);
       return stderr;
     },
+    ...{ stdin, environment, connect, interruptible, now, clientOptions },
   };
 }
 

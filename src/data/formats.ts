@@ -136,7 +136,12 @@ async function* readWorkbook(source: ByteSource, options: FormatOptions): BatchS
 
 /** Checks the options that choose a sheet or its rows. @throws PolarisError BAD_REQUEST, since the rows would not be those that were asked for */
 export function requireSheets({ name }: Format, reading: Reading): void {
-  const formatsOf = { sheet: ['xlsx'], skipRows: ['csv', 'xlsx'], quotes: ['csv'] };
+  const formatsOf = {
+    sheet: ['xlsx'],
+    skipRows: ['csv', 'xlsx'],
+    quotes: ['csv'],
+    emptyLines: ['csv', 'xlsx', 'jsonl'],
+  };
   for (const [option, formats] of Object.entries(formatsOf)) {
     if (reading[option as keyof typeof formatsOf] !== undefined && !formats.includes(name))
       throw new PolarisError(

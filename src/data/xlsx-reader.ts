@@ -87,7 +87,7 @@ async function* readTable(
     return type === 'utf8' && detect === 'all' ? undefined : type;
   });
   // Only texts have a spelling, and their columns are `utf8` now.
-  const reading = { ...options, asWritten: false, sheetTypes };
+  const reading = { ...options, asWritten: false, countsEmptyLines: asWritten, sheetTypes };
   const kinds = await inferCsv(csv(), options.types, reading);
   const names = kinds.map(({ name }) => name);
   const isMixed = (name: string, at: number): boolean =>

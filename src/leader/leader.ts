@@ -48,6 +48,7 @@ import { CallScheduler } from './dispatch/call-scheduler.ts';
 import { SharedLimits } from './dispatch/shared-limits.ts';
 import { TaskDispatcher } from './dispatch/task-dispatcher.ts';
 import { DrainRequests } from './drain-requests.ts';
+import { FleetPace } from './fleet-pace.ts';
 import { LeaderClock, type LeaderClockOptions } from './leader-clock.ts';
 import { LeaseNotifier } from './lease-notifier.ts';
 import { Collector } from './masters/collector.ts';
@@ -74,6 +75,7 @@ export interface LeaderOptions {
   readonly env: Env;
   readonly table: StateView;
   readonly sessionTtlMs: number;
+  readonly workersPerTtl?: number | undefined;
   /** Returns the TTL of a node that has another one. */
   readonly ttlOf?: (node: NodeId) => number | undefined;
   readonly warmUpPieceRows?: number | undefined;
@@ -107,6 +109,7 @@ type KeepAlive = Extract<WorkerMessage, { type: 'keep-alive' }>;
 export class Leader {
   readonly #options: LeaderOptions;
   readonly #sessions: SessionTable;
+  readonly #pace: FleetPace;
   readonly #dispatcher: TaskDispatcher;
   readonly #limits: SharedLimits;
   readonly #calls: CallScheduler;
@@ -148,16 +151,10 @@ export class Leader {
     // First, because a correction must precede all commands with a time.
     this.clock = new LeaderClock({ env, table, propose, ...options.voterClocks });
     const stamp = () => this.clock.stamp();
-    this.runners = this.#makeRunners();
     this.#sessions = new SessionTable(options.sessionTtlMs);
-    this.#leaseNotifier = new LeaseNotifier({
-      table,
-      send,
-      wake,
-      session: (worker) => this.#sessions.get(worker),
-      pointsMax: (task) => this.#dispatcher.pointsMax(task),
-      services: (job, task) => this.#dispatcher.servicesFor(job, task),
-    });
+    this.#pace = new FleetPace({ ...options, workerCount: () => this.#sessions.size }, clock.now());
+    this.runners = this.#makeRunners();
+    this.#leaseNotifier = this.#makeLeaseNotifier();
     this.#reports = new ReportBatcher({
       table,
       stamp,
@@ -174,10 +171,10 @@ export class Leader {
     this.sinks = new SinkInspector({ table, clock, prng, executor, log, stamp, propose });
     this.#starter = new JobStarter({ table, clock, prng, executor, log, stamp, propose });
     this.#schedules = new ScheduleTrigger({
-      ...{ table, log, stamp, propose },
       get types() {
         return executor.types;
       },
+      ...{ table, log, stamp, propose },
       checkScheduled: env.checkScheduled,
       refusalOfJobs: env.refusalOfJobs,
     });
@@ -189,7 +186,7 @@ export class Leader {
     const now = clock.now();
     this.#beganAt = now;
     for (const worker of table.workers()) {
-      this.#sessions.open(worker.id, worker.incarnation, now, worker.suspectQuarters, this.#ttlOf(worker.id));
+      this.#sessions.open(worker.id, worker.incarnation, now, worker.suspectQuarters, this.#enforcedTtlOf(worker.id));
       if (!options.isConnected(worker.id)) this.#crashDetector.disconnected(worker.id, worker.address);
     }
     this.#partitions = new PartitionScheduler({
@@ -223,6 +220,19 @@ export class Leader {
   #sendToRunner(runner: NodeId, message: LeaderMessage | AdmittedMessage): void {
     if (message.type === 'admitted') this.demands.admitted(message.admissions);
     else this.runners.receive(runner, message);
+  }
+
+  #makeLeaseNotifier(): LeaseNotifier {
+    const { table, send, wake } = this.#options;
+    return new LeaseNotifier({
+      table,
+      send,
+      wake,
+      session: (worker) => this.#sessions.get(worker),
+      pace: this.#pace,
+      pointsMax: (task) => this.#dispatcher.pointsMax(task),
+      services: (job, task) => this.#dispatcher.servicesFor(job, task),
+    });
   }
 
   #makeSuspectIsolator(): SuspectIsolator {
@@ -318,12 +328,12 @@ export class Leader {
       clock: env.clock,
       prng: env.prng,
       sessionTtlMs,
+      pace: this.#pace,
       fresh,
       wake,
       timers: env.timers,
       acceptedCount: () => env.load?.acceptedCount() ?? 0,
       arrived: (worker) => this.#sessions.arrived(worker, env.clock.now()),
-      workerCount: () => this.#sessions.size,
       send: (from, message) => this.message(from, message),
       retryAnswer: (worker) => this.#answerLate(worker),
       available: (worker) => this.#dispatcher.workerReady(worker, true),
@@ -538,6 +548,10 @@ export class Leader {
     return (isRunner(worker) ? undefined : this.#options.ttlOf?.(worker)) ?? this.#options.sessionTtlMs;
   }
 
+  #enforcedTtlOf(worker: NodeId): number {
+    return Math.max(this.#ttlOf(worker), this.#options.table.extendedTtlMs);
+  }
+
   #keepAlive(from: NodeId, message: KeepAlive): void {
     const session = this.#recordContact(from, message.incarnation);
     if (session === null) return;
@@ -610,10 +624,15 @@ export class Leader {
     this.#partitions.applied(event);
     switch (event.kind) {
       case 'worker-joined':
-        this.#sessions.open(event.worker, event.incarnation, now, 0, this.#ttlOf(event.worker)).contacted = true;
+        this.runners.count(event.worker, 1);
+        this.#sessions.open(event.worker, event.incarnation, now, 0, this.#enforcedTtlOf(event.worker)).contacted =
+          true;
         return;
       case 'worker-ended':
         return this.#workerEnded(event);
+      case 'sessions-extended':
+        for (const session of this.#sessions.all()) session.ttlMs = this.#enforcedTtlOf(session.worker);
+        return;
       case 'clock-corrected':
         return this.#schedules.clockCorrected();
       case 'schedule-put':
@@ -671,6 +690,7 @@ export class Leader {
 
   #workerEnded({ worker, incarnation }: Extract<StateEvent, { kind: 'worker-ended' }>): void {
     this.#sessions.close(worker, incarnation);
+    this.runners.count(worker, -1);
     this.#reports.forget(worker);
     this.#leaseNotifier.forgetWorker(worker);
     this.#drainRequests.ended(worker);
@@ -733,7 +753,9 @@ export class Leader {
   tick(): void {
     const now = this.#options.env.clock.now();
     this.clock.tick();
-    for (const timeout of this.#sessions.check(now, this.#wasBehind())) this.#handleTimeout(timeout);
+    const isBehind = this.#wasBehind();
+    this.#pace.tick(now, isBehind);
+    for (const timeout of this.#sessions.check(now, isBehind)) this.#handleTimeout(timeout);
     this.#suspects.tick();
     this.#dispatcher.tick(now);
     this.#drainRequests.tick(now);

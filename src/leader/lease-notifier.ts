@@ -27,6 +27,7 @@ import { hasBadRows, maySetAside } from '../state/model/width.ts';
 import { qualified } from '../state/namespaces/namespace.ts';
 import { rulesOfTask } from '../state/streams/column-rules.ts';
 import { slicesOf } from '../state/streams/slices.ts';
+import type { FleetPace } from './fleet-pace.ts';
 import type { Session } from './session-table.ts';
 
 /** Nodes of protocol version 1 reject messages with more orders. */
@@ -46,6 +47,7 @@ export interface LeaseNotifierOptions {
   readonly pointsMax: (task: Task) => number | null;
   /** What a task must know of the services of its job; null if its points cannot be deferred. */
   readonly services: (job: JobView, task: Task) => ServiceOrder | null;
+  readonly pace: Pick<FleetPace, 'fields' | 'paced'>;
   /** Requests another turn, because not everything fitted into one message. */
   readonly wake: () => void;
 }
@@ -102,7 +104,7 @@ export class LeaseNotifier {
    * Sends the worker its leases. `sequence` is that of the answered keep-alive, or 0, which does not renew the session.
    */
   sendLeases(session: Session, sequence: number): void {
-    const { table, send } = this.#options;
+    const { table, send, pace } = this.#options;
     const worker = table.worker(session.worker);
     if (worker === undefined || worker.incarnation !== session.incarnation) return;
     const known = new Set<Epoch>();
@@ -135,7 +137,7 @@ export class LeaseNotifier {
         const late = table.protocol >= lateSince && hasBadRows(job.spec) && { mayOvertake: true };
         const watched = table.protocol >= SINCE.sharedFailures &&
           isWatched(job, task) && { sharedCalls: job.sharedCalls };
-        const order = orderOf(job, task, this.#options.pointsMax(task));
+        const order = pace.paced(orderOf(job, task, this.#options.pointsMax(task)));
         orders.push({ ...order, ...rows, ...(services && { services }), ...late, ...watched, ...kindsIn(table) });
         bytes += SLICE_BYTES * (rows?.slices?.length ?? 0) + COLUMN_NAME_BYTES_MAX * (rows?.columns?.length ?? 0);
         bytes += SERVICE_BYTES * (services?.held.length ?? 0);
@@ -147,6 +149,7 @@ export class LeaseNotifier {
       known.add(epoch);
     }
     session.knownLeases = known;
+    const { extension } = pace.fields;
     if (isIncomplete) this.#continueNextTurn(session.worker);
     send(session.worker, {
       type: 'leases',
@@ -159,6 +162,7 @@ export class LeaseNotifier {
       shrink: this.#takeRequestedEnds(session.worker),
       drain: session.drainRequested,
       ...(changed.length > 0 && { changed }),
+      ...(extension && { extendedTtlMs: extension.ttlMs }),
     });
   }
 

@@ -29,6 +29,7 @@ import { offersPipeline } from '../state/model/pipelines.ts';
 import type { StateView, WorkerView } from '../state/model/views.ts';
 import { refusalOfWork } from '../state/model/worker-rights.ts';
 import { namespaceOfWorker } from '../state/namespaces/namespace.ts';
+import type { FleetPace } from './fleet-pace.ts';
 import { RUNNERS_PER_TURN, RunnerQueue } from './runner-queue.ts';
 import { limitOf, RunnerSession } from './runner-session.ts';
 import { WantedTypes } from './wanted-types.ts';
@@ -48,10 +49,9 @@ export interface RunnerGatewayOptions {
   readonly acceptedCount: () => number;
   readonly prng: Prng;
   readonly sessionTtlMs: number;
+  readonly pace: FleetPace;
   /** Whether no other node can be the leader now. */
   readonly fresh: () => boolean;
-  /** Workers with a session, nodes included. */
-  readonly workerCount: () => number;
   /** Passes a message to the leader, as if it came from a worker node. */
   readonly send: (from: NodeId, message: WorkerMessage) => void;
   /** A valid request of the worker has arrived, which the leader may be unable to answer yet. */
@@ -86,6 +86,8 @@ export class RunnerGateway {
   readonly #reporting = new Set<RunnerSession>();
   /** By worker: a second entry would end the session that the first one began. */
   readonly #joining = new Map<NodeId, Joining>();
+  /** Counts the sessions and the pending joins of each namespace. */
+  readonly #runners = new Pool(RUNNERS_MAX);
   /** The oldest first. Without it, the repetition of an ending whose answer was lost would look like a lost lease. */
   readonly #ended = new Map<Epoch, Ended>();
   readonly #wantedTypes = new WantedTypes();
@@ -97,7 +99,12 @@ export class RunnerGateway {
 
   constructor(options: RunnerGatewayOptions) {
     this.#options = options;
-    this.#queue = new RunnerQueue({ ...options, serve: (request, done) => this.#admit(request, done) });
+    for (const { id } of options.table.workers()) this.count(id, 1);
+    this.#queue = new RunnerQueue({
+      ...options,
+      ttlMs: () => options.pace.enforcedTtlMs,
+      serve: (request, done) => this.#admit(request, done),
+    });
   }
 
   // ---- from runners ---------------------------------------------------------------------------------------------
@@ -151,18 +158,12 @@ export class RunnerGateway {
   #otherInstance(worker: NodeId): PolarisError {
     const detail =
       `another instance has a session as ${worker}: take another name, ` +
-      `or try again when that session has been silent for ${this.#options.sessionTtlMs} ms`;
+      `or try again when that session has been silent for ${this.#options.pace.enforcedTtlMs} ms`;
     return new PolarisError('INSTANCE_MISMATCH', detail);
   }
 
   #lackOfRoom(joining: NodeId): PolarisError | null {
-    // To count them by namespace for each join would take quadratic time.
-    if (this.#options.workerCount() + this.#joining.size < RUNNERS_MAX) return null;
-    const runners = new Pool(RUNNERS_MAX);
-    for (const id of [...this.#joining.keys(), ...Array.from(this.#options.table.workers(), (worker) => worker.id)]) {
-      const namespace = namespaceOfWorker(id);
-      if (namespace !== null) runners.add(namespace, 1);
-    }
+    const runners = this.#runners;
     const full =
       runners.total < RUNNERS_TOTAL_MAX
         ? runners.refusal(must(namespaceOfWorker(joining), 'a runner has a namespace'), 'runners')
@@ -227,6 +228,7 @@ export class RunnerGateway {
     const nonce = prng.integer(1, 2 ** 31);
     const waiting = new Set([done]);
     this.#joining.set(worker, { nonce, instanceId, after: table.appliedIndex, waiting });
+    this.count(worker, 1);
     send(worker, { type: 'join', nonce, instanceId, address: 'http', slots, offers, ...(labels && { labels }) });
     return () => waiting.delete(done);
   }
@@ -241,7 +243,7 @@ export class RunnerGateway {
   }
 
   #welcome(worker: NodeId, session: Incarnation): RunnerAnswer {
-    return { worker, session, sessionTtlMs: this.#options.sessionTtlMs, ...NOTHING };
+    return { worker, session, sessionTtlMs: this.#options.sessionTtlMs, ...NOTHING, ...this.#options.pace.fields };
   }
 
   #serve(request: RunnerClaim | RunnerReport, done: Done<RunnerAnswer>): () => void {
@@ -285,6 +287,12 @@ export class RunnerGateway {
       default:
         return unreachable(message);
     }
+  }
+
+  /** Counts a worker that has joined (1) or left (-1). */
+  count(worker: NodeId, change: 1 | -1): void {
+    const namespace = namespaceOfWorker(worker);
+    if (namespace !== null) this.#runners.add(namespace, change);
   }
 
   /** A job was submitted, or its state has changed. */
@@ -349,7 +357,7 @@ export class RunnerGateway {
 
   #answerJoin(worker: NodeId, result: Result<RunnerAnswer>): void {
     const waiting = this.#joining.get(worker)?.waiting ?? [];
-    this.#joining.delete(worker);
+    if (this.#joining.delete(worker)) this.count(worker, -1);
     for (const done of [...waiting]) done(result);
   }
 
@@ -369,13 +377,13 @@ export class RunnerGateway {
   #openSession({ worker, session }: RunnerClaim | RunnerReport): RunnerSession {
     const known = this.#session(worker, session);
     if (known !== undefined) return known;
-    const { table, clock, sessionTtlMs, send, workerCount } = this.#options;
+    const { table, clock, sessionTtlMs, pace, send } = this.#options;
     const runner = new RunnerSession(worker, session, {
       table,
       clock,
       sessionTtlMs,
+      pace,
       send,
-      workerCount,
       isWanted: (view) => this.#wantedTypes.concern(view),
       ended: (...end) => this.#remember(...end),
     });

@@ -40,7 +40,7 @@ export interface QueuedRequest {
 export interface RunnerQueueOptions {
   readonly clock: Clock;
   readonly timers: Pick<Timers, 'soon'>;
-  readonly sessionTtlMs: number;
+  readonly ttlMs: () => number;
   readonly acceptedCount: () => number;
   readonly fresh: () => boolean;
   readonly wake: () => void;
@@ -114,9 +114,9 @@ export class RunnerQueue {
   }
 
   tick(): void {
-    const { clock, sessionTtlMs } = this.#options;
-    const now = clock.now();
-    const isDue = ({ request, arrivedAt }: Entry) => now - arrivedAt >= Math.min(idleWaitMs(request), sessionTtlMs);
+    const now = this.#options.clock.now();
+    const ttlMs = this.#options.ttlMs();
+    const isDue = ({ request, arrivedAt }: Entry) => now - arrivedAt >= Math.min(idleWaitMs(request), ttlMs);
     this.#due.push(...this.#idle.filter(isDue));
     this.#idle = this.#idle.filter((entry) => !isDue(entry));
   }
@@ -166,7 +166,7 @@ export class RunnerQueue {
   #afterWait({ request, arrivedAt }: Entry, now: number): RunnerRequest {
     if (request.kind !== 'claim') return request;
     const waitedMs = now - arrivedAt;
-    const isOld = idleWaitMs(request) > 0 && waitedMs > this.#options.sessionTtlMs / KEEP_ALIVES_PER_TTL;
+    const isOld = idleWaitMs(request) > 0 && waitedMs > this.#options.ttlMs() / KEEP_ALIVES_PER_TTL;
     return isOld
       ? { ...request, tasksMax: 0, waitMs: 0 }
       : { ...request, waitMs: Math.max(0, request.waitMs - waitedMs) };

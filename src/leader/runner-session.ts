@@ -27,27 +27,20 @@ import { forward, windowEnd } from '../state/job/lease.ts';
 import { offersPipeline } from '../state/model/pipelines.ts';
 import { clipText } from '../state/model/text.ts';
 import type { JobView, StateView, Task, WorkerView } from '../state/model/views.ts';
+import type { FleetPace } from './fleet-pace.ts';
 import { kindsIn, ORDER_BYTES_MAX, orderBytes, orderOf, streamRowsFor } from './lease-notifier.ts';
 import { SingleOrders } from './single-orders.ts';
 
 /** For how long a claim is granted tasks, in keep-alives: after that, a silent worker is granted nothing. */
 export const CLAIM_WAIT_KEEP_ALIVES = 3;
 
-/** Busy runners report and renew less often the more there are: together a thousand times a second, some 40 % of a core. */
-const PACE_MS_PER_WORKER = 1;
-/** Of the TTL. A runner then has the time to ask one node that hangs before its tasks stop. */
-const PACE_TTL_MAX = 1 / 5;
-/** With fewer workers the pace would be about the default `commitIntervalMs`. */
-export const PACED_WORKERS_MIN = 250;
-
 export interface RunnerSessionOptions {
   readonly table: StateView;
   readonly clock: Clock;
   readonly sessionTtlMs: number;
+  readonly pace: Pick<FleetPace, 'enforcedTtlMs' | 'fields' | 'paced'>;
   /** Passes a message to the leader, as if it came from a worker node. */
   readonly send: (from: NodeId, message: WorkerMessage) => void;
-  /** Workers with a session. */
-  readonly workerCount: () => number;
   /** Whether there is a job of a type that the runner offers. */
   readonly isWanted: (worker: WorkerView) => boolean;
   /** A task of this runner has ended as reported. */
@@ -76,6 +69,7 @@ interface WaitingClaim {
   readonly entry: OpenRequest;
   /** Leases that the runner may hold with it. */
   readonly leasesMax: number;
+  readonly roundMs: number;
   /** The end of its wait, if it may be dormant until then. */
   readonly until: number;
   isDormant: boolean;
@@ -107,7 +101,7 @@ export class RunnerSession {
     this.worker = worker;
     this.session = session;
     this.#options = options;
-    this.#singleOrders = new SingleOrders(options.sessionTtlMs);
+    this.#singleOrders = new SingleOrders(() => options.pace.enforcedTtlMs);
     // An earlier leader may have sent their orders.
     for (const epoch of options.table.worker(worker)?.epochs ?? []) {
       if (isAtMostOnce(this.#leaseOf(epoch)[1])) this.#singleOrders.sent(epoch, options.clock.now());
@@ -128,7 +122,7 @@ export class RunnerSession {
    * Accepts a request, with the result of its report if that is known. Returns a function that withdraws the request.
    */
   ask(request: RunnerClaim | RunnerReport, settled: ReportResult | null, done: Done<RunnerAnswer>): () => void {
-    const waitMs = request.kind === 'claim' ? Math.min(request.waitMs, this.#roundMs) : 0;
+    const waitMs = request.kind === 'claim' ? Math.min(request.waitMs, this.#roundMs(request)) : 0;
     const dueAt = waitMs === 0 ? 0 : this.#options.clock.now() + waitMs;
     const entry = { request, done, sequence: ++this.#sequence, dueAt, isProved: false, result: settled };
     this.#open.add(entry);
@@ -195,22 +189,18 @@ export class RunnerSession {
     return [...this.#open].some((entry) => !entry.isProved);
   }
 
-  get #roundMs(): number {
-    return (CLAIM_WAIT_KEEP_ALIVES * this.#options.sessionTtlMs) / KEEP_ALIVES_PER_TTL;
-  }
-
-  /** 0 while there are few runners. */
-  get #paceMs(): number {
-    const { workerCount, sessionTtlMs } = this.#options;
-    if (workerCount() < PACED_WORKERS_MIN) return 0;
-    return Math.floor(Math.min(workerCount() * PACE_MS_PER_WORKER, PACE_TTL_MAX * sessionTtlMs));
+  /** Returns for how long a claim is granted tasks. A runner that uses the extension of its session asks for a longer wait. */
+  #roundMs({ waitMs }: RunnerClaim): number {
+    const { sessionTtlMs, pace } = this.#options;
+    const share = CLAIM_WAIT_KEEP_ALIVES / KEEP_ALIVES_PER_TTL;
+    return Math.max(share * sessionTtlMs, Math.min(share * pace.enforcedTtlMs, waitMs / 2));
   }
 
   /** Whether the only request is a claim that names no lease and has to wait longer. Makes it dormant, or due, at its time. */
   #waitsOn(now: number): boolean {
     const waiting = this.#waiting;
     if (waiting === null || !waiting.entry.isProved) return false;
-    const { entry, until, isDormant } = waiting;
+    const { entry, roundMs, until, isDormant } = waiting;
     const isIdle = this.#open.size === 1 && this.#inFlight.length === 0 && entry.request.epochs?.length === 0;
     if (!isDormant && now < entry.dueAt) return isIdle;
     const worker = this.#options.table.worker(this.worker);
@@ -219,7 +209,7 @@ export class RunnerSession {
     const isUnneeded = worker?.leaseCount === 0 && !this.#options.isWanted(worker);
     const waitsOn = isIdle && isNewest && isUnneeded && now < until;
     if (waitsOn && now < entry.dueAt) return true;
-    entry.dueAt = waitsOn ? now + this.#roundMs : 0;
+    entry.dueAt = waitsOn ? now + roundMs : 0;
     waiting.isDormant ||= waitsOn;
     // The runner is not silent: it waits for this answer.
     if (waiting.isDormant && isNewest) this.#beat(entry.request);
@@ -258,19 +248,20 @@ export class RunnerSession {
     if (abandoned.length > 0 && request.kind === 'claim') this.#sendReports();
   }
 
-  #awaitWork(entry: OpenRequest, { tasksMax, waitMs }: RunnerClaim): void {
+  #awaitWork(entry: OpenRequest, claim: RunnerClaim): void {
+    const { tasksMax, waitMs } = claim;
     // A claim for no tasks is only a keep-alive.
     if (tasksMax === 0) return;
     // Two waiting claims of one session could be answered with the same task.
     const former = this.#waiting?.entry;
     if (former !== undefined) former.dueAt = 0;
-    const { table, clock, sessionTtlMs } = this.#options;
+    const { table, clock, pace } = this.#options;
     const worker = table.worker(this.worker);
     assert(worker?.incarnation === this.session, 'the session exists in the replicated state');
     const leasesMax = Math.min(worker.slots, worker.leaseCount + tasksMax);
     // The session of a runner that is gone lasts that much longer.
-    const until = clock.now() + Math.min(waitMs, sessionTtlMs);
-    this.#waiting = { entry, leasesMax, until, isDormant: false };
+    const until = clock.now() + Math.min(waitMs, pace.enforcedTtlMs);
+    this.#waiting = { entry, leasesMax, roundMs: this.#roundMs(claim), until, isDormant: false };
     if (former !== undefined) this.#settle(former, 0);
   }
 
@@ -375,7 +366,6 @@ export class RunnerSession {
   }
 
   #answerTo({ request, result }: OpenRequest, worker: WorkerView): RunnerAnswer {
-    const paceMs = this.#paceMs;
     const live = new Set(worker.epochs);
     for (const epoch of this.#shrink) if (!live.has(epoch)) this.#shrink.delete(epoch);
     return {
@@ -389,7 +379,7 @@ export class RunnerSession {
       release: this.#drain ? worker.epochs : this.#release.filter((epoch) => live.has(epoch)),
       shrink: [...this.#shrink],
       drain: this.#drain,
-      ...(paceMs > 0 && { paceMs }),
+      ...this.#options.pace.fields,
     };
   }
 
@@ -411,14 +401,8 @@ export class RunnerSession {
       if (isAtMostOnce(job) && (kind !== 'claim' || this.#singleOrders.wasSent(epoch))) continue;
       // Runners of all builds ask for rows if there is a handle, and name them by their points.
       const input = job.spec.input ?? streamRowsFor(this.#options.table, job, task)?.slices?.[0]?.handle ?? null;
-      const order = orderOf(job, task, null);
-      const commitIntervalMs = Math.max(order.options.commitIntervalMs, this.#paceMs);
-      orders.push({
-        ...order,
-        ...kindsIn(this.#options.table),
-        input,
-        options: { ...order.options, commitIntervalMs },
-      });
+      const order = this.#options.pace.paced(orderOf(job, task, null));
+      orders.push({ ...order, ...kindsIn(this.#options.table), input });
       bytes += orderBytes(job);
     }
     return orders;

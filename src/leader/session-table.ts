@@ -26,13 +26,13 @@ import type { WorkerTypes } from '../protocol/wire/messages.ts';
  */
 const RUNNER_QUIET_QUARTERS = 1;
 
-/** So the session of a dead runner ends within six TTLs, also under a leader that never catches up. */
+/** A leader that is behind delays the end of a dead runner's session by at most so many configured TTLs. */
 export const EXCUSED_TTLS_MAX = 5;
 
 export interface Session {
   readonly worker: NodeId;
   readonly incarnation: Incarnation;
-  readonly ttlMs: number;
+  ttlMs: number;
   lastContactAt: number;
   /** The part of the present silence that was not counted, because the leader was behind. */
   excusedMs: number;

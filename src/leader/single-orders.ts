@@ -14,12 +14,12 @@ import type { Task } from '../state/model/views.ts';
 const UNCLAIMED_TTLS = 1 / 4;
 
 export class SingleOrders {
-  readonly #sessionTtlMs: number;
+  readonly #ttlMs: () => number;
   /** Live leases whose orders may have been sent, and when a request last named them. */
   readonly #namedAt = new Map<Epoch, number>();
 
-  constructor(sessionTtlMs: number) {
-    this.#sessionTtlMs = sessionTtlMs;
+  constructor(ttlMs: () => number) {
+    this.#ttlMs = ttlMs;
   }
 
   wasSent(epoch: Epoch): boolean {
@@ -43,7 +43,7 @@ export class SingleOrders {
       const task = taskOf(epoch);
       const ttls = task !== undefined && task.claimed > task.start ? 1 : UNCLAIMED_TTLS;
       if (task === undefined) this.#namedAt.delete(epoch);
-      else if (now - namedAt >= ttls * this.#sessionTtlMs) tasks.push(task);
+      else if (now - namedAt >= ttls * this.#ttlMs()) tasks.push(task);
     }
     return tasks;
   }

@@ -64,6 +64,8 @@ export interface NodeProcessConfig {
   readonly cacheMb: number;
   readonly tableLimits: TableLimits;
   readonly sessionTtlMs: number;
+  /** Infinity if the operator has set the TTL, which then holds for a fleet of any size. */
+  readonly workersPerTtl?: number;
   /** Time between SIGTERM and SIGKILL for programs and Python. */
   readonly stopGraceMs: number;
   readonly insecure: boolean;
@@ -204,7 +206,7 @@ export const SETTINGS = {
   sessionTtlMs: {
     kind: 'integer',
     flag: 'session-ttl-ms',
-    defaultText: String(SESSION_TTL_MS),
+    defaultText: `${SESSION_TTL_MS}, and more in a large fleet`,
     text: 'Time without messages after which a worker is considered lost',
   },
   stopGraceMs: {
@@ -356,6 +358,7 @@ export function nodeProcessConfig(settings: Settings, host: NodeHost): NodeProce
     cacheMb: (settings.cacheMb ?? BLOB_CACHE_MB) as number,
     tableLimits: tableLimitsOf(settings),
     sessionTtlMs: (settings.sessionTtlMs ?? SESSION_TTL_MS) as number,
+    ...(settings.sessionTtlMs !== undefined && { workersPerTtl: Number.POSITIVE_INFINITY }),
     stopGraceMs: (settings.stopGraceMs ?? STOP_GRACE_MS) as number,
     insecure: (settings.insecure ?? false) as boolean,
     allowedHosts: ((settings.allowedHosts ?? []) as readonly string[]).map(hostName),

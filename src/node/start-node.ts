@@ -94,7 +94,7 @@ export async function startNode(
   surroundings: NodeSurroundings,
 ): Promise<StartedNode> {
   const { log, fatal, firstTokenHash, owner, expectedType, localCwd, writtenDir, earlierNode } = surroundings;
-  const { id, role, slots, labels, dataDir, join, promote, sessionTtlMs, takesCode } = config;
+  const { id, role, slots, labels, dataDir, join, promote, sessionTtlMs, workersPerTtl, takesCode } = config;
   const { types, broken } = await openTypes(config, log);
   const blobs = await openBlobStore(config, log);
   const tls = await openTls(config, log);
@@ -138,7 +138,7 @@ export async function startNode(
     ...{ id, address, role, join, promote, peers: foundingVoters(config, address) },
     ...(owner !== undefined && { startsAtOnce: true, otherSessionTtlMs: PIPED_SESSION_TTL_MS }),
   };
-  const node: Node = new Node(env, { ...member, slots, labels, sessionTtlMs, ...compaction }, contents);
+  const node: Node = new Node(env, { ...member, slots, labels, sessionTtlMs, workersPerTtl, ...compaction }, contents);
   const data = createNodeData({ config, log, api: node.api, tls, store: blobs, disk });
   executor.useBlobs(data.tasks);
   live.listener = data.applied;

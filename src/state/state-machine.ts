@@ -131,6 +131,10 @@ export class StateMachine implements ReplicatedState {
     return this.#state.protocol;
   }
 
+  get extendedTtlMs(): number {
+    return this.#state.extendedTtlMs;
+  }
+
   get clock(): ClockView {
     return this.#state.clock;
   }

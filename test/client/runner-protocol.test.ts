@@ -196,7 +196,7 @@ describe('a report of the only task', () => {
     exchange.answer('claim', { tasks: [taskOf(101)], paceMs: TTL / 5 });
     expect(renewsAt(exchange, TTL / 5 - 1)).toBe(false);
     exchange.protocol.leases.progress(101, 1, 1, []);
-    exchange.answer('report', { task: { epoch: 101, state: 'live', cursor: 1, end: 100, limit: 11 } });
+    exchange.answer('report', { paceMs: TTL / 5, task: { epoch: 101, state: 'live', cursor: 1, end: 100, limit: 11 } });
     expect([TTL / 4 - 1, TTL / 4].map((now) => renewsAt(exchange, now))).toEqual([false, true]);
   });
 

@@ -5,7 +5,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { PolarisError } from '../../src/base/errors.ts';
 import { runnerId } from '../../src/base/runner-id.ts';
-import { PACED_WORKERS_MIN } from '../../src/leader/runner-session.ts';
+import { PACE_MS_MIN } from '../../src/leader/fleet-pace.ts';
 import type { RunnerAnswer } from '../../src/protocol/api/runner-api.ts';
 import { jobId } from '../state/fixtures.ts';
 import { LeaderBench, TTL } from './leader-bench.ts';
@@ -59,7 +59,7 @@ describe('a claim', () => {
     bench.submit({ options: { commitIntervalMs: 10 } });
     const session = join();
     expect(answerOf(claim(session, { tasksMax: 0, waitMs: 0 })).paceMs).toBeUndefined();
-    const count = PACED_WORKERS_MIN;
+    const count = PACE_MS_MIN;
     for (let at = 1; at < count; at++) join({ worker: runnerId(`other-${at}`) });
     expect(work(session).options.commitIntervalMs).toBe(count);
     expect(answerOf(claim(session, { tasksMax: 0, waitMs: 0 })).paceMs).toBe(count);

@@ -22,7 +22,7 @@ function fullQueue() {
   const queue = new RunnerQueue({
     clock: { now: () => node.now, wall: () => 0 },
     timers: { soon: (run) => void soon.push(run) },
-    sessionTtlMs: TTL,
+    ttlMs: () => TTL,
     acceptedCount: () => node.acceptedCount,
     fresh: () => node.isFresh,
     wake: () => {},

@@ -1,11 +1,14 @@
 /**
- * Mutants of the cluster at its limits: a state that is too large, voters that lose their disks, Masters without a state, and
- * changes of running jobs.
+ * Mutants of the cluster at its limits: a state that is too large, voters that lose their disks, Masters without a state, changes of
+ * running jobs, and large fleets.
  */
 import { type Mutant, mutantsOf, type Rule, test } from './mutant.ts';
 
 const KEPT = 'test/leader/masters/kept-outputs.test.ts';
 const BUDGET = 'test/leader/state-budget.test.ts';
+const PACE = 'test/leader/fleet-pace.test.ts';
+const EXTENDED = 'test/sim/extended-sessions.test.ts';
+const TWO_WORKERS = 'Two workers run the same points at once.';
 const WRONG_RESULT = 'A job is done with a wrong result.';
 
 // biome-ignore format: one rule per line
@@ -25,6 +28,13 @@ const RULES: readonly Rule[] = [
   ['a change sets its metadata before its controls are checked', 'A refused command has had an effect.', 'src/state/apply/spec.ts', '(controls && refusalOfControls(state, job, controls)) ??', '', test('test/state/spec-changes.test.ts', 'changes nothing if any part is refused')],
   ['a change releases a task whose calls may finish', 'Calls in progress are cut off.', 'src/worker/core/lease-holder.ts', 'finishing.add(epoch);', '', test('test/worker/core/lease-holder.test.ts', 'a task of a changed job finishes its calls, until a pause releases it')],
   ['a retry resumes a restored at-most-once job', 'Points run twice.', 'src/http/jobs/job-actions.ts', 'const job = table.job(id);', "const job = table.job('');", test('test/http/control.test.ts', 'a retry does not resume an at-most-once job that was restored')],
+  ['a longer TTL is granted before it is committed', TWO_WORKERS, 'src/leader/fleet-pace.ts', 'this.#grantedMs = Math.min(wantedMs, enforcedTtlMs);', 'this.#grantedMs = wantedMs;', test(PACE, 'a longer TTL is granted only once it is committed')],
+  ['the TTL shrinks while longer grants last', TWO_WORKERS, 'src/leader/fleet-pace.ts', 'this.#propose(this.#peakMs);', 'this.#propose(wantedMs);', test(PACE, 'the TTL shrinks with the fleet, but never below a grant that a runner may still rely on')],
+  ['sessions are extended while a voter has an older version', 'That voter cannot read the log.', 'src/leader/fleet-pace.ts', ' || this.#options.table.protocol < SINCE.extendedSessions', '', test(PACE, 'the TTL stays below 500 workers, if the operator has set it, and while a voter has an older version')],
+  ['older runners get the pace of the extension', 'Their tasks stop between two renewals.', 'src/leader/fleet-pace.ts', 'paceWithin(sessionTtlMs)', 'paceWithin(ttlMs)', test(PACE, 'runners that ignore the extension get a pace that fits their own TTL')],
+  ['the pace ignores that the leader is behind', 'The leader never catches up.', 'src/leader/fleet-pace.ts', ' * this.#slowdown;', ';', test(PACE, 'the pace slows down while the leader is behind, and recovers')],
+  ['open sessions keep their shorter TTL', TWO_WORKERS, 'src/leader/leader.ts', 'session.ttlMs = this.#enforcedTtlOf(session.worker);', 'session.ttlMs += 0;', test(EXTENDED, 'a runner works on for ⅔ of an extended TTL, and the leader waits for all of it')],
+  ['a new leader ignores the extended TTL', TWO_WORKERS, 'src/leader/leader.ts', 'worker.suspectQuarters, this.#enforcedTtlOf(worker.id));', 'worker.suspectQuarters);', test(EXTENDED, 'an extended TTL binds the next leader')],
 ];
 
 export const LIMITS: readonly Mutant[] = mutantsOf(400, RULES);

@@ -1,24 +1,40 @@
 /**
- * Do as many runners as a namespace may have keep their sessions, and what does that cost the leader? In the simulator, whose
- * nodes take no time to compute.
+ * Do as many workers as a cluster may have work a billion points while the leader and 1 % of them are killed each minute? In the
+ * simulator, which charges the voters CPU time. A fleet of 100 workers is the measure of their traffic.
  *
- *   tsx test/proof/many-runners.ts [RUNNERS]
+ *   tsx test/proof/many-runners.ts [RUNNERS [NODES [POINT_MS]]]
  */
-import { RUNNERS_MAX } from '../../src/leader/runner-gateway.ts';
-import { type Load, runFleet } from '../sim/fleet.ts';
+import { WORKERS_MAX } from '../../src/base/limits.ts';
+import { RUNNERS_TOTAL_MAX } from '../../src/leader/runner-gateway.ts';
+import { type LargeFleetResult, runLargeFleet } from '../sim/large-fleet.ts';
 
 const SEED = 1;
-/** 6 s of work, longer than the TTL of a session. */
-const POINTS_PER_RUNNER = 12;
+const POINTS_PER_WORKER = 100_000;
+const SMALL_FLEET = 100;
+const USEFUL_SHARE_MIN = 0.95;
 
+const [runnerCount = RUNNERS_TOTAL_MAX, nodeCount = WORKERS_MAX - RUNNERS_TOTAL_MAX, pointMs = 6] = process.argv
+  .slice(2)
+  .map(Number);
+const workerCount = runnerCount + nodeCount;
 const whole = (value: number): string => Math.round(value).toLocaleString('en-US');
-const loadText = ({ requests, messages, entries }: Load): string =>
-  `${whole(requests)} requests, ${whole(messages)} messages to voters and ${whole(entries)} log entries`;
+const percent = (share: number): string => `${(100 * share).toFixed(1)} %`;
 
-const runners = Number(process.argv[2] ?? RUNNERS_MAX);
-const { idle, busy, slowdown, endedSessions } = runFleet(SEED, runners, POINTS_PER_RUNNER);
-process.stdout.write(
-  `${whole(runners)} runners, ${whole(endedSessions)} sessions lost, ${slowdown.toFixed(2)} times the best time. ` +
-    `Per second, the leader has ${loadText(busy)}; while they are idle, ${loadText(idle)}\n`,
-);
-process.exitCode = endedSessions === 0 ? 0 : 1;
+function run(workers: number, print?: (line: string) => void): LargeFleetResult {
+  const nodes = Math.round((workers * nodeCount) / workerCount);
+  const points = workers * POINTS_PER_WORKER;
+  const fleet = { seed: SEED, runnerCount: workers - nodes, nodeCount: nodes, points, pointMs };
+  const result = runLargeFleet({ ...fleet, ...(print && { print }) });
+  process.stdout.write(
+    `${whole(workers)} workers, ${whole(points)} points in ${whole(result.seconds)} s: 0 missing, ` +
+      `${whole(result.repeatedPoints)} repeated, ${result.killedWorkers} workers killed, ${result.lostSessions} other sessions lost, ` +
+      `${percent(result.usefulShare)} useful work until the last grant and ${percent(result.overallShare)} until the end, ` +
+      `${result.traffic.toFixed(2)} messages per worker and second\n`,
+  );
+  return result;
+}
+
+const small = run(SMALL_FLEET);
+const large = run(workerCount, (line) => process.stderr.write(`${line}\n`));
+const holds = large.lostSessions === 0 && large.usefulShare >= USEFUL_SHARE_MIN && large.traffic <= small.traffic;
+process.exitCode = holds ? 0 : 1;

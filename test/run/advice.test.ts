@@ -11,6 +11,9 @@ import { polarisIn } from './in-process.ts';
 interface Step {
   /** These files are written first, and null removes one. While `broken` exists, the rows that it has fail. */
   readonly files?: { readonly [name: string]: string | null };
+  /** These commands of `polaris` run before, such as `job cancel`. */
+  readonly before?: readonly string[];
+  readonly env?: Readonly<Record<string, string>>;
   readonly words: string;
 }
 
@@ -19,6 +22,8 @@ interface Story {
   /** The last of these commands gives the advice. */
   readonly steps: readonly Step[];
   readonly advice: RegExp;
+  /** Users meet it rarely, so only the nightly tier follows it. */
+  readonly isRare?: true;
   /** Each way to follow it, with the rows that it runs and its output. */
   readonly ways: readonly (Step & { readonly calls: string; readonly output: string })[];
 }
@@ -30,6 +35,13 @@ export default ({ id }) => {
   if (id === 'b' && '${version}' === 'old') throw new Error('bad row');
   return '${version}' + id;
 };`;
+const calledWith = (body: string) =>
+  `import { appendFileSync, existsSync, readFileSync } from 'node:fs';\nexport default ({ id }) => { appendFileSync('calls', id + '\\n'); ${body} };`;
+const CRASHING = calledWith("if (id === 'b' && existsSync('broken')) process.kill(process.pid, 'SIGKILL'); return id;");
+const READING = calledWith("return id + readFileSync('rate', 'utf8');");
+const TYPED = calledWith("if (id === 'b') throw new Error('no number'); return typeof id;");
+const EXPORTED = '--input rows.csv -j 1 -- work {row.id}';
+const exported = (version: string) => ({ 'BASH_FUNC_work%%': `() { sh work.sh ${version} "$1"; }` });
 const rows = (...ids: readonly string[]) => ({ 'rows.csv': `id\n${ids.join('\n')}\n` });
 const program = (flags = '', version = 'old') => `--input rows.csv -j 1 ${flags} -- sh work.sh ${version} {row.id}`;
 const calling = (flags = '') => `./f.mjs --input rows.csv -j 1 --option maxAttempts=1 ${flags}`;
@@ -141,6 +153,159 @@ const STORIES: readonly Story[] = [
       { words: program('--option pauseAfter=5'), calls: 'b', output: 'olda oldb' },
     ],
   },
+  {
+    title: 'a stored result',
+    isRare: true,
+    steps: [{ files: rows('a'), words: program() }, { words: program() }],
+    advice: /NOTHING RAN.*--again starts anew/,
+    ways: [{ words: program('--again'), calls: 'a', output: 'olda' }],
+  },
+  {
+    title: 'a cancelled job',
+    isRare: true,
+    steps: [
+      { files: rows('a', 'b'), words: program(TRIAL) },
+      { before: ['job cancel ID'], words: program() },
+    ],
+    advice: /cancelled.*--again starts anew/,
+    ways: [{ words: program('--again'), calls: 'a b', output: 'olda oldb' }],
+  },
+  {
+    title: 'nothing to amend',
+    isRare: true,
+    steps: [{ files: rows('a'), words: program('--amend') }],
+    advice: /Leave out --amend to run all rows/,
+    ways: [{ words: program(), calls: 'a', output: 'olda' }],
+  },
+  {
+    title: 'an uncertain row',
+    isRare: true,
+    steps: [{ files: { ...rows('a', 'b'), 'f.mjs': CRASHING, broken: '' }, words: calling(ONCE) }],
+    advice: /runs them again only after: polaris job retry --uncertain/,
+    ways: [
+      {
+        files: MENDED,
+        before: ['job retry --uncertain'],
+        words: calling(ONCE),
+        calls: 'b',
+        output: 'id,result a,a b,b',
+      },
+    ],
+  },
+  {
+    title: 'a spent budget',
+    isRare: true,
+    steps: [{ files: { ...rows('a', 'b'), 'f.mjs': functionOf('new') }, words: calling('--option budget=requests:1') }],
+    advice: /repeat the same command with a higher budget/,
+    ways: [{ words: calling('--option budget=requests:5'), calls: 'b', output: 'id,result a,newa b,newb' }],
+  },
+  {
+    title: 'reuse after a change of the code',
+    isRare: true,
+    steps: [
+      { files: { ...rows('a'), 'f.mjs': functionOf('old') }, words: calling('--reuse') },
+      { files: { ...rows('a', 'b'), 'f.mjs': functionOf('new') }, words: calling('--reuse') },
+    ],
+    advice: /with --amend they are, if it is given from the start/,
+    ways: [
+      {
+        files: { ...rows('a', 'b', 'c'), 'f.mjs': functionOf('newer') },
+        words: calling('--reuse --amend'),
+        calls: 'c',
+        output: 'id,result a,newa b,newb c,newerc',
+      },
+    ],
+  },
+  {
+    title: 'rows with effects that an unfinished job over another input has done',
+    isRare: true,
+    steps: [
+      { files: { 'first.csv': 'id\na\nb\n' }, words: program(`${ONCE} ${TRIAL}`).replace('rows', 'first') },
+      { files: rows('c', 'e', 'f'), words: program(`${ONCE} --option pauseAfter=2`) },
+      { files: rows('a', 'c', 'e', 'd'), words: program(`${ONCE} --reuse`) },
+    ],
+    advice: /Remove those rows from this input, or add --amend to run them again/,
+    ways: [
+      { files: rows('c', 'e', 'd'), words: program(`${ONCE} --reuse`), calls: 'd', output: 'oldc olde oldd' },
+      { words: program(`${ONCE} --reuse --amend`), calls: 'a d', output: 'olda oldc olde oldd' },
+    ],
+  },
+  {
+    title: 'an option that only a new job can have',
+    isRare: true,
+    steps: [{ files: BROKEN, words: program() }, { words: program('--option at=2020-01-01T00:00:00Z') }],
+    advice: /the job keeps .*only a new one, with --again, can differ/,
+    ways: [
+      { files: MENDED, words: program('--option at=2020-01-01T00:00:00Z --again'), calls: 'a b', output: 'olda oldb' },
+    ],
+  },
+  {
+    title: 'a field that amend cannot change',
+    isRare: true,
+    steps: [{ files: rows('a', 'b'), words: program(`${ONCE} ${TRIAL}`) }, { words: program(`${ONCE} stdout=log`) }],
+    advice: /Its own command continues it, and --amend cannot change stdout. Use --again/,
+    ways: [
+      { words: program(ONCE), calls: 'b', output: 'olda oldb' },
+      { words: program(`${ONCE} stdout=log --again`), calls: 'a b', output: '' },
+    ],
+  },
+  {
+    title: 'a field that job set has changed',
+    isRare: true,
+    steps: [
+      { files: BROKEN, words: program() },
+      { before: ['job set ID command=["sh","work.sh","set","{row.id}"]'], words: program() },
+    ],
+    advice: /the job keeps its changed command; --amend goes back to this command's/,
+    ways: [{ files: MENDED, words: program('--amend'), calls: 'b', output: 'olda oldb' }],
+  },
+  {
+    title: 'a file that has changed between two rows',
+    isRare: true,
+    steps: [
+      { files: { ...rows('a', 'b'), 'f.mjs': READING, rate: '1' }, words: calling(TRIAL) },
+      { files: { rate: '22' }, words: calling() },
+    ],
+    advice: /--amend.*--again/,
+    ways: [
+      { words: calling('--amend'), calls: 'b', output: 'id,result a,a1 b,b22' },
+      { words: calling('--again'), calls: 'a b', output: 'id,result a,a22 b,b22' },
+    ],
+  },
+  {
+    title: 'a changed shell function',
+    isRare: true,
+    steps: [
+      { files: BROKEN, env: exported('old'), words: EXPORTED },
+      { files: MENDED, env: exported('new'), words: EXPORTED },
+    ],
+    advice: /an exported function has changed.*--again runs all rows/,
+    ways: [{ env: exported('new'), words: `--again ${EXPORTED}`, calls: 'a b', output: 'newa newb' }],
+  },
+  {
+    title: 'types that a repair keeps',
+    isRare: true,
+    steps: [
+      { files: { ...rows('1', 'b'), 'f.mjs': TYPED }, words: calling() },
+      { files: rows('1', '2'), words: calling() },
+    ],
+    advice: /In a new run, --types sets the type from the start/,
+    ways: [{ words: calling('--types id:int64 --again'), calls: '1 2', output: 'id,result 1,number 2,number' }],
+  },
+  {
+    title: 'a table that is read as a list',
+    isRare: true,
+    steps: [{ files: { list: 'id,age\na,1\nb,2\n' }, words: '--input list -- true {}' }],
+    advice: /add --type csv to read its columns/,
+    ways: [{ words: '--input list --type csv -j 1 -- sh work.sh old {row.id}', calls: 'a b', output: 'olda oldb' }],
+  },
+  {
+    title: 'text above the table',
+    isRare: true,
+    steps: [{ files: { 'rows.csv': 'Report\nid,age\na,1\nb,2\n' }, words: program() }],
+    advice: /--skip-rows 1/,
+    ways: [{ words: program('--skip-rows 1'), calls: 'a b', output: 'olda oldb' }],
+  },
 ];
 
 test('--reuse is not advised to a command that it would refuse', async () => {
@@ -153,19 +318,26 @@ test('--reuse is not advised to a command that it would refuse', async () => {
 const spaced = (text: string) => text.trim().replaceAll('\n', ' ');
 
 // The gate follows the first way of each story. The others mostly start over.
-for (const { title, steps, advice, ways } of STORIES) {
+for (const { title, steps, advice, isRare, ways } of STORIES) {
   for (const [at, way] of ways.entries())
-    test(`${title}: ${way.words}`, at === 0 ? {} : nightly(), async () => {
+    test(`${title}: ${way.words}`, at === 0 && isRare !== true ? {} : nightly(), async () => {
       const dir = testDirectory();
-      const run = ({ files = {}, words }: Step) => {
+      let said = '';
+      const run = async ({ files = {}, before = [], env = {}, words }: Step) => {
         for (const [name, text] of Object.entries({ calls: null, ...files })) {
           if (text === null) rmSync(join(dir, name), { force: true });
           else writeFileSync(join(dir, name), text);
         }
-        return polarisIn(dir, ['run', ...words.trim().split(/ +/)]);
+        for (const command of before) {
+          const { exit, stderr } = await polarisIn(
+            dir,
+            command.replace('ID', /job ([\da-f-]{8,})/.exec(said)?.[1] ?? '').split(' '),
+          );
+          expect(exit, stderr).toBe(0);
+        }
+        return polarisIn(dir, ['run', ...words.trim().split(/ +/)], { env });
       };
       writeFileSync(join(dir, 'work.sh'), SCRIPT);
-      let said = '';
       for (const step of steps) said = (await run(step)).stderr;
       expect(said).toMatch(advice);
 

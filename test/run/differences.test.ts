@@ -72,13 +72,19 @@ test('the last line says that --slots has made concurrent calls share a module',
   expect(lastLine((await run('./f.mjs --input rows.csv --slots 2 -j 2 --again')).stderr)).not.toContain('--slots');
 });
 
-test('the empty lines between the values of a single column are counted, and "" keeps such a row', async () => {
+test.for([
+  ['one.csv', 'name\nada\n\nbob\n', 1],
+  ['two.csv', 'name,age\nada,1\n\n,\nbob,2\n', 2],
+  ['rows.jsonl', '{"name":"ada"}\n\n{"name":"bob"}\n', 1],
+] as const)('the empty lines of %s are counted, and --empty-lines keeps them', async ([file, text, count]) => {
   const { write, run } = folder();
-  write('names.csv', 'name\nada\n\nbob\n\n');
-  expect((await run('--input names.csv -- echo {row.name}')).stderr).toContain('1 empty line is left out');
-  write('names.csv', 'name\nada\n""\nbob\n\n');
-  const { stdout, stderr } = await run('--input names.csv -- echo {row.name}');
-  expect([stdout, stderr.includes('left out')]).toEqual(['ada\n\nbob\n', false]);
+  write(file, text);
+  write('f.mjs', "export default ({ name }) => name || 'nobody';");
+  const skipping = await run(`./f.mjs --input ${file} --output csv`);
+  expect(skipping.stderr).toMatch(new RegExp(`${count} empty lines? (is|are) left out; --empty-lines`));
+  const { stdout, stderr } = await run(`./f.mjs --input ${file} --output csv --empty-lines`);
+  expect(stdout.match(/\w+$/gm), stderr).toEqual(['result', 'ada', ...Array(count).fill('nobody'), 'bob']);
+  expect(stderr).not.toContain('left out');
 });
 
 test('the empty lines of a list behind :::: are counted and kept in the same way', async () => {

@@ -94,6 +94,10 @@ export class Auditor {
   readonly calls = new CallCounter();
   readonly leases = new Map<Epoch, LeaseRecord>();
   readonly #leasesOfJob = new Map<JobId, LeaseRecord[]>();
+  /** The leases of a job that begin below the end of an earlier one. Only these can overlap an earlier lease. */
+  readonly #regrants = new Map<JobId, { end: Point; readonly leases: LeaseRecord[] }>();
+  /** The checks of the whole state are so many times rarer than usual. */
+  sparseness = 1;
   readonly membership: MembershipModel;
   readonly #scheduler: Scheduler;
   readonly #trace: Trace;
@@ -154,7 +158,11 @@ export class Auditor {
     }
     for (const id of touched) {
       const job = this.table.job(id);
-      if (job !== undefined && (job.taskCount <= CHECKED_TASKS || index % CHECKED_EVERY_ENTRIES === 0)) checkJob(job);
+      if (
+        job !== undefined &&
+        (job.taskCount <= CHECKED_TASKS || index % (CHECKED_EVERY_ENTRIES * this.sparseness) === 0)
+      )
+        checkJob(job);
     }
     for (const listener of this.#listeners) listener({ index, term, at, command, outcome, events });
   }
@@ -355,15 +363,25 @@ export class Auditor {
     this.calls.granted(epoch, view);
     if (lease.width > 1) this.#trace.count('task granted with a width');
     const list = this.#leasesOfJob.get(job) ?? [];
+    this.#leasesOfJob.set(job, list);
+    const regrants = this.#regrants.get(job) ?? { end: Number.NEGATIVE_INFINITY, leases: [] as LeaseRecord[] };
+    this.#regrants.set(job, regrants);
+    if (lease.start < regrants.end) {
+      this.#overlapsNone(lease, list);
+      regrants.leases.push(lease);
+    }
+    regrants.end = Math.max(regrants.end, lease.end);
+    list.push(lease);
+  }
+
+  #overlapsNone(lease: LeaseRecord, list: readonly LeaseRecord[]): void {
     // A lease that only waits for overtaken points has none behind its cursor.
     const overlaps = ({ start, end }: Range): boolean => Math.max(start, lease.start) < Math.min(end, lease.end);
     const other = list.find(
-      ({ endedAt, cursor, end, overtaken }) =>
-        endedAt === null && [{ start: cursor, end }, ...overtaken.ranges].some(overlaps),
+      ({ endedAt, start, cursor, end, overtaken }) =>
+        endedAt === null && overlaps({ start, end }) && [{ start: cursor, end }, ...overtaken.ranges].some(overlaps),
     );
-    expectThat(other === undefined, () => `double lease: epochs ${other?.epoch} and ${epoch} both live`);
-    list.push(lease);
-    this.#leasesOfJob.set(job, list);
+    expectThat(other === undefined, () => `double lease: epochs ${other?.epoch} and ${lease.epoch} both live`);
   }
 
   /** Later grants of the same entry are applied already, so this also finds one that follows the suspects. */
@@ -502,7 +520,7 @@ export class Auditor {
 
   /** When a point begins, no later lease of it has been granted. */
   #underLiveLease(block: Block, what: () => string): void {
-    const leases = this.#leasesOfJob.get(block.job) ?? [];
+    const leases = this.#regrants.get(block.job)?.leases ?? [];
     for (let at = leases.length - 1; at >= 0; at--) {
       const later = must(leases[at], 'a lease');
       if (later.epoch <= block.epoch) return;

@@ -329,6 +329,7 @@ const EVENTS = [
   'applied worker-expire',
   'applied worker-suspect',
   'applied worker-heard',
+  'applied extend-sessions',
   'applied add-learner',
   'applied add-voter',
   'applied remove',

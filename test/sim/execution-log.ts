@@ -23,6 +23,7 @@ export function begunAt(block: Block, point: Point): number {
 }
 
 const CHUNK_POINTS = 4_096;
+const NO_COUNTS = new Uint8Array(CHUNK_POINTS);
 
 /** How often each point of one job was begun. Sparse, so that a job over 10^15 points costs only what was worked. */
 class Counts {
@@ -43,6 +44,26 @@ class Counts {
     const count = (chunk[offset] ?? 0) + 1;
     chunk[offset] = count;
     return count;
+  }
+
+  /** Returns the first point of [from, to) that was begun, or the first that was not; `to` if there is none. */
+  find(from: Point, to: Point, isBegun: boolean): Point {
+    for (let point = from; point < to; ) {
+      const chunk = this.#chunks.get(Math.floor(point / CHUNK_POINTS)) ?? NO_COUNTS;
+      for (let offset = this.#offset(point); offset < CHUNK_POINTS && point < to; offset++, point++) {
+        if ((chunk[offset] !== 0) === isBegun) return point;
+      }
+    }
+    return to;
+  }
+
+  /** Counts the first execution of all these points. */
+  addFirst(from: Point, to: Point): void {
+    for (let point = from; point < to; point += CHUNK_POINTS - this.#offset(point)) {
+      this.add(point);
+      const offset = this.#offset(point);
+      this.#chunks.get(Math.floor(point / CHUNK_POINTS))?.fill(1, offset, offset + to - point);
+    }
   }
 
   #offset(point: Point): number {
@@ -86,7 +107,9 @@ export class ExecutionLog {
     }
     const resent = this.#resent.get(block.job);
     const repeats: { from: Point; to: Point; count: number }[] = [];
-    for (let point = block.from; point < block.to; point++) {
+    const firstEnd = resent === undefined ? counts.find(block.from, block.to, true) : block.from;
+    counts.addFirst(block.from, firstEnd);
+    for (let point = firstEnd; point < block.to; point++) {
       const count = counts.add(point);
       if (count === 1) {
         if (resent?.has(point)) this.#double(block.job, point, point + 1);
@@ -161,7 +184,7 @@ export class ExecutionLog {
   missing(job: JobId, from: Point, to: Point): Point | null {
     const counts = this.#jobs.get(job);
     const skipped = this.#skipped.get(job);
-    for (let point = from; point < to; point++) {
+    for (let point = counts?.find(from, to, false) ?? from; point < to; point++) {
       const isWorked = counts !== undefined && counts.of(point) > 0;
       if (!isWorked && skipped?.contains(point) !== true) return point;
     }

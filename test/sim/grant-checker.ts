@@ -27,7 +27,7 @@ import type { Outcome } from '../../src/state/model/outcomes.ts';
 import { countPoints } from '../../src/state/model/selection.ts';
 import { freshBeforePause } from '../../src/state/model/trial.ts';
 import type { JobView } from '../../src/state/model/views.ts';
-import { servesNamespace } from '../../src/state/namespaces/namespace.ts';
+import { namespaceOfWorker, servesNamespace } from '../../src/state/namespaces/namespace.ts';
 import { fits, isExcluded } from './admission.ts';
 import type { AppliedCommand, Auditor } from './auditor.ts';
 import type { HookServices } from './hook-services.ts';
@@ -182,7 +182,7 @@ export class GrantChecker {
   #judge(watched: LeaderTerm, grant: Grant): void {
     const job = must(watched.replica.table.job(grant.job), 'a job that is granted');
     expectThat(
-      !isRunner(grant.worker) || job.spec.namespace === 'default',
+      !isRunner(grant.worker) || job.spec.namespace === namespaceOfWorker(grant.worker),
       () => `${grant.worker} is given a task of the namespace ${job.spec.namespace}`,
     );
     expectThat(

@@ -130,7 +130,15 @@ export function drawPlan(seed: number, keyedChance?: number): SeedPlan {
   const jobs = drawHoles(
     drawEmptyJobs(drawBuilds(drawMasters(drawData(drawDatasets(drawWorkload(drawTransfers(plan))))))),
   );
-  return drawKeyed(drawStream(drawAdmission(drawPoints(drawNamespaces(drawStateless(jobs))))), keyedChance);
+  return drawKeyed(drawStream(drawAdmission(drawPoints(drawNamespaces(drawStateless(drawFleet(jobs)))))), keyedChance);
+}
+
+/** A few workers count as a large fleet, so their TTL grows and shrinks with their number. */
+function drawFleet(plan: SeedPlan): SeedPlan {
+  const prng = createPrng(plan.seed ^ 0xf1ee);
+  if (!prng.chance(plan.runners.length === 0 ? 0.05 : 0.4)) return plan;
+  const workersPerTtl = prng.integer(2, 4);
+  return { ...plan, nodes: plan.nodes.map((node) => ({ ...node, config: { ...node.config, workersPerTtl } })) };
 }
 
 /** Two namespaces. A job that follows another one is in the same. */

@@ -26,7 +26,7 @@ export class Route {
       entrance,
       (node) => {
         const address = node.api.leads() ? node.api.address : node.api.leaderAddress();
-        const leader = [...this.#world.nodes.values()].find(({ plan }) => plan.config.address === address);
+        const leader = this.#world.voters.find(({ plan }) => plan.config.address === address);
         this.to(leader?.plan.config.id ?? entrance, run, refused);
       },
       refused,
@@ -47,7 +47,7 @@ export class Route {
   }
 
   anyVoter(): NodeId {
-    const voters = [...this.#world.nodes.values()].filter(({ plan }) => plan.config.role === 'voter');
+    const { voters } = this.#world;
     return must(voters[this.#prng.integer(0, voters.length)], 'a voter').plan.config.id;
   }
 }

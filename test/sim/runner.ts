@@ -6,23 +6,25 @@
  * are lost, are late, or are delivered twice by a proxy; the process crashes, is paused, and starts again under its
  * name. What it runs is audited like the tasks of nodes, and a request of it that is refused as malformed is a bug.
  */
+
 import { v4 as uuidv4 } from 'uuid';
 import { must } from '../../src/base/assert.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import { runnerId } from '../../src/base/runner-id.ts';
+import type { NodeId } from '../../src/base/types.ts';
 import { type RunnerCall, RunnerProtocol } from '../../src/client/runner/runner-protocol.ts';
 import { answerText, parseClaim, parseReport, type ReportKind } from '../../src/http/tasks/task-schema.ts';
 import type { RunnerAnswer } from '../../src/protocol/api/runner-api.ts';
 import type { Result } from '../../src/protocol/interfaces/node-api.ts';
 import { fillOptions } from '../../src/state/model/options.ts';
+import { DEFAULT_NAMESPACE, qualified } from '../../src/state/namespaces/namespace.ts';
 import { perform } from '../../src/worker/core/lease-holder.ts';
 import { SimExecutor } from './executor.ts';
 import { Process } from './process.ts';
 import { Route } from './route.ts';
 import type { World } from './world.ts';
 
-const RETRY_MS = 100;
 /** A proxy delivers a request again when it is not sure of the first time, much later. */
 const ECHO_MS_MAX = 6_000;
 const DOWN_MS_MAX = 8_000;
@@ -37,6 +39,8 @@ const JOB_TYPE = 'points';
 /** How bad its network is, and how often its process fails. */
 export interface RunnerPlan {
   readonly name: string;
+  /** Absent: the default one. */
+  readonly namespace?: string;
   readonly slots: number;
   readonly loss: number;
   readonly echo: number;
@@ -78,7 +82,7 @@ export class SimRunner {
   #boot(): void {
     if (this.#running !== null) return;
     this.#lives += 1;
-    this.#running = new RunnerProcess(this.#options, this.#lives, this.#isTroubled, () => this.#crash());
+    this.#running = new RunnerProcess(this.#options, this.#lives, this.#isTroubled, () => this.crash());
   }
 
   #armTrouble(): void {
@@ -86,13 +90,21 @@ export class SimRunner {
     if (plan.troubleEveryMs === Number.POSITIVE_INFINITY) return;
     world.scheduler.after(-Math.log(1 - prng.next()) * plan.troubleEveryMs, () => {
       if (!this.#isTroubled) return;
-      if (prng.chance(0.5)) this.#crash();
+      if (prng.chance(0.5)) this.crash();
       else this.#running?.pause(prng.next() * PAUSE_MS_MAX);
       this.#armTrouble();
     });
   }
 
-  #crash(): void {
+  get id(): NodeId {
+    return idOf(this.#options.plan);
+  }
+
+  recordBegun(): void {
+    this.#running?.recordBegun();
+  }
+
+  crash(): void {
     const { world, prng } = this.#options;
     if (this.#running === null) return;
     world.trace.count('runner: crash');
@@ -100,6 +112,10 @@ export class SimRunner {
     this.#running = null;
     world.scheduler.after(prng.next() * DOWN_MS_MAX, () => this.#boot());
   }
+}
+
+function idOf({ name, namespace = DEFAULT_NAMESPACE }: RunnerPlan): NodeId {
+  return runnerId(qualified(namespace, name));
 }
 
 class RunnerProcess {
@@ -126,7 +142,7 @@ class RunnerProcess {
     const instance = uuidv4({ random: prng.bytes(16) });
     this.#protocol = new RunnerProtocol({ worker: name, instance, types: [JOB_TYPE], slots, tasksMax: Infinity });
     this.#process = new Process({
-      id: runnerId(name),
+      id: idOf(plan),
       life,
       host: must(hosts[life % hosts.length], 'a host'),
       scheduler,
@@ -158,7 +174,7 @@ class RunnerProcess {
       hostsDie: () => world.hostsDie,
       isServiceAway: () => world.isServiceAway,
       lockout: () => world.lockout,
-      sickness: () => (world.sickness?.worker === runnerId(name) ? world.sickness : null),
+      sickness: () => (world.sickness?.worker === idOf(plan) ? world.sickness : null),
       outageError: (epoch) => world.outageError(epoch),
       // Its functions know no dry runs.
       protocol: 1,
@@ -183,6 +199,10 @@ class RunnerProcess {
   crash(): void {
     this.#process.end();
     this.#world.scheduler.after(this.#prng.next() * PIPE_CLOSES_MS_MAX, () => this.#executor.end());
+  }
+
+  recordBegun(): void {
+    this.#executor.recordBegun();
   }
 
   pause(forMs: number): void {
@@ -245,7 +265,7 @@ class RunnerProcess {
       if (isSettled) return;
       isSettled = true;
       timeout.cancel();
-      withdraw();
+      if (!result.ok) withdraw();
       if (result.ok) this.#answered(call, result.value);
       else this.#refused(call, result.error);
     };
@@ -283,7 +303,7 @@ class RunnerProcess {
 
   #refused(call: RunnerCall, error: PolarisError): void {
     this.#world.trace.count(`runner: ${error.code}`);
-    this.#world.scheduler.after(error.row.retry ? RETRY_MS : 0, () => {
+    this.#world.scheduler.after(error.row.retry ? this.#protocol.retryPauseMs(this.#prng.next()) : 0, () => {
       this.#process.turn('input', () => this.#run(() => call.failed(error)));
     });
   }
@@ -298,10 +318,13 @@ class RunnerProcess {
     const [epoch, kind] = path.split('/');
     const request = kind === undefined ? parseClaim(json) : parseReport(kind as ReportKind, epoch, json);
     let withdraw: () => void = () => {};
-    this.#route.toLeader((node, process) => {
-      const takeBack = node.api.runner(request, done);
-      withdraw = () => this.#route.later(() => process.turn('input', takeBack));
-    });
+    this.#route.toLeader(
+      (node, process) => {
+        const takeBack = node.api.runner({ ...request, worker: this.#process.id }, done);
+        withdraw = () => this.#route.later(() => process.turn('input', takeBack));
+      },
+      () => done({ ok: false, error: new PolarisError('UNREACHABLE') }),
+    );
     return () => withdraw();
   }
 }

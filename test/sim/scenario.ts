@@ -48,6 +48,8 @@ export interface ScenarioOptions {
   readonly oldLives?: number;
   readonly oldProtocol?: number;
   readonly hasKeyedType?: boolean;
+  /** With thousands of workers, `events` stays empty, and the whole state is checked less often. */
+  readonly isLarge?: boolean;
 }
 
 type Rhythm = Pick<
@@ -58,6 +60,7 @@ type Rhythm = Pick<
   | 'stateHashEveryEntries'
   | 'warmUpPieceRows'
   | 'stateBytesMax'
+  | 'workersPerTtl'
 >;
 
 export const TTL_MS = 5_000;
@@ -107,7 +110,9 @@ export class Scenario {
       ...(options.bugs === undefined ? {} : { bugs: options.bugs }),
     });
     this.client = new Client({ world: this.world, prng: this.world.prng.fork(), latencyMsMax: 1 });
+    if (options.isLarge === true) this.world.auditor.sparseness = 100;
     this.world.auditor.onApplied(({ at, events }) => {
+      if (options.isLarge === true) return;
       for (const event of events) this.events.push({ at, event });
     });
     for (const id of this.world.nodes.keys()) this.world.boot(id);
@@ -154,6 +159,7 @@ export class Scenario {
     /** Its tasks then get widths. */
     parallel?: number;
     name?: string;
+    namespace?: string;
     metadata?: string;
     callee?: Partial<CalleeModel>;
     data?: DataModel;
@@ -186,7 +192,7 @@ export class Scenario {
       input: null,
       inputName: null,
       collects: false,
-      namespace: 'default',
+      namespace: job.namespace ?? 'default',
       ...(job.confirms && { confirms: true }),
     };
     if (step > 1) spec = { ...spec, points: encodeRuns([{ start: 0, end: spec.end, step }]) };

@@ -7,6 +7,7 @@
  */
 
 import { must } from '../../src/base/assert.ts';
+import { PolarisError } from '../../src/base/errors.ts';
 import type { NodeId } from '../../src/base/types.ts';
 import type { RunnerAnswer, RunnerRequest } from '../../src/protocol/api/runner-api.ts';
 import type { Done, NodeApi } from '../../src/protocol/interfaces/node-api.ts';
@@ -22,6 +23,8 @@ export class SlowCpu implements Cpu {
   requestMs: number;
   idleMs = 0;
   acceptedCount = 0;
+  readonly #messageMs: number | undefined;
+  readonly #open = new Set<Done<RunnerAnswer>>();
   readonly #world: World;
   readonly #process: Process;
   readonly #ask: NodeApi['runner'];
@@ -36,10 +39,12 @@ export class SlowCpu implements Cpu {
   #spentMs = 0;
   #idleSince = 0;
 
-  constructor(world: World, id: NodeId, requestMs: number) {
+  /** @param messageMs is the cost of any input other than a request. Absent: as for a timer. */
+  constructor(world: World, id: NodeId, requestMs: number, messageMs?: number) {
     const { process, node } = world.node(id);
     const { api } = must(node, 'the node runs');
     this.requestMs = requestMs;
+    this.#messageMs = messageMs;
     this.#world = world;
     this.#process = must(process, 'the node runs');
     this.#ask = api.runner.bind(api);
@@ -49,12 +54,14 @@ export class SlowCpu implements Cpu {
 
   #request(request: RunnerRequest, done: Done<RunnerAnswer>): () => void {
     let isOver = false;
+    this.#open.add(done);
     let withdraw = (): void => {};
     const read = (): void => {
       this.#spentMs += this.requestMs / 2;
       if (!isOver) this.#connected.add(request.worker);
       withdraw = this.#ask(request, (result) => {
         isOver = true;
+        this.#open.delete(done);
         this.#spentMs += this.requestMs / 2;
         this.#world.scheduler.after(this.#spentMs, () => done(result));
       });
@@ -71,8 +78,14 @@ export class SlowCpu implements Cpu {
     return () => {
       if (!isOver) this.#connected.delete(request.worker);
       isOver = true;
+      this.#open.delete(done);
       withdraw();
     };
+  }
+
+  /** The process has died: its open requests fail. */
+  resetConnections(): void {
+    for (const done of this.#open) done({ ok: false, error: new PolarisError('UNREACHABLE') });
   }
 
   defers(kind: TurnKind, run: () => void): boolean {
@@ -95,7 +108,7 @@ export class SlowCpu implements Cpu {
     this.#isBusy = this.#running !== null;
     this.#idleSince = this.#world.now;
     if (this.#running === null) return;
-    this.#spentMs = TURN_SHARE * this.requestMs;
+    this.#spentMs = (this.#kind === 'input' ? this.#messageMs : undefined) ?? TURN_SHARE * this.requestMs;
     this.#process.turn(this.#kind, this.#running);
     this.#running = null;
     this.#world.scheduler.after(this.#spentMs, () => this.#step());

@@ -196,6 +196,8 @@ export class World {
   /** So many prefixes are about to start a worker. */
   startingCount = 0;
   readonly nodes = new Map<NodeId, SimNode>();
+  /** The nodes with the role of a voter, members or not. */
+  readonly voters: SimNode[] = [];
   readonly models = new Map<JobId, JobModel>();
   /** Messages to other nodes, by sender. */
   readonly sentCounts = new Map<NodeId, number>();
@@ -585,7 +587,7 @@ export class World {
 
   /** The leader, if exactly one running node leads. */
   get leader(): Node | null {
-    const leaders = [...this.nodes.values()].filter(
+    const leaders = this.voters.filter(
       ({ process, node }) => process !== null && !process.paused && node?.api.leads() === true,
     );
     return leaders.length === 1 ? must(leaders[0], 'one leader').node : null;
@@ -622,6 +624,7 @@ export class World {
     };
     this.nodes.set(id, { plan, disk, ...unborn });
     if (role !== 'voter') return;
+    this.voters.push(this.node(id));
     this.raft.addVoter(id, () => disk.log);
   }
 
@@ -726,7 +729,7 @@ export class World {
       if (status.role === 'leader' && status.voters.length > 1) this.#leadsWithDisk(process, sim.disk);
       for (const run of waiting) run();
       const { appliedIndex } = replica.table;
-      if (appliedIndex < sim.comparedIndex + HASH_EVERY_ENTRIES) return;
+      if (appliedIndex < sim.comparedIndex + HASH_EVERY_ENTRIES * this.auditor.sparseness) return;
       sim.comparedIndex = appliedIndex;
       this.auditor.compare(process.id, replica);
     });

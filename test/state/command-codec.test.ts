@@ -148,6 +148,7 @@ const FIELDS: { readonly [K in Command['kind']]: fc.Arbitrary<Fields<K>> } = {
   'control-job': fc.record({ at: natural, id, action: fc.constantFrom('pause', 'resume', 'cancel') }),
   'forget-type': fc.record({ at: natural, name: fc.constantFrom('mail', 'sql') }),
   'delete-job': fc.record({ at: natural, id, namespace: fc.constant('growth'), marks: fc.array(id, { maxLength: 4 }) }),
+  'extend-sessions': fc.record({ ttlMs: fc.integer({ min: 0, max: 60_000 }) }),
   'shrink-state': fc.record({
     at: natural,
     action: fc.constantFrom('evict', 'pause'),

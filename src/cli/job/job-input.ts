@@ -48,7 +48,6 @@ export const INPUT_OPTIONS: { readonly [name: string]: Options } = {
   ...FORMAT_OPTIONS,
   type: { ...FORMAT_OPTIONS.type, describe: 'Format of the input file', defaultDescription: 'by extension, or text' },
   null: { type: 'boolean', alias: '0', describe: 'Values of the input end with NUL, as from find -print0' },
-  'empty-lines': { type: 'boolean', describe: 'Each empty line of a list is a row, too' },
 };
 
 /** The options that only a file has. */
@@ -257,7 +256,6 @@ async function contentOf(io: CliIo, args: CliArguments, file: string, leavesOut:
   const format = formatOf(args, file);
   const reading = readingFrom(args);
   if (format === 'text') requireNoTableOption(args);
-  else if (args['empty-lines'] === true) throw new PolarisError('USAGE', '--empty-lines needs a list, or --type text');
   const charset = textOf(args, 'charset');
   const { decodeText, isKnownCharset } = await import('../../data/decode-text.ts');
   if (charset !== null && !isKnownCharset(charset)) throw new PolarisError('USAGE', `--charset ${charset} is unknown`);
@@ -278,7 +276,9 @@ async function contentOf(io: CliIo, args: CliArguments, file: string, leavesOut:
 
 /** A list has neither a header nor quotes, so `--no-header` and `--no-quotes` are true of it. */
 function requireNoTableOption(args: CliArguments): void {
-  const option = Object.keys(READING_OPTIONS).find((name) => args[name] !== undefined && args[name] !== false);
+  const option = Object.keys(READING_OPTIONS).find(
+    (name) => !LIST_OPTIONS.includes(name) && (args[name] ?? false) !== false,
+  );
   if (option === undefined) return;
   const formats = { types: '--type csv or --type jsonl', sheet: 'a workbook' }[option] ?? '--type csv';
   throw new PolarisError('USAGE', `--${option} needs ${formats}`);

@@ -20,6 +20,7 @@ import {
 } from '../terminal/command.ts';
 import type { CliClient } from '../terminal/io.ts';
 import { renderJson, renderSettings } from '../terminal/render.ts';
+import { CHANGE_NOTE } from '../terminal/running-calls.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 
 export const jobSet: CliCommand = {
@@ -52,6 +53,8 @@ export const jobSet: CliCommand = {
     );
     const line = `${job.id} ${renderSettings(job.controls)}${shown.join('')}\n`;
     io.stdout.write(wantsJson(args) ? renderJson(job) : line);
+    const outdatesCalls = Object.keys(others).length > 0 && job.progress.leased > 0;
+    if (outdatesCalls && job.options.taskTimeoutMs === null) io.stderr.write(CHANGE_NOTE);
     return 0;
   },
 };

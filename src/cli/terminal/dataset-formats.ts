@@ -36,6 +36,7 @@ export const READING_OPTIONS = {
   },
   'skip-rows': { type: 'string', requiresArg: true, describe: 'Number of lines or rows to skip above the table' },
   quotes: { type: 'boolean', describe: 'Treat " as the quote character in CSV and TSV; --no-quotes treats it as text' },
+  'empty-lines': { type: 'boolean', describe: 'Each empty line is a row, too' },
 } as const satisfies { readonly [name: string]: Options };
 
 /** How a file is read. */
@@ -66,6 +67,7 @@ export function readingFrom(args: CliArguments): TableReading {
     sheet: textOf(args, 'sheet') ?? undefined,
     skipRows: skipRowsOf(args),
     quotes: typeof args['quotes'] === 'boolean' ? args['quotes'] : undefined,
+    emptyLines: args['empty-lines'] === true || undefined,
   });
 }
 

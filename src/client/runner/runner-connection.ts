@@ -6,7 +6,7 @@
  */
 
 import { errorText, PolarisError } from '../../base/errors.ts';
-import { CLIENT_TRY_MS, SLOTS_MAX } from '../../base/limits.ts';
+import { CLIENT_TRY_MS, EXTENDED_TTL_MS_MAX, SLOTS_MAX } from '../../base/limits.ts';
 import { ORIGINS_HEADER, ORIGINS_HEADER_LENGTH_MAX } from '../../base/row-origins.ts';
 import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import { LEADER_HEADER, type OutputTicket, type ReportsJson, type RunnerJson } from '../../protocol/api/tasks.ts';
@@ -32,6 +32,9 @@ interface Parts {
   readonly sender: object;
   readonly report: object;
 }
+
+/** A connection stays open for longer than the slowest pace, because a new one costs the leader more than a request. */
+const IDLE_MS = EXTENDED_TTL_MS_MAX / 3;
 
 /** How long reports are sent one by one after an older node has refused many. */
 const ALONE_MS = 60_000;
@@ -148,7 +151,7 @@ export class RunnerConnection {
 
   async #try<T>(node: Endpoint, { path, body, timeoutMs }: Request, signal: AbortSignal | undefined): Promise<T> {
     const answer = resultOf(
-      await ask(node, { method: 'POST', path: `/v1/tasks/${path}`, body }, { timeoutMs, signal }),
+      await ask(node, { method: 'POST', path: `/v1/tasks/${path}`, body }, { timeoutMs, signal, idleMs: IDLE_MS }),
     );
     const json = resultOf(jsonIn<T>(answer, node));
     const leader = answer.headers[LEADER_HEADER];

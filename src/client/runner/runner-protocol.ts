@@ -3,7 +3,7 @@
  *
  * Its `leases` decide which tasks run; this part turns what they need into requests, and answers into instructions. The
  * driver sends `takeCalls()`, calls `answered` or `failed` of each one once, and `tick()` after `nextTickMs()`.
- * After an error that may be retried it waits a little first, since the next request follows at once.
+ * After an error that may be retried it first waits for `retryPauseMs()`, since the next request follows at once.
  *
  * Invariants: one claim, one renewal, and one report per task are under way at a time · a session begins when no task
  * of the former one runs.
@@ -12,6 +12,7 @@
 import type { PolarisError } from '../../base/errors.ts';
 import {
   CLAIM_WAIT_MS_MAX,
+  CLIENT_RETRY_MS_MIN,
   CLIENT_TRY_MS,
   ERROR_TEXT_MAX,
   KEEP_ALIVES_PER_TTL,
@@ -45,6 +46,9 @@ const REPORT_RENEWS_TTL = 1 / 8;
 /** The same at a pace that the leader has set: a little more than the time between two reports. */
 const REPORT_RENEWS_PACES = 1.25;
 
+/** The pause before a retry varies by at least this. */
+const RETRY_SPREAD_MS_MIN = 100;
+
 export interface RunnerProtocolOptions {
   readonly worker: string;
   /** A UUIDv4 of this process. */
@@ -66,8 +70,8 @@ export type RunnerOrder = LeaseOrder & {
 /** 'leave' is the last request of a runner: it releases what was granted in the last moment. */
 type CallKind = 'join' | 'claim' | 'renew' | 'report' | 'leave';
 
-/** The answer to a request within a session. */
-export type TaskAnswer = Omit<RunnerJson, 'worker' | 'session' | 'sessionTtlMs'>;
+/** The answer to a request within a session. A report that has shared its request learns neither the session nor the pace. */
+export type TaskAnswer = Omit<RunnerJson, 'worker' | 'session' | 'sessionTtlMs'> & Partial<Pick<RunnerJson, 'session'>>;
 
 export type RunnerCall = JoinCall | SessionCall;
 
@@ -106,6 +110,8 @@ export class RunnerProtocol {
   error: PolarisError | null = null;
   readonly #options: RunnerProtocolOptions;
   #session: { readonly id: Incarnation; readonly ttlMs: number } | null = null;
+  /** The longer TTL and the pace that the last answer has granted, in a large fleet. */
+  #extension: TaskAnswer['extension'];
   /** The last session that ended. */
   #former: Incarnation | null = null;
   /** Kinds of requests, and epochs of reports. */
@@ -144,7 +150,20 @@ export class RunnerProtocol {
   }
 
   get tickMs(): number {
-    return (this.#session?.ttlMs ?? SESSION_TTL_MS) / KEEP_ALIVES_PER_TTL;
+    return this.#ttlMs / KEEP_ALIVES_PER_TTL;
+  }
+
+  get #ttlMs(): number {
+    return this.#extension?.ttlMs ?? this.#session?.ttlMs ?? SESSION_TTL_MS;
+  }
+
+  /**
+   * Returns the pause after a failed request. A large fleet spreads its retries, since all its runners lose the leader at once.
+   *
+   * @param random from 0 to 1
+   */
+  retryPauseMs(random: number): number {
+    return CLIENT_RETRY_MS_MIN + random * Math.max(RETRY_SPREAD_MS_MIN, (this.#extension?.paceMs ?? 0) / 2);
   }
 
   /** At most `tickMs`. */
@@ -166,14 +185,15 @@ export class RunnerProtocol {
    */
   get #renewedUntil(): number {
     if (this.#session === null || this.leases.size > 1) return Number.NEGATIVE_INFINITY;
-    const spanMs = Math.max(REPORT_RENEWS_TTL * this.#session.ttlMs, REPORT_RENEWS_PACES * this.#paceMs);
+    const spanMs = Math.max(REPORT_RENEWS_TTL * this.#ttlMs, REPORT_RENEWS_PACES * this.#paceMs);
     const isAwaited = this.leases.all.some((epoch) => this.#underWay.has(epoch));
     const slackMs = isAwaited ? LATENCIES_AWAITED * this.#latencyMs : 0;
     return Math.min(this.#reportSentAt, this.#answeredReportSentAt + spanMs) + spanMs + slackMs;
   }
 
   /** The time for an answer. After a whole TTL without one, only an overloaded leader still has the session, so it grows then too. */
-  #timeoutMs(ttlMs: number, waitMs: number, now: number): number {
+  #timeoutMs(waitMs: number, now: number): number {
+    const ttlMs = this.#ttlMs;
     const extraMs = Math.max(LATENCIES_AWAITED * this.#latencyMs, now - this.#answeredAt - ttlMs);
     return Math.min(LONGEST_TRY_TTL * ttlMs, waitMs + ttlMs / RUNNER_TRIES_PER_TTL + Math.floor(extraMs));
   }
@@ -218,7 +238,7 @@ export class RunnerProtocol {
     const isWaiting = leases.vacancies > 0 || (leases.isDraining && !leases.isFinishing);
     if (isWaiting && !this.#underWay.has('claim')) {
       const part = leases.size === 0 && !leases.isDraining ? IDLE_WAIT_TTL : 1 / RUNNER_TRIES_PER_TTL;
-      const waitMs = Math.min(part * this.#session.ttlMs, CLAIM_WAIT_MS_MAX);
+      const waitMs = Math.min(part * this.#ttlMs, CLAIM_WAIT_MS_MAX);
       calls.push(this.#call({ kind: 'claim', fields: { max: leases.vacancies, waitMs }, waitMs }, now));
     }
     if (this.#isRenewalDue && !this.#underWay.has('renew')) {
@@ -237,7 +257,7 @@ export class RunnerProtocol {
   demand({ epoch, ...demand }: Demand): Pick<RunnerCall, 'path' | 'body' | 'timeoutMs'> | null {
     if (this.#session === null || !this.leases.live.includes(epoch)) return null;
     const { worker, instance } = this.#options;
-    const tryMs = this.#session.ttlMs / RUNNER_TRIES_PER_TTL;
+    const tryMs = this.#ttlMs / RUNNER_TRIES_PER_TTL;
     const waitMs = Math.min(tryMs, CLAIM_WAIT_MS_MAX);
     const body = { worker, instance, session: this.#session.id, ...demand, waitMs };
     return { path: `${epoch}/demand`, body, timeoutMs: waitMs + tryMs };
@@ -254,9 +274,10 @@ export class RunnerProtocol {
       // An older node refuses the field.
       body: { worker, instance, slots, offers, ...(labels.length > 0 && { labels }), ...replaces },
       timeoutMs: CLIENT_TRY_MS,
-      answered: ({ session, sessionTtlMs }, now) => {
+      answered: ({ session, sessionTtlMs, extension }, now) => {
         this.#underWay.delete('join');
         this.#session = { id: session, ttlMs: sessionTtlMs };
+        this.#extension = extension;
         this.#answeredAt = now;
         this.#latencyMs = now - sentAt;
         this.leases.open(sessionTtlMs, sentAt, now);
@@ -316,15 +337,16 @@ export class RunnerProtocol {
       kind,
       path,
       body: { worker, instance, session: session?.id, epochs: live, draining: isDraining, ...fields },
-      timeoutMs: this.#timeoutMs(session?.ttlMs ?? 0, waitMs, sentAt),
+      timeoutMs: this.#timeoutMs(waitMs, sentAt),
       answered: (answer, now) => {
         this.#underWay.delete(key);
         if (this.#session !== session) return;
         if (kind === 'leave') this.#hasLeft = true;
         this.#answeredAt = now;
         if (now - sentAt >= waitMs) this.#latencyMs = now - sentAt - waitMs;
-        this.leases.prove(sentAt, now);
-        if (kind !== 'report') this.#paced(answer.paceMs ?? 0, sentAt);
+        this.leases.prove(sentAt, now, answer.extension?.ttlMs);
+        if (kind !== 'report') this.#claimSentAt = Math.max(this.#claimSentAt, sentAt);
+        if (answer.session !== undefined) this.#followPace(answer);
         answered?.(answer, now);
         // A task is not split again before the leader knows of the first time.
         const shrink = answer.shrink.filter((one) => !this.#keeps.has(one));
@@ -339,9 +361,9 @@ export class RunnerProtocol {
     };
   }
 
-  #paced(paceMs: number, sentAt: number): void {
-    this.#paceMs = paceMs;
-    this.#claimSentAt = Math.max(this.#claimSentAt, sentAt);
+  #followPace({ extension, paceMs = 0 }: TaskAnswer): void {
+    this.#extension = extension;
+    this.#paceMs = extension?.paceMs ?? paceMs;
   }
 
   #failed(error: PolarisError, epoch: Epoch | undefined): void {

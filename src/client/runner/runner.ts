@@ -7,7 +7,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, PolarisError } from '../../base/errors.ts';
-import { CLIENT_RETRY_MS_MAX, CLIENT_RETRY_MS_MIN, KEEP_ALIVES_PER_TTL, SLOTS_MAX } from '../../base/limits.ts';
+import { KEEP_ALIVES_PER_TTL, SLOTS_MAX } from '../../base/limits.ts';
 import { runnerId } from '../../base/runner-id.ts';
 import type { Epoch } from '../../base/types.ts';
 import { uptimeMs } from '../../base/uptime.ts';
@@ -204,7 +204,7 @@ class Runner {
     if (!(result instanceof PolarisError)) return this.#turn(() => result(uptimeMs()));
     if (signal?.aborted !== true && !OVER.includes(result.code)) {
       if (kind !== 'report') this.#warn(result.message);
-      if (result.row.retry) await sleep(retryPauseMs());
+      if (result.row.retry) await sleep(this.#protocol.retryPauseMs(Math.random()));
     }
     this.#turn(() => call.failed(result));
   }
@@ -293,7 +293,7 @@ class Runner {
         if (!(thrown instanceof PolarisError)) throw thrown;
         if (OVER.includes(thrown.code)) break;
         if (!thrown.row.retry) throw thrown;
-        await sleep(retryPauseMs());
+        await sleep(this.#protocol.retryPauseMs(Math.random()));
       }
     }
     return null;
@@ -302,8 +302,4 @@ class Runner {
 
 function errorOf(thrown: unknown): PolarisError {
   return thrown instanceof PolarisError ? thrown : new PolarisError('INTERNAL', errorText(thrown));
-}
-
-function retryPauseMs(): number {
-  return CLIENT_RETRY_MS_MIN + Math.random() * (CLIENT_RETRY_MS_MAX / KEEP_ALIVES_PER_TTL);
 }

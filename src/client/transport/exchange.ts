@@ -1,6 +1,7 @@
 /**
  * Requests over `node:http`. `fetch` would load undici first, which takes longer than most commands run.
  */
+
 import {
   Agent,
   type ClientRequest,
@@ -11,6 +12,7 @@ import {
 } from 'node:http';
 import type { RequestOptions as HttpsOptions } from 'node:https';
 import { isLoopback } from '../../base/address.ts';
+import { WORKERS_MAX } from '../../base/limits.ts';
 import { KIB } from '../../base/units.ts';
 import { pathIn } from '../../state/namespaces/namespace.ts';
 import { type AnswerHead, noAnswer, parseAnswer, problemError, type Tried } from './answers.ts';
@@ -23,8 +25,8 @@ import type { Endpoint } from './endpoint.ts';
  */
 const ITEMS_BYTES_MAX = 504 * KIB;
 
-/** The global agents of Node.js have these options too. */
-const KEEP_ALIVE = { keepAlive: true, timeout: 5_000 };
+/** The global agents of Node.js have this timeout too. Each runner of a process keeps a connection between its requests. */
+const KEEP_ALIVE = { keepAlive: true, timeout: 5_000, maxFreeSockets: WORKERS_MAX };
 /** With NODE_USE_ENV_PROXY the global agents take a proxy, which has another loopback and must not get the token. */
 const DIRECT = new Agent(KEEP_ALIVE);
 let directSecure: Agent | undefined;
@@ -41,6 +43,8 @@ export interface Question {
 export interface Patience {
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
+  /** The connection stays open for so long afterwards, in place of the agent's timeout. */
+  readonly idleMs?: number;
 }
 
 /** A response that has arrived whole. */
@@ -49,9 +53,12 @@ export interface Answer extends AnswerHead {
 }
 
 /** @throws the reason of an aborted signal, and nothing else */
-export async function ask(node: Endpoint, question: Question, { timeoutMs, signal }: Patience): Promise<Tried<Answer>> {
+export async function ask(node: Endpoint, question: Question, patience: Patience): Promise<Tried<Answer>> {
+  const { timeoutMs, signal, idleMs } = patience;
   signal?.throwIfAborted();
   const outgoing = sendQuestion(node, question);
+  // The agent sets its timeout when the socket is freed, in a listener that runs before this one.
+  if (idleMs !== undefined) outgoing.once('socket', (socket) => socket.once('free', () => socket.setTimeout(idleMs)));
   let isLate = false;
   const timer = new Countdown(timeoutMs, () => {
     isLate = true;

@@ -35,6 +35,8 @@ export interface Reading extends Omit<TableReading, 'types'> {
   readonly spellings?: PartSpellings | undefined;
   /** A column is text unless its type keeps the spelling of every value, and empty lines of CSV are skipped. */
   readonly asWritten?: boolean | undefined;
+  /** Whether a warning counts the empty lines. By default it does for a table that is read as written. */
+  readonly countsEmptyLines?: boolean | undefined;
   /** For an append: the columns of the table, which are those of CSV without a header. */
   readonly names?: readonly string[] | undefined;
   /**

@@ -12,7 +12,7 @@ import { type Cells, CsvRecords, type CsvRows, isEmptyText, NO_QUOTES_ADVICE } f
 import { JoinedLines } from './joined-lines.ts';
 import { lineFeedsIn, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
 import { INFER_ROWS_MAX } from './row-chunks.ts';
-import { nothingBelow, withEmptiedLines } from './skipped-lines.ts';
+import { EmptyLines, nothingBelow, withEmptiedLines } from './skipped-lines.ts';
 import { excerpt, type GivenTypes, missingColumn } from './text-cells.ts';
 
 const SHEET_LAYOUT: CsvLayout = { separator: ',', lineEnd: '\r', isSpaced: false, hasQuotes: true, headerLine: 1 };
@@ -36,8 +36,7 @@ export class CsvTable {
   /** Lines with text above the header: the first with its text, and the last. */
   #skipped: { readonly first: number; readonly text: string; readonly last: number } | null = null;
   readonly #lines = new Int32Array(BATCH_ROWS);
-  /** In a table of one column, these may be empty values, unless they end the file. */
-  readonly #emptyLines = { all: 0, beforeRow: 0 };
+  readonly #emptyLines = new EmptyLines();
   /** Rows that are held for the next group. */
   #count = 0;
   #countMax = INFER_ROWS_MAX;
@@ -65,10 +64,8 @@ export class CsvTable {
   }
 
   get #skippedValues(): string | null {
-    const count = this.#emptyLines.beforeRow;
-    if (count === 0) return null;
-    const lines = count === 1 ? '1 empty line is' : `${count} empty lines are`;
-    return `${lines} left out of the only column. To keep such a row, write "" in its line.`;
+    const { asWritten, countsEmptyLines = asWritten } = this.#reading;
+    return countsEmptyLines === true || (this.#names.length === 1 && !this.#isSheet) ? this.#emptyLines.warning : null;
   }
 
   get #skippedTitles(): string | null {
@@ -248,19 +245,19 @@ export class CsvTable {
     const first = this.#count * width;
     const found = records.cells - first;
     // A sheet has an empty line for an empty row. One with empty cells has errors.
-    if (this.#isSheet) return found > 0;
-    if (width === 1 && found <= 1) {
-      const { asWritten = false, detect } = this.#reading;
-      if (!asWritten && detect === undefined) {
-        if (found === 0) records.hold(0, 0);
-        return true;
+    if (this.#isSheet ? found === 0 : this.#isBlank(records, first, found === width)) {
+      const { asWritten = false, detect, emptyLines } = this.#reading;
+      const isNull = width === 1 && found <= 1 && !asWritten && detect === undefined && !this.#isSheet;
+      if (!(emptyLines ?? isNull)) {
+        this.#emptyLines.noteEmpty();
+        return false;
       }
+      records.cells = Math.min(records.cells, first + width);
+      while (records.cells < first + width) records.hold(0, 0);
+      return true;
     }
-    if (this.#isBlank(records, first, found === width)) {
-      if (width === 1) this.#emptyLines.all++;
-      return false;
-    }
-    this.#emptyLines.beforeRow = this.#emptyLines.all;
+    this.#emptyLines.noteRow();
+    if (this.#isSheet) return true;
     if (found === width) return true;
     const header = must(this.#header, 'the header is read before the rows');
     const headerText = `${this.#firstRow} in line ${header.line} (${excerpt(header.cells.join(','))}) has ${width}`;

@@ -7,6 +7,7 @@
  * the file arrives. A later key or a value of another type is a `LateTypeError`, after which `inferJson` finds the types
  * that fit the whole file.
  */
+
 import { type RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { COLUMNS_MAX } from '../../base/limits.ts';
@@ -34,6 +35,7 @@ import { GROWING_KEYS, KeyGrowth } from './key-growth.ts';
 import { LateTypeError } from './late-type.ts';
 import { readLines, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
 import { chunksOf, type Row } from './row-chunks.ts';
+import { EmptyLines } from './skipped-lines.ts';
 import { jsonDecimal, spelledJson } from './spelled-json.ts';
 import {
   type CellType,
@@ -89,14 +91,16 @@ export async function* readJsonLines(
   let columns: Columns | null = null;
   const changed = new Map<string, ChangedCell>();
   const takesText: TakesText = (name) => columns?.texts.has(name) === true;
-  for await (const chunk of chunksOf(readRows(source, asWritten, takesText))) {
+  const emptyLines = new EmptyLines();
+  for await (const chunk of chunksOf(readRows(source, reading, takesText, emptyLines))) {
     columns ??= columnsOf(types, inferred ?? new Inference(types).add(chunk).shapes, asWritten);
     if (asWritten) noteBlurred(changed, columns.shapes, chunk);
     const rowsMax = Math.floor(BATCH_CELLS_MAX / Math.max(1, columns.count));
     for (let at = 0; at < chunk.length; at += rowsMax) yield batch(columns, chunk.slice(at, at + rowsMax), reading);
   }
   if (columns === null) yield emptyBatch(columnsOf(types, new Map(), asWritten).schema);
-  reading.onWarnings?.(changed.size === 0 ? [] : [blurredWarning([...changed.values()])]);
+  const blurred = changed.size === 0 ? null : blurredWarning([...changed.values()]);
+  reading.onWarnings?.([blurred, asWritten ? emptyLines.warning : null].filter((warning) => warning !== null));
 }
 
 /** Adds the first number or boolean of each column that has only strings for job code. */
@@ -113,10 +117,10 @@ function noteBlurred(changed: Map<string, ChangedCell>, shapes: JsonShapes, rows
 export async function inferJson(
   source: ByteSource,
   types: GivenTypes = {},
-  { asWritten = false }: Reading = {},
+  reading: Reading = {},
 ): Promise<JsonShapes> {
   const inference = new Inference(types);
-  for await (const rows of readRows(source, asWritten, () => false)) inference.add(rows);
+  for await (const rows of readRows(source, reading, () => false)) inference.add(rows);
   return inference.shapes;
 }
 
@@ -124,7 +128,7 @@ export async function inferJson(
 export async function missingKeys(source: ByteSource): Promise<Map<string, boolean>> {
   const [counts, withNull] = [new Map<string, number>(), new Set<string>()];
   let total = 0;
-  for await (const rows of readObjects(source, () => true)) {
+  for await (const rows of readObjects(source, () => true, new EmptyLines())) {
     total += rows.length;
     for (const { row } of rows) {
       for (const [name, json] of entriesOf(row)) {
@@ -138,8 +142,13 @@ export async function missingKeys(source: ByteSource): Promise<Map<string, boole
   return new Map([...counts].filter(([, count]) => count < total).map(([name]) => [name, withNull.has(name)]));
 }
 
-async function* readRows(source: ByteSource, asWritten: boolean, takesText: TakesText): AsyncGenerator<JsonRow[]> {
-  for await (const rows of readObjects(source, takesText)) {
+async function* readRows(
+  source: ByteSource,
+  { asWritten = false, emptyLines: keepsEmpty = false }: Reading,
+  takesText: TakesText,
+  emptyLines = new EmptyLines(),
+): AsyncGenerator<JsonRow[]> {
+  for await (const rows of readObjects(source, takesText, keepsEmpty ? null : emptyLines)) {
     yield asWritten ? rows.map(withSpellings) : rows;
   }
 }
@@ -153,7 +162,12 @@ function withSpellings({ row, line, text, bytes, strings }: JsonRow): JsonRow {
   }
 }
 
-async function* readObjects(source: ByteSource, takesText: TakesText): AsyncGenerator<JsonRow[]> {
+/** @param leftOut counts the empty lines. With null, each of them is an object without keys. */
+async function* readObjects(
+  source: ByteSource,
+  takesText: TakesText,
+  leftOut: EmptyLines | null,
+): AsyncGenerator<JsonRow[]> {
   const { hasObjectPerLine, source: all } = await peekLines(requireUtf8(withoutByteOrderMark(source)));
   let hasLongStrings = true;
   let rowCount = 0;
@@ -169,9 +183,12 @@ async function* readObjects(source: ByteSource, takesText: TakesText): AsyncGene
   }
   for await (const { first, lines } of readLines(all)) {
     const rows: JsonRow[] = [];
-    lines.forEach((bytes, at) => {
-      if (!isBlank(bytes)) rows.push(rowOf(bytes, first + at));
-    });
+    for (const [at, bytes] of lines.entries()) {
+      const isEmpty = isBlank(bytes);
+      if (isEmpty) leftOut?.noteEmpty();
+      else leftOut?.noteRow();
+      if (!isEmpty || leftOut === null) rows.push(rowOf(isEmpty ? Buffer.from('{}') : bytes, first + at));
+    }
     if (rows.length > 0) yield rows;
   }
 }

@@ -1,7 +1,7 @@
 /**
- * Passes over the first lines of a text, for `skipRows`.
+ * Lines that give no row: the first lines of a text for `skipRows`, and empty lines.
  *
- * The lines are not parsed, since notes may have unbalanced quotes. Their line ends stay, so messages count the lines of the file.
+ * The first lines are not parsed, since notes may have unbalanced quotes. Their line ends stay, so messages count the lines of the file.
  */
 import { PolarisError } from '../../base/errors.ts';
 import { KIB } from '../../base/units.ts';
@@ -43,4 +43,24 @@ export function nothingBelow(place: string): PolarisError {
     'BAD_DATA',
     `There is nothing below ${place}; lower --skip-rows (skipRows in HTTP and the SDK).`,
   );
+}
+
+/** Counts the empty lines that are left out between rows. Those that end a file are no loss. */
+export class EmptyLines {
+  #all = 0;
+  #beforeRow = 0;
+
+  noteEmpty(): void {
+    this.#all++;
+  }
+
+  noteRow(): void {
+    this.#beforeRow = this.#all;
+  }
+
+  get warning(): string | null {
+    const count = this.#beforeRow;
+    if (count === 0) return null;
+    return `${count === 1 ? '1 empty line is' : `${count} empty lines are`} left out; --empty-lines makes each a row.`;
+  }
 }

@@ -46,6 +46,7 @@ export const READING_FIELDS = {
     .refine((rows) => rows <= SKIP_ROWS_MAX, `must be an integer from 0 to ${SKIP_ROWS_MAX}`)
     .optional(),
   quotes: switchText.optional(),
+  emptyLines: switchText.optional(),
 };
 export const putQuerySchema = z.strictObject({
   ttlMs: z
@@ -120,6 +121,7 @@ const tableSchema = z.strictObject({
   header: z.boolean('must be true or false').optional(),
   skipRows: NATURAL.max(SKIP_ROWS_MAX).optional(),
   quotes: z.boolean('must be true or false').optional(),
+  emptyLines: z.boolean('must be true or false').optional(),
   ...retentionFields,
 });
 

@@ -51,6 +51,7 @@ const MEANINGS: { readonly [name: string]: string } = {
   decimalMark: 'Decimal mark of numbers such as `1,200`.',
   sheet: 'The sheet of a workbook.',
   skipRows: 'Lines of CSV, or rows of a sheet, that stand above the table.',
+  emptyLines: 'Whether each empty line is a row with empty cells. By default it is left out.',
   quotes: 'Whether `"` encloses cells of CSV. By default it does, and TSV in which it seems to join rows is refused.',
   until: 'Before this.',
   verbose: 'Lists all checks.',

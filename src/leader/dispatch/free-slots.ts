@@ -11,7 +11,7 @@ import type { NodeId } from '../../base/types.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import type { StateView, WorkerView } from '../../state/model/views.ts';
 import { hasLabels } from '../../state/model/worker-labels.ts';
-import { offersFor } from '../../state/namespaces/namespace.ts';
+import { namespaceOfWorker, offersFor } from '../../state/namespaces/namespace.ts';
 
 type Wanted = Pick<JobSpec, 'name' | 'namespace' | 'options' | 'code'>;
 
@@ -26,7 +26,8 @@ export interface FreeSlotsOptions {
 export class FreeSlots {
   readonly #options: FreeSlotsOptions;
   readonly #candidates = new Set<NodeId>();
-  #slots: number | null = null;
+  /** The slots of the runners of each namespace. Those of nodes are under null. */
+  #slots: Map<string | null, number> | null = null;
 
   constructor(options: FreeSlotsOptions) {
     this.#options = options;
@@ -35,11 +36,24 @@ export class FreeSlots {
 
   /** Total number of slots, free or not. */
   get slots(): number {
-    if (this.#slots !== null) return this.#slots;
     let slots = 0;
-    for (const worker of this.#options.table.workers()) slots += worker.slots;
-    this.#slots = slots;
+    for (const count of this.#counts().values()) slots += count;
     return slots;
+  }
+
+  /** Returns the slots, free or not, that can work for a namespace. */
+  slotsFor(namespace: string): number {
+    return (this.#counts().get(null) ?? 0) + (this.#counts().get(namespace) ?? 0);
+  }
+
+  #counts(): ReadonlyMap<string | null, number> {
+    if (this.#slots !== null) return this.#slots;
+    this.#slots = new Map();
+    for (const { id, slots } of this.#options.table.workers()) {
+      const namespace = namespaceOfWorker(id);
+      this.#slots.set(namespace, (this.#slots.get(namespace) ?? 0) + slots);
+    }
+    return this.#slots;
   }
 
   /** The worker may have a free slot. */

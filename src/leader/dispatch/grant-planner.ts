@@ -97,7 +97,7 @@ export interface GrantPlannerOptions extends GrantFacts {
   readonly budgets: PointBudgets;
   readonly limits: Pick<SharedLimits, 'namesOf' | 'roomOf'>;
   readonly prng: Prng;
-  readonly freeSlots: Pick<FreeSlots, 'free' | 'freeFor' | 'withRoom' | 'isFull' | 'slots'>;
+  readonly freeSlots: Pick<FreeSlots, 'free' | 'freeFor' | 'withRoom' | 'isFull' | 'slots' | 'slotsFor'>;
   readonly queues: Pick<WorkerQueues, 'hasRoom' | 'waitingMs'>;
   /** Returns the wait that stops all grants of the job. If its end is infinite, `jobChanged` is called when it is over. */
   readonly waitOf: (job: JobView, now: number) => { readonly until: number } | null;
@@ -723,12 +723,14 @@ export class GrantPlanner {
   #adaptedSize({ job, fresh }: Candidate, worker: NodeId, { width = 1 }: Deal, now: number): number {
     const { rates, freeSlots } = this.#options;
     const { parallel } = job.controls;
-    const sizeAmong = (tasks: number) => rates.size(job.spec, worker, fresh, tasks, countPoints(job).total);
+    const sizeAmong = (tasks: number, allSlots = 0) =>
+      rates.size(job.spec, worker, fresh, tasks, countPoints(job).total, allSlots);
     if (isWide(job)) {
       const left = fresh + (endsTogether(job) ? this.#pointsAtWork(job, worker, now) : 0);
       return wideTaskSize(job, width, left, sizeAmong(parallel ?? 1));
     }
-    if (parallel === null) return inWholeChunks(job, sizeAmong(freeSlots.slots));
+    if (parallel === null)
+      return inWholeChunks(job, sizeAmong(freeSlots.slotsFor(job.spec.namespace), freeSlots.slots));
     const tasks = mayShareSlots(job) ? parallel : Math.min(parallel, freeSlots.slots);
     // Few points are spread too, also where the last job of the type was so fast that one task would do.
     const share = Math.ceil(fresh / Math.max(1, tasks - this.#slotsOf(job)));

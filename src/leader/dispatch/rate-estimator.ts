@@ -6,6 +6,9 @@
  * TASK_GROWTH_MAX at a time. Near the end, no task takes more than half of its slot's share of the remaining points, unless
  * it would be very short. The last points may be the slowest, so a task of programs is then only a small part of its job.
  *
+ * A large fleet would spend minutes of the leader's time on small tasks, and their times would mostly be waits for that leader. So its
+ * tasks are longer, and a worker without a long task of its own goes by the largest one that any worker has completed.
+ *
  * A program that loads a model takes seconds before its first point. Without that start the speed would fall with the
  * size, and the size with the speed, down to one point. Points therefore get at least as much time as the start.
  *
@@ -28,6 +31,8 @@ import type { Task } from '../../state/model/views.ts';
 
 /** Intended duration of a task. */
 export const TASK_TARGET_MS = 5_000;
+/** With more slots than this, tasks grow in proportion, so that a fleet of any size needs a hundred grants per second. */
+const FLEET_SLOTS = 500;
 /** Points in the first task of a job on a worker. */
 export const TASK_SIZE_FIRST = 16;
 /** Maximal growth from one task to the next on the same worker. */
@@ -156,6 +161,8 @@ interface Meter {
 
 export class RateEstimator {
   readonly #workers = new Map<JobId, Map<NodeId, WorkerSpeed>>();
+  /** The speed of the worker that has completed the largest task of each job. */
+  readonly #largest = new Map<JobId, WorkerSpeed>();
   readonly #meters = new Map<JobId, Meter>();
   readonly #begun = new Map<Epoch, Begun>();
   /** Ended tasks whose end is not committed, as their workers measured them. */
@@ -252,7 +259,7 @@ export class RateEstimator {
     // The first tasks of a worker, which have the same size, also wait for the set-up of their code.
     const isWarm = since === 'begun' && known !== undefined && size !== known.lastSize;
     const roundTripMs = isWarm && timed?.since === 'granted' ? timed.ms - ms : Number.POSITIVE_INFINITY;
-    speeds.set(worker, {
+    const speed = {
       msPerPoint: isFirst || isFarLarger ? msPerPoint : NEWEST * msPerPoint + (1 - NEWEST) * known.msPerPoint,
       start,
       roundTripMs: Math.min(roundTripMs, known?.roundTripMs ?? roundTripMs),
@@ -260,7 +267,9 @@ export class RateEstimator {
       sizeMax: Math.min(Number.MAX_SAFE_INTEGER, TASK_SIZE_MAX * (size / Math.max(1, size - skipped))),
       smallTasks: 0,
       since: isFirst ? since : known.since,
-    });
+    };
+    speeds.set(worker, speed);
+    if (size > (this.#largest.get(job)?.lastSize ?? 0)) this.#largest.set(job, speed);
   }
 
   /** A task of a worker that does not measure, by the messages about it. */
@@ -302,6 +311,7 @@ export class RateEstimator {
 
   forgetJob(job: JobId): void {
     this.#workers.delete(job);
+    this.#largest.delete(job);
     this.#meters.delete(job);
   }
 
@@ -315,27 +325,33 @@ export class RateEstimator {
    *
    * @param remaining the points not yet leased, of `total`
    * @param slots those that could work on this job
+   * @param allSlots those of the cluster, whose grants share the leader's time
    */
-  size(job: MeasuredJob, worker: NodeId, remaining: number, slots: number, total = remaining): number {
-    const measured = this.#workers.get(job.id)?.get(worker);
-    if (measured === undefined) return this.#firstSize(this.#similar(job, worker), remaining, slots);
+  size(job: MeasuredJob, worker: NodeId, remaining: number, slots: number, total = remaining, allSlots = 0): number {
+    const scale = runsPrograms(job) ? 1 : Math.max(1, allSlots / FLEET_SLOTS);
+    const targetMs = scale * TASK_TARGET_MS;
+    const own = this.#workers.get(job.id)?.get(worker);
+    const isTelling = own !== undefined && own.lastSize * own.msPerPoint >= targetMs / TASK_GROWTH_MAX;
+    const measured = scale === 1 || isTelling ? own : this.#largest.get(job.id);
+    if (measured === undefined) return this.#firstSize(this.#similar(job, worker), remaining, slots, scale);
     const { msPerPoint, start, lastSize, sizeMax, roundTripMs } = measured;
-    const grown = lastSize * (isFunction(job.code) ? FUNCTION_GROWTH_MAX : TASK_GROWTH_MAX);
-    const timely = Math.max(TASK_TARGET_MS, start.ms) / msPerPoint;
+    const grown = scale * lastSize * (isFunction(job.code) ? FUNCTION_GROWTH_MAX : TASK_GROWTH_MAX);
+    const timely = Math.max(targetMs, start.ms) / msPerPoint;
     const wanted = Math.min(start.needsOtherSize ? Math.max(timely, 2 * lastSize) : timely, grown, sizeMax);
     const share = Math.ceil(remaining / (2 * Math.max(1, slots)));
-    const floor = sizeFloor(job, measured, total, Math.max(1, slots));
+    const floor = sizeFloor(job, measured, total, Math.max(1, slots, allSlots));
     const distantMs = isFunction(job.code) && Number.isFinite(roundTripMs) ? DISTANT_ROUND_TRIPS * roundTripMs : 0;
     const distant = Math.min(2 * share, distantMs / msPerPoint);
     return Math.max(1, Math.floor(Math.min(wanted, Math.max(share, floor, distant))));
   }
 
   /** A job that is small compared with the last one of its type is one task. */
-  #firstSize(similar: WorkerSpeed | undefined, remaining: number, slots: number): number {
+  #firstSize(similar: WorkerSpeed | undefined, remaining: number, slots: number, scale: number): number {
     const known =
       similar === undefined ? 0 : Math.min(similar.lastSize * TASK_GROWTH_MAX, TASK_FLOOR_MS / similar.msPerPoint);
     if (known >= remaining) return Math.max(1, remaining);
-    return Math.max(1, Math.min(Math.max(TASK_SIZE_FIRST, Math.floor(known)), Math.ceil(remaining / (2 * slots))));
+    const wanted = Math.floor(Math.max(scale * TASK_SIZE_FIRST, known));
+    return Math.max(1, Math.min(wanted, Math.ceil(remaining / (2 * slots))));
   }
 
   /** Points per second over the last seconds; 0 if nothing was measured. */

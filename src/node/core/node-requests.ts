@@ -127,12 +127,12 @@ export class NodeRequests implements NodeApi {
         const role = memberRole(id, leader, raft);
         return { id, address, role, matchIndex, ...unreachable, ...(version !== undefined && { version }) };
       }),
-      ...membership.mistakes(),
       // On demand: there may be thousands, and each request between nodes asks for the id or the members.
       get workers() {
         const workers = replica === null ? [] : [...replica.table.workers()];
         return workers.map(({ id, slots, epochs }) => ({ id, slots, busy: Math.min(slots, epochs.length) }));
       },
+      ...membership.mistakes(),
     };
   }
 

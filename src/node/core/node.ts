@@ -511,6 +511,7 @@ export class Node {
       env: this.#env,
       table: replica.table,
       sessionTtlMs: this.#config.sessionTtlMs,
+      workersPerTtl: this.#config.workersPerTtl,
       ttlOf: (node) => (node === this.id ? undefined : this.#config.otherSessionTtlMs),
       warmUpPieceRows: this.#config.warmUpPieceRows,
       propose: (command, done) => {

@@ -95,4 +95,6 @@ export interface RunnerAnswer {
   readonly drain: boolean;
   /** Present if the leader has many runners: a request within this time renews the session often enough. */
   readonly paceMs?: number;
+  /** Present in a large fleet. The runner may use these values in place of `sessionTtlMs` and `paceMs`, for this answer only. */
+  readonly extension?: { readonly ttlMs: number; readonly paceMs: number };
 }

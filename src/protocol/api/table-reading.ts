@@ -28,11 +28,23 @@ export interface TableReading {
   readonly skipRows?: number | undefined;
   /** Whether `"` encloses cells of CSV. By default it does, and TSV in which it seems to join rows is refused. */
   readonly quotes?: boolean | undefined;
+  /** Whether each empty line is a row with empty cells. By default it is left out. */
+  readonly emptyLines?: boolean | undefined;
 }
 
 /** Only the options that are set, in a fixed order: older nodes refuse names that they do not know. */
 export function readingOf(reading: TableReading): TableReading {
-  const { types, header, detect, dateOrder, decimalMark, sheet, skipRows, quotes } = reading;
-  const options = Object.entries({ types, header, detect, dateOrder, decimalMark, sheet, skipRows, quotes });
+  const { types, header, detect, dateOrder, decimalMark, sheet, skipRows, quotes, emptyLines } = reading;
+  const options = Object.entries({
+    types,
+    header,
+    detect,
+    dateOrder,
+    decimalMark,
+    sheet,
+    skipRows,
+    quotes,
+    emptyLines,
+  });
   return Object.fromEntries(options.filter(([, value]) => value !== undefined));
 }

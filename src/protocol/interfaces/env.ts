@@ -360,6 +360,8 @@ export interface NodeConfig {
   /** The worker has these labels, which jobs may require. Absent: none. */
   readonly labels?: readonly string[];
   readonly sessionTtlMs: number;
+  /** The TTL grows by `sessionTtlMs` for every so many workers. Absent: as in fleet-pace.ts. */
+  readonly workersPerTtl?: number | undefined;
   /** The only voter of a cluster may give all workers but its own this TTL instead. */
   readonly otherSessionTtlMs?: number | undefined;
   /** As the only voter, the node campaigns and its worker joins without waiting for a timeout or a tick. */

@@ -116,15 +116,15 @@ export class NamespaceApi implements NodeApi {
     const { id, leader, term, commitIndex, appliedIndex, protocol, members, peersMismatch, refusals } = status;
     const namespace = this.#namespace;
     return {
+      // On demand, as those of the node.
+      get workers() {
+        return status.workers.filter((worker) => servesNamespace(worker.id, namespace));
+      },
       ...{ id, leader, term, commitIndex, appliedIndex, protocol, members },
       ...(peersMismatch !== undefined && { peersMismatch }),
       ...(status.lostEntries !== undefined && { lostEntries: status.lostEntries }),
       ...(status.foreignNodes !== undefined && { foreignNodes: status.foreignNodes }),
       ...(refusals !== undefined && { refusals }),
-      // On demand, as those of the node.
-      get workers() {
-        return status.workers.filter((worker) => servesNamespace(worker.id, namespace));
-      },
     };
   }
 

@@ -431,6 +431,7 @@ export const messages: Union<MessageBody, 'type'> = union('type', {
       shrink: epochs,
       drain: flag,
       changed: since(SINCE.wholeChanges, optional(list(changedTask, limits.SLOTS_MAX)), undefined),
+      extendedTtlMs: since(SINCE.extendedSessions, optional(natural), undefined),
     },
   },
   reported: {

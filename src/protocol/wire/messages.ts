@@ -282,6 +282,8 @@ export type LeaderMessage =
       readonly drain: boolean;
       /** Absent: none. */
       readonly changed?: readonly ChangedTask[] | undefined;
+      /** In a large fleet, this answer renews the session for longer than its TTL (leader/fleet-pace.ts). */
+      readonly extendedTtlMs?: number | undefined;
     }
   | {
       readonly type: 'reported';

@@ -55,6 +55,12 @@ export const WORKER_HANDLERS: Handlers<typeof WORKER_COMMANDS> = {
     return worker === undefined ? NOTHING : OK;
   },
 
+  'extend-sessions'(state, { ttlMs }) {
+    state.extendedTtlMs = ttlMs;
+    state.emit({ kind: 'sessions-extended', ttlMs });
+    return OK;
+  },
+
   'forget-type'({ types, workers }, { name }) {
     const asking = workers.askingForApproval(name);
     if (asking !== undefined) return refused('WRONG_STATE', approvalRemains(asking.id, name));

@@ -1,7 +1,7 @@
 /**
  * Commands of the sessions of workers, and of what they offer.
  */
-import { ADDRESS_LENGTH_MAX, SLOTS_MAX } from '../../base/limits.ts';
+import { ADDRESS_LENGTH_MAX, EXTENDED_TTL_MS_MAX, SLOTS_MAX } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
 import { integer, natural, optional, since } from '../../base/shapes.ts';
 import { clippedErrorText, id, joiningWorker, offers, text, typeName, workerLabels } from '../codec/log-shapes.ts';
@@ -28,6 +28,12 @@ export const WORKER_COMMANDS = {
   /** Another quarter of the TTL without a message. */
   'worker-suspect': command({ number: 4, fields: { ...session, quarters: natural } }),
   'worker-heard': command({ number: 5, fields: session }),
+  /** Sets the TTL that every leader must allow all sessions. With 0, the configured one applies. */
+  'extend-sessions': command({
+    number: 99,
+    since: SINCE.extendedSessions,
+    fields: { ttlMs: integer(0, EXTENDED_TTL_MS_MAX) },
+  }),
   /** Forgets what nodes have declared of a job type, but for what those with a session offer. */
   'forget-type': clientCommand({
     number: 84,

@@ -39,6 +39,7 @@ export type StateEvent =
   | { readonly kind: 'drain-asked'; readonly worker: NodeId; readonly draining: boolean }
   | { readonly kind: 'clock-corrected'; readonly byMs: number }
   | { readonly kind: 'blobs-condemned'; readonly hashes: readonly BlobHash[] }
+  | { readonly kind: 'sessions-extended'; readonly ttlMs: number }
   | { readonly kind: 'worker-joined'; readonly worker: NodeId; readonly incarnation: Incarnation }
   | {
       readonly kind: 'worker-ended';

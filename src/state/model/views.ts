@@ -317,6 +317,8 @@ export interface StateView {
   /** Protocol version in effect: newer rules of `apply` depend on it. */
   readonly protocol: number;
   readonly clock: ClockView;
+  /** Workers may rely on this TTL of their sessions (leader/fleet-pace.ts). With 0, the configured one applies. */
+  readonly extendedTtlMs: number;
   job(id: JobId): JobView | undefined;
   readonly jobCount: number;
   /** In order of submission. */

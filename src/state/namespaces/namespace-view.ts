@@ -149,6 +149,10 @@ export class NamespaceView implements StateView {
     return this.#all.protocol;
   }
 
+  get extendedTtlMs(): number {
+    return this.#all.extendedTtlMs;
+  }
+
   get clock(): ClockView {
     return this.#all.clock;
   }

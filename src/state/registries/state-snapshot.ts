@@ -149,6 +149,7 @@ export interface StateImage extends TypesImage {
   /** Encoded by `EndedJobs`. */
   readonly endedJobs: Uint8Array;
   readonly clock: ClockView;
+  readonly extendedTtlMs: number;
   /** For each of `finished`, the sum of the corrections of the clock since it finished. */
   readonly finishedMovedMs: readonly number[];
   /** In id order. */
@@ -436,6 +437,7 @@ const table: Shape<StateImage> = struct<StateImage>({
   runnerTypes: since(SINCE.declaredTypes, list(runnerType, OFFERED_NAMES_MAX), []),
   namedLimits: since(SINCE.namedLimits, list(namedLimit, totalOf(NAMED_LIMITS_MAX)), []),
   isFull: since(SINCE.stateBudget, flag, false),
+  extendedTtlMs: since(SINCE.extendedSessions, natural, 0),
 });
 
 export function encodeState(image: StateImage): Uint8Array {

@@ -44,6 +44,7 @@ export class State {
   protocol = 1;
   appliedIndex: LogIndex = 0;
   clock: ClockView = { shiftMs: 0, elapsedMs: 0 };
+  extendedTtlMs = 0;
   endedJobs = new EndedJobs();
   audit = new AuditLog();
   readonly jobs = new JobRegistry();
@@ -169,6 +170,7 @@ export class State {
       condemnedFloor: this.blobs.floor,
       endedJobs: this.endedJobs.encoded,
       clock: this.clock,
+      extendedTtlMs: this.extendedTtlMs,
       finishedMovedMs: this.jobs.finishedMovedMs(),
       tokens: this.tokens.inOrder(),
       audit: this.audit.encoded(this.protocol),
@@ -189,6 +191,7 @@ export class State {
     this.jobs.isFull = image.isFull;
     this.appliedIndex = index;
     this.clock = image.clock;
+    this.extendedTtlMs = image.extendedTtlMs;
     for (const worker of image.workers) this.workers.add(worker);
     this.types.restore(image);
     this.streams.restore(image.streams);

@@ -110,7 +110,7 @@ export class WorkerRegistry {
     assert(!this.#byId.has(image.id), 'an id has one incarnation at a time');
     const worker = new WorkerRecord(image);
     this.#byId.set(image.id, worker);
-    this.#sorted = null;
+    this.#sorted = this.#sorted?.toSpliced(positionOf(image.id, this.#sorted), 0, worker) ?? null;
     return worker;
   }
 
@@ -118,7 +118,7 @@ export class WorkerRegistry {
     const worker = must(this.#byId.get(id), 'only a worker with a session is removed');
     assert(worker.view.leaseCount === 0, 'a worker without leases is removed');
     this.#byId.delete(id);
-    this.#sorted = null;
+    this.#sorted = this.#sorted?.toSpliced(positionOf(id, this.#sorted), 1) ?? null;
   }
 
   /** Sorted by id in code unit order, which is the same on all machines. */
@@ -135,4 +135,15 @@ export class WorkerRegistry {
   askingForApproval(name: string): WorkerView | undefined {
     return this.inOrder().find((worker) => worker.offersType(name) && requirementsOf(worker.view, name).approval)?.view;
   }
+}
+
+/** Returns the position of the first worker whose id is not below `id`. */
+function positionOf(id: NodeId, sorted: readonly WorkerRecord[]): number {
+  let low = 0;
+  for (let high = sorted.length; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if (must(sorted[middle], 'a position in the list').view.id < id) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }

@@ -132,8 +132,8 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
   #tasksLeft: number;
   /** The TTL is null without a session. */
   #ttlMs: number | null = null;
-  /** The newest request that was answered was sent at this time. */
-  #provedAt = Number.NEGATIVE_INFINITY;
+  /** Tasks may run until this time. */
+  #deadline = Number.NEGATIVE_INFINITY;
   #isFenced = false;
   /** The leader has drained this worker, which lasts across sessions. */
   #isDrained = false;
@@ -204,14 +204,16 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
   /** The session is over, and every lease with it. */
   close(): void {
     this.#ttlMs = null;
-    this.#provedAt = Number.NEGATIVE_INFINITY;
+    this.#deadline = Number.NEGATIVE_INFINITY;
     for (const epoch of this.all) this.lose(epoch);
   }
 
-  /** A question sent at `sentAt` was answered: tasks may run until ⅔ of the TTL after that. */
-  prove(sentAt: number, now: number): void {
-    if (sentAt <= this.#provedAt || this.#ttlMs === null) return;
-    this.#provedAt = sentAt;
+  /** A request sent at `sentAt` was answered: tasks may run until ⅔ of the TTL after that. The answer may grant a longer TTL. */
+  prove(sentAt: number, now: number, extendedTtlMs?: number): void {
+    if (this.#ttlMs === null) return;
+    const deadline = sentAt + (2 * (extendedTtlMs ?? this.#ttlMs)) / 3;
+    if (deadline <= this.#deadline) return;
+    this.#deadline = deadline;
     this.#actions.push({ type: 'deadline', at: this.#deadline });
     // An answer that is read late may prove no more than that the time is over.
     if (now < this.#deadline) this.#isFenced = false;
@@ -481,10 +483,6 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
   }
 
   // ---- inside -----------------------------------------------------------------------------------------------------
-
-  get #deadline(): number {
-    return this.#provedAt + (2 * (this.#ttlMs ?? 0)) / 3;
-  }
 
   #take(order: Order, now: number): void {
     const { epoch, cursor, claimed, end } = order;

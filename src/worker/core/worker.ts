@@ -87,6 +87,8 @@ export class Worker {
   readonly #holds = new KnownHolds();
   readonly #partitions: PartitionHolder;
   #ttlMs: number;
+  /** The longer TTL that the last answer has granted, in a large fleet. */
+  #extendedTtlMs: number | undefined;
   #incarnation: Incarnation | null = null;
   #nonce: number | null = null;
   #joinSentAt = 0;
@@ -196,7 +198,7 @@ export class Worker {
     if (now < this.#nextBeatAt) return;
     // A lost join or farewell is repeated soon, even if the session is long.
     const isUrgent = this.#incarnation === null || this.#drained !== null;
-    this.#nextBeatAt = now + (isUrgent ? this.#repeatMs : this.#ttlMs / KEEP_ALIVES_PER_TTL);
+    this.#nextBeatAt = now + (isUrgent ? this.#repeatMs : (this.#extendedTtlMs ?? this.#ttlMs) / KEEP_ALIVES_PER_TTL);
     this.#beat(now);
   }
 
@@ -297,9 +299,9 @@ export class Worker {
     this.#act();
   }
 
-  /** A lost message is repeated after this time, or twice this time, however long the session is. */
+  /** A lost message is repeated after this time, or twice this time, however long the session is. A large fleet waits longer. */
   get #repeatMs(): number {
-    return Math.min(this.#ttlMs, SESSION_TTL_MS) / KEEP_ALIVES_PER_TTL;
+    return (this.#extendedTtlMs ?? Math.min(this.#ttlMs, SESSION_TTL_MS)) / KEEP_ALIVES_PER_TTL;
   }
 
   /** Has the executor do what the leases need, and looks whether a drain is over. */
@@ -444,6 +446,7 @@ export class Worker {
   #end(reason: string): void {
     this.#options.env.log.warn({ incarnation: this.#incarnation, reason }, 'session-ended');
     this.#incarnation = null;
+    this.#extendedTtlMs = undefined;
     this.#renewal = null;
     this.#nonce = null;
     this.#nextBeatAt = 0;
@@ -459,7 +462,8 @@ export class Worker {
     if (answered !== undefined) {
       this.#unanswered.splice(0, at + 1);
       this.#leaderIsNew = false;
-      this.#leases.prove(answered.sentAt, now);
+      this.#extendedTtlMs = message.extendedTtlMs;
+      this.#leases.prove(answered.sentAt, now, message.extendedTtlMs);
     }
     if (sequence >= this.#drainSequence) this.#drainTimeoutAt = Number.NEGATIVE_INFINITY;
     // An older view than the last one may list leases that have ended since.

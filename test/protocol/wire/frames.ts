@@ -266,6 +266,7 @@ export const MESSAGES: { readonly [K in WireMessage['type']]: fc.Arbitrary<WireM
     drain: fc.boolean(),
     release: epochs,
     changed: fc.array(fc.record({ epoch: count, taskTimeoutMs: fc.option(count), mayFinishCalls: fc.boolean() })),
+    extendedTtlMs: count,
   }),
   reported: of('reported', { incarnation: count, sequence: count, results: fc.array(result, { maxLength: 5 }) }),
   ended: of('ended', { incarnation: count }),

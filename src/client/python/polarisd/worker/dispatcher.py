@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import random
 import sys
 import threading
 from collections import deque
@@ -44,6 +45,8 @@ class Dispatcher:
         self._is_stopping = False
         self._failing_since = math.inf
         self._busy_at = now()
+        self._fleet_pace = 0.0
+        """The seconds between two claims that the leader of a large fleet asks for."""
         self._ended: deque[tuple[int, BaseException | None]] = deque()
         # Released to wake the loop. An Event can deadlock in a signal handler, and SimpleQueue.get can miss a short timeout.
         self._asleep = threading.Lock()
@@ -84,7 +87,8 @@ class Dispatcher:
             self._session.name, self._may_rename = self._session.unique(self._session.name), False
         elif error.retryable:
             print(f"worker {self._session.name}: {error}", file=sys.stderr)
-            return PAUSE_MAX / 4
+            # All workers of a fleet lose the leader at once, and must not return at once.
+            return PAUSE_MAX / 4 + random.random() * self._fleet_pace / 2
         else:
             raise error
         return 0
@@ -107,9 +111,11 @@ class Dispatcher:
             self._busy_at = now()
         is_idle = now() > self._busy_at + session.ttl
         wait = min(0.6 * session.ttl, IDLE_WAIT_MAX) if is_idle else min(session.ttl / 10, WAIT_MAX)
+        wait = max(wait, self._fleet_pace)
         fields = {"epochs": held, "max": free, "waitMs": round(1000 * wait) if free > 0 else 0}
         answer = session.ask("claim", fields, timeout=wait + session.ttl / 3)
         session.is_draining = answer["drain"]
+        self._fleet_pace = answer.get("extension", {}).get("paceMs", 0) / 1000
         for epoch, lease in self._leases.items():
             if epoch in answer["stop"]:
                 lease.revoke()

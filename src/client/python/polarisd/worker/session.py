@@ -10,7 +10,7 @@ from typing import Any, Mapping
 from ..errors import PolarisError
 from ..transport import Nodes
 from .clock import now
-from .watchdog import SAFE, Watchdog
+from .watchdog import SAFE, Watchdog, _ttl_in
 
 NAME_LENGTH_MAX = 63
 """Of the API."""
@@ -33,7 +33,7 @@ class Session:
         self.reports_spending = True
         """False once a node of an older build has refused that."""
         self._former: int | None = None
-        self._renewed_at = self._told_at = self._lapsed_at = float("-inf")
+        self._safe_until = self._told_at = self._lapsed_at = float("-inf")
 
     def unique(self, name: str) -> str:
         suffix = f"-{self._instance[:8]}"
@@ -46,9 +46,9 @@ class Session:
             fields["replaces"] = self._former
         sent = now()
         answer = self.nodes.once("POST", "/v1/tasks/claim", fields, timeout=self.ttl / 3).json()
-        self.ttl, self.number = answer["sessionTtlMs"] / 1000, answer["session"]
+        self.number = answer["session"]
         self._told_at = float("-inf")
-        self._renewed(sent)
+        self._renewed(sent, _ttl_in(answer))
 
     def ask(self, path: str, fields: Mapping[str, Any], *, timeout: float) -> Any:
         """A request within the session, which it renews."""
@@ -57,7 +57,7 @@ class Session:
             raise PolarisError("SESSION_ENDED", "the session of this worker has ended")
         answer = self.nodes.once("POST", f"/v1/tasks/{path}", {**sender, **fields}, timeout=timeout).json()
         if sender["session"] == self.number:
-            self._renewed(sent)
+            self._renewed(sent, _ttl_in(answer))
         return answer
 
     def demand(self, epoch: int, fields: Mapping[str, Any]) -> int:
@@ -73,7 +73,7 @@ class Session:
 
     def may_begin(self) -> bool:
         """Whether a point may begin. Soon after that time another worker may get it."""
-        return now() < self._renewed_at + SAFE * self.ttl
+        return now() < self._safe_until
 
     def has_lapsed(self, since: float) -> bool:
         """Whether the watchdog may have killed the processes of tasks since then, for lack of a renewal."""
@@ -89,10 +89,10 @@ class Session:
             return None
         return {"worker": self.name, "instance": self._instance, "session": number, "draining": self.is_draining}
 
-    def _renewed(self, sent: float) -> None:
+    def _renewed(self, sent: float, ttl: float) -> None:
         if self._is_lapsing():
             self._lapsed_at = now()
-        if sent >= self._told_at + TELL * self.ttl:
-            self._told_at = sent
-            self._watchdog.tell(sender=self._sender(), ttl=self.ttl, renewed_at=sent)
-        self._renewed_at = max(self._renewed_at, sent)
+        if sent >= self._told_at + (TELL * ttl if ttl == self.ttl else 0):
+            self._told_at, self.ttl = sent, ttl
+            self._watchdog.tell(sender=self._sender(), ttl=ttl, renewed_at=sent)
+        self._safe_until = max(self._safe_until, sent + SAFE * ttl)

@@ -37,6 +37,11 @@ _PROGRAM = (
 )
 
 
+def _ttl_in(answer: Mapping[str, Any]) -> float:
+    """Returns the seconds for which an answer renews the session. They are more in a large fleet."""
+    return float(answer.get("extension", {}).get("ttlMs", answer["sessionTtlMs"])) / 1000
+
+
 class Access:
     """How the worker reaches the cluster, with the settings and the directory of the time at which it was made."""
 
@@ -168,7 +173,7 @@ def main() -> None:
     renewer.start()
     # A process that the worker has forked keeps the pipe open.
     while reader.is_alive() and (sys.platform == "win32" or os.getppid() == worker):
-        if now() > max(state.renewed_at, renewer.renewed_at) + SAFE * state.ttl:
+        if now() > max(state.renewed_at + SAFE * state.ttl, renewer.safe_until):
             busy, state.busy = state.busy, []
             for pid in busy:
                 kill_tree(pid)
@@ -189,20 +194,23 @@ class _Renewer(threading.Thread):
     def __init__(self, state: State, worker: int) -> None:
         super().__init__(daemon=True)
         self._state, self._worker = state, worker
-        self.renewed_at = 0.0
+        self.safe_until = 0.0
 
     def run(self) -> None:
         state, nodes = self._state, None
+        due_at = 0.0
         while True:
             time.sleep(TICK)
             sender, sent = state.sender, now()
-            is_due = sent > max(state.renewed_at, self.renewed_at) + SILENCE * state.ttl
+            is_due = sent > max(state.renewed_at + SILENCE * state.ttl, due_at)
             if sender is None or not is_due or sent > state.late_at or _is_stopped(self._worker):
                 continue
             nodes = nodes or _connect(**state.access)
             try:
-                nodes.once("POST", "/v1/tasks/claim", {**sender, "epochs": state.epochs, "max": 0}, timeout=state.ttl / 5)
-                self.renewed_at = sent
+                answer = nodes.once("POST", "/v1/tasks/claim", {**sender, "epochs": state.epochs, "max": 0}, timeout=state.ttl / 5)
+                ttl = _ttl_in(answer.json())
+                self.safe_until = max(self.safe_until, sent + SAFE * ttl)
+                due_at = sent + SILENCE * ttl
             except PolarisError:
                 time.sleep(state.ttl / 20)
 
