@@ -50,7 +50,8 @@ function measurements(seeds: string): readonly Measurement[] {
     },
     {
       title: 'Many runners',
-      description: 'In the simulator, 5,000 runners are idle, and then work a job whose points take 500 ms.',
+      description:
+        'In the simulator, 9,000 runners and 1,000 nodes work points of 10 ms. The voters are charged CPU time. Each minute, the leader and 1 % of the workers are killed.',
       command: ['npx', 'tsx', 'test/proof/many-runners.ts'],
     },
     {

@@ -13,7 +13,7 @@ const POINTS_PER_WORKER = 100_000;
 const SMALL_FLEET = 100;
 const USEFUL_SHARE_MIN = 0.95;
 
-const [runnerCount = RUNNERS_TOTAL_MAX, nodeCount = WORKERS_MAX - RUNNERS_TOTAL_MAX, pointMs = 6] = process.argv
+const [runnerCount = RUNNERS_TOTAL_MAX, nodeCount = WORKERS_MAX - RUNNERS_TOTAL_MAX, pointMs = 10] = process.argv
   .slice(2)
   .map(Number);
 const workerCount = runnerCount + nodeCount;
