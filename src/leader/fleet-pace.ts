@@ -10,6 +10,7 @@
  * after all longer grants have expired.
  */
 
+import { evenlySpread } from '../base/even-spread.ts';
 import { EXTENDED_TTL_MS_MAX, KEEP_ALIVES_PER_TTL } from '../base/limits.ts';
 import { SINCE } from '../base/protocol.ts';
 import type { RunnerAnswer } from '../protocol/api/runner-api.ts';
@@ -30,8 +31,6 @@ const PACE_TTL_MAX = 1 / 5;
 /** The tasks of a large fleet get intervals between these shares of the pace. Otherwise those granted together would report together. */
 const SPREAD_MIN = 0.7;
 const SPREAD_MAX = 1.2;
-/** The fractions of its multiples are spread evenly. */
-const GOLDEN_RATIO = 1.618_033_988_75;
 /** The slowdown doubles within some 0.3 s while the leader is behind, and halves within some 1.4 s while it keeps up. */
 const SLOWDOWN_GROWTH = 1.05;
 const SLOWDOWN_DECAY = 0.99;
@@ -85,7 +84,7 @@ export class FleetPace {
   /** Lengthens the interval between the reports of a task to the pace. */
   paced(order: TaskOrder): TaskOrder {
     const { paceMs = 0, extension } = this.fields;
-    const share = SPREAD_MIN + (SPREAD_MAX - SPREAD_MIN) * ((order.epoch * GOLDEN_RATIO) % 1);
+    const share = evenlySpread(order.epoch, SPREAD_MIN, SPREAD_MAX);
     const commitIntervalMs = extension === undefined ? paceMs : Math.floor(share * extension.paceMs);
     const { options } = order;
     return options.commitIntervalMs >= commitIntervalMs

@@ -62,7 +62,7 @@ class Counts {
     for (let point = from; point < to; point += CHUNK_POINTS - this.#offset(point)) {
       this.add(point);
       const offset = this.#offset(point);
-      this.#chunks.get(Math.floor(point / CHUNK_POINTS))?.fill(1, offset, offset + to - point);
+      this.#chunks.get(Math.floor(point / CHUNK_POINTS))?.fill(1, offset, offset + (to - point));
     }
   }
 

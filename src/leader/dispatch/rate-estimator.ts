@@ -22,6 +22,7 @@
  */
 
 import { must } from '../../base/assert.ts';
+import { evenlySpread } from '../../base/even-spread.ts';
 import { TASK_SIZE_MAX } from '../../base/limits.ts';
 import type { Epoch, JobId, NodeId, Point } from '../../base/types.ts';
 import { isFunction } from '../../state/model/job-code.ts';
@@ -163,6 +164,7 @@ export class RateEstimator {
   readonly #workers = new Map<JobId, Map<NodeId, WorkerSpeed>>();
   /** The speed of the worker that has completed the largest task of each job. */
   readonly #largest = new Map<JobId, WorkerSpeed>();
+  #sizedCount = 0;
   readonly #meters = new Map<JobId, Meter>();
   readonly #begun = new Map<Epoch, Begun>();
   /** Ended tasks whose end is not committed, as their workers measured them. */
@@ -336,7 +338,9 @@ export class RateEstimator {
     if (measured === undefined) return this.#firstSize(this.#similar(job, worker), remaining, slots, scale);
     const { msPerPoint, start, lastSize, sizeMax, roundTripMs } = measured;
     const grown = scale * lastSize * (isFunction(job.code) ? FUNCTION_GROWTH_MAX : TASK_GROWTH_MAX);
-    const timely = Math.max(targetMs, start.ms) / msPerPoint;
+    // The tasks of a fleet differ in length, or they would all end together.
+    const spread = scale === 1 ? 1 : evenlySpread(this.#sizedCount++, 1 / 2, 3 / 2);
+    const timely = Math.max(spread * targetMs, start.ms) / msPerPoint;
     const wanted = Math.min(start.needsOtherSize ? Math.max(timely, 2 * lastSize) : timely, grown, sizeMax);
     const share = Math.ceil(remaining / (2 * Math.max(1, slots)));
     const floor = sizeFloor(job, measured, total, Math.max(1, slots, allSlots));
