@@ -241,7 +241,8 @@ export class Auditor {
       );
     }
     const job = this.table.job(id);
-    const isCovered = job?.covered.some(({ start, end }) => start <= from && to <= end) ?? true;
+    const isChecked = job !== undefined && this.table.appliedIndex % this.sparseness === 0;
+    const isCovered = !isChecked || job.covered.some(({ start, end }) => start <= from && to <= end);
     expectThat(isCovered, () => `epoch ${epoch} passed [${from}, ${to}), which is not covered`);
     const unfinished =
       holes.map(({ start, end }) => this.executionLog.unfinished(epoch, start, end)).find((point) => point !== null) ??

@@ -363,6 +363,7 @@ export class GrantChecker {
     // Suspects wait for an idle worker, and a worker that is reserved for them gets no other job.
     if (job.suspectPoints > 0 || (watched.replica.table.job(granted)?.suspectPoints ?? 0) > 0) return false;
     if (!this.#isOpen(job) || waitsFor !== null || at < (spec.options.at ?? 0)) return false;
+    if (!servesNamespace(worker, spec.namespace)) return false;
     if (controls.pointsPerSecond !== null || watched.node.api.blockedReason(spec.id) !== null) return false;
     if (this.#slots(watched, job) >= (controls.maxConcurrency ?? Number.POSITIVE_INFINITY)) return false;
     if (!controls.limits.every((name) => this.#hasRoomIn(watched, name))) return false;
@@ -370,7 +371,7 @@ export class GrantChecker {
     // Its width may be used up, or be left to another worker.
     if (controls.parallel !== null) return false;
     if (this.#options.now() < (watched.skippedUntil.get(spec.id) ?? 0)) return false;
-    if (!servesNamespace(worker, spec.namespace) || !this.#hasRoom(watched, job)) return false;
+    if (!this.#hasRoom(watched, job)) return false;
     const { offers = [], labels = [] } = watched.replica.table.worker(worker) ?? {};
     const isOffered = neededOffers(spec).every((needed) => offers.some(({ name }) => name === needed));
     if (!isOffered || !fits(labels, spec.options.requires)) return false;
