@@ -35,6 +35,8 @@ const SPREAD_MAX = 1.2;
 const SLOWDOWN_GROWTH = 1.05;
 const SLOWDOWN_DECAY = 0.99;
 const SLOWDOWN_MAX = 16;
+/** For a leader that is behind, a smaller fleet counts as a larger one, up to so many TTLs. */
+export const LOAD_TTLS_MAX = 4;
 
 export interface FleetPaceOptions {
   readonly table: Pick<StateView, 'protocol' | 'extendedTtlMs'>;
@@ -112,8 +114,9 @@ export class FleetPace {
 
   #wantedTtlMs(): number {
     const { sessionTtlMs, workersPerTtl = WORKERS_PER_TTL, workerCount } = this.#options;
-    const extendedMs = Math.floor(workerCount() / workersPerTtl) * sessionTtlMs;
-    return Math.max(sessionTtlMs, Math.min(extendedMs, EXTENDED_TTL_MS_MAX));
+    const bySize = workerCount() / workersPerTtl;
+    const ttls = Math.floor(Math.max(bySize, Math.min(bySize * this.#slowdown, LOAD_TTLS_MAX)));
+    return Math.max(sessionTtlMs, Math.min(ttls * sessionTtlMs, EXTENDED_TTL_MS_MAX));
   }
 
   #propose(ttlMs: number): void {

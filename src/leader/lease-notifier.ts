@@ -180,7 +180,9 @@ export class LeaseNotifier {
 }
 
 function changedTask({ spec }: JobView, epoch: Epoch, mustStop: boolean): ChangedTask {
-  const mayFinishCalls = !mustStop && spec.exposure === 'window' && traitsOf(spec).finishesCalls;
+  const { finishesCalls, isBackfill } = traitsOf(spec);
+  // A statement that is cut off is rolled back, so a backfill without calls need not wait for it.
+  const mayFinishCalls = !mustStop && spec.exposure === 'window' && (finishesCalls || !isBackfill);
   return { epoch, taskTimeoutMs: spec.options.taskTimeoutMs, mayFinishCalls };
 }
 

@@ -92,13 +92,15 @@ function withoutWorkers(image: StateImage, at: number, { missing, lost }: Absent
   return { ...image, protocol, jobs, finished, workers: [], schedules };
 }
 
-/** The old cluster may have run every point that was not done, also those that a plan or a stream has added since. */
-function unrecordedPoints({ spec, state, coverage, uncertain }: JobImage): number {
-  if (isFinished(state)) return 0;
+/** The old cluster may have run or retried every point that was not done, also those that a plan or a stream has added since. */
+function unrecordedPoints({ spec, state, frontier, coverage, uncertain }: JobImage): number {
+  if (state === 'cancelled' || (isFinished(state) && spec.continuedBy !== undefined)) return 0;
   if (spec.awaits === 'plan') return Number.MAX_SAFE_INTEGER;
   const points = pointsOf(spec);
   const undone = uncertain.reduce((sum, { start, end }) => sum + points.count(start, end), 0);
-  return points.count(spec.start, spec.end) - countIn(points, coverage) + undone;
+  // The range of a job over a stream has no end of its own.
+  const end = isFinished(state) && spec.stream !== undefined ? frontier : spec.end;
+  return points.count(spec.start, end) - countIn(points, coverage) + undone;
 }
 
 function marked(job: JobImage, unrecorded: number, missing: ReadonlySet<BlobHash>): JobImage {
@@ -111,6 +113,9 @@ function marked(job: JobImage, unrecorded: number, missing: ReadonlySet<BlobHash
 }
 
 function withoutLeases(image: JobImage, source: Stream | undefined, at: number): JobImage {
+  // The reason keeps a retry from repeating the points that the old cluster may have retried.
+  if (image.state === 'failed' && image.spec.options.delivery === 'at-most-once')
+    return { ...image, reason: REASONS.restored };
   if (isFinished(image.state)) return image;
   const job = Job.restore(image, new BlobReferences(), source);
   for (const { epoch } of image.tasks) job.expire(epoch, null, at, () => {});

@@ -86,6 +86,23 @@ print(next(stream), next(stream))`;
   expect(run(program)).toBe(`${paths.join('')}{'at': 7} {'at': 8}\n`);
 });
 
+test('events continue at the next node when one ends its stream, as a cut-off node does', needs('python3'), () => {
+  const program = `${CHANGED}
+def events(self):
+    self.send_response(200)
+    self.send_header("Content-Type", "text/event-stream")
+    self.send_header("Connection", "close")
+    self.end_headers()
+    self.wfile.write(b'data: {"port": %d}\\n\\n' % self.server.server_port)
+Node.do_GET = events
+second = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Node)
+threading.Thread(target=second.serve_forever, daemon=True).start()
+ports = [server.server_port, second.server_port]
+stream = PolarisClient([f"http://127.0.0.1:{port}" for port in ports]).events()
+print([next(stream)["port"], next(stream)["port"]] == ports)`;
+  expect(run(program)).toBe('True\n');
+});
+
 test('errors can be pickled with all their fields', needs('python3'), () => {
   const program = `
 import pickle

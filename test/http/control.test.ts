@@ -221,6 +221,22 @@ describe('failures', () => {
   });
 });
 
+test('the failed points of a restored at-most-once job run again only with consent, and count as repeated', async () => {
+  const { pen } = node;
+  pen.join();
+  pen.submit({ id: ID_1, end: 1, options: { delivery: 'at-most-once', maxAttempts: 1 } });
+  const epoch = pen.grant(1, { job: ID_1 });
+  pen.progress(epoch, 0, 1);
+  const ending = { how: 'fail', epoch, cursor: 0, begun: 1, error: 'answered 400', outputs: [] } as const;
+  pen.apply({ kind: 'endings', endings: [{ ...ending, nonRetryable: true, hadNoEffect: true }] });
+  expect((await show()).state).toBe('failed');
+  const { table } = pen;
+  table.restore(restoredIndex(table.appliedIndex), restoreState(table.appliedIndex, table.snapshot(), pen.at));
+  const retry = (payload: object) => app.inject({ method: 'POST', url: `/v1/jobs/${ID_1}/retry`, payload });
+  expect((await retry({})).json().detail).toContain(`polaris job retry ${ID_1} --uncertain`);
+  expect((await retry({ uncertain: true })).json()).toMatchObject({ reason: null, restored: { points: 1 } });
+});
+
 test('a retry does not resume an at-most-once job that was restored', async () => {
   const { pen } = node;
   pen.join();

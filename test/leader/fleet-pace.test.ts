@@ -66,7 +66,7 @@ test('the pace slows down while the leader is behind, and recovers', () => {
   run(TTL);
   expect(pace.fields).toEqual({});
   run(1_000, { isBehind: true });
-  expect(pace.fields).toEqual({ paceMs: TTL / 5 });
+  expect(pace.fields).toEqual({ paceMs: TTL / 5, extension: { ttlMs: 4 * TTL, paceMs: 2_000 } });
   run(TTL);
   expect(pace.fields).toEqual({});
 });

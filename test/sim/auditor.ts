@@ -158,11 +158,9 @@ export class Auditor {
     }
     for (const id of touched) {
       const job = this.table.job(id);
-      if (
-        job !== undefined &&
-        (job.taskCount <= CHECKED_TASKS || index % (CHECKED_EVERY_ENTRIES * this.sparseness) === 0)
-      )
-        checkJob(job);
+      if (job === undefined) continue;
+      const isCheap = job.taskCount <= CHECKED_TASKS && this.sparseness === 1;
+      if (isCheap || index % (CHECKED_EVERY_ENTRIES * this.sparseness) === 0) checkJob(job);
     }
     for (const listener of this.#listeners) listener({ index, term, at, command, outcome, events });
   }

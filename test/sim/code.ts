@@ -190,6 +190,7 @@ export class SimCode {
     );
     if (code?.version !== job.spec.code?.version) this.#world.trace.count('code: former code covers points');
     if (confirms !== true) this.#takeEffect(epoch, range);
+    if (this.#world.auditor.sparseness > 1) return;
     const named = namedIn(job, range);
     this.#checkVersions(job, named);
     const count = (this.#coveredCounts.get(id) ?? 0) + 1;

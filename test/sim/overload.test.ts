@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { LOAD_TTLS_MAX } from '../../src/leader/fleet-pace.ts';
 import { EXCUSED_TTLS_MAX } from '../../src/leader/session-table.ts';
 import { runOverload } from './overload.ts';
 import { TTL_MS } from './scenario.ts';
@@ -10,7 +11,7 @@ test('a leader that cannot keep up with its runners goes on, ends no live sessio
   expect(lostSessions).toEqual([]);
   expect(slowPoints).toBeGreaterThan(500);
   // An election at the onset, and the entry that ends the session, take a few slow turns.
-  expect(deadMs).toBeLessThan((EXCUSED_TTLS_MAX + 1) * TTL_MS + 4_000);
+  expect(deadMs).toBeLessThan((EXCUSED_TTLS_MAX + LOAD_TTLS_MAX) * TTL_MS + 4_000);
 });
 
 test('no live worker loses its session when all runners move to a new leader that is short of CPU', () => {

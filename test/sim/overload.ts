@@ -12,7 +12,7 @@ const START_MS = 1_000;
 /** A request takes this long on a machine that keeps up easily. */
 const FAST_REQUEST_MS = 0.1;
 /** The voters are slow for longer than any silence is excused. */
-const SLOW_MS = 45_000;
+const SLOW_MS = 55_000;
 /** A simulated runner picks its node at random, and would keep asking one that stays down. */
 const DOWN_MS = 300;
 const DEAD = runnerId('dead');

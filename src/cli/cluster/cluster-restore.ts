@@ -47,6 +47,9 @@ const KEYS: readonly SettingKey[] = [
 
 const LATER_WORK = 'Later jobs are gone, and points that were done later run again';
 
+const INACTIVE_SCHEDULES =
+  'Its schedules are inactive until you create them again. To list them: polaris schedule list\n';
+
 export const clusterRestore: CliCommand = {
   command: 'restore <file>',
   describe: 'Create a new one-voter cluster from a backup, in an empty data directory',
@@ -90,6 +93,7 @@ export const clusterRestore: CliCommand = {
     io.stderr.write(renderIncomplete(made.incompleteJobs));
     io.stderr.write(`The new cluster knows nothing after ${made.takenAt}. ${LATER_WORK}\n`);
     writeNextSteps(io, { ...wanted, id, listen, dataDir }, made.paused - made.incompleteJobs.filter(cannotRun).length);
+    if (made.inactiveSchedules > 0) io.stderr.write(INACTIVE_SCHEDULES);
     if (args['above'] === undefined) warnOfSecondRestore(io);
     return 0;
   },
@@ -166,6 +170,7 @@ interface Made {
   readonly index: number;
   readonly jobs: number;
   readonly paused: number;
+  readonly inactiveSchedules: number;
   readonly incompleteJobs: readonly IncompleteJob[];
   /** Blobs that the backup had, and those that are neither in it nor in the place. */
   readonly data: { readonly restored: number; readonly missing: number };

@@ -31,6 +31,7 @@ export interface NewDataDir {
   readonly index: LogIndex;
   readonly jobs: number;
   readonly paused: number;
+  readonly inactiveSchedules: number;
   /** The number of blobs that the state refers to and the new cluster lacks. */
   readonly missing: number;
   readonly incompleteJobs: readonly IncompleteJob[];
@@ -106,11 +107,12 @@ function write(store: Store, batch: StoreBatch): Promise<void> {
 
 function summaryOf(batch: StoreBatch, before: StateView, { missing }: AbsentBlobs): NewDataDir {
   const { meta, data } = must(batch.snapshot, 'a restored log begins with a snapshot');
-  const { jobs } = decodeState(decodeImage(data).table);
+  const { jobs, schedules } = decodeState(decodeImage(data).table);
   return {
     index: meta.index,
     jobs: jobs.length,
     paused: jobs.filter((job) => job.state === 'paused').length,
+    inactiveSchedules: schedules.length,
     missing: missing.size,
     incompleteJobs: incompleteJobs(before, missing, jobs),
   };

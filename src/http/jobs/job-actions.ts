@@ -143,7 +143,8 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
         // A retry also resumes its job.
         await readTable(context.api, 'local', (table) => {
           const job = table.job(id);
-          if (job !== undefined)
+          // A failed job cannot be resumed, so `uncertain` is the operator's consent.
+          if (job !== undefined && !(uncertain && job.state === 'failed'))
             refuseRestored({ id, options: job.spec.options, state: job.state, reason: job.reason });
         });
         await commitWithCode(context, request, { id, reference }, (code) =>

@@ -2,7 +2,7 @@
  * Rules and texts for jobs that come from a backup (state/restored-state.ts).
  */
 import { PolarisError } from '../../base/errors.ts';
-import { isPausedFor, type Standing } from '../../state/model/reasons.ts';
+import { hasCause, type Standing } from '../../state/model/reasons.ts';
 import type { JobJson } from './jobs.ts';
 import { countOf } from './point-names.ts';
 
@@ -20,9 +20,10 @@ export function restoredText(points: number): string {
  * @throws PolarisError WRONG_STATE
  */
 export function refuseRestored(job: Standing & Pick<JobJson, 'id' | 'options'>): void {
-  if (job.options.delivery !== 'at-most-once' || !isPausedFor(job, 'restored')) return;
+  if (job.options.delivery !== 'at-most-once' || !hasCause(job.reason, 'restored')) return;
   const why = `the at-most-once job ${job.id} was restored from a backup, and the points that it has left may have run after that backup`;
-  throw new PolarisError('WRONG_STATE', `${why}; nothing ran. To run them anyway: polaris job resume ${job.id}`);
+  const command = job.state === 'failed' ? `retry ${job.id} --uncertain` : `resume ${job.id}`;
+  throw new PolarisError('WRONG_STATE', `${why}; nothing ran. To run them anyway: polaris job ${command}`);
 }
 
 /** Adds the job, the cause and the remedies to a BLOB_MISSING. Other errors stay as they are. */

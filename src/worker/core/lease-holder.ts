@@ -252,9 +252,10 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     for (const order of orders) this.#take(order, now);
     const finishing = new Set<Epoch>();
     for (const { epoch, taskTimeoutMs, mayFinishCalls } of changed) {
-      if (this.#leases.get(epoch)?.phase !== 'running') continue;
+      const lease = this.#leases.get(epoch);
+      if (lease?.phase !== 'running') continue;
       this.#actions.push({ type: 'retime', epoch, taskTimeoutMs });
-      if (!mayFinishCalls) continue;
+      if (!mayFinishCalls || lease.isWhole) continue;
       finishing.add(epoch);
       this.#actions.push({ type: 'split', epoch, atBegun: true });
     }

@@ -32,4 +32,6 @@ def follow(nodes: Nodes, since: Optional[int], **wanted: Optional[str]) -> Itera
         except PolarisError as error:
             if error.code != "TRANSFER_BROKEN":
                 raise
+        # A node also ends its streams when it is cut off from the leader, and would accept the next one.
+        nodes._prefer_next()
         time.sleep(PAUSE_MIN)

@@ -155,6 +155,9 @@ class Nodes:
                 self._preferred = (place + 1) % len(self._nodes)
             raise
 
+    def _prefer_next(self) -> None:
+        self._preferred = (self._preferred + 1) % len(self._nodes)
+
     def retry(
         self,
         attempt: Callable[[urllib.parse.SplitResult, float], T],

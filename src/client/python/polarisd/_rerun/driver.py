@@ -212,9 +212,10 @@ class Driver:
     def _continue(self, job: Mapping[str, Any]) -> None:
         """Uncertain rows may have taken effect, so only a user runs them again."""
         client, id, owns_jobs = self._client, job["id"], self._backend.owns_jobs
-        if job["options"]["delivery"] == "at-most-once" and (job["state"], job["reason"]) == ("paused", "restored"):
+        if job["options"]["delivery"] == "at-most-once" and job["reason"] == "restored":
             why = f"the at-most-once job {id} was restored from a backup, and the points that it has left may have run after that backup"
-            raise PolarisError("WRONG_STATE", f"{why}; nothing ran. To run them anyway: polaris job resume {id}")
+            command = f"retry {id} --uncertain" if job["state"] == "failed" else f"resume {id}"
+            raise PolarisError("WRONG_STATE", f"{why}; nothing ran. To run them anyway: polaris job {command}")
         options = {**({"parallel": None, "maxConcurrency": None} if owns_jobs else {}), **self._call.fields["options"]}
         if self._apply_settings(job) and self._has_other_labels(job):
             with ignoring("FORBIDDEN"):
