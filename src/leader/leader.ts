@@ -624,10 +624,7 @@ export class Leader {
     this.#partitions.applied(event);
     switch (event.kind) {
       case 'worker-joined':
-        this.runners.count(event.worker, 1);
-        this.#sessions.open(event.worker, event.incarnation, now, 0, this.#enforcedTtlOf(event.worker)).contacted =
-          true;
-        return;
+        return this.#workerJoined(event, now);
       case 'worker-ended':
         return this.#workerEnded(event);
       case 'sessions-extended':
@@ -686,6 +683,11 @@ export class Leader {
         return this.#streamChanged(event.stream);
       default:
     }
+  }
+
+  #workerJoined({ worker, incarnation }: Extract<StateEvent, { kind: 'worker-joined' }>, now: number): void {
+    this.runners.count(worker, 1);
+    this.#sessions.open(worker, incarnation, now, 0, this.#enforcedTtlOf(worker)).contacted = true;
   }
 
   #workerEnded({ worker, incarnation }: Extract<StateEvent, { kind: 'worker-ended' }>): void {

@@ -103,6 +103,26 @@ print([next(stream)["port"], next(stream)["port"]] == ports)`;
   expect(run(program)).toBe('True\n');
 });
 
+test(
+  'a worker follows the extension of its session, and keeps what an earlier answer has granted',
+  needs('python3'),
+  () => {
+    const program = `
+from types import SimpleNamespace as Stub
+from polarisd.worker import session as module
+time, told, answer = 0, [], {"session": 1, "sessionTtlMs": 5000}
+module.now = lambda: time
+session = module.Session(Stub(once=lambda *_, **__: Stub(json=lambda: answer)), Stub(tell=lambda **state: told.append(state["ttl"])), "w")
+session.join({})
+for time, extension in ((1, {"extension": {"ttlMs": 30000, "paceMs": 3000}}), (2, {})):
+    answer = {"session": 1, "sessionTtlMs": 5000, **extension}
+    session.ask("claim", {}, timeout=1)
+for time in (20, 22): print(session.may_begin())
+print(told)`;
+    expect(run(program)).toBe('True\nFalse\n[5.0, 30.0, 5.0]\n');
+  },
+);
+
 test('errors can be pickled with all their fields', needs('python3'), () => {
   const program = `
 import pickle

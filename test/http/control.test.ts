@@ -223,12 +223,14 @@ describe('failures', () => {
 
 test('the failed points of a restored at-most-once job run again only with consent, and count as repeated', async () => {
   const { pen } = node;
-  pen.join();
-  pen.submit({ id: ID_1, end: 1, options: { delivery: 'at-most-once', maxAttempts: 1 } });
-  const epoch = pen.grant(1, { job: ID_1 });
-  pen.progress(epoch, 0, 1);
-  const ending = { how: 'fail', epoch, cursor: 0, begun: 1, error: 'answered 400', outputs: [] } as const;
-  pen.apply({ kind: 'endings', endings: [{ ...ending, nonRetryable: true, hadNoEffect: true }] });
+  pen.apply({ kind: 'set-protocol', protocol: PROTOCOL });
+  pen.join('w1', ['http']);
+  pen.submit({ id: ID_1, name: 'http', end: 2, options: { delivery: 'at-most-once', tolerate: '100%' } });
+  const epoch = pen.grant(2, { job: ID_1 });
+  pen.progress(epoch, 0, 2);
+  const setAside = [{ start: 0, end: 1, how: 'reject', error: 'answered 400', hadNoEffect: true }] as const;
+  pen.apply({ kind: 'progress', cursors: [{ epoch, cursor: 2, claimed: 2, outputs: [], setAside }] });
+  pen.complete(epoch);
   expect((await show()).state).toBe('failed');
   const { table } = pen;
   table.restore(restoredIndex(table.appliedIndex), restoreState(table.appliedIndex, table.snapshot(), pen.at));

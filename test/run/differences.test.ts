@@ -79,11 +79,11 @@ test.for([
 ] as const)('the empty lines of %s are counted, and --empty-lines keeps them', async ([file, text, count]) => {
   const { write, run } = folder();
   write(file, text);
-  write('f.mjs', "export default ({ name }) => name || 'nobody';");
+  write('f.mjs', "export default ({ name }) => name || 'empty';");
   const skipping = await run(`./f.mjs --input ${file} --output csv`);
   expect(skipping.stderr).toMatch(new RegExp(`${count} empty lines? (is|are) left out; --empty-lines`));
   const { stdout, stderr } = await run(`./f.mjs --input ${file} --output csv --empty-lines`);
-  expect(stdout.match(/\w+$/gm), stderr).toEqual(['result', 'ada', ...Array(count).fill('nobody'), 'bob']);
+  expect(stdout.match(/\w+$/gm), stderr).toEqual(['result', 'ada', ...Array(count).fill('empty'), 'bob']);
   expect(stderr).not.toContain('left out');
 });
 

@@ -8,8 +8,9 @@ import { SimRunner } from './runner.ts';
 import { Scenario } from './scenario.ts';
 import { SlowCpu } from './slow-cpu.ts';
 
-/** A leader's CPU time for a request of a runner, as the benchmark `runners-cpu` measures it, and for a message of a node. */
+/** A real leader's CPU time with 1,000 or 3,000 busy runners, divided by their requests. */
 const REQUEST_MS = 0.6;
+/** Any other input, such as a message of a node, is estimated from the share of WebSockets in that leader's profile. */
 const MESSAGE_MS = 0.1;
 const RUNNER = { slots: 1, loss: 0, echo: 0, latencyMsMax: 1, troubleEveryMs: Infinity, releaseMsMax: 5 };
 const VOTERS = ['n1', 'n2', 'n3'];
