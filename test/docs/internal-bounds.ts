@@ -28,7 +28,7 @@ export const INTERNAL_NAMES: readonly string[] = [
   // The guarantees say how many failures of a worker are excused, and a job names no more workers.
   'ASIDE_WORKERS_MAX EXCUSED_RANGES_MAX',
   // They tune the pace of a large fleet.
-  'PACE_MS_MIN RETRY_SPREAD_MS_MIN SLOWDOWN_MAX SPREAD_MAX SPREAD_MIN',
+  'SLOWDOWN_MAX SPREAD_MAX',
   // Beyond it, a run may print an error again.
   'REMEMBERED_MAX',
   // These bound the texts and queues of --on, and its search for variables.

@@ -236,7 +236,7 @@ test('the failed points of a restored at-most-once job run again only with conse
   table.restore(restoredIndex(table.appliedIndex), restoreState(table.appliedIndex, table.snapshot(), pen.at));
   const retry = (payload: object) => app.inject({ method: 'POST', url: `/v1/jobs/${ID_1}/retry`, payload });
   expect((await retry({})).json().detail).toContain(`polaris job retry ${ID_1} --uncertain`);
-  expect((await retry({ uncertain: true })).json()).toMatchObject({ reason: null, restored: { points: 1 } });
+  expect((await retry({ uncertain: true })).json()).toMatchObject({ state: 'running', restored: { points: 1 } });
 });
 
 test('a retry does not resume an at-most-once job that was restored', async () => {

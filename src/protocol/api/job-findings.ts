@@ -1,7 +1,7 @@
 /**
  * What is wrong with a job, as one finding.
  */
-import { hasCause, isPausedFor, ORDINARY_WAITS, partsOfReason } from '../../state/model/reasons.ts';
+import { hasCause, ORDINARY_WAITS, partsOfReason } from '../../state/model/reasons.ts';
 import { errorPattern } from './error-groups.ts';
 import type { Finding } from './findings.ts';
 import { type SummarizedJob, summaryOf } from './job-summary.ts';
@@ -86,8 +86,8 @@ function isHeld({ state, reason, options: { after, at } }: ExaminedJob, now: num
 }
 
 function stateText({ state, reason, progress }: ExaminedJob): string {
-  if (isPausedFor({ state, reason }, 'restored'))
-    return 'paused. It was restored from a backup, and its open points may have run after that backup.';
+  if (hasCause(reason, 'restored'))
+    return `${state}. It was restored from a backup, and its open points may have run after that backup.`;
   // Most reasons of such jobs begin with the number.
   const isCounted = progress.failed === 0 || partsOfReason(reason, 'failures')?.[0] === String(progress.failed);
   const failed = isCounted ? '' : `${progress.failed} points have failed. `;
