@@ -189,6 +189,8 @@ export const SINCE = {
   wholeChanges: 10,
   /** The sessions of workers last longer in a large fleet. */
   extendedSessions: 10,
+  /** A restored job that is resumed still waits for the job that it runs after. */
+  restoredWaits: 10,
 } as const;
 
 /**

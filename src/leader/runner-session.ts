@@ -22,7 +22,14 @@ import type { Epoch, Incarnation, NodeId, Point } from '../base/types.ts';
 import type { RunnerAnswer, RunnerClaim, RunnerReport, TaskStanding } from '../protocol/api/runner-api.ts';
 import type { Clock } from '../protocol/interfaces/env.ts';
 import type { Done } from '../protocol/interfaces/node-api.ts';
-import type { LeaderMessage, ReportResult, TaskOrder, TaskReport, WorkerMessage } from '../protocol/wire/messages.ts';
+import type {
+  ChangedTask,
+  LeaderMessage,
+  ReportResult,
+  TaskOrder,
+  TaskReport,
+  WorkerMessage,
+} from '../protocol/wire/messages.ts';
 import { forward, windowEnd } from '../state/job/lease.ts';
 import { offersPipeline } from '../state/model/pipelines.ts';
 import { clipText } from '../state/model/text.ts';
@@ -93,6 +100,7 @@ export class RunnerSession {
   #repeatAt: number | null = null;
   #waiting: WaitingClaim | null = null;
   #release: readonly Epoch[] = [];
+  #changed: readonly ChangedTask[] = [];
   readonly #shrink = new Set<Epoch>();
   #drain = false;
   readonly #singleOrders: SingleOrders;
@@ -146,9 +154,10 @@ export class RunnerSession {
 
   /** The leader's answer to a keep-alive, or a push. */
   leases(message: Leases): void {
-    const { sequence, release, shrink, drain } = message;
+    const { sequence, release, shrink, drain, changed = [] } = message;
     const isNew = drain !== this.#drain || shrink.length > 0 || release.some((epoch) => !this.#release.includes(epoch));
     this.#release = release;
+    this.#changed = changed;
     this.#drain = drain;
     for (const epoch of shrink) this.#shrink.add(epoch);
     for (const entry of [...this.#open]) {
@@ -367,6 +376,7 @@ export class RunnerSession {
 
   #answerTo({ request, result }: OpenRequest, worker: WorkerView): RunnerAnswer {
     const live = new Set(worker.epochs);
+    const changed = this.#changed.filter(({ epoch }) => live.has(epoch));
     for (const epoch of this.#shrink) if (!live.has(epoch)) this.#shrink.delete(epoch);
     return {
       worker: this.worker,
@@ -379,6 +389,7 @@ export class RunnerSession {
       release: this.#drain ? worker.epochs : this.#release.filter((epoch) => live.has(epoch)),
       shrink: [...this.#shrink],
       drain: this.#drain,
+      ...(changed.length > 0 && { changed }),
       ...this.#options.pace.fields,
     };
   }

@@ -1,11 +1,13 @@
 /**
  * The runner of the SDK, over HTTP, with a real leader whose clock the test controls.
  */
+
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { PolarisError } from '../../src/base/errors.ts';
+import { PROTOCOL } from '../../src/base/protocol.ts';
 import { runner } from '../../src/client/runner/runner.ts';
 import type { Work } from '../../src/client/runner/runner-attempt.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
@@ -258,6 +260,38 @@ test('a service that asks to wait holds the job until then, without a lost attem
   await runner({ ...base(), types: { [MAIL]: work }, signal: untilFinished() });
   expect(bench.pen.job()).toMatchObject({ state: 'done', failedPoints: 0, reexecutedPoints: 1 });
   expect(pause).toBeGreaterThanOrEqual(300);
+});
+
+function setTimeoutOfJob(taskTimeoutMs: number): void {
+  bench.pen.apply({ kind: 'set-settings', id: bench.pen.job().spec.id, changes: { taskTimeoutMs } });
+  for (const event of bench.pen.last) bench.leader.applied(event);
+}
+
+test('a change of the job lets the point in progress end without a signal, and the others get a new task', async () => {
+  bench.pen.apply({ kind: 'set-protocol', protocol: PROTOCOL });
+  bench.submit({ end: 3, options: { taskSize: 3, maxConcurrency: 1 } });
+  const seen: unknown[] = [];
+  const work: Work = async (task) => {
+    for await (const point of task.points()) {
+      if (point === 0) {
+        setTimeoutOfJob(600_000);
+        await vi.waitUntil(() => bench.pen.table.task(task.epoch)?.end === 1 || task.signal.aborted, 30_000);
+      }
+      seen.push([point, task.start, task.signal.aborted]);
+    }
+  };
+  await runner({ ...base(), types: { [MAIL]: work }, signal: untilFinished() });
+  expect(seen).toEqual([0, 1, 2].map((point) => [point, Math.min(point, 1), false]));
+});
+
+test('a time-out that is set later ends a point that hangs', async () => {
+  bench.pen.apply({ kind: 'set-protocol', protocol: PROTOCOL });
+  bench.submit({ end: 1, options: { maxAttempts: 1 } });
+  const work: Work = async (task) => {
+    for await (const _ of task.points()) await new Promise(() => setTimeoutOfJob(100));
+  };
+  await runner({ ...base(), types: { [MAIL]: work }, signal: untilFinished() });
+  expect([...bench.pen.job().failed][0]?.error).toMatch(/^timed out.* 100 ms/);
 });
 
 test('an attempt fails after taskTimeoutMs', async () => {

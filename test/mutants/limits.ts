@@ -36,6 +36,7 @@ const RULES: readonly Rule[] = [
   ['open sessions keep their shorter TTL', TWO_WORKERS, 'src/leader/leader.ts', 'session.ttlMs = this.#enforcedTtlOf(session.worker);', 'session.ttlMs += 0;', test(EXTENDED, 'a runner works on for ⅔ of an extended TTL, and the leader waits for all of it')],
   ['a new leader ignores the extended TTL', TWO_WORKERS, 'src/leader/leader.ts', 'worker.suspectQuarters, this.#enforcedTtlOf(worker.id));', 'worker.suspectQuarters);', test(EXTENDED, 'an extended TTL binds the next leader')],
   ['a restored job that had failed has no unrecorded points', 'The proof hides points that ran twice.', 'src/state/restored-state.ts', '(isFinished(state) && spec.continuedBy !== undefined)', 'isFinished(state)', test('test/http/control.test.ts', 'the failed points of a restored at-most-once job run again only with consent, and count as repeated')],
+  ['a resume after a restore ends the wait for another job', 'The job runs before its input is ready.', 'src/state/apply/jobs.ts', 'job.resume(at, state.emit, isRestored)', 'job.resume(at, state.emit)', test('test/state/restored-state.test.ts', 'still waits for it when it is resumed')],
 ];
 
 export const LIMITS: readonly Mutant[] = mutantsOf(400, RULES);

@@ -221,6 +221,7 @@ export class SimDisk {
     this.#log = new DurableLog();
     this.#unacknowledged = [];
     this.#isDamaged = false;
+    this.#misdirectsNext = false;
   }
 
   /** EIO: the next write fails, and may have taken place or not. */

@@ -4,6 +4,7 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { PolarisError } from '../../src/base/errors.ts';
 import { EPOCHS_PER_ENTRY } from '../../src/base/limits.ts';
+import { SINCE } from '../../src/base/protocol.ts';
 import type { Range } from '../../src/base/types.ts';
 import { progressJson, verifyJson } from '../../src/http/jobs/job-json.ts';
 import { encodeCommand } from '../../src/state/commands/table.ts';
@@ -150,6 +151,40 @@ describe('a restored state', () => {
     const twice = restore(once);
     expect(twice.appliedIndex - once.appliedIndex).toBe(RESTORE_INDEX_GAP);
     expect({ ...jobOf(twice) }).toEqual({ ...jobOf(once) });
+  });
+});
+
+describe('a restored job that runs after another one', () => {
+  function restoredPair() {
+    const pen = new Pen();
+    pen.apply({ kind: 'set-protocol', protocol: SINCE.restoredWaits });
+    pen.submit();
+    pen.submit({ id: jobId(2), options: { after: jobId(1) } });
+    const { table } = pen;
+    table.restore(restoredIndex(table.appliedIndex), restoreState(table.appliedIndex, table.snapshot(), AT));
+    const control = (id: number, action: 'resume' | 'cancel') =>
+      pen.apply({ kind: 'control-job', id: jobId(id), action });
+    const standing = () => {
+      const { state, reason, waitsFor } = jobOf(table, jobId(2));
+      return [state, reason, waitsFor];
+    };
+    return { control, standing };
+  }
+
+  test('still waits for it when it is resumed', () => {
+    const { control, standing } = restoredPair();
+    control(2, 'resume');
+    expect(standing()).toEqual(['pending', null, jobId(1)]);
+  });
+
+  test('stays paused for the restore when that one ends badly, and then for that end', () => {
+    const { control, standing } = restoredPair();
+    control(1, 'cancel');
+    expect(standing()).toEqual(['paused', 'restored', jobId(1)]);
+    control(2, 'resume');
+    expect(standing()).toEqual(['paused', expect.stringContaining('ended cancelled'), jobId(1)]);
+    control(2, 'resume');
+    expect(standing()).toEqual(['pending', null, null]);
   });
 });
 

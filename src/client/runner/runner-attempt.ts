@@ -83,6 +83,7 @@ export class RunnerAttempt {
   #calls: RunnerCalls | null = null;
   /** For `taskTimeoutMs`. */
   #timer: WorkTimer | null = null;
+  #timeoutMs: number | null;
   #hasReturned = false;
   #timedOut = false;
   #reported: Point;
@@ -96,6 +97,7 @@ export class RunnerAttempt {
     const { order, worker, deadline } = options;
     this.#options = options;
     this.#reported = order.cursor;
+    this.#timeoutMs = order.options.taskTimeoutMs;
     const isWhole = isPipeline(options.work);
     const limit = isWhole ? order.end : windowEnd(order, order.options);
     this.#progress = SharedProgress.create(order.cursor, limit, order.end, deadline);
@@ -192,20 +194,27 @@ export class RunnerAttempt {
     this.#task.stop();
   }
 
-  /** Gives up the far half of the points that are not begun, and gives the end that it keeps. */
-  keep(): Point {
-    const end = this.#progress.keepHalf();
+  /** Gives up the far half of the points that are not begun, or with `atBegun` all of them. Returns the end that it keeps. */
+  keep(atBegun?: true): Point {
+    // A lease cannot be empty, so a task that has begun nothing keeps one point.
+    const least = this.#progress.begun > this.#options.order.cursor ? 0 : Number.EPSILON;
+    const end = this.#progress.keepHalf(1, atBegun ? least : 1 / 2);
     this.#task.wake();
     return end;
   }
 
+  /** Counts another time-out from now. */
+  retime(taskTimeoutMs: number | null): void {
+    if (taskTimeoutMs === this.#timeoutMs) return;
+    this.#timeoutMs = taskTimeoutMs;
+    this.#timer?.restart(taskTimeoutMs ?? Infinity);
+  }
+
   /** Leaves code behind that has not returned soon after its timeout. */
   async #workInTime(): Promise<Ending> {
-    const { taskTimeoutMs } = this.#options.order.options;
-    if (taskTimeoutMs === null) return this.#work();
     let timer: NodeJS.Timeout | undefined;
     const abandoned = new Promise<Ending>((resolve) => {
-      this.#timer = new WorkTimer(taskTimeoutMs, () => {
+      this.#timer = new WorkTimer(this.#timeoutMs ?? Infinity, () => {
         this.#timeOut();
         timer = setTimeout(() => resolve(this.#timedOut ? this.#tooLong() : RELEASED), ABORT_GRACE_MS);
       });
@@ -247,7 +256,7 @@ export class RunnerAttempt {
   }
 
   #tooLong(): Ending {
-    return { ending: 'fail', error: timeoutReason(this.#options.order.options.taskTimeoutMs ?? 0) };
+    return { ending: 'fail', error: timeoutReason(this.#timeoutMs ?? 0) };
   }
 
   #timeOut(): void {

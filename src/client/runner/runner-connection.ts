@@ -179,7 +179,7 @@ function partsOf({ path, body }: Request): Parts {
   return { sender: { worker, instance, session, draining }, report: { kind, epoch: Number(epoch), ...fields } };
 }
 
-function settle(reports: readonly Waiting[], { results, release, shrink, drain }: ReportsJson): void {
+function settle(reports: readonly Waiting[], { results, release, shrink, drain, changed = [] }: ReportsJson): void {
   // Instructions must be followed once.
   let instructions: Pick<ReportsJson, 'release' | 'shrink'> = { release, shrink };
   for (const [at, { resolve, reject }] of reports.entries()) {
@@ -188,7 +188,7 @@ function settle(reports: readonly Waiting[], { results, release, shrink, drain }
       reject(errorIn(problem, problem.status, 'the leader'));
       continue;
     }
-    resolve({ task, tasks: [], stop: [], drain, ...instructions });
+    resolve({ task, tasks: [], stop: [], drain, changed, ...instructions });
     instructions = { release: [], shrink: [] };
   }
 }

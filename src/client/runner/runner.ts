@@ -84,9 +84,10 @@ class Runner {
     run: (order) => this.#start(order),
     committed: (epoch, cursor, limit) => this.#attempts.get(epoch)?.committed(cursor, limit),
     checkpointed: (epoch) => this.#attempts.get(epoch)?.checkpointed(),
-    keep: (epoch, answer) => {
+    retime: (epoch, taskTimeoutMs) => this.#attempts.get(epoch)?.retime(taskTimeoutMs),
+    keep: (epoch, answer, atBegun) => {
       const attempt = this.#attempts.get(epoch);
-      if (attempt !== undefined) answer(attempt.keep());
+      if (attempt !== undefined) answer(attempt.keep(atBegun));
     },
     release: (epoch) => this.#attempts.get(epoch)?.stop(),
     abort: (epoch) => this.#attempts.get(epoch)?.stop(),

@@ -78,5 +78,6 @@ function answerOf(reports: readonly RunnerReport[], settled: readonly (RunnerAns
     // Each end is asked for once, in any of the answers.
     shrink: answers.flatMap(({ shrink }) => shrink),
     drain: last?.drain ?? false,
+    ...(last?.changed && { changed: last.changed }),
   };
 }

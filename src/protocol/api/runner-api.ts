@@ -6,7 +6,7 @@ import type { Units } from '../../base/spending.ts';
 import type { Epoch, Incarnation, InstanceId, NodeId, Point } from '../../base/types.ts';
 import type { Offer, StampedCheckpoint, StampedOutput } from '../../state/model/job-types.ts';
 import type { WorkerRights } from '../../state/model/worker-rights.ts';
-import type { ReportResult, TaskOrder, TaskReport } from '../wire/messages.ts';
+import type { ChangedTask, ReportResult, TaskOrder, TaskReport } from '../wire/messages.ts';
 
 /** The instance id is random for each process. Requests in a session are only accepted from its instance. */
 interface RunnerIdentity {
@@ -93,6 +93,8 @@ export interface RunnerAnswer {
   readonly shrink: readonly Epoch[];
   /** Whether the runner is drained: it must return its tasks and gets no new ones. */
   readonly drain: boolean;
+  /** Leases whose job was changed after their grant. Absent: none. */
+  readonly changed?: readonly ChangedTask[];
   /** Present if the leader has many runners: a request within this time renews the session often enough. */
   readonly paceMs?: number;
   /** Present in a large fleet. The runner may use these values in place of `sessionTtlMs` and `paceMs`, for this answer only. */

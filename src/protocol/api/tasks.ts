@@ -79,7 +79,7 @@ export interface ReportResultJson {
 }
 
 /** The response to many reports. */
-export interface ReportsJson extends Pick<RunnerAnswer, 'release' | 'shrink' | 'drain'> {
+export interface ReportsJson extends Pick<RunnerAnswer, 'release' | 'shrink' | 'drain' | 'changed'> {
   /** In the order of the reports. */
   readonly results: readonly ReportResultJson[];
 }

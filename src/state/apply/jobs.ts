@@ -47,12 +47,7 @@ export const JOB_HANDLERS: Handlers<typeof JOB_COMMANDS> = {
       return refused('FORBIDDEN', 'a job cannot be approved with the access token that submitted it');
     }
     job.approve(at, state.emit);
-    // Unapproved jobs ignore the end of the job that they run after, so it is checked here.
-    const { waitsFor } = job.view;
-    const before = waitsFor === null ? null : state.stateOf(waitsFor, job.spec.namespace);
-    if (waitsFor !== null && before !== null && isFinished(before)) {
-      job.dependencyEnded(dependencyReason(waitsFor, before, state.protocol), at, state.emit);
-    }
+    checkDependency(state, job, at);
     return OK;
   },
 
@@ -191,12 +186,28 @@ function act(state: State, job: Job, action: CommandOf<'control-job'>['action'],
     case 'pause':
       return job.pause(state.protocol >= SINCE.dependencyRetries, state.emit);
     case 'resume':
-      return job.resume(at, state.emit);
+      return resume(state, job, at);
     case 'cancel':
       return job.cancel(at, state.emit);
     default:
       return unreachable(action);
   }
+}
+
+/** The resume after a restore only undoes the restore's pause, so it does not override the wait for another job. */
+function resume(state: State, job: Job, at: number): boolean {
+  const isRestored = state.isHeldByRestore(job);
+  if (!job.resume(at, state.emit, isRestored)) return false;
+  if (isRestored) checkDependency(state, job, at);
+  return true;
+}
+
+/** Unapproved and restored jobs ignore the failure of the job that they run after, so it is checked when they go on. */
+function checkDependency(state: State, job: Job, at: number): void {
+  const { waitsFor } = job.view;
+  const before = waitsFor === null ? null : state.stateOf(waitsFor, job.spec.namespace);
+  if (waitsFor === null || before === null || !isFinished(before)) return;
+  job.dependencyEnded(dependencyReason(waitsFor, before, state.protocol), at, state.emit);
 }
 
 /** A finished job starts its next run. */

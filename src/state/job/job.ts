@@ -1158,24 +1158,28 @@ export class Job implements JobView, JobImage {
     return !this.finished && this.submitter === null;
   }
 
-  /** False unless it `isResumable`. After a trial the job goes on to its end, unless it has got a later `pauseAfter`. */
-  resume(at: number, emit: Emit): boolean {
+  /**
+   * False unless it `isResumable`. After a trial the job goes on to its end, unless it has got a later `pauseAfter`.
+   *
+   * @param keepsWaiting whether the job still waits for the one that it runs after
+   */
+  resume(at: number, emit: Emit, keepsWaiting = false): boolean {
     if (!this.isResumable) return false;
     if (isPausedFor(this, 'trial') && hasReachedPause(this)) {
       this.placePause(null, undefined);
       this.set({ pauseAfter: null }, emit);
     }
-    this.#proceed(at, emit);
+    this.#proceed(at, emit, keepsWaiting);
     return true;
   }
 
-  #proceed(at: number, emit: Emit): void {
+  #proceed(at: number, emit: Emit, keepsWaiting = false): void {
     const { state, startedAt } = this.#lifecycle.now;
     if (state === 'paused') {
       this.#continueTrial(at);
       this.#forgive();
       // A resume by the operator overrides the dependency on another job.
-      this.#lifecycle.waitFor(null);
+      if (!keepsWaiting) this.#lifecycle.waitFor(null);
     }
     this.#lifecycle.transition(startedAt === null ? 'pending' : 'running', null, emit);
     this.startIfEmpty(at, emit);

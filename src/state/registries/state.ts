@@ -22,7 +22,7 @@ import { epochMaxAt } from '../model/epochs.ts';
 import type { StateEvent } from '../model/events.ts';
 import type { JobSpec, JobState } from '../model/job-types.ts';
 import { type Outcome, refused } from '../model/outcomes.ts';
-import { hasPausedItself } from '../model/reasons.ts';
+import { hasPausedItself, isPausedFor } from '../model/reasons.ts';
 import type { ClockView, Task } from '../model/views.ts';
 import { accountOf, partsOf, qualified } from '../namespaces/namespace.ts';
 import { NamespaceRegistry } from '../namespaces/namespace-registry.ts';
@@ -303,11 +303,18 @@ export class State {
       const { state, finishedAt } = must(this.jobs.get(id), 'a job that ended is registered').view;
       const at = must(finishedAt, 'a finished job has a time');
       const reason = dependencyReason(id, state, this.protocol);
-      for (const job of this.waitingFor(id)) job.dependencyEnded(reason, at, this.emit);
+      for (const job of this.waitingFor(id)) {
+        if (reason === null || !this.isHeldByRestore(job)) job.dependencyEnded(reason, at, this.emit);
+      }
       // If it was not done, the waiting jobs are paused and stay linked to it: a retry may still complete it.
       if (state === 'done') this.#waiting.delete(id);
     }
     this.#ended.length = 0;
+  }
+
+  /** Whether only the operator's resume may end the job's pause. */
+  isHeldByRestore(job: Job): boolean {
+    return this.protocol >= SINCE.restoredWaits && isPausedFor(job, 'restored');
   }
 
   #specOf(id: JobId): JobSpec {

@@ -112,6 +112,8 @@ interface Lease<Order extends LeaseOrder> {
   spent: Units | null;
   readonly pending: PendingOutputs;
   isReleasing: boolean;
+  /** The job was changed, and the task has given up the points that it had not begun. */
+  isFinishing: boolean;
   /** The task has a checkpoint, which covers its whole range, so it cannot be split. */
   isWhole: boolean;
   /** The leader refused its outputs: the task must end, and that is the only thing left to report. */
@@ -257,7 +259,8 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       this.#actions.push({ type: 'retime', epoch, taskTimeoutMs });
       if (!mayFinishCalls || lease.isWhole) continue;
       finishing.add(epoch);
-      this.#actions.push({ type: 'split', epoch, atBegun: true });
+      if (!lease.isFinishing) this.#actions.push({ type: 'split', epoch, atBegun: true });
+      lease.isFinishing = true;
     }
     for (const epoch of drain ? this.all : release.filter((one) => !finishing.has(one))) this.release(epoch);
     for (const epoch of shrink) {
@@ -510,6 +513,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       spent: null,
       pending: new PendingOutputs(),
       isReleasing: false,
+      isFinishing: false,
       isWhole: order.checkpoint !== null,
       isRefused: false,
       isFenced: false,

@@ -82,9 +82,10 @@ class Link:
 
 
 class ChildTask(Task):
-    def __init__(self, order: Mapping[str, Any], late_at: float, link: Link) -> None:
-        super().__init__(order)
-        self._deadline, self._link = late_at, link
+    def __init__(self, order: Mapping[str, Any], link: Link) -> None:
+        # The worker keeps the time, since the timeout may change.
+        super().__init__({**order, "taskTimeoutMs": None})
+        self._link = link
 
     @property
     def stopped(self) -> bool:
@@ -136,7 +137,7 @@ def serve(connection: Connection, job_types: Mapping[str, JobType]) -> None:
         while True:
             kind, *fields = connection.recv()
             if kind == "task":
-                task = ChildTask(fields[0], fields[1], link)
+                task = ChildTask(fields[0], link)
             elif kind == "point" and task is not None:
                 task.point, task.row = fields
                 link.running = task

@@ -116,9 +116,14 @@ class Dispatcher:
         answer = session.ask("claim", fields, timeout=wait + session.ttl / 3)
         session.is_draining = answer["drain"]
         self._fleet_pace = answer.get("extension", {}).get("paceMs", 0) / 1000
+        changes = {change["epoch"]: change for change in answer.get("changed", [])}
         for epoch, lease in self._leases.items():
+            if epoch in changes:
+                lease._retime(changes[epoch]["taskTimeoutMs"])
             if epoch in answer["stop"]:
                 lease.revoke()
+            elif epoch in changes and changes[epoch]["mayFinishCalls"] and not session.is_draining:
+                lease._is_outdated = True
             elif epoch in answer["release"]:
                 lease.stop()
         for order in answer["tasks"]:

@@ -50,6 +50,10 @@ class Lease:
         self._slot: Slot | None = None
         self._lock = threading.Lock()
         self._is_calling = self._is_taken_over = self._is_revoked = False
+        self._is_outdated = False
+        """The job was changed, so the task ends after the current point. Unlike a stop, the function is not told."""
+        self._timeout_ms: int | None = order["taskTimeoutMs"]
+        self._has_ended = threading.Event()
 
     @property
     def abort_at(self) -> float:
@@ -74,16 +78,25 @@ class Lease:
             if self._slot is not None and self._is_calling:
                 self._slot.revoke()
 
+    def _retime(self, timeout_ms: int | None) -> None:
+        """Counts another timeout from now."""
+        if timeout_ms != self._timeout_ms:
+            self._timeout_ms = timeout_ms
+            self._task._deadline = math.inf if timeout_ms is None else now() + timeout_ms / 1000 - self._task._waits.seconds
+            self._watch_time()
+
+    def _watch_time(self) -> None:
+        if self.abort_at < math.inf:
+            threading.Thread(target=self._limit_time, daemon=True).start()
+
     def _main(self, executor: Executor) -> None:
-        has_ended = threading.Event()
         try:
-            if self.abort_at < math.inf:
-                threading.Thread(target=self._limit_time, args=(has_ended,), daemon=True).start()
+            self._watch_time()
             self._slot = executor.open(self._order, self._task)
             outcome: Outcome | None = self._work(self._slot)
         except BaseException as error:
             outcome = None if self._is_taken_over or isinstance(error, LeaseEnded) else self._broken_by(error)
-        has_ended.set()
+        self._has_ended.set()
         if self._slot is not None:
             self._slot.close()
         if not self._is_taken_over:
@@ -95,7 +108,7 @@ class Lease:
         interval = self._order["commitIntervalMs"] / 1000
         due = now() + interval
         while self._point < self._order["end"]:
-            if task._is_stopping:
+            if task._is_stopping or self._is_outdated:
                 return Outcome("release", {})
             if now() >= task._late_at:
                 return self._timed_out()
@@ -151,22 +164,22 @@ class Lease:
         self._point += 1
         return None
 
-    def _limit_time(self, has_ended: threading.Event) -> None:
-        while not has_ended.wait(min(self.abort_at - now(), threading.TIMEOUT_MAX)):
+    def _limit_time(self) -> None:
+        while not self._has_ended.wait(min(self.abort_at - now(), threading.TIMEOUT_MAX)):
             if now() >= self.abort_at:
                 return self._take_over()
 
     def _take_over(self) -> None:
         with self._lock:
             # Between two points, the thread of the task sees the time itself.
-            if self._slot is None or not self._is_calling:
+            if self._slot is None or not self._is_calling or self._is_taken_over:
                 return
             self._is_taken_over = True
             self._slot.abort()
         self._end(self._timed_out())
 
     def _timed_out(self) -> Outcome:
-        return failure(f"timed out: the task ran longer than its taskTimeoutMs of {self._order['taskTimeoutMs']} ms")
+        return failure(f"timed out: the task ran longer than its taskTimeoutMs of {self._timeout_ms} ms")
 
     def _broken_by(self, error: BaseException) -> Outcome:
         """Rows cannot be read or stored, so the points since the last report have failed."""

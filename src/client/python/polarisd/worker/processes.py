@@ -161,7 +161,7 @@ class ProcessSlot:
         task, connection = self._task, self._child.connection
         with suppress(EOFError, OSError):
             if self._order is not None:
-                connection.send(("task", self._order, task._late_at))
+                connection.send(("task", self._order))
                 self._order = None
             self._turns = []
             connection.send(("point", task.point, task.row))
@@ -189,7 +189,7 @@ class ProcessSlot:
         """None if the process has ended."""
         connection, has_told = self._child.connection, False
         while True:
-            if self._task._is_stopping and not has_told:
+            if (self._task._is_stopping or now() >= self._task._late_at) and not has_told:
                 has_told = True
                 self._send("stop")
             if not connection.poll(TICK):
