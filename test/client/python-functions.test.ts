@@ -250,6 +250,15 @@ describe.each([
     },
   );
 
+  test('a change of the job does not stop the point in progress, and gives it the new timeout', async () => {
+    const epoch = node.grant('watches');
+    await node.said('begun');
+    await node.said('begun');
+    node.instructions = { release: [epoch], changed: [{ epoch, taskTimeoutMs: 300, mayFinishCalls: true }] };
+    expect(await node.ending(epoch)).toMatchObject({ kind: 'fail', cursor: 1, error: TIMED_OUT });
+    node.instructions = {};
+  });
+
   test('a function can stop the worker, and its point is done', async () => {
     const exit = once(node.python, 'exit');
     expect(await run('stops')).toMatchObject({ kind: 'release', cursor: 1, begun: 1 });

@@ -34,7 +34,7 @@ export class ScriptedNode {
   readonly requests: { readonly path: string; readonly body: Body }[] = [];
   readonly printed: string[] = [];
   /** Fields of the answers to claims. */
-  instructions: { release?: number[]; stop?: number[] } = {};
+  instructions: { release?: number[]; stop?: number[]; changed?: object[] } = {};
   isDown = false;
   /** Calls of a metered task that may begin. */
   admitted = Number.POSITIVE_INFINITY;

@@ -48,7 +48,7 @@ class Session:
         answer = self.nodes.once("POST", "/v1/tasks/claim", fields, timeout=self.ttl / 3).json()
         self.number = answer["session"]
         self._told_at = float("-inf")
-        self._renewed(sent, _ttl_in(answer))
+        self._renewed(sent, _ttl_in(answer, self.ttl))
 
     def ask(self, path: str, fields: Mapping[str, Any], *, timeout: float) -> Any:
         """A request within the session, which it renews."""
@@ -57,7 +57,7 @@ class Session:
             raise PolarisError("SESSION_ENDED", "the session of this worker has ended")
         answer = self.nodes.once("POST", f"/v1/tasks/{path}", {**sender, **fields}, timeout=timeout).json()
         if sender["session"] == self.number:
-            self._renewed(sent, _ttl_in(answer))
+            self._renewed(sent, _ttl_in(answer, self.ttl))
         return answer
 
     def demand(self, epoch: int, fields: Mapping[str, Any]) -> int:

@@ -37,9 +37,9 @@ _PROGRAM = (
 )
 
 
-def _ttl_in(answer: Mapping[str, Any]) -> float:
+def _ttl_in(answer: Mapping[str, Any], known: float) -> float:
     """Returns the seconds for which an answer renews the session. They are more in a large fleet."""
-    return float(answer.get("extension", {}).get("ttlMs", answer["sessionTtlMs"])) / 1000
+    return float(answer.get("extension", {}).get("ttlMs", answer.get("sessionTtlMs", 1000 * known))) / 1000
 
 
 class Access:
@@ -208,7 +208,7 @@ class _Renewer(threading.Thread):
             nodes = nodes or _connect(**state.access)
             try:
                 answer = nodes.once("POST", "/v1/tasks/claim", {**sender, "epochs": state.epochs, "max": 0}, timeout=state.ttl / 5)
-                ttl = _ttl_in(answer.json())
+                ttl = _ttl_in(answer.json(), state.ttl)
                 self.safe_until = max(self.safe_until, sent + SAFE * ttl)
                 due_at = sent + SILENCE * ttl
             except PolarisError:
