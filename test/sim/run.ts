@@ -13,6 +13,7 @@ import { SINCE } from '../../src/base/protocol.ts';
 import { runnerId } from '../../src/base/runner-id.ts';
 import type { JobId } from '../../src/base/types.ts';
 import { SNAPSHOT_LOST_TICKS } from '../../src/raft/core/progress.ts';
+import { exclusionOf } from '../../src/state/model/requirements.ts';
 import { qualified } from '../../src/state/namespaces/namespace.ts';
 import { AnnotationClient } from './annotation-client.ts';
 import { ApprovalClient, TOKENS } from './approval-client.ts';
@@ -354,7 +355,7 @@ function settle(world: World, options: SettleOptions): void {
 }
 
 function isSettled(world: World): boolean {
-  return unfinished(world).length === 0 && misplaced(world).length === 0 && world.control.untold.length === 0;
+  return unfinished(world).length === 0 && misplaced(world).length === 0 && untoldJobs(world).length === 0;
 }
 
 /** Replicas that are behind the first one. */
@@ -402,6 +403,15 @@ function unfinished(world: World): JobId[] {
   });
 }
 
+/** A leader may not call a Master whose code is excluded from its job, so that Master never gets a notice. */
+function untoldJobs({ control, auditor, leader }: World): readonly JobId[] {
+  return control.untold.filter((id) => {
+    const { spec } = must(auditor.table.job(id), 'a job with a notice');
+    const type = leader?.api.types.find(({ name }) => name === spec.name);
+    return !spec.overseen || type === undefined || exclusionOf(spec, type) === null;
+  });
+}
+
 function diagnosis(world: World): string {
   const leader = world.leader;
   if (leader === null) {
@@ -412,7 +422,7 @@ function diagnosis(world: World): string {
   }
   const others = misplaced(world);
   if (others.length > 0) return others.join(', ');
-  const { untold } = world.control;
+  const untold = untoldJobs(world);
   if (untold.length > 0) return `the end or the pause of these jobs was not announced: ${untold.join(', ')}`;
   const jobs = unfinished(world).map((id) => {
     const job = must(world.auditor.table.job(id), 'an acknowledged job');
