@@ -16,6 +16,7 @@ export function faketimeLibrary(): string | null {
 
 /** The command that starts a program whose clock has the offset in `file`, such as `+3600s`. Every read of the clock reads it. */
 export function faketimeCommand(library: string, file: string): readonly string[] {
-  const settings = ['FAKETIME_NO_CACHE=1', 'FAKETIME_DONT_FAKE_MONOTONIC=1', 'DONT_FAKE_MONOTONIC=1'];
+  // To fake the times of files, the library takes a lock that a killed child process may leave taken.
+  const settings = ['FAKETIME_NO_CACHE=1', 'NO_FAKE_STAT=1', 'FAKETIME_DONT_FAKE_MONOTONIC=1', 'DONT_FAKE_MONOTONIC=1'];
   return ['env', `LD_PRELOAD=${library}`, `FAKETIME_TIMESTAMP_FILE=${file}`, ...settings];
 }

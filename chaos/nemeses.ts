@@ -4,9 +4,11 @@
  * Each injects a fault and then repairs it, even if the run ends meanwhile. Strikes are counted before they begin, since the
  * guarantees allow a number of affected points for each.
  */
+
 import { closeSync, openSync, readdirSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { faketimeLibrary } from './clocks.ts';
+import type { ClusterStatus } from './cluster.ts';
 import { injectionRefusal, mountRefusal, tamperWithSync } from './disk-faults.ts';
 import type { FaultTarget } from './fault-target.ts';
 import type { LinkAction, LinkRule } from './links.ts';
@@ -286,7 +288,8 @@ async function loseDisk(target: FaultTarget, { victimShare }: Strike): Promise<v
     target.start(id);
     // A second lost disk is survivable only after the first voter has its vote again.
     await target.until(async () => {
-      const members = (await cluster.status(id))?.members ?? [];
+      // An empty node lists its `--peers` as members, so only the leader's view counts.
+      const { members = [] } = ((await target.ask(id, '/v1/cluster?from=leader')) ?? {}) as Partial<ClusterStatus>;
       return members.some((member) => member.id === id && member.role !== 'learner');
     });
   });

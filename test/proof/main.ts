@@ -52,7 +52,7 @@ function measurements(seeds: string): readonly Measurement[] {
       title: 'Many runners',
       description:
         'In the simulator, 9,000 runners and 1,000 nodes work points of 10 ms. The voters are charged CPU time. Each minute, the leader and 1 % of the workers are killed.',
-      command: ['npx', 'tsx', 'test/proof/many-runners.ts'],
+      command: ['node', '--max-old-space-size=8000', '--import', 'tsx', 'test/proof/many-runners.ts'],
     },
     {
       title: 'Stalls',

@@ -2,7 +2,9 @@
  * Do as many workers as a cluster may have work a billion points while the leader and 1 % of them are killed each minute? In the
  * simulator, which charges the voters CPU time. A fleet of 100 workers is the measure of their traffic.
  *
- *   tsx test/proof/many-runners.ts [RUNNERS [NODES [POINT_MS]]]
+ *   node --max-old-space-size=8000 --import tsx test/proof/many-runners.ts [RUNNERS [NODES [POINT_MS]]]
+ *
+ * It takes about an hour.
  */
 import { WORKERS_MAX } from '../../src/base/limits.ts';
 import { RUNNERS_TOTAL_MAX } from '../../src/leader/runner-gateway.ts';
