@@ -34,6 +34,8 @@ import type { Task } from '../../state/model/views.ts';
 export const TASK_TARGET_MS = 5_000;
 /** With more slots than this, tasks grow in proportion, so that a fleet of any size needs a hundred grants per second. */
 const FLEET_SLOTS = 500;
+/** The last tasks of a fleet shrink to this share of the others. Shorter ones would end faster than the leader can grant new ones. */
+const FLEET_FLOOR_SHARE = 0.4;
 /** Points in the first task of a job on a worker. */
 export const TASK_SIZE_FIRST = 16;
 /** Maximal growth from one task to the next on the same worker. */
@@ -343,7 +345,8 @@ export class RateEstimator {
     const timely = Math.max(spread * targetMs, start.ms) / msPerPoint;
     const wanted = Math.min(start.needsOtherSize ? Math.max(timely, 2 * lastSize) : timely, grown, sizeMax);
     const share = Math.ceil(remaining / (2 * Math.max(1, slots)));
-    const floor = sizeFloor(job, measured, total, Math.max(1, slots, allSlots));
+    const fleetFloor = scale === 1 ? 0 : (FLEET_FLOOR_SHARE * spread * targetMs) / msPerPoint;
+    const floor = Math.max(fleetFloor, sizeFloor(job, measured, total, Math.max(1, slots)));
     const distantMs = isFunction(job.code) && Number.isFinite(roundTripMs) ? DISTANT_ROUND_TRIPS * roundTripMs : 0;
     const distant = Math.min(2 * share, distantMs / msPerPoint);
     return Math.max(1, Math.floor(Math.min(wanted, Math.max(share, floor, distant))));
