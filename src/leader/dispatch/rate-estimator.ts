@@ -34,7 +34,7 @@ import type { Task } from '../../state/model/views.ts';
 export const TASK_TARGET_MS = 5_000;
 /** With more slots than this, tasks grow in proportion, so that a fleet of any size needs a hundred grants per second. */
 const FLEET_SLOTS = 500;
-/** The last tasks of a fleet shrink to this share of the others. Shorter ones would end faster than the leader can grant new ones. */
+/** The last tasks of a fleet keep this share of their extra length. Shorter ones would end faster than the leader can grant new ones. */
 const FLEET_FLOOR_SHARE = 0.4;
 /** Points in the first task of a job on a worker. */
 export const TASK_SIZE_FIRST = 16;
@@ -273,7 +273,8 @@ export class RateEstimator {
       since: isFirst ? since : known.since,
     };
     speeds.set(worker, speed);
-    if (size > (this.#largest.get(job)?.lastSize ?? 0)) this.#largest.set(job, speed);
+    // A task that a new leader has found seems faster than it was.
+    if (since !== 'found' && size > (this.#largest.get(job)?.lastSize ?? 0)) this.#largest.set(job, speed);
   }
 
   /** A task of a worker that does not measure, by the messages about it. */
@@ -345,7 +346,7 @@ export class RateEstimator {
     const timely = Math.max(spread * targetMs, start.ms) / msPerPoint;
     const wanted = Math.min(start.needsOtherSize ? Math.max(timely, 2 * lastSize) : timely, grown, sizeMax);
     const share = Math.ceil(remaining / (2 * Math.max(1, slots)));
-    const fleetFloor = scale === 1 ? 0 : (FLEET_FLOOR_SHARE * spread * targetMs) / msPerPoint;
+    const fleetFloor = (FLEET_FLOOR_SHARE * spread * (targetMs - TASK_TARGET_MS)) / msPerPoint;
     const floor = Math.max(fleetFloor, sizeFloor(job, measured, total, Math.max(1, slots)));
     const distantMs = isFunction(job.code) && Number.isFinite(roundTripMs) ? DISTANT_ROUND_TRIPS * roundTripMs : 0;
     const distant = Math.min(2 * share, distantMs / msPerPoint);
