@@ -181,8 +181,9 @@ export class LeaseNotifier {
 
 function changedTask({ spec }: JobView, epoch: Epoch, mustStop: boolean): ChangedTask {
   const { finishesCalls, isBackfill } = traitsOf(spec);
-  // A statement that is cut off is rolled back, so a backfill without calls need not wait for it.
-  const mayFinishCalls = !mustStop && spec.exposure === 'window' && (finishesCalls || !isBackfill);
+  // Other code may wait for the change itself, so its point may end only within a time-out. A statement is just rolled back.
+  const finishesPoint = !isBackfill && spec.options.taskTimeoutMs !== null;
+  const mayFinishCalls = !mustStop && spec.exposure === 'window' && (finishesCalls || finishesPoint);
   return { epoch, taskTimeoutMs: spec.options.taskTimeoutMs, mayFinishCalls };
 }
 

@@ -109,9 +109,9 @@ test('a float32 has the digits that it needs', async () => {
 });
 
 test.each([
-  ['#order,name\n#1001,a\n\n#1002,b\n1003,c\n', 3, null],
-  ['email,\na@x,\n,\nb@x,vip\nc@x,\n', 3, null],
-  ['id,\n1,\n,\n22,vip\nx,\ny,\n', 4, null],
+  ['#order,name\n#1001,a\n\n#1002,b\n1003,c\n', 3, /^1 empty line is left out/],
+  ['email,\na@x,\n,\nb@x,vip\nc@x,\n', 3, /^1 empty line is left out/],
+  ['id,\n1,\n,\n22,vip\nx,\ny,\n', 4, /^1 empty line is left out/],
   ['sep=;\n\nid;name\n1;x\n', 1, null],
   ['# by x\n#order,name\n#1,a\n2,b\n', 2, /^Line 1 \("# by x"\) is skipped .* line 2 \("#order,name"\) is the header/],
   ['name,\nann,\n,\nbob,vip\ncy,\n', 1, /^Lines 1 \("name,"\) to 2 are skipped .* line 4 \("bob,vip"\)/],

@@ -6,4 +6,5 @@ import { LAST_CALL_MS } from '../../base/limits.ts';
 
 export const DRAIN_NOTE = `Calls in progress get up to ${LAST_CALL_MS / 1_000} s to end, and are then cut off. A program per row runs to its end.\nTo end them sooner, stop the worker's process.\n`;
 
-export const CHANGE_NOTE = 'Calls in progress run to their end. To cut off one that hangs, also set taskTimeoutMs.\n';
+export const CHANGE_NOTE =
+  'Functions, programs and requests in progress run to their end. To cut off one that hangs, also set taskTimeoutMs.\n';
