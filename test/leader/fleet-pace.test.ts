@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { EXTENDED_TTL_MS_MAX, TICK_MS, WORKERS_MAX } from '../../src/base/limits.ts';
 import { PROTOCOL, SINCE } from '../../src/base/protocol.ts';
 import { FleetPace, WORKERS_PER_TTL } from '../../src/leader/fleet-pace.ts';
+import { LeaderBench } from './leader-bench.ts';
 
 const TTL = 5_000;
 
@@ -85,4 +86,16 @@ test('the TTL shrinks with the fleet, but never below a grant that a runner may 
     }
   }
   expect(pace.enforcedTtlMs).toBe(TTL);
+});
+
+test('a session that was open before an extension lasts as long as the later ones', () => {
+  const leaderBench = new LeaderBench(TTL);
+  const { pen } = leaderBench;
+  pen.apply({ kind: 'set-protocol', protocol: PROTOCOL });
+  pen.join();
+  leaderBench.lead();
+  pen.apply({ kind: 'extend-sessions', ttlMs: 4 * TTL });
+  for (const event of pen.last) leaderBench.leader.applied(event);
+  leaderBench.pass(2 * TTL);
+  expect(leaderBench.run()).not.toContain('worker-expire');
 });

@@ -231,15 +231,6 @@ const STORIES: readonly Story[] = [
     ],
   },
   {
-    title: 'an option that only a new job can have',
-    isRare: true,
-    steps: [{ files: BROKEN, words: program() }, { words: program('--option at=2020-01-01T00:00:00Z') }],
-    advice: /the job keeps .*only a new one, with --again, can differ/,
-    ways: [
-      { files: MENDED, words: program('--option at=2020-01-01T00:00:00Z --again'), calls: 'a b', output: 'olda oldb' },
-    ],
-  },
-  {
     title: 'a field that amend cannot change',
     isRare: true,
     steps: [{ files: rows('a', 'b'), words: program(`${ONCE} ${TRIAL}`) }, { words: program(`${ONCE} stdout=log`) }],
