@@ -99,3 +99,12 @@ test('a session that was open before an extension lasts as long as the later one
   leaderBench.pass(2 * TTL);
   expect(leaderBench.run()).not.toContain('worker-expire');
 });
+
+test('a shorter TTL covers the longest grant of the last period, and not only the present one', () => {
+  const { pace, fleet, run } = bench({ extendedTtlMs: 30_000 });
+  fleet.count = 1_000;
+  run(59_000);
+  fleet.count = 0;
+  run(2_000);
+  expect(pace.enforcedTtlMs).toBe(20_000);
+});
