@@ -5,8 +5,10 @@ import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { PROGRAM } from '../../chaos/cluster.ts';
 import type { JobJson } from '../../src/protocol/api/jobs.ts';
+import { UNFINISHED_RUNS_QUIET } from '../../src/run/folder/open-run.ts';
 import { RunFolder } from '../../src/run/folder/run-folder.ts';
 import { Call } from '../run/calls.ts';
+import { polarisIn } from '../run/in-process.ts';
 import { testDirectory } from '../support/test-directory.ts';
 import { jobOf, run } from './fake-io.ts';
 
@@ -18,11 +20,11 @@ beforeEach(() => {
   folder.create();
 });
 
-function store(job: Partial<JobJson>, name?: string): string {
+function store(job: Partial<JobJson>, name?: string, runs = folder): string {
   const id = randomUUID();
-  folder.createRun(id);
-  folder.write(id, 'run.json', { note: null, name });
-  folder.write(id, 'jobs.json', { jobs: [jobOf({ id, ...job })] });
+  runs.createRun(id);
+  runs.write(id, 'run.json', { note: null, name });
+  runs.write(id, 'jobs.json', { jobs: [jobOf({ id, ...job })] });
   return id;
 }
 
@@ -56,6 +58,20 @@ test('a run must match all flags, and a mistake in the selection removes nothing
   }
   await run(['runs', 'remove', '--finished', '--older-than', '2002-01-01']);
   expect(folder.ids().toSorted()).toEqual(kept.sort());
+});
+
+test('a command that finds many unfinished runs names the command that frees them', { tags: 'process' }, async () => {
+  const dir = testDirectory();
+  const runs = new RunFolder(dir);
+  runs.create();
+  const ids = Array.from({ length: UNFINISHED_RUNS_QUIET + 1 }, () => store({}, undefined, runs));
+  const echo = async (stdin: string) => (await polarisIn(dir, ['run', '--', 'echo'], { stdin })).stderr;
+  expect(await echo('a')).toContain('polaris runs remove frees them');
+  expect((await polarisIn(dir, ['runs', 'remove', ...ids])).exit).toBe(0);
+  expect([await echo('b'), await echo('a')]).toEqual([
+    expect.not.stringContaining('unfinished'),
+    expect.stringContaining('NOTHING RAN'),
+  ]);
 });
 
 test('a live run stays, a damaged one is removed, and its command then needs --again', {

@@ -274,6 +274,13 @@ const STORIES: readonly Story[] = [
     ways: [{ env: exported('new'), words: `--again ${EXPORTED}`, calls: 'a b', output: 'newa newb' }],
   },
   {
+    title: 'an option that a job keeps',
+    isRare: true,
+    steps: [{ files: BROKEN, words: program() }, { words: program('--option notifyPauses=false') }],
+    advice: /the job keeps .*only a new one, with --again, can differ/,
+    ways: [{ files: MENDED, words: program('--option notifyPauses=false --again'), calls: 'a b', output: 'olda oldb' }],
+  },
+  {
     title: 'types that a repair keeps',
     isRare: true,
     steps: [

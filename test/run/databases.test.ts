@@ -200,6 +200,21 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     expect(await counts('teams')).toEqual(['100 x 1']);
   });
 
+  test(
+    'that only the database knows under its name is continued by its own command, or --again',
+    nightly(),
+    async () => {
+      await create('named');
+      const call = (end: number, ...flags: readonly string[]) =>
+        backfill(testDirectory(), 'named', 1, '--run-name', 'n', '--start', '1', '--end', String(end), ...flags);
+      await call(81, ...TRIAL);
+      expect((await call(101)).stderr).toContain('Its own command takes it over, and --again runs all rows');
+      await call(81);
+      expect(await counts('named')).toEqual(['20 x 0', '80 x 1']);
+      expect([(await call(101, '--again')).exit, await counts('named')]).toEqual([0, ['20 x 1', '80 x 2']]);
+    },
+  );
+
   test('continues without its folder, also with the statement that job set gave it', async () => {
     const dir = testDirectory();
     await create('shop');

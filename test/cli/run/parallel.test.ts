@@ -155,7 +155,7 @@ test('rows that an earlier release has done with a misread script are in doubt',
   expect(await check("-- 'p {} &> log'", { 'polaris-input': 'stdin' })).toEqual([]);
 });
 
-test('a run that passed {#} on as text is continued that way', async () => {
+test('a run that passed {#} on as text is continued that way, until --again', async () => {
   const { io, work, stderr } = await read('-- p {#}');
   const metadata = { stdout: 'bytes', perPoint: true, command: ['p', '{#}', '{}'] };
   const key = keyOf({ name: 'exec', metadata }, work.content);
@@ -165,6 +165,9 @@ test('a run that passed {#} on as text is continued that way', async () => {
     request: { metadata },
   });
   expect(stderr.join('')).toContain('add --again');
+  const again = (await read('--again -- p {#}')).work;
+  expect(await withStoredKey(hostOf(io), { runs, scope: null } as unknown as Backend, again)).toBeNull();
+  expect(again.request.metadata).toMatchObject({ numberedFrom: 0 });
 });
 
 test.each([

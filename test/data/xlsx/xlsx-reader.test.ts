@@ -297,6 +297,15 @@ describe('the table of a sheet', () => {
     ]);
   });
 
+  test('counts the empty rows between its rows, and keeps them on request', async () => {
+    const file = sheet([['name'], ['ada'], [], [], ['bob'], []]);
+    expect((await read(file, { asWritten: true })).warnings).toEqual([
+      expect.stringMatching(/2 empty lines are left out.*empty-lines/),
+    ]);
+    const { rows, warnings } = await read(file, { asWritten: true, emptyLines: true });
+    expect([rows.map(({ name }) => name), warnings]).toEqual([['ada', null, null, 'bob'], []]);
+  });
+
   test('has no row for an empty one, however far the next is', async () => {
     const rows = `${rowsOf(['id'], [1])}<row r="1048576"><c r="A1048576"><v>2</v></c><c r="XFD1048576" s="0"/></row>`;
     expect((await read(workbookOf({ sheets: { a: rows } }))).rows).toEqual([{ id: 1 }, { id: 2 }]);

@@ -5,9 +5,11 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { PROGRAM } from '../../../chaos/cluster.ts';
+import { availableCores } from '../../../src/base/available-cores.ts';
 import { needs } from '../../support/needs.ts';
 import { isRunning } from '../../support/processes.ts';
 import { testDirectory } from '../../support/test-directory.ts';
+import { nightly } from '../../support/tiers.ts';
 import { Call, lastLine, writeScript } from '../calls.ts';
 
 const on = (...prefixes: string[]): string[] => prefixes.flatMap((prefix) => ['--on', prefix]);
@@ -169,6 +171,8 @@ test(
     expect(await run(['--reuse', ...command], 'a\nb\n').ended).toMatchObject({ stdout: 'olda\nnewb\n', stderr });
     const again = await run(['--again', ...command], 'a\nb\n').ended;
     expect(again).toMatchObject({ stdout: 'newa\nnewb\n', stderr: expect.not.stringContaining('not checked') });
+    const sent = await run([...stale, '--code', '.', ...command], 'c\n').ended;
+    expect(sent).toMatchObject({ stdout: 'newc\n', stderr: expect.not.stringContaining('not checked') });
     const lacking = run([...onlyOn(elsewhere()), '--', 'cat $(echo txt.seton | rev) || echo'], 'a\n');
     expect(await lacking.ended).toMatchObject({ stdout: 'a\n', stderr });
   },
@@ -274,6 +278,16 @@ test('a run that began without --on and -j grows to the slots of its machines', 
   ];
   expect((await run(words).ended).exit).toBe(3);
   expect((await run([...onlyOn('env POLARIS_SLOTS=3'), ...words]).ended).exit).toBe(0);
+});
+
+test('a run keeps its own -j beside --on, until another -j is given', nightly(), async () => {
+  const { run, write } = project();
+  const script = 'test -e go || exit 1; touch at.{}; until test -e at.a -a -e at.b -a -e at.c; do sleep 0.02; done';
+  const machine = onlyOn('env POLARIS_SLOTS=3');
+  await run(['-j', String(availableCores() === 1 ? 2 : 1), '--', script]).ended;
+  expect((await run([...machine, '--', script]).ended).stderr).toContain('together; -j N changes that');
+  write('go', '');
+  expect((await run([...machine, '-j', '3', '--', script]).ended).exit).toBe(0);
 });
 
 test.each([
