@@ -26,7 +26,10 @@ import type { WorkerTypes } from '../protocol/wire/messages.ts';
  */
 const RUNNER_QUIET_QUARTERS = 1;
 
-/** A leader that is behind delays the end of a dead runner's session by at most so many configured TTLs. */
+/**
+ * A leader that is behind delays the end of a dead runner's session by at most so many configured TTLs. An extension of the TTL counts
+ * as such a delay. With both, leaders that change each minute would record no silence, and the session would never end.
+ */
 export const EXCUSED_TTLS_MAX = 5;
 
 export interface Session {
@@ -128,7 +131,7 @@ export class SessionTable {
     // The long turns of a leader that is behind are stalls too, and must not excuse a runner beyond the bound.
     const isShort = stalledMs < this.#ttlMs / 4;
     for (const session of this.#sessions.values()) {
-      if (isShort && session.excusedMs >= EXCUSED_TTLS_MAX * this.#ttlMs) continue;
+      if (isShort && isRunner(session.worker) && session.excusedMs >= this.#excusedMsMax(session)) continue;
       session.lastContactAt = Math.min(now, session.lastContactAt + stalledMs);
     }
   }
@@ -156,8 +159,13 @@ export class SessionTable {
   }
 
   #excuse(session: Session, behindMs: number, now: number): void {
-    const ms = Math.min(behindMs, EXCUSED_TTLS_MAX * this.#ttlMs - session.excusedMs);
-    session.excusedMs = Math.min(EXCUSED_TTLS_MAX * this.#ttlMs, session.excusedMs + behindMs);
+    const ms = Math.min(behindMs, this.#excusedMsMax(session) - session.excusedMs);
+    if (ms <= 0) return;
+    session.excusedMs += ms;
     session.lastContactAt = Math.min(now, session.lastContactAt + ms);
+  }
+
+  #excusedMsMax({ ttlMs }: Session): number {
+    return (1 + EXCUSED_TTLS_MAX) * this.#ttlMs - ttlMs;
   }
 }

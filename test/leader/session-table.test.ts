@@ -68,11 +68,13 @@ test('a session from the log counts as not contacted by this leader', () => {
 test('under a leader that stays behind, a dead node loses its session after one TTL, and a dead runner after six', () => {
   const { sessions } = open();
   sessions.open(runnerId('r'), 8, 0, 0);
+  sessions.open(runnerId('extended'), 9, 0, 0, 4 * TTL);
+  sessions.open(runnerId('longer'), 10, 0, 0, 8 * TTL);
   const endedAt = new Map<string, number>();
   for (let now = 0; now <= 10 * TTL; now += 100) {
     for (const { kind, session } of sessions.check(now, true)) {
       if (kind === 'expire' && !endedAt.has(session.worker)) endedAt.set(session.worker, now);
     }
   }
-  expect([...endedAt.values()]).toEqual([TTL, 6 * TTL]);
+  expect([...endedAt.values()]).toEqual([TTL, 6 * TTL, 6 * TTL, 8 * TTL]);
 });

@@ -340,9 +340,9 @@ export class RateEstimator {
     const measured = scale === 1 || isTelling ? own : this.#largest.get(job.id);
     if (measured === undefined) return this.#firstSize(this.#similar(job, worker), remaining, slots, scale);
     const { msPerPoint, start, lastSize, sizeMax, roundTripMs } = measured;
-    const grown = scale * lastSize * (isFunction(job.code) ? FUNCTION_GROWTH_MAX : TASK_GROWTH_MAX);
     // The tasks of a fleet differ in length, or they would all end together.
     const spread = scale === 1 ? 1 : evenlySpread(this.#sizedCount++, 1 / 2, 3 / 2);
+    const grown = spread * scale * lastSize * (isFunction(job.code) ? FUNCTION_GROWTH_MAX : TASK_GROWTH_MAX);
     const timely = Math.max(spread * targetMs, start.ms) / msPerPoint;
     const wanted = Math.min(start.needsOtherSize ? Math.max(timely, 2 * lastSize) : timely, grown, sizeMax);
     const share = Math.ceil(remaining / (2 * Math.max(1, slots)));
