@@ -111,7 +111,12 @@ class TaskRun {
     const window = clock.watch(this.#openWindow());
     const ending = new Ending(signal);
     const callee: Callee<Results> = {
-      gather: { ms: GATHER_MS, points: commitEvery / 2 },
+      gather: {
+        get ms() {
+          return Math.min(GATHER_MS, window.reportGapMs());
+        },
+        points: commitEvery / 2,
+      },
       bytesOf: (rows) => rows.reduce((sum, row) => sum + lengthOf(row), 0),
       prepare: async (next) => {
         // Chunks end at multiples of their size, so that the next attempt cuts them in the same places.

@@ -191,6 +191,8 @@ export const SINCE = {
   extendedSessions: 10,
   /** A restored job that is resumed still waits for the job that it runs after. */
   restoredWaits: 10,
+  /** A task claims the points that it will begin soon, and reports without waiting for an interval. */
+  movingWindows: 10,
 } as const;
 
 /**

@@ -26,6 +26,10 @@ export const WORKERS_PER_TTL = 250;
 const PACE_MS_PER_WORKER = 1;
 /** A shorter pace would have no effect, because it is about the default `commitIntervalMs`. */
 export const PACE_MS_MIN = 250;
+/** A task with a moving window reports at most this often. A commit with an output costs a few milliseconds of CPU. */
+const REPORT_GAP_MS_MIN = 20;
+/** Such tasks together report at most 500 times per second. */
+const REPORT_GAP_MS_PER_TASK = 2;
 /** The longest pace as a part of the TTL. It leaves a runner the time to ask one node that hangs before its tasks stop. */
 const PACE_TTL_MAX = 1 / 5;
 /** The tasks of a large fleet get intervals between these shares of the pace. Otherwise those granted together would report together. */
@@ -81,6 +85,11 @@ export class FleetPace {
       ...(wantedMs >= PACE_MS_MIN && { paceMs: paceWithin(sessionTtlMs) }),
       ...(ttlMs > sessionTtlMs && { extension }),
     };
+  }
+
+  /** Returns the shortest time between two reports of a task with a moving window, which is one of so many. */
+  reportGapMs(taskCount: number): number {
+    return Math.ceil(this.#slowdown * Math.max(REPORT_GAP_MS_MIN, taskCount * REPORT_GAP_MS_PER_TASK));
   }
 
   /** Lengthens the interval between the reports of a task to the pace. */

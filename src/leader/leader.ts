@@ -45,6 +45,7 @@ import { offersCode, offersFor, qualified } from '../state/namespaces/namespace.
 import { AppendBatcher } from './append-batcher.ts';
 import { CrashDetector } from './crash-detector.ts';
 import { CallScheduler } from './dispatch/call-scheduler.ts';
+import { hasMovingWindow } from './dispatch/first-claim.ts';
 import { SharedLimits } from './dispatch/shared-limits.ts';
 import { TaskDispatcher } from './dispatch/task-dispatcher.ts';
 import { DrainRequests } from './drain-requests.ts';
@@ -230,6 +231,7 @@ export class Leader {
       wake,
       session: (worker) => this.#sessions.get(worker),
       pace: this.#pace,
+      movesWindow: (worker, job) => this.#movesWindow(worker, job),
       pointsMax: (task) => this.#dispatcher.pointsMax(task),
       services: (job, task) => this.#dispatcher.servicesFor(job, task),
     });
@@ -265,6 +267,7 @@ export class Leader {
       isCandidate: (worker, job) => this.#isCandidate(worker, job),
       keepsWidth: ({ id }) => !isRunner(id) && (this.#options.protocolOf(id) ?? 0) >= SINCE.widths,
       skipsGaps: ({ id }, job) => this.#skipsGaps(id, job),
+      movesWindow: ({ id }, job) => this.#movesWindow(id, job),
       isBehind: (job) => this.#isBehind(job),
       expectedRows: ({ spec }) => this.#expectedRows(spec),
       settled: (worker) => this.#grantSettled(worker),
@@ -315,6 +318,13 @@ export class Leader {
     const since = spec.points === undefined ? sinceDoneGaps : SINCE.gaps;
     if (!hasGaps || spec.exposure !== 'window' || table.protocol < since) return false;
     return !isRunner(worker) && (protocolOf(worker) ?? 0) >= since;
+  }
+
+  /** The workers of a large fleet report too rarely for a window to follow their rate. */
+  #movesWindow(worker: NodeId, { spec }: JobView): boolean {
+    const { table, protocolOf } = this.#options;
+    if (isRunner(worker) || Math.min(table.protocol, protocolOf(worker) ?? 0) < SINCE.movingWindows) return false;
+    return hasMovingWindow(spec) && this.#pace.fields.paceMs === undefined;
   }
 
   #expectedRows({ stream, inputName, namespace }: JobSpec): number {

@@ -47,7 +47,9 @@ export interface LeaseNotifierOptions {
   readonly pointsMax: (task: Task) => number | null;
   /** What a task must know of the services of its job; null if its points cannot be deferred. */
   readonly services: (job: JobView, task: Task) => ServiceOrder | null;
-  readonly pace: Pick<FleetPace, 'fields' | 'paced'>;
+  readonly pace: Pick<FleetPace, 'fields' | 'paced' | 'reportGapMs'>;
+  /** Whether a new lease of the job on this worker gets a moving window. */
+  readonly movesWindow: (worker: NodeId, job: JobView) => boolean;
   /** Requests another turn, because not everything fitted into one message. */
   readonly wake: () => void;
 }
@@ -138,7 +140,15 @@ export class LeaseNotifier {
         const watched = table.protocol >= SINCE.sharedFailures &&
           isWatched(job, task) && { sharedCalls: job.sharedCalls };
         const order = pace.paced(orderOf(job, task, this.#options.pointsMax(task)));
-        orders.push({ ...order, ...rows, ...(services && { services }), ...late, ...watched, ...kindsIn(table) });
+        orders.push({
+          ...order,
+          ...rows,
+          ...(services && { services }),
+          ...late,
+          ...watched,
+          ...kindsIn(table),
+          ...this.#gapOf(job, task),
+        });
         bytes += SLICE_BYTES * (rows?.slices?.length ?? 0) + COLUMN_NAME_BYTES_MAX * (rows?.columns?.length ?? 0);
         bytes += SERVICE_BYTES * (services?.held.length ?? 0);
         // Others have the metadata once for orders that follow each other.
@@ -164,6 +174,14 @@ export class LeaseNotifier {
       ...(changed.length > 0 && { changed }),
       ...(extension && { extendedTtlMs: extension.ttlMs }),
     });
+  }
+
+  /** An at-most-once lease always claims, so its order alone decides whether its window moves. */
+  #gapOf(job: JobView, { worker, isClaiming = false }: Task): Pick<TaskOrder, 'reportGapMs'> {
+    const { table, pace, movesWindow } = this.#options;
+    const { namespace, options } = job.spec;
+    const isMoving = isClaiming || (options.delivery === 'at-most-once' && movesWindow(worker, job));
+    return isMoving ? { reportGapMs: pace.reportGapMs(table.namespace(namespace).used.slots) } : {};
   }
 
   /** Sends the remaining orders in the next turn, because a long message would delay heartbeats. */
@@ -229,7 +247,7 @@ function presentOptions({ spec: { options, code }, controls }: JobView): JobOpti
 export function orderOf(job: JobView, task: Task, pointsMax: number | null): TaskOrder {
   const { id, name, metadata, input, traceparent, partitions, routing, namespace } = job.spec;
   const options = presentOptions(job);
-  const { epoch, start, end, cursor, claimed, attempts, checkpoint, width, sharesSlot } = task;
+  const { epoch, start, end, cursor, claimed, attempts, checkpoint, width, sharesSlot, isClaiming } = task;
   const code = task.formerCode ?? job.spec.code;
   const selection = selectionOf(job.spec);
   const keptKeys = keysWithin(job.spec.reuses?.keys, task);
@@ -242,6 +260,7 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
     ...(pointsMax !== null && { pointsMax }),
     ...(width !== undefined && { width }),
     ...(sharesSlot && { sharesSlot }),
+    ...(isClaiming && { isClaiming }),
     ...(task.reserved !== undefined && { metered: true }),
     ...(code !== undefined && { code }),
     ...(traceparent !== undefined && { traceparent }),

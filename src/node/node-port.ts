@@ -3,11 +3,13 @@
  *
  * Until the HTTP server takes the port over, each connection is answered with NO_LEADER, which clients retry.
  */
+
 import { lookup } from 'node:dns/promises';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import { splitAddress } from '../base/address.ts';
 import { must } from '../base/assert.ts';
+import { watchCpuShortage } from '../base/cpu-shortage.ts';
 import { errorText, PolarisError } from '../base/errors.ts';
 import type { Address, NodeId } from '../base/types.ts';
 import { endWith } from '../http/request/problem.ts';
@@ -42,7 +44,11 @@ export async function openPort(listen: Address, id: NodeId, hasTls = false): Pro
   let acceptedCount = 0;
   return {
     address: host.includes(':') ? `[${host}]:${bound.port}` : `${host}:${bound.port}`,
-    load: { idleMs: () => performance.nodeTiming.idleTime, acceptedCount: () => acceptedCount },
+    load: {
+      idleMs: () => performance.nodeTiming.idleTime,
+      acceptedCount: () => acceptedCount,
+      isCpuShort: watchCpuShortage(),
+    },
     serve(server) {
       server.on('connection', () => (acceptedCount += 1));
       server.listen(first, BACKLOG);

@@ -247,8 +247,8 @@ function checkTasks(job: JobView): void {
     before = task.epoch;
     assert(task.start <= task.cursor && task.cursor <= task.end, 'a cursor lies within its task');
     assert(task.cursor <= task.claimed && task.claimed <= task.end, 'the end of a claim lies between cursor and end');
-    const claims = job.spec.options.delivery === 'at-most-once';
-    assert(claims || task.claimed === task.cursor, 'only at-most-once jobs claim');
+    const claims = job.spec.options.delivery === 'at-most-once' || task.isClaiming === true;
+    assert(claims || task.claimed === task.cursor, 'only a lease that keeps to its claim has one');
     const acknowledged = task.cursor === task.start || contains(job.coverage, { start: task.start, end: task.cursor });
     // What was set aside is failed, returned or leased again: the ranges of a job have no gap.
     assert(acknowledged || hasBadRows(job.spec), 'points below a cursor are covered, or were set aside');

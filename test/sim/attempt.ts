@@ -44,6 +44,8 @@ export abstract class Attempt {
   readonly model: JobModel;
   reportedCursor: Point;
   reportedAt: number;
+  /** Progress is reported after this time. */
+  reportMs: number;
   readonly begunAt: number;
   /** First point that may not be begun. */
   allowed: Point;
@@ -64,6 +66,7 @@ export abstract class Attempt {
     this.model = model;
     this.reportedCursor = order.cursor;
     this.reportedAt = now;
+    this.reportMs = Math.min(order.options.commitIntervalMs, order.reportGapMs ?? Number.POSITIVE_INFINITY);
     this.begunAt = now;
     this.end = order.end;
     const isProgram = model.exposure === 'task';

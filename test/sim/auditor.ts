@@ -59,6 +59,7 @@ export interface LeaseRecord {
   /** Points that were overtaken and are not done. The code may begin them until it learns that the lease has ended. */
   readonly passed: IntervalSet;
   claimed: Point;
+  readonly isClaiming: boolean;
   /** Smaller after the task was narrowed. */
   width: number;
   /** Its range had failed before. */
@@ -346,7 +347,8 @@ export class Auditor {
       cursor: task.start,
       overtaken: new IntervalSet(),
       passed: new IntervalSet(),
-      claimed: task.start,
+      claimed: task.claimed,
+      isClaiming: task.isClaiming === true,
       width: task.width ?? 1,
       isRetry: isTried(task),
       endedAt: null,
@@ -463,7 +465,8 @@ export class Auditor {
     expectThat(selected === block.to - block.from, () => `${what()}, of which the job has only ${selected}`);
     if (job.spec.points !== undefined) this.#trace.count('points of a list begun');
     const { exposure, options } = job.spec;
-    const claims = options.delivery === 'at-most-once';
+    const claims = lease.isClaiming || options.delivery === 'at-most-once';
+    if (lease.isClaiming) this.#trace.count('points of a moving window begun');
     const room = options.commitEvery - overtakenCount(lease);
     const windowEnd = claims
       ? lease.claimed

@@ -72,6 +72,7 @@ export class CallAttempt extends Attempt {
   #cursor: Point;
   #done: Range[] = [];
   #overtakenPoints = 0;
+  #reportedBegun = -NEVER;
   #stalledAt = NEVER;
   /** The limit, the end or the order to stop has changed since the last `advance`. */
   #hasNews = true;
@@ -152,7 +153,11 @@ export class CallAttempt extends Attempt {
     }
     if (this.#window.isOver) return this.#host.finish(this.#ending(), this.#done);
     const unreported = this.#cursor - this.reportedCursor;
-    if (unreported > 0 && (isFull || now >= this.#reportAt || unreported >= this.order.options.commitEvery / 2)) {
+    const isDue =
+      unreported > 0 && (isFull || now >= this.#reportAt || unreported >= this.order.options.commitEvery / 2);
+    const needsClaim = isFull && this.order.reportGapMs !== undefined && this.begun() > this.#reportedBegun;
+    if (isDue || needsClaim) {
+      this.#reportedBegun = this.begun();
       [this.reportedCursor, this.reportedAt] = [this.#cursor, now];
       this.#host.report(this.#cursor, this.begun(), this.#done.splice(0));
     }
@@ -160,7 +165,7 @@ export class CallAttempt extends Attempt {
   }
 
   get #reportAt(): number {
-    return this.#cursor > this.reportedCursor ? this.reportedAt + this.order.options.commitIntervalMs : NEVER;
+    return this.#cursor > this.reportedCursor ? this.reportedAt + this.reportMs : NEVER;
   }
 
   /** Returns whether the next call waits for a commit. */

@@ -405,9 +405,10 @@ export class SimExecutor implements Executor {
     });
   }
 
-  committed(epoch: Epoch, _cursor: Point, limit: Point): void {
+  committed(epoch: Epoch, _cursor: Point, limit: Point, reportGapMs = Number.POSITIVE_INFINITY): void {
     const running = this.#running.get(epoch);
     if (running === undefined || running.isOver) return;
+    running.attempt.reportMs = Math.min(running.attempt.order.options.commitIntervalMs, reportGapMs);
     this.#record(running);
     running.attempt.move(limit, this.#options.scheduler.now);
     this.#plan(running);
@@ -639,7 +640,6 @@ export class SimExecutor implements Executor {
       running.event = scheduler.at(Math.max(dueAt, scheduler.now), () => this.#act(running));
       return;
     }
-    const { commitIntervalMs } = attempt.order.options;
     const { limit, poison } = attempt;
     const next = [poison < limit ? attempt.timeOf(poison + 1) : attempt.timeOf(limit)];
     for (const point of [attempt.missing, attempt.paidEnd]) if (point < limit) next.push(attempt.timeOf(point));
@@ -647,7 +647,7 @@ export class SimExecutor implements Executor {
     if (waits && !attempt.releasing && limit < attempt.end) return;
     if (attempt.model.exposure === 'window') {
       const byCount = attempt.timeOf(attempt.reportedCursor + attempt.order.options.commitEvery);
-      const byTime = Math.max(attempt.reportedAt + commitIntervalMs, attempt.timeOf(attempt.reportedCursor + 1));
+      const byTime = Math.max(attempt.reportedAt + attempt.reportMs, attempt.timeOf(attempt.reportedCursor + 1));
       next.push(byCount, byTime);
     }
     running.event = scheduler.at(Math.min(...next), () => this.#act(running));

@@ -55,7 +55,7 @@ export class CommitClock {
 
   /** Resolves when the next call may begin, or the task must stop. It may block the thread, and with it the timer. */
   async turn(window: ThreadWindow): Promise<void> {
-    if (this.#hasSettled && (this.leftMs <= 0 || this.#failures >= this.#failuresMax)) this.#report(window);
+    if (this.#hasSettled && (this.#leftMs <= 0 || this.#failures >= this.#failuresMax)) this.#report(window);
     if (!this.#lastButOne()) await window.until(this.#lastButOne);
   }
 
@@ -66,13 +66,13 @@ export class CommitClock {
   }
 
   /** The time until the next report is due, which may be negative. */
-  get leftMs(): number {
+  get #leftMs(): number {
     return this.#reportedAt + this.#intervalMs - performance.now();
   }
 
   #settled(window: ThreadWindow): void {
     this.#hasSettled = true;
-    this.#timer ??= setTimeout(() => this.#report(window), Math.max(0, this.leftMs));
+    this.#timer ??= setTimeout(() => this.#report(window), Math.max(0, this.#leftMs));
   }
 
   #report(window: ThreadWindow): void {

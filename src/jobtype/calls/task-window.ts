@@ -50,6 +50,8 @@ export interface ThreadWindow extends TaskWindow {
   /** So many calls with the same error pause the job, if it is watched. */
   readonly sharedCalls: number;
   readonly timeout: CallTimeout;
+  /** The present time between two reports of a moving window. Infinite for a fixed one. */
+  reportGapMs(): number;
   /** Emits a batch or `PlainRows` for the points that are acknowledged or settled late next. */
   emit(rows: object, work: Range): Promise<void>;
   /** Has all that is settled committed. The answer tells whether it is, also to later parts of the lease. */

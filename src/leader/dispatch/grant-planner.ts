@@ -34,8 +34,9 @@ import { toleratedPoints } from '../../state/model/options.ts';
 import { countPoints } from '../../state/model/selection.ts';
 import { freshBeforePause } from '../../state/model/trial.ts';
 import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
-import { countCalls, mayShareSlots } from '../../state/model/width.ts';
+import { countCalls, mayShareSlots, widthOf } from '../../state/model/width.ts';
 import { qualified } from '../../state/namespaces/namespace.ts';
+import { firstClaim } from './first-claim.ts';
 import type { FreeSlots } from './free-slots.ts';
 import { HoleTracker, PROBE_POINTS } from './hole-tracker.ts';
 import { JobHolds } from './job-holds.ts';
@@ -123,6 +124,8 @@ export interface GrantFacts {
   readonly keepsWidth: (worker: WorkerView) => boolean;
   /** Whether a lease of the job on this worker may have gaps between its points. */
   readonly skipsGaps: (worker: WorkerView, job: JobView) => boolean;
+  /** Whether a lease of the job on this worker gets a moving window. Absent: none does. */
+  readonly movesWindow?: (worker: WorkerView, job: JobView) => boolean;
 }
 
 export class GrantPlanner {
@@ -604,7 +607,24 @@ export class GrantPlanner {
     const limiter = this.#rateLimiters.get(job) ?? null;
     const { id, incarnation } = worker;
     const overGaps = this.#options.skipsGaps(worker, best.job) && { overGaps: true };
-    const grant: GrantCommand = { kind: 'grant', at, job, worker: id, incarnation, size, retry, ...overGaps, ...calls };
+    const { spec } = best.job;
+    const expectedMs = this.#options.rates.expectedMs(spec, id, points);
+    // A claim ahead of an at-most-once task would make points uncertain that never ran.
+    const isClaiming =
+      spec.options.delivery === 'at-least-once' && this.#options.movesWindow?.(worker, best.job) === true;
+    const claim = isClaiming && { claim: firstClaim(spec, widthOf(spec, calls), points / expectedMs || 0) };
+    const grant: GrantCommand = {
+      kind: 'grant',
+      at,
+      job,
+      worker: id,
+      incarnation,
+      size,
+      retry,
+      ...overGaps,
+      ...calls,
+      ...claim,
+    };
     this.#widths.planned(grant);
     this.outages.planned(job, id, now);
     this.health.planned(best.job, id, now);
@@ -622,7 +642,7 @@ export class GrantPlanner {
     this.refusals.planned(best.job, retry === null ? null : this.#backoff.first(job), now);
     if (retry !== null) this.#backoff.planned(job, retry);
     this.#expectedPoints.set(grant, points);
-    this.#count(grant, 1, this.#options.rates.expectedMs(best.job.spec, id, points));
+    this.#count(grant, 1, expectedMs);
     this.#examine(best, moment);
     return grant;
   }

@@ -13,6 +13,7 @@
 
 import type { Epoch, JobId, NodeId } from '../../base/types.ts';
 import type { LeaseOffer } from '../../protocol/wire/messages.ts';
+import { lowestEnd } from '../../state/job/lease.ts';
 import { inPlaces } from '../../state/model/done-gaps.ts';
 import { pointRateOf } from '../../state/model/metering.ts';
 import { pointsToGrant } from '../../state/model/trial.ts';
@@ -84,7 +85,7 @@ export class TaskSplitter {
     if (task === undefined || task.worker !== worker || this.#proposed.has(epoch)) return false;
     // If the worker keeps everything, the task is not asked again for a while.
     const isNarrower = width !== undefined && width < (task.width ?? 0);
-    if (end < task.cursor || (Math.max(end, task.claimed) >= task.end && !isNarrower)) return false;
+    if (end < task.cursor || (Math.max(end, lowestEnd(task)) >= task.end && !isNarrower)) return false;
     this.#proposed.add(epoch);
     return true;
   }
@@ -104,7 +105,7 @@ export class TaskSplitter {
     let longest = SHRINK_LEFT_MS_MIN;
     for (const leased of job.tasks) {
       const task = inPlaces(job, leased);
-      const points = task.end - Math.max(task.cursor, task.claimed);
+      const points = task.end - lowestEnd(task);
       if (points < SHRINK_POINTS_MIN || task.checkpoint !== null) continue;
       if (this.#asked.has(task.epoch) || this.#proposed.has(task.epoch)) continue;
       const left = this.#options.rates.left(task, now);

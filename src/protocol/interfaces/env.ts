@@ -43,6 +43,8 @@ export interface Load {
   idleMs(): number;
   /** The connections that the port has accepted. Node.js accepts one per turn of the event loop. */
   acceptedCount(): number;
+  /** Whether the machine has had no idle CPU lately. Absent: it has. */
+  isCpuShort?(): boolean;
 }
 
 export interface Clock {
@@ -79,8 +81,10 @@ export interface ExecutorHandler {
    * All points of the task below `cursor` are done, and `begun` is the first that was not started. Neither ever decreases.
    * `outputs` are those since the last call: ascending, disjoint, below the cursor, and durable. The cursor never passes a
    * point whose output is not durable.
+   *
+   * @param piece the points that the code takes at a time, for a moving window. Absent: as before, or those of one call.
    */
-  progress(epoch: Epoch, cursor: Point, begun: Point, outputs: readonly StampedOutput[]): void;
+  progress(epoch: Epoch, cursor: Point, begun: Point, outputs: readonly StampedOutput[], piece?: number): void;
   /** These points are not done, although the cursor will pass them. Called before it does, in ascending order. */
   setAside(epoch: Epoch, range: SetAside): void;
   /** Points that were set aside as overtaken have ended, and their output is durable. */
@@ -116,8 +120,12 @@ export interface Executor {
   readonly ahead?: number;
   /** Starts a task at `order.cursor`, under the current deadline. */
   run(order: TaskOrder): void;
-  /** The cursor is committed, and points below `limit` may be started. Initially the limit is `windowEnd` of the order. */
-  committed(epoch: Epoch, cursor: Point, limit: Point): void;
+  /**
+   * The cursor is committed, and points below `limit` may be started. Initially the limit is `windowEnd` of the order.
+   *
+   * @param reportGapMs replaces that of the order
+   */
+  committed(epoch: Epoch, cursor: Point, limit: Point, reportGapMs?: number): void;
   /** So many calls of a metered task may have begun in all. */
   admitted?(epoch: Epoch, calls: number): void;
   /** The checkpoint after this stage, or a later one, is committed. */

@@ -212,6 +212,8 @@ const ofTask: Fields<Omit<TaskOrder, keyof typeof ofJob>> = {
   keepsKinds: since(SINCE.valueKinds, optional(flag), undefined),
   hasDoneGaps: since(SINCE.doneGaps, optional(flag), undefined),
   hasConsecutiveChunks: since(SINCE.consecutiveChunks, optional(flag), undefined),
+  isClaiming: since(SINCE.movingWindows, optional(flag), undefined),
+  reportGapMs: since(SINCE.movingWindows, optional(natural), undefined),
 };
 
 /** Before version 2, each order had all its fields. */
@@ -248,6 +250,8 @@ const singleOrders = list(
     keepsKinds: ofTask.keepsKinds,
     hasDoneGaps: ofTask.hasDoneGaps,
     hasConsecutiveChunks: ofTask.hasConsecutiveChunks,
+    isClaiming: ofTask.isClaiming,
+    reportGapMs: ofTask.reportGapMs,
   }),
   limits.ORDERS_PER_MESSAGE_MAX,
 );

@@ -91,6 +91,10 @@ export interface TaskOrder {
   readonly sharedCalls?: number;
   /** All members can read outputs that keep the kind of each value (data/rows/row-shape.ts). Absent: false. */
   readonly keepsKinds?: boolean;
+  /** The task begins only claimed points, although its delivery is at-least-once. Absent: false. */
+  readonly isClaiming?: boolean;
+  /** The task has a moving window (worker/core/moving-window.ts), and reports at most this often. Absent: it has a fixed one. */
+  readonly reportGapMs?: number;
 }
 
 /**
@@ -114,7 +118,7 @@ export interface TaskReport {
   readonly cursor: Point;
   /** First point that was not started. */
   readonly begun: Point;
-  /** With at-most-once delivery, the worker asks to start the points below. The cursor or the committed claim when it asks for none. */
+  /** If the lease claims, the worker asks to start the points below. The cursor or the committed claim when it asks for none. */
   readonly claimed: Point;
   readonly ending: null | 'complete' | 'fail' | 'release';
   /** Why the task failed, or which service a released task cannot reach; otherwise empty. */

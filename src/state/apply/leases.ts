@@ -89,7 +89,7 @@ export const LEASE_HANDLERS: Handlers<typeof LEASE_COMMANDS> = {
 };
 
 function lease(state: State, epoch: Epoch, at: number, grant: Grant): Outcome {
-  const { worker, incarnation, size, retry, width, sharesSlot, overGaps = false } = grant;
+  const { worker, incarnation, size, retry, width, sharesSlot, claim, overGaps = false } = grant;
   const job = state.jobs.change(grant.job);
   const session = state.workers.current(worker, incarnation);
   if (job === undefined || session === undefined || !offersCode(session.view, job.spec)) return NOTHING;
@@ -100,7 +100,7 @@ function lease(state: State, epoch: Epoch, at: number, grant: Grant): Outcome {
   if (runsSuspects(state, session.view)) return NOTHING;
   const isAlone = session.view.leaseCount === 0;
   const version = state.protocol < SINCE.codeVersions ? undefined : versionOn(session.view, job.spec);
-  const request = { epoch, worker, incarnation, size, retry, width, sharesSlot, overGaps, isAlone, version, at };
+  const request = { epoch, worker, incarnation, size, retry, width, sharesSlot, claim, overGaps, isAlone, version, at };
   const granted = job.grant(request, state.emit);
   return granted === null ? NOTHING : { kind: 'granted', epoch: granted.epoch };
 }

@@ -378,6 +378,7 @@ export const settings: Fields<Settings> = {
 /** Grants, leases and orders have a width. */
 export const width = since(SINCE.widths, optional(numberOption('parallel')), undefined);
 export const sharesSlot = since(SINCE.widths, optional(bit), undefined);
+export const isClaiming = since(SINCE.movingWindows, optional(bit), undefined);
 
 /** Messages between nodes have another encoding of `tolerate` than the log. */
 export function jobOptions(tolerate: Shape<Tolerance> = toleranceText): Struct<JobOptions> {

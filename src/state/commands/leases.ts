@@ -3,6 +3,7 @@
  */
 
 import {
+  COMMIT_EVERY_MAX,
   CURSORS_PER_ENTRY_MAX,
   ENDINGS_PER_ENTRY_MAX,
   EPOCHS_PER_ENTRY,
@@ -67,9 +68,10 @@ const grant: Fields<Grant> = {
   overGaps: since(SINCE.gaps, optional(bit), undefined),
   width,
   sharesSlot,
+  claim: since(SINCE.movingWindows, optional(integer(1, COMMIT_EVERY_MAX)), undefined),
 };
 
-interface GrantRow extends Pick<Grant, 'size' | 'retry' | 'overGaps' | 'width' | 'sharesSlot'> {
+interface GrantRow extends Pick<Grant, 'size' | 'retry' | 'overGaps' | 'width' | 'sharesSlot' | 'claim'> {
   readonly job: number;
   readonly worker: number;
 }
@@ -95,6 +97,7 @@ const grants = mapped<readonly Grant[], StoredGrants>(
         overGaps: grant.overGaps,
         width,
         sharesSlot,
+        claim: grant.claim,
       }),
       EPOCHS_PER_ENTRY,
     ),

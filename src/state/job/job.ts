@@ -105,6 +105,7 @@ import {
   type Lease,
   type LeaseEnd,
   Leases,
+  lowestEnd,
   mayBlameWorker,
 } from './lease.ts';
 import { lostSessionError, splitLostLease } from './lost-lease.ts';
@@ -152,6 +153,7 @@ export interface GrantRequest {
   readonly overGaps: boolean;
   readonly width?: number | undefined;
   readonly sharesSlot?: boolean | undefined;
+  readonly claim?: number | undefined;
   /** Of the code that will run it. Absent: the protocol version in effect records none. */
   readonly version?: Version | undefined;
   /** The worker has no other lease. */
@@ -589,7 +591,7 @@ export class Job implements JobView, JobImage {
     const { state, waitsFor } = this.#lifecycle.now;
     if ((state !== 'pending' && state !== 'running') || waitsFor !== null) return null;
     if (request.at < (this.spec.options.at ?? 0) || this.spec.awaits !== undefined) return null;
-    const { width, sharesSlot, version } = request;
+    const { width, sharesSlot, claim, version } = request;
     if (widthOf(this.spec, request) > freeWidth(this)) return null;
     if (version !== undefined) this.#versions ??= JobVersions.begin(this);
     const picked = this.#pickRange(request);
@@ -612,6 +614,7 @@ export class Job implements JobView, JobImage {
       ...(version && { version }),
       ...(width && { width: Math.min(width, countCalls(this.spec, this.#open.count(start, end))) }),
       ...(sharesSlot && { sharesSlot }),
+      ...(claim && !this.#isAtMostOnce && { claimed: this.#open.cut(start, end, claim), isClaiming: true }),
       ...(isMetered(this.#controls) && { reserved: NO_UNITS }),
     };
     const lease: Lease = { epoch, job, start, end, worker, incarnation, ...from };
@@ -632,12 +635,14 @@ export class Job implements JobView, JobImage {
    * or claim below the known one changes nothing.
    */
   progress(headway: Headway, at: number, emit: Emit): 'live' | 'stale' | 'refused' {
-    const { epoch, claimed } = headway;
-    const lease = this.#leases.get(epoch);
-    if (lease === undefined || claimed > lease.end) return 'stale';
+    const lease = this.#leases.get(headway.epoch);
+    if (lease === undefined) return 'stale';
+    // The task may have been shortened after the claim was gathered.
+    const claimed = lease.isClaiming ? Math.min(headway.claimed, lease.end) : headway.claimed;
+    if (claimed > lease.end) return 'stale';
     const moved = this.#advance(headway, at, emit);
     if ('code' in moved) return moved.code === 'STALE_EPOCH' ? 'stale' : 'refused';
-    if (this.#isAtMostOnce && claimed > moved.claimed) this.#leases.set({ ...moved, claimed });
+    if ((lease.isClaiming || this.#isAtMostOnce) && claimed > moved.claimed) this.#leases.set({ ...moved, claimed });
     return 'live';
   }
 
@@ -679,10 +684,10 @@ export class Job implements JobView, JobImage {
   shrink(epoch: Epoch, end: Point, emit: Emit): boolean {
     const lease = this.#leases.get(epoch);
     if (lease === undefined) return false;
-    const kept = Math.max(end, lease.claimed);
+    const kept = Math.max(end, lowestEnd(lease));
     const isWhole = this.spec.exposure === 'task' || lease.checkpoint !== null;
     if (kept >= lease.end || isWhole || this.#hasMaxRanges) return true;
-    this.#leases.set({ ...lease, end: kept });
+    this.#leases.set({ ...lease, end: kept, claimed: Math.min(lease.claimed, kept) });
     this.#giveBack(untried({ start: kept, end: lease.end }, kept));
     this.#checkPointCount();
     emit({ kind: 'task-shrunk', job: this.spec.id, epoch, worker: lease.worker, end: kept });

@@ -3,7 +3,8 @@
  *
  * A worker runs ahead of the committed cursor. When it ends a lease itself, it reports how far it got. When it is lost,
  * every point that it was allowed to start counts as touched and may run twice. To bound these, job code gets at most
- * `commitEvery` points that are not committed: those beyond the cursor, and overtaken ones.
+ * `commitEvery` points that are not committed: those beyond the cursor, and overtaken ones. A lease that claims its points
+ * gets only those, which are fewer unless points are cheap.
  */
 
 import { assert, unreachable } from '../../base/assert.ts';
@@ -71,23 +72,23 @@ export function mayBlameWorker(lease: Lease, closing: LeaseEnd): boolean {
 }
 
 /** The part of a task that determines which points may be started. */
-export type Windowed = Pick<Task, 'cursor' | 'claimed' | 'end'>;
+export type Windowed = Pick<Task, 'cursor' | 'claimed' | 'end' | 'isClaiming'>;
 
 /**
- * First point that the worker may not pass to job code yet. At-most-once jobs may start claimed points only, others up
+ * First point that the worker may not pass to job code yet. A lease that claims may start claimed points only, others up
  * to `commitEvery` points beyond the committed cursor.
  */
 export function windowEnd(
-  { cursor, claimed, end }: Windowed,
+  { cursor, claimed, end, isClaiming }: Windowed,
   options: Pick<JobOptions, 'delivery' | 'commitEvery'>,
   points = ALL_POINTS,
 ): Point {
-  return options.delivery === 'at-most-once' ? claimed : points.cut(cursor, end, options.commitEvery);
+  return isClaiming || options.delivery === 'at-most-once' ? claimed : points.cut(cursor, end, options.commitEvery);
 }
 
 /** First point after all that a lost worker may have started. */
 export function exposedEnd(lease: Lease, spec: JobSpec, points = pointsOf(spec)): Point {
-  if (spec.options.delivery === 'at-most-once') return lease.claimed;
+  if (lease.isClaiming || spec.options.delivery === 'at-most-once') return lease.claimed;
   switch (spec.exposure) {
     case 'window': {
       const room = spec.options.commitEvery - countOf(lease.overtaken, points);
@@ -98,6 +99,11 @@ export function exposedEnd(lease: Lease, spec: JobSpec, points = pointsOf(spec))
     default:
       return unreachable(spec.exposure);
   }
+}
+
+/** The lowest end to which a task can be shortened. Its worker may give up claimed points, unless they would be uncertain. */
+export function lowestEnd({ cursor, claimed, isClaiming }: Windowed): Point {
+  return isClaiming ? cursor : claimed;
 }
 
 function countOf(ranges: readonly Range[] | undefined, points: JobPoints): number {

@@ -58,6 +58,8 @@ export interface Grant {
   readonly width?: number;
   /** The lease takes no slot (width.ts). Absent: false. */
   readonly sharesSlot?: boolean;
+  /** An at-least-once lease has claimed so many points, and begins only those that it claims. Absent: it has `commitEvery`. */
+  readonly claim?: number;
 }
 
 /** One of many ends of tasks. `error` is empty unless the task failed or has a deferral. */

@@ -91,8 +91,10 @@ export interface Task {
   readonly start: Point;
   readonly end: Point;
   readonly cursor: Point;
-  /** With at-most-once delivery, the first point that must not be started; otherwise the cursor. */
+  /** With at-most-once delivery or `isClaiming`, the first point that must not be started; otherwise the cursor. */
   readonly claimed: Point;
+  /** The lease begins only claimed points, although its delivery is at-least-once. Absent: false. */
+  readonly isClaiming?: boolean;
   readonly worker: NodeId;
   readonly incarnation: Incarnation;
   /** Failed attempts at this range. */

@@ -66,6 +66,7 @@ import {
   errorText,
   handle,
   id,
+  isClaiming,
   jobSpec,
   keepsOutputs,
   limits,
@@ -279,6 +280,7 @@ const lease = struct<Omit<Lease, 'job'>>({
   reserved: spent,
   overtaken,
   isExcused,
+  isClaiming,
 });
 
 type StoredJob = Omit<JobImage, 'tasks'> & { readonly tasks: readonly Omit<Lease, 'job'>[] };

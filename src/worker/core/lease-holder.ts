@@ -12,7 +12,7 @@
  * fit into the windows of the slots. A lease that shares a slot starts at once, and counts for none of this.
  *
  * Invariants: an epoch is run at most once · the executor has at most `slots` + `ahead` tasks · nothing is reported of a
- * lost lease · an at-most-once task begins no point whose claim is not committed · a crash repeats at most `commitEvery`
+ * lost lease · a task that claims begins no point whose claim is not committed · a crash repeats at most `commitEvery`
  * points per slot.
  */
 
@@ -33,9 +33,11 @@ import type {
   TaskReport,
 } from '../../protocol/wire/messages.ts';
 import { forward, windowEnd } from '../../state/job/lease.ts';
+import { traitsOf } from '../../state/model/job-traits.ts';
 import type { JobOptions, StampedCheckpoint, StampedOutput } from '../../state/model/job-types.ts';
 import type { LateOutcome } from '../../state/model/overtaken.ts';
 import type { SetAside } from '../../state/model/set-aside.ts';
+import { MovingWindow, type ReportTime } from './moving-window.ts';
 import { PendingOutputs } from './pending-outputs.ts';
 
 /**
@@ -65,7 +67,13 @@ export type LeaseOrder = Omit<TaskOrder, 'options'> & {
 /** What the driver has its executor do, in this order. */
 export type LeaseAction<Order> =
   | { readonly type: 'run'; readonly order: Order }
-  | { readonly type: 'committed'; readonly epoch: Epoch; readonly cursor: Point; readonly limit: Point }
+  | {
+      readonly type: 'committed';
+      readonly epoch: Epoch;
+      readonly cursor: Point;
+      readonly limit: Point;
+      readonly reportGapMs?: number;
+    }
   | { readonly type: 'checkpointed'; readonly epoch: Epoch; readonly stage: number }
   | { readonly type: 'admitted'; readonly epoch: Epoch; readonly calls: number }
   | { readonly type: 'split'; readonly epoch: Epoch; readonly atBegun?: true }
@@ -90,8 +98,10 @@ interface Lease<Order extends LeaseOrder> {
   cursor: Point;
   begun: Point;
   committed: Point;
-  /** Committed as claimed: an at-most-once task may begin only the points below. Otherwise the committed cursor. */
+  /** Committed as claimed: a task that claims may begin only the points below. Otherwise the committed cursor. */
   claimed: Point;
+  /** This is null if the window always has `commitEvery` points. */
+  readonly window: MovingWindow | null;
   /** No point at or beyond it is begun: the end of the order, or the end that was kept when the task was split. */
   end: Point;
   ending: TaskReport['ending'];
@@ -319,7 +329,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     if (state === 'ended') this.#forget(epoch);
     else if (state === 'stale') this.lose(epoch);
     else if (state === 'refused') this.refuse(epoch);
-    else this.#committed(lease, result, sequence);
+    else this.#committed(lease, result, sequence, now);
     this.#fill(now);
   }
 
@@ -339,9 +349,11 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     this.#due.add(epoch);
   }
 
-  progress(epoch: Epoch, cursor: Point, begun: Point, outputs: readonly StampedOutput[]): void {
+  progress(epoch: Epoch, cursor: Point, begun: Point, outputs: readonly StampedOutput[], piece?: number): void {
     const lease = this.#leases.get(epoch);
-    if (lease?.phase === 'running') this.#advance(lease, cursor, begun, outputs);
+    if (lease?.phase !== 'running') return;
+    if (lease.window !== null && piece !== undefined) lease.window.piece = piece;
+    this.#advance(lease, cursor, begun, outputs);
   }
 
   setAside(epoch: Epoch, range: SetAside): void {
@@ -455,8 +467,10 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
   /**
    * What is new of a task, or null. Outputs beyond `outputsMax` wait for the next report, and hold back the cursor and
    * the end of their task until then. An answer to a report before `sequence` does not commit its checkpoint.
+   *
+   * @param time is needed only for orders with a moving window
    */
-  report(epoch: Epoch, sequence = 0, outputsMax = OUTPUTS_PER_REPORT_MAX): TaskReport | null {
+  report(epoch: Epoch, sequence = 0, outputsMax = OUTPUTS_PER_REPORT_MAX, time?: ReportTime): TaskReport | null {
     this.#due.delete(epoch);
     const lease = this.#leases.get(epoch);
     if (lease === undefined || lease.phase === 'lost' || (lease.isRefused && lease.ending === null)) return null;
@@ -468,7 +482,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     const ending = lease.isRefused ? 'release' : end;
     // A release with an error would say that a service is not available.
     const error = lease.isRefused ? '' : lease.error;
-    const claimed = this.#wantedClaim(lease, cursor);
+    const claimed = this.#wantedClaim(lease, cursor, time);
     const isNews = ending !== null || cursor > lease.committed || claimed > lease.claimed || checkpoint !== null;
     if (!isNews && late.length === 0) return null;
     if (checkpoint !== null) pending.sent(sequence);
@@ -499,6 +513,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       begun: cursor,
       committed: cursor,
       claimed,
+      window: movingWindowOf(order, now),
       end,
       ending: null,
       error: '',
@@ -586,12 +601,14 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     this.#due.add(lease.order.epoch);
   }
 
-  #committed(lease: Lease<Order>, result: ReportResult, sequence: number): void {
+  #committed(lease: Lease<Order>, result: ReportResult, sequence: number, now: number): void {
     const { epoch, cursor, claimed, end, checkpoint, overtaken } = result;
     const { overtakenPoints } = lease.pending;
     lease.end = Math.min(lease.end, end);
     lease.pending.committed(cursor, overtaken);
-    // A late outcome makes room in the window, which an at-most-once task has to claim.
+    // A claim that a split has cut is answered too.
+    lease.window?.answered(claimed < end ? claimed : Number.POSITIVE_INFINITY, now);
+    // A late outcome makes room in the window, which a task that claims has to ask for.
     const hasRoom = lease.pending.overtakenPoints < overtakenPoints;
     if (hasRoom) this.#due.add(epoch);
     const isRunning = lease.phase === 'running';
@@ -602,7 +619,8 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     lease.committed = Math.max(lease.committed, cursor);
     lease.claimed = Math.max(lease.claimed, claimed);
     if (isRunning) {
-      this.#actions.push({ type: 'committed', epoch, cursor: lease.committed, limit: windowEndOf(lease) });
+      const gap = lease.window && { reportGapMs: lease.window.reportGapMs };
+      this.#actions.push({ type: 'committed', epoch, cursor: lease.committed, limit: windowEndOf(lease), ...gap });
     }
   }
 
@@ -614,18 +632,34 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     const { committed: cursor, claimed, end } = lease;
     // Overtaken points are left out, since the code may have got its limit before they were overtaken.
     return exposure === 'window' || options.delivery === 'at-most-once'
-      ? windowEnd({ cursor, claimed, end }, options)
+      ? windowEnd({ ...lease.order, cursor, claimed, end }, options)
       : end;
   }
 
-  /** An at-most-once task claims `commitEvery` points ahead; one that begins all its points at once claims them all. */
-  #wantedClaim(lease: Lease<Order>, cursor: Point): Point {
-    const { order, phase, claimed, end, isSettingUp, isReleasing, isFenced } = lease;
-    const { delivery } = order.options;
+  /** A task claims what its moving window needs, or else `commitEvery` points. One that begins all its points at once claims them all. */
+  #wantedClaim(lease: Lease<Order>, cursor: Point, time: ReportTime | undefined): Point {
+    const { order, phase, begun, claimed, end, window, isSettingUp, isReleasing, isFenced } = lease;
     const held = Math.max(cursor, claimed);
-    if (delivery !== 'at-most-once' || phase !== 'running' || isSettingUp || isReleasing || isFenced) return held;
-    return Math.max(held, this.#options.exposure(order) === 'task' ? end : forward(cursor, roomOf(lease), end));
+    const claims = order.isClaiming === true || order.options.delivery === 'at-most-once';
+    if (!claims || phase !== 'running' || isSettingUp || isReleasing || isFenced) return held;
+    const highest = this.#options.exposure(order) === 'task' ? end : forward(cursor, roomOf(lease), end);
+    if (window === null || time === undefined) return Math.max(held, highest);
+    const wanted = Math.max(held, Math.min(highest, window.needs(cursor, begun, time)));
+    if (wanted > claimed) window.asked(wanted, time.now);
+    return wanted;
   }
+}
+
+function movingWindowOf(order: LeaseOrder, now: number): MovingWindow | null {
+  if (order.reportGapMs === undefined) return null;
+  const { callPoints, ownWidth } = traitsOf(order);
+  const start = { at: now, begun: order.cursor };
+  return new MovingWindow({
+    width: order.width ?? ownWidth,
+    piece: callPoints ?? 1,
+    gapMsMin: order.reportGapMs,
+    start,
+  });
 }
 
 /** Uncommitted points that have run or may run, as a part of `commitEvery`. */
@@ -637,6 +671,8 @@ function windowShareOf({ order, phase, begun, committed, end, pending }: Lease<L
 /** First point that may not be begun yet. */
 function windowEndOf(lease: Lease<LeaseOrder>): Point {
   const { order, committed, claimed, end } = lease;
+  // The answer to an earlier report may have a claim beyond the end that the task has kept since.
+  if (order.isClaiming) return Math.min(claimed, end);
   return windowEnd(
     { cursor: committed, claimed, end },
     { delivery: order.options.delivery, commitEvery: roomOf(lease) },
@@ -667,7 +703,7 @@ export function perform<Order>(
     case 'run':
       return executor.run(action.order);
     case 'committed':
-      return executor.committed(action.epoch, action.cursor, action.limit);
+      return executor.committed(action.epoch, action.cursor, action.limit, action.reportGapMs);
     case 'checkpointed':
       return executor.checkpointed(action.epoch, action.stage);
     case 'admitted':

@@ -215,9 +215,10 @@ export class Worker {
     this.#isGathered = false;
     const sequence = this.#reportSequence + 1;
     const reports: TaskReport[] = [];
+    const time = { now, isBusy: this.#options.env.load?.isCpuShort?.() === true };
     let outputsLeft = OUTPUTS_PER_MESSAGE_MAX;
     for (const epoch of due) {
-      const report = this.#leases.report(epoch, sequence, outputsLeft);
+      const report = this.#leases.report(epoch, sequence, outputsLeft, time);
       if (report === null) continue;
       reports.push(this.#placed.report(report));
       outputsLeft -= loadOf(report);

@@ -23,11 +23,9 @@ import { SeriesInput } from './series-input.ts';
 
 /**
  * A series costs more than a millisecond, mostly to wake threads and processes. A stop ends it after the present call. It is not
- * longer, since its points cannot be split off, and a Python process that ends loses all its answers.
+ * longer, since a crash repeats all its calls, and its points cannot be split off.
  */
-const SOLE_SERIES_MS = 250;
-/** A series that is in progress when a report is due misses or delays that report, which adds its time to what a crash repeats. */
-const OVERLAPPING_SERIES_MS = 100;
+const SOLE_SERIES_MS = 100;
 /** Series that run beside each other are shorter, since a slow call holds up the rest of its series and all later ones. */
 const SERIES_MS = 10;
 /** A call may exceed its `taskTimeoutMs` by the time of its series, so that time is at most this part of the limit. */
@@ -174,8 +172,7 @@ class TaskCalls {
   /** No call of a series that begins now begins after this time. */
   get #budgetMs(): number {
     const { width, timeout } = this.#window;
-    const soleMs = Math.min(SOLE_SERIES_MS, Math.max(OVERLAPPING_SERIES_MS, this.#clock.leftMs));
-    return Math.min(width === 1 ? soleMs : SERIES_MS, TIMEOUT_PART * (timeout.ms ?? LONG_CALL_MS));
+    return Math.min(width === 1 ? SOLE_SERIES_MS : SERIES_MS, TIMEOUT_PART * (timeout.ms ?? LONG_CALL_MS));
   }
 
   #isSlow({ start, end }: Range): boolean {
@@ -237,7 +234,7 @@ class TaskCalls {
     this.#leave(series);
     const [calls, tookMs] = [series.current.start - range.start, performance.now() - begunAt];
     // A series that ends far beyond its budget has ended with a slow call, which an average hides.
-    const isLate = tookMs - budgetMs > Math.min(budgetMs, OVERLAPPING_SERIES_MS);
+    const isLate = tookMs - budgetMs > budgetMs;
     this.#loop.lastSeries = isLate ? UNMEASURED : { calls, callsPerMs: calls / Math.max(tookMs, Number.EPSILON) };
     // A rejection that a call left unhandled ends the thread now, while its point is not acknowledged.
     await nextTurn();

@@ -43,7 +43,7 @@ import type {
 import type { TaskOrder } from '../../../protocol/wire/messages.ts';
 import { type Coded, isFunction } from '../../../state/model/job-code.ts';
 import type { BrokenType, JobTypeInfo } from '../../../state/model/job-type.ts';
-import type { StampedCheckpoint, StampedOutput } from '../../../state/model/job-types.ts';
+import type { StampedCheckpoint } from '../../../state/model/job-types.ts';
 import type { SetAside } from '../../../state/model/set-aside.ts';
 import { DEFAULT_NAMESPACE } from '../../../state/namespaces/namespace.ts';
 import type { HostReference } from '../masters/collect-step.ts';
@@ -225,8 +225,8 @@ class HostExecutor implements NodeExecutor {
     }
   }
 
-  committed(epoch: Epoch, cursor: Point, limit: Point): void {
-    this.#hostOf.get(epoch)?.committed(epoch, cursor, limit);
+  committed(epoch: Epoch, cursor: Point, limit: Point, reportGapMs?: number): void {
+    this.#hostOf.get(epoch)?.committed(epoch, cursor, limit, reportGapMs);
   }
 
   admitted(epoch: Epoch, calls: number): void {
@@ -497,7 +497,7 @@ class HostExecutor implements NodeExecutor {
       heapMb: memoryMb ?? THREAD_HEAP_MB,
       residentMb: memoryMb === null ? HOST_MEMORY_MB : HOST_BASE_MB + slots * memoryMb,
       handler: {
-        progress: (epoch, cursor, begun, outputs) => this.#progress(epoch, cursor, begun, outputs),
+        progress: (...progress) => this.#progress(...progress),
         setAside: (epoch, range) => this.#setAside(epoch, range),
         settleLate: (epoch, outcome) => this.#stopped === null && this.#handler?.settleLate(epoch, outcome),
         checkpoint: (epoch, checkpoint) => this.#checkpoint(epoch, checkpoint),
@@ -561,9 +561,9 @@ class HostExecutor implements NodeExecutor {
     }
   }
 
-  #progress(epoch: Epoch, cursor: Point, begun: Point, outputs: readonly StampedOutput[]): void {
+  #progress(...progress: Parameters<ExecutorHandler['progress']>): void {
     if (this.#stopped === null)
-      must(this.#handler, 'the executor is started before it runs tasks').progress(epoch, cursor, begun, outputs);
+      must(this.#handler, 'the executor is started before it runs tasks').progress(...progress);
   }
 
   #setAside(epoch: Epoch, range: SetAside): void {

@@ -39,6 +39,7 @@ import type {
   JobLine,
   MasterOrder,
   ModuleSetup,
+  Position,
   SetUpOrder,
 } from '../protocol/host-messages.ts';
 import type { HostModule } from '../protocol/host-module.ts';
@@ -323,12 +324,12 @@ export class HostProcess {
     else this.#askSetUp(order);
   }
 
-  committed(epoch: Epoch, cursor: Point, limit: Point): void {
+  committed(epoch: Epoch, cursor: Point, limit: Point, reportGapMs?: number): void {
     const task = this.#tasks.get(epoch);
     if (task === undefined) return;
     task.committed = Math.max(task.committed, cursor);
     task.limit = Math.min(Math.max(task.limit, limit), task.end);
-    this.#sendFor(task, { type: 'committed', epoch, cursor, limit });
+    this.#sendFor(task, { type: 'committed', epoch, cursor, limit, reportGapMs });
   }
 
   admitted(epoch: Epoch, calls: number): void {
@@ -675,7 +676,7 @@ export class HostProcess {
   #receive(report: HostReport): void {
     switch (report.type) {
       case 'progress':
-        for (const { epoch, cursor, begun } of report.positions) this.#progress(epoch, cursor, begun);
+        for (const position of report.positions) this.#progress(position);
         break;
       case 'ended':
         this.#ended(report.ending);
@@ -739,12 +740,12 @@ export class HostProcess {
     return true;
   }
 
-  #progress(epoch: Epoch, cursor: Point, begun: Point): void {
+  #progress({ epoch, cursor, begun, piece }: Position): void {
     const task = this.#tasks.get(epoch);
     if (task === undefined || !isValidPosition(task, cursor, begun)) return;
     task.cursor = cursor;
     task.begun = begun;
-    this.#reportProgress(epoch);
+    this.#reportProgress(epoch, Number.isSafeInteger(piece) ? piece : undefined);
   }
 
   #demanded(demand: Demand | null): void {
@@ -770,7 +771,7 @@ export class HostProcess {
   }
 
   /** Reports new progress up to the last point whose outputs are stored, or the end of the task when all are. */
-  #reportProgress(epoch: Epoch): void {
+  #reportProgress(epoch: Epoch, piece?: number): void {
     const task = this.#tasks.get(epoch);
     if (task === undefined) return;
     if (task.ending !== null) {
@@ -780,9 +781,9 @@ export class HostProcess {
     const { reported, data, begun } = task;
     const cursor = Math.max(reported.cursor, data?.reportableCursor(task.cursor) ?? task.cursor);
     const outputs = data?.takeOutputs(cursor) ?? [];
-    if (cursor === reported.cursor && begun === reported.begun) return;
+    if (cursor === reported.cursor && begun === reported.begun && piece === undefined) return;
     task.reported = { cursor, begun };
-    this.#options.handler.progress(epoch, cursor, begun, outputs);
+    this.#options.handler.progress(epoch, cursor, begun, outputs, piece);
   }
 
   #outputsFailed(epoch: Epoch, error: string): void {

@@ -15,7 +15,7 @@ export interface Attempt {
   readonly order: TaskOrder;
   position(): Position;
   /** The cursor is committed, and points below `limit` may be begun. */
-  committed(cursor: Point, limit: Point): void;
+  committed(cursor: Point, limit: Point, reportGapMs?: number): void;
   /** Gives up the second half of the points that are not begun, or with `atBegun` all of them, if possible. Returns the new end. */
   split(atBegun?: true): Point;
   /** Gives the calls in progress this time-out, counted from now. Absent: the attempt has only the time-out of its task. */

@@ -152,7 +152,7 @@ class Host {
         this.#run(order.order, order.slots ?? []);
         break;
       case 'committed':
-        this.#attempts.get(order.epoch)?.committed(order.cursor, order.limit);
+        this.#attempts.get(order.epoch)?.committed(order.cursor, order.limit, order.reportGapMs);
         break;
       case 'admitted':
         this.#timers.get(order.epoch)?.admitted(order.calls);
@@ -510,7 +510,7 @@ class ProgressSampler {
     for (const attempt of this.#attempts.values()) {
       const position = attempt.position();
       const last = this.#reported.get(position.epoch);
-      if (last?.cursor === position.cursor && last.begun === position.begun) continue;
+      if (last?.cursor === position.cursor && last.begun === position.begun && last.piece === position.piece) continue;
       this.#reported.set(position.epoch, position);
       moved.push(position);
     }

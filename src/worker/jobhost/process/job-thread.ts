@@ -118,10 +118,13 @@ export class ThreadAttempt implements Attempt {
     this.progress.heard();
     const cursor = this.progress.reportableCursor(this.#segments) ?? this.#reported;
     this.#reported = Math.max(this.#reported, cursor);
-    return { epoch: this.order.epoch, cursor: this.#reported, begun: this.progress.begun };
+    const { begun, piece } = this.progress;
+    const position = { epoch: this.order.epoch, cursor: this.#reported, begun };
+    return piece === 0 ? position : Object.assign(position, { piece });
   }
 
-  committed(cursor: Point, limit: Point): void {
+  committed(cursor: Point, limit: Point, reportGapMs?: number): void {
+    if (reportGapMs !== undefined) this.progress.reportGapMs = reportGapMs;
     this.progress.commit(cursor, limit);
     this.#wake();
   }
@@ -338,6 +341,7 @@ export class JobThread {
     const free = must(this.#cells.pop(), 'a thread has a cell for each attempt');
     const limit = this.#setup.isWhole ? order.end : windowEnd(order, order.options);
     const ticket = free.progress.reset(order.cursor, limit, order.end, deadline);
+    free.progress.reportGapMs = order.reportGapMs ?? 0;
     const attempt = new ThreadAttempt(order, events, free, this);
     this.#attempts.push(attempt);
     this.post({ type: 'run', order, cell: free.cell, ticket });
@@ -540,12 +544,12 @@ export class JobThread {
     if (attempt.grace !== null) clearTimeout(attempt.grace);
     this.#hasWorked = true;
     const { skipped } = attempt.progress;
-    const position = attempt.position();
+    const { epoch, cursor, begun } = attempt.position();
     this.#forget(attempt);
     const skips = skipped > 0 ? { skipped } : {};
     const measured = Number.isFinite(tookMs) ? { workedUs: Math.ceil(1_000 * tookMs) } : {};
     // V8 of Node.js 20 takes 1 µs for each property after a spread.
-    attempt.events.ended(Object.assign(position, outcome, skips, measured));
+    attempt.events.ended(Object.assign({ epoch, cursor, begun }, outcome, skips, measured));
     this.#events.ended(attempt.order.epoch, tookMs);
   }
 }

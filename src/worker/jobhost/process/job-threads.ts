@@ -61,7 +61,7 @@ class PooledAttempt implements Attempt {
   given: ThreadAttempt | null = null;
   thread: JobThread | null = null;
   /** The claim of an at-most-once task may be committed before a thread has the task. */
-  lastCommit: readonly [cursor: Point, limit: Point] | null = null;
+  lastCommit: Parameters<Attempt['committed']> | null = null;
 
   constructor(order: TaskOrder, events: AttemptEvents, pool: JobThreads) {
     this.order = order;
@@ -74,9 +74,9 @@ class PooledAttempt implements Attempt {
     return this.given?.position() ?? { epoch, cursor, begun: cursor };
   }
 
-  committed(cursor: Point, limit: Point): void {
-    this.lastCommit = [cursor, limit];
-    this.given?.committed(cursor, limit);
+  committed(...commit: Parameters<Attempt['committed']>): void {
+    this.lastCommit = commit;
+    this.given?.committed(...commit);
   }
 
   retime(taskTimeoutMs: number | null): void {

@@ -58,6 +58,8 @@ export class PointPrograms implements Attempt {
   readonly order: TaskOrder;
   readonly #options: ProgramOptions;
   readonly #window: ProgramWindow;
+  /** Fast programs share a segment. After half a window the commit still arrives before the other half is used up. */
+  readonly #gather: { ms: number; readonly points: number };
   readonly #freeSlots: number[];
   /** Each has its slot. */
   readonly #running = new Map<ProgramRun, number>();
@@ -91,6 +93,8 @@ export class PointPrograms implements Attempt {
     this.order = order;
     this.#options = options;
     this.#window = new ProgramWindow(options);
+    const { commitIntervalMs, commitEvery } = order.options;
+    this.#gather = { ms: Math.min(order.reportGapMs ?? commitIntervalMs, commitIntervalMs), points: commitEvery / 2 };
     this.#freeSlots = slots.toReversed();
     this.#reader = new InputReader({
       spool,
@@ -106,7 +110,8 @@ export class PointPrograms implements Attempt {
     return { epoch: this.order.epoch, cursor: this.#window.cursor, begun: this.#window.begun };
   }
 
-  committed(_cursor: Point, limit: Point): void {
+  committed(_cursor: Point, limit: Point, reportGapMs = Number.POSITIVE_INFINITY): void {
+    this.#gather.ms = Math.min(reportGapMs, this.order.options.commitIntervalMs);
     this.#window.raiseLimit(limit);
   }
 
@@ -169,10 +174,9 @@ export class PointPrograms implements Attempt {
 
   /** Returns the refusal with which the attempt ends, if a program has asked to wait. @throws if the input cannot be read */
   async #runAll(): Promise<Setback | null> {
-    const { delivery, commitEvery, commitIntervalMs } = this.order.options;
+    const { delivery } = this.order.options;
     const callee: Callee<PointsOutput> = {
-      // Fast programs share a segment. After half a window the commit still arrives before the other half is used up.
-      gather: { ms: commitIntervalMs, points: commitEvery / 2 },
+      gather: this.#gather,
       bytesOf: ({ output }) => output.bytes,
       pointsOf: ({ start }) => this.#pointsAt(start),
       prepare: (place) => this.#prepare(place),

@@ -23,6 +23,8 @@ export class ProgramWindow implements TaskWindow {
   readonly #options: ProgramOptions;
   #end: Point;
   #limit: Point;
+  /** A moving window asks for further points when this one is begun, since a slow call may hold the cursor back. */
+  #asksAt = Number.POSITIVE_INFINITY;
   #wakeUp = (): void => {};
 
   constructor(options: ProgramOptions) {
@@ -32,7 +34,8 @@ export class ProgramWindow implements TaskWindow {
     this.isWatched = order.sharedCalls !== undefined;
     this.#options = options;
     this.#end = order.end;
-    this.#limit = windowEnd(order, order.options);
+    this.#limit = order.cursor;
+    this.raiseLimit(windowEnd(order, order.options));
   }
 
   get end(): Point {
@@ -51,6 +54,11 @@ export class ProgramWindow implements TaskWindow {
 
   begin(): Range | 'full' | null {
     if (!this.hasMore) return null;
+    if (this.begun >= this.#asksAt) {
+      // It asks again when it is full, in case the first answer has not raised the limit.
+      this.#asksAt = this.isFull ? Number.POSITIVE_INFINITY : this.#limit;
+      this.#options.events.nudge();
+    }
     return this.isFull ? 'full' : { start: this.begun, end: ++this.begun };
   }
 
@@ -62,6 +70,8 @@ export class ProgramWindow implements TaskWindow {
 
   raiseLimit(limit: Point): void {
     this.#limit = Math.max(this.#limit, limit);
+    const isMoving = this.#options.order.reportGapMs !== undefined;
+    if (isMoving && this.#limit < this.#end) this.#asksAt = Math.floor((this.begun + this.#limit) / 2);
     this.#wakeUp();
   }
 

@@ -126,7 +126,13 @@ export type HostOrder =
   | { readonly type: 'lanes'; readonly count: number }
   /** `slots` are the values of `{slot}` for its programs; absent for job code. */
   | { readonly type: 'run'; readonly order: TaskOrder; readonly slots?: readonly number[] }
-  | { readonly type: 'committed'; readonly epoch: Epoch; readonly cursor: Point; readonly limit: Point }
+  | {
+      readonly type: 'committed';
+      readonly epoch: Epoch;
+      readonly cursor: Point;
+      readonly limit: Point;
+      readonly reportGapMs?: number | undefined;
+    }
   | ({ readonly type: 'admitted' } & Admission)
   /** Give up the second half of the points that are not begun, or with `atBegun` all of them. Answered by `split`. */
   | { readonly type: 'split'; readonly epoch: Epoch; readonly atBegun?: true }
@@ -147,6 +153,8 @@ export interface Position {
   readonly epoch: Epoch;
   readonly cursor: Point;
   readonly begun: Point;
+  /** The points that the code takes at a time. Absent: the task has no moving window, or its code has taken none. */
+  readonly piece?: number;
 }
 
 /** How an attempt ended, as reported by its host. */

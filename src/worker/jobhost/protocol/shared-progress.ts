@@ -7,8 +7,8 @@
  *
  * Invariants:
  * - cursor <= begun, in whatever order the two are read.
- * - The thread alone writes cursor, begun, wanted, held, sealed and skipped; the host alone writes committed, limit, end,
- *   deadline and stop. Which of them owns a task that was not begun is decided by one compare-and-exchange.
+ * - The thread alone writes cursor, begun, wanted, held, sealed, skipped and piece; the host alone writes committed, limit, end,
+ *   deadline, the report gap and stop. Which of them owns a task that was not begun is decided by one compare-and-exchange.
  * - No point at or beyond the end is begun.
  */
 import { assert } from '../../../base/assert.ts';
@@ -30,7 +30,9 @@ const STOP = 0;
 const WAITING = 1;
 const OWNER = 2;
 const NUDGED = 3;
-const FLAGS = 4;
+const PIECE = 4;
+const REPORT_GAP_MS = 5;
+const FLAGS = 6;
 /** A multiple of eight, so that the words of the next cell are aligned. */
 const CELL_BYTES = 8 * Math.ceil((WORDS * BigInt64Array.BYTES_PER_ELEMENT + FLAGS * Int32Array.BYTES_PER_ELEMENT) / 8);
 /** Value of OWNER once the thread has begun the task, or the host has taken it back. Until then it is the ticket. */
@@ -240,6 +242,23 @@ export class SharedProgress {
 
   get begun(): Point {
     return Number(Atomics.load(this.#words, BEGUN));
+  }
+
+  /** The points that the code of a task with a moving window takes at a time; 0 before the first ones. */
+  get piece(): number {
+    return Atomics.load(this.#flags, PIECE);
+  }
+
+  set piece(points: number) {
+    Atomics.store(this.#flags, PIECE, points);
+  }
+
+  get reportGapMs(): number {
+    return Atomics.load(this.#flags, REPORT_GAP_MS);
+  }
+
+  set reportGapMs(ms: number) {
+    Atomics.store(this.#flags, REPORT_GAP_MS, ms);
   }
 
   get skipped(): number {

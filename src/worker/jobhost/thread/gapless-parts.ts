@@ -22,7 +22,7 @@ export function* gaplessParts(options: RunningTaskOptions): Generator<RunningTas
   const selection = selectionOf(order);
   if (selection === null) return yield options;
   const { epoch, job, attempts, metadata, pointsMax = Number.POSITIVE_INFINITY } = order;
-  const { worker, codeHash, isWhole, isInOrder, log, secret, meter, openPython } = options;
+  const { worker, codeHash, isWhole, isInOrder, log, secret, meter, openPython, reportTimer } = options;
   const { skipsBeyondWindow = false, services = null } = options;
   const rare = rareFieldsOf(order);
   const lease = new Lease(order.hasDoneGaps === true ? takingPlaces(options) : options);
@@ -61,6 +61,7 @@ export function* gaplessParts(options: RunningTaskOptions): Generator<RunningTas
           meter,
           openPython,
           nudge,
+          reportTimer,
           data: options.data === null ? null : () => new PartData(lease, shift),
         };
         place += end - start;
@@ -165,6 +166,14 @@ class PartProgress implements TaskProgress {
 
   set waiting(waiting: boolean) {
     this.#progress.waiting = waiting;
+  }
+
+  get piece(): number {
+    return this.#progress.piece;
+  }
+
+  set piece(points: number) {
+    this.#progress.piece = points;
   }
 
   get skipped(): number {

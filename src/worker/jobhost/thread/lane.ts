@@ -35,6 +35,7 @@ import { placeIn, showSourceLines } from '../protocol/source-lines.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
 import { FreshModule } from './fresh-module.ts';
 import { gaplessParts } from './gapless-parts.ts';
+import { ReportTimer } from './report-timer.ts';
 import { RunningTask, type RunningTaskOptions } from './running-task.ts';
 import { announcingPlaces, ScatteredTask } from './scattered-task.ts';
 import { ThreadData, type ThreadDataOptions } from './task-data.ts';
@@ -259,7 +260,19 @@ export class Lane {
   }
 
   async #attempt(order: RunOrder, progress: SharedProgress, services: TaskServices | null): Promise<Outcome> {
-    const options = this.#optionsOf(order, progress, services);
+    const reportTimer = order.order.reportGapMs === undefined ? undefined : new ReportTimer(progress);
+    try {
+      return await this.#workParts(
+        order,
+        progress,
+        Object.assign(this.#optionsOf(order, progress, services), { reportTimer }),
+      );
+    } finally {
+      reportTimer?.close();
+    }
+  }
+
+  async #workParts(order: RunOrder, progress: SharedProgress, options: RunningTaskOptions): Promise<Outcome> {
     // The leader knows a job type by its name, which a user's type may have taken.
     const isScattered = options.order.hasDoneGaps === true && runsBundledCode(this.#setup);
     for (const part of isScattered ? [options] : gaplessParts(options)) {

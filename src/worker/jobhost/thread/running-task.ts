@@ -3,7 +3,7 @@
  *
  * While the window of `commitEvery` points has free capacity, a point costs three atomic operations and one resolved
  * promise, and no message. After half a window the host is asked to report the position, so that the commit arrives
- * before the other half is used up and cheap points never wait.
+ * before the other half is used up and cheap points never wait. A task with a moving window also reports by time (report-timer.ts).
  *
  * A point whose last `emit` failed is not acknowledged. A point with a pending `emit` waits for it, so code that does
  * not await it loses no output.
@@ -39,6 +39,7 @@ import type { Delivery, JobOptions } from '../../../state/model/job-types.ts';
 import type { SharedProgress } from '../protocol/shared-progress.ts';
 import { CallTimers } from '../protocol/work-timer.ts';
 import { eachPiece, eachRow } from './input-rows.ts';
+import type { ReportTimer } from './report-timer.ts';
 import type { TaskData } from './task-data.ts';
 
 /** The part of an order that job code can observe. */
@@ -50,7 +51,7 @@ export type WorkOrder = Omit<TaskOrder, 'name' | 'claimed' | 'options' | 'input'
 /** What the task uses of its `SharedProgress`. */
 export type TaskProgress = Pick<
   SharedProgress,
-  'acknowledge' | 'begin' | 'committed' | 'end' | 'endSeen' | 'limit' | 'skipped' | 'stopped' | 'waiting'
+  'acknowledge' | 'begin' | 'committed' | 'end' | 'endSeen' | 'limit' | 'piece' | 'skipped' | 'stopped' | 'waiting'
 >;
 
 export interface RunningTaskOptions {
@@ -59,6 +60,8 @@ export interface RunningTaskOptions {
   readonly worker: NodeId;
   /** Asks the host to report the position now. */
   readonly nudge: () => void;
+  /** Absent: the task has no moving window. */
+  readonly reportTimer?: ReportTimer | undefined;
   readonly log: (line: string) => void;
   /** Absent: there are no secrets. */
   readonly secret?: ((name: string) => string) | undefined;
@@ -118,6 +121,13 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
   #limit: Point;
   /** Cursor at the last nudge. */
   #nudged: Point;
+  /** The size of the pieces has changed since the last nudge. */
+  #hasNewPiece = false;
+  /** The current point has emitted rows, so no segment can be sealed before it is acknowledged. */
+  #hasOpenRows = false;
+  readonly #reportInTime = (): void => {
+    if (!this.#hasOpenRows) this.#report();
+  };
   /** The next point that exists, as far as the code said so. */
   #nextPoint: Point | null = null;
   #skipped = 0;
@@ -304,6 +314,7 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
       sharedCalls: order.sharedCalls ?? Number.POSITIVE_INFINITY,
       start: this.#cursor,
       timeout: this.timeouts,
+      reportGapMs: () => this.#options.reportTimer?.gapMs ?? Number.POSITIVE_INFINITY,
       begin: (size) => this.#beginBeside(size),
       room: (size) => this.#awaitLimit(size),
       emit: (rows, work) => {
@@ -330,7 +341,10 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
         this.#acknowledge(range.end);
         if (progress.waiting) this.#report();
       },
-      settleLate: (outcome) => this.#requireData().settleLate?.(outcome),
+      settleLate: (outcome) => {
+        this.#hasOpenRows = false;
+        this.#requireData().settleLate?.(outcome);
+      },
     };
   }
 
@@ -384,6 +398,7 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
     }
     const emitting = emitInto(this.#requireData(), rows, work);
     this.#emits.add(emitting);
+    this.#hasOpenRows = true;
     try {
       await emitting;
       this.#emitFailure = null;
@@ -459,6 +474,7 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
 
   #iterate<T>(size: number, shape: (range: Range) => T): AsyncIterableIterator<T> {
     let isPending = false;
+    this.#takes(size);
     const next = async (): Promise<IteratorResult<T>> => {
       if (isPending) throw new PolarisError('BAD_OPTION', 'next() was called again before the last call resolved');
       if (this.#emits.size > 0 || this.#emitFailure !== null) await this.#awaitEmits();
@@ -544,8 +560,19 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
     }
   }
 
+  /** A moving window must have room for whole pieces. */
+  #takes(size: number): void {
+    const { progress, reportTimer } = this.#options;
+    if (reportTimer === undefined || progress.piece === size) return;
+    progress.piece = size;
+    this.#hasNewPiece = true;
+  }
+
   #beginBeside(size: number): Range | 'full' | null {
-    const { progress } = this.#options;
+    const { progress, reportTimer } = this.#options;
+    this.#takes(size);
+    // A slow call may hold the cursor back while others need further claims.
+    if (this.#begun > this.#cursor) reportTimer?.progressed(this.#reportInTime);
     // The host may split the task at this moment, which lowers its end.
     for (let end = this.#pieceEnd(size); end > this.#begun && !this.#mustStop(); end = this.#pieceEnd(size)) {
       if (end > this.#limit) this.#limit = progress.limit;
@@ -565,20 +592,27 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
   #acknowledge(cursor: Point): void {
     if (cursor === this.#cursor) return;
     this.#cursor = cursor;
+    this.#hasOpenRows = false;
     this.#options.progress.acknowledge(cursor);
     this.#data?.acknowledged(cursor);
     if (cursor - this.#nudged >= this.commitEvery / 2) this.#nudge();
+    this.#options.reportTimer?.progressed(this.#reportInTime);
   }
 
   #nudge(): void {
+    const { reportTimer, nudge } = this.#options;
+    // A segment tells the node only the cursor, and a claim depends on more.
+    const hasMore = this.#hasNewPiece || (reportTimer !== undefined && this.#begun > this.#cursor);
     this.#nudged = this.#cursor;
-    if (this.#data?.hasAnnounced?.(this.#cursor) !== true) this.#options.nudge();
+    this.#hasNewPiece = false;
+    if (hasMore || this.#data?.hasAnnounced?.(this.#cursor) !== true) nudge();
   }
 
   /** Has all acknowledged points committed, with their outputs. */
   #report(): void {
     this.#data?.seal();
     this.#nudge();
+    this.#options.reportTimer?.reported();
   }
 
   async #awaitLimit(size: number): Promise<boolean> {

@@ -1,0 +1,38 @@
+/**
+ * Whether this machine is short of CPU. The use of all processes counts against the cores that this one may use, so a container on
+ * a busy host is short even if its own quota is not used up.
+ */
+
+import { readFileSync } from 'node:fs';
+import { cpus } from 'node:os';
+import { availableCores } from './available-cores.ts';
+import { orNull } from './or-null.ts';
+
+/** The kernel counts in ticks of 10 ms, so a shorter sample is mostly noise. */
+const SAMPLE_MS = 250;
+/** The machine is short while less than this is idle, in cores. */
+const IDLE_CORES_MIN = 0.25;
+const TICK_MS = 10;
+
+/** Returns a function that answers for the time since its previous sample. */
+export function watchCpuShortage(): () => boolean {
+  const cores = availableCores();
+  let last = { at: performance.now(), busyMs: busyMs() };
+  let isShort = false;
+  return () => {
+    const at = performance.now();
+    if (at - last.at < SAMPLE_MS) return isShort;
+    const sample = { at, busyMs: busyMs() };
+    isShort = (sample.busyMs - last.busyMs) / (at - last.at) > cores - IDLE_CORES_MIN;
+    last = sample;
+    return isShort;
+  };
+}
+
+/** The CPU time of all cores. On Linux, `cpus()` also reads the frequency of each, which may take milliseconds per core. */
+function busyMs(): number {
+  const [total] = orNull(() => readFileSync('/proc/stat', 'latin1').split('\n', 1)) ?? [];
+  if (total === undefined) return cpus().reduce((sum, { times }) => sum + times.user + times.nice + times.sys, 0);
+  const [user = 0, nice = 0, system = 0, , , irq = 0, softIrq = 0] = total.split(/ +/).slice(1).map(Number);
+  return TICK_MS * (user + nice + system + irq + softIrq);
+}

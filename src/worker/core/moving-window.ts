@@ -1,0 +1,84 @@
+/**
+ * MovingWindow: how far a task claims ahead, and how often it reports.
+ *
+ * After a crash, each claimed point that is not committed counts as repeated or uncertain. So a task claims only what it will
+ * begin until the answer to its next report: one more round of calls, and the points of that time at its present rate. A task
+ * that waits for its claims has begun all that it got, so its window grows geometrically.
+ *
+ * Time is an argument, in monotonic milliseconds.
+ */
+
+import type { Point } from '../../base/types.ts';
+
+/** While the machine has no idle CPU, each report takes time from the points, and a task reports only this often. */
+export const BUSY_REPORT_GAP_MS = 500;
+/** A longer wait for an answer is a change of leader, and says nothing about the next one. */
+const ROUND_TRIP_MS_MAX = 500;
+/** The estimate follows a longer round trip at once, and keeps this share of its value at a shorter one. */
+const ROUND_TRIP_DECAY = 0.75;
+/** The rate and the round trip may be this much higher than measured before a task has to wait. */
+const MARGIN = 2;
+
+/** When a report is made, and whether the machine of the worker is short of CPU then. */
+export interface ReportTime {
+  readonly now: number;
+  readonly isBusy: boolean;
+}
+
+interface Sample {
+  readonly at: number;
+  readonly begun: Point;
+}
+
+export class MovingWindow {
+  /** The points that the code of the task takes at a time. */
+  piece: number;
+  readonly #width: number;
+  readonly #gapMsMin: number;
+  #isBusy = false;
+  #roundTripMs = 0;
+  /** The oldest claim that is not answered. */
+  #asked: { readonly claim: Point; readonly at: number } | null = null;
+  /** The rate is measured since these two, which are at least a report and its answer apart. */
+  #older: Sample;
+  #newer: Sample;
+
+  constructor(options: { width: number; piece: number; gapMsMin: number; start: Sample }) {
+    this.piece = options.piece;
+    this.#width = options.width;
+    this.#gapMsMin = options.gapMsMin;
+    this.#older = options.start;
+    this.#newer = options.start;
+  }
+
+  /** The time between two reports of a task that keeps making progress. A slow disk or leader lengthens it. */
+  get reportGapMs(): number {
+    return Math.ceil(Math.max(this.#gapMsMin, this.#roundTripMs, this.#isBusy ? BUSY_REPORT_GAP_MS : 0));
+  }
+
+  /** Returns the first point that the task will not need before its next answer. */
+  needs(cursor: Point, begun: Point, { now, isBusy }: ReportTime): Point {
+    this.#isBusy = isBusy;
+    const cycleMs = this.reportGapMs + this.#roundTripMs;
+    const pointsSince = (sample: Sample): number =>
+      ((begun - sample.begun) * cycleMs) / Math.max(cycleMs, now - sample.at);
+    const pointsPerCycle = Math.max(pointsSince(this.#older), pointsSince(this.#newer));
+    if (now - this.#newer.at >= cycleMs) [this.#older, this.#newer] = [this.#newer, { at: now, begun }];
+    const round = this.#width * this.piece;
+    // A task may report between two calls, and then begins the next ones at once.
+    return Math.max(begun, cursor + round) + round + Math.floor(MARGIN * pointsPerCycle);
+  }
+
+  /** A report with this new claim is sent. */
+  asked(claim: Point, now: number): void {
+    this.#asked ??= { claim, at: now };
+  }
+
+  /** An answer has arrived, by which the task may begin the points below `claimed`. */
+  answered(claimed: Point, now: number): void {
+    if (this.#asked === null || claimed < this.#asked.claim) return;
+    const ms = Math.min(ROUND_TRIP_MS_MAX, now - this.#asked.at);
+    this.#roundTripMs = Math.max(ms, ROUND_TRIP_DECAY * this.#roundTripMs);
+    this.#asked = null;
+  }
+}
