@@ -277,6 +277,8 @@ export interface FailuresOptions {
   readonly from?: number;
   /** Only the first failed range of each kind of error is listed, with its `group`; false by default. Older nodes send all. */
   readonly groups?: boolean;
+  /** Only the ranges that may have run twice are listed; false by default. Older nodes refuse it. */
+  readonly reexecuted?: boolean;
 }
 
 type JobAction = 'pause' | 'resume' | 'cancel' | 'approve';
@@ -758,7 +760,7 @@ export class PolarisClient {
    * ```
    */
   async failures(id: string, options: FailuresOptions = {}): Promise<FailuresJson> {
-    const { input = false, limit, range, count, from, groups = false } = options;
+    const { input = false, limit, range, count, from, groups = false, reexecuted = false } = options;
     const query = queryText({
       input: input === false ? undefined : input,
       limit,
@@ -766,6 +768,7 @@ export class PolarisClient {
       count,
       from,
       groups: groups ? 'true' : undefined,
+      reexecuted: reexecuted ? 'true' : undefined,
     });
     const ask = (text: string) => this.#call<FailuresJson>({ method: 'GET', path: `${jobPath(id)}/failures${text}` });
     try {

@@ -791,7 +791,7 @@ export function messagesOf(version: number): readonly WireMessage[] {
         }),
         ...(version >= 8 && { keptKeys: KEPT_KEYS, sharedCalls: 40, keepsKinds: true }),
         ...(version >= 9 && { hasDoneGaps: true }),
-        ...(version >= 10 && { hasConsecutiveChunks: true }),
+        ...(version >= 10 && { hasConsecutiveChunks: true, isClaiming: true, reportGapMs: 20 }),
       };
       return { ...message, orders: message.orders.map((order) => ({ ...order, traceparent: TRACE, ...newer })) };
     });
@@ -936,7 +936,15 @@ function withNewFields(version: number, command: Command): Command {
       return version >= 5 && first !== undefined
         ? {
             ...command,
-            grants: [{ ...first, overGaps: true, ...(version >= 7 && { width: 8, sharesSlot: true }) }, ...others],
+            grants: [
+              {
+                ...first,
+                overGaps: true,
+                ...(version >= 7 && { width: 8, sharesSlot: true }),
+                ...(version >= 10 && { claim: 24 }),
+              },
+              ...others,
+            ],
           }
         : command;
     }

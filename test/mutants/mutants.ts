@@ -23,6 +23,7 @@ import { SNAPSHOTS } from './snapshots.ts';
 import { SPACE } from './space.ts';
 import { STREAMS } from './streams.ts';
 import { THROUGHPUT } from './throughput.ts';
+import { WINDOWS } from './windows.ts';
 
 /** 35 classic bugs, and those of scheduling, streams, lists, keyed state and job hosts. */
 export const ROW_COUNT = 58;
@@ -50,4 +51,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...BACKFILLS,
   ...SIGNALS,
   ...LIMITS,
+  ...WINDOWS,
 ].sort((left, right) => left.row - right.row);

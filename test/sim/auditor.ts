@@ -486,7 +486,7 @@ export class Auditor {
     expectThat(isPaid, () => `${what()}, ${lease.worked} points with a rate of ${pointsPerSecond} per second`);
     for (const repeat of repeats) {
       this.#isListed(job, repeat, what);
-      if (claims) this.#wasRetried(block.job, repeat, what);
+      if (options.delivery === 'at-most-once') this.#wasRetried(block.job, repeat, what);
     }
   }
 

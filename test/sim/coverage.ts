@@ -116,6 +116,7 @@ const CONTROL = [
   'task shrunk',
   'task granted with a width',
   'task narrowed',
+  'points of a moving window begun',
   'trial ended',
   'points set aside',
   'calls: settled in-order',

@@ -120,6 +120,8 @@ export interface ModelBugs {
   readonly confirmsUnsynced?: boolean;
 }
 
+/** In one of so many seeds the machines have idle CPU, so tasks report often. Those seeds take longer to simulate. */
+const IDLE_SEEDS_EVERY = 5;
 /** Job hosts notice a closed pipe within this time, and end. */
 const PIPE_CLOSES_MS_MAX = 5;
 /** Few, so that some leases wait in the node as well. */
@@ -394,7 +396,11 @@ export class World {
       const env = {
         clock: process.clock,
         timers: process.timers,
-        load: { idleMs: () => process.cpu?.idleMs ?? this.now, acceptedCount: () => process.cpu?.acceptedCount ?? 0 },
+        load: {
+          idleMs: () => process.cpu?.idleMs ?? this.now,
+          acceptedCount: () => process.cpu?.acceptedCount ?? 0,
+          isCpuShort: () => this.#options.seed % IDLE_SEEDS_EVERY !== 0,
+        },
         prng: this.prng.fork(),
         network: this.network.open(process, config.address),
         store,

@@ -85,7 +85,10 @@ async function* json(first: FailuresJson, pages: AsyncIterable<FailuresJson>): A
   yield `\n  ],${renderJson(others).slice(1)}`;
 }
 
-async function* csv({ inputColumns }: FailuresJson, pages: AsyncIterable<FailuresJson>): AsyncGenerator<string> {
+export async function* csv(
+  { inputColumns }: FailuresJson,
+  pages: Iterable<FailuresJson> | AsyncIterable<FailuresJson>,
+): AsyncGenerator<string> {
   let skipped = 0;
   for await (const page of pages) {
     const lines: string[] = [];
@@ -126,7 +129,7 @@ function table(io: CliIo, lines: readonly FailureLine[]): string {
   );
 }
 
-function inputCell({ inputText: text, start, end }: FailureLine): string {
+export function inputCell({ inputText: text, start, end }: Pick<FailureLine, 'inputText' | 'start' | 'end'>): string {
   if (text === undefined) return '-';
   return end - start > 1 ? `${text} and ${end - start - 1} more` : text;
 }

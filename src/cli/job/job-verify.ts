@@ -7,7 +7,7 @@ import { rangeText } from '../../base/range-text.ts';
 import { shellWord } from '../../base/shell.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
 import { codeChangeText, versionsText } from '../../protocol/api/code.ts';
-import { fieldChangesText, LISTED_RANGES_MAX, type VerifyJson } from '../../protocol/api/jobs.ts';
+import { fieldChangesText, LISTED_RANGES_MAX, type ReexecutedJson, type VerifyJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { skippedText } from '../../protocol/api/partitions.ts';
 import { changedText, newRowsTexts, proofText, sinkName } from '../../protocol/api/sink-text.ts';
@@ -15,13 +15,14 @@ import {
   type CliCommand,
   clientOf,
   JOB_ID,
-  outputOption,
   positionalOf,
   settingOptions,
+  textOf,
   wantsJson,
 } from '../terminal/command.ts';
-import { hint } from '../terminal/io.ts';
+import { hint, writeAll } from '../terminal/io.ts';
 import { renderFields, renderJson, renderRanges } from '../terminal/render.ts';
+import { csv, inputCell } from './job-failures.ts';
 
 /** Per line; -o json has more. */
 const RANGES_SHOWN = 10;
@@ -38,17 +39,33 @@ export const jobVerify: CliCommand = {
           describe:
             'For a finished exactly-once job: ask the target system which points it has stored, and mark missing ones as failed',
         },
-        ...outputOption(),
+        output: {
+          alias: 'o',
+          choices: ['table', 'json', 'csv'],
+          default: 'table',
+          describe: 'Output format; csv lists each point that may have run twice, with its input row',
+        },
         ...settingOptions(CLIENT_KEYS),
       })
       .epilogue(
-        'Exit codes: 0 every point is acknowledged, 3 points are missing, failed, uncertain, skipped or not confirmed yet, or the job is a dry run.',
+        'The line "claim" says how often points may have run. A sink is a target system that can confirm its writes. Exit codes: 0 every point is acknowledged, 3 points are missing, failed, uncertain, skipped or not confirmed yet, or the job is a dry run.',
       ),
   async run(io, args) {
     const client = await clientOf(io, args);
     const id = positionalOf(args, 'id');
     const verified = await (args['sink'] === true ? client.verify(id, { sink: true }) : client.verify(id));
-    io.stdout.write(wantsJson(args) ? renderJson(verified) : renderFields(fieldsOf(verified)));
+    if (wantsJson(args)) io.stdout.write(renderJson(verified));
+    else if (textOf(args, 'output') === 'csv') {
+      const repeats = await client.failures(id, { reexecuted: true, input: true });
+      await writeAll(io.stdout, csv(repeats, [repeats]));
+    } else {
+      const options = { reexecuted: true, input: 'first', limit: RANGES_SHOWN } as const;
+      const { reexecuted = [] } = verified.reexecuted.length === 0 ? {} : await client.failures(id, options);
+      const rows = reexecuted.filter(({ inputText }) => inputText !== undefined);
+      io.stdout.write(renderFields(fieldsOf(verified, rows)));
+      if (rows.length > 0)
+        io.stderr.write(hint(io, `All rows that may have run twice: polaris job verify ${shellWord(id)} -o csv\n`));
+    }
     const hasLost = verified.failed.length > 0 && (verified.sink?.lostPoints ?? 0) > 0;
     if (hasLost)
       io.stderr.write(
@@ -62,7 +79,8 @@ export const jobVerify: CliCommand = {
   },
 };
 
-function fieldsOf(verified: VerifyJson): readonly (readonly [string, string])[] {
+/** @param rows the first repeated ranges, each with its first input row */
+function fieldsOf(verified: VerifyJson, rows: readonly ReexecutedJson[]): readonly (readonly [string, string])[] {
   const again = verified.reexecuted.map(({ start, end, times, workers }) => {
     return `${rangeText(start, end)} (x${times} by ${workers.join(',')})`;
   });
@@ -79,6 +97,7 @@ function fieldsOf(verified: VerifyJson): readonly (readonly [string, string])[] 
     ['uncertain', renderRanges(verified.uncertain, RANGES_SHOWN)],
     ...skippedLines(verified).map((line) => ['skipped', line] as const),
     ['reexecuted', again.length === 0 ? none : `${again.slice(0, RANGES_SHOWN).join(' ')}${more}`],
+    ...rows.map((range) => ['check', `${rangeText(range.start, range.end)} ${plainText(inputCell(range))}`] as const),
     ...(verified.isOpenEnded === true ? [['end', 'open: more rows can come'] as const] : []),
     ...reusedFields(verified),
     ...ranFields(verified),

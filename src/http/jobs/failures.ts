@@ -43,6 +43,8 @@ const FROM_RULE = 'must be "next" of the previous page';
 const CSV_TYPE = 'text/csv; charset=utf-8; header=present';
 
 interface Failures extends Pick<JobView, 'spec' | 'uncertain' | 'tried' | 'partitions'> {
+  /** Absent: they were not asked for. */
+  readonly reexecuted?: JobView['reexecuted'];
   /** Can be read several times. */
   readonly failed: Iterable<GroupedFailure>;
   readonly next?: Point | undefined;
@@ -53,6 +55,7 @@ interface FailuresWish {
   readonly from: Point | undefined;
   readonly count: number | undefined;
   readonly groups: boolean;
+  readonly reexecuted: boolean;
 }
 
 /** A node without data sends no input. */
@@ -79,6 +82,7 @@ const failuresSchema = readSchema.extend({
   groups: flagSchema.describe(
     'Only the first failed range of each kind of error, with their number; the most frequent first.',
   ),
+  reexecuted: flagSchema.describe('Only the ranges that may have run twice, in place of all other lists.'),
 });
 
 interface AnswerForm {
@@ -112,9 +116,10 @@ export const FAILURES_ROUTES: readonly Route<FailuresContext>[] = [
         count,
         from,
         groups,
+        reexecuted,
       } = parse(failuresSchema, request.query, 'the query');
       const asCsv = (format ?? wantedForm(request)) === 'csv';
-      const wish = { range: rangeOf(text), from, count, groups };
+      const wish = { range: rangeOf(text), from, count, groups, reexecuted };
       const { data, live } = context;
       const form = { asCsv, groups, history: live?.history };
       if (input === 'false' || data === undefined) {
@@ -145,11 +150,14 @@ function wantedForm(request: FastifyRequest): 'json' | 'csv' {
   return /^text\/csv\b/i.test(request.headers.accept ?? '') ? 'csv' : 'json';
 }
 
-function failuresOf({ spec, failures, uncertain, tried, partitions }: JobView, wish: FailuresWish): Failures {
+function failuresOf(job: JobView, wish: FailuresWish): Failures {
+  const { spec, failures, uncertain, tried, partitions } = job;
   const { from, count } = wish;
   const range = wish.range ?? EVERYWHERE;
   const within = <T extends Range>(ranges: readonly T[]): readonly T[] =>
     from === undefined ? ranges.filter(({ start, end }) => start < range.end && range.start < end) : [];
+  if (wish.reexecuted)
+    return { spec, failed: [], uncertain: [], tried: [], partitions: null, reexecuted: within(job.reexecuted) };
   const others = {
     spec,
     uncertain: within(uncertain),
@@ -183,12 +191,15 @@ function send(
   return reply.type(asCsv ? CSV_TYPE : JSON_TYPE).send(Readable.from(pieces(parts())));
 }
 
-function listsOf({ failed, uncertain, tried, partitions }: Failures) {
+function listsOf({ failed, uncertain, tried, partitions, reexecuted }: Failures) {
   const retrying = tried.filter(({ attempts, error }) => attempts > 0 && error !== '');
   return {
     failed: each(failed, (range) => (range.group ? { ...failedJson(range), group: range.group } : failedJson(range))),
     uncertain: each(uncertain, uncertainJson),
     ...(retrying.length > 0 && { retrying: each(retrying, retryingJson) }),
+    ...(reexecuted && {
+      reexecuted: each(reexecuted, ({ start, end, times, workers }) => ({ start, end, times, workers })),
+    }),
     ...partitionFailuresJson(partitions),
   };
 }

@@ -10,8 +10,13 @@ export const INTERVAL_VARIABLE = '_POLARIS_REPORT_MS';
 /** This is half of the second that a crash may repeat. Each report of rows is an output, with a few writes to disk. */
 export const REPORT_INTERVAL_MS = 500;
 
+/** Returns 0 unless this is a machine of `--on`. */
+export function intervalOfMachine(): number {
+  return Number(process.env[INTERVAL_VARIABLE]) || 0;
+}
+
 export function reportIntervalMs(): number {
-  return Math.max(REPORT_INTERVAL_MS, Number(process.env[INTERVAL_VARIABLE]) || 0);
+  return Math.max(REPORT_INTERVAL_MS, intervalOfMachine());
 }
 
 /** A report is due at once after so many failed calls, so that a job whose calls all fail is paused after few of them. */

@@ -4,7 +4,7 @@
  */
 
 import { abridged } from '../../base/cut-text.ts';
-import type { FailedJson, FailureInputJson, RetryingJson, UncertainJson } from './jobs.ts';
+import type { FailedJson, FailureInputJson, ReexecutedJson, RetryingJson, UncertainJson } from './jobs.ts';
 import { type PartitionFailuresJson, partitionFailureRows } from './partitions.ts';
 
 const COLUMNS = ['kind', 'start', 'end', 'attempts', 'worker', 'epoch', 'at', 'error'] as const;
@@ -18,10 +18,11 @@ export interface FailureRows extends PartitionFailuresJson {
   readonly failed: Iterable<FailedJson>;
   readonly uncertain: Iterable<UncertainJson>;
   readonly retrying?: Iterable<RetryingJson>;
+  readonly reexecuted?: Iterable<ReexecutedJson>;
 }
 
 export interface FailureLine extends FailureInputJson {
-  readonly kind: 'failed' | 'skipped' | 'uncertain' | 'retrying' | 'partition';
+  readonly kind: 'failed' | 'skipped' | 'uncertain' | 'retrying' | 'reexecuted' | 'partition';
   readonly start: number;
   readonly end: number;
   readonly attempts?: number;
@@ -33,10 +34,19 @@ export interface FailureLine extends FailureInputJson {
   readonly isKeyed?: true;
 }
 
-export function* failureLines({ failed, uncertain, retrying = [], ...keyed }: FailureRows): Generator<FailureLine> {
+export function* failureLines({
+  failed,
+  uncertain,
+  retrying = [],
+  reexecuted = [],
+  ...keyed
+}: FailureRows): Generator<FailureLine> {
   for (const range of failed) yield { ...range, kind: range.skipped ? 'skipped' : 'failed' };
   for (const range of uncertain) yield { ...range, kind: 'uncertain' };
   for (const range of retrying) yield { ...range, kind: 'retrying' };
+  for (const { times, workers, ...range } of reexecuted) {
+    yield { ...range, kind: 'reexecuted', attempts: times + 1, worker: workers.join(' ') };
+  }
   for (const range of partitionFailureRows(keyed)) yield { ...range, isKeyed: true };
 }
 

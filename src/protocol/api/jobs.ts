@@ -324,6 +324,9 @@ export interface FailureInputJson {
   readonly inputText?: string;
 }
 
+/** Points that may have run again up to `times` times, on these workers. */
+export type ReexecutedJson = VerifyJson['reexecuted'][number] & FailureInputJson;
+
 export interface FailuresJson extends PartitionFailuresJson {
   readonly failed: readonly FailedJson[];
   /** Present if `failed` was cut off by `count`: the `from` of the next page. */
@@ -331,6 +334,8 @@ export interface FailuresJson extends PartitionFailuresJson {
   readonly uncertain: readonly UncertainJson[];
   /** Absent: none. */
   readonly retrying?: readonly RetryingJson[];
+  /** Present only on request: the ranges that may have run twice. */
+  readonly reexecuted?: readonly ReexecutedJson[];
   /** The columns of `input`, in their order. */
   readonly inputColumns?: readonly string[];
 }

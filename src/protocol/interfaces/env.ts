@@ -110,6 +110,8 @@ export interface Executor {
   readonly brokenTypes: readonly BrokenType[];
   /** Whether it runs sent code. Otherwise it gets no order with `code`. Absent: no. */
   readonly takesCode?: boolean;
+  /** Its tasks with a moving window report at most this often, whatever their orders allow. Absent: 0. */
+  readonly reportGapMsMin?: number;
   /** Where job code stores its output and reads its input. Called once, before any task runs. The simulator makes handles itself. */
   useBlobs(blobs: TaskBlobs): void;
   start(handler: ExecutorHandler): void;

@@ -50,7 +50,8 @@ export function splitLostLease(
   const uncounted = (...back: readonly Returned[]): LostLeaseSplit => ({ back, failed: null, isAttempt: false });
   if (!isSuspect(rest) && deferral !== undefined && cursor === start)
     return uncounted({ ...rest, error: lease.error, deferral });
-  if (!isSuspect(rest) || !maySplit) return uncounted(rest);
+  // A lease that has used up its claim has no point in progress to blame.
+  if (!isSuspect(rest) || !maySplit || (lease.isClaiming && touched === cursor)) return uncounted(rest);
   const isExcused = !isSuspect(lease) || (isDoubtful && lostSessions <= DOUBTFUL_SESSIONS_MAX);
   if (checkpoint !== null) {
     if (isExcused) return uncounted(rest);

@@ -656,7 +656,7 @@ function movingWindowOf(order: LeaseOrder, now: number): MovingWindow | null {
   const start = { at: now, begun: order.cursor };
   return new MovingWindow({
     width: order.width ?? ownWidth,
-    piece: callPoints ?? 1,
+    callPoints: callPoints ?? 1,
     gapMsMin: order.reportGapMs,
     start,
   });

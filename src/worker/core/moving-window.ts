@@ -10,8 +10,15 @@
 
 import type { Point } from '../../base/types.ts';
 
-/** While the machine has no idle CPU, each report takes time from the points, and a task reports only this often. */
-export const BUSY_REPORT_GAP_MS = 500;
+/**
+ * While the machine has no idle CPU, each report takes a few milliseconds from the points. A task with slow calls then reports this
+ * often, which still keeps a crash to about one repeat per call in progress.
+ */
+export const BUSY_GAP_MS = 40;
+/** A task with quick calls, or with very many, probably needs that CPU itself. */
+export const BUSY_QUICK_GAP_MS = 500;
+const QUICK_CALL_MS = 10;
+const QUICK_POINTS_PER_MS = 1;
 /** A longer wait for an answer is a change of leader, and says nothing about the next one. */
 const ROUND_TRIP_MS_MAX = 500;
 /** The estimate follows a longer round trip at once, and keeps this share of its value at a shorter one. */
@@ -34,8 +41,10 @@ export class MovingWindow {
   /** The points that the code of the task takes at a time. */
   piece: number;
   readonly #width: number;
+  readonly #callPoints: number;
   readonly #gapMsMin: number;
-  #isBusy = false;
+  /** This is 0 while the machine has idle CPU. */
+  #busyGapMs = 0;
   #roundTripMs = 0;
   /** The oldest claim that is not answered. */
   #asked: { readonly claim: Point; readonly at: number } | null = null;
@@ -43,8 +52,9 @@ export class MovingWindow {
   #older: Sample;
   #newer: Sample;
 
-  constructor(options: { width: number; piece: number; gapMsMin: number; start: Sample }) {
-    this.piece = options.piece;
+  constructor(options: { width: number; callPoints: number; gapMsMin: number; start: Sample }) {
+    this.piece = options.callPoints;
+    this.#callPoints = options.callPoints;
     this.#width = options.width;
     this.#gapMsMin = options.gapMsMin;
     this.#older = options.start;
@@ -53,20 +63,24 @@ export class MovingWindow {
 
   /** The time between two reports of a task that keeps making progress. A slow disk or leader lengthens it. */
   get reportGapMs(): number {
-    return Math.ceil(Math.max(this.#gapMsMin, this.#roundTripMs, this.#isBusy ? BUSY_REPORT_GAP_MS : 0));
+    return Math.ceil(Math.max(this.#gapMsMin, this.#roundTripMs, this.#busyGapMs));
+  }
+
+  get #cycleMs(): number {
+    return this.reportGapMs + this.#roundTripMs;
   }
 
   /** Returns the first point that the task will not need before its next answer. */
   needs(cursor: Point, begun: Point, { now, isBusy }: ReportTime): Point {
-    this.#isBusy = isBusy;
-    const cycleMs = this.reportGapMs + this.#roundTripMs;
-    const pointsSince = (sample: Sample): number =>
-      ((begun - sample.begun) * cycleMs) / Math.max(cycleMs, now - sample.at);
-    const pointsPerCycle = Math.max(pointsSince(this.#older), pointsSince(this.#newer));
-    if (now - this.#newer.at >= cycleMs) [this.#older, this.#newer] = [this.#newer, { at: now, begun }];
+    const spanMs = this.#cycleMs;
+    const rateSince = (sample: Sample): number => (begun - sample.begun) / Math.max(spanMs, now - sample.at);
+    const pointsPerMs = Math.max(rateSince(this.#older), rateSince(this.#newer));
+    if (now - this.#newer.at >= spanMs) [this.#older, this.#newer] = [this.#newer, { at: now, begun }];
+    const isQuick = pointsPerMs > Math.min(QUICK_POINTS_PER_MS, (this.#width * this.#callPoints) / QUICK_CALL_MS);
+    this.#busyGapMs = !isBusy ? 0 : isQuick ? BUSY_QUICK_GAP_MS : BUSY_GAP_MS;
     const round = this.#width * this.piece;
     // A task may report between two calls, and then begins the next ones at once.
-    return Math.max(begun, cursor + round) + round + Math.floor(MARGIN * pointsPerCycle);
+    return Math.max(begun, cursor + round) + round + Math.floor(MARGIN * pointsPerMs * this.#cycleMs);
   }
 
   /** A report with this new claim is sent. */

@@ -322,6 +322,11 @@ export class Worker {
     done();
   }
 
+  #slowed(order: TaskOrder): TaskOrder {
+    const { reportGapMsMin = 0 } = this.#options.env.executor;
+    return (order.reportGapMs ?? reportGapMsMin) < reportGapMsMin ? { ...order, reportGapMs: reportGapMsMin } : order;
+  }
+
   #ended(ending: ExecutorEnding): void {
     const now = this.#options.env.clock.now();
     const order = this.#leases.orderOf(ending.epoch);
@@ -473,7 +478,7 @@ export class Worker {
     const live = new Set(message.epochs);
     const stop = this.#leases.all.filter((epoch) => epoch <= appliedIndex && !live.has(epoch));
     const { isDraining } = this.#leases;
-    const orders = message.orders.map((order) => this.#placed.order(order));
+    const orders = message.orders.map((order) => this.#placed.order(this.#slowed(order)));
     if (this.#renewal !== null && sequence >= this.#renewal.sequence) this.#renewal.isConfirmed = true;
     // A new leader takes the keep-alive of a renewal for that of a drained worker, and repeats it as a request.
     const drain = message.drain && this.#renewal === null;

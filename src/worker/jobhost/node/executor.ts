@@ -24,6 +24,7 @@ import type { Logger } from '../../../base/logger.ts';
 import { secretVariables } from '../../../base/secrets/variables.ts';
 import type { Epoch, NodeId, Point } from '../../../base/types.ts';
 import { uptimeMs } from '../../../base/uptime.ts';
+import { intervalOfMachine } from '../../../jobtype/calls/commit-clock.ts';
 import type {
   CollectOrder,
   CollectResult,
@@ -138,6 +139,7 @@ class HostExecutor implements NodeExecutor {
   /** Tasks that it accepts beyond its slots. */
   readonly ahead = TASKS_AHEAD;
   readonly takesCode: boolean;
+  readonly reportGapMsMin = intervalOfMachine();
   readonly partitions: PartitionHosts;
   readonly #options: ExecutorOptions;
   readonly #loaded: Map<string, LoadedType>;

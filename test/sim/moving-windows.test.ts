@@ -1,0 +1,100 @@
+/** Windows that follow the rate, in virtual time. The auditor checks that no point begins before its claim is committed. */
+
+import { expect, test } from 'vitest';
+import { must } from '../../src/base/assert.ts';
+import { SINCE } from '../../src/base/protocol.ts';
+import { COMMIT_EVERY_DEFAULT } from '../../src/state/model/options.ts';
+import { Scenario, type ScenarioOptions } from './scenario.ts';
+
+/** The machines of the first seed have idle CPU, and those of the second have none. */
+const SEEDS = [5, 6];
+const CRASHES = 4;
+const DOWN_MS = 500;
+
+type Job = Parameters<Scenario['submit']>[0];
+
+function begin(options: Omit<ScenarioOptions, 'workerSlots'>, job: Job) {
+  const scenario = new Scenario({ ...options, workerSlots: [1] });
+  scenario.untilLeader();
+  scenario.untilJoined();
+  const id = scenario.submit(job);
+  return { scenario, id, view: () => must(scenario.world.auditor.table.job(id), 'the job') };
+}
+
+/** Returns the repeats and the bounds of the proof, for each crash and call in progress. */
+function afterCrashes(options: Omit<ScenarioOptions, 'workerSlots'>, job: Job) {
+  const { scenario, id, view } = begin(options, job);
+  const { world } = scenario;
+  for (let crash = 1; crash <= CRASHES; crash++) {
+    scenario.until('progress', () => view().coveredPoints >= (crash * job.points) / (CRASHES + 2), 120_000);
+    scenario.run(world.prng.next() * 3 * job.pointMs);
+    world.crash('w1');
+    scenario.run(DOWN_MS);
+    world.boot('w1');
+  }
+  scenario.untilState(id, 'done');
+  const calls = CRASHES * (job.parallel ?? 1);
+  const { reexecutedPoints, uncertainPoints } = view();
+  return {
+    repeated: world.auditor.executionLog.repetitions / calls,
+    counted: reexecutedPoints / calls,
+    uncertain: uncertainPoints / calls,
+  };
+}
+
+test('a crash repeats little, and the proof counts little more', () => {
+  for (const [seed, pointMs] of SEEDS.flatMap((seed) => [[seed, 200] as const, [seed, 50] as const])) {
+    const { repeated, counted } = afterCrashes({ seed }, { points: 600, pointMs });
+    expect(repeated).toBeLessThanOrEqual(Math.min(2, counted));
+    expect(counted).toBeLessThanOrEqual(5);
+  }
+});
+
+test('a crash leaves few points of an at-most-once job uncertain', () => {
+  const { repeated, uncertain } = afterCrashes({ seed: 5 }, { points: 600, pointMs: 50, delivery: 'at-most-once' });
+  expect([repeated, uncertain <= 5]).toEqual([0, true]);
+});
+
+test('a worker of the last release counts with commitEvery', () => {
+  const scenario = new Scenario({ seed: 5, workerSlots: [1], oldLives: 1, oldProtocol: 9 });
+  const { world } = scenario;
+  for (const id of ['n1', 'n2', 'n3']) {
+    scenario.untilLeader();
+    world.crash(id);
+    world.boot(id);
+  }
+  scenario.until('the voters have moving windows', () => world.auditor.table.protocol >= SINCE.movingWindows);
+  scenario.untilJoined();
+  const id = scenario.submit({ points: 600, pointMs: 50, taskSize: 600 });
+  scenario.run(2_000);
+  world.crash('w1');
+  world.boot('w1');
+  scenario.untilState(id, 'done');
+  expect(world.auditor.table.job(id)?.reexecutedPoints).toBe(COMMIT_EVERY_DEFAULT);
+});
+
+test('points wait no longer for claims than for a window of commitEvery', () => {
+  const jobs = [
+    { points: 200, pointMs: 50 },
+    { points: 2_000_000, pointMs: 0.001, commitEvery: 100_000 },
+    { points: 20_000, pointMs: 5, commitEvery: 800, parallel: 50 },
+  ];
+  for (const [seed, job] of SEEDS.flatMap((seed) => jobs.map((job) => [seed, job] as const))) {
+    const [moving = 0, fixed = 0] = [200, 201].map((commitIntervalMs) => {
+      const { scenario, id } = begin({ seed }, { ...job, options: { commitIntervalMs } });
+      const begunAt = scenario.world.now;
+      scenario.untilState(id, 'done');
+      return scenario.world.now - begunAt;
+    });
+    expect(moving / fixed, JSON.stringify(job)).toBeLessThan(1.05);
+  }
+});
+
+test('a task is split within its claim', () => {
+  const scenario = new Scenario({ seed: 6, workerSlots: [1, 1] });
+  scenario.untilLeader();
+  scenario.untilJoined();
+  const id = scenario.submit({ points: 3, pointMs: 2_000, taskSize: 3 });
+  scenario.untilState(id, 'done');
+  expect(scenario.events.some(({ event }) => event.kind === 'task-shrunk')).toBe(true);
+});
