@@ -88,10 +88,9 @@ describe('bounds in virtual time', () => {
         scenario.run(300);
       }
       expect(scenario.world.auditor.table.job(job)?.state).toBe('done');
-      expect([...scenario.world.auditor.leases.values()].map((lease) => lease.endedHow)).toEqual([
-        'completed',
-        'completed',
-      ]);
+      // The task of w1 waits for its claims, so it may be split.
+      const endings = [...scenario.world.auditor.leases.values()].map((lease) => lease.endedHow);
+      expect(new Set(endings)).toEqual(new Set(['completed']));
     }
   });
 

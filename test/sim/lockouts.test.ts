@@ -23,7 +23,8 @@ it.each([
   ['at-least-once', false],
   ['at-most-once', true],
 ] as const)('with %s, a lockout (final: %s) blames no row, also across a change of the leader', (delivery, isFinal) => {
-  const { scenario, id, view, untilPaused } = atWork({ delivery });
+  // The last success of a second task could be committed after the first failures, which would then be no part of the streak.
+  const { scenario, id, view, untilPaused } = atWork({ delivery, tasksMax: 1 });
   const { world, client } = scenario;
   scenario.until('some points are done', () => view.coveredPoints > 300);
   world.lockout = lockoutWith('none', isFinal);

@@ -487,7 +487,7 @@ describe('the command codec', () => {
       [6.5],
       ['6', 1, 'j', 'w', 2, 3, null],
       good.slice(0, -1),
-      [...good, 1, 1, 1, 1],
+      [...good, 1, 1, 1, 1, 1],
       [6, -1, 'j', 'w', 2, 3, null],
       [6, 1, ['j'], 'w', 2, 3, null],
       [6, 1, 'j', 'w', 2, 2 ** 53, null],
