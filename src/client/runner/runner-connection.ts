@@ -9,7 +9,13 @@ import { errorText, PolarisError } from '../../base/errors.ts';
 import { CLIENT_TRY_MS, EXTENDED_TTL_MS_MAX, SLOTS_MAX } from '../../base/limits.ts';
 import { ORIGINS_HEADER, ORIGINS_HEADER_LENGTH_MAX } from '../../base/row-origins.ts';
 import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
-import { LEADER_HEADER, type OutputTicket, type ReportsJson, type RunnerJson } from '../../protocol/api/tasks.ts';
+import {
+  KNOWN_NODES_HEADER,
+  LEADER_HEADER,
+  type OutputTicket,
+  type ReportsJson,
+  type RunnerJson,
+} from '../../protocol/api/tasks.ts';
 import { errorIn, type Tried } from '../transport/answers.ts';
 import { download } from '../transport/download.ts';
 import { type Access, type Endpoint, endpointsOf } from '../transport/endpoint.ts';
@@ -50,6 +56,8 @@ export class RunnerConnection {
   #preferred = 0;
   /** By index, of nodes whose last request failed. */
   readonly #detours = new Map<number, { readonly since: number; readonly ms: number }>();
+  /** No request has been answered since the last one that failed. */
+  #isSearching = false;
   #waiting: Waiting[] = [];
   /** Until then, reports are sent one by one. */
   #aloneUntil = Number.NEGATIVE_INFINITY;
@@ -144,32 +152,57 @@ export class RunnerConnection {
       if (signal?.aborted === true) throw signal.reason;
       const error = thrown instanceof PolarisError ? thrown : new PolarisError('INTERNAL', errorText(thrown));
       // Of several requests that fail together, only the first one selects the next node.
-      if (error.row.retry && at === this.#preferred) this.#avoid(at);
+      if (error.row.retry && at === this.#preferred) this.#avoid(at, error);
       throw error;
     }
   }
 
-  async #try<T>(node: Endpoint, { path, body, timeoutMs }: Request, signal: AbortSignal | undefined): Promise<T> {
+  /** @param mayRedirect a follower may name the leader instead of forwarding the request, which is then sent there */
+  async #try<T>(
+    node: Endpoint,
+    request: Request,
+    signal: AbortSignal | undefined,
+    mayRedirect = this.#isSearching,
+  ): Promise<T> {
+    const { path, body, timeoutMs } = request;
+    const sentAt = performance.now();
+    const headers = mayRedirect ? { [KNOWN_NODES_HEADER]: this.#reachable.map(addressOf).join() } : undefined;
     const answer = resultOf(
-      await ask(node, { method: 'POST', path: `/v1/tasks/${path}`, body }, { timeoutMs, signal, idleMs: IDLE_MS }),
+      await ask(
+        node,
+        { method: 'POST', path: `/v1/tasks/${path}`, headers, body },
+        { timeoutMs, signal, idleMs: IDLE_MS },
+      ),
     );
-    const json = resultOf(jsonIn<T>(answer, node));
-    const leader = answer.headers[LEADER_HEADER];
-    if (typeof leader === 'string') this.#prefer(leader);
-    return json;
+    const json = jsonIn<T>(answer, node);
+    const named = answer.headers[LEADER_HEADER];
+    const leader = named === undefined ? undefined : this.#reachable.find((one) => addressOf(one) === named);
+    const isRedirected = mayRedirect && !json.ok && json.error.code === 'NO_LEADER';
+    if (leader !== undefined && (json.ok || isRedirected)) this.#preferred = this.#nodes.indexOf(leader);
+    if (json.ok) this.#isSearching = false;
+    if (leader === undefined || !isRedirected) return resultOf(json);
+    const leftMs = Math.max(1, Math.ceil(timeoutMs - (performance.now() - sentAt)));
+    return this.#atOne(signal, () => this.#try<T>(leader, { ...request, timeoutMs: leftMs }, signal, false));
   }
 
-  #avoid(at: number): void {
+  #avoid(at: number, { code }: PolarisError): void {
     const ms = Math.min(DETOUR_MS_MAX, Math.max(DETOUR_MS_MIN, DETOUR_GROWTH * (this.#detours.get(at)?.ms ?? 0)));
-    this.#detours.set(at, { since: performance.now(), ms });
+    // A node that waits for an election can be reached, and may win it.
+    if (code !== 'NO_LEADER') this.#detours.set(at, { since: performance.now(), ms });
     this.#preferred = (at + 1) % this.#nodes.length;
+    this.#isSearching = true;
   }
 
-  #prefer(address: string): void {
-    const at = this.#nodes.findIndex(({ url }) => url.endsWith(`//${address}`));
-    const { since = 0, ms = 0 } = this.#detours.get(at) ?? {};
-    if (at >= 0 && performance.now() >= since + ms) this.#preferred = at;
+  get #reachable(): readonly Endpoint[] {
+    return this.#nodes.filter((_, at) => {
+      const { since = 0, ms = 0 } = this.#detours.get(at) ?? {};
+      return performance.now() >= since + ms;
+    });
   }
+}
+
+function addressOf({ url }: Endpoint): string {
+  return url.slice(url.indexOf('//') + 2);
 }
 
 /** The list of leases is left out: claims have it. */

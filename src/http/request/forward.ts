@@ -82,6 +82,8 @@ export interface ForwardOptions {
   readonly write: boolean;
   /** Replaces the JSON body of the original request. */
   readonly body?: Json;
+  /** Whether the client will ask the leader at this address itself, after the error NO_LEADER. Absent: it will not. */
+  readonly redirects?: (leader: Address) => boolean;
   /** For long requests: additional time for the response, and a signal that aborts once the client has disconnected. */
   readonly patient?: {
     readonly kind: Exclude<keyof LeaderAgents, 'usual'>;
@@ -101,6 +103,7 @@ interface LeaderRequest {
   readonly write: boolean;
   readonly body?: Json;
   readonly patient?: ForwardOptions['patient'];
+  readonly redirects?: ForwardOptions['redirects'];
 }
 
 /** Whether a header says that a node forwarded the request. Any client can set it, so it proves nothing. */
@@ -111,7 +114,7 @@ export function isForwarded({ headers }: Pick<FastifyRequest, 'headers'>): boole
 /** Runs `handle` if this node leads; otherwise forwards the request. @throws PolarisError NO_LEADER, OUTCOME_UNKNOWN */
 export async function onLeader(
   context: HttpContext,
-  { request, reply, write, patient, body = jsonOf(request) }: ForwardOptions,
+  { request, reply, write, patient, redirects, body = jsonOf(request) }: ForwardOptions,
   handle: () => Promise<FastifyReply>,
 ): Promise<FastifyReply> {
   const { method, url: path } = request;
@@ -120,6 +123,7 @@ export async function onLeader(
     path,
     headers: carriedHeaders(request),
     write,
+    redirects,
     ...(patient === undefined ? {} : { patient }),
     ...(body === undefined ? {} : { body }),
   };
@@ -199,6 +203,8 @@ async function requestLeader(
     if (leftMs <= 0 || !(await leaderFound(context, leftMs))) throw new PolarisError('NO_LEADER');
     if (api.leads()) break;
     const address = api.leaderAddress();
+    if (address !== null && request.redirects?.(address))
+      throw new PolarisError('NO_LEADER', `the leader is at ${address}`);
     const response = address === null ? null : await askLeader(context, request, address, deadline);
     if (response !== null) return response;
     // Each further attempt would only open a connection and close it.

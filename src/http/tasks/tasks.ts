@@ -7,9 +7,9 @@
  * is granted for it.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import type { Json } from '../../base/types.ts';
+import type { Address, Json } from '../../base/types.ts';
 import type { RunnerAnswer, RunnerReport } from '../../protocol/api/runner-api.ts';
-import { LEADER_HEADER } from '../../protocol/api/tasks.ts';
+import { KNOWN_NODES_HEADER, LEADER_HEADER } from '../../protocol/api/tasks.ts';
 import { json, TEXT } from '../openapi/operation.ts';
 import { accepted, listOf } from '../openapi/schema.ts';
 import type { HttpContext } from '../request/context.ts';
@@ -103,8 +103,10 @@ async function longPoll(
   };
   try {
     const patient = { kind: 'claim', waitMs, gone } as const;
-    return await onLeader(context, { request, reply, write: false, patient, body: request.body as Json }, () =>
-      handle(watch),
+    return await onLeader(
+      context,
+      { request, reply, write: false, patient, redirects: redirectsOf(request, reply), body: request.body as Json },
+      () => handle(watch),
     );
   } finally {
     leave();
@@ -132,17 +134,31 @@ async function report(
   expectNothing(request.query, 'the query');
   const question = { ...parseReport(kind, pathText(request, 'epoch'), request.body), token: tokenOf(request) };
   nameLeader(context, reply);
-  return onLeader(context, { request, reply, write: true, body: request.body as Json }, async () => {
-    await checkTickets(context, question);
-    const watch = (leave: () => void) => whenGone(reply, leave);
-    return answer(context, reply, await askRunner(context.api, question, { waitMs: 0, watch }));
-  });
+  return onLeader(
+    context,
+    { request, reply, write: true, redirects: redirectsOf(request, reply), body: request.body as Json },
+    async () => {
+      await checkTickets(context, question);
+      const watch = (leave: () => void) => whenGone(reply, leave);
+      return answer(context, reply, await askRunner(context.api, question, { waitMs: 0, watch }));
+    },
+  );
 }
 
 /** A runner that knows this address can spare the cluster the forwarding, which costs as much as the request itself. */
 function nameLeader({ api }: HttpContext, reply: FastifyReply): void {
   const address = api.leads() ? null : api.leaderAddress();
   if (address !== null) reply.header(LEADER_HEADER, address);
+}
+
+/** After a change of the leader, a whole fleet asks the followers. To forward that would double the connections that the leader must accept. */
+function redirectsOf({ headers }: FastifyRequest, reply: FastifyReply): (leader: Address) => boolean {
+  return (leader) => {
+    const known = headers[KNOWN_NODES_HEADER];
+    const isKnown = typeof known === 'string' && known.split(',').includes(leader);
+    if (isKnown) reply.header(LEADER_HEADER, leader);
+    return isKnown;
+  };
 }
 
 /** Checks that the blobs behind the tickets exist. @throws PolarisError as `checkStored` */

@@ -253,7 +253,8 @@ export class RateEstimator {
     this.#workers.set(job, speeds);
     const known = speeds.get(worker);
     const start = known?.start ?? new StartEstimate();
-    start.add(size, ms);
+    // The time of a task that a new leader has found includes the wait for that leader, which would look like a slow start.
+    if (since !== 'found') start.add(size, ms);
     const msPerPoint = (ms - Math.min(start.ms, START_SHARE_MAX * ms)) / size;
     // A small task at the end of a range measures the cost of its start, unless all tasks are small.
     if (known !== undefined && size < known.lastSize / 2 && ++known.smallTasks < SMALL_TASKS_MAX) return;

@@ -112,3 +112,5 @@ export type OutputTicket = StampedOutput;
 
 /** In the answer of a node that has forwarded a claim or a report: `HOST:PORT` of the leader. */
 export const LEADER_HEADER = 'polaris-leader';
+/** In a claim or a report: the `HOST:PORT` of nodes that the runner can ask itself. If one of them leads, the request is not forwarded. */
+export const KNOWN_NODES_HEADER = 'polaris-known-nodes';
