@@ -26,10 +26,10 @@ export const WORKERS_PER_TTL = 250;
 const PACE_MS_PER_WORKER = 1;
 /** A shorter pace would have no effect, because it is about the default `commitIntervalMs`. */
 export const PACE_MS_MIN = 250;
-/** A task with a moving window reports at most this often. A commit with an output costs a few milliseconds of CPU. */
+/** A task with a moving window reports at most this often. A commit with an output costs about 5 ms of CPU. */
 const REPORT_GAP_MS_MIN = 20;
-/** Such tasks together report at most 500 times per second. */
-const REPORT_GAP_MS_PER_TASK = 2;
+/** Such tasks together report at most 125 times per second. */
+const REPORT_GAP_MS_PER_TASK = 8;
 /** The longest pace as a part of the TTL. It leaves a runner the time to ask one node that hangs before its tasks stop. */
 const PACE_TTL_MAX = 1 / 5;
 /** The tasks of a large fleet get intervals between these shares of the pace. Otherwise those granted together would report together. */

@@ -10,11 +10,8 @@
 
 import type { Point } from '../../base/types.ts';
 
-/**
- * While the machine has no idle CPU, each report takes a few milliseconds from the points. A task with slow calls then reports this
- * often, which still keeps a crash to about one repeat per call in progress.
- */
-export const BUSY_GAP_MS = 40;
+/** While the machine has no idle CPU, each report takes about 5 ms from the points, and a task reports only this often. */
+export const BUSY_GAP_MS = 150;
 /** A task with quick calls, or with very many, probably needs that CPU itself. */
 export const BUSY_QUICK_GAP_MS = 500;
 const QUICK_CALL_MS = 10;
