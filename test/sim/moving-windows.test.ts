@@ -7,7 +7,8 @@ import { COMMIT_EVERY_DEFAULT } from '../../src/state/model/options.ts';
 import { Scenario, type ScenarioOptions } from './scenario.ts';
 
 /** The machines of the first seed have idle CPU, and those of the second have none. */
-const SEEDS = [5, 6];
+const IDLE_SEED = 5;
+const SEEDS = [IDLE_SEED, 6];
 const CRASHES = 4;
 const DOWN_MS = 500;
 
@@ -45,18 +46,22 @@ function afterCrashes(options: Omit<ScenarioOptions, 'workerSlots'>, job: Job) {
 test('a crash repeats little, and the proof counts little more', () => {
   for (const [seed, pointMs] of SEEDS.flatMap((seed) => [[seed, 200] as const, [seed, 50] as const])) {
     const { repeated, counted } = afterCrashes({ seed }, { points: 600, pointMs });
-    expect(repeated).toBeLessThanOrEqual(Math.min(2, counted));
-    expect(counted).toBeLessThanOrEqual(5);
+    const isCheap = seed === IDLE_SEED;
+    expect(repeated).toBeLessThanOrEqual(Math.min(isCheap ? 2 : 6, counted));
+    expect(counted).toBeLessThanOrEqual(isCheap ? 5 : 15);
   }
 });
 
 test('a crash leaves few points of an at-most-once job uncertain', () => {
-  const { repeated, uncertain } = afterCrashes({ seed: 5 }, { points: 600, pointMs: 50, delivery: 'at-most-once' });
+  const { repeated, uncertain } = afterCrashes(
+    { seed: IDLE_SEED },
+    { points: 600, pointMs: 50, delivery: 'at-most-once' },
+  );
   expect([repeated, uncertain <= 5]).toEqual([0, true]);
 });
 
 test('a worker of the last release counts with commitEvery', () => {
-  const scenario = new Scenario({ seed: 5, workerSlots: [1], oldLives: 1, oldProtocol: 9 });
+  const scenario = new Scenario({ seed: IDLE_SEED, workerSlots: [1], oldLives: 1, oldProtocol: 9 });
   const { world } = scenario;
   for (const id of ['n1', 'n2', 'n3']) {
     scenario.untilLeader();

@@ -10,12 +10,13 @@
 
 import type { Point } from '../../base/types.ts';
 
-/** While the machine has no idle CPU, each report takes about 5 ms from the points, and a task reports only this often. */
-export const BUSY_GAP_MS = 150;
-/** A task with quick calls, or with very many, probably needs that CPU itself. */
-export const BUSY_QUICK_GAP_MS = 500;
-const QUICK_CALL_MS = 10;
-const QUICK_POINTS_PER_MS = 1;
+/**
+ * A report takes about 5 ms of CPU. A task reports only this often while that would slow its points: while the machine has no idle
+ * CPU, or its calls are quick or very many.
+ */
+const COSTLY_GAP_MS = 250;
+const QUICK_CALL_MS = 15;
+const MANY_CALLS_PER_MS = 1;
 /** A longer wait for an answer is a change of leader, and says nothing about the next one. */
 const ROUND_TRIP_MS_MAX = 500;
 /** The estimate follows a longer round trip at once, and keeps this share of its value at a shorter one. */
@@ -40,8 +41,7 @@ export class MovingWindow {
   readonly #width: number;
   readonly #callPoints: number;
   readonly #gapMsMin: number;
-  /** This is 0 while the machine has idle CPU. */
-  #busyGapMs = 0;
+  #isCostly = false;
   #roundTripMs = 0;
   /** The oldest claim that is not answered. */
   #asked: { readonly claim: Point; readonly at: number } | null = null;
@@ -60,7 +60,7 @@ export class MovingWindow {
 
   /** The time between two reports of a task that keeps making progress. A slow disk or leader lengthens it. */
   get reportGapMs(): number {
-    return Math.ceil(Math.max(this.#gapMsMin, this.#roundTripMs, this.#busyGapMs));
+    return Math.ceil(Math.max(this.#gapMsMin, this.#roundTripMs, this.#isCostly ? COSTLY_GAP_MS : 0));
   }
 
   get #cycleMs(): number {
@@ -73,8 +73,8 @@ export class MovingWindow {
     const rateSince = (sample: Sample): number => (begun - sample.begun) / Math.max(spanMs, now - sample.at);
     const pointsPerMs = Math.max(rateSince(this.#older), rateSince(this.#newer));
     if (now - this.#newer.at >= spanMs) [this.#older, this.#newer] = [this.#newer, { at: now, begun }];
-    const isQuick = pointsPerMs > Math.min(QUICK_POINTS_PER_MS, (this.#width * this.#callPoints) / QUICK_CALL_MS);
-    this.#busyGapMs = !isBusy ? 0 : isQuick ? BUSY_QUICK_GAP_MS : BUSY_GAP_MS;
+    const quickPointsPerMs = (this.#width * this.#callPoints) / QUICK_CALL_MS;
+    this.#isCostly = isBusy || pointsPerMs > Math.min(quickPointsPerMs, MANY_CALLS_PER_MS * this.#callPoints);
     const round = this.#width * this.piece;
     // A task may report between two calls, and then begins the next ones at once.
     return Math.max(begun, cursor + round) + round + Math.floor(MARGIN * pointsPerMs * this.#cycleMs);

@@ -338,7 +338,7 @@ describe('commits', () => {
   test('calls of 6 ms share their emits, and so their messages to a process', async () => {
     const pass = blockingClock();
     const task = await called((point: number) => pass(6) ?? point, { end: 1_000 });
-    expect([task.rows.length, task.emits < 50]).toEqual([1_000, true]);
+    expect([task.rows.length, task.emits < 100]).toEqual([1_000, true]);
   });
 
   test('a series ends when its answers fill an output', async () => {
