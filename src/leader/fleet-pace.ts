@@ -26,7 +26,7 @@ export const WORKERS_PER_TTL = 250;
 const PACE_MS_PER_WORKER = 1;
 /** A shorter pace would have no effect, because it is about the default `commitIntervalMs`. */
 export const PACE_MS_MIN = 250;
-/** A task with a moving window reports at most this often. A commit with an output costs about 5 ms of CPU. */
+/** A task with a moving window reports at most this often. A commit with an output costs 5 to 10 ms of CPU. */
 const REPORT_GAP_MS_MIN = 20;
 /** Such tasks together report at most 125 times per second. */
 const REPORT_GAP_MS_PER_TASK = 8;

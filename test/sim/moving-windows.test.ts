@@ -48,7 +48,7 @@ test('a crash repeats little, and the proof counts little more', () => {
     const { repeated, counted } = afterCrashes({ seed }, { points: 600, pointMs });
     const isCheap = seed === IDLE_SEED;
     expect(repeated).toBeLessThanOrEqual(Math.min(isCheap ? 2 : 6, counted));
-    expect(counted).toBeLessThanOrEqual(isCheap ? 5 : 15);
+    expect(counted).toBeLessThanOrEqual(isCheap ? 5 : 30);
   }
 });
 

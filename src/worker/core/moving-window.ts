@@ -11,10 +11,10 @@
 import type { Point } from '../../base/types.ts';
 
 /**
- * A report takes about 5 ms of CPU. A task reports only this often while that would slow its points: while the machine has no idle
+ * A report takes 5 to 10 ms of CPU. A task reports only this often while that would slow its points: while the machine has no idle
  * CPU, or its calls are quick or very many.
  */
-const COSTLY_GAP_MS = 250;
+const COSTLY_GAP_MS = 500;
 const QUICK_CALL_MS = 15;
 const MANY_CALLS_PER_MS = 1;
 /** A longer wait for an answer is a change of leader, and says nothing about the next one. */
@@ -69,15 +69,20 @@ export class MovingWindow {
 
   /** Returns the first point that the task will not need before its next answer. */
   needs(cursor: Point, begun: Point, { now, isBusy }: ReportTime): Point {
-    const spanMs = this.#cycleMs;
-    const rateSince = (sample: Sample): number => (begun - sample.begun) / Math.max(spanMs, now - sample.at);
-    const pointsPerMs = Math.max(rateSince(this.#older), rateSince(this.#newer));
-    if (now - this.#newer.at >= spanMs) [this.#older, this.#newer] = [this.#newer, { at: now, begun }];
-    const quickPointsPerMs = (this.#width * this.#callPoints) / QUICK_CALL_MS;
-    this.#isCostly = isBusy || pointsPerMs > Math.min(quickPointsPerMs, MANY_CALLS_PER_MS * this.#callPoints);
+    // The calls of a wide task may begin all at once, which says nothing about their speed.
+    const callsPerMs = this.#pointsPerMs(begun - (this.#width - 1) * this.#callPoints, now) / this.#callPoints;
+    this.#isCostly = isBusy || callsPerMs > Math.min(this.#width / QUICK_CALL_MS, MANY_CALLS_PER_MS);
+    const ahead = Math.floor(MARGIN * this.#pointsPerMs(begun, now) * this.#cycleMs);
+    if (now - this.#newer.at >= this.#cycleMs) [this.#older, this.#newer] = [this.#newer, { at: now, begun }];
     const round = this.#width * this.piece;
     // A task may report between two calls, and then begins the next ones at once.
-    return Math.max(begun, cursor + round) + round + Math.floor(MARGIN * pointsPerMs * this.#cycleMs);
+    return Math.max(begun, cursor + round) + round + ahead;
+  }
+
+  /** The rate over at least a cycle. The newer sample shows a rising rate sooner. */
+  #pointsPerMs(begun: Point, now: number): number {
+    const since = (sample: Sample): number => (begun - sample.begun) / Math.max(this.#cycleMs, now - sample.at);
+    return Math.max(since(this.#older), since(this.#newer));
   }
 
   /** A report with this new claim is sent. */
