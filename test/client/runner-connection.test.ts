@@ -5,7 +5,7 @@ import { json } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { KIB } from '../../src/base/units.ts';
 import { RunnerConnection } from '../../src/client/runner/runner-connection.ts';
-import { LEADER_HEADER } from '../../src/protocol/api/tasks.ts';
+import { KNOWN_NODES_HEADER, LEADER_HEADER } from '../../src/protocol/api/tasks.ts';
 
 const SENDER = { worker: 'w', instance: 'i', session: 5, draining: false };
 
@@ -92,4 +92,22 @@ test('go to the leader once a node has named it, but not after it has failed to 
   answer = () => [502, {}];
   await expect(claim()).rejects.toMatchObject({ code: 'UNREACHABLE' });
   expect([await claim(), await claim()]).toEqual(['forwarded', 'forwarded']);
+});
+
+test('go straight to a new leader that a follower names in place of forwarding', async () => {
+  const leader = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const follower = createServer(({ headers }, response) => {
+    const isKnown = String(headers[KNOWN_NODES_HEADER]).split(',').includes(leader);
+    response.writeHead(503, isKnown ? { [LEADER_HEADER]: leader } : {});
+    response.end(JSON.stringify({ code: 'NO_LEADER', status: 503, detail: 'none' }));
+  });
+  onTestFinished(() => void follower.close());
+  await new Promise<void>((resolve) => follower.listen(0, '127.0.0.1', resolve));
+  const followerUrl = `http://127.0.0.1:${(follower.address() as AddressInfo).port}`;
+  const both = new RunnerConnection([`http://${leader}`, followerUrl]);
+  const claim = () => both.ask({ path: 'claim', body: SENDER, timeoutMs: 5_000 });
+  answer = () => [503, { code: 'NO_LEADER', status: 503, detail: 'an election' }];
+  await expect(claim()).rejects.toMatchObject({ code: 'NO_LEADER' });
+  answer = () => [200, { worker: 'direct' }];
+  expect([(await claim()).worker, asked.length]).toEqual(['direct', 2]);
 });

@@ -60,6 +60,14 @@ describe('a follower', () => {
     expect(response.headers['polaris-leader']).toBe(follower.leader);
   });
 
+  test('does not forward the request of a runner that can ask the leader itself', async () => {
+    leader.answerRunner = () => expect.unreachable('the request was forwarded');
+    const headers = { 'polaris-known-nodes': `127.0.0.1:1,${follower.leader}` };
+    const payload = { worker: 'r', instance: ID_1, session: 5 };
+    const response = await followerApp.inject({ method: 'POST', url: '/v1/tasks/claim', headers, payload });
+    expect([response.json().code, response.headers['polaris-leader']]).toEqual(['NO_LEADER', follower.leader]);
+  });
+
   test('passes the trace of a submit on', async () => {
     const traceparent = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01';
     expect(await (await submit(GOOD, { traceparent })).json()).toMatchObject({ traceparent });

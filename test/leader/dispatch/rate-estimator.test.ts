@@ -277,6 +277,15 @@ test('what a new leader saw of a task does not tell how long others take', () =>
   expect(rates.expectedMs(JOB, 'w', 100)).toBe(1_000);
 });
 
+test('the wait for a new leader does not count as the start of a task', () => {
+  const rates = new RateEstimator();
+  rates.granted({ epoch: 1, cursor: 0, end: 1 }, 0, 'found');
+  rates.ended('j', 'w', 1, true, 6_000);
+  rates.granted({ epoch: 2, cursor: 1, end: 5 }, 6_000);
+  rates.ended('j', 'w', 2, true, 14_000);
+  expect(rates.size(JOB, 'w', 10, 10)).toBe(1);
+});
+
 test('a worker that measures its tasks tells how long they really take', () => {
   const rates = new RateEstimator();
   rates.granted({ epoch: 1, cursor: 0, end: 10 }, 0);
