@@ -8,6 +8,7 @@ import { RunnerConnection } from '../../src/client/runner/runner-connection.ts';
 import { KNOWN_NODES_HEADER, LEADER_HEADER } from '../../src/protocol/api/tasks.ts';
 
 const SENDER = { worker: 'w', instance: 'i', session: 5, draining: false };
+const NO_LEADER = { type: 'urn:polaris:error:NO_LEADER', code: 'NO_LEADER', status: 503, detail: 'none' };
 
 /** Paths and bodies that the node got. */
 let asked: (readonly [path: string, body: unknown])[];
@@ -99,14 +100,14 @@ test('go straight to a new leader that a follower names in place of forwarding',
   const follower = createServer(({ headers }, response) => {
     const isKnown = String(headers[KNOWN_NODES_HEADER]).split(',').includes(leader);
     response.writeHead(503, isKnown ? { [LEADER_HEADER]: leader } : {});
-    response.end(JSON.stringify({ code: 'NO_LEADER', status: 503, detail: 'none' }));
+    response.end(JSON.stringify(NO_LEADER));
   });
   onTestFinished(() => void follower.close());
   await new Promise<void>((resolve) => follower.listen(0, '127.0.0.1', resolve));
   const followerUrl = `http://127.0.0.1:${(follower.address() as AddressInfo).port}`;
   const both = new RunnerConnection([`http://${leader}`, followerUrl]);
   const claim = () => both.ask({ path: 'claim', body: SENDER, timeoutMs: 5_000 });
-  answer = () => [503, { code: 'NO_LEADER', status: 503, detail: 'an election' }];
+  answer = () => [503, NO_LEADER];
   await expect(claim()).rejects.toMatchObject({ code: 'NO_LEADER' });
   answer = () => [200, { worker: 'direct' }];
   expect([(await claim()).worker, asked.length]).toEqual(['direct', 2]);

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { MemorySink } from '../../../src/jobtype/sinks/memory.ts';
 import { SharedProgress } from '../../../src/worker/jobhost/protocol/shared-progress.ts';
+import { ReportTimer } from '../../../src/worker/jobhost/thread/report-timer.ts';
 import { RunningTask } from '../../../src/worker/jobhost/thread/running-task.ts';
 
 function taskOf(options: { dryRun?: boolean; pointsPerSecond?: number }, end = 1e12): RunningTask {
@@ -94,4 +95,21 @@ test('the last piece is not done if a take after the loop was rejected', async (
   task.stop();
   await task.take().catch(() => {});
   expect(task.finish()).toEqual({ ending: 'release', error: '' });
+});
+
+test('a task with a moving window asks for room for the piece that waits, and does not cut it', async () => {
+  const progress = SharedProgress.create(0, 3, 100, Number.POSITIVE_INFINITY);
+  const reportTimer = new ReportTimer(progress);
+  const task = new RunningTask({
+    order: {
+      ...{ epoch: 1, job: 'job', start: 0, end: 100, cursor: 0, attempts: 0, metadata: '{}' },
+      options: { delivery: 'at-least-once', commitEvery: 100 },
+    },
+    ...{ progress, reportTimer, worker: 'w1', codeHash: '', isWhole: false, data: null },
+    nudge: () => progress.commit(progress.cursor, progress.begun + progress.piece),
+    log: () => {},
+  });
+  const [chunks, points] = [task.chunks(50), task.points()];
+  expect([(await points.next()).value, (await chunks.next()).value]).toEqual([0, { start: 1, end: 51 }]);
+  reportTimer.close();
 });

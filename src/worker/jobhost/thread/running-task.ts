@@ -616,6 +616,8 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
   }
 
   async #awaitLimit(size: number): Promise<boolean> {
+    // The code may have taken pieces of another size from a second iterator meanwhile.
+    this.#takes(size);
     return this.#await(() => {
       this.#limit = this.#options.progress.limit;
       return this.#pieceEnd(size) <= this.#limit;
