@@ -103,3 +103,15 @@ test('a task is split within its claim', () => {
   scenario.untilState(id, 'done');
   expect(scenario.events.some(({ event }) => event.kind === 'task-shrunk')).toBe(true);
 });
+
+test('without a leader, a task stops at its claim', () => {
+  const { scenario, id, view } = begin({ seed: IDLE_SEED }, { points: 200, pointMs: 50, taskSize: 200 });
+  const { world } = scenario;
+  scenario.until('progress', () => view().coveredPoints > 20);
+  for (const voter of ['n1', 'n2', 'n3']) world.crash(voter);
+  scenario.run(2_000);
+  world.node('w1').executor?.recordBegun();
+  expect(world.auditor.executionLog.executions).toBeLessThan(30);
+  for (const voter of ['n1', 'n2', 'n3']) world.boot(voter);
+  scenario.untilState(id, 'done');
+});
