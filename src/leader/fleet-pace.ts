@@ -28,7 +28,7 @@ const PACE_MS_PER_WORKER = 1;
 export const PACE_MS_MIN = 250;
 /** A task with a moving window reports at most this often. A commit with an output costs 5 to 10 ms of CPU. */
 const REPORT_GAP_MS_MIN = 20;
-/** Such tasks together report at most 125 times per second. */
+/** The tasks of a namespace that have moving windows together report at most 125 times per second. */
 const REPORT_GAP_MS_PER_TASK = 8;
 /** The longest pace as a part of the TTL. It leaves a runner the time to ask one node that hangs before its tasks stop. */
 const PACE_TTL_MAX = 1 / 5;

@@ -6,20 +6,21 @@ import { LOOP_TYPE, traitsOf } from '../../state/model/job-traits.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { COMMIT_INTERVAL_MS_DEFAULT } from '../../state/model/options.ts';
 
-/** A task has claimed the points of this time before its first report, so that a short one needs no report but its last. */
+/** A grant claims the points of this time, so that a short task needs no report but its last. */
 const FIRST_CLAIM_MS = 100;
-/** It has claimed at least so many rounds of calls, which is all that is known before a task of its job has ended. */
+/** A grant claims at least so many rounds of calls, because the rate is unknown until a task of the job has ended. */
 const FIRST_CLAIM_ROUNDS = 3;
 
 /**
  * A user who has lengthened `commitIntervalMs` wants fewer reports. A crash repeats no effect of a job with a fenced sink or with
  * partitions. A backfill and a standing program take their whole window at once, and a loop counts the rows that it begins.
+ * Outputs that wait for a Master are not merged, so many small ones behind a long task would pause their job.
  */
 export function hasMovingWindow(spec: JobSpec): boolean {
-  const { name, exposure, partitions, options } = spec;
+  const { name, exposure, partitions, collects, options } = spec;
   const { isBackfill, runsPrograms, runsPerPoint } = traitsOf(spec);
   if (exposure !== 'window' || options.dryRun || options.commitIntervalMs > COMMIT_INTERVAL_MS_DEFAULT) return false;
-  if (options.delivery === 'exactly-once' || partitions !== undefined) return false;
+  if (options.delivery === 'exactly-once' || partitions !== undefined || collects) return false;
   return !isBackfill && runsPrograms === runsPerPoint && name !== LOOP_TYPE;
 }
 

@@ -110,7 +110,7 @@ export interface Executor {
   readonly brokenTypes: readonly BrokenType[];
   /** Whether it runs sent code. Otherwise it gets no order with `code`. Absent: no. */
   readonly takesCode?: boolean;
-  /** Its tasks with a moving window report at most this often, whatever their orders allow. Absent: 0. */
+  /** A task with a moving window waits at least this long between two reports, even if its order allows less. Absent: 0. */
   readonly reportGapMsMin?: number;
   /** Where job code stores its output and reads its input. Called once, before any task runs. The simulator makes handles itself. */
   useBlobs(blobs: TaskBlobs): void;
