@@ -65,7 +65,8 @@ function processesIn(cwd: string): string[] {
 describe('a script', needs('python3', '/proc'), () => {
   test.each(['SIGKILL', 'SIGINT'] as const)('leaves no process after %s, and continues', async (signal) => {
     const cwd = folderWith({
-      'main.py': `import os, time, polarisd
+      'main.py': `import faulthandler, os, time, polarisd
+faulthandler.dump_traceback_later(300, exit=True)
 with open("starts", "a") as file: file.write("x")
 FACTOR = 2
 def double(n):
@@ -83,16 +84,31 @@ for answer in polarisd.map(double, range(4), processes=1, options={"taskSize": 1
       await expect.poll(() => first.printed.stderr).toContain('Ctrl-C stops at once');
       first.child.kill(signal);
     }
-    await first.ended;
+    expect((await first.ended).stderr).not.toContain('Timeout');
     await expect.poll(() => processesIn(cwd)).toEqual([]);
     writeFileSync(join(cwd, 'gate'), '');
     const second = await start(cwd).ended;
+    expect(second.code, second.stderr).toBe(0);
     expect(second.stderr).toContain('with 2 of 4 rows done');
     expect(second.stdout.match(/got \d/g)).toEqual(['got 0', 'got 2', 'got 4', 'got 6']);
     expect(second.stdout.match(/ran \d/g)).toEqual(['ran 2', 'ran 3']);
     // The script has no guard, and no worker has run it.
     expect(readFileSync(join(cwd, 'starts'), 'utf8')).toBe('xx');
   });
+
+  test('exits after a Ctrl-C that arrives while subprocess holds its lock', () =>
+    passes({
+      'main.py': `import faulthandler, sys, polarisd
+faulthandler.dump_traceback_later(300, exit=True)
+def interrupt(frame, event, called):
+    if event == "c_return" and frame.f_code.co_name == "_internal_poll" and called.__name__ == "acquire": raise KeyboardInterrupt
+def double(n): return 2 * n
+answers = polarisd.map(double, range(4))
+sys.setprofile(interrupt)
+try: assert list(answers) == [0, 2, 4, 6]
+except KeyboardInterrupt: pass
+sys.setprofile(None)`,
+    }));
 
   test('starts over, and says why, after a change of anything that the function has used', () =>
     passes({

@@ -35,6 +35,8 @@ function textOf(notice: Exclude<LoopNotice, { kind: 'progress' }>): string {
         : `all rows run. An unfinished run had another function, other values of it, or other rows. ${KEY}`;
     case 'other-arguments':
       return `all rows run. The unfinished run ${shortId(notice.run)} of this script had other arguments, and only the same ones continue it`;
+    case 'other-rows':
+      return `the unfinished run did not have the first row, so that row runs. ${KEY}`;
     case 'unmatched':
       return `this run did not have ${rowsOf(notice.done)} that the unfinished run had done. ${KEY}`;
     case 'choice':

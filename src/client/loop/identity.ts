@@ -83,11 +83,15 @@ export function pathFinder(): (row: unknown) => string[] {
 }
 
 /** The mapper may call the methods of its rows, so their classes count as settings. */
-export function classesOf(rows: readonly unknown[]): OpenCall['settings'] {
-  const types = [...new Set(rows.map((row) => Object.getPrototypeOf(Object(row))?.constructor))].filter(
-    (type) => typeof type === 'function',
-  );
-  return Object.fromEntries(types.map((type) => [`class ${type.name}`, digestOf(withoutComments(sourceOf(type)))]));
+export function classesOf(rows: readonly unknown[], known = new WeakSet<object>()): OpenCall['settings'] {
+  const digests: Record<string, string> = {};
+  for (const row of rows) {
+    const type = Object.getPrototypeOf(Object(row))?.constructor;
+    if (typeof type !== 'function' || known.has(type)) continue;
+    known.add(type);
+    digests[`class ${type.name}`] = digestOf(withoutComments(sourceOf(type)));
+  }
+  return digests;
 }
 
 /** Returns the environment variables that the functions name, and the settings of the objects of libraries that they reach. */

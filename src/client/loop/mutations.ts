@@ -11,6 +11,7 @@ import { WriteStream } from 'node:fs';
 import { callShowingThis, wordsOf } from './closure.ts';
 import { Digester, fieldsOf, isPlainObject } from './digests.ts';
 import { Reach } from './reach.ts';
+import { isSmallJson } from './small-json.ts';
 import { sayOnce } from './terminal.ts';
 
 /** The sizes of so many objects are read at each report. */
@@ -20,7 +21,9 @@ const WATCHED_DEPTH_MAX = 4;
 const COUNTED_KEYS_MAX = 1_000;
 /** A full comparison takes at most this part of the time. */
 const COMPARING_SHARE = 0.02;
-/** Rows are sampled for the same part of the time, of which so much may be saved up for rows that begin together. */
+/** Every row is compared before and after its call, unless its digest takes longer than this. */
+const CHEAP_ROW_MS = 1;
+/** Larger rows are sampled for the same part of the time, of which so much may be saved up for rows that begin together. */
 const SAMPLING_BURST_MS = 1_000;
 
 interface Container {
@@ -36,10 +39,11 @@ export class Mutations {
   #before: Reach;
   #containers: Container[] = [];
   readonly #found = new Set<string>();
-  /** The digests that some rows in progress had before their calls. */
+  /** The digests that the rows in progress had before their calls. */
   readonly #samples = new Map<number, string>();
   #sampleAt = Number.NEGATIVE_INFINITY;
   readonly #exitCode = process.exitCode;
+  #excessMs = 0;
   #hasBegun = false;
   #compareAt = 0;
   #answeredCount = 0;
@@ -59,8 +63,11 @@ export class Mutations {
     if (typeof row === 'object' && this.#found.size === 0 && performance.now() >= this.#sampleAt) {
       const began = performance.now();
       this.#samples.set(at, this.#digestOf(row));
+      const excessMs = Math.max(0, performance.now() - began - CHEAP_ROW_MS);
+      // A single slow digest may have met a pause of the process.
       this.#sampleAt =
-        Math.max(this.#sampleAt, began - SAMPLING_BURST_MS) + (performance.now() - began) / COMPARING_SHARE;
+        Math.max(this.#sampleAt, began - SAMPLING_BURST_MS) + Math.min(excessMs, this.#excessMs) / COMPARING_SHARE;
+      this.#excessMs = excessMs;
     }
     const isFirst = !this.#hasBegun;
     this.#hasBegun = true;
@@ -80,6 +87,10 @@ export class Mutations {
     if (process.exitCode !== this.#exitCode) this.#found.add('process.exitCode');
     const before = this.#samples.get(at);
     if (this.#samples.delete(at) && !isRestored && this.#digestOf(row) !== before) this.#found.add('rows');
+  }
+
+  failed(at: number): void {
+    this.#samples.delete(at);
   }
 
   /** Returns the changed variables. @param isLast all are compared, whatever that costs */
@@ -114,6 +125,7 @@ export class Mutations {
   }
 
   #digestOf(row: unknown): string {
+    if (isSmallJson(row)) return JSON.stringify(row);
     const digester = new Digester();
     for (const client of this.#clients) digester.ignore(client);
     return digester.line(row);

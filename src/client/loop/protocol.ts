@@ -80,6 +80,8 @@ export interface RowReport {
   /** The digests of its new rows, one per line. The line `r5:100` stands for the 100 integers from 5 on. */
   readonly lines: string;
   readonly rowFiles: readonly RowFile[];
+  /** The digests of the classes that no earlier row of a lazy call had. */
+  readonly classes: OpenCall['settings'];
   /** Any row below this number may begin, unless it was replayed. */
   readonly announced: number;
   /** The body has the answers of these rows. */

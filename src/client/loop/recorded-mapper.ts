@@ -37,6 +37,7 @@ export class RecordedMapper<Row> {
   readonly #mutations: Mutations;
   readonly #recorder: Recorder;
   readonly #pathsOf = pathFinder();
+  readonly #classes = new WeakSet<object>();
 
   #runningCount = 0;
   #doneCount = 0;
@@ -110,7 +111,9 @@ export class RecordedMapper<Row> {
   async map(row: Row, index: number): Promise<unknown> {
     const recorder = this.#recorder;
     const number =
-      this.#total === null ? recorder.add(this.#linesOf([row], index)[0]!, () => this.#pathsOf(row)) : index;
+      this.#total === null
+        ? recorder.add(this.#linesOf([row], index)[0]!, classesOf([row], this.#classes), () => this.#pathsOf(row))
+        : index;
     this.#runningCount++;
     try {
       for (let attempt = 1; ; ) {
@@ -135,6 +138,7 @@ export class RecordedMapper<Row> {
           return this.#done(answer, index);
         } catch (thrown) {
           const isFinal = attempt++ >= (this.#options.attempts ?? 1);
+          this.#mutations.failed(number);
           recorder.failed(number, textOf(thrown), isFinal);
           if (isFinal) throw thrown;
           await sleep(BACKOFF_MS * Math.min(2 ** (attempt - 2), 60));

@@ -84,7 +84,8 @@ export class Recorder implements Receiver {
   }
 
   /** Adds a row of a lazy call, and returns its number. */
-  add(line: string, pathsOf: () => readonly string[]): number {
+  add(line: string, classes: RowReport['classes'], pathsOf: () => readonly string[]): number {
+    Object.assign(this.#report.classes, classes);
     this.#report.lines.push(line);
     if (!this.#permit?.isReplayOver) for (const path of pathsOf()) this.#report.rowFiles.push([this.#pulled, path]);
     return this.#pulled++;
@@ -108,7 +109,7 @@ export class Recorder implements Receiver {
   }
 
   flush(isLast = false): void {
-    const { lines, answers, rowFiles, failed } = this.#report;
+    const { lines, answers, rowFiles, classes, failed } = this.#report;
     const now = performance.now();
     clearTimeout(this.#reportTimer);
     this.#reportTimer = undefined;
@@ -116,7 +117,7 @@ export class Recorder implements Receiver {
     this.#recentCount *= Math.exp((this.#reportedAt - now) / 1_000);
     this.#reportedAt = now;
     if (this.#isClosing || this.#permit === null) return;
-    const rows = { pulled: this.#pulled, lines: lines.join('\n'), rowFiles, announced: this.#announced };
+    const rows = { pulled: this.#pulled, lines: lines.join('\n'), rowFiles, classes, announced: this.#announced };
     const outcomes = { answered: answers.rows, failed, mutated: this.#events.mutated(isLast) };
     this.#link.send({ type: 'rows', call: this.#number, ...rows, ...outcomes }, answers.encode());
   }
@@ -254,6 +255,7 @@ export class Recorder implements Receiver {
 function emptyReport() {
   return {
     lines: [] as string[],
+    classes: {},
     rowFiles: [] as RowFile[],
     failed: [] as RowReport['failed'][number][],
     answers: new AnswerBatch(),

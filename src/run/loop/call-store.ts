@@ -22,6 +22,8 @@ export interface CallRecord extends CallIdentity, FileRecord, Pick<OpenCall, 'de
   readonly job: string;
   /** The records of version 9 have none. */
   readonly settings?: SettingDigests;
+  /** The classes that a lazy call has met after it was opened. */
+  readonly classes?: SettingDigests | undefined;
   /** The answers of the call were made with different values of these settings. */
   readonly mixed: readonly string[];
   /** This has the same meaning as in `RowReport`. */

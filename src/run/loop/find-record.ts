@@ -39,7 +39,7 @@ export async function findRecord(start: CallStart): Promise<Found> {
   const candidate = await candidateOf(start, { ...fresh, trustsOrder: call.trustsOrder });
   if (candidate === null) return { record: fresh, journal: await run.store.journalOf(fresh.id) };
   const { recorded, journal } = candidate;
-  const { id, order, job, written, finishedAt } = recorded;
+  const { id, order, job, written, finishedAt, mutated, grown, classes } = recorded;
   const isAtStake = journal.doneCount + journal.claims.size > 0;
   // A script may use a name for many calls, and only the first one starts it over.
   if ((call.rerun === 'again' && !recorded.isUsed) || (!isAtStake && recorded.delivery !== call.delivery)) {
@@ -67,7 +67,7 @@ export async function findRecord(start: CallStart): Promise<Found> {
   const mixed = [...new Set([...recorded.mixed, ...differing, ...edited.mixed])];
   // A lazy call compares the files of its rows as it pulls them.
   const checkedAt = call.total === null ? run.seenAt(recorded) : fresh.checkedAt;
-  return { record: { ...accepted, mixed, checkedAt, mutated: recorded.mutated, grown: recorded.grown }, journal };
+  return { record: { ...accepted, mixed, checkedAt, mutated, grown, classes }, journal };
 }
 
 function newRecord({ call, files }: CallStart): CallRecord {

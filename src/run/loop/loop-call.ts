@@ -5,6 +5,7 @@
  * Invariants: the call ends only when all its answers are durable, or it says that they are not · an at-most-once row is permitted
  * only when its claim is durable · a lazy call runs at most AHEAD_ROWS beyond its durable slots.
  */
+
 import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
@@ -20,6 +21,7 @@ import { blocksOf } from './journal/slot-matcher.ts';
 import type { RowCounts } from './loop-notices.ts';
 import { newerFiles } from './named-files.ts';
 import { RowLedger } from './row-ledger.ts';
+import { differingSettings, settingDigests } from './settings.ts';
 
 /** The cheapest functions do so many rows between two syncs. */
 const AHEAD_ROWS = 200_000;
@@ -110,6 +112,7 @@ export class LoopCall {
   }
 
   async receive(report: RowReport, body: Uint8Array): Promise<void> {
+    if (Object.keys(report.classes).length > 0) this.#compareClasses(report);
     if (report.lines !== '' && !this.#isRefused) await this.#match(report);
     const answeredCount = report.answered.reduce(
       (sum, [start, end]) => sum + end - start,
@@ -164,13 +167,29 @@ export class LoopCall {
     // The source itself may write its files again, with the same content or not.
     const own = new Set(await newerFiles(newer, performance.timeOrigin + this.#startedAt));
     // Nothing is awaited from here on, since a permit must not overtake the replay.
+    const { matcher, doneCount, replayedCount } = this.#journal;
+    const { left } = matcher;
+    const isFirst = ledger.total === 0 && replayedCount === 0 && this.#context.call.name === null;
     const batches = [...ledger.match(lines, pulled - ledger.total)];
+    if (isFirst && doneCount > 0 && matcher.left === left) this.#context.notify({ kind: 'other-rows' });
     const names = rowFiles.flatMap(([row, path]) => (newer.has(path) && ledger.replayed.contains(row) ? path : []));
     const rewritten = names.filter((path) => own.has(path));
     this.#rewritten ??= rewritten[0];
     this.#isRefused = names.length > rewritten.length;
     if (this.#isRefused) return this.#context.fail(new NeedsChoice(this.#journal.doneCount, { kind: 'inputs', names }));
     for (const batch of batches) void this.#context.send({ type: 'replay', call, rows: batch.rows }, batch.encode());
+  }
+
+  /** Rows may have run already, so a changed class makes the call mixed instead of stopping it. */
+  #compareClasses(report: RowReport): void {
+    const { classes = {}, mixed } = this.#record;
+    const met = settingDigests(report.classes);
+    const changed = differingSettings({ settings: classes }, { settings: met });
+    this.#update({ classes: { ...classes, ...met }, mixed: [...new Set([...mixed, ...changed])] });
+  }
+
+  get #record(): CallRecord {
+    return this.#context.run.store.records.get(this.#found.id) ?? this.#found;
   }
 
   #syncSoon(): void {
@@ -273,7 +292,7 @@ export class LoopCall {
         ...counts,
         total,
         repeated: repeated.points,
-        mixed: replayed.points > 0 ? this.#found.mixed.concat(this.#rewritten ?? []) : [],
+        mixed: replayed.points > 0 ? this.#record.mixed.concat(this.#rewritten ?? []) : [],
       });
   }
 

@@ -221,7 +221,7 @@ export class LoopNode {
 
   #notify(call: number, title: string, notice: LoopNotice): void {
     // A script that makes many new calls is told once that older ones are not used.
-    const startsOver = notice.kind === 'started-over' || notice.kind === 'other-arguments';
+    const startsOver = ['started-over', 'other-arguments', 'other-rows'].includes(notice.kind);
     if (startsOver && this.#hasStartedOver) return;
     this.#hasStartedOver ||= startsOver;
     const type = notice.kind === 'progress' ? 'progress' : 'say';

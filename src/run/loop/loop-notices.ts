@@ -17,6 +17,8 @@ export type LoopNotice =
   | { readonly kind: 'started-over'; readonly settings: readonly string[] }
   /** The script has an unfinished run with other arguments. */
   | { readonly kind: 'other-arguments'; readonly run: string }
+  /** A lazy call begins with rows that the unfinished run did not have. */
+  | { readonly kind: 'other-rows' }
   /** The lazy calls of a script did not have these done rows of an earlier run. */
   | { readonly kind: 'unmatched'; readonly done: number }
   /** The user must choose between `amend` and `again`. */

@@ -296,3 +296,24 @@ test('a script that exits with an error within its loop continues unasked', asyn
   await run({ BAD: '2' });
   expect(await run()).toMatchObject({ code: 0, stderr: expect.stringContaining('Verified: 4 of 4') });
 });
+
+test('a change of one row among many is noticed', async () => {
+  const { run } = project(`
+    const rows = Array.from({ length: 50_000 }, (_, id) => ({ id }));
+    await map(rows, (row) => { if (row.id === 45_555) row.isBad = true; }, { concurrency: 4 });
+    process.exit(1);`);
+  await run();
+  expect((await run()).stderr).toContain('the function changes rows');
+});
+
+test('a lazy call is mixed after an edit of the class of its rows', async () => {
+  const { run, write } = project(`
+    import { Row } from './row.mjs';
+    await map([new Row()], (row) => row.price(), { buffersize: 2 });
+    process.exit(1);`);
+  write('row.mjs', 'export class Row { id = 1; price() { return 1; } }');
+  await run();
+  expect((await run()).stderr).toContain('Verified');
+  write('row.mjs', 'export class Row { id = 1; price() { return 2; } }');
+  expect((await run()).stderr).toContain('earlier answers had another class Row');
+});

@@ -20,7 +20,16 @@ const RUN = fc.record({
 function report(ledger: RowLedger, row: number, answer?: string): void {
   const answers = new AnswerBatch();
   if (answer !== undefined) answers.add(row, Buffer.from(answer));
-  const rest = { type: 'rows', call: 0, pulled: 0, lines: '', rowFiles: [], failed: [], mutated: [] } as const;
+  const rest = {
+    type: 'rows',
+    call: 0,
+    pulled: 0,
+    lines: '',
+    rowFiles: [],
+    classes: {},
+    failed: [],
+    mutated: [],
+  } as const;
   ledger.receive({ ...rest, announced: row + 1, answered: answers.rows }, answers.encode());
 }
 

@@ -275,3 +275,40 @@ def test_only_a_result_that_equals_the_plain_one_is_verified(project, setup, eff
         project.edit("'old'", "'new'")
     last = project.run()
     assert said in last.stderr and ("Verified" in last.stderr) == (said == "Verified"), last
+
+
+LAZY = """
+class Late:
+    def __mul__(self, factor): return 10 * factor
+
+def double(row):
+    return row * 2
+
+with polarisd.resumable(multiprocessing.pool.ThreadPool(1), buffersize=1) as pool:
+    print(pool.map(double, [int(os.environ.get("FIRST", 0)), 1, 2, Late()]))
+sys.exit(1)
+"""
+
+
+def test_a_lazy_call_names_a_changed_class_of_a_later_row_and_a_new_first_row(project):
+    project.write(LAZY)
+    project.run()
+    same = project.run().stderr
+    assert "Verified" in same and "first row" not in same
+    project.edit("10 * factor", "20 * factor")
+    assert "earlier answers had another class Late" in project.run().stderr
+    assert "did not have the first row" in project.run(FIRST="7").stderr
+
+
+def test_a_change_of_one_row_among_many_is_noticed(project):
+    project.write("""
+def check(row):
+    if row["id"] == 15_555:
+        row["is_bad"] = True
+
+with polarisd.resumable(multiprocessing.pool.ThreadPool(2)) as pool:
+    pool.map(check, [{"id": id} for id in range(20_000)])
+sys.exit(1)
+""")
+    project.run()
+    assert "the function changes rows" in project.run().stderr

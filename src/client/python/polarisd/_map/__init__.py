@@ -66,11 +66,11 @@ def map(
     child = None if url else Child.acquire()
     try:
         from .. import mapping
+        from .._terminal import show
         from ..callee._differences import ClassCheck
         from ..code._prepared import prepare
         from . import session, shapes
         from .backends import ScriptCall
-        from .display import show
 
         code = prepare(function, folder, is_local=child is not None, is_named=name is not None or run_name is not None, has_own_python=python is not None)
         classes = ClassCheck()

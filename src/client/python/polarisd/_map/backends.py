@@ -19,6 +19,7 @@ from .._rerun.backend import Backend
 from .._rerun.call import MAP_IDS_MAX, Call, derived_id
 from .._rerun.driver import ignoring
 from .._rerun.facts import Change, Decision, Facts
+from .._terminal import show
 from ..callee._data_files import SUFFIX
 from ..client import PolarisClient
 from ..code._prepared import PICKLE, Prepared
@@ -29,7 +30,6 @@ from ..transport import Nodes
 from ..types import Job
 from . import row_files, text_keys
 from .child import Child
-from .display import show
 
 T = TypeVar("T")
 

@@ -1,27 +1,27 @@
-"""The process that has the node of a local `map` (src/cli/run/serve-map.ts). It has one run open at a time, and waits for the next call in between.
+"""The process that has the node of a local `map` (src/cli/run/serve-map.ts).
 
-Invariant: only this process holds the child's stdin open, so the node stops however the script ends.
+The process has one run open at a time, and waits for the next call in between.
 """
 
 from __future__ import annotations
 
 import collections
+import io
 import json
 import os
 import subprocess
 import sys
 import threading
-import weakref
 from contextlib import suppress
-from typing import Any
+from typing import Any, cast
 
 from .. import _program
+from .._node_process import NodeProcess
 from ..errors import PolarisError
 from ..process_local import ProcessLocal
 
 TAIL_LINES = 5
 """The last lines of stderr explain why the node has ended."""
-_children: weakref.WeakSet[Child] = weakref.WeakSet()
 _idle: ProcessLocal[list[Child]] = ProcessLocal(list)
 """At most one child waits here, since each takes some 200 MB with its job host."""
 
@@ -33,23 +33,19 @@ class Child:
         self.is_reusable = True
         """Whether `release` may keep the process. One of an earlier release serves a single run."""
         self._is_answered, self._has_run = True, False
-        words, pipe = [*_program.command(), "run", "--node-of-map"], subprocess.PIPE
-        # In a session of its own, the node misses a Ctrl-C that the script catches, or that is meant for another cell.
-        process = subprocess.Popen(words, env=_program.environment(), stdin=pipe, stdout=pipe, stderr=pipe, start_new_session=True)
-        assert process.stdin is not None and process.stdout is not None and process.stderr is not None, "they are pipes"
-        self._process, self._stdin, self._stdout, self._stderr = process, process.stdin, process.stdout, process.stderr
+        self._process = NodeProcess("--node-of-map", stderr=subprocess.PIPE)
+        self._stdout = io.BufferedReader(cast(io.RawIOBase, self._process.stdout))
         self._tail: collections.deque[str] = collections.deque(maxlen=TAIL_LINES)
         self._asking = threading.RLock()
         self._relay = threading.Thread(target=self._copy_stderr, daemon=True)
         self._relay.start()
-        _children.add(self)
 
     @staticmethod
     def acquire() -> Child:
         """Returns the idle child if a new one would inherit the same from this process."""
         with suppress(IndexError):
             child = _idle.get().pop()
-            if child._inherited == _inherited() and child._process.poll() is None:
+            if child._inherited == _inherited() and child._process.status is None:
                 return child
             child.close()
         return Child()
@@ -76,9 +72,7 @@ class Child:
             # After an interrupt, the next line would be the answer to this request.
             was_answered, self._is_answered = self._is_answered, False
             self._has_run = True
-            with suppress(BrokenPipeError):
-                self._stdin.write(f"{json.dumps({'type': type, **fields})}\n".encode())
-                self._stdin.flush()
+            self._process.write(f"{json.dumps({'type': type, **fields})}\n".encode())
             line = self._stdout.readline()
             self._is_answered = was_answered
         if not line:
@@ -90,32 +84,28 @@ class Child:
         return answer["value"]
 
     def require_alive(self) -> None:
-        if self._stdin.closed:
+        if self._process.stdin.closed:
             raise PolarisError("WRONG_STATE", "this map has been stopped, since the same call was made again")
-        if self._process.poll() is not None:
+        if self._process.status is not None:
             self._relay.join(1)
-            raise PolarisError("UNREACHABLE", f"the node of this map has ended with the status {self._process.returncode}\n{''.join(self._tail)}".strip())
+            raise PolarisError("UNREACHABLE", f"the node of this map has ended with the status {self._process.status}\n{''.join(self._tail)}".strip())
 
     def close(self) -> None:
         """Waits for the node, which kills its functions after their grace. A further Ctrl-C ends the wait and the node."""
         try:
-            with suppress(BrokenPipeError):
-                self._stdin.close()
+            self._process.stdin.close()
             self._process.wait()
         finally:
             self.kill()
 
     def kill(self) -> None:
         self._process.kill()
-        self._process.wait()
-        for pipe in (self._stdin, self._stdout):
-            with suppress(BrokenPipeError):
-                pipe.close()
 
     def _copy_stderr(self) -> None:
         """A notebook shows only what passes `sys.stderr`. A buffered read would hold a lock that a fork inherits."""
-        with self._stderr:
-            while text := os.read(self._stderr.fileno(), 1 << 16).decode(errors="replace"):
+        assert self._process.stderr is not None, "it is a pipe"
+        with self._process.stderr as stderr:
+            while text := os.read(stderr.fileno(), 1 << 16).decode(errors="replace"):
                 self._tail.extend(text.splitlines(keepends=True))
                 with suppress(OSError, ValueError):
                     print(text, end="", file=sys.stderr)
@@ -134,14 +124,3 @@ def _inherited() -> object:
     with suppress(OSError), open("/proc/self/status", errors="replace") as status, open("/proc/self/limits") as resources:
         limits = [*(line for line in status if line.startswith(("Umask", "Uid", "Gid", "Cpus_allowed"))), *resources]
     return os.getcwd(), os.stat(os.curdir).st_ino, _program.environment(), limits
-
-
-def _leave_to_parent() -> None:
-    for child in _children:
-        if not child._stdin.closed:
-            with open(os.devnull, "wb") as nowhere:
-                os.dup2(nowhere.fileno(), child._stdin.fileno(), inheritable=False)
-
-
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_leave_to_parent)

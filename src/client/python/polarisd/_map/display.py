@@ -1,20 +1,16 @@
-"""Shows the progress of a `map`, and copies what its function prints.
-
-Invariant: a terminal has the bar only while the script waits for answers, so the bar never mixes with what the script prints.
-"""
+"""Shows the progress of a `map`, and copies what its function prints."""
 
 from __future__ import annotations
 
-import importlib
 import json
 import math
-import os
 import sys
 import threading
 import time
 from contextlib import contextmanager, suppress
 from typing import Any, Callable, Iterator, Mapping
 
+from .._terminal import Bar, show
 from ..errors import PolarisError
 from ..tables import LINES
 from ..transport import Nodes
@@ -43,13 +39,9 @@ class Display:
         observe: Callable[[Mapping[str, Any], list[str]], list[str]] = lambda _job, _lines: [],
     ) -> None:
         self._nodes, self._path, self._title, self._warnings, self._observe = nodes, f"/v1/jobs/{id}", title, warnings, observe
-        shell = getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
-        self._cell: Any = None
-        if hasattr(shell, "kernel") and progress is not False:
-            self._cell = importlib.import_module("IPython.display").display({"text/plain": title}, raw=True, display_id=True)
-        self._has_bar = self._cell is None and (getattr(sys.stderr, "isatty", bool)() if progress is None else progress)
-        self._text = self._drawn = ""
-        self._is_waiting = False
+        self._bar = Bar(progress)
+        self._bar.draw(title)
+        self._text = ""
         self._reason: str | None = None
         self._reason_looks = 0
         self.stopping_since = math.inf
@@ -77,13 +69,14 @@ class Display:
         if threading.current_thread() is not self._thread:
             self._thread.join(LAST_LOOK_SECONDS)
         self._look()
-        if self._has_bar:
+        if self._bar.is_shown and not self._bar.has_cell:
             show(f"{self._text}\n", sys.stderr)
 
     def _set_waiting(self, is_waiting: bool) -> None:
         with self._lock:
-            self._is_waiting = is_waiting
-            self._draw(self._text)
+            self._bar.is_waiting = is_waiting
+            if not self._bar.has_cell:
+                self._bar.draw(self._text)
 
     def _follow(self) -> None:
         while not self._ended.wait(min(RARE_LOOK_SECONDS, max(LOOK_SECONDS, (time.monotonic() - self._began) / 10))):
@@ -102,21 +95,19 @@ class Display:
                 self._warn(self._observe(job, self._print(lines)))
                 self._explain(job["reason"])
                 self._text = _bar(self._title, job["progress"], time.monotonic() - self._began)
-                self._draw(self._text)
-            if self._cell is not None:
-                self._cell.update({"text/plain": self._text}, raw=True)
+                self._bar.draw(self._text)
 
     def _warn(self, warnings: list[str]) -> None:
         for warning in warnings:
             with self._lock:
-                self._draw("")
+                self._bar.clear()
                 show(f"{warning}\n", sys.stderr)
 
     def _explain(self, reason: str | None) -> None:
         """A job that waits for a worker, a service or an operator would seem to hang."""
         self._reason, self._reason_looks = reason, self._reason_looks + 1 if reason == self._reason else 1
         if reason is not None and self._reason_looks == REASON_LOOKS:
-            self._draw("")
+            self._bar.clear()
             show(f"polaris: {self._title} waits: {''.join(filter(str.isprintable, reason))}\n", sys.stderr)
 
     def _lines(self, **query: Any) -> list[dict[str, Any]]:
@@ -129,29 +120,11 @@ class Display:
         self._reached.update({line["worker"]: line["time"] for line in new})
         for line in new:
             if line["stream"] != "log":
-                self._draw("")
+                self._bar.clear()
                 show(f"{line['text']}\n", sys.stdout if line["stream"] == "stdout" else sys.stderr, flush=False)
         if new:
             print(end="", flush=True)
         return [line["text"] for line in new if line["stream"] == "log"]
-
-    def _draw(self, text: str) -> None:
-        if not self._has_bar:
-            return
-        # A line that wraps cannot be redrawn.
-        with suppress(OSError, ValueError, AttributeError):
-            text = text[: (os.get_terminal_size(sys.stderr.fileno()).columns or 80) - 1]
-        text = text if self._is_waiting else ""
-        if text != self._drawn:
-            show(f"\r{text.ljust(len(self._drawn))}\r", sys.stderr)
-            self._drawn = text
-
-
-def show(text: str, stream: Any, *, flush: bool = True) -> None:
-    try:
-        print(text, end="", file=stream, flush=flush)
-    except UnicodeEncodeError:
-        print(text.encode("ascii", "backslashreplace").decode(), end="", file=stream, flush=flush)
 
 
 def _bar(title: str, progress: Mapping[str, Any], seconds: float) -> str:

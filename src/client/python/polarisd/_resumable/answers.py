@@ -32,7 +32,8 @@ _loaded: dict[type, Any] = {}
 class Encoded(NamedTuple):
     lengths: array[int]
     parts: list[bytes]
-    restores_row: bool = False
+    restored: set[int]
+    """The rows whose content a replay restores."""
 
 
 def encode(title: str, start: int, values: list[Any], rows: Sequence[Any] | None) -> Encoded:
@@ -40,8 +41,9 @@ def encode(title: str, start: int, values: list[Any], rows: Sequence[Any] | None
     # `marshal` writes a list as a header of five bytes and then its items, none of which begins as a pickle does.
     kind, *others = set(map(type, values))
     if not others and kind in _WIDTHS and len(items := marshal.dumps(values, 2)[5:]) == _WIDTHS[kind] * len(values):
-        return Encoded(array("i", [_WIDTHS[kind]]) * len(values), [items])
-    encoded, restores = [], False
+        return Encoded(array("i", [_WIDTHS[kind]]) * len(values), [items], set())
+    encoded = []
+    restored = set()
     for number, (value, row) in enumerate(zip(values, rows or repeat(None)), start):
         try:
             if row is None or type(value) in PLAIN:
@@ -49,17 +51,19 @@ def encode(title: str, start: int, values: list[Any], rows: Sequence[Any] | None
             else:
                 pickler = _Pickler(file := io.BytesIO(), _parts_of(row))
                 pickler.dump(value)
-                answer, restores = file.getvalue(), restores or pickler.restores
+                answer = file.getvalue()
+                if pickler.restores:
+                    restored.add(number)
             if len(answer) > ANSWER_BYTES_MAX:
                 raise ValueError(f"it has more than {ANSWER_BYTES_MAX:,} bytes")
-            if rows and not restores and type(value) not in _loaded and len(answer) < 1 << 20:
+            if rows and not restored and type(value) not in _loaded and len(answer) < 1 << 20:
                 _loaded[type(value)] = decode(answer, row)
         except Exception as error:
             why = f"the answer of row {number}, a {type_name(value)}, cannot be recorded ({error_text(error)})"
             terminal.say_once(f"answer {title}", f"{title}: {why}. After a crash, such answers are lost")
             answer = b""
         encoded.append(answer)
-    return Encoded(array("i", [len(answer) or UNRECORDED for answer in encoded]), encoded, restores)
+    return Encoded(array("i", [len(answer) or UNRECORDED for answer in encoded]), encoded, restored)
 
 
 def decode(encoded: bytes | memoryview, row: Any) -> Any:

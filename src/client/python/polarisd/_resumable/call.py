@@ -21,6 +21,7 @@ from multiprocessing.reduction import ForkingPickler
 from typing import Any, Callable, Iterator, Mapping, NamedTuple, Sequence
 
 from .._pool_chunks import Chunk, pop_chunk
+from .._terminal import say
 from ..errors import PolarisError
 from . import answers, program, terminal
 from .digests import PLAIN
@@ -108,7 +109,7 @@ class Call:
                 chunks.append(pop_chunk(ready, size))
                 self._running_count += 1
                 if self._mutations.wants_sample:
-                    self._mutations.begins(rows.start, self.work.arguments(chunks[-1].part(0, 1).items)[0])
+                    self._mutations.begins(rows.start, self.work.arguments(chunks[-1].items))
         return chunks
 
     def settle(self, chunk: Chunk, values: list[Any], errors: Mapping[int, BaseException]) -> None:
@@ -121,7 +122,7 @@ class Call:
             for at in [*errors, len(values)]:
                 if at > first:
                     encoded = answers.encode(self.title, start + first, values[first:at], given and given[first:at])
-                    self._mutations.ended(start + first, given and given[first], is_restored=encoded.restores_row)
+                    self._mutations.ended(start + first, given[first:at] if given else (), encoded.restored)
                     self.recorder.answered(start + first, encoded)
                     self._publish(start + first, values[first:at])
                 if at in errors:
@@ -135,7 +136,7 @@ class Call:
         with self.recorder.lock:
             self.recorder.unsent["died"] += [(chunk.rows.start, chunk.rows.stop) for chunk in chunks]
         shown = ", ".join(chunk.name for chunk in chunks[: 2 * self.work.sizer.width])
-        terminal.say(f"polaris: {self.title}: a process of the pool has died during {shown}. The next run does the other rows first")
+        say(f"polaris: {self.title}: a process of the pool has died during {shown}. The next run does the other rows first")
 
     def stop(self, error: BaseException | None = None) -> None:
         """No further row begins. Those in progress are still recorded, until the recorder is closed."""
@@ -255,7 +256,7 @@ class Call:
     def _pull_chunk(self) -> None:
         work, recorder, start = self.work, self.recorder, self.recorder.pulled
         rows = block = work.source.pull(start, work.sizer.size(self._limit))
-        lines = self._names.lines(rows)
+        lines, classes = self._names.describe(rows)
         paths = [] if recorder.permit["isReplayOver"] else self._names.files(rows, start)
         # The pool reports a row that has no pickle.
         with suppress(Exception):
@@ -269,6 +270,7 @@ class Call:
             recorder.pulled += len(rows)
             recorder.unsent["lines"].append(lines)
             recorder.unsent["rowFiles"] += paths
+            recorder.unsent["classes"] += classes.items()
             self._pulled.append(Chunk(range(start, recorder.pulled), block, start))
             if not self._ready:
                 self.wake_pool.set()
@@ -329,6 +331,7 @@ class Call:
 
     def _attempt_failed(self, chunk: Chunk, error: BaseException) -> None:
         number = chunk.rows.start
+        self._mutations.failed(number)
         is_final = chunk.attempt >= self.options.attempts or not isinstance(error, Exception)
         self.recorder.unsent["failed"].append((number, answers.error_text(error), is_final))
         if is_final:

@@ -65,13 +65,17 @@ class Identity:
             if client is not os.environ:
                 name = names.get(id(client), f"{type(client).__name__}#{at}")
                 settings.update((f"{name}.{field}", value) for field, value in settings_of(client).items())
-        settings.update((f"class {kind.__qualname__}", Reach(kind, is_pickled=True).digest) for kind in rows.classes if _is_own(kind.__module__))
-        return {**settings, "initializer": initializer.digest}
+        return {**settings, **class_digests(rows.classes), "initializer": initializer.digest}
 
     def _data_of(self, reach: Reach) -> dict[str, Any]:
         function, (_, arguments) = self._functions[:2]
         read = ((name, value) for (_, name), value in reach._read.items())
         return _without_code([*read, *reach.enclosed, *_unbound(function)[1], *([("initargs", arguments)] if arguments else [])])
+
+
+def class_digests(classes: set[type]) -> dict[str, str]:
+    """The function may call the methods of its rows, so their classes count as settings."""
+    return {f"class {kind.__qualname__}": Reach(kind, is_pickled=True).digest for kind in classes if _is_own(kind.__module__)}
 
 
 def _paths_of(reach: Reach, variables: dict[str, Any]) -> list[str]:

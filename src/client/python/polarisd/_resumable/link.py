@@ -1,7 +1,6 @@
 """The process that has the node of this script, and the frames that are exchanged with it (src/client/loop/protocol.ts).
 
-Invariants: only this process holds the child's stdin open, so the node stops however the script ends · a frame is written whole, even
-after Ctrl-C.
+Invariant: a frame is written whole, even after Ctrl-C.
 """
 
 from __future__ import annotations
@@ -12,12 +11,12 @@ import json
 import os
 import select
 import struct
-import subprocess
 import threading
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
-from .. import _ending, _program
+from .. import _ending
+from .._node_process import NodeProcess
 from .stop_signals import StopSignals
 
 if TYPE_CHECKING:
@@ -32,17 +31,12 @@ _PREFIX = struct.Struct("=II")
 
 class Link:
     def __init__(self) -> None:
-        words, pipe = [*_program.command(), "run", "--node-of-loops"], subprocess.PIPE
         # The node makes no TLS connection, and loading certificates would double the time of its start.
-        environment = {**_program.environment(), "NODE_EXTRA_CA_CERTS": ""}
-        # In a session of its own, the node misses a Ctrl-C that the script catches. A buffer would have a lock that a fork inherits.
-        self._process = subprocess.Popen(words, env=environment, stdin=pipe, stdout=pipe, bufsize=0, start_new_session=True)
-        assert self._process.stdin is not None and self._process.stdout is not None, "they are pipes"
-        self._stdin, self._stdout = self._process.stdin, self._process.stdout
+        self._process = NodeProcess("--node-of-loops", NODE_EXTRA_CA_CERTS="")
         with suppress(AttributeError, OSError):
             import fcntl  # Windows lacks it, and `from polarisd import *` must work there.
 
-            fcntl.fcntl(self._stdin, fcntl.F_SETPIPE_SZ, PIPE_BYTES)
+            fcntl.fcntl(self._process.stdin, fcntl.F_SETPIPE_SZ, PIPE_BYTES)
         self.calls: dict[int, Recorder] = {}
         self.signals = StopSignals()
         self.numbers = itertools.count()
@@ -73,23 +67,14 @@ class Link:
         self.send({"type": "end", "isWell": is_well})
         self._process.wait()
 
-    def leave_to_parent(self) -> None:
-        self.signals.watch(False)
-        with open(os.devnull, "r+b") as nowhere:
-            for pipe in (self._stdin, self._stdout):
-                os.dup2(nowhere.fileno(), pipe.fileno(), inheritable=False)
-
     def _write(self, frame: bytes) -> None:
-        """The reader reports a node that is gone."""
-        with self._writing, suppress(BrokenPipeError):
-            rest = memoryview(frame)
-            while rest:
-                rest = rest[os.write(self._stdin.fileno(), rest) :]
+        with self._writing:
+            self._process.write(frame)
 
     def _read(self) -> None:
         # `select` fails for a descriptor above 1,023.
         poll = select.poll()
-        poll.register(self._stdout, select.POLLIN)
+        poll.register(self._process.stdout, select.POLLIN)
         with suppress(EOFError):
             while True:
                 if poll.poll(1000 * TICK_SECONDS if self.calls else None):
@@ -107,7 +92,7 @@ class Link:
         taken = bytearray(size)
         rest = memoryview(taken)
         while rest:
-            if (count := os.readv(self._stdout.fileno(), [rest])) == 0:
+            if (count := os.readv(self._process.stdout.fileno(), [rest])) == 0:
                 raise EOFError
             rest = rest[count:]
         return taken
@@ -137,7 +122,7 @@ def _end() -> None:
 def _forget() -> None:
     global _link, _starting
     if _link is not None:
-        _link.leave_to_parent()
+        _link.signals.watch(False)
     _link, _starting = None, threading.Lock()
 
 

@@ -20,11 +20,11 @@ import sys
 import time
 import zlib
 from contextlib import suppress
-from typing import Any, Iterable
+from typing import Any, Iterable, Sequence
 
 from ..code._reach import SCALARS, _is_own, kind_of
 from . import terminal
-from .digests import Digester
+from .digests import PLAIN, Digester
 from .identity import Identity
 
 WATCHED_MAX = 1_000
@@ -32,8 +32,10 @@ WATCHED_MAX = 1_000
 WATCHED_DEPTH_MAX = 4
 COMPARING_SHARE = 0.02
 """A full comparison takes at most this part of the time."""
+CHEAP_ROW_SECONDS = 0.001
+"""Every row is compared before and after its call, unless its digest takes longer than this."""
 SAMPLING_BURST_SECONDS = 1.0
-"""Rows are sampled for the same part of the time, of which so much may be saved up for rows that begin together."""
+"""Larger rows are sampled for the same part of the time, of which so much may be saved up for rows that begin together."""
 SMALL_BYTES = 64 << 10
 """Shared memory up to this size, such as a counter, is compared at each report."""
 CHECKED_BYTES = 256 << 20
@@ -54,7 +56,7 @@ class Mutations:
         self._containers: list[tuple[str, Any, int, bool]] = []
         self._shared: list[tuple[str, Any, int, int | None]] = []
         self._samples: dict[int, str] = {}
-        """The digests that some rows in progress had before their calls."""
+        """The digests that the rows in progress had before their calls."""
         self._connections: list[tuple[str, Any]] = []
         self._generators = {**identity.variables, **{name: sys.modules.get(name) for name in ("random", "numpy.random")}} if is_in_process else {}
         self.generators = _states_of(self._generators)
@@ -68,16 +70,22 @@ class Mutations:
     def wants_sample(self) -> bool:
         return self._is_in_process and not self._found and time.monotonic() >= self._sample_at
 
-    def begins(self, number: int, row: Any) -> None:
+    def begins(self, start: int, rows: Sequence[Any]) -> None:
+        if PLAIN.issuperset(map(type, rows)):
+            return
         began = time.thread_time()
-        self._samples[number] = Digester(self._clients).line(row)
-        self._sample_at = max(self._sample_at, time.monotonic() - SAMPLING_BURST_SECONDS) + (time.thread_time() - began) / COMPARING_SHARE
+        self._samples.update(enumerate(Digester(self._clients).lines(rows), start))
+        if (excess := time.thread_time() - began - CHEAP_ROW_SECONDS * len(rows)) > 0:
+            self._sample_at = max(self._sample_at, time.monotonic() - SAMPLING_BURST_SECONDS) + excess / COMPARING_SHARE
 
-    def ended(self, number: int, row: Any, *, is_restored: bool) -> None:
-        """The script has not seen the answer yet, so it has not changed the row itself."""
-        before = self._samples.pop(number, None)
-        if before is not None and not is_restored and Digester(self._clients).line(row) != before:
-            self._found["rows"] = None
+    def ended(self, start: int, rows: Sequence[Any], restored: set[int]) -> None:
+        """The script has not seen the answers yet, so it has not changed the rows itself. @param restored as in `Encoded`"""
+        for number, line in enumerate(Digester(self._clients).lines(rows) if start in self._samples else (), start):
+            if self._samples.pop(number, line) != line and number not in restored:
+                self._found["rows"] = None
+
+    def failed(self, number: int) -> None:
+        self._samples.pop(number, None)
 
     def names(self, answered_count: int, *, is_last: bool) -> list[str]:
         """Returns the changed variables. @param is_last all are compared, whatever that costs"""

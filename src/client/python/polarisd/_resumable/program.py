@@ -10,7 +10,8 @@ import stat
 import sys
 import threading
 from contextlib import suppress
-from typing import Any
+
+from .._terminal import shell
 
 RERUN_VARIABLE = "POLARIS_RERUN"
 _FIRST_PID = os.getpid()
@@ -20,11 +21,6 @@ def checked_rerun(choice: str | None, source: str) -> str | None:
     if choice not in (None, "", "amend", "again"):
         raise ValueError(f"{source} must be amend or again, not {choice!r}")
     return choice or None
-
-
-def shell() -> Any:
-    """Returns IPython's, or None."""
-    return getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
 
 
 def kind(*, is_at_most_once: bool, has_own_ports: bool) -> str:

@@ -17,6 +17,7 @@ import threading
 import time
 from typing import Any, Callable
 
+from .._terminal import Bar, say
 from ..errors import PolarisError
 from . import link, program, terminal
 from .answers import Encoded
@@ -37,7 +38,7 @@ class Recorder:
 
     def __init__(self, title: str, kind: str, options: Options, mutations: Mutations, changed: Callable[[BaseException | None], None]) -> None:
         self.lock = threading.Condition()
-        self.bar = terminal.Bar(options.progress)
+        self.bar = Bar(options.progress)
         self.permit: dict[str, Any] = {}
         self.replays: collections.deque[tuple[list[list[int]], bytearray]] = collections.deque()
         """The script's own thread loads these, since that may import the module that it is running."""
@@ -136,11 +137,11 @@ class Recorder:
                 self.bar.draw(message["text"])
             elif kind == "say":
                 self.bar.clear()
-                terminal.say(message["text"])
+                say(message["text"])
             else:
                 self._link.calls.pop(self._number, None)
                 self._question = message["text"] if kind == "ask" else None
-                self.bar.close()
+                self.bar.draw("")
                 if kind == "error" and not self._goes_on(message):
                     error = PolarisError(message["code"], message["text"])
                     self._changed(error)
@@ -158,7 +159,7 @@ class Recorder:
             is_safe = error.get("mayGoOn") and options.name is None and options.rate is None
         if not is_safe or options.is_at_most_once:
             return False
-        terminal.say(f"polaris: {self._title}: Not recorded: {error['text']}. The loop goes on")
+        say(f"polaris: {self._title}: Not recorded: {error['text']}. The loop goes on")
         self.permit = {"gapMs": 0, **permit, "matched": sys.maxsize, "claimed": sys.maxsize, "isReplayOver": True}
         return True
 
@@ -188,6 +189,7 @@ class Recorder:
             "lines": "\n".join(unsent["lines"]),
             "announced": self._announced,
             "mutated": self._mutations.names(self._answered_count, is_last=is_last) if self._answered_count > 0 else [],
+            "classes": dict(unsent["classes"]),
             "drawn": self._mutations.drawn,
             **{field: unsent[field] for field in ("rowFiles", "answered", "failed", "died")},
         }

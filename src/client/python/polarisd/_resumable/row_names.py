@@ -17,7 +17,7 @@ from ..errors import PolarisError
 from . import terminal
 from .answers import type_name
 from .digests import PLAIN, Digester
-from .identity import PATH, PATHS_MAX, Identity
+from .identity import PATH, PATHS_MAX, Identity, class_digests
 from .options import Options, Work
 
 
@@ -42,13 +42,17 @@ class RowNames:
         with suppress(OSError):
             self._entries.update(os.listdir())
 
-    def lines(self, rows: Sequence[Any]) -> str:
+    def describe(self, rows: Sequence[Any]) -> tuple[str, dict[str, str]]:
+        """Returns the digests of further rows, and of the classes that no earlier row had."""
         keys = self._work.keys(rows)
         if isinstance(keys, range) and keys.step == 1 and abs(keys.start) < 1 << 52:
-            return f"r{keys.start}:{len(keys)}"
+            return f"r{keys.start}:{len(keys)}", {}
         # The source may have changed what an earlier digester has remembered.
         digester = Digester(self.first.clients, self.first)
-        return self._checked(digester.lines(keys), digester)
+        lines = self._checked(digester.lines(keys), digester)
+        classes = digester.classes - self.first.classes
+        self.first.classes |= classes
+        return lines, class_digests(classes)
 
     def files(self, rows: Sequence[Any], start: int) -> list[tuple[int, str, bool]]:
         """A text is a path if it begins with an entry of the working directory, or leads out of it."""
