@@ -29,6 +29,8 @@ metadata:
   name: polaris
 spec:
   maxUnavailable: 1
+  # Without a leader no voter is ready, and the default policy would then refuse every eviction.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: { app: polaris }
 ---
@@ -80,9 +82,15 @@ spec:
             - { name: POLARIS_ADVERTISE, value: "$(POLARIS_ID).polaris:7070" }
             - name: POLARIS_PEERS
               value: polaris-0=polaris-0.polaris:7070,polaris-1=polaris-1.polaris:7070,polaris-2=polaris-2.polaris:7070
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef: { fieldPath: metadata.namespace }
+            # The buttons of the web page work under these host names. Add that of your Ingress.
+            - name: POLARIS_ALLOWED_HOSTS
+              value: polaris-http,polaris-http.$(NAMESPACE),polaris-http.$(NAMESPACE).svc,polaris-http.$(NAMESPACE).svc.cluster.local
             # The workers below run the tasks.
             - { name: POLARIS_SLOTS, value: "0" }
-            # Any pod that reaches the port can run programs: protect it with a network policy.
+            # Any pod that reaches the port can run programs: protect it with network-policy.yml.
             - { name: POLARIS_INSECURE, value: "true" }
           resources:
             requests: { cpu: 500m, memory: 1Gi }

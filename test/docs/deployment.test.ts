@@ -8,6 +8,7 @@ import { describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { CLAIM_WAIT_MS_MAX, FORWARD_WAIT_MS, MASTER_CALL_MS } from '../../src/base/limits.ts';
 import { packageVersion } from '../../src/base/package.ts';
+import { checkOrigin } from '../../src/http/request/origin.ts';
 import { environmentName, SETTING_KEYS } from '../../src/node/config.ts';
 import { needs } from '../support/needs.ts';
 import { testDirectory } from '../support/test-directory.ts';
@@ -51,9 +52,37 @@ test('nginx sends a Host also if the client sent none, and HAProxy drops request
   expect(read('docs/deployment/haproxy.cfg')).toMatch(/^ +option abortonclose$/m);
 });
 
+const OBJECTS = parseAllDocuments(read('docs/deployment/kubernetes.yml')).map((document) => document.toJS());
+const specOf = (kind: string) => OBJECTS.find((object) => object.kind === kind).spec;
+
+test.each(['polaris-http', 'polaris-http.shop', 'polaris-http.shop.svc', 'polaris-http.shop.svc.cluster.local'])(
+  'a voter in the Kubernetes namespace shop accepts requests of its web page at %s',
+  (hostname) => {
+    const env: { name: string; value?: string }[] = specOf('StatefulSet').template.spec.containers[0].env;
+    const index = env.findIndex(({ name }) => name === 'POLARIS_ALLOWED_HOSTS');
+    // Kubernetes expands only the variables that come earlier in the list.
+    expect(env.slice(0, index).map(({ name }) => name)).toContain('NAMESPACE');
+    const allowedHosts = env[index]?.value?.replaceAll('$(NAMESPACE)', 'shop').split(',') ?? [];
+    const headers = { origin: `http://${hostname}:7070`, host: `${hostname}:7070` };
+    expect(() => checkOrigin(headers, { allowedHosts, api: { address: 'polaris-0.polaris:7070' } })).not.toThrow();
+  },
+);
+
+test('voters that are not ready block no drain of Kubernetes', () => {
+  expect(specOf('PodDisruptionBudget')).toMatchObject({ maxUnavailable: 1, unhealthyPodEvictionPolicy: 'AlwaysAllow' });
+});
+
+test('the network policy covers voters and workers, and lets them reach each other', () => {
+  const values = ['StatefulSet', 'Deployment'].map((kind) => specOf(kind).template.metadata.labels.app);
+  const podSelector = { matchExpressions: [{ key: 'app', operator: 'In', values }] };
+  expect(parse(read('docs/deployment/network-policy.yml')).spec).toMatchObject({
+    podSelector,
+    ingress: [{ ports: [{ port: 7070 }], from: expect.arrayContaining([{ podSelector }]) }],
+  });
+});
+
 describe.each(['StatefulSet', 'Deployment'])('the pods of the %s', (kind) => {
-  const objects = parseAllDocuments(read('docs/deployment/kubernetes.yml')).map((document) => document.toJS());
-  const pod = objects.find((object) => object.kind === kind).spec.template.spec;
+  const pod = specOf(kind).template.spec;
 
   test('get nothing of the API of Kubernetes, and meet the level restricted', () => {
     expect(pod).toMatchObject({
