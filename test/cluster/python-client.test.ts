@@ -16,7 +16,7 @@ import { isMissing, needs, PANDAS_PYTHON } from '../support/needs.ts';
 import { barePython } from '../support/python-interpreter.ts';
 import { shareCluster, voters } from './harness.ts';
 
-const GUIDE = ['tasks/python', 'extend/clients', 'extend/runners']
+const GUIDE = ['reference/maps', 'extend/clients', 'extend/runners']
   .map((name) => readFileSync(join(import.meta.dirname, `../../docs/${name}.md`), 'utf8'))
   .join('');
 
@@ -276,9 +276,24 @@ def refusal(call, *arguments):
     raise SystemExit("not refused")
 `;
 
-test('the guides store and load in batches, and watch a job with asyncio', needs('python3'), async () => {
-  expect(await run(ofGuide('batches.py'))).toBe('10000\n10000\n5000\n');
-  expect(await run(ofGuide('watch.py'))).toMatch(/done\n$/);
+test('a client stores and loads in batches, and watches a job with asyncio', needs('python3'), async () => {
+  const sizes = await run(`
+from polarisd import PolarisClient
+polaris = PolarisClient()
+polaris.store("squares", ({"n": n, "square": n * n} for n in range(25_000)))
+for batch in polaris.load_stream("squares"):
+    print(len(batch))`);
+  expect(sizes).toBe('10000\n10000\n5000\n');
+  const states = await run(`
+import asyncio
+from polarisd import AsyncPolarisClient
+async def main():
+    polaris = AsyncPolarisClient()
+    job = await polaris.submit("exec", 0, 10, metadata={"command": ["true"]})
+    async for now in polaris.watch(job["id"]):
+        print(now["state"])
+asyncio.run(main())`);
+  expect(states).toMatch(/done\n$/);
 });
 
 test('a table of 30 MB is stored and loaded with a third of that in memory', needs('python3'), async () => {

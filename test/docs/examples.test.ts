@@ -46,7 +46,7 @@ const isLocal = (page: string) => readFileSync(join(ROOT, page), 'utf8').include
 /** What a reader has installed besides Polaris. */
 const PACKAGES = ['apache-arrow', 'typescript', '@types', '.bin'];
 /** Each mark is an example that no test runs. */
-const NEEDS = ['API', 'PostgreSQL', 'Prometheus', 'Redis', 'SQLAlchemy', 'damaged-disk', 'machines', 'systemd'];
+const NEEDS = ['API', 'PostgreSQL', 'Prometheus', 'Redis', 'damaged-disk', 'machines', 'systemd'];
 
 /** Read by bash before the commands of a page. */
 const PRELUDE = `
@@ -175,5 +175,5 @@ test('few examples need what a test does not have', () => {
   const marked = ['README.md', ...PAGES].flatMap(blocksOf).flatMap(({ marks }) => marks['needs'] ?? []);
   expect([...new Set(marked)].sort()).toEqual(NEEDS);
   // recipes.test.ts runs the eleven recipes against mocks of their services.
-  expect(marked.length).toBeLessThanOrEqual(11 + 11);
+  expect(marked.length).toBeLessThanOrEqual(11 + 10);
 });

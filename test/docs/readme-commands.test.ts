@@ -70,7 +70,6 @@ test('the commands of README.md run, and print what it shows', async () => {
 
   const read = (name: string): string => readFileSync(join(dir, name), 'utf8');
   expect(read('out')).toBe(Array.from({ length: 100 }, (_, index) => `${index + 1}\n`).join(''));
-  expect(output).toContain('\nAda,3\n');
 
   // The shell has no terminal, so the aligned table is rendered from the report of its chaos test.
   const printed = output + alignedTable(JSON.parse(read('chaos.json')));
