@@ -3,7 +3,7 @@
  *
  * It has one run open at a time. After `close`, the next call of the script opens another one in the same process.
  */
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { must, unreachable } from '../base/assert.ts';
 import { availableCores } from '../base/available-cores.ts';
@@ -13,7 +13,7 @@ import { hasOtherCode } from '../client/rerun/previous-job.ts';
 import type { Settings } from '../node/config.ts';
 import type { JobJson } from '../protocol/api/jobs.ts';
 import { runNameKey } from '../protocol/api/named-run.ts';
-import { openedDirOf, type Watch, watchFileOf } from '../worker/jobhost/function/opened-record.ts';
+import type { Watch } from '../worker/jobhost/function/opened-record.ts';
 import { keptHost } from '../worker/jobhost/node/kept-host.ts';
 import { ANY_FUNCTION } from '../worker/jobhost/protocol/code-entries.ts';
 import { preload } from './backends/folder-backend.ts';
@@ -182,11 +182,7 @@ export class MapNode {
       on.length === 0
         ? await openRun(host, options)
         : await (await import('./machines/run-machines.ts')).openRunOn(host, options, machines);
-    watchOpenedFiles(id, request.code, undefined);
-    const file = watchFileOf(openedDirOf(folder.dataDirOf(id)));
-    const watch: Watch = JSON.parse(readFileSync(file, 'utf8'));
-    const wider = { folders: [...watch.folders, ...request.folders], ignored: [...watch.ignored, ...request.ignored] };
-    writeFileSync(file, JSON.stringify({ ...watch, ...wider }));
+    watchOpenedFiles(id, request.code, undefined, request);
     const { isNew } = this.#run;
     const wasRemoved = folder.tombstoneOf(id) !== null;
     const isAlone = isTemporary || name !== null;

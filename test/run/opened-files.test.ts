@@ -1,19 +1,11 @@
 /** The files that a function opens beside its code: which of them count, and what a command says when they have changed. */
 
 import { execFileSync } from 'node:child_process';
-import {
-  appendFileSync,
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  rmSync,
-  statSync,
-  utimesSync,
-  writeFileSync,
-} from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { PROGRAM } from '../../chaos/cluster.ts';
+import { stampAt } from '../../src/base/file-version.ts';
 import { RunFolder } from '../../src/run/folder/run-folder.ts';
 import { changedOpenedFiles, inheritOpenedFiles, knowsOpenedFiles } from '../../src/run/versions/opened-files.ts';
 import {
@@ -21,7 +13,6 @@ import {
   OpenedRecord,
   openedDirOf,
   SELECTED_FILES_MAX,
-  stampOf,
 } from '../../src/worker/jobhost/function/opened-record.ts';
 import { needs } from '../support/needs.ts';
 import { testDirectory } from '../support/test-directory.ts';
@@ -270,7 +261,7 @@ describe('a file that the function had no time to hash', () => {
     const directory = openedDirOf(new RunFolder().dirOf('run'));
     mkdirSync(directory, { recursive: true });
     appendFileSync(join(directory, 'job'), '\n{"kind":"read","pa');
-    const stamp = stampOf(statSync('model', { bigint: true }));
+    const stamp = stampAt('model');
     new OpenedRecord(join(directory, 'job')).append({ kind: 'read', path: 'model', among: null, stamp, sha256: null });
   }
 

@@ -3,8 +3,9 @@
  *
  * The file system does not say which process wrote a file. So every change while the job ran counts as a write of the job.
  */
-import { readdirSync, type Stats, statSync, watch } from 'node:fs';
+import { readdirSync, type Stats, watch } from 'node:fs';
 import { join } from 'node:path';
+import { statsAt } from '../../base/file-version.ts';
 import { orNull } from '../../base/or-null.ts';
 import type { Source } from '../model/sources.ts';
 import type { RunFolder } from './run-folder.ts';
@@ -57,7 +58,7 @@ export function lastLogWriteMs(folder: RunFolder, id: string): number {
 
 /** Returns null unless the text is the path of a regular file. */
 export function fileStats(path: string): FileStats | null {
-  const stats = orNull(() => statSync(path, { throwIfNoEntry: false }));
+  const stats = statsAt(path);
   if (!stats?.isFile()) return null;
   const { size, mtimeMs, ctimeMs, dev, ino } = stats;
   return { size, mtimeMs, ctimeMs, dev, ino };

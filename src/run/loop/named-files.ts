@@ -9,10 +9,11 @@
  */
 
 import { hash } from 'node:crypto';
-import { readdirSync, readFileSync, type Stats, statSync } from 'node:fs';
+import { readdirSync, type Stats } from 'node:fs';
 import { dirname, join, resolve, sep } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { derivedId } from '../../base/derived-id.ts';
+import { budgetedHasher, statsAt } from '../../base/file-version.ts';
 import { orNull } from '../../base/or-null.ts';
 import { MIB } from '../../base/units.ts';
 import type { OpenCall } from '../../client/loop/protocol.ts';
@@ -102,7 +103,7 @@ export async function newerFiles(paths: Iterable<string>, time: number): Promise
   let count = 0;
   for (const path of paths) {
     if (++count % ENTRIES_PER_TURN === 0) await nextTurn();
-    const stats = statsOf(path);
+    const stats = statsAt(path);
     if (stats?.isFile() && stats.ctimeMs > time) newer.push(path);
   }
   return newer;
@@ -115,12 +116,8 @@ interface FileState {
 }
 
 function stateOf(path: string): FileState {
-  const stats = statsOf(path);
+  const stats = statsAt(path);
   return { stats, size: (stats?.isDirectory() ? orNull(() => readdirSync(path).length) : stats?.size) ?? 0 };
-}
-
-function statsOf(path: string): Stats | null {
-  return orNull(() => statSync(path, { throwIfNoEntry: false })) ?? null;
 }
 
 /** The folder around `.polaris/` has the script itself, and all that it writes. */
@@ -143,8 +140,7 @@ function* entriesOf(top: string): Generator<string> {
 }
 
 function digestOf(path: string, { size, mtimeMs }: Stats): string {
-  const content = size <= HASHED_BYTES_MAX ? orNull(() => readFileSync(path)) : null;
-  return hash('sha256', content ?? `${size} ${mtimeMs}`).slice(0, 8);
+  return (budgetedHasher(HASHED_BYTES_MAX)(path, size) ?? hash('sha256', `${size} ${mtimeMs}`)).slice(0, 8);
 }
 
 function keyOf(path: string): string {

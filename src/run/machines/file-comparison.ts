@@ -4,11 +4,12 @@
  * A function that finds no settings, or an older model, gives other answers without failing. So a worker reports no row before the
  * files that were opened for it are accepted here. They then enter the record of the job, as if a local function had opened them.
  */
-import { appendFileSync, fstatSync, statSync } from 'node:fs';
+import { appendFileSync, fstatSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { LRUCache } from 'lru-cache';
+import { stampAt, statsAt } from '../../base/file-version.ts';
 import { orNull } from '../../base/or-null.ts';
-import { OpenedRecord, type Opening, stampOf } from '../../worker/jobhost/function/opened-record.ts';
+import { OpenedRecord, type Opening } from '../../worker/jobhost/function/opened-record.ts';
 import type { FolderKind, FoundFiles } from './channel.ts';
 import { type Disk, differenceOf, type Scope, TOO_MANY } from './copy-comparison.ts';
 import { LISTED_MAX, listFiles } from './file-list.ts';
@@ -127,7 +128,7 @@ export class FileComparison {
     const other = await this.#differenceOf(there, ['.'], scope(isCompared));
     if (other === null) return null;
     // Programs find their settings in hidden files, which no code needs to name.
-    const hidden = names.filter((name) => name.startsWith('.') && orNull(() => statSync(name).isFile()));
+    const hidden = names.filter((name) => name.startsWith('.') && statsAt(name)?.isFile());
     const isUnrelated = (path: string): boolean => isCompared(path) || !isMentioned(topOf(path));
     const further =
       (await this.#compare(there, hidden, MAY_READ, { mayLack: true })) ??
@@ -160,7 +161,7 @@ export class FileComparison {
     }
     const lines: string[] = [];
     for (const [path, there, sha256] of data) {
-      const here = there === null || isSame(path) ? there : stampAt(path).split(' ', 3).join(' ');
+      const here = there === null || isSame(path) ? there : stampOrMark(path).split(' ', 3).join(' ');
       // An equal stamp, with its time of change, shows a shared file.
       if (here !== there && differs(path, await this.#digestOf(path), sha256 ?? ''))
         return difference(path, 'the function reads', 'differs there');
@@ -187,7 +188,7 @@ export class FileComparison {
   }
 
   #digestOf(path: string): Promise<string> {
-    const key = `${stampAt(path)} ${path}`;
+    const key = `${stampOrMark(path)} ${path}`;
     const digest = this.#digests.get(key) ?? digestAt(path, this.#signal);
     this.#digests.set(key, digest);
     return digest;
@@ -203,14 +204,14 @@ function isKnown(record: OpenedRecord, opening: Opening): boolean {
 
 /** Whether this command writes the file: through its rows, a redirection, or a pipe as in `| sort > out`. */
 function isOutput(path: string, beganMs: number): boolean {
-  const stats = orNull(() => statSync(path));
+  const stats = statsAt(path);
   if (stats === null) return false;
   if (stats.ctimeMs > beganMs || [1, 2].some((output) => fstatSync(output).ino === stats.ino)) return true;
   return fstatSync(1).isFIFO() && stats.size === 0 && stats.ctimeMs > performance.timeOrigin - PIPELINE_MS;
 }
 
-function stampAt(path: string): string {
-  return orNull(() => stampOf(statSync(path, { bigint: true }))) ?? 'absent';
+function stampOrMark(path: string): string {
+  return orNull(() => stampAt(path)) ?? 'absent';
 }
 
 function difference(path: string, use: string, how: string): string {

@@ -1,10 +1,11 @@
 /**
  * The files below some paths, as the command and a worker of `--on` each list them (copy-comparison.ts).
  */
-import { existsSync, readdirSync, statSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { statsAt } from '../../base/file-version.ts';
 import { orNull } from '../../base/or-null.ts';
 
 /** A list is one message, of about 10 MB at this length. */
@@ -47,14 +48,14 @@ export async function listFiles(base: string, roots: readonly string[]): Promise
   let count = 0;
   for (const path of paths) {
     if (++count % STATS_PER_TURN === 0) await nextTurn();
-    const backend = resolve(base, path);
-    const stats = orNull(() => statSync(backend));
+    const absolute = resolve(base, path);
+    const stats = statsAt(absolute);
     if (stats?.isFile()) files.push([path, stats.size, stats.mtimeMs, stats.ctimeMs]);
     // A link may lead back to a folder above it.
     if (!stats?.isDirectory() || folders.has(`${stats.dev} ${stats.ino}`)) continue;
     folders.add(`${stats.dev} ${stats.ino}`);
-    if (path !== '.' && isEnvironment(backend)) continue;
-    for (const name of namesIn(backend)) if (paths.size <= LISTED_MAX) paths.add(join(path, name));
+    if (path !== '.' && isEnvironment(absolute)) continue;
+    for (const name of namesIn(absolute)) if (paths.size <= LISTED_MAX) paths.add(join(path, name));
   }
   return { files, isWhole: paths.size <= LISTED_MAX, atMs: Date.now() };
 }

@@ -1,9 +1,10 @@
 /**
  * Finds the files and folders of this machine that the rows or the code of a job name, so that `--on` can compare them.
  */
-import { readdirSync, type Stats, statSync } from 'node:fs';
+import { readdirSync, type Stats } from 'node:fs';
 import { relative, resolve } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { statsAt } from '../../base/file-version.ts';
 import { orNull } from '../../base/or-null.ts';
 import type { InputRow } from '../../protocol/api/failures-csv.ts';
 import { homeFolder, LISTED_MAX, STATS_PER_TURN } from './file-list.ts';
@@ -64,6 +65,6 @@ export function textsIn(cell: string | null): string[] {
 /** Returns null for a path of the system, and for a folder that holds much else: a home, or one above the command. */
 function dataAt(path: string): Stats | null {
   if (/^[./]*$/.test(path) || [homeFolder(), '/tmp', '/var/tmp', '/home'].includes(resolve(path))) return null;
-  const stats = isOfMachine(path) ? null : orNull(() => statSync(path, { throwIfNoEntry: false }));
+  const stats = isOfMachine(path) ? null : statsAt(path);
   return stats?.isFile() || stats?.isDirectory() ? stats : null;
 }

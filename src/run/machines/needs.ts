@@ -1,11 +1,10 @@
 /**
  * What a job needs of a machine besides its sent code. A machine that lacks any of it gets no task, so it fails no row.
  */
-import { createHash } from 'node:crypto';
-import { createReadStream, existsSync, statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { delimiter, resolve } from 'node:path';
 import { errorText } from '../../base/errors.ts';
-import { orNull } from '../../base/or-null.ts';
+import { hashFile, statsAt } from '../../base/file-version.ts';
 import { readRules } from '../../base/secrets/rules.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { markOf } from '../../worker/jobhost/function/opened-record.ts';
@@ -53,7 +52,7 @@ export function lacksFolder(folder: string): string {
 
 export function isProgram(name: string): boolean {
   return (process.env['PATH'] ?? '').split(delimiter).some((folder) => {
-    const stats = orNull(() => statSync(resolve(folder, name)));
+    const stats = statsAt(resolve(folder, name));
     return stats?.isFile() === true && (stats.mode & 0o111) !== 0;
   });
 }
@@ -61,11 +60,8 @@ export function isProgram(name: string): boolean {
 /** Returns the digest that a record of opened files would have, also for a missing file and a listed folder. */
 export async function digestAt(path: string, signal?: AbortSignal): Promise<string> {
   try {
-    const mark = markOf(path) ?? (statSync(path).isFile() ? null : 'present');
-    if (mark !== null) return mark;
-    const hash = createHash('sha256');
-    for await (const bytes of createReadStream(path, { signal })) hash.update(bytes);
-    return hash.digest('hex');
+    const stats = statSync(path);
+    return markOf(path) ?? (stats.isFile() ? await hashFile(path, stats.size, signal) : 'present');
   } catch {
     return 'absent';
   }

@@ -13,13 +13,7 @@ import { withoutPasswords } from '../../base/secrets.ts';
 import type { JobId, NodeId } from '../../base/types.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { LABEL_VALUE_LENGTH_MAX } from '../../state/model/annotations.ts';
-import {
-  OpenedRecord,
-  openedDirOf,
-  textIfThere,
-  WITHOUT_ORIGINALS,
-  watchFileOf,
-} from '../../worker/jobhost/function/opened-record.ts';
+import { OpenedRecord, openedDirOf, WITHOUT_ORIGINALS, watchOf } from '../../worker/jobhost/function/opened-record.ts';
 import { type OpenRun, openRun, type RunOptions } from '../folder/open-run.ts';
 import { RunFolder } from '../folder/run-folder.ts';
 import type { Machines } from '../model/backend.ts';
@@ -185,10 +179,10 @@ class RunMachines implements Machines {
     const { started } = this.#run;
     const { env, usedEnv = [], slotsMin, sharesFolder = false, isMap, jobType = '', settings } = this.#options;
     const job = must(started.node.replica?.table.job(id), 'the run has its job');
-    const watch = JSON.parse(textIfThere(watchFileOf(this.#openedDir)) ?? 'null');
+    const watch = watchOf(this.#openedDir);
     // A missing record would mean that the opened files are unknown.
     if (watch !== null) record.append();
-    if (record.written.has(WITHOUT_ORIGINALS)) delete watch.entryFolder;
+    if (record.written.has(WITHOUT_ORIGINALS)) delete watch?.entryFolder;
     // Exported functions of bash are code.
     const functions = programFunctions(JSON.parse(job.spec.metadata)).map((name) => `BASH_FUNC_${name}%%`);
     const names = [...env, ...functions, ...(isMap && process.env['PYTHONPATH'] ? ['PYTHONPATH'] : [])];

@@ -2,7 +2,7 @@
  * The previous jobs of a command, and the labels by which a later command finds them and learns what their fields do not say.
  */
 
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { relative } from 'node:path';
 import type { Facts, Refusal } from '../../client/rerun/facts.ts';
 import type { KnownJob } from '../../client/rerun/previous-job.ts';
@@ -65,5 +65,5 @@ export class RunRefused extends Error {
 export function sourceName(given: string): string {
   const name = relative('.', given);
   const isFit = name.length <= LABEL_VALUE_LENGTH_MAX && name === plainText(name) && name === name.trim();
-  return isFit ? name : createHash('sha256').update(name).digest('hex');
+  return isFit ? name : hash('sha256', name);
 }

@@ -2,9 +2,7 @@
  * The sources of a local job are the files from which its answers came: the scripts of its program, and the files that its command
  * line or its rows name.
  */
-
-/** `touched` means that the file has another modification time, and that its content could not be compared. */
-export type SourceState = 'same' | 'touched' | 'changed';
+import type { FileChange } from '../../base/file-version.ts';
 
 export interface Source {
   /** The path is absolute, or relative to the folder of the command. */
@@ -15,7 +13,7 @@ export interface Source {
   readonly sha256: string | null;
   /** The state holds for as long as the file has this stamp. */
   readonly stamp: string;
-  readonly state: SourceState;
+  readonly state: FileChange;
   /** The job had this many done rows when it went on with other content of the file. */
   readonly doneRowsAtChange?: number;
 }

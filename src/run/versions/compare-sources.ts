@@ -5,11 +5,11 @@
  * never count · a file is stale only if its size or its digest differs · it stays stale until it is accepted, or restored before a further
  * row is done.
  */
-import { orNull } from '../../base/or-null.ts';
+
+import { budgetedHasher, changeBetween, type FileChange } from '../../base/file-version.ts';
 import { MIB } from '../../base/units.ts';
 import { stampOf } from '../folder/written-sources.ts';
-import type { Source, SourceChanges, SourceRecord, SourceState } from '../model/sources.ts';
-import { sha256OfSmallFile } from './file-digests.ts';
+import type { Source, SourceChanges, SourceRecord } from '../model/sources.ts';
 import { NAMED_FILES_MAX, type NamedFile } from './named-files.ts';
 
 /** The job waits while its sources are hashed. On a local disk, either bound is reached in a fraction of a second. */
@@ -72,7 +72,7 @@ export function compareSources(
     return source ?? [];
   });
 
-  const pathsIn = (wanted: SourceState): string[] => {
+  const pathsIn = (wanted: FileChange): string[] => {
     const sources = [...ownScripts, ...ownFiles].filter(({ state }) => state === wanted);
     return [...new Set(sources.map(({ path }) => path))];
   };
@@ -86,11 +86,11 @@ export function compareSources(
   };
 }
 
-function stateOf(file: PresentFile, source: Source, hash: Hasher): SourceState {
+function stateOf(file: PresentFile, source: Source, hash: Hasher): FileChange {
   if (file.stats.size !== source.bytes) return 'changed';
   const sha256 = source.sha256 === null ? null : hash(file);
-  if (sha256 !== null) return sha256 === source.sha256 ? 'same' : 'changed';
-  return file.stats.mtimeMs === source.modifiedMs ? 'same' : 'touched';
+  // A copy or a move of the folder keeps only the modification time.
+  return changeBetween({ ...source, stamp: String(source.modifiedMs) }, { stamp: String(file.stats.mtimeMs), sha256 });
 }
 
 function sourceOf(file: PresentFile, hash: Hasher): Source {
@@ -109,12 +109,11 @@ function sourceOf(file: PresentFile, hash: Hasher): Source {
 function boundedHasher(now: () => number): Hasher {
   const deadline = now() + SOURCE_HASHING_MS;
   let filesLeft = HASHED_SOURCES_MAX;
-  let bytesLeft = HASHED_SOURCE_BYTES_MAX;
-  return ({ path, stats: { size } }) => {
-    if (filesLeft === 0 || size > bytesLeft || now() > deadline) return null;
-    filesLeft -= 1;
-    bytesLeft -= size;
-    return orNull(() => sha256OfSmallFile(path, size));
+  const hash = budgetedHasher(HASHED_SOURCE_BYTES_MAX);
+  return ({ path, stats }) => {
+    const sha256 = filesLeft === 0 || now() > deadline ? null : hash(path, stats.size);
+    if (sha256 !== null) filesLeft -= 1;
+    return sha256;
   };
 }
 

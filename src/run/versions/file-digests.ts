@@ -7,23 +7,15 @@
  *
  * Invariants: a digest is returned only after the cache on disk says that the file is held · a generation only grows.
  */
-import { createHash } from 'node:crypto';
-import {
-  type BigIntStats,
-  closeSync,
-  constants,
-  createReadStream,
-  openSync,
-  readdirSync,
-  readSync,
-  rmSync,
-  statSync,
-} from 'node:fs';
-import { open } from 'node:fs/promises';
+
+import { hash } from 'node:crypto';
+import { type BigIntStats, createReadStream, readdirSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { errorText, PolarisError } from '../../base/errors.ts';
+import { changeBetween, type FileVersion, hashFile } from '../../base/file-version.ts';
+import { orNull } from '../../base/or-null.ts';
 import { writeFileAtomic } from '../../data/blobs/files/atomic-file.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { countOf } from '../../protocol/api/point-names.ts';
@@ -34,15 +26,13 @@ export const DIGESTED_FILES_MAX = 1_000_000;
 const TIME_STEP_MS = 2_000;
 /** Files that are read at once: one for each thread of libuv. */
 const READERS = 4;
-const READ_BYTES = 256 * 1_024;
+const WRITE_BYTES = 256 * 1_024;
 /** Files between two turns of the event loop, which take a few milliseconds. */
 const FILES_PER_TURN = 1_000;
-/** Without O_NONBLOCK, a FIFO that has just replaced the file would block the thread. */
-const READ_FLAGS = constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY;
 const NO_HOLDERS: readonly number[] = [];
 const THIS_HOLDER: readonly number[] = [process.pid];
 
-interface Content {
+interface Content extends FileVersion {
   /** The size, mtime and inode. */
   readonly stamp: string;
   /** Empty if the times of the file cannot be trusted, so that it is read again. */
@@ -145,7 +135,7 @@ export class FileDigests {
   }
 
   #isSame(one: Content, other: Content): boolean {
-    return one.sha256 === other.sha256 && (this.#trustsContent || one.stamp === other.stamp);
+    return changeBetween(one, other) === 'same' && (this.#trustsContent || one.stamp === other.stamp);
   }
 
   /** Takes in what other commands have written. A damaged line costs one entry. */
@@ -192,18 +182,6 @@ export async function sha256OfFile(path: string): Promise<string> {
   }
 }
 
-/** Blocks the thread, since a small file is read sooner than a request passes through the thread pool. @throws if it is unreadable */
-export function sha256OfSmallFile(path: string, size: number): string {
-  const file = openSync(path, READ_FLAGS);
-  try {
-    const buffer = Buffer.allocUnsafe(size);
-    if (readSync(file, buffer, 0, size, 0) < size) throw new Error('the file has shrunk');
-    return createHash('sha256').update(buffer).digest('hex');
-  } finally {
-    closeSync(file);
-  }
-}
-
 /** Reads the file unless `known` describes it. @param now epoch ms */
 async function contentOf(
   path: string,
@@ -218,25 +196,6 @@ async function contentOf(
   if (known?.stamp === stamp && known.ctime === ctime) return known;
   const isRacy = Math.max(Number(stats.mtimeMs), Number(stats.ctimeMs)) > now - TIME_STEP_MS;
   return { stamp, ctime: isRacy ? '' : ctime, sha256: await hashFile(path, Number(stats.size), signal) };
-}
-
-async function hashFile(path: string, size: number, signal: AbortSignal | undefined): Promise<string> {
-  const file = await open(path, READ_FLAGS);
-  try {
-    const hash = createHash('sha256');
-    const buffer = Buffer.allocUnsafe(Math.min(size, READ_BYTES));
-    // A file that keeps growing is read only up to the size of its stamp.
-    for (let left = size; left > 0; ) {
-      signal?.throwIfAborted();
-      const { bytesRead } = await file.read(buffer, 0, Math.min(left, buffer.length));
-      if (bytesRead === 0) break;
-      hash.update(buffer.subarray(0, bytesRead));
-      left -= bytesRead;
-    }
-    return hash.digest('hex');
-  } finally {
-    await file.close();
-  }
 }
 
 function kindOf(stats: BigIntStats): string {
@@ -254,7 +213,7 @@ function stampOf({ size, mtimeNs, ino }: BigIntStats): string {
 }
 
 function digestOf({ sha256, generation }: Entry): string {
-  return generation === 0 ? sha256 : createHash('sha256').update(`generation ${generation} of ${sha256}`).digest('hex');
+  return generation === 0 ? sha256 : hash('sha256', `generation ${generation} of ${sha256}`);
 }
 
 function entryOf({ stamp, ctime, sha256 }: Content, generation: number, holders: readonly number[]): Entry {
@@ -273,11 +232,7 @@ function otherHolders(entry: Entry | undefined): readonly number[] {
 
 /** A reused process id errs on the safe side: a file stays held, and runs again after it was touched. */
 function isOtherLiveProcess(pid: number): boolean {
-  try {
-    return pid !== process.pid && process.kill(pid, 0);
-  } catch {
-    return false;
-  }
+  return pid !== process.pid && orNull(() => process.kill(pid, 0)) !== null;
 }
 
 /** A command that is killed in `writeFileAtomic` leaves its temporary file. */
@@ -294,7 +249,7 @@ function* chunksOf(entries: ReadonlyMap<string, Entry>): Iterable<Uint8Array> {
   let text = '';
   for (const [path, { stamp, ctime, sha256, generation, holders }] of entries) {
     text += `${JSON.stringify([path, stamp, ctime, sha256, generation, ...holders])}\n`;
-    if (text.length < READ_BYTES) continue;
+    if (text.length < WRITE_BYTES) continue;
     yield Buffer.from(text);
     text = '';
   }

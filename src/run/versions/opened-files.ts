@@ -5,6 +5,7 @@
 
 import { existsSync, mkdirSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
+import { changeBetween, stampAt } from '../../base/file-version.ts';
 import { MIB } from '../../base/units.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isContinuable } from '../../protocol/api/reuse.ts';
@@ -14,7 +15,6 @@ import {
   type Opening,
   openedDirOf,
   type Reading,
-  stampOf,
   type Watch,
   WITHOUT_ORIGINALS,
   watchFileOf,
@@ -40,7 +40,12 @@ export interface JobOfRun {
  *
  * @param input the path of the input file, which is not code. @throws PolarisError FOLDER_UNUSABLE
  */
-export function watchOpenedFiles(runId: string, code: CodePaths | null, input: string | undefined): void {
+export function watchOpenedFiles(
+  runId: string,
+  code: CodePaths | null,
+  input: string | undefined,
+  more?: Pick<Watch, 'folders' | 'ignored'>,
+): void {
   if (code?.entry === undefined) return;
   const folder = new RunFolder();
   const directory = openedDirOf(folder.dataDirOf(runId));
@@ -50,8 +55,8 @@ export function watchOpenedFiles(runId: string, code: CodePaths | null, input: s
   const watch: Watch = {
     base,
     entryFolder: realpathSync.native(dirname(code.entry)),
-    folders: [...new Set([base, ...[dirname(code.entry), code.folder].flatMap(spellings)])],
-    ignored: [...new Set([folder.runsDir, input].flatMap(spellings))],
+    folders: [...new Set([base, ...[dirname(code.entry), code.folder].flatMap(spellings)]), ...(more?.folders ?? [])],
+    ignored: [...new Set([folder.runsDir, input].flatMap(spellings)), ...(more?.ignored ?? [])],
   };
   usable(directory, () => {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
@@ -70,8 +75,7 @@ export function knowsOpenedFiles(runId: string, jobId: string): boolean {
  * @param suppliedUntilMs a missing file that was supplied by this time is a repair, and no change. @throws PolarisError FOLDER_UNUSABLE
  */
 export async function changedOpenedFiles(runId: string, jobId: string, suppliedUntilMs = 0): Promise<string[]> {
-  const file = recordFileOf({ runId, jobId });
-  const record = usable(file, () => new OpenedRecord(file));
+  const record = recordOf({ runId, jobId });
   const changed: string[] = [];
   for (const path of record.codeFiles.sort()) {
     if (!(await isUnchanged(record, path, suppliedUntilMs).catch(() => false))) changed.push(path);
@@ -98,7 +102,7 @@ export function inheritOpenedFiles(from: JobOfRun, to: JobOfRun, accepted: reado
           kind: 'read',
           path,
           among,
-          stamp: mark ?? stampOf(statSync(path, { bigint: true })),
+          stamp: mark ?? stampAt(path),
           sha256: mark,
         } as const;
       }
@@ -180,13 +184,17 @@ function accept(own: JobOfRun, paths: readonly string[]): void {
 /** Returns the files that the function has read with two contents, or after they were missing. */
 export function mixedFilesOf({ backend, work }: Invocation, job: JobJson): readonly string[] {
   if (backend.scope !== null || job.code === undefined || work.isAmend) return [];
-  const file = recordFileOf({ runId: work.request.id ?? work.key, jobId: job.id });
-  const record = usable(file, () => new OpenedRecord(file));
+  const record = recordOf({ runId: work.request.id ?? work.key, jobId: job.id });
   return record.codeFiles.filter((path) => !path.endsWith('/') && record.versionsOf(path).length > 1);
 }
 
 function contentsOf(record: OpenedRecord, path: string): Reading[] {
   return record.versionsOf(path).filter(({ sha256 }) => sha256 !== 'absent');
+}
+
+function recordOf(job: JobOfRun): OpenedRecord {
+  const file = recordFileOf(job);
+  return usable(file, () => new OpenedRecord(file));
 }
 
 function recordFileOf({ runId, jobId }: JobOfRun): string {
@@ -200,13 +208,11 @@ async function isUnchanged(record: OpenedRecord, path: string, suppliedUntilMs: 
   if (version === undefined || others.length > 0) return version === undefined;
   const mark = markOf(path);
   if (mark !== null) return mark === version.sha256;
-  const stats = statSync(path, { bigint: true });
-  const stamp = stampOf(stats);
+  const stamp = stampAt(path);
   const hasStamp = stamp === version.stamp;
-  if (version.sha256 === null && !hasStamp) return false;
-  if (version.sha256 !== null && hasStamp && stats.size > TRUSTED_STAMP_BYTES) return true;
-  const sha256 = await sha256OfFile(path);
-  if (stampOf(statSync(path, { bigint: true })) !== stamp || sha256 !== (version.sha256 ?? sha256)) return false;
+  const needsHash = version.sha256 === null ? hasStamp : !hasStamp || statSync(path).size <= TRUSTED_STAMP_BYTES;
+  const sha256 = needsHash ? await sha256OfFile(path) : null;
+  if (stampAt(path) !== stamp || changeBetween(version, { stamp, sha256 }) !== 'same') return false;
   const isNews = version.sha256 === null || (!hasStamp && (record.readings.get(path)?.length ?? 0) < STAMPS_KEPT);
   if (isNews) record.append({ ...version, stamp, sha256 });
   return true;

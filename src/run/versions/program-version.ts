@@ -4,9 +4,11 @@
  *
  * Other arguments are no part of it, since the command may write them. What a script imports or starts is not followed.
  */
-import { createHash } from 'node:crypto';
-import { closeSync, openSync, readSync, statSync } from 'node:fs';
+
+import { hash } from 'node:crypto';
+import { closeSync, openSync, readSync } from 'node:fs';
 import { basename, delimiter, dirname, resolve } from 'node:path';
+import { statsAt } from '../../base/file-version.ts';
 import type { Json } from '../../base/types.ts';
 import { bashFunction, isBashFunction } from '../../worker/jobhost/process/bash-syntax.ts';
 import { findScript } from '../../worker/jobhost/process/program-shell.ts';
@@ -39,16 +41,16 @@ export async function programVersion(metadata: Json | undefined): Promise<string
   const files = programFiles(metadata);
   const functions = functionsVersion(metadata);
   if (files.length === 0) return functions;
-  const hash = createHash('sha256').update(functions ?? '');
-  for (const file of files) hash.update(await sha256OfFile(file));
-  return hash.digest('hex').slice(0, VERSION_DIGITS);
+  let digests = functions ?? '';
+  for (const file of files) digests += await sha256OfFile(file);
+  return hash('sha256', digests).slice(0, VERSION_DIGITS);
 }
 
 /** Null if the command calls no exported function. */
 export function functionsVersion(metadata: Json | undefined): string | null {
   const bodies = programFunctions(metadata).map(bashFunction);
   if (bodies.length === 0) return null;
-  return createHash('sha256').update(bodies.join('\0')).digest('hex').slice(0, VERSION_DIGITS);
+  return hash('sha256', bodies.join('\0')).slice(0, VERSION_DIGITS);
 }
 
 /** Returns the names of the exported functions that the command calls, also through each other. */
@@ -213,12 +215,8 @@ class Search {
 
 /** Null unless the path is that of a regular file. */
 function modeOf(path: string): number | null {
-  try {
-    const stats = statSync(path);
-    return stats.isFile() ? stats.mode : null;
-  } catch {
-    return null;
-  }
+  const stats = statsAt(path);
+  return stats?.isFile() ? stats.mode : null;
 }
 
 function isScript(path: string): boolean {

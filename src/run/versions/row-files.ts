@@ -4,7 +4,8 @@
  * Each row gets the digests of its files, as a second input that the job keeps. They are taken before the job starts, so a file that
  * changes before its end is not trusted (file-digests.ts).
  */
-import { createHash } from 'node:crypto';
+
+import { hash } from 'node:crypto';
 import { join } from 'node:path';
 import type { RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
@@ -55,7 +56,7 @@ export async function readRowFiles(
   const lines = await readLines(sourceOf(Buffer.from(words.join(''))));
   return {
     digests: lines,
-    content: createHash('sha256').update(`${input.hash} ${lines.hash}`).digest('hex'),
+    content: hash('sha256', `${input.hash} ${lines.hash}`),
     async settle(host) {
       const changed = await cache.settle();
       if (changed.length > 0) host.notify({ kind: 'row-files-changed', paths: changed });

@@ -4,7 +4,8 @@
  * A new value runs no row again, since commands also name `$TMPDIR` or a token. But it may change the answers, so a label records
  * the values, and the last line names those that differ. The label has 16 bits of a digest of each, too few to identify a secret.
  */
-import { createHash } from 'node:crypto';
+
+import { hash } from 'node:crypto';
 import { partOf } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { LABEL_VALUE_LENGTH_MAX } from '../../state/model/annotations.ts';
@@ -43,8 +44,8 @@ function digestsOf({ host, backend, work: { request } }: Command): ReadonlyMap<s
   const text = [partOf(request.metadata, ['command'])].flat().join(' ');
   for (const [, name = ''] of text.matchAll(/\$\{?([A-Za-z_]\w*)/g)) {
     if (partOf(request.metadata, ['env', name]) !== undefined) continue;
-    const hash = createHash('sha256').update(JSON.stringify([name, host.environment[name] ?? null]));
-    digests.set(name, hash.digest('hex').slice(0, DIGEST_DIGITS));
+    const value = JSON.stringify([name, host.environment[name] ?? null]);
+    digests.set(name, hash('sha256', value).slice(0, DIGEST_DIGITS));
   }
   return digests;
 }

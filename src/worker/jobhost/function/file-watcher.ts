@@ -5,11 +5,12 @@
  * costs nothing. polarisd/callee/opened_files.py applies the same rules to Python.
  */
 import childProcess from 'node:child_process';
-import { createHash } from 'node:crypto';
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { basename, dirname, extname, join, normalize, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { budgetedHasher, stampAt, statsAt } from '../../../base/file-version.ts';
+import { orNull } from '../../../base/or-null.ts';
 import { builtPath } from '../../../base/package.ts';
 import type { JobId } from '../../../base/types.ts';
 import { MIB } from '../../../base/units.ts';
@@ -22,7 +23,6 @@ import {
   OpenedRecord,
   type Reading,
   SELECTED_FILES_MAX,
-  stampOf,
   type Watch,
   WITHOUT_ORIGINALS,
   watchOf,
@@ -86,7 +86,7 @@ class FileWatcher {
   /** By path, the stamp of the last open, which spares a touched file from being hashed at each call. */
   readonly #stamps = new Map<string, string>();
   readonly #commands: string[] = [];
-  #hashedBytes = 0;
+  readonly #hash = budgetedHasher(HASHED_AT_OPEN_BYTES_MAX);
 
   constructor(watch: Watch, record: OpenedRecord) {
     this.#watch = watch;
@@ -127,7 +127,7 @@ class FileWatcher {
   #watched(path: string): string | null {
     const { folders, ignored } = this.#watch;
     if (isWithin(path, ignored)) return null;
-    const real = isWithin(path, folders) ? path : unlessFailing(() => withRealFolder(path));
+    const real = isWithin(path, folders) ? path : orNull(() => withRealFolder(path));
     if (real === null || isWithin(real, ignored)) return null;
     return folders.some((top) => isWithin(real, [top]) && !OF_TOOLS.test(real.slice(top.length - 1))) ? real : null;
   }
@@ -137,7 +137,7 @@ class FileWatcher {
     const record = this.#record;
     if (record.readings.has(path) || record.readings.size >= OPENED_FILES_MAX / 2) return;
     const kind = this.#classify(absolute, path);
-    const mark = kind === null ? null : unlessFailing(() => markOf(join(this.#watch.base, path)));
+    const mark = kind === null ? null : orNull(() => markOf(join(this.#watch.base, path)));
     if (kind !== null && mark !== null) record.append({ kind: 'read', path, ...kind, stamp: mark, sha256: mark });
   }
 
@@ -145,14 +145,16 @@ class FileWatcher {
     const record = this.#record;
     const isCode = record.readings.has(path) && !record.selected.has(path);
     const kind = isCode ? { among: null } : this.#classify(absolute, path);
-    const stats = kind === null ? null : unlessFailing(() => fs.statSync(absolute, { bigint: true }));
-    if (kind === null || stats?.isFile() !== true) return;
-    const [stamp, isSameKind] = [stampOf(stats), isCode || kind.among !== null];
-    if (isSameKind && this.#stamps.get(path) === stamp) return;
+    if (kind === null) return;
+    const stamp = orNull(() => stampAt(absolute));
+    const isSameKind = isCode || kind.among !== null;
+    if (stamp === null || (isSameKind && this.#stamps.get(path) === stamp)) return;
+    const stats = statsAt(absolute);
+    if (!stats?.isFile()) return;
     const versions = record.versionsOf(path);
     // A third version would tell nothing new.
     if (!isSameKind || (versions.length < 2 && versions[0]?.stamp !== stamp)) {
-      const sha256 = unlessFailing(() => this.#hash(absolute, Number(stats.size)));
+      const sha256 = this.#hash(absolute, stats.size);
       const isKnown = isSameKind && sha256 !== null && versions[0]?.sha256 === sha256;
       const isOutput = isSameKind && this.#isOutputOfChild(path, versions);
       if (!isKnown)
@@ -191,22 +193,6 @@ class FileWatcher {
     }
     return false;
   }
-
-  #hash(path: string, size: number): string | null {
-    if (this.#hashedBytes + size > HASHED_AT_OPEN_BYTES_MAX) return null;
-    this.#hashedBytes += size;
-    const [hash, buffer] = [createHash('sha256'), Buffer.allocUnsafe(Math.min(size, MIB))];
-    const file = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NONBLOCK);
-    try {
-      for (let left = size, count = 1; left > 0 && count > 0; left -= count) {
-        count = fs.readSync(file, buffer, 0, Math.min(left, buffer.length), null);
-        hash.update(buffer.subarray(0, count));
-      }
-    } finally {
-      fs.closeSync(file);
-    }
-    return hash.digest('hex');
-  }
 }
 
 /** The cells as the last parts of a path: without a leading `/`, `./` or `../`. A job without an input has its points. */
@@ -220,7 +206,7 @@ function cellsOf(series: Series): ReadonlySet<string> {
     }
   };
   const next = argumentsOf(series);
-  for (let point = series.start; point < series.end; point++) add(unlessFailing(next));
+  for (let point = series.start; point < series.end; point++) add(orNull(next));
   return cells;
 }
 
@@ -291,7 +277,7 @@ function interceptCommands(notice: (command: string) => void): void {
 /** Null for a descriptor, and for what `node:fs` will refuse. */
 function pathOf(given: unknown): string | null {
   if (typeof given === 'string' || Buffer.isBuffer(given)) return given.toString();
-  return given instanceof URL ? unlessFailing(() => fileURLToPath(given)) : null;
+  return given instanceof URL ? orNull(() => fileURLToPath(given)) : null;
 }
 
 function writes(flags: unknown): boolean {
@@ -305,13 +291,4 @@ function isWithin(path: string, tops: readonly string[]): boolean {
 
 function withRealFolder(path: string): string {
   return join(fs.realpathSync.native(dirname(path)), basename(path));
-}
-
-/** The function meets the same error in its own call. */
-function unlessFailing<T>(attempt: () => T): T | null {
-  try {
-    return attempt();
-  } catch {
-    return null;
-  }
 }

@@ -4,9 +4,12 @@
  * Threads and Python processes append to it without a lock, and the command reads it. A line is written before the open that it
  * describes, so no answer outlives its line in a crash. polarisd/callee/opened_files.py has the same format.
  */
-import { createHash } from 'node:crypto';
-import { appendFileSync, type BigIntStats, existsSync, readdirSync, readFileSync } from 'node:fs';
+
+import { hash } from 'node:crypto';
+import { appendFileSync, existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { FileVersion } from '../../../base/file-version.ts';
+import { orNull } from '../../../base/or-null.ts';
 
 /** Files of one job that are recorded: so many that are read, that cells select, and that are written. */
 export const OPENED_FILES_MAX = 256;
@@ -27,18 +30,16 @@ export interface Watch {
   /** Files and folders. */
   readonly ignored: readonly string[];
   /** The folder of the user's file that has the function. */
-  readonly entryFolder?: string;
+  entryFolder?: string;
 }
 
-export interface Reading {
+/** A reading lacks its digest if the function would have waited too long for it. A later line with the same stamp may have it. */
+export interface Reading extends FileVersion {
   readonly kind: 'read';
   /** The path of a listed folder ends with a slash. */
   readonly path: string;
   /** The folder in which a cell has selected the file or its parent; null if no cell has. */
   readonly among: string | null;
-  readonly stamp: string;
-  /** Null if the function would have waited too long for it. A later line with the same stamp may have it. */
-  readonly sha256: string | null;
 }
 
 export type Opening = Reading | { readonly kind: 'written'; readonly path: string };
@@ -55,8 +56,8 @@ export class OpenedRecord {
   constructor(file: string) {
     this.#file = file;
     for (const line of textIfThere(file)?.split('\n') ?? []) {
-      const opening = parseLine(line);
-      if (opening !== null) this.#take(opening);
+      const opening = orNull((): Opening => JSON.parse(line));
+      if (typeof opening?.path === 'string') this.#take(opening);
     }
   }
 
@@ -120,10 +121,6 @@ export function watchOf(openedDir: string | undefined): Watch | null {
   return JSON.parse((openedDir === undefined ? null : textIfThere(watchFileOf(openedDir))) ?? 'null');
 }
 
-export function stampOf({ size, mtimeNs, ctimeNs, ino }: BigIntStats): string {
-  return `${size} ${mtimeNs} ${ctimeNs} ${ino}`;
-}
-
 /** The stamp and the digest of a missing file, and of the names in a listed folder. Null for a file. @throws errors of the disk */
 export function markOf(path: string): string | null {
   if (!existsSync(path)) return 'absent';
@@ -131,24 +128,15 @@ export function markOf(path: string): string | null {
   const names = readdirSync(path).filter((name) => !/^(?:\.|__pycache__$)/.test(name));
   // In hex, Python sorts them alike.
   const sorted = names.map((name) => Buffer.from(name).toString('hex')).sort();
-  return createHash('sha256').update(sorted.join('/')).digest('hex');
+  return hash('sha256', sorted.join('/'));
 }
 
 /** @throws errors of the disk */
-export function textIfThere(file: string): string | null {
+function textIfThere(file: string): string | null {
   try {
     return readFileSync(file, 'utf8');
   } catch (thrown) {
     if ((thrown as NodeJS.ErrnoException).code === 'ENOENT') return null;
     throw thrown;
-  }
-}
-
-function parseLine(line: string): Opening | null {
-  try {
-    const opening = JSON.parse(line);
-    return typeof opening.path === 'string' ? opening : null;
-  } catch {
-    return null;
   }
 }
