@@ -3,6 +3,7 @@
  */
 
 import { PolarisError } from '../base/errors.ts';
+import { unless } from '../base/expected-errors.ts';
 import { runNameKey } from '../protocol/api/named-run.ts';
 import { hasEffects } from '../protocol/api/reuse.ts';
 import type { RunClient } from './model/host.ts';
@@ -10,12 +11,9 @@ import { keyOf } from './model/identity.ts';
 import type { InputReader, RowFiles } from './model/input.ts';
 import { sourceName } from './model/previous.ts';
 import { checkReusable } from './model/reusable.ts';
-import type { Scope, Work } from './model/work.ts';
+import type { Command, ProgramVersions, Scope, Work } from './model/work.ts';
 
-type GivenFields = 'request' | 'codePaths' | 'input' | 'machines' | 'unnumbered' | 'runName' | 'otherPacking';
-type Flags = 'isAgain' | 'isAmend' | 'isReuse' | 'isDryRun';
-
-export interface WorkOptions extends Pick<Work, GivenFields | Flags> {
+export interface WorkOptions extends Command {
   /** The file, dataset or stream as the user has named it; null without an input. */
   readonly source: string | null;
   /** Templates for the paths of the files whose content is part of a row. */
@@ -25,29 +23,24 @@ export interface WorkOptions extends Pick<Work, GivenFields | Flags> {
 
 /** @param scope null for a run in the folder. @throws PolarisError USAGE, FILE_FAILED */
 export async function describeWork(scope: Scope | null, options: WorkOptions): Promise<Work> {
-  const { request, codePaths, source, input, machines, unnumbered, isAgain, isAmend, isReuse, isDryRun } = options;
+  const { source, fileTemplates: _templates, readLines: _reader, ...command } = options;
+  const { request, input, isReuse, isDryRun } = command;
   const runName = isDryRun ? undefined : options.runName;
   const stored = input !== null || source === null || scope === null ? null : await contentOf(scope.client, source);
   const name = input?.label ?? (stored?.startsWith('dataset ') === true ? source : null);
   if (isReuse) checkReusable('--reuse', request, name !== null);
-  const { programVersion, functionsVersion } = await versionsOf(scope, { ...options, runName });
+  const versions = await versionsOf(scope, { ...options, runName });
   const files = await filesOf(options);
   const content = files?.content ?? input?.hash ?? stored;
   const key = runName === undefined ? keyOf(request, content, scope?.namespace) : runNameKey(runName, scope?.namespace);
-  return {
-    ...{ request, codePaths, key, content, input, files, programVersion, source: name && sourceName(name) },
-    ...{ functionsVersion, machines, isAgain, isAmend, isReuse, isOutdated: false, isDryRun },
-    runName,
-    otherPacking: options.otherPacking,
-    ...(unnumbered && { unnumbered }),
-  };
+  return { ...command, ...versions, runName, key, content, files, source: name && sourceName(name), isOutdated: false };
 }
 
 /** The workers of a cluster may share a script with this machine, but neither its right to read it nor its exported functions. */
 async function versionsOf(
   scope: Scope | null,
   { request, codePaths, input, runName }: WorkOptions,
-): Promise<Pick<Work, 'programVersion' | 'functionsVersion'>> {
+): Promise<ProgramVersions> {
   if (request.name !== 'exec' || codePaths !== null) return { programVersion: null, functionsVersion: null };
   const { programVersion, functionsVersion } = await import('./versions/program-version.ts');
   if (scope !== null)
@@ -73,10 +66,6 @@ async function filesOf({ request, input, fileTemplates, readLines, isDryRun }: W
 
 /** A dataset that was replaced is another input. A stream only grows. */
 async function contentOf(client: RunClient, name: string): Promise<string> {
-  try {
-    return `dataset ${(await client.datasets.info(name)).handle.hash}`;
-  } catch (thrown) {
-    if (thrown instanceof PolarisError && thrown.code === 'NOT_FOUND') return `name ${name}`;
-    throw thrown;
-  }
+  const dataset = await client.datasets.info(name).catch(unless('NOT_FOUND'));
+  return dataset === null ? `name ${name}` : `dataset ${dataset.handle.hash}`;
 }

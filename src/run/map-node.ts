@@ -9,9 +9,10 @@ import { must, unreachable } from '../base/assert.ts';
 import { availableCores } from '../base/available-cores.ts';
 import { PolarisError } from '../base/errors.ts';
 import { SLOTS_MAX } from '../base/limits.ts';
-import { hasOtherCode } from '../client/rerun/previous-job.ts';
+import { hasOtherCode, newestFirst } from '../client/rerun/previous-job.ts';
 import type { Settings } from '../node/config.ts';
 import type { JobJson } from '../protocol/api/jobs.ts';
+import { plainText } from '../protocol/api/message-text.ts';
 import { runNameKey } from '../protocol/api/named-run.ts';
 import type { Watch } from '../worker/jobhost/function/opened-record.ts';
 import { keptHost } from '../worker/jobhost/node/kept-host.ts';
@@ -22,7 +23,6 @@ import { RunFolder } from './folder/run-folder.ts';
 import { jobsOfRun } from './folder/visit-run.ts';
 import type { Machines } from './model/backend.ts';
 import type { RunHost } from './model/host.ts';
-import type { MachineNotice } from './model/notices.ts';
 import type { CodePaths } from './model/submission.ts';
 import { changedOpenedFiles, inheritOpenedFiles, type JobOfRun, watchOpenedFiles } from './versions/opened-files.ts';
 
@@ -70,15 +70,11 @@ interface NewestJob {
   readonly job: JobJson;
 }
 
-export interface MapNodeOptions {
-  /** Reads the user's settings. The slots of the script override theirs. */
-  settingsOf(slots: number | undefined): Settings;
-  /** Words a notice that the script will print. */
-  machineText(notice: MachineNotice): string;
-}
+/** Reads the user's settings. The slots of the script override theirs. */
+type SettingsReader = (slots: number | undefined) => Settings;
 
 export class MapNode {
-  readonly #options: MapNodeOptions;
+  readonly #settingsOf: SettingsReader;
   readonly #host: RunHost;
   readonly #signal: AbortSignal;
   readonly #folder = new RunFolder();
@@ -88,8 +84,8 @@ export class MapNode {
   #said: string[] | null = null;
   #closeEarlier = async (): Promise<void> => {};
 
-  constructor(host: RunHost, signal: AbortSignal, options: MapNodeOptions) {
-    this.#options = options;
+  constructor(host: RunHost, signal: AbortSignal, settingsOf: SettingsReader) {
+    this.#settingsOf = settingsOf;
     this.#host = host;
     this.#signal = signal;
     keptHost.isEnabled = true;
@@ -144,10 +140,7 @@ export class MapNode {
     if (this.#said === null) {
       const said: string[] = [];
       this.#said = said;
-      await machines.start(
-        jobId,
-        (notice) => said.length < SAID_LINES_MAX && said.push(this.#options.machineText(notice)),
-      );
+      await machines.start(jobId, (notice) => said.length < SAID_LINES_MAX && said.push(plainText(notice)));
     }
     return Promise.race([machines.failed, this.#said.splice(0)]);
   }
@@ -165,7 +158,7 @@ export class MapNode {
     this.#id = id;
     Object.assign(process.env, { _POLARIS_MAP: folder.dirOf(id), PYTHONPATH: request.pythonPath });
     const { openRun } = await import('./folder/open-run.ts');
-    const settings = this.#options.settingsOf(request.slots ?? undefined);
+    const settings = this.#settingsOf(request.slots ?? undefined);
     const slots = Math.min(SLOTS_MAX, request.processes || (settings.slots as number | undefined) || availableCores());
     keptHost.expectPython(slots, folder.runsDir);
     const [last] = folder.read(id, 'jobs.json')?.jobs ?? [];
@@ -214,7 +207,7 @@ export class MapNode {
         if (!(thrown instanceof PolarisError)) throw thrown;
       }
     }
-    return found.sort((one, other) => Date.parse(other.job.createdAt) - Date.parse(one.job.createdAt));
+    return found.sort((one, other) => newestFirst(one.job, other.job));
   }
 
   /** Resolves with the address of that run, which stays open until the work starts. */

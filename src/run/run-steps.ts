@@ -3,6 +3,7 @@
  */
 
 import type { JobJson, VerifyJson } from '../protocol/api/jobs.ts';
+import { plainText } from '../protocol/api/message-text.ts';
 import { hasEffects } from '../protocol/api/reuse.ts';
 import { RunOfOtherDatabase } from './backfill/backfill-start.ts';
 import type { Backend, Invocation, Start } from './model/backend.ts';
@@ -15,6 +16,7 @@ import { findPrevious } from './previous/find-previous.ts';
 import { withRequest } from './start/job-start.ts';
 import { checkProgram, renewProgramLabel } from './start/run-labels.ts';
 import { mixedFilesOf } from './versions/opened-files.ts';
+import { sourcesChangedText } from './versions/source-text.ts';
 
 /** Calls `use` with the work as it continues previous jobs, and once more without them if they belong to another database. */
 export async function withPreviousJobs<T>(
@@ -72,7 +74,7 @@ export async function findStaleFiles(invocation: Invocation, start: Start): Prom
   const { stale, touched, repaired } = changes;
   if (stale.length + touched.length + repaired.length > 0) {
     const canReuse = isReusable(work.request, work.input !== null);
-    host.notify({ kind: 'sources-changed', changes, hasEffects: hasEffects(start.job), canReuse });
+    host.warn(sourcesChangedText(changes, hasEffects(start.job), canReuse));
   }
   return stale;
 }
@@ -84,11 +86,15 @@ async function warnOfEditedScript({ host, work }: Invocation, { job }: Start): P
   if (!isEdited || isAmend || job.progress.done === 0) return;
   const { programFiles } = await import('./versions/program-version.ts');
   const changes = { stale: [], touched: [], repaired: programFiles(request.metadata), templates: [] };
-  host.notify({ kind: 'sources-changed', changes, hasEffects: hasEffects(job), canReuse: false });
+  host.warn(sourcesChangedText(changes, hasEffects(job), false));
 }
 
 /** Lets the tasks of the job run, unless its result is stored. */
-export async function beginWork({ host, engine, work }: Invocation, { job, how, retried }: Start): Promise<void> {
+export async function beginWork(
+  { host, engine, work }: Invocation,
+  { job, how }: Start,
+  firstLine: string,
+): Promise<void> {
   if (how === 'stored') {
     if (job.name !== 'sql' || !job.sink?.confirmedAt) return;
     // What the database has said about the tables is out of date. Only `--catch-up` depends on the new answer.
@@ -99,10 +105,8 @@ export async function beginWork({ host, engine, work }: Invocation, { job, how, 
   }
   if (how === 'continued') await engine.checkOpenedFiles?.(job, 'continued');
   engine.startWork();
-  const page = engine.pageOf(job.id);
-  if (how === 'new') host.notify({ kind: 'started', job, page, isAgain: work.isAgain });
-  else host.notify({ kind: 'continued', job, page, retried });
-  await engine.machines?.start(job.id, (event) => host.notify({ kind: 'machine', event }));
+  host.notify(firstLine);
+  await engine.machines?.start(job.id, (notice) => host.notify(`polaris: ${plainText(notice)}`));
 }
 
 /** Checks the files of a job that has ended, and closes the engine. Returns the files whose change between two rows voids the proof. */

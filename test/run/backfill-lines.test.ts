@@ -37,7 +37,7 @@ test('a warning that several rounds or several tasks give is printed once', () =
   const io = { stderr: { write: (line: string) => lines.push(line) } } as object as CliIo;
   const [warned, filter] = [new Set<string>(), new RepeatFilter(largeJob(ROWS))];
   for (const start of [1, 2]) {
-    hostOf(io, warned).notify({ kind: 'warning', text: 't is UNLOGGED' });
+    hostOf(io, warned).forwardWarnings({ warnings: ['t is UNLOGGED'] });
     lines.push(...filter.pass([{ start, epoch: start, stream: 'log', text: 'batches do not grow' } as OutputLineJson]));
   }
   expect(lines).toEqual(['polaris: warning: t is UNLOGGED\n', 'batches do not grow']);

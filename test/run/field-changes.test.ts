@@ -3,10 +3,10 @@
 import { describe, expect, test } from 'vitest';
 import { exec } from '../../jobs/exec/index.ts';
 import { Http } from '../../jobs/http/index.ts';
+import { PolarisError } from '../../src/base/errors.ts';
 import { withoutPasswordFields } from '../../src/base/secrets.ts';
 import type { Json } from '../../src/base/types.ts';
 import { hostOf } from '../../src/cli/run/cli-host.ts';
-import { newJobText, refusalError } from '../../src/cli/run/decision-text.ts';
 import type { CliIo } from '../../src/cli/terminal/io.ts';
 import { plan } from '../../src/client/rerun/planner.ts';
 import { type FieldKind, type Fields, fieldDifferences } from '../../src/protocol/api/job-fields.ts';
@@ -14,8 +14,8 @@ import type { FailedJson, JobJson } from '../../src/protocol/api/jobs.ts';
 import { amendableFields, fieldsToSet, requestedChanges } from '../../src/run/model/amendments.ts';
 import type { Backend } from '../../src/run/model/backend.ts';
 import { formerKeyOf, keyOf } from '../../src/run/model/identity.ts';
-import { RunRefused } from '../../src/run/model/previous.ts';
 import type { Work } from '../../src/run/model/work.ts';
+import { newJobText } from '../../src/run/previous/decision-text.ts';
 import { factsOf, findPrevious } from '../../src/run/previous/find-previous.ts';
 import { stoppedAtCredentials } from '../../src/run/previous/refused-token.ts';
 import { fillOptions } from '../../src/state/model/options.ts';
@@ -141,8 +141,8 @@ describe('a command beside earlier jobs', () => {
       if (decision.action !== 'start-over') return decision.action;
       return newJobText(decision, facts, request) === null ? 'runs' : 'warns';
     } catch (thrown) {
-      if (!(thrown instanceof RunRefused)) throw thrown;
-      return `is refused: ${refusalError(thrown, request).message}`;
+      if (!(thrown instanceof PolarisError)) throw thrown;
+      return `is refused: ${thrown.message}`;
     }
   }
 

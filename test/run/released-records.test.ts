@@ -13,7 +13,7 @@ const READS_MODEL = "import fs from 'node:fs'; export default () => ({ model: fs
 
 const RECORDS = [
   { record: 'sources', words: ['--', 'cat', '{}'], afterEdit: 'Not verified: model has changed' },
-  { record: 'digests', words: ['--files', '{}', '--', 'cat', '{}'], afterEdit: 'files of the rows have changed' },
+  { record: 'digests', words: ['--files', '{}', '--', 'cat', '{}'], afterEdit: 'Started: ' },
   {
     record: 'opened files',
     words: ['./read.mjs', '--start', '0', '--end', '1'],

@@ -8,6 +8,7 @@
  * Invariants: one piece of each blob of a group is in memory · the written state refers to no blob that was deleted during the backup.
  */
 import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
 import { cutPieces, DigestList, digestOf, hashOfDigests } from '../../data/blobs/store/pieces.ts';
 import { type Backup, decodeBackup, tableOf } from '../../node/core/backup.ts';
@@ -113,7 +114,7 @@ export class ArchiveSource {
         yield new Uint8Array(piece);
       }
     } catch (thrown) {
-      if (!(thrown instanceof PolarisError && thrown.code === 'BLOB_MISSING')) throw thrown;
+      if (!hasCode(thrown, 'BLOB_MISSING')) throw thrown;
       gone.add(hash);
       return;
     }
@@ -126,7 +127,7 @@ export class ArchiveSource {
     try {
       yield* (await this.#source.backupBlob(hash)).body;
     } catch (cause) {
-      if (!(cause instanceof PolarisError && cause.code === 'NOT_FOUND')) throw cause;
+      if (!hasCode(cause, 'NOT_FOUND')) throw cause;
       const detail = 'a node cannot send the bytes of datasets yet: add --state-only';
       throw new PolarisError('NOT_UNDERSTOOD', detail, { cause });
     }

@@ -6,6 +6,7 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
 import { refuseWindows } from '../../base/platform.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
@@ -136,7 +137,7 @@ async function writeBackup(io: CliIo, source: BackupSource, file: string, extent
     await write(io, file, hasBlobs ? archive.read((bytes) => view.show(bytes)) : [first.bytes]);
   } catch (thrown) {
     // The nodes of protocol version 1 cannot send blobs.
-    const isOldNode = thrown instanceof PolarisError && thrown.code === 'NOT_UNDERSTOOD';
+    const isOldNode = hasCode(thrown, 'NOT_UNDERSTOOD');
     if (!isOldNode || extent !== 'unfinished' || file === STDOUT_FILE) throw thrown;
     return await writeBackup(io, source, file, 'none');
   } finally {

@@ -3,10 +3,11 @@
  */
 
 import { CLIENT_KEYS } from '../../node/config.ts';
+import { renderSettings } from '../../protocol/api/settings-text.ts';
 import type { ClusterLimits } from '../../state/model/cluster-limits.ts';
 import { parseAssignments } from '../terminal/assignments.ts';
 import { type CliCommand, clientOf, outputOption, settingOptions, wantsJson } from '../terminal/command.ts';
-import { renderJson, renderSettings } from '../terminal/render.ts';
+import { renderJson } from '../terminal/render.ts';
 
 export const clusterSet: CliCommand = {
   command: 'set [change..]',

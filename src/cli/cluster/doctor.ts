@@ -2,7 +2,8 @@
  * polaris doctor: says what is wrong and what to do next. Exits with 0 if it finds nothing.
  */
 
-import { ERRORS, PolarisError } from '../../base/errors.ts';
+import { ERRORS } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   clusterFindings,
@@ -74,7 +75,7 @@ function located(findings: readonly Finding[], namespace = DEFAULT_NAMESPACE): r
 }
 
 function unlessOlderNode(thrown: unknown): never[] {
-  if (thrown instanceof PolarisError && thrown.code === 'NOT_FOUND') return [];
+  if (hasCode(thrown, 'NOT_FOUND')) return [];
   throw thrown;
 }
 
@@ -92,7 +93,7 @@ async function undeliveredJobs(client: CliClient): Promise<readonly JobJson[]> {
     return await client.list({ notices: 'undelivered', limit: JOBS_MAX });
   } catch (thrown) {
     // An older node does not know the parameter.
-    if (thrown instanceof PolarisError && thrown.code === 'BAD_REQUEST') return [];
+    if (hasCode(thrown, 'BAD_REQUEST')) return [];
     throw thrown;
   }
 }

@@ -2,7 +2,7 @@
  * polaris limit set|list|delete
  */
 
-import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
 import type { LimitFields, NamedLimitJson } from '../../protocol/api/limits.ts';
 import { slowedText, spentText, usageTexts } from '../../protocol/api/spending-text.ts';
@@ -46,7 +46,7 @@ export const limitSet: CliCommand = {
     const changes = parseAssignments(Array.isArray(words) ? words.map(String) : [], 'change') as LimitFields;
     const { namedLimits: limits } = await clientOf(io, args);
     const before = await limits.get(name).catch((thrown: unknown) => {
-      if (thrown instanceof PolarisError && thrown.code === 'NOT_FOUND') return null;
+      if (hasCode(thrown, 'NOT_FOUND')) return null;
       throw thrown;
     });
     const limit = await limits.set(name, { ...before?.rates, tasks: before?.tasks ?? null, ...changes });

@@ -6,6 +6,7 @@
  */
 import { join } from 'node:path';
 import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import type { ClusterId, LogIndex } from '../../base/types.ts';
 import { openFileBlobs } from '../../data/blobs/files/file-blobs.ts';
 import type { BlobStore } from '../../data/blobs/store/blob-store.ts';
@@ -86,6 +87,6 @@ export class BlobRestorer {
 }
 
 function rethrow(cause: unknown): never {
-  const isDamaged = cause instanceof PolarisError && cause.code === 'BLOB_DAMAGED';
+  const isDamaged = hasCode(cause, 'BLOB_DAMAGED');
   throw isDamaged ? badBackup(cause.detail, cause) : cause;
 }

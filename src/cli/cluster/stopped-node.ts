@@ -12,6 +12,7 @@ import { access, cp, mkdir, mkdtemp, realpath, rm, symlink } from 'node:fs/promi
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { errorText, PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
 import { SILENT } from '../../base/logger.ts';
 import { readFileBlobs } from '../../data/blobs/files/file-blobs.ts';
@@ -88,7 +89,7 @@ async function lock(dir: string, own: string): Promise<{ close(): Promise<void> 
   try {
     return (await openLevelStore(own, { prng: systemPrng })).store;
   } catch (cause) {
-    if (!(cause instanceof PolarisError && cause.code === 'DATA_DIR_BUSY')) throw cause;
+    if (!hasCode(cause, 'DATA_DIR_BUSY')) throw cause;
     throw new PolarisError('DATA_DIR_BUSY', `a node runs on ${dir}: stop it first`, { cause });
   }
 }
@@ -111,7 +112,7 @@ async function* readIntact(blobs: BlobStore, hash: BlobHash): AsyncGenerator<Uin
   try {
     yield* blobs.read(hash);
   } catch (cause) {
-    if (!(cause instanceof PolarisError && cause.code === 'BLOB_DAMAGED')) throw cause;
+    if (!hasCode(cause, 'BLOB_DAMAGED')) throw cause;
     throw new PolarisError('BLOB_MISSING', cause.detail, { cause });
   }
 }

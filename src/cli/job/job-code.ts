@@ -10,6 +10,7 @@ import { PolarisError } from '../../base/errors.ts';
 import type { Json } from '../../base/types.ts';
 import { type CodeOptions, isCodePath, transformOf } from '../../client/code/code-source.ts';
 import type { Archive } from '../../jobtype/code/archive.ts';
+import type { Fields } from '../../protocol/api/job-fields.ts';
 import { type JobTypeJson, jobTypeJson } from '../../protocol/api/job-types.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import type { CodePaths } from '../../run/model/submission.ts';
@@ -18,8 +19,7 @@ import { isFunction, sentTypeName } from '../../state/model/job-code.ts';
 import { FUNCTION_DESCRIPTION } from '../../worker/jobhost/function/description.ts';
 import { type CliArguments, textOf } from '../terminal/command.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
-import { renderCodeReport } from '../terminal/render.ts';
-import { printWarnings } from '../terminal/warnings.ts';
+import { printWarnings, reportingCode } from '../terminal/warnings.ts';
 
 export const CODE_OPTIONS: { readonly [name: string]: Options } = {
   code: {
@@ -67,7 +67,7 @@ export function codePathsOf(args: CliArguments): CodePaths | null {
 
 /** @param metadata of the job, as far as it is known @param leftOut paths in its folder @throws PolarisError BAD_CODE, CODE_TOO_LARGE */
 export async function pack(paths: CodePaths, metadata: Json = {}, leftOut: readonly string[] = []): Promise<Archive> {
-  const { python, command } = (metadata ?? {}) as { readonly [field: string]: Json };
+  const { python, command } = (metadata ?? {}) as Fields;
   const { packCode } = await import('../../client/code/pack-code.ts');
   return packCode(paths, {
     python: wordsOf(python),
@@ -90,7 +90,7 @@ export async function packForSql(
   const entry = transformOf({ name: 'sql', metadata });
   if (entry === undefined) return paths === null ? undefined : pack(paths, metadata, leftOut);
   const { packCode } = await import('../../client/code/pack-code.ts');
-  const python = wordsOf((metadata as { readonly [field: string]: Json })['python']);
+  const python = wordsOf((metadata as Fields)['python']);
   return packCode({ entry, ...paths }, { isTransform: true, python, leavesOut: leavingOut(paths ?? {}, leftOut) });
 }
 
@@ -111,12 +111,6 @@ export function functionType(name: string): JobTypeJson {
 export function typeOfCode({ manifest }: Archive): JobTypeJson | null {
   const description = isFunction(manifest) ? FUNCTION_DESCRIPTION : manifest.description;
   return description === undefined ? null : jobTypeJson({ ...description, name: sentTypeName(manifest.label) });
-}
-
-/** Options of a call, which print what it has sent of its code. */
-export function reportingCode(io: CliIo, code: Archive | undefined): Pick<CodeOptions, 'onCode'> {
-  if (code === undefined) return {};
-  return { onCode: (report) => io.stderr.write(`${renderCodeReport(code.manifest, report)}\n`) };
 }
 
 /**

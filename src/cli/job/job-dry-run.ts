@@ -5,8 +5,7 @@ import { outputText, printable } from '../../protocol/api/output-lines.ts';
 import type { Submission } from '../../run/model/submission.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
-import { printWarnings } from '../terminal/warnings.ts';
-import { reportingCode } from './job-code.ts';
+import { printWarnings, reportingCode } from '../terminal/warnings.ts';
 
 const SILENT = { show: () => {}, end: () => {} };
 

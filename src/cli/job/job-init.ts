@@ -3,7 +3,7 @@
  */
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { errorText, PolarisError } from '../../base/errors.ts';
+import { errorCodeOf, errorText, PolarisError } from '../../base/errors.ts';
 import { NAME_LENGTH_MAX } from '../../base/limits.ts';
 import { PACKAGE_DIR } from '../../base/package.ts';
 import { type CliCommand, positionalOf, requiredArgument } from '../terminal/command.ts';
@@ -62,8 +62,7 @@ async function packInto(project: string): Promise<string> {
     return `${VENDOR}/${readdirSync(folder)[0]}`;
   } catch (cause) {
     rmSync(project, { recursive: true });
-    if ((cause as NodeJS.ErrnoException).code === 'ENOENT')
-      throw new Error('a project needs Node.js and npm on the PATH', { cause });
+    if (errorCodeOf(cause) === 'ENOENT') throw new Error('a project needs Node.js and npm on the PATH', { cause });
     throw cause;
   }
 }

@@ -2,11 +2,12 @@
  * polaris job set ID key=value…
  */
 
-import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { withoutPasswordFields } from '../../base/secrets.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
+import { renderSettings } from '../../protocol/api/settings-text.ts';
 import { isControl, isSetting } from '../../state/model/job-types.ts';
 import { parseAssignments } from '../terminal/assignments.ts';
 import {
@@ -19,7 +20,7 @@ import {
   wantsJson,
 } from '../terminal/command.ts';
 import type { CliClient } from '../terminal/io.ts';
-import { renderJson, renderSettings } from '../terminal/render.ts';
+import { renderJson } from '../terminal/render.ts';
 import { CHANGE_NOTE } from '../terminal/running-calls.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 
@@ -42,7 +43,7 @@ export const jobSet: CliCommand = {
     const id = positionalOf(args, 'id');
     // A job type may have a settable field with the name of a setting, and that field has precedence.
     const job = await set(client, id, changes, isControl).catch((thrown: unknown) => {
-      const isNoField = thrown instanceof PolarisError && thrown.code === 'BAD_OPTION';
+      const isNoField = hasCode(thrown, 'BAD_OPTION');
       if (!isNoField || !Object.keys(changes).some(isSetting)) throw thrown;
       return set(client, id, changes, (name) => isControl(name) || isSetting(name));
     });

@@ -13,6 +13,7 @@ import type { InputJson, JobJson } from '../../protocol/api/jobs.ts';
 import { plainText, pointsOf } from '../../protocol/api/message-text.ts';
 import type { PartitionJson, PartitionSummaryJson } from '../../protocol/api/partitions.ts';
 import { aboutOf, doneRowsText, pointUnitOf, shownProgress } from '../../protocol/api/point-names.ts';
+import { renderSettings } from '../../protocol/api/settings-text.ts';
 import { changedText, newRowsTexts, noChangeWarning, sinkName } from '../../protocol/api/sink-text.ts';
 import { spendingText } from '../../protocol/api/spending-text.ts';
 import {
@@ -37,7 +38,6 @@ import {
   renderMetadata,
   renderRate,
   renderSeconds,
-  renderSettings,
   renderState,
 } from '../terminal/render.ts';
 import { renderBytes } from '../terminal/transfer-progress.ts';

@@ -4,6 +4,7 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
 import { defaultOptions } from '../../protocol/api/default-options.ts';
 import { placeholdersIn } from '../../protocol/api/program-placeholders.ts';
@@ -24,8 +25,8 @@ import { type CliClient, type CliIo, colours } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
 import { createProgressView } from '../terminal/job-progress.ts';
 import { renderJson } from '../terminal/render.ts';
-import { printWarnings } from '../terminal/warnings.ts';
-import { codePathsOf, reportingCode } from './job-code.ts';
+import { printWarnings, reportingCode } from '../terminal/warnings.ts';
+import { codePathsOf } from './job-code.ts';
 import { dryRun } from './job-dry-run.ts';
 import { fileOptionOf, missingInput, namesFile, readInput } from './job-input.ts';
 import {
@@ -252,7 +253,7 @@ async function withStored<T>(
 async function storedAs({ datasets, streams }: CliClient, name: string): Promise<'dataset' | 'stream' | null> {
   if (!isDatasetName(name)) return null;
   const isAbsent = (thrown: unknown): null => {
-    if (thrown instanceof PolarisError && thrown.code === 'NOT_FOUND') return null;
+    if (hasCode(thrown, 'NOT_FOUND')) return null;
     throw thrown;
   };
   const [dataset, stream] = await Promise.all([

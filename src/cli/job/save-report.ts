@@ -2,7 +2,7 @@
  * Reads all that the web page shows of a job, and writes it with the page into one file.
  */
 import { readFileSync } from 'node:fs';
-import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { builtPath } from '../../base/package.ts';
 import { withoutPasswordFields } from '../../base/secrets.ts';
 import { writeFileAtomic } from '../../data/blobs/files/atomic-file.ts';
@@ -80,7 +80,7 @@ async function resultOf(client: CliClient, id: string): Promise<Rows | null> {
     const { body } = await client.results.get(id, { accept: MEDIA_TYPES.jsonl });
     return await firstRows(body, RESULT_ROWS);
   } catch (thrown) {
-    if (thrown instanceof PolarisError && thrown.code === 'NO_RESULT') return null;
+    if (hasCode(thrown, 'NO_RESULT')) return null;
     throw thrown;
   }
 }

@@ -6,6 +6,7 @@ import { rangeText } from '../../base/range-text.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
 import type { ScheduleJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
+import { renderSettings } from '../../protocol/api/settings-text.ts';
 import {
   type CliCommand,
   clientOf,
@@ -23,12 +24,10 @@ import {
   renderJson,
   renderLabels,
   renderMetadata,
-  renderSettings,
   renderUntil,
   shortId,
 } from '../terminal/render.ts';
-import { printWarnings } from '../terminal/warnings.ts';
-import { reportingCode } from './job-code.ts';
+import { printWarnings, reportingCode } from '../terminal/warnings.ts';
 import { FIELDS, NAME_TEXT, REQUEST_OPTIONS, requestOf } from './job-request.ts';
 import { clusterTypes } from './request/known-types.ts';
 

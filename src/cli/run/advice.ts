@@ -8,11 +8,11 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { countOf } from '../../protocol/api/point-names.ts';
 import type { CutOff } from '../../run/model/backend.ts';
+import { sameCommand } from '../../run/model/change-text.ts';
 import { hasCause, isPausedFor } from '../../state/model/reasons.ts';
 import { hint } from '../terminal/io.ts';
 import { explainEnd } from '../terminal/job-explanation.ts';
 import type { CliInvocation } from './cli-host.ts';
-import { sameCommand } from './notice-text.ts';
 import type { RepeatFilter } from './repeat-filter.ts';
 
 /** Ranges that fit into a line or two. */

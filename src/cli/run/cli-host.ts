@@ -7,7 +7,7 @@ import type { RunHost } from '../../run/model/host.ts';
 import { connect } from '../terminal/command.ts';
 import { exitFatal } from '../terminal/fatal.ts';
 import type { CliIo } from '../terminal/io.ts';
-import { noticeText } from './notice-text.ts';
+import { reportingCode, warn } from '../terminal/warnings.ts';
 
 export interface CliInvocation extends Invocation {
   readonly io: CliIo;
@@ -21,14 +21,15 @@ export function hostOf(io: CliIo, warned?: Set<string>): RunHost {
     connect: (urls, access, relocate) => io.connect(urls, access, relocate),
     connectCluster: (settings) => connect(io, settings),
     now: () => io.now(),
-    notify(notice) {
-      if (notice.kind === 'warning') {
-        if (warned?.has(notice.text)) return;
-        warned?.add(notice.text);
+    notify: print,
+    warn: (text) => warn(io, text),
+    forwardWarnings({ warnings = [] }) {
+      for (const text of warnings) {
+        if (!warned?.has(text)) warn(io, text);
+        warned?.add(text);
       }
-      const text = noticeText(notice);
-      if (text !== null) print(text);
     },
+    reportingCode: (code) => reportingCode(io, code),
     fatal: (error, log) => exitFatal(error, { log, print }),
   };
 }

@@ -7,10 +7,12 @@ import { asideText } from '../../protocol/api/aside-workers.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import type { CutOff, Interruption, Start } from '../../run/model/backend.ts';
-import { AMEND_OR_AGAIN, changedFilesText } from '../../run/model/change-text.ts';
+import { AMEND_OR_AGAIN, changedFilesText, sameCommand } from '../../run/model/change-text.ts';
 import { TEXT_COLUMNS_LABEL } from '../../run/model/previous.ts';
 import { isReusable } from '../../run/model/reusable.ts';
+import { changeText } from '../../run/previous/decision-text.ts';
 import { finishWork, isProven } from '../../run/run-steps.ts';
+import { staleFilesText } from '../../run/versions/source-text.ts';
 import { changedVariables } from '../../run/versions/variables.ts';
 import { answerParts } from '../terminal/answer-counts.ts';
 import { styled } from '../terminal/escape-codes.ts';
@@ -20,12 +22,9 @@ import { renderSeconds } from '../terminal/render.ts';
 import { exitAfter } from '../terminal/stops.ts';
 import { afterStopText, cutOffText, explainFailures, uncertainAdvice } from './advice.ts';
 import type { CliInvocation } from './cli-host.ts';
-import { changeText } from './decision-text.ts';
 import type { Followed } from './follow-job.ts';
-import { sameCommand } from './notice-text.ts';
 import { proofLine, stoppedText } from './proof.ts';
 import type { RepeatFilter } from './repeat-filter.ts';
-import { staleFilesText } from './source-text.ts';
 
 const STOP_COUNT_MS = 2_000;
 const TRUNCATE_UNCHECKED =

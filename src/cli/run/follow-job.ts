@@ -2,7 +2,7 @@
  * Shows the progress of a job and writes its result, until it has ended or paused itself.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { Interruption } from '../../run/model/backend.ts';
 import { writeAllRows } from '../job/all-rows.ts';
@@ -86,8 +86,7 @@ export async function followJob(
   } catch (thrown) {
     if (invocation.signal.aborted) return causeOf(invocation.signal);
     // A cluster that does not answer has the same code.
-    if (thrown instanceof PolarisError && thrown.code === 'TIMED_OUT' && performance.now() >= deadline)
-      return 'timeout';
+    if (hasCode(thrown, 'TIMED_OUT') && performance.now() >= deadline) return 'timeout';
     throw thrown;
   } finally {
     over.abort();

@@ -1,20 +1,20 @@
 /**
- * The last line of a run: what `verify` proves of its job.
+ * The first line of a run, and its last one, which says what `verify` proves of its job.
  */
 
 import { plannedOf } from '../../protocol/api/backfill-run.ts';
 import { codeChangeText, shortVersion } from '../../protocol/api/code.ts';
 import { partOf } from '../../protocol/api/job-fields.ts';
-import { fieldChangesText, type JobJson, type VerifyJson } from '../../protocol/api/jobs.ts';
+import { fieldChangesText, type JobJson, type ReusedJson, type VerifyJson } from '../../protocol/api/jobs.ts';
 import { doneText, plainText } from '../../protocol/api/message-text.ts';
 import { aboutOf, countOf, inputNameOf, pointUnitOf, shownProgress, unitOf } from '../../protocol/api/point-names.ts';
 import { restoredText } from '../../protocol/api/restored-jobs.ts';
 import { changedText, newRowsTexts, sinkName } from '../../protocol/api/sink-text.ts';
+import type { Invocation, Start } from '../../run/model/backend.ts';
 import { DIFFERING_FILE_LABEL, DONE_BEFORE_LABEL, PROGRAM_LABEL, SEVERAL_PROGRAMS } from '../../run/model/previous.ts';
 import { isProven } from '../../run/run-steps.ts';
 import { traitsOf, traitsOfName } from '../../state/model/job-traits.ts';
 import { shortId } from '../terminal/render.ts';
-import { reusedText } from './notice-text.ts';
 
 /**
  * @param isStored the command has run nothing
@@ -154,4 +154,20 @@ function repeatsOf(job: JobJson, { proof }: VerifyJson): string {
   ];
   if (parts.length > 0) return parts.join(', ');
   return DONE_BEFORE_LABEL in labels ? 'none ran again within this job' : 'none ran twice';
+}
+
+export function startLine({ engine, work }: Invocation, { job, how, retried }: Start): string {
+  const page = engine.pageOf(job.id);
+  if (how !== 'new') {
+    const retry = retried > 0 ? `; ${aboutOf(job)}${countOf(job.rows?.failed ?? retried)} that failed run again` : '';
+    return `Continuing with ${doneText(job, job)} done${retry}: ${page}`;
+  }
+  const { pending, leased } = job.progress;
+  if (job.reused !== undefined)
+    return `Started with ${reusedText(job.reused)}, ${countOf(pending + leased)} to run: ${page}`;
+  return work.isAgain ? `Starting anew; to continue later, leave out --again. ${page}` : `Started: ${page}`;
+}
+
+function reusedText({ job, points }: ReusedJson): string {
+  return `${countOf(points)} reused from job ${shortId(job)}`;
 }

@@ -12,8 +12,8 @@ import { clusterBackend } from '../../run/backends/cluster-backend.ts';
 import { folderBackend } from '../../run/backends/folder-backend.ts';
 import { catchUp, type Round } from '../../run/backfill/catch-up.ts';
 import type { Backend, CutOff, Interruption, StopCause } from '../../run/model/backend.ts';
+import { sameCommand } from '../../run/model/change-text.ts';
 import type { TableForm } from '../../run/model/input.ts';
-import { RunRefused } from '../../run/model/previous.ts';
 import type { Work } from '../../run/model/work.ts';
 import { withFormerBody } from '../../run/previous/former-keys.ts';
 import { beginWork, findStaleFiles, withDryRun, withEngine, withPreviousJobs } from '../../run/run-steps.ts';
@@ -23,13 +23,10 @@ import { resultOptionsOf } from '../job/result-output.ts';
 import { type CliArguments, durationOf, settingsOf } from '../terminal/command.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { causeOf, exitAfter } from '../terminal/stops.ts';
-import type { CliInvocation } from './cli-host.ts';
-import { hostOf } from './cli-host.ts';
-import { refusalError } from './decision-text.ts';
+import { type CliInvocation, hostOf } from './cli-host.ts';
 import { conclude, stop } from './ending.ts';
-import type { Followed, FollowOptions } from './follow-job.ts';
-import { followJob } from './follow-job.ts';
-import { sameCommand } from './notice-text.ts';
+import { type Followed, type FollowOptions, followJob } from './follow-job.ts';
+import { startLine } from './proof.ts';
 import { formerMetadataOf, workOf } from './read-work.ts';
 import { RepeatFilter } from './repeat-filter.ts';
 import { RunScreen } from './run-screen.ts';
@@ -85,7 +82,7 @@ export async function runWork(io: CliIo, args: CliArguments): Promise<number> {
   } catch (thrown) {
     // On a cluster, the job may go on.
     if (backend.scope === null) await work.files?.settle(host).catch(() => {});
-    throw thrown instanceof RunRefused ? refusalError(thrown, work.request) : thrown;
+    throw thrown;
   } finally {
     await work.files?.digests.dispose();
     await work.input?.dispose();
@@ -146,7 +143,7 @@ async function runJob(invocation: CliInvocation, screen: RunScreen, options: Fol
   const staleFiles = await findStaleFiles(invocation, start);
   if (signal.aborted)
     return { exit: await stop(invocation, start, causeOf(signal), (await engine.drain?.(start.job.id)) ?? null) };
-  await beginWork(invocation, start);
+  await beginWork(invocation, start, startLine(invocation, start));
   const { id } = start.job;
   const filter = new RepeatFilter(start.job);
   const output =

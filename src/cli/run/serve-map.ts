@@ -12,15 +12,11 @@ import { MapNode } from '../../run/map-node.ts';
 import { settingsOf } from '../terminal/command.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { hostOf } from './cli-host.ts';
-import { machineText } from './notice-text.ts';
 
 /** Returns the exit code. */
 export async function serveMap(io: CliIo): Promise<number> {
   const { signal, release } = io.interruptible('any-stop');
-  const node = new MapNode(hostOf(io), signal, {
-    settingsOf: (slots) => settingsOf(io, { slots }),
-    machineText,
-  });
+  const node = new MapNode(hostOf(io), signal, (slots) => settingsOf(io, { slots }));
   try {
     for await (const line of createInterface({ input: process.stdin, signal })) {
       const answer = await node.answer(JSON.parse(line)).then(

@@ -4,10 +4,10 @@
 import { existsSync } from 'node:fs';
 import { PolarisError } from '../../base/errors.ts';
 import { refuseWindows } from '../../base/platform.ts';
-import { plainText } from '../../protocol/api/message-text.ts';
 import type { FolderClients } from '../../run/folder/folder-clients.ts';
 import { RUNS } from '../../run/folder/local-runs.ts';
 import type { CliIo } from '../terminal/io.ts';
+import { warn } from '../terminal/warnings.ts';
 
 /** Stops the nodes of runs that the command has opened. @param command such as `job show` */
 export async function withLocalRuns<T>(io: CliIo, command: string, run: (io: CliIo) => Promise<T>): Promise<T> {
@@ -20,7 +20,7 @@ export async function withLocalRuns<T>(io: CliIo, command: string, run: (io: Cli
       clients ??= openFolderClients(io, settings);
     } catch (thrown) {
       if (!(thrown instanceof PolarisError)) throw thrown;
-      io.stderr.write(`polaris: warning: ${plainText(thrown.detail)}\n`);
+      warn(io, thrown.detail);
       return null;
     }
     const request = folderRequestOf(command, args);

@@ -3,6 +3,7 @@
  */
 
 import { ERRORS, PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { isRowDone } from '../../client/row-wait.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
@@ -89,7 +90,7 @@ export async function waitForJob(
 /** The last poll gets only the rest of the time, so its time-out says nothing about the node. @param until epoch ms */
 function isEndOfWait(io: CliIo, thrown: unknown, until: number | null): boolean {
   const isOver = until !== null && io.now() >= until - TIMER_SLACK_MS;
-  return isOver && thrown instanceof PolarisError && thrown.code === 'TIMED_OUT';
+  return isOver && hasCode(thrown, 'TIMED_OUT');
 }
 
 /** 0 if the row is done, whatever became of others; 3 if it is in a range with skipped rows. */

@@ -6,7 +6,6 @@ import { withControlsSpelled } from '../../base/control-characters.ts';
 import { secondsText } from '../../base/duration-text.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { withoutPasswordFields } from '../../base/secrets.ts';
-import { readUnits, unitsText } from '../../base/spending.ts';
 import type { Json } from '../../base/types.ts';
 import type { CodeReport } from '../../client/code/code-source.ts';
 import type { Archive } from '../../jobtype/code/archive.ts';
@@ -47,21 +46,6 @@ export function widthOf(text: string): number {
 export function renderFields(fields: readonly (readonly [name: string, value: string])[]): string {
   const width = Math.max(...fields.map(([name]) => name.length));
   return fields.map(([name, value]) => `${name.padEnd(width)}  ${value}\n`).join('');
-}
-
-/** `key=value key=value`, without settings that are null, and without passwords; objects as JSON. */
-export function renderSettings(settings: object): string {
-  const given = Object.entries(withoutPasswordFields(settings)).filter(([, value]) => value !== null);
-  const texts = given.map(([name, value]) => [name, settingText(name, value)] as const);
-  return texts.flatMap(([name, text]) => (text === null ? [] : [`${name}=${text}`])).join(' ');
-}
-
-/** As it is typed; null for one that says nothing. */
-function settingText(name: string, value: unknown): string | null {
-  if (name === 'limits' && Array.isArray(value)) return value.length === 0 ? null : value.join();
-  const budget = name === 'budget' ? readUnits(value) : null;
-  if (budget !== null && 'units' in budget) return unitsText(budget.units);
-  return typeof value === 'object' ? JSON.stringify(value) : String(value);
 }
 
 /** `team=growth tier=gold` */

@@ -6,6 +6,7 @@
 
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { CLIENT_SEND_TRIES_MIN } from '../../base/limits.ts';
 import type { Archive } from '../../jobtype/code/archive.ts';
 import { badCode } from '../../jobtype/code/manifest.ts';
@@ -139,7 +140,7 @@ export class CodeSender {
 }
 
 function isMissing(thrown: unknown): boolean {
-  return thrown instanceof PolarisError && thrown.code === 'CODE_MISSING';
+  return hasCode(thrown, 'CODE_MISSING');
 }
 
 /** A node before protocol version 7 does not know the field. */

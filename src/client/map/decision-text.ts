@@ -1,7 +1,8 @@
 /**
  * Words the decisions of the planner for a caller of `map`.
  */
-import { PolarisError } from '../../base/errors.ts';
+import type { PolarisError } from '../../base/errors.ts';
+import { nothingRan } from '../rerun/driver.ts';
 import type { Change, Refusal, StartOver } from '../rerun/facts.ts';
 import type { KnownJob } from '../rerun/previous-job.ts';
 import type { MapNotice } from './map-call.ts';
@@ -53,22 +54,20 @@ export function otherCallNotice(job: KnownJob): MapNotice | null {
 }
 
 export function refusalError(refusal: Refusal<KnownJob>): PolarisError {
-  const refused = (why: string, advice: string): PolarisError =>
-    new PolarisError('WRONG_STATE', `${why}; nothing ran. ${advice}`);
   switch (refusal.kind) {
     case 'changed':
-      return refused(changeText(refusal.job, refusal.change), `${remedyOf(refusal.change)}, or ${AGAIN}`);
+      return nothingRan(changeText(refusal.job, refusal.change), `${remedyOf(refusal.change)}, or ${AGAIN}`);
     case 'running': {
       const { id } = refusal.job;
-      return refused(
+      return nothingRan(
         `job ${id}, which may have done some of these items, is still running`,
         `Wait for its end, or stop it with: polaris job pause ${id}. Or pass ${AGAIN}`,
       );
     }
     case 'removed':
-      return refused('this call has run before, and its last job was deleted', `Pass ${AGAIN}`);
+      return nothingRan('this call has run before, and its last job was deleted', `Pass ${AGAIN}`);
     default:
-      return refused(`the answers of the previous job cannot be kept (${refusal.kind})`, `Pass ${AGAIN}`);
+      return nothingRan(`the answers of the previous job cannot be kept (${refusal.kind})`, `Pass ${AGAIN}`);
   }
 }
 

@@ -6,7 +6,6 @@
 import { createHash } from 'node:crypto';
 import type { RecordBatch } from 'apache-arrow';
 import { derivedId } from '../../base/derived-id.ts';
-import { PolarisError } from '../../base/errors.ts';
 import type { Json } from '../../base/types.ts';
 import type { Match } from '../../jobtype/calls/answer-matching.ts';
 import type { Archive } from '../../jobtype/code/archive.ts';
@@ -135,12 +134,4 @@ export function itemsDigest({ items }: MapCall, prefix = ''): string {
   const hash = createHash('sha256').update(prefix);
   for (const item of items) hash.update(`\n${item}`);
   return hash.digest('hex').slice(0, 32);
-}
-
-/** Returns a handler for `catch` that turns errors with these codes into null. */
-export function unless(...codes: readonly PolarisError['code'][]): (thrown: unknown) => null {
-  return (thrown) => {
-    if (thrown instanceof PolarisError && codes.includes(thrown.code)) return null;
-    throw thrown;
-  };
 }

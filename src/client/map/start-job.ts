@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { derivedId } from '../../base/derived-id.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { unless } from '../../base/expected-errors.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { refuseRestored } from '../../protocol/api/restored-jobs.ts';
@@ -19,7 +20,7 @@ import { readWorkerLabels } from '../../state/model/worker-labels.ts';
 import { fingerprintLabel } from '../code/fingerprint.ts';
 import { drive } from '../rerun/driver.ts';
 import { underName, withNewestJob } from '../rerun/named-run.ts';
-import { hasOtherCode, type KnownJob } from '../rerun/previous-job.ts';
+import { hasOtherCode, jobAfter, type KnownJob } from '../rerun/previous-job.ts';
 import { applySettings, isAccepted } from '../rerun/settings.ts';
 import type { SubmitOptions } from '../submit/submit-options.ts';
 import { amendedNotice, otherCallNotice, refusalError, startOverNotice, storedNotice } from './decision-text.ts';
@@ -32,7 +33,6 @@ import {
   type MapCall,
   type MapClient,
   type MapRequest,
-  unless,
   workLabel,
 } from './map-call.ts';
 import { factsUnderName, type MapFacts, unnamedFacts } from './previous-jobs.ts';
@@ -152,14 +152,10 @@ async function continueJob(client: MapClient, call: MapCall, found: JobJson): Pr
   if (kept.length > 0) call.notify({ kind: 'options-kept', job: id, text: `job ${id} keeps its ${kept.join(', ')}` });
 
   let job = found;
-  // The job may change its state meanwhile.
-  const change = async (changed: Promise<JobJson>): Promise<void> => {
-    job = (await changed.catch(unless('WRONG_STATE'))) ?? (await client.show(id));
-  };
-  if (job.progress.failed > 0) await change(client.retry(id));
+  if (job.progress.failed > 0) job = await jobAfter(client, id, client.retry(id));
   // The controls of a job can only change while it is open, so they follow the retry.
-  await change(applyControls(client, job, options as Fields));
-  if (job.state === 'paused' && !hasCause(job.reason, 'request')) await change(client.resume(id));
+  job = await jobAfter(client, id, applyControls(client, job, options as Fields));
+  if (job.state === 'paused' && !hasCause(job.reason, 'request')) job = await jobAfter(client, id, client.resume(id));
   return job;
 }
 

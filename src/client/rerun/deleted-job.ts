@@ -1,13 +1,11 @@
 /**
  * Asks a cluster whether the last job of a command was deleted (protocol/api/deletion-marks.ts).
  */
-import { PolarisError } from '../../base/errors.ts';
+
+import { unless } from '../../base/expected-errors.ts';
 import { markOfCommand, markOfJob, markOfSeries } from '../../protocol/api/deletion-marks.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
-
-interface JobReader {
-  show(id: string): Promise<JobJson>;
-}
+import type { JobReader } from './previous-job.ts';
 
 /** @param found the newest job that the command still finds */
 export async function wasDeleted(client: JobReader, keys: readonly string[], found?: JobJson): Promise<boolean> {
@@ -21,10 +19,5 @@ export function wasLatestDeleted(client: JobReader, series: string, found?: JobJ
 }
 
 async function isSet(client: JobReader, mark: string): Promise<boolean> {
-  try {
-    return (await client.show(mark)).deleted === true;
-  } catch (thrown) {
-    if (thrown instanceof PolarisError && thrown.code === 'JOB_NOT_FOUND') return false;
-    throw thrown;
-  }
+  return (await client.show(mark).catch(unless('JOB_NOT_FOUND')))?.deleted === true;
 }

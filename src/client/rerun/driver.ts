@@ -2,6 +2,7 @@
  * The driver acts on the decision of the planner. A front end gives it the facts, and its ways to reach jobs and to word reasons.
  */
 import { unreachable } from '../../base/assert.ts';
+import { PolarisError } from '../../base/errors.ts';
 import type { Comparison, Facts, Keep, PreviousJob, Refusal, Reuse, StartOver } from './facts.ts';
 import { plan } from './planner.ts';
 
@@ -38,4 +39,9 @@ export async function drive<Job extends PreviousJob, Result>(
     default:
       return unreachable(decision);
   }
+}
+
+/** Returns the error of a command that is refused before any row runs. */
+export function nothingRan(why: string, advice: string): PolarisError {
+  return new PolarisError('WRONG_STATE', `${why}; nothing ran. ${advice}`);
 }

@@ -2,6 +2,7 @@
  * The client's part of a named run: it finds the newest job of the name, and submits a successor. The leader keeps track of the rows.
  */
 import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import type { JobJson, NamedRequest } from '../../protocol/api/jobs.ts';
 import { RUN_NAME_LABEL } from '../../protocol/api/named-run.ts';
 import type { Labels } from '../../state/model/annotations.ts';
@@ -31,8 +32,7 @@ export async function withNewestJob<T>(
       return await use(newest);
     } catch (thrown) {
       if (isFromOlderNode(thrown)) throw new PolarisError('NOT_UNDERSTOOD', NEEDS_UPGRADE, { cause: thrown });
-      const isConflict = thrown instanceof PolarisError && thrown.code === 'SPEC_CONFLICT';
-      if (!isConflict || attempt === ATTEMPTS_MAX) throw thrown;
+      if (!hasCode(thrown, 'SPEC_CONFLICT') || attempt === ATTEMPTS_MAX) throw thrown;
       const winner = await newestJob(client, name);
       if (winner?.id === newest?.id) throw thrown;
       newest = winner;
@@ -42,7 +42,7 @@ export async function withNewestJob<T>(
 
 /** Releases up to protocol version 8 refuse the field as unknown. */
 function isFromOlderNode(thrown: unknown): boolean {
-  return thrown instanceof PolarisError && thrown.code === 'BAD_REQUEST' && thrown.detail.includes('"named"');
+  return hasCode(thrown, 'BAD_REQUEST') && thrown.detail.includes('"named"');
 }
 
 async function newestJob(client: JobLister, name: string): Promise<JobJson | null> {

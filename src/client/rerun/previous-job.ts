@@ -1,6 +1,8 @@
 /**
- * Turns a job into the facts that the planner needs of it.
+ * Reads a previous job, and turns it into the facts that the planner needs.
  */
+
+import { unless } from '../../base/expected-errors.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { hasEffects } from '../../protocol/api/reuse.ts';
 import { type CodeIdentity, hasFingerprint } from '../code/fingerprint.ts';
@@ -39,4 +41,21 @@ function stateOf({ state, deleted }: JobJson, isLocal: boolean): PreviousJob['st
 export function hasOtherCode(job: JobJson, code: CodeIdentity | undefined): boolean {
   if (job.code === undefined || [code?.version, code?.formerVersion].includes(job.code.version)) return false;
   return !hasFingerprint(job, code?.fingerprint);
+}
+
+export function needsWork({ state }: JobJson): boolean {
+  return state === 'pending' || state === 'running';
+}
+
+export function newestFirst(left: JobJson, right: JobJson): number {
+  return Date.parse(right.createdAt) - Date.parse(left.createdAt);
+}
+
+export interface JobReader {
+  show(id: string): Promise<JobJson>;
+}
+
+/** Returns the job after a change, or as it is if its state no longer allows that change. */
+export async function jobAfter(client: JobReader, id: string, change: Promise<JobJson>): Promise<JobJson> {
+  return (await change.catch(unless('WRONG_STATE'))) ?? client.show(id);
 }

@@ -1,12 +1,11 @@
 /**
  * Gives a job that is continued the settings of the present call, such as a larger `taskTimeoutMs`.
  */
-import { PolarisError } from '../../base/errors.ts';
+
+import { unless } from '../../base/expected-errors.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { SETTINGS, type Settings } from '../../state/model/job-types.ts';
-
-const REFUSALS: readonly string[] = ['BAD_OPTION', 'NOT_UNDERSTOOD', 'WRONG_STATE', 'FORBIDDEN'];
 
 interface Client {
   set(id: string, options: Partial<Settings>): Promise<unknown>;
@@ -30,11 +29,5 @@ export async function applySettings(client: Client, job: JobJson, options: Parti
 
 /** Resolves with false if the cluster has an earlier release, or if the change needs an approval or another right. */
 export async function isAccepted(change: Promise<unknown>): Promise<boolean> {
-  try {
-    await change;
-    return true;
-  } catch (thrown) {
-    if (thrown instanceof PolarisError && REFUSALS.includes(thrown.code)) return false;
-    throw thrown;
-  }
+  return (await change.catch(unless('BAD_OPTION', 'NOT_UNDERSTOOD', 'WRONG_STATE', 'FORBIDDEN'))) !== null;
 }

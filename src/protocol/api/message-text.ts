@@ -20,3 +20,9 @@ export function pointsOf(count: number, job: Parameters<typeof unitOf>[0] = {}):
 export function doneText({ progress, rows }: JobJson, named: Parameters<typeof unitOf>[0] = {}): string {
   return rows === undefined ? `${countOf(progress.done)} of ${pointsOf(progress.total, named)}` : doneRowsText(rows);
 }
+
+/** `a, b and 3 more`. */
+export function shortList(items: readonly string[], shownMax: number, separator = ', '): string {
+  const more = items.length > shownMax ? ` and ${items.length - shownMax} more` : '';
+  return items.slice(0, shownMax).join(separator) + more;
+}

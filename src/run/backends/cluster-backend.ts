@@ -3,6 +3,7 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
+import { needsWork } from '../../client/rerun/previous-job.ts';
 import type { Settings } from '../../node/config.ts';
 import { isInputName } from '../../protocol/api/input-files.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
@@ -25,10 +26,10 @@ export async function clusterBackend(host: RunHost, settings: Settings): Promise
       if (cause === 'SIGHUP' || cause === 'timeout') return null;
       try {
         const job = await pauseIfPossible(client, await client.show(id));
-        return job.state === 'pending' || job.state === 'running' ? null : job;
+        return needsWork(job) ? null : job;
       } catch (thrown) {
         if (!(thrown instanceof PolarisError)) throw thrown;
-        host.notify({ kind: 'pause-failed', code: thrown.code });
+        host.warn(`the job cannot be paused: ${thrown.code}`);
         return null;
       }
     },

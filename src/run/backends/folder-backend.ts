@@ -16,8 +16,7 @@ import { jobsOfRun } from '../folder/visit-run.ts';
 import type { Backend, Engine } from '../model/backend.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
 import { keyOf } from '../model/identity.ts';
-import { INPUT_LABEL } from '../model/previous.ts';
-import type { Work } from '../model/work.ts';
+import { runIdOf, type Work } from '../model/work.ts';
 import {
   changedOpenedFiles,
   inheritOpenedFiles,
@@ -50,15 +49,7 @@ export function folderBackend(host: RunHost, settings: Settings): Backend {
     runs: runsOfFolder(host, folder),
     async previousJobs(work) {
       const command = must(commandOf(work), 'a local command with rows has an input');
-      const { jobs, busy } = await previousRuns(host, folder, { own: runIdOf(work), command });
-      return {
-        jobs: jobs.map(({ job, run, isSameCommand }) => ({
-          ...{ job, run },
-          isSameSource: isSameCommand || job.labels[INPUT_LABEL] === work.source,
-        })),
-        busy,
-        removedAt: folder.tombstoneOf(command)?.finishedAt ?? undefined,
-      };
+      return previousRuns(host, folder, runIdOf(work), command, work.source);
     },
     async backfills(table, work) {
       const jobs: JobJson[] = [];
@@ -74,7 +65,7 @@ export function folderBackend(host: RunHost, settings: Settings): Backend {
     },
     open(work, signal) {
       isOpened = true;
-      return openEngine(host, { folder, settings, work, signal });
+      return openEngine(host, folder, settings, work, signal);
     },
   };
 }
@@ -88,10 +79,6 @@ export async function preload(isOpened: () => boolean): Promise<void> {
   }
 }
 
-function runIdOf({ request, key }: Work): string {
-  return request.id ?? key;
-}
-
 /** Equal for commands that differ only in the content of their input. */
 function commandOf({ request, input, isDryRun, runName }: Work): string | undefined {
   return input === null || isDryRun || runName !== undefined ? undefined : keyOf(request, `from ${input.label}`);
@@ -99,12 +86,10 @@ function commandOf({ request, input, isDryRun, runName }: Work): string | undefi
 
 async function openEngine(
   host: RunHost,
-  {
-    folder,
-    settings,
-    work,
-    signal,
-  }: { folder: RunFolder; settings: Settings; work: Work; signal?: AbortSignal | undefined },
+  folder: RunFolder,
+  settings: Settings,
+  work: Work,
+  signal?: AbortSignal,
 ): Promise<Engine> {
   const { openRun } = await import('../folder/open-run.ts');
   const { request, isAgain, isDryRun, machines } = work;
@@ -167,7 +152,10 @@ async function awaitNotices(host: RunHost, client: RunClient, stopped: AbortSign
     const [job] = await client.list({ notices: 'undelivered', limit: 1 });
     if (job === undefined) return;
     if (late.aborted || stopped.aborted) {
-      return host.notify({ kind: 'completion-undelivered', error: job.undelivered?.error ?? null });
+      const error = job.undelivered?.error ?? null;
+      return host.warn(
+        `the same command repeats the notice of the end, which is undelivered${error === null ? '' : `: ${error}`}`,
+      );
     }
     await sleep(NOTICE_POLL_MS);
   }

@@ -3,6 +3,7 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
+import { unless } from '../../base/expected-errors.ts';
 import { wasDeleted } from '../../client/rerun/deleted-job.ts';
 import { ADOPTED_LABEL } from '../../protocol/api/deletion-marks.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
@@ -19,15 +20,10 @@ import { stoppedAtCredentials } from '../previous/refused-token.ts';
 export const COMPARED_JOBS_MAX = 200;
 
 export function runsOfCluster(client: RunClient): KnownRuns {
-  const show = (id: string): Promise<JobJson | null> =>
-    client.show(id).catch((thrown: unknown) => {
-      if (thrown instanceof PolarisError && thrown.code === 'JOB_NOT_FOUND') return null;
-      throw thrown;
-    });
   return {
     async has(key, id) {
       const [first, later] = await Promise.all([
-        show(id ?? key),
+        client.show(id ?? key).catch(unless('JOB_NOT_FOUND')),
         client.list({ labels: { [RUN_LABEL]: key }, limit: 1 }),
       ]);
       return later.length > 0 || (first !== null && id === undefined) || wasDeleted(client, [key]);
@@ -54,7 +50,7 @@ export function runsOfFolder(host: RunHost, folder: RunFolder): KnownRuns {
   const jobsOf = (run: string): Promise<readonly JobJson[]> =>
     jobsOfRun(host, folder, run).catch((thrown: unknown) => {
       if (!(thrown instanceof PolarisError)) throw thrown;
-      host.notify({ kind: 'similar-run-unreadable', run, code: thrown.code });
+      host.warn(`the run ${run} may be over the same rows, and cannot be read (${thrown.code})`);
       return [];
     });
   return {
@@ -77,14 +73,8 @@ export function runsOfFolder(host: RunHost, folder: RunFolder): KnownRuns {
       }
       return jobs;
     },
-    async stoppedAtCredentials(job, run) {
-      const visit = new Visit(host, folder, run ?? job.id);
-      try {
-        return await stoppedAtCredentials(await visit.connect(), job);
-      } finally {
-        await visit.close();
-      }
-    },
+    stoppedAtCredentials: (job, run) =>
+      new Visit(host, folder, run ?? job.id).during((client) => stoppedAtCredentials(client, job)),
     adopt: async () => {},
   };
 }

@@ -25,14 +25,20 @@ export function localSlots(
 ): number {
   const slots = Math.min(SLOTS_MAX, Math.max(SLOTS_MIN, cores, Number(options?.parallel) || 0));
   const isMany = slots > MANY_PER_CORE * cores;
-  const counts = { parallel: String(options?.parallel), slots, cores };
-  if (code?.manifest.kind === 'function' && isMany) host.notify({ kind: 'many-threads', ...counts });
+  const subject = `polaris: -j ${options?.parallel}`;
+  if (code?.manifest.kind === 'function' && isMany)
+    host.notify(
+      `${subject} makes up to ${slots} instances of the module, one per thread; with --slots 1, the calls of an async function share one`,
+    );
   if (code?.manifest.kind !== 'python') return slots;
   // The submit refuses a number that is not valid. Further slots let `job set` raise it.
   const processes = Math.floor(Number(options?.maxConcurrency));
   if (processes > 0) return Math.min(SLOTS_MAX, Math.max(cores, processes));
   if (metadata?.['map'] === true || isAsync(code)) return Math.min(SLOTS_MAX, cores);
-  if (isMany) host.notify({ kind: 'many-processes', ...counts });
+  if (isMany)
+    host.notify(
+      `${subject} starts up to ${slots} Python processes; if the function is thread-safe, --processes ${cores} starts sooner and needs less memory`,
+    );
   return slots;
 }
 

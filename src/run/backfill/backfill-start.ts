@@ -3,7 +3,9 @@
  */
 import { randomInt } from 'node:crypto';
 import { PolarisError } from '../../base/errors.ts';
-import type { Json } from '../../base/types.ts';
+import { unless } from '../../base/expected-errors.ts';
+import { nothingRan } from '../../client/rerun/driver.ts';
+import { newestFirst } from '../../client/rerun/previous-job.ts';
 import {
   type FenceAnswer,
   fieldsHash,
@@ -12,12 +14,12 @@ import {
   type RunMark,
   runMarkOf,
 } from '../../protocol/api/backfill-run.ts';
+import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { isContinuable } from '../../protocol/api/reuse.ts';
 import { NOTHING_TO_AMEND } from '../model/amendments.ts';
 import type { Invocation, Start } from '../model/backend.ts';
-import type { RunClient } from '../model/host.ts';
 import type { Submission } from '../model/submission.ts';
 import type { Work } from '../model/work.ts';
 import { askDatabase, commandMarkOf } from './ask-database.ts';
@@ -54,16 +56,16 @@ export async function statusOf(invocation: Invocation, jobs: readonly JobJson[])
   let answer = await askDatabase(invocation, jobs);
   if (answer === null) {
     if (jobs.length === 0) refuseChangeOfNothing(work, null);
-    if (jobs[0]?.state === 'done' && !work.isAgain) host.notify({ kind: 'database-unchecked' });
+    if (jobs[0]?.state === 'done' && !work.isAgain)
+      host.warn('this cluster cannot ask the database whether it has the job; polaris job verify --sink does');
     return unasked;
   }
   // A job keeps its id when it is amended, so the key of the command may not lead to it.
   const named =
     answer.own === null || jobs.some(({ id }) => id === answer?.own?.job)
       ? null
-      : await shown(engine.client, answer.own.job);
-  const all =
-    named === null ? jobs : [named, ...jobs].sort((one, other) => other.createdAt.localeCompare(one.createdAt));
+      : await engine.client.show(answer.own.job).catch(unless('JOB_NOT_FOUND'));
+  const all = named === null ? jobs : [named, ...jobs].sort(newestFirst);
   if (named !== null) answer = (await askDatabase(invocation, all)) ?? answer;
   const { database, held } = answer;
   const choice = work.isAgain ? null : chooseJob(all, answer);
@@ -77,11 +79,15 @@ export async function statusOf(invocation: Invocation, jobs: readonly JobJson[])
   const newest = work.isAgain ? known[0] : chosen;
   const elsewhere = all.filter((job) => !known.includes(job) && job !== newest);
   if (chosen !== undefined && !known.includes(chosen)) {
-    host.notify({ kind: 'database-moved', jobId: chosen.id });
+    host.notify(
+      `Job ${chosen.id} began at another address. This database has its progress, so it is a copy, or has moved.`,
+    );
   } else if (choice?.kind === 'new' && elsewhere[0] !== undefined) {
     const detail = `job ${elsewhere[0].id} of this command belongs to another database`;
     if (work.request.id !== undefined) throw new PolarisError('SPEC_CONFLICT', `${detail}; give another --id`);
-    host.notify({ kind: 'other-database', jobId: elsewhere[0].id });
+    host.notify(
+      `The job ${elsewhere[0].id} of this command belongs to another database, so this one gets a job of its own.`,
+    );
   }
   return { newest, known, elsewhere, lost: choice?.kind === 'takeover' ? choice.recorded : null, answer };
 }
@@ -111,13 +117,6 @@ function refuseChangeOfNothing(
   );
 }
 
-function shown(client: RunClient, id: string): Promise<JobJson | null> {
-  return client.show(id).catch((thrown: unknown) => {
-    if (thrown instanceof PolarisError && thrown.code === 'JOB_NOT_FOUND') return null;
-    throw thrown;
-  });
-}
-
 /** A command with changed fields finds its run by the newest job, which may be that of another database. @throws as `statusOf` */
 export function inThisDatabase(invocation: Invocation, { elsewhere }: BackfillStatus, job: JobJson): Invocation {
   const { adopted, isAmend, request } = invocation.work;
@@ -126,8 +125,10 @@ export function inThisDatabase(invocation: Invocation, { elsewhere }: BackfillSt
     (isAmend && isContinuable(job)) || fieldsHash(job.metadata as object) === fieldsHash(request.metadata ?? {});
   if (fits) return { ...invocation, work: { ...invocation.work, adopted: { ...adopted, job: job.id } } };
   if (!isContinuable(job)) throw new RunOfOtherDatabase();
-  const detail = `this database has job ${job.id}, which is unfinished and has the earlier fields; nothing ran`;
-  throw new PolarisError('WRONG_STATE', `${detail}. Add --amend to apply the change to the rows that are left`);
+  throw nothingRan(
+    `this database has job ${job.id}, which is unfinished and has the earlier fields`,
+    'Add --amend to apply the change to the rows that are left',
+  );
 }
 
 /** Whether a job has stopped before it changed a row, so that another one would change none twice. */
@@ -203,7 +204,7 @@ export function withRunMark(
     owner,
     ...(lost && { isTakeover: true }),
   };
-  const given = request.metadata?.['planned'] as { readonly [field: string]: Json } | undefined;
+  const given = request.metadata?.['planned'] as Fields | undefined;
   return {
     ...request,
     metadata: { ...request.metadata, planned: { points: 'plain', ...given, run: { ...run, ...(after && { after }) } } },
@@ -216,9 +217,9 @@ export async function takenOver(
   job: JobJson,
   { done, isDone, doneAt, isAmended }: RecordedJob,
 ): Promise<Start> {
-  if (isAmended === true) host.notify({ kind: 'takeover-amended', jobId: job.id });
+  if (isAmended === true) host.warn(`job ${job.id} was amended, so some of its rows have had earlier fields`);
   if (!isDone || done < job.progress.total) {
-    host.notify({ kind: 'takeover-unfinished', jobId: job.id });
+    host.notify(`Job ${job.id} is not known here, but the database has its plan and its progress.`);
     const { rows, progress } = job;
     const inRows = rows && {
       ...rows,
@@ -231,7 +232,8 @@ export async function takenOver(
       retried: 0,
     };
   }
-  host.notify({ kind: 'takeover-done', jobId: job.id, doneAt });
+  const since = doneAt === null ? '' : ` since ${plainText(doneAt)}`;
+  host.notify(`Job ${job.id} is not known here, but the database has all of it${since}, so no row is changed again.`);
   engine.startWork();
   const ended = await engine.client.wait(job.id, { signal, untilStalled: true, timeoutMs: CONFIRM_MS });
   if (ended.state !== 'done') return { job: ended, how: 'continued', retried: 0 };

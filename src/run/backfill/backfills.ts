@@ -4,7 +4,9 @@
 
 import { PolarisError } from '../../base/errors.ts';
 import type { Json } from '../../base/types.ts';
+import { newestFirst } from '../../client/rerun/previous-job.ts';
 import { runMarkOf } from '../../protocol/api/backfill-run.ts';
+import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { doneText } from '../../protocol/api/message-text.ts';
 
@@ -17,7 +19,7 @@ const PLACE_PARAMETER = /^(?:host|hostaddr|port|dbname|database|socket|service|s
  * names of one host are not recognised.
  */
 export function tableOf({ name, metadata }: { readonly name: string; readonly metadata?: Json }): string | null {
-  const { url, table, statement } = (metadata ?? {}) as { readonly [field: string]: Json };
+  const { url, table, statement } = (metadata ?? {}) as Fields;
   if (name !== 'sql' || statement === undefined || typeof url !== 'string' || typeof table !== 'string') return null;
   const [, , hosts = '', database = '', query = ''] = DATABASE_URL.exec(url) ?? [];
   const server = hosts.replace(/:(?:5432|3306)\b/g, '').replace(/^(?:127\.0\.0\.1|\[::1\])(?=:|$)/, 'localhost');
@@ -40,7 +42,7 @@ export function mayBeUnchanged(job: JobJson): boolean {
   if (runMarkOf(job)?.after !== undefined) return false;
   if (tableOf(job) === null || !isStopped || options.delivery !== 'exactly-once') return false;
   const isCounted = [metadata, submittedMetadata].every((fields) => {
-    const { statement, select } = fields as { readonly [field: string]: Json };
+    const { statement, select } = fields as Fields;
     const parts = [statement].flat().join(';').split(';');
     // The calls for computed rows may have had effects of their own.
     const mayHideEffects = select !== undefined || parts.some((part) => DIVERTED_STATEMENT.test(part));
@@ -57,16 +59,14 @@ export function mayBeUnchanged(job: JobJson): boolean {
  * @throws PolarisError WRONG_STATE
  */
 export function refuseUnfinished(table: string, jobs: readonly JobJson[], unchanged?: string): void {
-  const ofTable = jobs
-    .filter((job) => !job.options.dryRun && tableOf(job) === table)
-    .sort((one, other) => other.createdAt.localeCompare(one.createdAt));
+  const ofTable = jobs.filter((job) => !job.options.dryRun && tableOf(job) === table).sort(newestFirst);
   const unfinished = ofTable.find(
     ({ id, state }, at) =>
       state === 'running' || (at === 0 && id !== unchanged && state !== 'done' && state !== 'cancelled'),
   );
   if (unfinished === undefined) return;
   const { id, metadata } = unfinished;
-  const { table: name, statement } = metadata as { readonly [field: string]: Json };
+  const { table: name, statement } = metadata as Fields;
   throw new PolarisError(
     'WRONG_STATE',
     `job ${id} is an unfinished backfill of ${name}, with ${doneText(unfinished)} done: ${[statement].flat().join('; ')}. ` +

@@ -10,7 +10,9 @@ import { PolarisError } from '../../base/errors.ts';
 import { plannedOf } from '../../protocol/api/backfill-run.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
+import { countOf } from '../../protocol/api/point-names.ts';
 import type { Backend } from '../model/backend.ts';
+import { sameCommand } from '../model/change-text.ts';
 import type { RunHost } from '../model/host.ts';
 import { keyOf } from '../model/identity.ts';
 import type { Work } from '../model/work.ts';
@@ -20,6 +22,8 @@ import { tableOf } from './backfills.ts';
 const WORKED_ROUNDS_MAX = 10;
 /** A repeated command opens each earlier round, which takes about half a second in a folder. */
 const ROUNDS_MAX = 1_000;
+const STILL_INSERTING = 'Incomplete: the application still inserts rows beyond the plan';
+const BETWEEN_KEYS = '--catch-up does not reach rows that were inserted between the planned keys';
 
 /** A job that has ended with its proof. */
 export interface Round {
@@ -51,8 +55,9 @@ export async function catchUp(
     work = job.progress.total === 0 ? { ...work, isAgain: true, isAmend: false } : roundAfter(job, work, backend);
     if (!isStored) worked++;
   }
-  if (worked < WORKED_ROUNDS_MAX) host.notify({ kind: 'catch-up-exhausted', rounds: ROUNDS_MAX });
-  else host.notify({ kind: 'catch-up-unfinished', isAgain: first.isAgain });
+  if (worked < WORKED_ROUNDS_MAX)
+    host.notify(`${STILL_INSERTING}; the backfill has had ${ROUNDS_MAX} rounds, and gets no more`);
+  else host.notify(`${STILL_INSERTING}; ${sameCommand({ work: first })} goes on with them`);
   return false;
 }
 
@@ -60,12 +65,13 @@ export async function catchUp(
 function verdict(host: RunHost, jobs: readonly JobJson[]): boolean {
   const gained = jobs.reduce((sum, { sink }) => sum + (sink?.details?.gained ?? 0), 0);
   if (gained > 0) {
-    host.notify({ kind: 'rows-missed', count: gained });
+    host.notify(`Incomplete: ${BETWEEN_KEYS}, and at least ${countOf(gained)} may lack the change; check the table`);
     return false;
   }
   const isLarge = jobs.some((job) => plannedOf(job).rows?.isExact === false && !plannedOf(job).rows?.census);
   const mayHide = (job: JobJson, at: number) => job.sink?.details?.gained === undefined && hasGaps(job, jobs[at - 1]);
-  if (jobs.some(mayHide)) host.notify({ kind: 'rows-possibly-missed', isLarge });
+  const doubt = isLarge ? 'the table is too large to count them' : 'it counts none, but deleted rows would hide them';
+  if (jobs.some(mayHide)) host.warn(`${BETWEEN_KEYS}; ${doubt}`);
   return true;
 }
 

@@ -10,6 +10,7 @@
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { plainText } from '../../protocol/api/message-text.ts';
 import { startTimeOf } from '../../worker/jobhost/protocol/processes.ts';
 import type { RunHost } from '../model/host.ts';
 import { generationDir, newestGeneration } from './generations.ts';
@@ -104,7 +105,9 @@ async function expires(file: OwnerFile, options: ClaimOptions, silentMs = 0): Pr
   const { host, signal, expiryMs = OWNER_EXPIRY_MS } = options;
   if (!(await staysUnchanged(file, SILENCE_MS - silentMs, signal))) return false;
   const waitMs = Math.max(0, expiryMs - SILENCE_MS);
-  host?.notify({ kind: 'waiting-for-expiry', owner: nameOf(file.owner), waitMs });
+  host?.notify(
+    `polaris: ${plainText(nameOf(file.owner))} has a run open and shows no sign of life; taking it over in ${waitMs / 1_000} s`,
+  );
   return staysUnchanged(file, waitMs, signal);
 }
 

@@ -8,8 +8,10 @@ import { randomUUID } from 'node:crypto';
 import { readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { errorText } from '../../base/errors.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { syncDirectory } from '../../raft/store/sync-mark.ts';
+import type { RunHost } from '../model/host.ts';
 import { claimRun, isRunLocked } from './claim-run.ts';
 import { type RunFolder, type Tombstone, usable } from './run-folder.ts';
 
@@ -126,6 +128,11 @@ export function trimTombstones({ tombstonesDir }: RunFolder): void {
   for (const { path } of oldest) rmSync(path, { force: true });
 }
 
-function modifiedAt(path: string): number | null {
+export function modifiedAt(path: string): number | null {
   return statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? null;
+}
+
+/** The run itself has succeeded, so a failure to clean up is only a warning. */
+export function warnOfCleanUp(host: RunHost, thrown: unknown): void {
+  host.warn(`old runs were not cleaned up: ${errorText(thrown)}`);
 }

@@ -1,11 +1,11 @@
 /**
  * Finds the jobs of a folder that have failures, for commands that are given no job id.
  */
-import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { hasFailures } from '../../protocol/api/job-findings.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { RunHost } from '../model/host.ts';
+import { modifiedAt } from './clean-up.ts';
 import { RunFolder } from './run-folder.ts';
 import { RunJobs } from './run-jobs.ts';
 
@@ -14,8 +14,7 @@ export async function jobsWithFailures(host: RunHost, folder = new RunFolder()):
   const newest = new Map<string, JobJson>();
   for (const { run, job } of await new RunJobs(host, folder).all()) if (!newest.has(run)) newest.set(run, job);
   // A run that is in use has no such file.
-  const usedAt = (run: string): number =>
-    statSync(join(folder.dirOf(run), 'jobs.json'), { throwIfNoEntry: false })?.mtimeMs ?? Number.MAX_SAFE_INTEGER;
+  const usedAt = (run: string): number => modifiedAt(join(folder.dirOf(run), 'jobs.json')) ?? Number.MAX_SAFE_INTEGER;
   return [...newest]
     .filter(([, job]) => job.state !== 'cancelled' && hasFailures(job))
     .sort(([one], [other]) => usedAt(other) - usedAt(one))

@@ -11,15 +11,17 @@ import { must, unreachable } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { PAGE_ITEMS_DEFAULT } from '../../base/limits.ts';
 import type { ListOptions } from '../../client/polaris-client.ts';
+import { needsWork, newestFirst } from '../../client/rerun/previous-job.ts';
 import { probedUrl, type Settings } from '../../node/config.ts';
 import { jobOfResultName } from '../../protocol/api/job-tables.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
+import { REASONS } from '../../state/model/reasons.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
-import type { FolderNotice } from '../model/notices.ts';
 import { withIdleGuard, withMethods } from './idle-guard.ts';
 import { FOLDER } from './local-runs.ts';
 import { RunFolder } from './run-folder.ts';
-import { isListed, type LocalJob, needsWork, newestFirst, RunJobs, UNIQUE_ID_LENGTH } from './run-jobs.ts';
+import { isListed, type LocalJob, RunJobs, UNIQUE_ID_LENGTH } from './run-jobs.ts';
 import { Visit } from './visit-run.ts';
 
 /** Loopback accepts or refuses at once, unless a filter drops the packet. */
@@ -95,24 +97,22 @@ export class FolderClients {
     const found = await this.#jobs.find(given);
     const isUp = await this.#isClusterUp();
     if (found === null) {
-      this.#notifyOnce({ kind: 'job-not-in-folder', given, url: this.#url });
+      this.#notifyOnce(`no run of ${FOLDER}/ has the job ${given}; asking ${this.#url}`);
       return this.#cluster();
     }
     const { run, job } = found;
     if (isUp && given.length < UNIQUE_ID_LENGTH) await this.#refuseAmbiguous(given, job);
-    if (isUp) this.#notifyOnce({ kind: 'job-in-folder', jobId: job.id, url: this.#url });
-    const notifyIfStopped = (now: JobJson | undefined): void => {
-      if (now !== undefined && needsWork(now)) this.#notifyOnce({ kind: 'job-not-running', jobId: job.id });
-    };
+    if (isUp) this.#notifyOnce(`job ${job.id} is a run of ${FOLDER}/; for a job of the cluster add --url ${this.#url}`);
     const client = await this.#visit(run);
     if (this.#isWaiting) {
       const isWorked = () => this.#folder.holderOf(run)?.isWorking === true || this.#folder.isWanted(run);
       return withIdleGuard(client, { isWorked, closed: this.#closed.signal });
     }
     // The job is described as the command has left it, which may be a retry or a cancel.
-    this.#closers.push(async () =>
-      notifyIfStopped(this.#folder.read(run, 'jobs.json')?.jobs.find(({ id }) => id === job.id)),
-    );
+    this.#closers.push(async () => {
+      const left = this.#folder.read(run, 'jobs.json')?.jobs.find(({ id }) => id === job.id);
+      if (left !== undefined && needsWork(left)) this.#notifyOnce(`job ${job.id} is not running: ${REASONS.noRun}`);
+    });
     return client;
   }
 
@@ -131,7 +131,7 @@ export class FolderClients {
         // No command would continue it.
         const [open] = await run.client.list({ state: ['pending', 'running', 'paused'] });
         if (open !== undefined) await run.client.cancel(open.id);
-        if (open !== undefined) this.#notifyOnce({ kind: 'check-cancelled' });
+        if (open !== undefined) this.#notifyOnce('the check ends with this command, and is cancelled');
       } finally {
         await run.close();
       }
@@ -188,11 +188,15 @@ export class FolderClients {
     if (await this.#isClusterUp()) {
       try {
         others = await (await this.#cluster()).list(options);
-        this.#notifyOnce({ kind: 'list-with-cluster', url: this.#url });
+        this.#notifyOnce(
+          `these are the runs of ${FOLDER}/ and the jobs of the cluster; for the latter alone add --url ${this.#url}`,
+        );
       } catch (thrown) {
         // The port may belong to another user, or to another program. A wait must not miss the jobs of the cluster.
         if (!(thrown instanceof PolarisError) || this.#isWaiting) throw thrown;
-        this.#notifyOnce({ kind: 'list-without-cluster', url: this.#url, error: thrown.message });
+        this.#notifyOnce(
+          `warning: these are only the runs of ${FOLDER}/, since ${this.#url} answers ${thrown.message}`,
+        );
       }
     }
     return [...local, ...others].sort(newestFirst).slice(0, options.limit ?? PAGE_ITEMS_DEFAULT);
@@ -259,9 +263,8 @@ export class FolderClients {
     return this.#isUp;
   }
 
-  #notifyOnce(notice: FolderNotice): void {
-    const key = JSON.stringify(notice);
-    if (!this.#notified.has(key)) this.#host.notify(notice);
-    this.#notified.add(key);
+  #notifyOnce(text: string): void {
+    if (!this.#notified.has(text)) this.#host.notify(`polaris: ${plainText(text)}`);
+    this.#notified.add(text);
   }
 }

@@ -6,17 +6,18 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorText, PolarisError } from '../../base/errors.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { unless } from '../../base/expected-errors.ts';
 import type { Json } from '../../base/types.ts';
 import type { Settings } from '../../node/config.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
 import { claimRun } from './claim-run.ts';
-import { cleanUp, discard, removeFinished } from './clean-up.ts';
+import { cleanUp, discard, removeFinished, warnOfCleanUp } from './clean-up.ts';
+import { RUNS } from './local-runs.ts';
 import type { Ownership } from './ownership.ts';
-import type { PrivateNode, PrivateNodeOptions } from './private-node.ts';
-import { startPrivateNode } from './private-node.ts';
+import { type PrivateNode, type PrivateNodeOptions, startPrivateNode } from './private-node.ts';
 import { RunFolder, thisProcess } from './run-folder.ts';
-import { LOCK_POLL_MS, LOCK_WAIT_MS, REMOTE_WAIT_MS, unlessBusy } from './visit-run.ts';
+import { LOCK_POLL_MS, LOCK_WAIT_MS, REMOTE_WAIT_MS } from './visit-run.ts';
 
 /** `--again` empties a run with this many jobs. Its node runs too briefly to collect their data. */
 export const JOBS_PER_RUN_MAX = 10;
@@ -153,7 +154,9 @@ async function takeNode(host: RunHost, nodeOptions: PrivateNodeOptions, signal?:
       const claim = await claimRun(folder, id, { purpose: 'work', host, signal });
       if (claim.kind === 'remote') throw runningAs(claim.owner);
       const node =
-        claim.kind === 'busy' ? null : await startPrivateNode(host, nodeOptions, claim.ownership).catch(unlessBusy);
+        claim.kind === 'busy'
+          ? null
+          : await startPrivateNode(host, nodeOptions, claim.ownership).catch(unless('DATA_DIR_BUSY'));
       if (node !== null) return node;
       const holder = folder.holderOf(id);
       if (holder?.isWorking === true) throw runningAs(`process ${holder.pid}`);
@@ -161,7 +164,8 @@ async function takeNode(host: RunHost, nodeOptions: PrivateNodeOptions, signal?:
       if (remote !== null) throw runningAs(remote);
       hasSeenVisit ||= holder !== null;
       const who = holder === null ? 'another process' : `process ${holder.pid}`;
-      if (waitedMs === VISIT_NOTICE_MS) host.notify({ kind: 'waiting-for-run', pid: holder?.pid ?? null });
+      if (waitedMs === VISIT_NOTICE_MS)
+        host.notify(`polaris: waiting for ${who}, which has this run open and may be suspended`);
       if (waitedMs >= (hasSeenVisit ? VISIT_WAIT_MS : LOCK_WAIT_MS)) {
         throw new PolarisError('DATA_DIR_BUSY', `${who} does not release ${folder.dirOf(id)}`);
       }
@@ -196,17 +200,18 @@ async function collectGarbage(host: RunHost, node: PrivateNode): Promise<void> {
   try {
     await node.started.data.copies?.reconciler.collectNow();
   } catch (thrown) {
-    host.notify({ kind: 'clean-up-failed', error: errorText(thrown) });
+    warnOfCleanUp(host, thrown);
   }
 }
 
-/** The run itself has succeeded, so a failure is only a warning. */
 async function tidy(host: RunHost, folder: RunFolder): Promise<void> {
   try {
     const unfinished = await cleanUp(folder, host.now());
     if (unfinished <= UNFINISHED_RUNS_QUIET) return;
-    host.notify({ kind: 'many-unfinished-runs', count: unfinished });
+    host.notify(
+      `polaris: ${RUNS} keeps ${unfinished} unfinished runs; polaris runs lists them, and polaris runs remove frees them`,
+    );
   } catch (thrown) {
-    host.notify({ kind: 'clean-up-failed', error: errorText(thrown) });
+    warnOfCleanUp(host, thrown);
   }
 }

@@ -3,24 +3,21 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
-import type { JobJson } from '../../protocol/api/jobs.ts';
+import { INPUT_LABEL } from '../../protocol/api/point-names.ts';
 import type { RunHost } from '../model/host.ts';
+import type { StoredJob, StoredJobs } from '../model/previous.ts';
 import type { RunFolder } from './run-folder.ts';
 import { jobsOfRun } from './visit-run.ts';
-
-export interface PreviousRuns {
-  readonly jobs: readonly { readonly job: JobJson; readonly run: string; readonly isSameCommand: boolean }[];
-  /** A process that works on another run of the command, in words. */
-  readonly busy: string | undefined;
-}
 
 /** The jobs of all runs that have an input. @param own the run of the command itself. @param command as in `run.json` */
 export async function previousRuns(
   host: RunHost,
   folder: RunFolder,
-  { own, command }: { readonly own: string; readonly command: string },
-): Promise<PreviousRuns> {
-  const jobs: PreviousRuns['jobs'][number][] = [];
+  own: string,
+  command: string,
+  source: string | null,
+): Promise<StoredJobs> {
+  const jobs: StoredJob[] = [];
   let busy: string | undefined;
   for (const run of folder.ids()) {
     let isSameCommand = false;
@@ -35,14 +32,15 @@ export async function previousRuns(
         continue;
       }
       const ofRun = await jobsOfRun(host, folder, run, isSameCommand ? 'visit' : 'glance');
-      for (const job of ofRun) jobs.push({ job, run, isSameCommand });
+      for (const job of ofRun)
+        jobs.push({ job, run, isSameSource: isSameCommand || job.labels[INPUT_LABEL] === source });
     } catch (thrown) {
       // A damaged run must not keep another one from starting.
       if (!(thrown instanceof PolarisError)) throw thrown;
       if (!isSameCommand || run === own) continue;
       if (thrown.code === 'DATA_DIR_BUSY') busy = folder.remoteHolderOf(run) ?? 'another process';
-      else host.notify({ kind: 'previous-run-unreadable', run, code: thrown.code });
+      else host.warn(`the run ${run} of this command with another input cannot be opened (${thrown.code})`);
     }
   }
-  return { jobs, busy };
+  return { jobs, busy, removedAt: folder.tombstoneOf(command)?.finishedAt ?? undefined };
 }

@@ -16,6 +16,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { must } from '../../base/assert.ts';
 import { availableCores } from '../../base/available-cores.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { type Logger, openLog } from '../../base/logger.ts';
 import { jobJson } from '../../http/jobs/job-json.ts';
 import type { EarlierNode } from '../../http/request/context.ts';
@@ -82,7 +83,7 @@ export async function startPrivateNode(
     const isHeld = ownership.isHeld;
     ownership.release();
     if (!isHeld) throw new PolarisError('DATA_DIR_BUSY', 'another process has taken the run over', { cause: thrown });
-    const isOfDisk = thrown instanceof PolarisError && thrown.code === 'DISK_FAILED';
+    const isOfDisk = hasCode(thrown, 'DISK_FAILED');
     throw isOfDisk ? unusable(options.folder.runsDir, thrown) : thrown;
   }
 }

@@ -25,7 +25,7 @@ import {
 } from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import { errorText, PolarisError } from '../../base/errors.ts';
+import { errorCodeOf, errorText, PolarisError } from '../../base/errors.ts';
 import { orNull } from '../../base/or-null.ts';
 import { RUNS_DIR_VARIABLE } from '../../base/runs-dir.ts';
 import type { Json } from '../../base/types.ts';
@@ -166,7 +166,7 @@ export class RunFolder {
         return entries.flatMap((entry) => (entry.isDirectory() && RUN_ID.test(entry.name) ? [entry.name] : []));
       } catch (thrown) {
         // Another command may remove the empty folder at any moment.
-        if ((thrown as NodeJS.ErrnoException).code === 'ENOENT') return [];
+        if (errorCodeOf(thrown) === 'ENOENT') return [];
         throw thrown;
       }
     });
@@ -273,7 +273,7 @@ function createPrivate(path: string): void {
       mkdirSync(path, { mode: 0o700 });
       syncDirectory(dirname(path));
     } catch (thrown) {
-      if ((thrown as NodeJS.ErrnoException).code !== 'EEXIST') throw thrown;
+      if (errorCodeOf(thrown) !== 'EEXIST') throw thrown;
     }
     makePrivate(path);
   });

@@ -5,6 +5,7 @@
 import { PolarisError } from '../../base/errors.ts';
 import { CANDIDATES_MAX } from '../../base/limits.ts';
 import type { ListOptions } from '../../client/polaris-client.ts';
+import { needsWork, newestFirst } from '../../client/rerun/previous-job.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { REASONS } from '../../state/model/reasons.ts';
 import type { RunHost } from '../model/host.ts';
@@ -73,7 +74,7 @@ export class RunJobs {
       if (this.#folder.holderOf(run)?.isWorking !== true) jobs = jobs.map(asStopped);
     } catch (thrown) {
       if (!(thrown instanceof PolarisError)) throw thrown;
-      this.#host.notify({ kind: 'run-left-out', run, detail: thrown.detail });
+      this.#host.warn(`run ${run} is left out: ${thrown.detail}`);
     }
     const located = jobs.map((job) => ({ run, job }));
     this.#known.set(run, located);
@@ -81,18 +82,10 @@ export class RunJobs {
   }
 }
 
-export function needsWork({ state }: JobJson): boolean {
-  return state === 'pending' || state === 'running';
-}
-
 function asStopped(job: JobJson): JobJson {
   if (!needsWork(job)) return job;
   const speed = { ratePerSecond: null, etaSeconds: null, etaLowSeconds: null, etaHighSeconds: null };
   return { ...job, reason: REASONS.noRun, progress: { ...job.progress, ...speed } };
-}
-
-export function newestFirst(left: JobJson, right: JobJson): number {
-  return Date.parse(right.createdAt) - Date.parse(left.createdAt);
 }
 
 export function isListed(

@@ -1,7 +1,8 @@
 /**
  * `ID.result` of a local run, for a node other than its own: each run has its own node, so the rows are copied.
  */
-import { createHash } from 'node:crypto';
+
+import { hash } from 'node:crypto';
 import { PolarisError } from '../../base/errors.ts';
 import { jobOfResultName } from '../../protocol/api/job-tables.ts';
 import type { RunHost } from '../model/host.ts';
@@ -22,8 +23,7 @@ export async function readRunResult(
   if (found === null) return null;
   const input = await withResult(host, folder, found, readArrow);
   // The bytes of the same rows change when outputs are merged, and that must not make another job of the same command.
-  const hash = createHash('sha256').update(`${found.job.id}.result ${found.job.run}`).digest('hex');
-  return { ...input, hash, label: name };
+  return { ...input, hash: hash('sha256', `${found.job.id}.result ${found.job.run}`), label: name };
 }
 
 /** @param use gets an Arrow stream. @throws PolarisError WRONG_STATE unless the result is complete */
@@ -36,15 +36,11 @@ export async function withResult<T>(
   if (job.state !== 'done') {
     throw new PolarisError('WRONG_STATE', `job ${job.id} is ${job.state}, so its result is not complete`);
   }
-  const visit = new Visit(host, folder, run);
-  try {
-    const { results } = await visit.connect();
+  return new Visit(host, folder, run).during(async ({ results }) => {
     const { raw } = await results.info(job.id);
     const { body } = await results.get(job.id);
-    return await use(raw === true ? withStdoutAsText(body) : body);
-  } finally {
-    await visit.close();
-  }
+    return use(raw === true ? withStdoutAsText(body) : body);
+  });
 }
 
 /** As a node converts it for a job of its own. @throws PolarisError BAD_DATA */

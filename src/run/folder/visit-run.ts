@@ -7,6 +7,7 @@
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { PolarisError } from '../../base/errors.ts';
+import { unless } from '../../base/expected-errors.ts';
 import type { Settings } from '../../node/config.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
@@ -56,6 +57,15 @@ export class Visit {
     return this.#host.connect([url], { token }, locate);
   }
 
+  /** Connects, and closes the visit when `use` has ended. */
+  async during<T>(use: (client: RunClient) => Promise<T>): Promise<T> {
+    try {
+      return await use(await this.connect());
+    } finally {
+      await this.close();
+    }
+  }
+
   close(): Promise<void> {
     this.#closed.abort(new PolarisError('STOPPING'));
     return this.#next(() => this.#stop());
@@ -93,7 +103,7 @@ export class Visit {
     const [folder, id] = [this.#folder, this.#id];
     const { startPrivateNode } = await import('./private-node.ts');
     const options = { folder, id, settings: this.#settings, isWorking: false };
-    const node = await startPrivateNode(this.#host, options, ownership).catch(unlessBusy);
+    const node = await startPrivateNode(this.#host, options, ownership).catch(unless('DATA_DIR_BUSY'));
     if (node === null) return false;
     this.#node = node;
     this.#wantedTimer = setInterval(() => {
@@ -111,11 +121,6 @@ export class Visit {
   }
 }
 
-export function unlessBusy(thrown: unknown): null {
-  if (thrown instanceof PolarisError && thrown.code === 'DATA_DIR_BUSY') return null;
-  throw thrown;
-}
-
 /** The jobs of a run, newest first. Only a run whose process was killed has its node started for that, once. */
 export async function jobsOfRun(
   host: RunHost,
@@ -125,14 +130,9 @@ export async function jobsOfRun(
 ): Promise<readonly JobJson[]> {
   const stored = folder.read(id, 'jobs.json');
   if (stored !== null) return stored.jobs;
-  const visit = new Visit(host, folder, id, {}, purpose);
-  try {
-    return await (await visit.connect()).list({ limit: Number.POSITIVE_INFINITY });
-  } catch (thrown) {
-    // It was removed meanwhile.
-    if (thrown instanceof PolarisError && thrown.code === 'JOB_NOT_FOUND') return [];
-    throw thrown;
-  } finally {
-    await visit.close();
-  }
+  const listing = new Visit(host, folder, id, {}, purpose).during((client) =>
+    client.list({ limit: Number.POSITIVE_INFINITY }),
+  );
+  // The run may have been removed meanwhile.
+  return (await listing.catch(unless('JOB_NOT_FOUND'))) ?? [];
 }

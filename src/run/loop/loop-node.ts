@@ -10,6 +10,7 @@ import { errorText, PolarisError } from '../../base/errors.ts';
 import { parseRate } from '../../base/spending.ts';
 import { type OpenCall, RERUN_VARIABLE, type ScriptMessage } from '../../client/loop/protocol.ts';
 import { checkRunName } from '../../protocol/api/named-run.ts';
+import { warnOfCleanUp } from '../folder/clean-up.ts';
 import { RunFolder } from '../folder/run-folder.ts';
 import type { RunHost } from '../model/host.ts';
 import type { Found } from './call-store.ts';
@@ -236,7 +237,7 @@ export class LoopNode {
       const done = journal.doneCount - journal.replayedCount;
       if (done > 0) this.#notify(-1, record.title, { kind: 'unmatched', done });
     }
-    const warn = (thrown: unknown): void => this.#host.notify({ kind: 'clean-up-failed', error: errorText(thrown) });
+    const warn = (thrown: unknown): void => warnOfCleanUp(this.#host, thrown);
     this.#closing = Promise.all([this.#closing, run.close(isScriptComplete).catch(warn)]);
   }
 }

@@ -16,7 +16,6 @@ import { backOffMs } from '../../leader/dispatch/retry-backoff.ts';
 import { DRAIN_MS, LAST_REPORT_MS } from '../../node/core/node.ts';
 import type { StartedNode } from '../../node/start-node.ts';
 import { systemPrng } from '../../node/system-env.ts';
-import type { MachineNotice } from '../model/notices.ts';
 import type { FileRequest, FromWorker, Setup, ToWorker } from './channel.ts';
 import { asSocket, exchangeOn, STREAMS } from './channel.ts';
 import type { Disk } from './copy-comparison.ts';
@@ -41,7 +40,7 @@ export interface MachineOptions {
   readonly files: FileComparison;
   readonly pickleFile: string;
   readonly newId: (name: string) => NodeId;
-  readonly notify: (notice: MachineNotice) => void;
+  readonly notify: (notice: string) => void;
   /** This is called when `state` has changed. */
   readonly changed: () => void;
 }
@@ -57,7 +56,7 @@ export class Machine {
   readonly #stopping = new AbortController();
   readonly #running: Promise<void>;
   /** Each warning is given once, however often the prefix starts. */
-  readonly #warned = new Set<MachineNotice['kind']>();
+  readonly #warned = new Set<string>();
   #process: PrefixProcess | null = null;
   #send: ((message: ToWorker) => void) | null = null;
   #end: PrefixEnd | null = null;
@@ -101,7 +100,7 @@ export class Machine {
       if (hasWorked && covered() !== before) failures = 1;
       const isFinal = isLasting || failures >= FAILED_STARTS_MAX;
       if (isFinal || hasWorked || cause !== this.cause)
-        notify({ kind: 'machine-failed', machine: this.prefix.title, cause, isFinal });
+        notify(`${this.prefix.title}: ${cause}; ${isFinal ? 'it is not used' : 'trying again'}`);
       const isAwaited = !isFinal && failures < patience && performance.now() - workedAt < PATIENCE.ms;
       [this.state, this.cause] = [isAwaited ? 'restarting' : 'unusable', cause];
       changed();
@@ -113,7 +112,7 @@ export class Machine {
   async #runWorker(): Promise<PrefixEnd> {
     try {
       this.#process = new PrefixProcess(this.prefix.script, {
-        banner: (banner) => this.#warnOnce({ kind: 'banner-skipped', machine: this.prefix.title, banner }),
+        banner: (banner) => this.#warnOnce('banner-skipped', `a banner on stdout was skipped: ${banner}`),
         stream: (path, stream) => this.#accept(path, stream),
       });
       const end = await this.#process.ended;
@@ -180,9 +179,12 @@ export class Machine {
           send?.({ type, paths });
         });
     const disk: Disk = { list: asking('list'), digests: asking('digests') };
-    const explain = () => send === this.#send && notify({ kind: 'comparing-files', machine: this.prefix.title });
+    const explain = () => send === this.#send && notify(`${this.prefix.title}: comparing its files with those here`);
     const warn = (difference: string) =>
-      this.#warnOnce({ kind: 'files-differ', machine: this.prefix.title, difference });
+      this.#warnOnce(
+        'files-differ',
+        `${difference}. It is used, since the job mentions no file that differs; if the job reads one, add --code DIR`,
+      );
     const timer = setTimeout(explain, SLOW_COMPARISON_MS).unref();
     const cause = await (found === null
       ? files.firstRefusal(folder, disk, warn)
@@ -195,8 +197,8 @@ export class Machine {
     this.#isShared = folder === 'shared';
   }
 
-  #warnOnce(notice: MachineNotice): void {
-    if (!this.#warned.has(notice.kind)) this.#options.notify(notice);
-    this.#warned.add(notice.kind);
+  #warnOnce(kind: string, text: string): void {
+    if (!this.#warned.has(kind)) this.#options.notify(`warning: ${this.prefix.title}: ${text}`);
+    this.#warned.add(kind);
   }
 }

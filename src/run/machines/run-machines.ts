@@ -11,14 +11,13 @@ import { headOf } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { withoutPasswords } from '../../base/secrets.ts';
 import type { JobId, NodeId } from '../../base/types.ts';
-import { plainText } from '../../protocol/api/message-text.ts';
+import { plainText, shortList } from '../../protocol/api/message-text.ts';
 import { LABEL_VALUE_LENGTH_MAX } from '../../state/model/annotations.ts';
 import { OpenedRecord, openedDirOf, WITHOUT_ORIGINALS, watchOf } from '../../worker/jobhost/function/opened-record.ts';
 import { type OpenRun, openRun, type RunOptions } from '../folder/open-run.ts';
 import { RunFolder } from '../folder/run-folder.ts';
 import type { Machines } from '../model/backend.ts';
 import type { RunHost } from '../model/host.ts';
-import type { MachineNotice } from '../model/notices.ts';
 import { DIFFERING_FILE_LABEL } from '../model/previous.ts';
 import { programFunctions } from '../versions/program-version.ts';
 import { PICKLE } from './channel.ts';
@@ -31,7 +30,7 @@ import { type Prefix, prefixesOf, SLURM } from './prefixes.ts';
 
 /** The first tasks wait so long for all machines, since the fastest one would otherwise get all of `-j`. */
 const GATHER_MS = 5_000;
-const CAUSES_SHOWN = 3;
+const MACHINES_SHOWN = 3;
 
 export interface RemoteOptions {
   readonly on: readonly string[];
@@ -79,7 +78,7 @@ class RunMachines implements Machines {
   readonly #openedDir: string;
   readonly #ended = new AbortController();
   /** This is null once it was used, and for a job that writes no files. */
-  #notifyOfFiles: ((notice: MachineNotice) => void) | null = null;
+  #notifyOfFiles: ((notice: string) => void) | null = null;
   #machines: readonly Machine[] = [];
   #fail: (error: PolarisError) => void = () => {};
   #worksHere = false;
@@ -102,12 +101,12 @@ class RunMachines implements Machines {
     return this.#machines.some(({ state }) => state !== 'unusable');
   }
 
-  async start(job: JobId, notify: (notice: MachineNotice) => void): Promise<void> {
+  async start(job: JobId, notify: (notice: string) => void): Promise<void> {
     const [{ started, client }, { prefixes, worksHere }] = [this.#run, this.#options];
     const recordFile = join(this.#openedDir, job);
     const { files, ...setup } = await this.#setupOf(job, new OpenedRecord(recordFile));
     const unmet = worksHere ? unmetNeed(setup.needs) : null;
-    if (unmet !== null) notify({ kind: 'own-machine-unfit', cause: unmet });
+    if (unmet !== null) notify(`this machine: ${unmet}; it is not used`);
     this.#worksHere = worksHere && unmet === null;
     // The own worker has joined all the same, since that ends the session of a command that was killed.
     if (!this.#worksHere) await new Promise((done) => started.node.api.drainWorker(started.node.id, true, done));
@@ -156,7 +155,7 @@ class RunMachines implements Machines {
     // A script fetches no lines after its last answer.
     if (this.#options.isMap && this.#isGathered) this.#warnOfFiles();
     if (this.#worksHere || this.hasUsable) return;
-    const causes = this.#machines.slice(0, CAUSES_SHOWN).map(({ prefix, cause }) => `${prefix.title}: ${cause}`);
+    const causes = this.#machines.slice(0, MACHINES_SHOWN).map(({ prefix, cause }) => `${prefix.title}: ${cause}`);
     this.#fail(
       new PolarisError('NO_WORKER', withoutPasswords(`no machine can work on this run. ${causes.join('; ')}`)),
     );
@@ -165,7 +164,10 @@ class RunMachines implements Machines {
   #warnOfFiles(): void {
     const titles = [...new Set(this.#machines.flatMap(({ keepsFiles, prefix }) => (keepsFiles ? prefix.title : [])))];
     if (titles.length === 0) return;
-    this.#notifyOfFiles?.({ kind: 'outputs-not-copied', machines: titles });
+    const where = shortList(titles, MACHINES_SHOWN);
+    this.#notifyOfFiles?.(
+      `output files are NOT copied back: if rows write any, fetch them from ${where}, where this folder is not shared`,
+    );
     this.#notifyOfFiles = null;
   }
 

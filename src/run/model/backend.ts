@@ -7,7 +7,6 @@ import type { Change } from '../../client/rerun/facts.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { JobTraits } from '../../state/model/job-traits.ts';
 import type { RunClient, RunHost } from './host.ts';
-import type { MachineNotice } from './notices.ts';
 import type { RunJob, StoredJobs } from './previous.ts';
 import type { SourceChanges } from './sources.ts';
 import type { Scope, Work } from './work.ts';
@@ -28,10 +27,13 @@ export interface Backend {
 /** The machines of `--on`. */
 export interface Machines {
   /** Starts their workers. No task is granted before. */
-  start(job: string, notify: (notice: MachineNotice) => void): Promise<void>;
+  start(job: string, notify: (notice: string) => void): Promise<void>;
   /** Rejects with NO_WORKER when none of them is usable, and this one does not work either. */
   readonly failed: Promise<never>;
 }
+
+/** `continued` is before the work starts, `ended` after it, and `stored` is for a job of which nothing ran. */
+export type Moment = 'continued' | 'ended' | 'stored';
 
 export interface Engine {
   readonly client: RunClient;
@@ -46,7 +48,7 @@ export interface Engine {
   /** Compares and records the sources of the job, before `startWork`. The sources of a cluster's job are on its workers. */
   checkSources?(start: Start): Promise<SourceChanges>;
   /** Warns if files that the job's function has read have changed. A cluster does not know them. */
-  checkOpenedFiles?(job: JobJson, moment: 'continued' | 'ended' | 'stored'): Promise<void>;
+  checkOpenedFiles?(job: JobJson, moment: Moment): Promise<void>;
   /** A local node grants nothing before, so that a job that was interrupted can first be changed or cancelled. */
   startWork(): void;
   /** While `use` runs, `client` can compare and reuse the rows of the earlier job. `use` gets a client that has that job. */

@@ -8,7 +8,6 @@ import type { MapOptions, PolarisClient } from '../../client/polaris-client.ts';
 import type { Access, Relocate } from '../../client/transport/endpoint.ts';
 import type { Settings } from '../../node/config.ts';
 import type { JobMapJson } from '../../protocol/api/job-map.ts';
-import type { Notice } from './notices.ts';
 import type { Submission } from './submission.ts';
 
 export interface RunHost {
@@ -19,19 +18,16 @@ export interface RunHost {
   connectCluster(settings: Settings): Promise<RunClient>;
   /** Epoch ms. */
   now(): number;
-  notify(notice: Notice): void;
+  /** Shows a line as it is. */
+  notify(line: string): void;
+  /** Shows a warning, without the passwords and control characters that its text may have. */
+  warn(text: string): void;
+  /** Shows the warnings in a response of the cluster. */
+  forwardWarnings(response: { readonly warnings?: readonly string[] }): void;
+  /** Returns the option that reports the code of a request once the cluster has accepted it. */
+  reportingCode(code: Submission['code']): Pick<CodeOptions, 'onCode'>;
   /** Ends the process, since the node in it cannot continue. */
   fatal(error: Error, log: ProcessLog['log']): never;
-}
-
-/** Passes on warnings that are already text, such as those in a response of the cluster. */
-export function forwardWarnings(host: RunHost, { warnings = [] }: { readonly warnings?: readonly string[] }): void {
-  for (const text of warnings) host.notify({ kind: 'warning', text });
-}
-
-/** Returns the option that reports the code of the request once the cluster has accepted it. */
-export function reportingCode(host: RunHost, { code }: Submission): Pick<CodeOptions, 'onCode'> {
-  return code ? { onCode: (report) => host.notify({ kind: 'code-accepted', manifest: code.manifest, report }) } : {};
 }
 
 type ControlMethod = 'retry' | 'skip' | 'set' | 'failures' | 'workers' | 'drainWorker' | ScheduleMethod;

@@ -4,7 +4,6 @@
 
 import { hash } from 'node:crypto';
 import { relative } from 'node:path';
-import type { Facts, Refusal } from '../../client/rerun/facts.ts';
 import type { KnownJob } from '../../client/rerun/previous-job.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
@@ -47,18 +46,6 @@ export interface StoredJobs {
 export interface RunJob extends KnownJob, Omit<StoredJob, 'job'> {
   /** The cluster has masked its fields for this access token, so that they cannot be amended. */
   readonly isMasked?: boolean;
-}
-
-/** The planner has refused a command. The front end words the reason. */
-export class RunRefused extends Error {
-  readonly reason: Refusal<RunJob>;
-  readonly facts: Facts<RunJob>;
-
-  constructor(reason: Refusal<RunJob>, facts: Facts<RunJob>) {
-    super(reason.kind);
-    this.reason = reason;
-    this.facts = facts;
-  }
 }
 
 /** The value of INPUT_LABEL, which is the same for each spelling of a path. */

@@ -10,7 +10,10 @@ import type { Input, RowFiles } from './input.ts';
 import type { RunJob } from './previous.ts';
 import type { CodePaths, Submission } from './submission.ts';
 
-export interface Work {
+export interface Work extends Command, Identity, ProgramVersions, History, CatchUpRound {}
+
+/** What the user has asked for. The front end provides these fields. */
+export interface Command {
   readonly request: Submission;
   /** Null without code. */
   readonly codePaths: CodePaths | null;
@@ -19,47 +22,68 @@ export interface Work {
    * This returns the packing that the request does not have, unless that fails. A job with either one has the code of the command.
    */
   readonly otherPacking?: (() => Promise<CodeIdentity | undefined>) | undefined;
-  /** Equal for commands that are the same run. */
-  readonly key: string;
-  /** The value of `--run-name`. The key then follows from it alone. */
-  readonly runName?: string | undefined;
-  /** A later round of `--catch-up` is found by its id, but is kept and removed with the run of this name. */
-  readonly partOfRun?: string | undefined;
-  /** Set if `key` is that of a run which began with other fields: its job, and the key that the command has by itself. */
-  readonly adopted?: { readonly job: string; readonly ownKey: string };
-  /** The keys that the command had before dots made lists. The database of a backfill may know a job by one of them. */
-  readonly formerKeys?: readonly string[];
   /** Returns the request as releases without `{#}` made it; set only if the command has that placeholder. */
   readonly unnumbered?: () => Submission;
-  /** Stands for the content of the input in a key; null without an input. */
-  readonly content: string | null;
   /** Null without an input, and for one that the cluster has. */
   readonly input: Input | null;
-  /** The name of the input, by which the jobs of the command find each other; null if it has no rows that could be compared. */
-  readonly source: string | null;
-  /** Null without `--files`. */
-  readonly files: RowFiles | null;
-  /** The version of the program's script on this machine; null if there is none. */
-  readonly programVersion: string | null;
-  /** The version of the exported functions of bash that a local program calls; null if there are none. */
-  readonly functionsVersion: string | null;
-  /** The facts about previous jobs that were gathered before the node was opened. */
-  readonly previous?: Partial<Facts<RunJob>>;
-  /** The command has `--catch-up`, perhaps with an `--again` for its first job. Later rounds have the edge at which they begin. */
-  readonly catchUp?: { readonly isAgain: boolean };
-  readonly after?: NonNullable<RunMark['after']>;
+  /** The value of `--run-name`. The key then follows from it alone. */
+  readonly runName?: string | undefined;
   /** These are the values of `--on` and `--env`, which are no part of the key. */
   readonly machines?: { readonly on: readonly string[]; readonly env: readonly string[] } | undefined;
   readonly isAgain: boolean;
   readonly isReuse: boolean;
   readonly isAmend: boolean;
+  readonly isDryRun: boolean;
+}
+
+/** The fields by which a command finds its jobs. describe-work.ts derives them. */
+interface Identity {
+  /** Equal for commands that are the same run. */
+  readonly key: string;
+  /** Stands for the content of the input in a key; null without an input. */
+  readonly content: string | null;
+  /** The name of the input, by which the jobs of the command find each other; null if it has no rows that could be compared. */
+  readonly source: string | null;
+  /** Null without `--files`. */
+  readonly files: RowFiles | null;
+}
+
+/** A local program is not sent with its job, so labels record these versions. */
+export interface ProgramVersions {
+  /** The version of the program's script on this machine; null if there is none. */
+  readonly programVersion: string | null;
+  /** The version of the exported functions of bash that a local program calls; null if there are none. */
+  readonly functionsVersion: string | null;
+}
+
+/** What the search in previous/ has found out about earlier runs. */
+interface History {
+  /** Set if `key` is that of a run which began with other fields: its job, and the key that the command has by itself. */
+  readonly adopted?: { readonly job: string; readonly ownKey: string };
+  /** The keys that the command had before dots made lists. The database of a backfill may know a job by one of them. */
+  readonly formerKeys?: readonly string[];
+  /** The facts about previous jobs that were gathered before the node was opened. */
+  readonly previous?: Partial<Facts<RunJob>>;
   /** The command has run before, and gets a new job that needs nothing of its run. */
   readonly isOutdated: boolean;
-  readonly isDryRun: boolean;
+}
+
+/** Only backfill/catch-up.ts sets these fields. */
+interface CatchUpRound {
+  /** The command has `--catch-up`, perhaps with an `--again` for its first job. Later rounds have the edge at which they begin. */
+  readonly catchUp?: { readonly isAgain: boolean };
+  readonly after?: NonNullable<RunMark['after']>;
+  /** A later round of `--catch-up` is found by its id, but is kept and removed with the run of this name. */
+  readonly partOfRun?: string | undefined;
 }
 
 /** What a cluster adds to the identity of a run. */
 export interface Scope {
   readonly client: RunClient;
   readonly namespace: string;
+}
+
+/** Returns the id of the directory of a local run. */
+export function runIdOf({ request, key }: Work): string {
+  return request.id ?? key;
 }

@@ -25,7 +25,7 @@ import {
   SEVERAL_PROGRAMS,
   type StoredJob,
 } from '../model/previous.ts';
-import type { Work } from '../model/work.ts';
+import { runIdOf, type Work } from '../model/work.ts';
 import { changedOpenedFiles } from '../versions/opened-files.ts';
 
 export function runJob({ job, run, isSameSource }: StoredJob, changes: readonly Change[]): RunJob {
@@ -34,7 +34,7 @@ export function runJob({ job, run, isSameSource }: StoredJob, changes: readonly 
 
 /** The job was found by the key of the command, so it has the rows and the fields of the command. */
 export async function ownJob({ scope }: Backend, work: Work, job: JobJson): Promise<RunJob> {
-  const stored = { job, run: scope === null ? (work.request.id ?? work.key) : null, isSameSource: true };
+  const stored = { job, run: scope === null ? runIdOf(work) : null, isSameSource: true };
   if (job.deleted === true || work.isAgain) return runJob(stored, []);
   const [former, version] = [job.labels[FUNCTIONS_LABEL], work.functionsVersion];
   return runJob(stored, [
@@ -52,7 +52,11 @@ export async function jobOfOtherInput(backend: Backend, work: Work, stored: Stor
   const amended = fieldDifferences(job.name, job.submittedMetadata ?? job.metadata, job.metadata);
   return runJob(stored, [
     ...named('fixed-fields', namesOf(fixed)),
-    ...(await fieldChanges(backend, stored, differences, !work.isAmend)),
+    ...(await fieldChanges(
+      job,
+      differences,
+      () => !work.isAmend && backend.runs.stoppedAtCredentials(job, stored.run),
+    )),
     ...(await codeChanges(work, stored)),
     ...flagged(
       'mixed-versions',
@@ -62,17 +66,15 @@ export async function jobOfOtherInput(backend: Backend, work: Work, stored: Stor
   ]);
 }
 
-/** @param readsFailures whether to find out if a token was refused, which starts the node of a local job */
+/** @param wasTokenRefused is called only if just tokens differ, since it may start the node of a local job */
 export async function fieldChanges(
-  { runs }: Backend,
-  { job, run }: StoredJob,
+  job: JobJson,
   differences: readonly FieldDifference[],
-  readsFailures: boolean,
+  wasTokenRefused: () => Promise<boolean> | false,
 ): Promise<Change[]> {
   const names = namesOf(differences);
   if (names.length === 0 || differences.some(({ kind }) => kind !== 'tokens')) return named('fields', names);
-  const wasRefused = readsFailures && isUnfinished(job) && (await runs.stoppedAtCredentials(job, run));
-  return named(wasRefused ? 'refused-token' : 'token', names);
+  return named(isUnfinished(job) && (await wasTokenRefused()) ? 'refused-token' : 'token', names);
 }
 
 export async function codeChanges(work: Work, stored: StoredJob): Promise<Change[]> {

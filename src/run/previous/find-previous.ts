@@ -1,6 +1,7 @@
 /**
  * Gathers the facts for the planner, as far as they are known before a node is opened. They decide which run that node belongs to.
  */
+
 import type { Facts } from '../../client/rerun/facts.ts';
 import { mayRestart, plan } from '../../client/rerun/planner.ts';
 import { hasOtherCode, knownJob } from '../../client/rerun/previous-job.ts';
@@ -11,15 +12,16 @@ import { isAmendable, namesOf } from '../model/amendments.ts';
 import type { Backend } from '../model/backend.ts';
 import type { RunHost } from '../model/host.ts';
 import { formerKeyOf, keyOfJob } from '../model/identity.ts';
-import { type RunJob, RunRefused } from '../model/previous.ts';
+import type { RunJob } from '../model/previous.ts';
 import { isReusable } from '../model/reusable.ts';
 import type { Work } from '../model/work.ts';
 import { fieldChanges, ownJob, runJob } from './changes.ts';
+import { refusalError } from './decision-text.ts';
 import { withStoredKey } from './former-keys.ts';
 import { withOtherInputs } from './other-inputs.ts';
 import { historyOf, isSameJob, isSuperseded, type SimilarJob, similarJobs } from './similar-jobs.ts';
 
-/** Returns the work with the key of its run, and with its previous jobs. @throws RunRefused */
+/** Returns the work with the key of its run, and with its previous jobs. @throws PolarisError if the planner refuses */
 export async function findPrevious(host: RunHost, backend: Backend, work: Work): Promise<Work> {
   // All jobs of a name are in one node, so the facts are gathered once that is open.
   if (work.runName !== undefined) return work;
@@ -51,7 +53,7 @@ export async function findPrevious(host: RunHost, backend: Backend, work: Work):
   const decision = plan(facts);
   // Only the fence knows whether a backfill has changed a row, so the planner decides again once that has answered.
   const needsFence = !work.isAmend && otherFields.some(({ json }) => mayBeUnchanged(json));
-  if (decision.action === 'refuse' && !needsFence) throw new RunRefused(decision.reason, facts);
+  if (decision.action === 'refuse' && !needsFence) throw refusalError(decision.reason, facts, work.request);
   return decision.action === 'continue' ? withOtherInputs(backend, adopt(work, decision.reason.job.json)) : found;
 }
 
@@ -104,7 +106,11 @@ async function jobsWithOtherFields(backend: Backend, work: Work, all: readonly S
     const found =
       isContinuable(job) && (!isCertain || fixed.length > 0)
         ? [{ kind: 'fixed-fields', names: fixed } as const]
-        : await fieldChanges(backend, stored, changes, jobs.length === 0 && !work.isAmend);
+        : await fieldChanges(
+            job,
+            changes,
+            () => jobs.length === 0 && !work.isAmend && backend.runs.stoppedAtCredentials(job, stored.run),
+          );
     jobs.push({
       ...runJob(stored, found),
       hasEffects: repeatsEffects && !isSuperseded(similar, all),

@@ -26,7 +26,9 @@ export async function withStoredKey(host: RunHost, { runs, scope }: Backend, wor
   if (request === undefined) return null;
   const key = keyOf(request, content, scope?.namespace);
   if (!runs.isRemoved(key) && !(await runs.has(key, id))) return null;
-  host.notify({ kind: 'former-numbering' });
+  host.warn(
+    'the run of this command has passed {#} on as text, and keeps that. For numbers, add --again to run all rows',
+  );
   return { ...work, request, key };
 }
 
@@ -63,6 +65,8 @@ export async function withFormerBody(
   const hasSimilarJob = (reading: Work): boolean =>
     similarJobs(reading, namespace, jobs).some(({ changes }) => changes.every(({ kind }) => kind !== 'work'));
   if (hasSimilarJob(work) || !(hasSimilarJob(former) || (await hasKey(former)))) return withLists;
-  host.notify({ kind: 'former-body' });
+  host.warn(
+    'the run of this command has objects with the keys 0, 1, … in its body, and keeps them. For lists, add --amend to continue it, or --again to run all rows',
+  );
   return former;
 }

@@ -6,14 +6,13 @@ import type { Change, ChangeKind, Facts } from '../../client/rerun/facts.ts';
 import { namedFacts } from '../../client/rerun/named-run.ts';
 import type { FieldDifference } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
-import { isUnfinished } from '../../protocol/api/reuse.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { differencesOf, isAmendable, namesOf, needsConsent } from '../model/amendments.ts';
 import type { Invocation } from '../model/backend.ts';
 import { keyOf } from '../model/identity.ts';
 import { COMMAND_LABEL, type RunJob, type StoredJob } from '../model/previous.ts';
 import type { Work } from '../model/work.ts';
-import { codeChanges, deliveryChange, runJob } from './changes.ts';
+import { codeChanges, deliveryChange, fieldChanges, runJob } from './changes.ts';
 import { factsOf } from './find-previous.ts';
 import { stoppedAtCredentials } from './refused-token.ts';
 
@@ -53,21 +52,17 @@ async function changesOf(invocation: Invocation, stored: StoredJob, canReuse: bo
   const isCodeAccepted = isAccepted && job.state === 'done';
   return [
     ...deliveryChange(work, job),
-    ...(isAccepted ? [] : await fieldChanges(invocation, job, areFunctions)),
+    ...(isAccepted ? [] : await changedFields(invocation, job, areFunctions)),
     ...ofCode.filter(({ kind }) => kind !== 'code' || !isCodeAccepted),
   ];
 }
 
 /** @param takesParams the rows would go into a new job of a function, which may have other `params` */
-async function fieldChanges({ engine, work }: Invocation, job: JobJson, takesParams: boolean): Promise<Change[]> {
+async function changedFields({ engine, work }: Invocation, job: JobJson, takesParams: boolean): Promise<Change[]> {
   const differences = differencesOf(job, work.request).filter(needsConsent);
-  if (differences.length === 0) return [];
   const mayChange = (one: FieldDifference): boolean =>
     isAmendable(job, one) || (takesParams && one.path[0] === 'params');
   const fixed = differences.filter((one) => !mayChange(one));
   if (fixed.length > 0) return [{ kind: 'fixed-fields', names: namesOf(fixed) }];
-  const names = namesOf(differences);
-  if (differences.some(({ kind }) => kind !== 'tokens')) return [{ kind: 'fields', names }];
-  const wasRefused = isUnfinished(job) && (await stoppedAtCredentials(engine.client, job));
-  return [{ kind: wasRefused ? 'refused-token' : 'token', names }];
+  return fieldChanges(job, differences, () => stoppedAtCredentials(engine.client, job));
 }

@@ -1,6 +1,8 @@
 /**
  * Finds the jobs that a command without a name had over other inputs. Released programs rely on these guesses, so they are frozen.
  */
+
+import { newestFirst } from '../../client/rerun/previous-job.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { hasEffects, isActive, isContinuable, isUnfinished } from '../../protocol/api/reuse.ts';
 import { differencesOf, isAmendable, needsConsent } from '../model/amendments.ts';
@@ -20,8 +22,8 @@ export async function withOtherInputs(backend: Backend, work: Work): Promise<Wor
   if (source === null) return work;
   const { runs, scope } = backend;
   const { jobs, busy, removedAt = '' } = await backend.previousJobs(work);
-  const newestFirst = jobs.toSorted((one, other) => other.job.createdAt.localeCompare(one.job.createdAt));
-  const own = newestFirst.find(({ job }) => keyOfJob(job) === key);
+  const sorted = jobs.toSorted((one, other) => newestFirst(one.job, other.job));
+  const own = sorted.find(({ job }) => keyOfJob(job) === key);
   const isHandedOver = own?.job.continuedBy !== undefined;
   // The directory of a run proves nothing, since a crash may have left it without a job.
   const hasRun = own !== undefined || (scope === null ? runs.isRemoved(key) : await runs.has(key, request.id));
@@ -34,9 +36,9 @@ export async function withOtherInputs(backend: Backend, work: Work): Promise<Wor
   if (busy !== undefined)
     return withFacts({ concurrent: { hasEffects: hasEffects(request) && source !== 'stdin', holder: busy } });
 
-  const related = relatedJobs(newestFirst, work, own);
+  const related = relatedJobs(sorted, work, own);
   const first = isHandedOver ? own : related.find((stored) => stored === own || isOfCommand(stored, work));
-  const latest = first && successorOf(first, newestFirst);
+  const latest = first && successorOf(first, sorted);
   const others = otherJobs(related, latest, backend, work);
   const newest = (latest ?? others[0])?.job;
   const successor = latest?.job.continuedBy;

@@ -6,6 +6,7 @@
  */
 import { hasMaskedPassword } from '../../base/secrets.ts';
 import type { Json } from '../../base/types.ts';
+import { newestFirst } from '../../client/rerun/previous-job.ts';
 import { runMarkOf } from '../../protocol/api/backfill-run.ts';
 import { type FieldDifference, type Fields, isFields, judgesAnswers, partOf } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
@@ -35,9 +36,8 @@ const LAUNCHER =
 
 /** The nearest first, and of equally near ones the newest. Only the newest job of each run counts. */
 export function similarJobs(work: Compared, namespace: string | undefined, jobs: readonly JobJson[]): SimilarJob[] {
-  const newestFirst = jobs.toSorted((one, other) => other.createdAt.localeCompare(one.createdAt));
   const ofRuns = new Map<string, JobJson>();
-  for (const job of newestFirst) if (!ofRuns.has(keyOfJob(job))) ofRuns.set(keyOfJob(job), job);
+  for (const job of jobs.toSorted(newestFirst)) if (!ofRuns.has(keyOfJob(job))) ofRuns.set(keyOfJob(job), job);
   return [...ofRuns.values()]
     .flatMap((job) => similarityOf(work, namespace, job) ?? [])
     .sort((one, other) => one.changes.length - other.changes.length);

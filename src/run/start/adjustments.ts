@@ -6,13 +6,12 @@
 import { withoutPasswordFields } from '../../base/secrets.ts';
 import type { Json } from '../../base/types.ts';
 import type { SubmitRequest } from '../../client/polaris-client.ts';
+import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 import { type Controls, isControl, isSetting } from '../../state/model/job-types.ts';
 import { fillOptions } from '../../state/model/options.ts';
 import { tuningOf } from '../model/identity.ts';
-
-type Fields = { readonly [name: string]: Json };
 
 export interface Adjustments {
   readonly controls: Partial<Controls>;

@@ -3,10 +3,12 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { hasMaskedPassword } from '../../base/secrets.ts';
-import type { FieldDifference } from '../../protocol/api/job-fields.ts';
-import { judgesAnswers } from '../../protocol/api/job-fields.ts';
+import { nothingRan } from '../../client/rerun/driver.ts';
+import { type FieldDifference, judgesAnswers } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import { isContinuable } from '../../protocol/api/reuse.ts';
 import {
   differencesOf,
@@ -17,8 +19,6 @@ import {
   requestedChanges,
 } from '../model/amendments.ts';
 import type { Invocation } from '../model/backend.ts';
-import { fieldsRefusedText } from '../model/change-text.ts';
-import { forwardWarnings } from '../model/host.ts';
 
 /**
  * It comes before the retry or the resume, so that no row which is left runs with the old fields.
@@ -28,8 +28,10 @@ import { forwardWarnings } from '../model/host.ts';
 export async function changeFields({ host, backend, engine, work }: Invocation, job: JobJson): Promise<void> {
   const { request, adopted, isAmend } = work;
   if (adopted !== undefined && adopted.job !== job.id) {
-    const detail = `job ${adopted.job}, which this command would continue, was replaced by job ${job.id}; nothing ran`;
-    throw new PolarisError('WRONG_STATE', `${detail}. Use --again to run all rows in a job of its own`);
+    throw nothingRan(
+      `job ${adopted.job}, which this command would continue, was replaced by job ${job.id}`,
+      'Use --again to run all rows in a job of its own',
+    );
   }
   // The key of the command's own job proves that a masked token is the same.
   const isMasked = hasMaskedPassword(job.metadata);
@@ -39,25 +41,24 @@ export async function changeFields({ host, backend, engine, work }: Invocation, 
     requested.has(one.path.join('.')) && (!needsConsent(one) || (adopted !== undefined && one.kind === 'tokens'));
   if (!isContinuable(job)) {
     for (const { path } of all.filter((one) => judgesAnswers(one) && isRequested(one)))
-      host.notify({ kind: 'check-unused', field: String(path.at(-1)) });
+      host.warn(`the job has ended, so this "${path.at(-1)}" has checked no answer`);
     return;
   }
   const changed = all.filter((one) => isAmend || isRequested(one));
   const kept = all.filter((one) => !changed.includes(one) && isAmendable(job, one));
-  if (kept.length > 0) host.notify({ kind: 'fields-kept', fields: namesOf(kept) });
+  if (kept.length > 0)
+    host.warn(`the job keeps its changed ${namesOf(kept).join(', ')}; --amend goes back to this command's`);
   if (adopted !== undefined) await backend.runs.adopt(job, adopted.ownKey);
   if (changed.length === 0) return;
-  const fields = namesOf(changed);
+  const fields = plainText(namesOf(changed).join(', '));
   try {
-    forwardWarnings(host, await engine.client.set(job.id, {}, fieldsToSet(job, changed)));
-    host.notify({ kind: 'fields-changed', jobId: job.id, fields });
+    host.forwardWarnings(await engine.client.set(job.id, {}, fieldsToSet(job, changed)));
+    host.notify(`Job ${job.id} has the new ${fields} for the rows that are left.`);
   } catch (thrown) {
     // The job needs an approval, or the cluster has an earlier release.
-    if (!(thrown instanceof PolarisError) || !['WRONG_STATE', 'BAD_OPTION', 'NOT_UNDERSTOOD'].includes(thrown.code))
-      throw thrown;
-    if (changed.every(({ kind }) => kind === 'tuning'))
-      return host.notify({ kind: 'fields-refused', jobId: job.id, fields, detail: thrown.detail });
-    const detail = fieldsRefusedText(job.id, fields, thrown.detail);
+    if (!hasCode(thrown, 'WRONG_STATE', 'BAD_OPTION', 'NOT_UNDERSTOOD')) throw thrown;
+    const detail = `job ${job.id} cannot take the new ${fields} on this cluster (${thrown.detail})`;
+    if (changed.every(({ kind }) => kind === 'tuning')) return host.warn(detail);
     throw new PolarisError(thrown.code, `${detail}; nothing ran`, { cause: thrown });
   }
 }

@@ -3,17 +3,18 @@
  */
 
 import { availableCores } from '../../base/available-cores.ts';
-import { PolarisError } from '../../base/errors.ts';
+import { unless } from '../../base/expected-errors.ts';
+import { nothingRan } from '../../client/rerun/driver.ts';
 import { hasOtherCode } from '../../client/rerun/previous-job.ts';
 import { applySettings, isAccepted } from '../../client/rerun/settings.ts';
 import { defaultOptions } from '../../protocol/api/default-options.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { refuseRestored } from '../../protocol/api/restored-jobs.ts';
+import { renderSettings } from '../../protocol/api/settings-text.ts';
 import { DEFAULT_ATTEMPTS_LABEL } from '../../state/model/aside-workers.ts';
 import type { Invocation, Start } from '../model/backend.ts';
 import type { RunClient } from '../model/host.ts';
-import { forwardWarnings, reportingCode } from '../model/host.ts';
 import type { RunJob } from '../model/previous.ts';
 import type { Work } from '../model/work.ts';
 import { type Adjustments, adjustmentsOf, pick } from './adjustments.ts';
@@ -21,17 +22,22 @@ import { changeFields } from './change-fields.ts';
 
 export async function continueJob(invocation: Invocation, job: RunJob): Promise<Start> {
   const { json: found, failed: retried } = job;
-  const { host } = invocation;
-  const [{ client }, { request }] = [invocation.engine, invocation.work];
+  const {
+    host,
+    engine: { client },
+    work: { request },
+  } = invocation;
   const { id, state } = found;
   refuseRestored(found);
   const hasEnded = found.finishedAt !== null;
   const hasNewCode = takesCode(invocation.work, job);
-  const code = hasNewCode && request.code ? { code: request.code, ...reportingCode(host, request) } : {};
+  const code = hasNewCode && request.code ? { code: request.code, ...host.reportingCode(request.code) } : {};
   const isWaiting = (state === 'paused' || hasNewCode) && retried === 0 && (await waitsForOthers(client, found));
   if (isWaiting && hasNewCode) {
-    const detail = `job ${id} waits for its start, and cannot take other code before it; nothing ran`;
-    throw new PolarisError('WRONG_STATE', `${detail}. Use --again to replace it`);
+    throw nothingRan(
+      `job ${id} waits for its start, and cannot take other code before it`,
+      'Use --again to replace it',
+    );
   }
   const adjustments = adjustmentsOf(forAllMachines(invocation, found), found);
   const { controls, metadata } = adjustments;
@@ -46,7 +52,7 @@ export async function continueJob(invocation: Invocation, job: RunJob): Promise<
   // No task should begin with the old settings. But the controls change only in an open job.
   const isSet = isEmpty(metadata) || (hasEnded && (await setEnded(invocation, id, metadata)));
   if (hasEnded) await client.retry(id, code);
-  if (!isEmpty(controls) || !isSet) forwardWarnings(host, await client.set(id, controls, isSet ? undefined : metadata));
+  if (!isEmpty(controls) || !isSet) host.forwardWarnings(await client.set(id, controls, isSet ? undefined : metadata));
   if (!hasEnded && retried > 0) await client.retry(id, code);
   else if (!hasEnded && (state === 'paused' || hasNewCode) && !repeatsTrial(request, found) && !isWaiting) {
     await client.resume(id, code);
@@ -69,7 +75,8 @@ async function changeSettings(
   const isSet = isEmpty(newerMetadata) || (await isAccepted(client.set(job.id, {}, newerMetadata)));
   const keptFields = isSet ? {} : pick(job.metadata as Fields, Object.keys(newerMetadata));
   const settings = { ...kept, ...keptSettings, ...keptFields };
-  if (!isEmpty(settings)) host.notify({ kind: 'settings-kept', settings });
+  if (!isEmpty(settings))
+    host.warn(`the job keeps ${renderSettings(settings)}; only a new one, with --again, can differ`);
 }
 
 /** Programs that began on one machine have its cores as their `-j`, which would leave the machines of `--on` idle. */
@@ -77,19 +84,15 @@ function forAllMachines({ host, work: { request, machines } }: Invocation, { con
   if (machines === undefined || controls.parallel === null || request.options?.parallel !== undefined) return request;
   if (controls.parallel === defaultOptions(request, availableCores()).parallel)
     return { ...request, options: { ...request.options, parallel: null } };
-  host.notify({ kind: 'parallel-kept', parallel: controls.parallel });
+  host.warn(`the job keeps -j ${controls.parallel} for all machines together; -j N changes that`);
   return request;
 }
 
 /** False on a cluster whose protocol version lets only open jobs change. */
 async function setEnded({ host, engine }: Invocation, id: string, metadata: Fields): Promise<boolean> {
-  try {
-    forwardWarnings(host, await engine.client.set(id, {}, metadata));
-    return true;
-  } catch (thrown) {
-    if (thrown instanceof PolarisError && thrown.code === 'WRONG_STATE') return false;
-    throw thrown;
-  }
+  const changed = await engine.client.set(id, {}, metadata).catch(unless('WRONG_STATE'));
+  host.forwardWarnings(changed ?? {});
+  return changed !== null;
 }
 
 /** The command that has made a trial must not run the rest when it is repeated. */

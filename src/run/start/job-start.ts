@@ -10,18 +10,21 @@
 import { randomUUID } from 'node:crypto';
 import { derivedId } from '../../base/derived-id.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { unless } from '../../base/expected-errors.ts';
 import { drive } from '../../client/rerun/driver.ts';
 import type { Change, ChangeKind, Facts, Keep, Reuse, StartOver } from '../../client/rerun/facts.ts';
 import { withNewestJob } from '../../client/rerun/named-run.ts';
 import { isWanted, plan } from '../../client/rerun/planner.ts';
+import { jobAfter, needsWork } from '../../client/rerun/previous-job.ts';
 import { plannedOf } from '../../protocol/api/backfill-run.ts';
 import { defaultOptions } from '../../protocol/api/default-options.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
+import { doneText } from '../../protocol/api/message-text.ts';
 import { withMissingData } from '../../protocol/api/restored-jobs.ts';
 import { isEarlierProgress, isMovingKey } from '../../protocol/api/sink-text.ts';
 import { commandMarkOf } from '../backfill/ask-database.ts';
-import type { BackfillStatus } from '../backfill/backfill-start.ts';
 import {
+  type BackfillStatus,
   inThisDatabase,
   isUnchanged,
   refuseSecondBackfill,
@@ -33,12 +36,12 @@ import { tableOf } from '../backfill/backfills.ts';
 import { planlessError } from '../backfill/database-jobs.ts';
 import type { Engine, Invocation, Start } from '../model/backend.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
-import { forwardWarnings, reportingCode } from '../model/host.ts';
 import { RUN_LABEL } from '../model/identity.ts';
-import { DONE_BEFORE_LABEL, type RunJob, RunRefused } from '../model/previous.ts';
+import { DONE_BEFORE_LABEL, type RunJob } from '../model/previous.ts';
 import type { Submission } from '../model/submission.ts';
 import type { Work } from '../model/work.ts';
 import { ownJob } from '../previous/changes.ts';
+import { newJobText, refusalError } from '../previous/decision-text.ts';
 import { factsOf } from '../previous/find-previous.ts';
 import { factsUnderName } from '../previous/named-job.ts';
 import { acceptOpenedFiles } from '../versions/opened-files.ts';
@@ -58,7 +61,7 @@ const EDITS: readonly ChangeKind[] = ['code', 'script', 'opened-files', 'shell-f
 
 type NewJob = Reuse<RunJob> | StartOver<RunJob>;
 
-/** @throws RunRefused; as `statusOf` and a submit */
+/** @throws PolarisError if the planner refuses, and as `statusOf` and a submit */
 export async function startJob(invocation: Invocation): Promise<Start> {
   const { backend, engine, work } = invocation;
   const { runName } = work;
@@ -118,10 +121,10 @@ async function act(
       keep: (decision) => keepJob(invocation, status, decision),
       async submit(decision) {
         if (!work.isAgain && status.lost === null) await refuseSecondBackfill(invocation, status);
-        host.notify({ kind: 'new-job', decision, facts, request });
+        explainNewJob(host, decision, facts, request);
         return replaceJobs(invocation, status, decision, request);
       },
-      errorOf: (reason) => new RunRefused(reason, facts),
+      errorOf: (reason) => refusalError(reason, facts, work.request),
     });
   // A job that exists has its input, so a large one is not uploaded again.
   const needsInput = ['compare', 'reuse', 'start-over'].includes(plan(facts).action);
@@ -135,6 +138,15 @@ async function act(
   return { ...start, hidesTruncate: start.how !== 'new' && status.answer?.hidesTruncate === true };
 }
 
+function explainNewJob(host: RunHost, decision: NewJob, facts: Facts<RunJob>, request: Submission): void {
+  const { reason } = decision;
+  const text = newJobText(decision, facts, request);
+  // A script would run its edited code, too, so this is no warning.
+  if (reason.kind === 'changed' && reason.change.kind === 'code' && reason.job === facts.own)
+    host.notify(`The code has changed since job ${reason.job.id}, so this is a new one.`);
+  else if (text !== null) host.warn(text);
+}
+
 async function keepJob(
   given: Invocation,
   status: BackfillStatus,
@@ -142,7 +154,9 @@ async function keepJob(
 ): Promise<Start> {
   const { host, engine, work } = given;
   if (!work.isAmend && job.done > 0 && job.changes.some(({ kind }) => kind === 'shell-function'))
-    host.notify({ kind: 'shell-function-changed', jobId: job.id });
+    host.warn(
+      `an exported function has changed since job ${job.id}, and the rows that are done stay as they are; --again runs all rows`,
+    );
   await acceptOpenedFiles(given, job);
   await cancelOpen(
     host,
@@ -173,7 +187,7 @@ async function replaceJobs(
   const job = await withNewId(invocation, status, (id) =>
     submitJob(invocation, decision, { ...withRunMark(invocation, status, id, request), id }),
   );
-  forwardWarnings(host, { warnings: earlyWarnings(job) });
+  host.forwardWarnings({ warnings: earlyWarnings(job) });
   await cancelOpen(
     host,
     engine.client,
@@ -201,10 +215,7 @@ function earlyWarnings(job: JobJson & { readonly warnings?: readonly string[] })
 async function jobsOf(client: RunClient, { key, request }: Work): Promise<readonly JobJson[]> {
   const [labelled, first] = await Promise.all([
     client.list({ labels: { [RUN_LABEL]: key }, limit: JOBS_SEEN }),
-    client.show(request.id ?? key).catch((thrown: unknown) => {
-      if (hasCode(thrown, 'JOB_NOT_FOUND')) return null;
-      throw thrown;
-    }),
+    client.show(request.id ?? key).catch(unless('JOB_NOT_FOUND')),
   ]);
   if (request.id !== undefined && first !== null && first.deleted !== true && first.labels[RUN_LABEL] !== key) {
     throw new PolarisError('SPEC_CONFLICT', `job ${first.id} belongs to another command`);
@@ -252,7 +263,7 @@ async function withNewId(
 function submitJob(invocation: Invocation, decision: NewJob, given: Submission): Promise<JobJson> {
   const { host, engine, work, signal } = invocation;
   signal.throwIfAborted();
-  const options = { traceparent: host.environment['TRACEPARENT'], ...reportingCode(host, given) };
+  const options = { traceparent: host.environment['TRACEPARENT'], ...host.reportingCode(given.code) };
   const submit = (complete: Submission): Promise<JobJson> => engine.client.submit(complete, options);
   const { repeated } = decision;
   const request = withOwnLabels(
@@ -278,28 +289,14 @@ export function withRequest<T>(engine: Engine, work: Work, use: (request: Submis
 
 /** Returns the job as it is afterwards. */
 export async function pauseIfPossible(client: RunClient, job: JobJson): Promise<JobJson> {
-  const isActive = job.state === 'pending' || job.state === 'running';
-  if (!isActive || (await waitsForOthers(client, job))) return job;
-  return unlessEnded(client, job, () => client.pause(job.id));
+  if (!needsWork(job) || (await waitsForOthers(client, job))) return job;
+  return jobAfter(client, job.id, client.pause(job.id));
 }
 
 async function cancelOpen(host: RunHost, client: RunClient, jobs: readonly JobJson[]): Promise<void> {
   for (const job of jobs.filter(({ finishedAt, deleted }) => finishedAt === null && deleted !== true)) {
-    const ended = await unlessEnded(client, job, () => client.cancel(job.id));
+    const ended = await jobAfter(client, job.id, client.cancel(job.id));
     if (ended.state !== 'cancelled') continue;
-    host.notify({ kind: 'previous-job-cancelled', job: ended });
+    host.notify(`The earlier job ${ended.id} is cancelled, with ${doneText(ended)} done.`);
   }
-}
-
-async function unlessEnded(client: RunClient, { id }: JobJson, act: () => Promise<JobJson>): Promise<JobJson> {
-  try {
-    return await act();
-  } catch (thrown) {
-    if (hasCode(thrown, 'WRONG_STATE')) return client.show(id);
-    throw thrown;
-  }
-}
-
-function hasCode(thrown: unknown, code: PolarisError['code']): boolean {
-  return thrown instanceof PolarisError && thrown.code === code;
 }

@@ -1,7 +1,8 @@
 /**
  * What a name adds to the start of a job: the fields of its submit, and the record of a change that the user has accepted.
  */
-import { PolarisError } from '../../base/errors.ts';
+
+import { nothingRan } from '../../client/rerun/driver.ts';
 import { underName } from '../../client/rerun/named-run.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { BackfillStatus } from '../backfill/backfill-start.ts';
@@ -34,6 +35,8 @@ function versionLabels(work: Work): JobJson['labels'] {
 /** The database finds a job by the name alone, and has compared only its fields and its code. @throws PolarisError WRONG_STATE */
 export function refuseChangedTakeover({ lost, answer }: BackfillStatus): void {
   if (lost === null || answer?.twin?.job === lost.job) return;
-  const detail = `only the database knows job ${lost.job} of this run, which had another range; nothing ran`;
-  throw new PolarisError('WRONG_STATE', `${detail}. Its own command takes it over, and --again runs all rows`);
+  throw nothingRan(
+    `only the database knows job ${lost.job} of this run, which had another range`,
+    'Its own command takes it over, and --again runs all rows',
+  );
 }

@@ -4,6 +4,7 @@
 import { PolarisError } from '../../base/errors.ts';
 import { wasDeleted, wasLatestDeleted } from '../../client/rerun/deleted-job.ts';
 import type { Facts } from '../../client/rerun/facts.ts';
+import { newestFirst } from '../../client/rerun/previous-job.ts';
 import { seriesOfAnyInput, seriesOfRun } from '../../protocol/api/deletion-marks.ts';
 import type { BackfillStatus } from '../backfill/backfill-start.ts';
 import type { Invocation } from '../model/backend.ts';
@@ -24,7 +25,7 @@ export async function refuseDeleted(
   const lacksRows = async (): Promise<boolean> => {
     if (!isReuse || isNamed || source === null) return false;
     if (await wasLatestDeleted(client, seriesOfRun(name, metadata, source), latest)) return true;
-    const [other] = otherRows.map(({ json }) => json).sort((one, next) => next.createdAt.localeCompare(one.createdAt));
+    const [other] = otherRows.map(({ json }) => json).sort(newestFirst);
     return latest === undefined && wasLatestDeleted(client, seriesOfAnyInput(name, metadata, other?.id));
   };
   if ((await wasDeleted(client, [key], newest)) || (await lacksRows())) {

@@ -4,10 +4,12 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { must } from '../../base/assert.ts';
-import { PolarisError } from '../../base/errors.ts';
+import { type ErrorCode, PolarisError } from '../../base/errors.ts';
+import { hasCode, unless } from '../../base/expected-errors.ts';
 import type { SubmitOptions } from '../../client/polaris-client.ts';
 import type { Comparison, Reuse } from '../../client/rerun/facts.ts';
 import { sharesRows } from '../../client/rerun/planner.ts';
+import { needsWork } from '../../client/rerun/previous-job.ts';
 import { defaultOptions } from '../../protocol/api/default-options.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isActive, isUnfinished } from '../../protocol/api/reuse.ts';
@@ -18,12 +20,13 @@ import type { Input } from '../model/input.ts';
 import type { RunJob } from '../model/previous.ts';
 import { isReusable } from '../model/reusable.ts';
 import type { Submission } from '../model/submission.ts';
+import { progressClause } from '../previous/decision-text.ts';
 import { withTextColumns } from './run-labels.ts';
 
 /** The tasks of a paused job end within seconds, or with the session of their worker. */
 const POLL_MS = 100;
 /** The cluster is of an earlier release, the job has no rows of its own or too many, or its run is damaged. */
-const CANNOT_COMPARE = [
+const CANNOT_COMPARE: readonly ErrorCode[] = [
   'NOT_UNDERSTOOD',
   'NOT_FOUND',
   'BAD_REQUEST',
@@ -43,9 +46,11 @@ export async function compareRows(
   try {
     return await invocation.engine.withPrevious(job, () => compare(invocation, job, request));
   } catch (thrown) {
-    if (isNeeded || !(thrown instanceof PolarisError) || !CANNOT_COMPARE.includes(thrown.code)) throw thrown;
+    if (isNeeded || !hasCode(thrown, ...CANNOT_COMPARE)) throw thrown;
     if (isUnfinished(job.json) && (job.isSameSource || job.hasEffects))
-      invocation.host.notify({ kind: 'not-compared', job: job.json, detail: thrown.detail });
+      invocation.host.warn(
+        `the input has changed, and the rows of ${progressClause(job.json)} cannot be compared (${thrown.detail}), so this is a new job over all rows`,
+      );
     return null;
   }
 }
@@ -88,7 +93,8 @@ export function submitReusing(
 ): Promise<JobJson> {
   const { host, engine, work } = invocation;
   const fields = namesOf(differencesOf(job.json, work.request).filter((difference) => difference.kind === 'work'));
-  if (fields.length > 0) host.notify({ kind: 'rows-of-other-fields', jobId: job.id, fields });
+  if (fields.length > 0)
+    host.warn(`the rows of job ${job.id} count as done, though it had another ${fields.join(', ')}`);
   return engine.withPrevious(job, async (client) => {
     const stopped = await stop(invocation, client, job.id);
     const mayHaveGoneOn = kind === 'repair' && job.run === null && isActive(job.json);
@@ -98,19 +104,19 @@ export function submitReusing(
         `job ${job.id} has meanwhile done rows that have changed, and was paused; nothing ran. Add --reuse to run the changed rows and the rest`,
       );
     }
-    const options = isUnfinished(stopped)
-      ? continuedOptions(invocation, stopped)
-      : successorOptions(invocation, stopped, request);
+    const inherits = isUnfinished(stopped) || work.runName !== undefined;
     const retyped = await withFormerTypes(invocation, job, request);
     await engine.inherit?.(job, must(request.id, 'the id is chosen first'));
     const reusing = {
       ...request,
-      ...(options && { options }),
+      ...(inherits && { options: inheritedOptions(invocation, stopped) }),
       ...(job.comparison?.isLoose && request.named === undefined && { loose: true }),
       reuse: job.id,
     };
     if (retyped === null) return submit(reusing);
-    host.notify({ kind: 'types-kept', columns: retyped.columns });
+    host.warn(
+      `the done rows got ${retyped.columns.join(', ')} as text, so the others do too. In a new run, --types sets the type from the start`,
+    );
     return retyped.store(engine.client, (input) => submit({ ...withTextColumns(reusing, retyped.columns), input }));
   });
 }
@@ -129,11 +135,7 @@ async function withFormerTypes(invocation: Invocation, job: RunJob, request: Sub
 /** Returns the job once none of its tasks runs. */
 async function stop({ signal }: Invocation, client: RunClient, id: string): Promise<JobJson> {
   let job = await client.show(id);
-  if (job.state === 'pending' || job.state === 'running') {
-    await client.pause(id).catch((thrown: unknown) => {
-      if (!(thrown instanceof PolarisError) || thrown.code !== 'WRONG_STATE') throw thrown;
-    });
-  }
+  if (needsWork(job)) await client.pause(id).catch(unless('WRONG_STATE'));
   while (job.progress.leased > 0) {
     await sleep(POLL_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
     job = await client.show(id);
@@ -141,16 +143,9 @@ async function stop({ signal }: Invocation, client: RunClient, id: string): Prom
   return job;
 }
 
-/** A named run keeps its delivery, even if a later command leaves it out. */
-function successorOptions({ engine, work }: Invocation, job: JobJson, request: Submission): SubmitOptions | undefined {
-  if (work.runName === undefined) return request.options;
-  const options = { ...work.request.options, delivery: job.options.delivery };
-  return { ...defaultOptions({ ...request, options }, engine.cores), ...options };
-}
-
-/** As when a job is continued, what the command leaves out stays as it is. */
-function continuedOptions({ engine, work: { request } }: Invocation, job: JobJson): SubmitOptions {
-  const controls = Object.entries(job.controls).filter(
+/** The new job keeps the delivery. It also keeps those controls of an unfinished job that the command leaves out. */
+function inheritedOptions({ engine, work: { request } }: Invocation, job: JobJson): SubmitOptions {
+  const controls = Object.entries(isUnfinished(job) ? job.controls : {}).filter(
     ([name, value]) => value !== null && (name !== 'pauseAfter' || job.trial === undefined),
   );
   const options = { ...Object.fromEntries(controls), ...request.options, delivery: job.options.delivery };

@@ -8,7 +8,7 @@ import { FINGERPRINT_LABEL } from '../../protocol/api/deletion-marks.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { hasEffects } from '../../protocol/api/reuse.ts';
-import { LABEL_VALUE_LENGTH_MAX, LABELS_MAX } from '../../state/model/annotations.ts';
+import { LABEL_VALUE_LENGTH_MAX, LABELS_MAX, type Labels } from '../../state/model/annotations.ts';
 import { DEFAULT_ATTEMPTS_LABEL } from '../../state/model/aside-workers.ts';
 import type { Invocation } from '../model/backend.ts';
 import {
@@ -78,15 +78,12 @@ export async function renewFingerprint({ engine, work }: Invocation, job: JobJso
 }
 
 /** The default of one attempt does not forbid another on a healthy worker. A run on one machine has no other worker. */
-function attemptsLabel(
-  { engine, work }: Invocation,
-  { options }: Submission,
-): { readonly [DEFAULT_ATTEMPTS_LABEL]?: string } {
+function attemptsLabel({ engine, work }: Invocation, { options }: Submission): Labels {
   const isDefault = options?.maxAttempts === 1 && work.request.options?.maxAttempts === undefined;
   return isDefault && engine.cores === null ? { [DEFAULT_ATTEMPTS_LABEL]: 'default' } : {};
 }
 
-function syntaxLabel({ code }: Submission, reused: JobJson | null): { readonly [SAME_SYNTAX_LABEL]?: string } {
+function syntaxLabel({ code }: Submission, reused: JobJson | null): Labels {
   const value = fingerprintLabel(code)[FINGERPRINT_LABEL];
   const hasOtherVersion = reused?.versions?.some((version) => version !== code?.version) === true;
   return value !== undefined && hasOtherVersion && hasOneSyntax(reused, code?.fingerprint)
@@ -94,7 +91,7 @@ function syntaxLabel({ code }: Submission, reused: JobJson | null): { readonly [
     : {};
 }
 
-function functionsLabel({ work }: Invocation): { readonly [FUNCTIONS_LABEL]?: string } {
+function functionsLabel({ work }: Invocation): Labels {
   return work.functionsVersion === null ? {} : { [FUNCTIONS_LABEL]: work.functionsVersion };
 }
 
@@ -103,13 +100,13 @@ export async function checkProgram({ host, engine, work }: Invocation, job: JobJ
   if (work.programVersion === null) return;
   const { programVersion } = await import('../versions/program-version.ts');
   if ((await programVersion(work.request.metadata).catch(() => null)) === work.programVersion) return;
-  host.notify({ kind: 'program-edited' });
+  host.warn('the program was edited while the job ran, so its rows may be of two versions');
   if (job.labels[PROGRAM_LABEL] === undefined || hasEffects(job)) return;
   await engine.client.label(job.id, { labels: { [PROGRAM_LABEL]: SEVERAL_PROGRAMS } });
 }
 
 /** A job with effects keeps only its last version, since its rows are never run again for an edit. */
-function programLabel({ work }: Invocation, before: JobJson | null): { readonly [PROGRAM_LABEL]?: string } {
+function programLabel({ work }: Invocation, before: JobJson | null): Labels {
   const version = work.programVersion;
   if (version === null) return {};
   const former = before?.labels[PROGRAM_LABEL] ?? version;

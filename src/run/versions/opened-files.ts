@@ -8,6 +8,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { changeBetween, stampAt } from '../../base/file-version.ts';
 import { MIB } from '../../base/units.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
+import { pointsOf } from '../../protocol/api/message-text.ts';
 import { isContinuable } from '../../protocol/api/reuse.ts';
 import {
   markOf,
@@ -20,10 +21,12 @@ import {
   watchFileOf,
 } from '../../worker/jobhost/function/opened-record.ts';
 import { RunFolder, usable } from '../folder/run-folder.ts';
-import type { Invocation } from '../model/backend.ts';
+import type { Invocation, Moment } from '../model/backend.ts';
+import { changedFilesText } from '../model/change-text.ts';
 import type { RunHost } from '../model/host.ts';
 import type { RunJob } from '../model/previous.ts';
 import type { CodePaths } from '../model/submission.ts';
+import { runIdOf } from '../model/work.ts';
 import { sha256OfFile } from './file-digests.ts';
 
 /** A smaller file is always hashed, since it may be rewritten within one step of the file system's clock. */
@@ -116,17 +119,8 @@ export function inheritOpenedFiles(from: JobOfRun, to: JobOfRun, accepted: reado
   });
 }
 
-/**
- * Warns if the rows of a job are not all from the present content of its files.
- *
- * @param moment `continued` is before the work starts, `ended` after it, and `stored` for a job of which nothing ran
- */
-export async function warnOfOpenedFiles(
-  host: RunHost,
-  runId: string,
-  job: JobJson,
-  moment: 'continued' | 'ended' | 'stored',
-): Promise<void> {
+/** Warns if the rows of a job are not all from the present content of its files. */
+export async function warnOfOpenedFiles(host: RunHost, runId: string, job: JobJson, moment: Moment): Promise<void> {
   const { id, progress, code } = job;
   const file = recordFileOf({ runId, jobId: id });
   if (progress.done === 0) {
@@ -142,7 +136,7 @@ export async function warnOfOpenedFiles(
   }
   const changed = await changedOpenedFiles(runId, id);
   if (changed.length === 0) return;
-  host.notify({ kind: 'opened-files-changed', job, paths: changed, moment });
+  host.warn(openedFilesText(job, changed, moment));
 }
 
 /** The job keeps its rows, so the user is not asked again about the files that were changed or supplied. */
@@ -184,7 +178,7 @@ function accept(own: JobOfRun, paths: readonly string[]): void {
 /** Returns the files that the function has read with two contents, or after they were missing. */
 export function mixedFilesOf({ backend, work }: Invocation, job: JobJson): readonly string[] {
   if (backend.scope !== null || job.code === undefined || work.isAmend) return [];
-  const record = recordOf({ runId: work.request.id ?? work.key, jobId: job.id });
+  const record = recordOf({ runId: runIdOf(work), jobId: job.id });
   return record.codeFiles.filter((path) => !path.endsWith('/') && record.versionsOf(path).length > 1);
 }
 
@@ -216,4 +210,15 @@ async function isUnchanged(record: OpenedRecord, path: string, suppliedUntilMs: 
   const isNews = version.sha256 === null || (!hasStamp && (record.readings.get(path)?.length ?? 0) < STAMPS_KEPT);
   if (isNews) record.append({ ...version, stamp, sha256 });
   return true;
+}
+
+function openedFilesText({ progress, options }: JobJson, paths: readonly string[], moment: Moment): string {
+  const its = paths.length === 1 ? 'its' : 'their';
+  const effect = {
+    continued: `the ${pointsOf(progress.done)} done so far came from ${its} earlier content, and the rest will not`,
+    ended: `some or all rows of this result came from ${its} earlier content`,
+    stored: `rows of this stored result came from ${its} earlier content`,
+  }[moment];
+  const again = options.delivery === 'at-least-once' ? 'runs all points anew' : 'would repeat all effects of the job';
+  return `${changedFilesText(paths)}: ${effect}. --again ${again}`;
 }

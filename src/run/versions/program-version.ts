@@ -10,6 +10,7 @@ import { closeSync, openSync, readSync } from 'node:fs';
 import { basename, delimiter, dirname, resolve } from 'node:path';
 import { statsAt } from '../../base/file-version.ts';
 import type { Json } from '../../base/types.ts';
+import type { Fields } from '../../protocol/api/job-fields.ts';
 import { bashFunction, isBashFunction } from '../../worker/jobhost/process/bash-syntax.ts';
 import { findScript } from '../../worker/jobhost/process/program-shell.ts';
 import { sha256OfFile } from './file-digests.ts';
@@ -76,7 +77,7 @@ export function argumentFiles(metadata: Json | undefined): string[] {
 }
 
 function searchOf(metadata: Json | undefined): Search {
-  const { command, shell, cwd, env } = (metadata ?? {}) as { readonly [field: string]: Json };
+  const { command, shell, cwd, env } = (metadata ?? {}) as Fields;
   const words = typeof command === 'string' || Array.isArray(command) ? [command].flat().map(String) : [];
   const search = new Search(resolve(typeof cwd === 'string' ? cwd : '.'), { ...process.env, ...(env as Environment) });
   if (shell === true) search.script(words.join(' '));

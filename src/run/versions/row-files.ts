@@ -15,12 +15,14 @@ import { plainText } from '../../protocol/api/message-text.ts';
 import { countOf } from '../../protocol/api/point-names.ts';
 import { columnOf, PLACEHOLDER_SOURCE, placeholdersIn } from '../../protocol/api/program-placeholders.ts';
 import { RunFolder } from '../folder/run-folder.ts';
+import { fileNamesText } from '../model/change-text.ts';
 import type { Input, InputReader, RowFiles } from '../model/input.ts';
 import { DIGESTED_FILES_MAX, FileDigests } from './file-digests.ts';
 
 const PLACEHOLDER = new RegExp(PLACEHOLDER_SOURCE, 'g');
 /** The digest of a cell that is empty, and so names no file. */
 const NO_FILE = '-';
+const FILES_SHOWN = 3;
 /**
  * @param templates `{}`, `{row.COLUMN}`, a text with these, or the name of a column
  * @param directory where the paths begin. @throws PolarisError USAGE, FILE_FAILED, BAD_DATA
@@ -59,7 +61,10 @@ export async function readRowFiles(
     content: hash('sha256', `${input.hash} ${lines.hash}`),
     async settle(host) {
       const changed = await cache.settle();
-      if (changed.length > 0) host.notify({ kind: 'row-files-changed', paths: changed });
+      if (changed.length > 0)
+        host.warn(
+          `${fileNamesText(changed, FILES_SHOWN)} changed while the job ran, so no later command reuses those rows`,
+        );
     },
   };
 }

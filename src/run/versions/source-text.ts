@@ -2,16 +2,14 @@
  * Words the changes of the scripts and files from which the done rows of a job came.
  */
 import { shellWord } from '../../base/shell.ts';
-import { fileNamesText } from '../../run/model/change-text.ts';
-import type { Notice } from '../../run/model/notices.ts';
-
-type SourcesChanged = Extract<Notice, { readonly kind: 'sources-changed' }>;
+import { fileNamesText } from '../model/change-text.ts';
+import type { SourceChanges } from '../model/sources.ts';
 
 export function staleFilesText(paths: readonly string[]): string {
   return `${subjectOf(paths)} changed since the rows were done`;
 }
 
-export function sourcesChangedText({ changes, hasEffects, canReuse }: SourcesChanged): string {
+export function sourcesChangedText(changes: SourceChanges, hasEffects: boolean, canReuse: boolean): string {
   const { stale, touched, repaired, templates } = changes;
   const findings: string[] = [];
   if (stale.length > 0) findings.push(staleFilesText(stale));

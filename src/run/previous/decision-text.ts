@@ -3,7 +3,8 @@
  */
 import { unreachable } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
-import type { Change, Changed, Facts, Repetition, Reuse, StartOver } from '../../client/rerun/facts.ts';
+import { nothingRan } from '../../client/rerun/driver.ts';
+import type { Change, Changed, Facts, Refusal, Repetition, Reuse, StartOver } from '../../client/rerun/facts.ts';
 import { conflictOf } from '../../client/rerun/planner.ts';
 import { shortVersion } from '../../protocol/api/code.ts';
 import { partOf } from '../../protocol/api/job-fields.ts';
@@ -11,35 +12,28 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import { doneText, plainText, pointsOf } from '../../protocol/api/message-text.ts';
 import { countOf } from '../../protocol/api/point-names.ts';
 import { isUnfinished } from '../../protocol/api/reuse.ts';
-import { tableOf } from '../../run/backfill/backfills.ts';
-import {
-  differencesOf,
-  NOTHING_TO_AMEND,
-  namesOf,
-  needsConsent,
-  requestedChanges,
-} from '../../run/model/amendments.ts';
-import { AMEND_OR_AGAIN, changedFilesText } from '../../run/model/change-text.ts';
-import type { RunJob, RunRefused } from '../../run/model/previous.ts';
-import type { Submission } from '../../run/model/submission.ts';
+import { tableOf } from '../backfill/backfills.ts';
+import { differencesOf, NOTHING_TO_AMEND, namesOf, needsConsent, requestedChanges } from '../model/amendments.ts';
+import { AMEND_OR_AGAIN, changedFilesText } from '../model/change-text.ts';
+import type { RunJob } from '../model/previous.ts';
+import type { Submission } from '../model/submission.ts';
 
 const NAMES_SHOWN = 5;
 
-export function refusalError({ reason, facts }: RunRefused, request: Submission): PolarisError {
-  const refused = (why: string, ways: string) => new PolarisError('WRONG_STATE', `${why}; nothing ran. ${ways}`);
+export function refusalError(reason: Refusal<RunJob>, facts: Facts<RunJob>, request: Submission): PolarisError {
   switch (reason.kind) {
     case 'changed':
       if (reason.change.kind === 'delivery') return deliveryError(reason.job.json);
       return facts.otherFields.some((job) => job === reason.job)
-        ? refused(similarText(reason.job, request), similarAdvice(reason, request))
-        : refused(conflictText(reason, request), conflictAdvice(reason.change));
+        ? nothingRan(similarText(reason.job, request), similarAdvice(reason, request))
+        : nothingRan(conflictText(reason, request), conflictAdvice(reason.change));
     case 'concurrent':
       return new PolarisError(
         'ALREADY_RUNNING',
         `${facts.concurrent?.holder} has the same command with another input; end it first`,
       );
     case 'running':
-      return refused(
+      return nothingRan(
         `job ${reason.job.id} of this run is still running`,
         `Wait for its end, or stop it with: polaris job pause ${reason.job.id}`,
       );
@@ -55,12 +49,12 @@ export function refusalError({ reason, facts }: RunRefused, request: Submission)
     case 'nothing-to-amend':
       return new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
     case 'not-reusable':
-      return refused(
+      return nothingRan(
         `the input or range differs from that of ${progressClause(reason.job.json)} and the answers of this command cannot move to other points`,
         'Restore it to continue that job, or use --again to run all rows',
       );
     case 'respelled':
-      return refused(
+      return nothingRan(
         `job ${reason.job.id} has done ${countOf(reason.job.comparison?.done ?? 0)} of these rows, but with another spelling of numbers or dates, or with other columns or --files`,
         'Add --amend to keep them as done, or --again to run all rows',
       );
@@ -70,7 +64,7 @@ export function refusalError({ reason, facts }: RunRefused, request: Submission)
       // `--amend` would accept this change, too.
       const change = reused && conflictOf(facts, reused)?.reason.change;
       const also = change === undefined ? '' : `Also, ${changeText(change)}. `;
-      return refused(
+      return nothingRan(
         `${repetitionText(reason)}, and ${why}`,
         `${also}Remove those rows from this input, or add --amend to run them again`,
       );

@@ -1,0 +1,20 @@
+/**
+ * The settings of a job as a user types them.
+ */
+import { withoutPasswordFields } from '../../base/secrets.ts';
+import { readUnits, unitsText } from '../../base/spending.ts';
+
+/** `key=value key=value`, without settings that are null, and without passwords; objects as JSON. */
+export function renderSettings(settings: object): string {
+  const given = Object.entries(withoutPasswordFields(settings)).filter(([, value]) => value !== null);
+  const texts = given.map(([name, value]) => [name, settingText(name, value)] as const);
+  return texts.flatMap(([name, text]) => (text === null ? [] : [`${name}=${text}`])).join(' ');
+}
+
+/** As it is typed; null for one that says nothing. */
+function settingText(name: string, value: unknown): string | null {
+  if (name === 'limits' && Array.isArray(value)) return value.length === 0 ? null : value.join();
+  const budget = name === 'budget' ? readUnits(value) : null;
+  if (budget !== null && 'units' in budget) return unitsText(budget.units);
+  return typeof value === 'object' ? JSON.stringify(value) : String(value);
+}
