@@ -327,11 +327,11 @@ check(run(f, [1], name="n"), [3], ["1"], "a value that it reads (K) has changed"
   // The gate replaces a model in run/opened-files.test.ts.
   test('continues an interrupted job with another model only by amend=True', nightly(), () =>
     cell(`import types
-from polarisd._map import backends
+from polarisd._map import cluster
 model = types.SimpleNamespace(k=2)
 call = lambda **more: run(lambda n: model.k, [1, 2], name="n", options={"pauseAfter": 1}, **more)
 refusal(call)
-backends._made.clear()
+cluster._made.clear()
 model.k = 3
 assert "amend=True" in refusal(call)
 assert "amend=True" not in str(refusal(lambda: call(amend=True)))`),

@@ -7,7 +7,7 @@ import re
 import sys
 from typing import Any
 
-from polarisd._rerun.facts import Change, Comparison, Concurrent, Decision, Facts, PreviousJob
+from polarisd._rerun.facts import Change, Comparison, Decision, Facts, PreviousJob
 from polarisd._rerun.planner import plan
 
 
@@ -15,13 +15,15 @@ def parsed(given: dict[str, Any]) -> object:
     """A fact that the port does not know is an error."""
     fields = {re.sub("([A-Z])", r"_\1", name).lower(): value for name, value in given.items()}
     if "front_end" in fields:
+        assert fields.pop("can_reuse")
         return Facts(**fields)
     if "id" in fields:
+        assert fields.pop("is_at_least_once") != fields["has_effects"]
         return PreviousJob(**fields, is_compared="comparison" in fields)
     if "is_repair" in fields:
-        del fields["rows"]
+        del fields["rows"], fields["done_ranges"]
         return Comparison(**fields)
-    return Change(**fields) if "kind" in fields else Concurrent(**fields)
+    return Change(**fields)
 
 
 def printed(decision: Decision) -> dict[str, Any]:
@@ -29,7 +31,6 @@ def printed(decision: Decision) -> dict[str, Any]:
         "action": decision.action,
         "jobs": [{"id": job.id} for job in decision.jobs],
         "reason": {"kind": decision.reason, **({"job": {"id": decision.job.id}} if decision.job else {})},
-        "repeated": decision.repeated and {"rows": decision.repeated.rows},
     }
 
 

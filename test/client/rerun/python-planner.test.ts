@@ -10,6 +10,13 @@ import { needs } from '../../support/needs.ts';
 import { barePython } from '../../support/python-interpreter.ts';
 import { CASES, outcomeOf } from './cases.ts';
 
+const MAP_CASES = CASES.filter(({ facts }) => facts.frontEnd !== 'run');
+
+/** Only `polaris run` reports how many rows are repeated. */
+function withoutRepeats(outcome: string): string {
+  return outcome.replace(/, repeats \d+$/, '');
+}
+
 function python(args: readonly string[], input = ''): string {
   const [program, ...flags] = barePython();
   const env = { PYTHONPATH: join(PACKAGE_DIR, 'src/client/python'), PYTHONDONTWRITEBYTECODE: '1' };
@@ -21,19 +28,19 @@ function outcomesOf(facts: readonly Facts[]): string[] {
 }
 
 test('the Python planner decides each case as the table says', needs('python3'), () => {
-  const outcomes = outcomesOf(CASES.map(({ facts }) => facts));
-  expect(CASES.map(({ title }, at) => `${title}: ${outcomes[at]}`)).toEqual(
-    CASES.map(({ title, outcome }) => `${title}: ${outcome}`),
+  const outcomes = outcomesOf(MAP_CASES.map(({ facts }) => facts));
+  expect(MAP_CASES.map(({ title }, at) => `${title}: ${outcomes[at]}`)).toEqual(
+    MAP_CASES.map(({ title, outcome }) => `${title}: ${withoutRepeats(outcome)}`),
   );
 });
 
 test('both planners agree on the cases with any other flags', needs('python3'), () => {
-  let all = CASES.map(({ facts }) => facts);
-  for (const flag of ['amend', 'reuse', 'isNamed', 'canReuse'] as const) {
+  let all = MAP_CASES.map(({ facts }) => facts);
+  for (const flag of ['amend', 'reuse', 'again', 'isNamed', 'isLatestRemoved'] as const) {
     all = all.flatMap((facts) => [facts, { ...facts, [flag]: !facts[flag] }]);
   }
   const outcomes = outcomesOf(all);
-  expect(all.find((facts, at) => outcomes[at] !== outcomeOf(plan(facts)))).toBeUndefined();
+  expect(all.find((facts, at) => outcomes[at] !== withoutRepeats(outcomeOf(plan(facts))))).toBeUndefined();
 });
 
 test('the Python driver knows each option that can change', needs('python3'), () => {

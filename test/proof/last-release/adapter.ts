@@ -39,6 +39,9 @@ export function adapt(root: string, present: string): void {
   replace(root, 'test/client/loop/map.test.ts', 'process.env.CRASH', "process.env['crash'.toUpperCase()]");
   replace(root, 'test/client/python/pytest/conftest.py', 'get("CRASH"', 'get("crash".upper()');
   replace(root, 'test/client/python/pytest/test_resumable_reruns.py', 'get("BAD"', 'get("bad".upper()');
+  // These scripts patch a private module, which is now three.
+  replace(root, 'test/client/python-map.test.ts', 'import backends', 'import cluster as backends');
+  replace(root, 'test/client/python/pytest/test_map_buffers.py', 'import backends', 'import folder as backends');
   // Some tests compare the version of the Python package with this one.
   replace(root, 'package.json', /"version": "[^"]+"/, `"version": "${manifestOf(present).version}"`);
   writeFileSync(join(root, 'vitest.config.ts'), vitestConfig(present));

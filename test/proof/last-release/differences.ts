@@ -34,6 +34,14 @@ export const DIFFERENCES: readonly Difference[] = [
     reason: 'it imports the private module `_resumable.chunks`',
   },
   ...[
+    'the Python planner decides each case as the table says',
+    'both planners agree on the cases with any other flags',
+  ].map((test) => ({
+    file: 'test/client/rerun/python-planner.test.ts',
+    test,
+    reason: 'it gives the private planner of Python the facts of `polaris run`, which no `map` has',
+  })),
+  ...[
     ['disk-damaged', 'a node with a damaged disk fails every start with LOG_DAMAGED, and the other nodes continue'],
     ['lost-disk', 'a node whose data directory was wiped exits with code 4 and the advice to join under a new id'],
     ['membership', 'a permanently lost node is replaced by one with a new id, and stops if it is started again'],

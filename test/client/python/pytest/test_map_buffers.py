@@ -47,7 +47,7 @@ def test_a_row_beyond_the_limit_is_refused_with_the_cure() -> None:
 
 SCRIPT = """
 import numpy, subprocess
-from polarisd._map import backends, text_keys
+from polarisd._map import folder, script_call, text_keys
 
 def work(row):
     called(row["id"])
@@ -61,8 +61,8 @@ def row_of(id):
 if __name__ == "__main__":
     if os.environ.get("AS_TEXT"):
         # An earlier release stored its runs in this way.
-        backends.Folder.packs_values, text_keys.mark = False, lambda run: None
-        backends.ScriptCall._has_run_with_text_keys = lambda call: True
+        folder.Folder.packs_values, text_keys.mark = False, lambda run: None
+        script_call.ScriptCall._has_run_with_text_keys = lambda call: True
     ids, more = range(int(sys.argv[1])), json.loads(sys.argv[2])
     answers = polarisd.map(work, map(row_of, ids), processes=1, options={"maxAttempts": 1}, return_exceptions=True, **more)
     for id, answer in zip(ids, answers):

@@ -70,7 +70,7 @@ def map(
         from ..callee._differences import ClassCheck
         from ..code._prepared import prepare
         from . import session, shapes
-        from .backends import ScriptCall
+        from .script_call import ScriptCall
 
         code = prepare(function, folder, is_local=child is not None, is_named=name is not None or run_name is not None, has_own_python=python is not None)
         classes = ClassCheck()

@@ -21,9 +21,11 @@ from ..client import PolarisClient
 from ..errors import _RESUMABLE, PolarisError
 from ..process_local import ProcessLocal
 from . import unread
-from .backends import Cluster, Folder, ScriptCall, _listed
 from .child import Child, close_idle
+from .cluster import Cluster, _listed
 from .display import Display
+from .folder import Folder
+from .script_call import ScriptCall
 
 FIRST_LOOK_SECONDS = 0.04
 """A job needs longer than this for its first answer, and each look takes milliseconds from its start."""

@@ -1,4 +1,4 @@
-"""Where the jobs of a call are. This class is a cluster as `PolarisClient.map` sees it; _map/backends.py has those of `polarisd.map`."""
+"""Where the jobs of a call are. This class is a cluster as `PolarisClient.map` sees it; _map/ has those of `polarisd.map`."""
 
 from __future__ import annotations
 

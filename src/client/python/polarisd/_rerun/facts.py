@@ -16,8 +16,6 @@ class Comparison(NamedTuple):
     done: int
     begun: int
     is_repair: bool
-    is_loose: bool = False
-    done_ranges: Sequence[Sequence[int]] | None = None
 
 
 @dataclass(eq=False)
@@ -28,7 +26,6 @@ class PreviousJob:
     done: int
     failed: int
     uncertain: int
-    is_at_least_once: bool
     has_effects: bool
     is_handed_over: bool
     changes: Sequence[Change]
@@ -46,31 +43,18 @@ class PreviousJob:
         return self.comparison
 
 
-class Concurrent(NamedTuple):
-    has_effects: bool
-
-
 class Facts(NamedTuple):
     front_end: str
     again: bool
     amend: bool
     reuse: bool
     is_named: bool = False
-    can_reuse: bool = True
     own: PreviousJob | None = None
     other_fields: Sequence[PreviousJob] = ()
     other_rows: Sequence[PreviousJob] = ()
-    has_fixed_id: bool = False
-    has_database: bool = False
     is_latest_removed: bool = False
-    concurrent: Concurrent | None = None
     other_call: PreviousJob | None = None
     """The planner does not read this. `MapFacts` in src/client/map/previous-jobs.ts describes it."""
-
-
-class Repetition(NamedTuple):
-    job: PreviousJob
-    rows: int
 
 
 class Decision(NamedTuple):
@@ -79,6 +63,5 @@ class Decision(NamedTuple):
     reason: str = ""
     job: PreviousJob | None = None
     change: Change | None = None
-    repeated: Repetition | None = None
     jobs: Sequence[PreviousJob] = ()
     """The action `compare` asks for the comparison of these."""

@@ -122,7 +122,7 @@ def json_form(value: Any) -> Any:
 
 
 def _known(job: Mapping[str, Any], changes: Sequence[Change]) -> PreviousJob:
-    progress, is_at_least_once = job["progress"], job["options"]["delivery"] == "at-least-once"
+    progress = job["progress"]
     return PreviousJob(
         id=job["id"],
         created_at=job["createdAt"],
@@ -130,8 +130,7 @@ def _known(job: Mapping[str, Any], changes: Sequence[Change]) -> PreviousJob:
         done=progress["done"],
         failed=progress["failed"],
         uncertain=progress["uncertain"],
-        is_at_least_once=is_at_least_once,
-        has_effects=not is_at_least_once,
+        has_effects=job["options"]["delivery"] != "at-least-once",
         is_handed_over="continuedBy" in job,
         changes=changes,
         absent_rows=job.get("named", {}).get("absentRows", 0),

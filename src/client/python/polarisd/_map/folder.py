@@ -1,28 +1,22 @@
-"""Where a `map` has its jobs: on a cluster, or in a run of `.polaris/`, which belongs to a name, or to one function with its parameters and rows.
+"""The backend of a local `polarisd.map`: a run of `.polaris/`, whose node is in a child process.
 
-Invariants: a call says so whenever it yields answers of an earlier one, and whenever it gives them up; a local node works only
-on the job of the call.
+Invariant: that node works only on the job of the call.
 """
 
 from __future__ import annotations
 
-import copy
 import os
 import shutil
 import sys
-import uuid
 from contextlib import suppress
 from typing import Any, Callable, Mapping, Sequence, TypeVar
 
-from .._rerun import decision_text
-from .._rerun.backend import Backend
-from .._rerun.call import MAP_IDS_MAX, Call, derived_id
+from .._rerun.call import MAP_IDS_MAX, derived_id
 from .._rerun.driver import ignoring
 from .._rerun.facts import Change, Decision, Facts
-from .._terminal import show
 from ..callee._data_files import SUFFIX
 from ..client import PolarisClient
-from ..code._prepared import PICKLE, Prepared
+from ..code._prepared import PICKLE
 from ..code.files import is_within
 from ..code.functions import _is_installed
 from ..errors import PolarisError
@@ -30,118 +24,10 @@ from ..transport import Nodes
 from ..types import Job
 from . import row_files, text_keys
 from .child import Child
+from .cluster import Cluster, _listed, _made
+from .script_call import OBJECTS_LABEL, ScriptCall
 
 T = TypeVar("T")
-
-OBJECTS_LABEL = "map-objects"
-NAMES_SHOWN = 5
-_made: set[str] = set()
-"""The calls that this process has made. A loop over several lists is not told each time that its rows have changed."""
-
-
-class ScriptCall(Call):
-    def __init__(
-        self,
-        code: Prepared,
-        items: Sequence[str],
-        fields: dict[str, Any],
-        again: bool,
-        reuse: bool,
-        amend: bool,
-        run_name: str | None,
-        machines: dict[str, Any],
-        *,
-        is_local: bool,
-    ) -> None:
-        if code.objects is not None:
-            fields = {**fields, "labels": {**fields["labels"], OBJECTS_LABEL: code.objects}}
-        super().__init__(code.archive, items, fields, again, reuse, amend, run_name)
-        self.code, self.machines = code, machines
-        self._local_entry = os.path.relpath(code.paths["entry"]) if is_local else None
-        self.title: str = fields["title"] or code.title
-        self.is_temporary = code.dump is not None and fields["title"] is None and run_name is None
-        if self.is_temporary and (reuse or amend):
-            raise PolarisError("BAD_OPTION", f"{code.title} is sent by cloudpickle, so its earlier call is only found by a name= or run_name=")
-        self.has_binary_keys = is_local and run_name is None and self.has_long_rows and not self._has_run_with_text_keys()
-
-    @property
-    def run_id(self) -> str:
-        """The node derives the id of a named run itself, so that it is the same as for `polaris run`."""
-        return str(uuid.UUID(self.rows_key)) if self.run_name is None else derived_id(f"name {self.run_name}")
-
-    def _has_run_with_text_keys(self) -> bool:
-        """The keys are cached, so a copy computes them."""
-        other = copy.copy(self)
-        return not self.is_temporary and any(text_keys.has_keys(run, other.run_id, other.work_key) for run in text_keys.unmarked_runs())
-
-    def _key_with(self, metadata: Mapping[str, Any], delivery: str | None) -> str:
-        key = super()._key_with(metadata, delivery)
-        # Equal code in two folders may have different models beside it.
-        return key if self._local_entry is None else derived_id(ascii([key, self._local_entry]))
-
-    def _unnamed_rows_key(self) -> str:
-        if self.is_temporary:
-            return uuid.uuid4().hex
-        return derived_id(f"{self.key} {super()._unnamed_rows_key()}").replace("-", "")
-
-
-class Cluster(Backend):
-    front_end = "map"
-    owns_jobs = True
-    call: ScriptCall
-    failure: PolarisError | None = None
-    """This is set once no machine of `on` can work."""
-    found: Mapping[str, Any] | None = None
-    """The job of an earlier call that this one continues."""
-    mixed: PolarisError | None = None
-    """`stop` sets this if the answers do not belong together."""
-    has_changed_files = False
-    """`stop` sets this if the next call will find a change."""
-
-    def code_changes(self, job: Mapping[str, Any]) -> list[Change]:
-        changes, names = super().code_changes(job), self.call.code.names
-        return [Change("code", f"its code or a value that it reads ({_listed(names)}) has changed")] if changes and names else changes
-
-    def on_decision(self, decision: Decision, facts: Facts) -> None:
-        job, is_repeated = decision.job, self.call.key in _made
-        _made.add(self.call.key)
-        if job is None:
-            return
-        if decision.action == "reuse":
-            self.say(decision_text.reused(job))
-        elif decision.action != "start-over":
-            self._on_found(job.json)
-        elif job.done > 0 and not (is_repeated and decision_text.is_unrelated(job, facts)):
-            self.say(decision_text.started_over(decision, facts))
-
-    def _on_found(self, job: Mapping[str, Any]) -> None:
-        self.found, done, code = job, job["progress"]["done"], self.call.code
-        # Other objects are no change for a job without answers.
-        if job["labels"].get(OBJECTS_LABEL) != code.objects:
-            self.client.label(job["id"], **{OBJECTS_LABEL: code.objects})
-        caveat = "" if code.dump is None else " It was found by its name, and not all that the function uses can be compared."
-        if job["state"] == "done":
-            self.say(f"nothing runs: these are the stored answers of job {job['id']}.{caveat} again=True runs all rows from scratch")
-        elif done > 0:
-            self.say(f"continuing job {job['id']} with {done:,} of {len(self.call.items):,} rows done.{caveat}")
-
-    def say(self, text: str) -> None:
-        """A logger would lose the notice in a script that shows only errors."""
-        show(f"polaris: {self.call.title}: {text}\n", sys.stderr)
-
-    def work(self, id: str) -> None:
-        """A cluster needs no signal to begin."""
-
-    def warnings(self) -> list[str]:
-        """Returns the new lines about the machines of `on`."""
-        return []
-
-    def stop(self, id: str, is_complete: bool) -> Job:
-        job = self.client.show(id)
-        return self.client.pause(id) if not is_complete and job["state"] in ("pending", "running") else job
-
-    def close(self, *, at_once: bool) -> None:
-        """A cluster stays."""
 
 
 class Folder(Cluster):
@@ -348,10 +234,6 @@ def _pause_all(client: PolarisClient) -> set[str]:
             with ignoring("WRONG_STATE"):
                 client.pause(job["id"])
     return {job["id"] for job in jobs}
-
-
-def _listed(names: Sequence[str]) -> str:
-    return ", ".join(names[:NAMES_SHOWN]) + (f" and {len(names) - NAMES_SHOWN:,} more" if len(names) > NAMES_SHOWN else "")
 
 
 def _has_answers(job: Mapping[str, Any]) -> bool:

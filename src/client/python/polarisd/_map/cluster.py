@@ -1,0 +1,84 @@
+"""The backend of a `polarisd.map` on a cluster.
+
+Invariant: a call says so whenever it yields answers of an earlier one, and whenever it gives them up.
+"""
+
+from __future__ import annotations
+
+import sys
+from typing import Any, Mapping, Sequence
+
+from .._rerun import decision_text
+from .._rerun.backend import Backend
+from .._rerun.facts import Change, Decision, Facts
+from .._terminal import show
+from ..errors import PolarisError
+from ..types import Job
+from .script_call import OBJECTS_LABEL, ScriptCall
+
+NAMES_SHOWN = 5
+_made: set[str] = set()
+"""The calls that this process has made. A loop over several lists is not told each time that its rows have changed."""
+
+
+class Cluster(Backend):
+    front_end = "map"
+    owns_jobs = True
+    call: ScriptCall
+    failure: PolarisError | None = None
+    """This is set once no machine of `on` can work."""
+    found: Mapping[str, Any] | None = None
+    """The job of an earlier call that this one continues."""
+    mixed: PolarisError | None = None
+    """`stop` sets this if the answers do not belong together."""
+    has_changed_files = False
+    """`stop` sets this if the next call will find a change."""
+
+    def code_changes(self, job: Mapping[str, Any]) -> list[Change]:
+        changes, names = super().code_changes(job), self.call.code.names
+        return [Change("code", f"its code or a value that it reads ({_listed(names)}) has changed")] if changes and names else changes
+
+    def on_decision(self, decision: Decision, facts: Facts) -> None:
+        job, is_repeated = decision.job, self.call.key in _made
+        _made.add(self.call.key)
+        if job is None:
+            return
+        if decision.action == "reuse":
+            self.say(decision_text.reused(job))
+        elif decision.action != "start-over":
+            self._on_found(job.json)
+        elif job.done > 0 and not (is_repeated and decision_text.is_unrelated(job, facts)):
+            self.say(decision_text.started_over(decision, facts))
+
+    def _on_found(self, job: Mapping[str, Any]) -> None:
+        self.found, done, code = job, job["progress"]["done"], self.call.code
+        # Other objects are no change for a job without answers.
+        if job["labels"].get(OBJECTS_LABEL) != code.objects:
+            self.client.label(job["id"], **{OBJECTS_LABEL: code.objects})
+        caveat = "" if code.dump is None else " It was found by its name, and not all that the function uses can be compared."
+        if job["state"] == "done":
+            self.say(f"nothing runs: these are the stored answers of job {job['id']}.{caveat} again=True runs all rows from scratch")
+        elif done > 0:
+            self.say(f"continuing job {job['id']} with {done:,} of {len(self.call.items):,} rows done.{caveat}")
+
+    def say(self, text: str) -> None:
+        """A logger would lose the notice in a script that shows only errors."""
+        show(f"polaris: {self.call.title}: {text}\n", sys.stderr)
+
+    def work(self, id: str) -> None:
+        """A cluster needs no signal to begin."""
+
+    def warnings(self) -> list[str]:
+        """Returns the new lines about the machines of `on`."""
+        return []
+
+    def stop(self, id: str, is_complete: bool) -> Job:
+        job = self.client.show(id)
+        return self.client.pause(id) if not is_complete and job["state"] in ("pending", "running") else job
+
+    def close(self, *, at_once: bool) -> None:
+        """A cluster stays."""
+
+
+def _listed(names: Sequence[str]) -> str:
+    return ", ".join(names[:NAMES_SHOWN]) + (f" and {len(names) - NAMES_SHOWN:,} more" if len(names) > NAMES_SHOWN else "")
