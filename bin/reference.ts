@@ -7,7 +7,6 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Options } from 'yargs';
 import { HELP_SECTIONS } from '../src/cli/commands.ts';
-import { declaredBy } from '../src/cli/plain-call.ts';
 import { type CliCommand, connectionFlagsOf, settingOptions } from '../src/cli/terminal/command.ts';
 import { SETTING_KEYS, SETTINGS } from '../src/node/config.ts';
 
@@ -46,7 +45,7 @@ function commandLists(): string {
 
 /** Many commands share flags, so a flag whose text is in `explained` is only named. New texts are added to that set. */
 function commandLines(prefix: string, command: CliCommand, explained: Set<string>): string[] {
-  const { options } = declaredBy(command);
+  const { options } = command;
   const connection = connectionFlagsOf(options);
   const named: string[] = [];
   const lines: string[] = [];

@@ -5,8 +5,8 @@ import type { CampaignOptions } from '../../chaos/campaign.ts';
 import { counted, footer, withShare } from '../../chaos/report.ts';
 import type { ChaosReport, Row } from '../../chaos/row.ts';
 import { CLEAR_LINE } from './terminal/escape-codes.ts';
+import { type Column, renderWithin } from './terminal/fitted-table.ts';
 import { COLUMNS_DEFAULT, type Output } from './terminal/io.ts';
-import { renderTable } from './terminal/render.ts';
 
 /** A log cannot be redrawn, so it gets one line for each tenth of a job. */
 const LOG_STEPS = 10;
@@ -57,19 +57,12 @@ export function progressView(stderr: Output): ProgressView {
   };
 }
 
-interface Column {
-  readonly title: string;
-  readonly cell: (row: Row) => string;
-  /** The column is left out unless this holds for at least one run. Without it, the column is always shown. */
-  readonly isNeeded?: (row: Row, first: Row) => boolean;
-}
-
 /** A setting has a column only if it tells the runs apart. */
-function setting(title: string, cell: Column['cell']): Column {
-  return { title, cell, isNeeded: (row, first) => cell(row) !== cell(first) };
+function setting(title: string, cell: (row: Row) => string): Column<Row> {
+  return { title, cell, isNeeded: (row, _, [first = row]) => cell(row) !== cell(first) };
 }
 
-const COLUMNS: readonly Column[] = [
+const COLUMNS: readonly Column<Row>[] = [
   { title: 'JOB LENGTH', cell: (row) => counted(row.length) },
   { title: 'CRASHES', cell: (row) => counted(row.kills) },
   { title: 'ALL FAULTS', cell: (row) => counted(row.strikes), isNeeded: (row) => row.nemeses.length > 0 },
@@ -88,11 +81,6 @@ const COLUMNS: readonly Column[] = [
 ];
 
 export function alignedTable(report: ChaosReport): string {
-  const { rows } = report;
-  const [first] = rows;
-  if (first === undefined) return footer(report);
-  const columns = COLUMNS.filter(({ isNeeded }) => isNeeded === undefined || rows.some((row) => isNeeded(row, first)));
-  const titles = columns.map(({ title }) => title);
-  const cells = rows.map((row) => columns.map(({ cell }) => cell(row)));
-  return `\n${renderTable(titles, cells)}${footer(report)}`;
+  if (report.rows.length === 0) return footer(report);
+  return `\n${renderWithin(Infinity, COLUMNS, report.rows)}${footer(report)}`;
 }

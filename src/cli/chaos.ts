@@ -8,7 +8,15 @@ import type { Span } from '../../chaos/schedule.ts';
 import { errorText, PolarisError } from '../base/errors.ts';
 import { COMMIT_EVERY_MAX } from '../base/limits.ts';
 import { DELIVERIES } from '../state/model/job-types.ts';
-import { type CliArguments, type CliCommand, textOf } from './terminal/command.ts';
+import {
+  type CliArguments,
+  type CliCommand,
+  listOf,
+  numberOf,
+  rejectValue,
+  textOf,
+  valueOption,
+} from './terminal/command.ts';
 import type { CliIo } from './terminal/io.ts';
 import { EXIT_INTERRUPTED } from './terminal/job-exit.ts';
 
@@ -21,38 +29,35 @@ const SEED_MAX = 2 ** 31 - 1;
 /** Stands for one run per nemesis and one run with all of them. */
 const EACH = 'each';
 
-const text = (describe: string, defaultDescription: string) =>
-  ({ type: 'string', requiresArg: true, describe, defaultDescription }) as const;
-
 export const chaos: CliCommand = {
   command: 'chaos',
   describe: 'Crash a local cluster while it works, and check its guarantees',
-  build: (parser) =>
-    parser
-      .options({
-        workers: text('Workers with one slot each, besides three voters without slots', '4'),
-        lengths: text('Points of the job, such as 1000,5000 for two runs', '1000'),
-        rate: text('Points per second and worker', '10'),
-        'crash-every': text('Seconds between two crashes of a worker, chosen at random from this range', '15..45'),
-        mode: text(`How workers crash: ${MODES.join(', ')}; a list gives one run each`, 'kill, or none with --nemesis'),
-        delivery: text(`${DELIVERIES.join(', ')}; a list gives one run each`, 'at-least-once'),
-        'commit-every': text('Points between two commits, which a crash may repeat', '1'),
-        sink: text(`${SINKS.join(', ')}; a list gives one run each`, 'redis if installed, otherwise file'),
-        nemesis: {
-          type: 'string',
-          requiresArg: true,
-          describe: `Further faults in a run: ${NEMESES.join(', ')}; repeat the option for further runs; ${EACH}: one run per fault`,
-        },
-        compress: text('Divides all intervals, such as 10 for a run ten times as fast', '1'),
-        seed: text('Repeats the schedule of an earlier run', 'random'),
-        json: text('File for the results as JSON', 'none'),
-        svg: text('File for a chart of the duplicates', 'none'),
-      })
-      .example('$0 chaos --compress 10', 'a run that takes seconds')
-      .example('$0 chaos --lengths 1000,5000 --mode soft,kill,leader', 'six runs')
-      .epilogue(
-        'Prints a table, in Markdown if stdout is not a terminal. Exit code 1: a guarantee was broken; stderr says which.',
-      ),
+  options: {
+    workers: valueOption('Workers with one slot each, besides three voters without slots', '4'),
+    lengths: valueOption('Points of the job, such as 1000,5000 for two runs', '1000'),
+    rate: valueOption('Points per second and worker', '10'),
+    'crash-every': valueOption('Seconds between two crashes of a worker, chosen at random from this range', '15..45'),
+    mode: valueOption(
+      `How workers crash: ${MODES.join(', ')}; a list gives one run each`,
+      'kill, or none with --nemesis',
+    ),
+    delivery: valueOption(`${DELIVERIES.join(', ')}; a list gives one run each`, 'at-least-once'),
+    'commit-every': valueOption('Points between two commits, which a crash may repeat', '1'),
+    sink: valueOption(`${SINKS.join(', ')}; a list gives one run each`, 'redis if installed, otherwise file'),
+    nemesis: valueOption(
+      `Further faults in a run: ${NEMESES.join(', ')}; repeat the option for further runs; ${EACH}: one run per fault`,
+    ),
+    compress: valueOption('Divides all intervals, such as 10 for a run ten times as fast', '1'),
+    seed: valueOption('Repeats the schedule of an earlier run', 'random'),
+    json: valueOption('File for the results as JSON', 'none'),
+    svg: valueOption('File for a chart of the duplicates', 'none'),
+  },
+  examples: [
+    ['$0 chaos --compress 10', 'a run that takes seconds'],
+    ['$0 chaos --lengths 1000,5000 --mode soft,kill,leader', 'six runs'],
+  ],
+  epilogue:
+    'Prints a table, in Markdown if stdout is not a terminal. Exit code 1: a guarantee was broken; stderr says which.',
   run: runChaos,
 };
 
@@ -62,10 +67,10 @@ async function runChaos(io: CliIo, args: CliArguments): Promise<number> {
   const plan = {
     seed: integerOf(args, 'seed', { min: 0, max: SEED_MAX }) ?? Math.floor(Math.random() * SEED_MAX),
     workers: integerOf(args, 'workers', { min: 1, max: WORKERS_MAX }) ?? 4,
-    rate: numberOf(args, 'rate', RATE_MAX) ?? 10,
+    rate: positiveOf(args, 'rate', RATE_MAX) ?? 10,
     crashEvery: spanOf(args, 'crash-every') ?? { minMs: 15_000, maxMs: 45_000 },
     commitEvery: integerOf(args, 'commit-every', { min: 1, max: COMMIT_EVERY_MAX }) ?? 1,
-    compress: numberOf(args, 'compress', COMPRESS_MAX) ?? 1,
+    compress: positiveOf(args, 'compress', COMPRESS_MAX) ?? 1,
   };
   const nemeses = nemesesOf(args);
   const rows = specsOf({
@@ -151,18 +156,14 @@ function integerOf(args: CliArguments, name: string, bounds: { min: number; max:
   return given === null ? null : integer(given, name, bounds);
 }
 
+function positiveOf(args: CliArguments, name: string, max: number): number | null {
+  return numberOf(args, name, `a number above 0 and up to ${max}`, /^(?=.*[1-9])\d{1,9}(\.\d{1,6})?$/, max);
+}
+
 function integer(given: string, name: string, { min, max }: { min: number; max: number }): number {
   const value = Number(given);
   if (/^\d{1,15}$/.test(given) && value >= min && value <= max) return value;
-  throw new PolarisError('USAGE', `--${name} must be an integer from ${min} to ${max}, not "${given}"`);
-}
-
-function numberOf(args: CliArguments, name: string, max: number): number | null {
-  const given = textOf(args, name);
-  if (given === null) return null;
-  const value = Number(given);
-  if (/^\d{1,9}(\.\d{1,6})?$/.test(given) && value > 0 && value <= max) return value;
-  throw new PolarisError('USAGE', `--${name} must be a number above 0 and up to ${max}, not "${given}"`);
+  return rejectValue(name, `an integer from ${min} to ${max}`, given);
 }
 
 /** `15..45`, in seconds. */
@@ -173,7 +174,7 @@ function spanOf(args: CliArguments, name: string): Span | null {
   const minMs = Number(match?.[1]) * 1_000;
   const maxMs = Number(match?.[2]) * 1_000;
   if (match !== null && minMs > 0 && minMs <= maxMs) return { minMs, maxMs };
-  throw new PolarisError('USAGE', `--${name} must be two numbers of seconds such as 15..45, not "${given}"`);
+  return rejectValue(name, 'two numbers of seconds such as 15..45', given);
 }
 
 function wordsOf<T extends string>(args: CliArguments, name: string, allowed: readonly T[]): readonly T[] | null {
@@ -182,18 +183,15 @@ function wordsOf<T extends string>(args: CliArguments, name: string, allowed: re
 }
 
 function words<T extends string>(given: string, name: string, allowed: readonly T[]): readonly T[] {
-  return given.split(',').map((item) => {
-    const found = allowed.find((word) => word === item);
-    if (found !== undefined) return found;
-    throw new PolarisError('USAGE', `--${name} must be one of ${allowed.join(', ')}, not "${item}"`);
-  });
+  return given
+    .split(',')
+    .map((item) => allowed.find((word) => word === item) ?? rejectValue(name, `one of ${allowed.join(', ')}`, item));
 }
 
 /** One list per run. */
 function nemesesOf(args: CliArguments): readonly (readonly NemesisName[])[] {
-  const given = args['nemesis'];
-  if (given === undefined) return [[]];
-  const lists = (Array.isArray(given) ? given : [given]).map(String);
+  const lists = listOf(args, 'nemesis');
+  if (lists.length === 0) return [[]];
   return lists.flatMap((list) =>
     list === EACH ? [...NEMESES.map((name) => [name]), NEMESES] : [words(list, 'nemesis', NEMESES)],
   );

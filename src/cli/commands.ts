@@ -46,9 +46,7 @@ import { streamAppend } from './stream/stream-append.ts';
 import { streamGet } from './stream/stream-get.ts';
 import { streamList, streamRemove, streamSeal, streamSet, streamShow } from './stream/stream-list.ts';
 import { streamListen } from './stream/stream-listen.ts';
-import type { CliCommand, CommandGroup } from './terminal/command.ts';
-
-type Commands = readonly (CliCommand | CommandGroup)[];
+import type { Commands } from './terminal/command.ts';
 
 const JOBS: Commands = [
   run,

@@ -3,23 +3,21 @@
  * and the page of a job type.
  */
 import { PolarisError } from '../base/errors.ts';
-import { CLIENT_KEYS } from '../node/config.ts';
 import { HELP_SECTIONS } from './commands.ts';
 import { namesCode } from './job/job-code.ts';
 import { typeHelp } from './job/job-types.ts';
-import { declaredBy } from './plain-call.ts';
 import {
+  CLIENT_OPTIONS,
   type CliArguments,
   type CliCommand,
-  type CommandGroup,
+  type Commands,
   connectionFlagsOf,
   findCommand,
   nameOf,
-  settingOptions,
 } from './terminal/command.ts';
 import { type Example, helpWidth, renderExamples, renderTerms, wrapped } from './terminal/help-text.ts';
 import type { CliIo } from './terminal/io.ts';
-import { printWarnings } from './terminal/warnings.ts';
+import { warn } from './terminal/warnings.ts';
 
 /** yargs implements this command itself. */
 export const COMPLETION = { name: 'completion', describe: 'Print a shell completion script for ~/.bashrc' } as const;
@@ -43,7 +41,7 @@ const FIRST_STEPS: readonly Example[] = [
 
 /** @param page of yargs, for these arguments. */
 export async function helpOf(
-  commands: readonly (CliCommand | CommandGroup)[],
+  commands: Commands,
   io: CliIo,
   args: CliArguments & { readonly _: readonly unknown[] },
   page: string,
@@ -53,7 +51,7 @@ export async function helpOf(
   const words = args._.map(String);
   const { path, command } = findCommand(commands, words);
   if (path.length === 0) {
-    const options = Object.entries(settingOptions(CLIENT_KEYS));
+    const options = Object.entries(CLIENT_OPTIONS);
     const terms = options.map(([flag, { describe = '' }]) => [`--${flag}`, describe] as const);
     const connection = `Connection options, of all commands that use a cluster:\n${renderTerms(terms, width)}`;
     const overview = page.replace(COMMAND_LIST, () => renderSections(width));
@@ -71,11 +69,11 @@ export async function helpOf(
       return `${await typeHelp(io, args, name, start)}\n\nFor the options: ${called} --help`;
     } catch (thrown) {
       if (!(thrown instanceof PolarisError)) throw thrown;
-      printWarnings(io, { warnings: [thrown.detail] });
+      warn(io, thrown.detail);
     }
   }
-  const { options, examples } = declaredBy(command);
-  const flags = connectionFlagsOf(options);
+  const examples = examplesOf(command);
+  const flags = connectionFlagsOf(command.options);
   return [
     page,
     ...(flags.length === 0
@@ -97,4 +95,8 @@ function renderSections(width: number): string {
     return `${title}:\n${renderTerms(terms, width)}`;
   });
   return blocks.join('\n\n');
+}
+
+export function examplesOf({ examples = [] }: CliCommand): readonly Example[] {
+  return examples.map(([line, purpose]) => ({ line: line.replaceAll(/(?<=^|\s)\$0(?= )/g, 'polaris'), purpose }));
 }

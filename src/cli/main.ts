@@ -13,8 +13,8 @@ import { type PlainCall, plainCall } from './plain-call.ts';
 import { withLocalRuns } from './run/with-local-runs.ts';
 import { checkArgumentBytes } from './terminal/argument-bytes.ts';
 import {
-  type CliCommand,
   type CommandGroup,
+  type Commands,
   clientOptionsOf,
   expandDashes,
   findCommand,
@@ -56,7 +56,7 @@ interface NamedCall extends PlainCall {
   readonly name: string;
 }
 
-function named(commands: readonly (CliCommand | CommandGroup)[], call: PlainCall): NamedCall {
+function named(commands: Commands, call: PlainCall): NamedCall {
   const group = commands.find((entry) => 'noun' in entry && entry.verbs.includes(call.command));
   return { ...call, name: [...(group === undefined ? [] : [group]), call.command].map(nameOf).join(' ') };
 }

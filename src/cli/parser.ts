@@ -5,18 +5,11 @@ import yargs, { type Argv } from 'yargs';
 import { PolarisError } from '../base/errors.ts';
 import { packageVersion } from '../base/package.ts';
 import { COMPLETION, helpOf } from './help.ts';
-import { declaredBy, type PlainCall } from './plain-call.ts';
-import {
-  type CliArguments,
-  type CliCommand,
-  type CommandGroup,
-  connectionFlagsOf,
-  nameOf,
-} from './terminal/command.ts';
+import type { PlainCall } from './plain-call.ts';
+import { type CliArguments, type CliCommand, type Commands, connectionFlagsOf, nameOf } from './terminal/command.ts';
 import { helpWidth } from './terminal/help-text.ts';
 import type { CliIo } from './terminal/io.ts';
 
-type Commands = readonly (CliCommand | CommandGroup)[];
 type Run = (command: CliCommand, args: CliArguments) => void;
 
 /** Null if the help or the version was asked for, and printed. @throws PolarisError USAGE */
@@ -58,14 +51,14 @@ export function createParser(commands: Commands, io: Pick<CliIo, 'stdout'>, run:
     .fail((message, error) => {
       throw error ?? new PolarisError('USAGE', missingOperand(parsed, message) ?? message);
     });
-  // help.ts prints them.
-  parser.example = () => parser;
   const add = (to: Argv, command: CliCommand): void => {
     const build = (sub: Argv, isHelp?: boolean): Argv => {
       parsed = command;
-      command.build(sub);
+      for (const [name, operand] of Object.entries(command.operands ?? {})) sub.positional(name, operand);
+      sub.options(command.options);
+      if (command.epilogue !== undefined) sub.epilogue(command.epilogue);
       // Only there: a hidden option is not completed.
-      if (isHelp === true) for (const flag of connectionFlagsOf(declaredBy(command).options)) sub.hide(flag);
+      if (isHelp === true) for (const flag of connectionFlagsOf(command.options)) sub.hide(flag);
       return sub;
     };
     const spellings = command.isDefault ? [command.command, '$0'] : command.command;

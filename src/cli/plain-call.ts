@@ -4,9 +4,8 @@
  *
  * Invariant: what is parsed here has the same arguments as with yargs.
  */
-import type { Argv, Options } from 'yargs';
-import { type CliArguments, type CliCommand, type CommandGroup, findCommand } from './terminal/command.ts';
-import type { Example } from './terminal/help-text.ts';
+import type { Options } from 'yargs';
+import { type CliArguments, type CliCommand, type Commands, findCommand } from './terminal/command.ts';
 
 export interface PlainCall {
   readonly command: CliCommand;
@@ -14,10 +13,7 @@ export interface PlainCall {
 }
 
 /** Null if the words need yargs. */
-export function plainCall(
-  commands: readonly (CliCommand | CommandGroup)[],
-  words: readonly string[],
-): PlainCall | null {
+export function plainCall(commands: Commands, words: readonly string[]): PlainCall | null {
   const { path, command } = findCommand(commands, words);
   if (command === null) return null;
   const args = argumentsOf(command, words.slice(path.length));
@@ -68,35 +64,11 @@ interface Known {
 /** The options that a command declares, by the words for them. */
 function optionsOf(command: CliCommand): ReadonlyMap<string, Known> {
   const options = new Map<string, Known>();
-  for (const [name, option] of Object.entries(declaredBy(command).options)) {
+  for (const [name, option] of Object.entries(command.options)) {
     options.set(`--${name}`, { name, option });
     if (option.alias !== undefined) options.set(`-${option.alias}`, { name, option });
   }
   return options;
-}
-
-interface Declared {
-  readonly options: { readonly [name: string]: Options };
-  readonly examples: readonly Example[];
-}
-
-/** What a command tells yargs. */
-export function declaredBy(command: CliCommand): Declared {
-  const [options, examples]: [Declared['options'], Example[]] = [{}, []];
-  const recorder = {
-    options: (more: Declared['options']) => {
-      Object.assign(options, more);
-      return recorder;
-    },
-    example: (line: string, purpose: string) => {
-      examples.push({ line: line.replaceAll(/(?<=^|\s)\$0(?= )/g, 'polaris'), purpose });
-      return recorder;
-    },
-    positional: () => recorder,
-    epilogue: () => recorder,
-  };
-  command.build(recorder as object as Argv);
-  return { options, examples };
 }
 
 /** yargs removes quotes, and may take other words for options. */

@@ -1,7 +1,7 @@
 /** The spelling of a range. */
 import { expect, test } from 'vitest';
 import { pointsText, rangeText } from '../../src/base/range-text.ts';
-import { parseRange } from '../../src/cli/job/job-retry.ts';
+import { parseRange } from '../../src/http/request/request-schema.ts';
 
 test('a range is spelled as --range takes it', () => {
   expect(rangeText(0, 1_000)).toBe('0:1000');

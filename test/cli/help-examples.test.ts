@@ -11,7 +11,7 @@ import { PROGRAM } from '../../chaos/cluster.ts';
 import { takePorts } from '../../chaos/ports.ts';
 import { must } from '../../src/base/assert.ts';
 import { COMMANDS } from '../../src/cli/commands.ts';
-import { declaredBy } from '../../src/cli/plain-call.ts';
+import { examplesOf } from '../../src/cli/help.ts';
 import { nameOf } from '../../src/cli/terminal/command.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { SETTINGS } from '../../src/node/config.ts';
@@ -21,7 +21,7 @@ import { testDirectory } from '../support/test-directory.ts';
 
 const EXAMPLES = COMMANDS.filter((entry) => ['node', 'cluster', 'worker'].includes(nameOf(entry)))
   .flatMap((entry) => ('noun' in entry ? entry.verbs : [entry]))
-  .flatMap((command) => declaredBy(command).examples);
+  .flatMap((command) => examplesOf(command));
 
 const CAPTIONS = {
   single: `a cluster of one node at http://${SETTINGS.listen.defaultText}`,

@@ -7,10 +7,11 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { type ErrorCode, PolarisError } from '../../src/base/errors.ts';
 import { COMMANDS } from '../../src/cli/commands.ts';
+import { examplesOf } from '../../src/cli/help.ts';
 import { submissionOf } from '../../src/cli/job/job-request.ts';
 import { bundledTypes, localTypes } from '../../src/cli/job/request/known-types.ts';
 import { createParser } from '../../src/cli/parser.ts';
-import { declaredBy, plainCall } from '../../src/cli/plain-call.ts';
+import { plainCall } from '../../src/cli/plain-call.ts';
 import { expandDashes, nameOf } from '../../src/cli/terminal/command.ts';
 import { processIo } from '../../src/cli/terminal/io.ts';
 import { schemaViolation } from '../../src/http/jobs/metadata-check.ts';
@@ -39,7 +40,7 @@ function wordsOf(lines: readonly string[]): string[][] {
 
 test('every example of every command is accepted', async () => {
   const commands = COMMANDS.flatMap((entry) => ('noun' in entry ? entry.verbs : [entry]));
-  const declared = commands.flatMap((command) => declaredBy(command).examples.map(({ line }) => line));
+  const declared = commands.flatMap((command) => examplesOf(command).map(({ line }) => line));
   const lines = [...examplesOn((await run(['--help'])).stdout), ...declared];
   const calls = wordsOf(lines).map(expandDashes);
   expect(calls.length).toBeGreaterThanOrEqual(lines.length);

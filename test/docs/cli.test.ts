@@ -5,7 +5,6 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { CLI_PAGE, withLists } from '../../bin/reference.ts';
 import { COMMANDS } from '../../src/cli/commands.ts';
-import { declaredBy } from '../../src/cli/plain-call.ts';
 import { connectionFlagsOf } from '../../src/cli/terminal/command.ts';
 import { environmentName, SETTING_KEYS, SETTINGS } from '../../src/node/config.ts';
 
@@ -22,7 +21,7 @@ test('the page names every flag with its command', () => {
   const missing = commands.flatMap((command, at) => {
     // test/cli/chaos.test.ts compares the flags of this command with its own page.
     if (command.command === 'chaos') return [];
-    const { options } = declaredBy(command);
+    const { options } = command;
     const isTableOrJson = (flag: string) => flag === 'output' && options[flag]?.choices?.join() === 'table,json';
     const shown = Object.keys(options).filter((flag) => options[flag]?.hidden !== true && !isTableOrJson(flag));
     const flags = shown.filter((flag) => !connectionFlagsOf(options).includes(flag));

@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { LocalCluster } from '../../chaos/cluster.ts';
 import { COMMANDS } from '../../src/cli/commands.ts';
-import { declaredBy } from '../../src/cli/plain-call.ts';
 import { connectionFlagsOf, findCommand } from '../../src/cli/terminal/command.ts';
 import { run } from '../cli/fake-io.ts';
 import { type RecordedApi, recordApi } from './public-api.ts';
@@ -24,7 +23,7 @@ const THEN = JSON.parse(readFileSync(join(import.meta.dirname, 'public.json'), '
 /** A command takes them, but its help does not list them. */
 function connectionFlags(name: string): Record<string, unknown> {
   const { command } = findCommand(COMMANDS, name.split(' ').slice(1));
-  const options = command === null ? {} : declaredBy(command).options;
+  const options = command === null ? {} : command.options;
   return Object.fromEntries(connectionFlagsOf(options).map((flag) => [`--${flag}`, options[flag]?.type]));
 }
 

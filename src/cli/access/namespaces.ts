@@ -3,22 +3,21 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import type { NamespaceJson } from '../../protocol/api/namespaces.ts';
 import type { Quotas } from '../../state/model/quotas.ts';
 import {
+  ANSWER_OPTIONS,
   type CliArguments,
   type CliCommand,
   clientOf,
-  outputOption,
   positionalOf,
+  printAnswer,
+  rejectValue,
   requiredArgument,
-  settingOptions,
   textOf,
-  wantsJson,
+  valueOption,
 } from '../terminal/command.ts';
-import { type Column, renderFitted } from '../terminal/fitted-table.ts';
-import { renderJson } from '../terminal/render.ts';
+import { type Column, printList, renderFitted } from '../terminal/fitted-table.ts';
 import { renderBytes } from '../terminal/transfer-progress.ts';
 import { parseInteger } from '../terminal/typed-values.ts';
 
@@ -30,17 +29,14 @@ const FLAGS = { openJobs: 'open-jobs', slots: 'slots', datasetBytes: 'dataset-by
 export const namespaceSet: CliCommand = {
   command: 'set <name>',
   describe: 'Set quotas of a namespace (the jobs and data of one team); omitted quotas are kept',
-  build: (parser) =>
-    parser
-      .positional('name', requiredArgument('Name of the namespace'))
-      .options({
-        'open-jobs': { type: 'string', requiresArg: true, describe: `Maximum number of unfinished jobs, or ${NONE}` },
-        slots: { type: 'string', requiresArg: true, describe: `Maximum number of slots in use, or ${NONE}` },
-        'dataset-bytes': { type: 'string', requiresArg: true, describe: `Maximum total bytes of datasets, or ${NONE}` },
-        ...outputOption(),
-        ...settingOptions(CLIENT_KEYS),
-      })
-      .example('$0 namespace set team-a --open-jobs 100 --slots 8', 'limit the jobs of a team'),
+  operands: { name: requiredArgument('Name of the namespace') },
+  options: {
+    'open-jobs': valueOption(`Maximum number of unfinished jobs, or ${NONE}`),
+    slots: valueOption(`Maximum number of slots in use, or ${NONE}`),
+    'dataset-bytes': valueOption(`Maximum total bytes of datasets, or ${NONE}`),
+    ...ANSWER_OPTIONS,
+  },
+  examples: [['$0 namespace set team-a --open-jobs 100 --slots 8', 'limit the jobs of a team']],
   async run(io, args) {
     const name = positionalOf(args, 'name');
     const changes = quotasOf(args);
@@ -48,19 +44,17 @@ export const namespaceSet: CliCommand = {
     const { namespaces } = await clientOf(io, { ...args, slots: undefined });
     const { quotas } = await namespaces.get(name);
     const changed = await namespaces.set(name, { ...quotas, ...changes });
-    io.stdout.write(wantsJson(args) ? renderJson(changed) : renderFitted(io.stdout, COLUMNS, [changed]));
-    return 0;
+    return printAnswer(io, args, changed, () => renderFitted(io.stdout, COLUMNS, [changed]));
   },
 };
 
 export const namespaceList: CliCommand = {
   command: 'list',
   describe: 'List namespaces with their quotas and usage',
-  build: (parser) => parser.options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) }),
+  options: ANSWER_OPTIONS,
   async run(io, args) {
     const namespaces = await (await clientOf(io, args)).namespaces.list();
-    io.stdout.write(wantsJson(args) ? renderJson({ namespaces }) : renderFitted(io.stdout, COLUMNS, namespaces));
-    return 0;
+    return printList(io, args, 'namespaces', COLUMNS, namespaces);
   },
 };
 
@@ -69,9 +63,14 @@ function quotasOf(args: CliArguments): Partial<Quotas> {
   const given = Object.entries(FLAGS).flatMap(([resource, flag]) => {
     const text = textOf(args, flag);
     if (text === null) return [];
-    const value = text === NONE ? null : parseInteger(text);
-    if (text === NONE || (value !== null && value >= 0)) return [[resource, value]];
-    throw new PolarisError('USAGE', `--${flag} must be an integer of 0 or more, or ${NONE}, not "${text}"`);
+    return [
+      [
+        resource,
+        text === NONE
+          ? null
+          : (parseInteger(text, 0) ?? rejectValue(flag, `an integer of 0 or more, or ${NONE}`, text)),
+      ],
+    ];
   });
   if (given.length > 0) return Object.fromEntries(given) as Partial<Quotas>;
   throw new PolarisError('USAGE', 'name a quota: --open-jobs, --slots or --dataset-bytes');

@@ -9,20 +9,22 @@ import { PolarisError } from '../../base/errors.ts';
 import { hasCode } from '../../base/expected-errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
 import { refuseWindows } from '../../base/platform.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import type { Backup, ReferencedBlobs } from '../../node/core/backup.ts';
 import {
+  ANSWER_OPTIONS,
   type CliCommand,
   clientOf,
-  outputOption,
   positionalOf,
+  printAnswer,
+  requiredArgument,
   STDOUT_FILE,
-  settingOptions,
+  switchOption,
   textOf,
-  wantsJson,
+  valueOption,
 } from '../terminal/command.ts';
-import { type CliIo, writeAll } from '../terminal/io.ts';
-import { renderFields, renderJson } from '../terminal/render.ts';
+import type { CliIo } from '../terminal/io.ts';
+import { quantity, renderFields } from '../terminal/render.ts';
+import { writeOutput } from '../terminal/table-output.ts';
 import { createTransferView, renderBytes } from '../terminal/transfer-progress.ts';
 import type { BackupSource, BlobChoice } from './archive-source.ts';
 import { type IncompleteJob, renderIncomplete } from './incomplete-jobs.ts';
@@ -30,32 +32,15 @@ import { type IncompleteJob, renderIncomplete } from './incomplete-jobs.ts';
 export const clusterBackup: CliCommand = {
   command: 'backup <file>',
   describe: 'Back up the cluster state, plus the data of unfinished jobs, to a file; - is stdout',
-  build: (parser) =>
-    parser
-      .positional('file', {
-        type: 'string',
-        describe: 'File to write, or - for stdout; an existing file is replaced once the new one is complete',
-        demandOption: true,
-      })
-      .options({
-        datasets: {
-          type: 'boolean',
-          default: false,
-          describe: 'Also include all datasets and streams, and the data of finished jobs',
-        },
-        'state-only': {
-          type: 'boolean',
-          default: false,
-          describe: 'Include no data, not even the code, inputs and outputs of unfinished jobs',
-        },
-        from: {
-          type: 'string',
-          requiresArg: true,
-          describe: 'Read the data directory of a stopped voter, with all its data, instead of a running cluster',
-        },
-        ...outputOption(),
-        ...settingOptions(CLIENT_KEYS),
-      }),
+  operands: {
+    file: requiredArgument('File to write, or - for stdout; an existing file is replaced once the new one is complete'),
+  },
+  options: {
+    datasets: switchOption('Also include all datasets and streams, and the data of finished jobs'),
+    'state-only': switchOption('Include no data, not even the code, inputs and outputs of unfinished jobs'),
+    from: valueOption('Read the data directory of a stopped voter, with all its data, instead of a running cluster'),
+    ...ANSWER_OPTIONS,
+  },
   async run(io, args) {
     const file = positionalOf(args, 'file');
     if (file === STDOUT_FILE && io.stdout.isTTY === true) {
@@ -78,8 +63,7 @@ export const clusterBackup: CliCommand = {
       if (!made.included && made.referenced.bytes.size > 0) io.stderr.write(`polaris: ${dataText(made)}\n`);
       return 0;
     }
-    io.stdout.write(wantsJson(args) ? renderJson(jsonOf(file, made)) : renderMade(made));
-    return 0;
+    return printAnswer(io, args, jsonOf(file, made), () => renderMade(made));
   },
 };
 
@@ -134,7 +118,7 @@ async function writeBackup(io: CliIo, source: BackupSource, file: string, extent
   const hasBlobs = extent === 'all' || first.chosen.size > 0;
   const view = createTransferView(io, file === STDOUT_FILE ? 'backup' : file, sumOf(first.chosen));
   try {
-    await write(io, file, hasBlobs ? archive.read((bytes) => view.show(bytes)) : [first.bytes]);
+    await writeOutput(io, file, hasBlobs ? archive.read((bytes) => view.show(bytes)) : [first.bytes]);
   } catch (thrown) {
     // The nodes of protocol version 1 cannot send blobs.
     const isOldNode = hasCode(thrown, 'NOT_UNDERSTOOD');
@@ -155,12 +139,6 @@ async function writeBackup(io: CliIo, source: BackupSource, file: string, extent
     missing: archive.missing.size,
     incompleteJobs: incompleteJobs(table, archive.missing),
   };
-}
-
-async function write(io: CliIo, file: string, source: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): Promise<void> {
-  if (file === STDOUT_FILE) return writeAll(io.stdout, source);
-  const { writeFileAtomic } = await import('../../data/blobs/files/atomic-file.ts');
-  await writeFileAtomic(file, source);
 }
 
 function sumOf(bytes: ReadonlyMap<BlobHash, number>): number {
@@ -196,12 +174,8 @@ function renderMade(made: Made): string {
 /** `1.5 GiB of 3 datasets and 1 job`. */
 function dataSize(referenced: ReferencedBlobs): string {
   const { datasets, streams, jobs, schedules } = referenced;
-  const owners = [
-    ...(datasets === 0 ? [] : [`${datasets} ${datasets === 1 ? 'dataset' : 'datasets'}`]),
-    ...(streams === 0 ? [] : [`${streams} ${streams === 1 ? 'stream' : 'streams'}`]),
-    ...(jobs === 0 ? [] : [`${jobs} ${jobs === 1 ? 'job' : 'jobs'}`]),
-    ...(schedules === 0 ? [] : [`${schedules} ${schedules === 1 ? 'schedule' : 'schedules'}`]),
-  ];
+  const counts = Object.entries({ dataset: datasets, stream: streams, job: jobs, schedule: schedules });
+  const owners = counts.flatMap(([noun, count]) => (count === 0 ? [] : quantity(count, noun)));
   return owners.length === 0 ? 'none' : `${renderBytes(sumOf(referenced.bytes))} of ${owners.join(' and ')}`;
 }
 

@@ -3,43 +3,39 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import type { ClusterStatus } from '../../protocol/api/cluster.ts';
 import {
+  ANSWER_OPTIONS,
   type CliCommand,
   clientOf,
   connect,
-  outputOption,
   positionalOf,
+  printAnswer,
   requiredArgument,
-  settingOptions,
   settingsOf,
-  wantsJson,
+  switchOption,
 } from '../terminal/command.ts';
 import type { CliClient } from '../terminal/io.ts';
-import { renderJson } from '../terminal/render.ts';
 
 export const clusterAdd: CliCommand = {
   command: 'add <address>',
   describe: 'Add the node at HOST:PORT, which must run with --join and an empty data directory',
-  build: (parser) =>
-    parser.positional('address', requiredArgument('HOST:PORT of the node')).options({
-      promote: {
-        type: 'boolean',
-        default: true,
-        describe: 'Make it a voter once it has caught up; with --no-promote it stays a learner',
-      },
-      ...outputOption(),
-      ...settingOptions(CLIENT_KEYS),
-    }),
+  operands: { address: requiredArgument('HOST:PORT of the node') },
+  options: {
+    promote: {
+      type: 'boolean',
+      default: true,
+      describe: 'Make it a voter once it has caught up; with --no-promote it stays a learner',
+    },
+    ...ANSWER_OPTIONS,
+  },
   async run(io, args) {
     const address = positionalOf(args, 'address');
     if (!/^\S+:\d{1,5}$/.test(address)) throw new PolarisError('USAGE', `"${address}" must look like HOST:PORT`);
     const settings = settingsOf(io, args);
     const node = await (await connect(io, settings, address)).node();
     const status = await (await connect(io, settings)).addMember({ ...node, promote: args['promote'] !== false });
-    io.stdout.write(wantsJson(args) ? renderJson(status) : membersLine(status));
-    return 0;
+    return printAnswer(io, args, status, membersLine);
   },
 };
 
@@ -48,21 +44,15 @@ const MEMBER = requiredArgument('Id of the member');
 export const clusterRemove: CliCommand = {
   command: 'remove <id>',
   describe: 'Remove a member permanently; its process stops',
-  build: (parser) =>
-    parser.positional('id', MEMBER).options({
-      force: {
-        type: 'boolean',
-        default: false,
-        describe: 'Remove it even if other voters do not yet have copies of all its data',
-      },
-      ...outputOption(),
-      ...settingOptions(CLIENT_KEYS),
-    }),
+  operands: { id: MEMBER },
+  options: {
+    force: switchOption('Remove it even if other voters do not yet have copies of all its data'),
+    ...ANSWER_OPTIONS,
+  },
   async run(io, args) {
     const client = await clientOf(io, args);
     const status = await client.removeMember(positionalOf(args, 'id'), { force: args['force'] === true });
-    io.stdout.write(wantsJson(args) ? renderJson(status) : membersLine(status));
-    return 0;
+    return printAnswer(io, args, status, membersLine);
   },
 };
 
@@ -81,11 +71,10 @@ function change(
   return {
     command,
     describe,
-    build: (parser) => parser.positional('id', MEMBER).options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) }),
+    operands: { id: MEMBER },
+    options: ANSWER_OPTIONS,
     async run(io, args) {
-      const status = await run(await clientOf(io, args), positionalOf(args, 'id'));
-      io.stdout.write(wantsJson(args) ? renderJson(status) : membersLine(status));
-      return 0;
+      return printAnswer(io, args, await run(await clientOf(io, args), positionalOf(args, 'id')), membersLine);
     },
   };
 }

@@ -17,18 +17,21 @@ import type { RestoreTarget } from '../../node/core/backup.ts';
 import {
   type CliArguments,
   type CliCommand,
-  outputOption,
+  OUTPUT_OPTION,
   pointOf,
   positionalOf,
+  printAnswer,
   requiredArgument,
   settingOptions,
   settingsOf,
-  wantsJson,
+  switchOption,
+  valueOption,
 } from '../terminal/command.ts';
 import type { CliIo } from '../terminal/io.ts';
-import { renderFields, renderJson } from '../terminal/render.ts';
+import { renderFields } from '../terminal/render.ts';
 import { createTransferView } from '../terminal/transfer-progress.ts';
 import { type IncompleteJob, renderIncomplete } from './incomplete-jobs.ts';
+import type { NewDataDir } from './new-data-dir.ts';
 
 /** The same flags start the node afterwards. */
 const KEYS: readonly SettingKey[] = [
@@ -53,28 +56,20 @@ const INACTIVE_SCHEDULES =
 export const clusterRestore: CliCommand = {
   command: 'restore <file>',
   describe: 'Create a new one-voter cluster from a backup, in an empty data directory',
-  build: (parser) =>
-    parser
-      .positional('file', requiredArgument('Backup file'))
-      .options({
-        above: {
-          type: 'string',
-          requiresArg: true,
-          describe:
-            'If you restored this backup before, give the last commit index of that cluster, so that lease epochs are not reused',
-        },
-        'take-blobs': {
-          type: 'boolean',
-          default: false,
-          describe: 'Make the new cluster the owner of the --blobs location; old nodes can no longer use it',
-        },
-        ...outputOption(),
-        ...settingOptions(KEYS),
-      })
-      .example(
-        '$0 cluster restore FILE --id n1 --data-dir /var/lib/polaris',
-        'then start polaris node with the same flags',
-      ),
+  operands: { file: requiredArgument('Backup file') },
+  options: {
+    above: valueOption(
+      'If you restored this backup before, give the last commit index of that cluster, so that lease epochs are not reused',
+    ),
+    'take-blobs': switchOption(
+      'Make the new cluster the owner of the --blobs location; old nodes can no longer use it',
+    ),
+    ...OUTPUT_OPTION,
+    ...settingOptions(KEYS),
+  },
+  examples: [
+    ['$0 cluster restore FILE --id n1 --data-dir /var/lib/polaris', 'then start polaris node with the same flags'],
+  ],
   async run(io, args) {
     const file = positionalOf(args, 'file');
     const settings = settingsOf(io, args);
@@ -88,7 +83,7 @@ export const clusterRestore: CliCommand = {
     const address = reachedAt(advertise ?? listen);
     const target = { id, address, clusterId: crypto.randomUUID(), above: indexOf(args) };
     const { lost, ...made } = await restore(io, file, { config, target, takesBlobs: args['take-blobs'] === true });
-    io.stdout.write(wantsJson(args) ? renderJson(made) : renderMade(made));
+    printAnswer(io, args, made, renderMade);
     if (made.data.missing > 0) io.stderr.write(renderMissing(made, lost, config));
     io.stderr.write(renderIncomplete(made.incompleteJobs));
     io.stderr.write(`The new cluster knows nothing after ${made.takenAt}. ${LATER_WORK}\n`);
@@ -160,18 +155,13 @@ function reachedAt(address: Address): Address {
   throw new PolarisError('USAGE', 'other members need the port of this node: add it to --listen or --advertise');
 }
 
-interface Made {
+interface Made extends Omit<NewDataDir, 'missing'> {
   readonly from: string;
   readonly takenAt: string;
   readonly clusterId: string;
   readonly id: string;
   readonly address: Address;
   readonly dataDir: string;
-  readonly index: number;
-  readonly jobs: number;
-  readonly paused: number;
-  readonly inactiveSchedules: number;
-  readonly incompleteJobs: readonly IncompleteJob[];
   /** Blobs that the backup had, and those that are neither in it nor in the place. */
   readonly data: { readonly restored: number; readonly missing: number };
 }

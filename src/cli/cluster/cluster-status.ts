@@ -3,12 +3,11 @@
  */
 
 import { ERRORS, PolarisError } from '../../base/errors.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import type { ClusterStatus, MemberStatus } from '../../protocol/api/cluster.ts';
-import { type CliCommand, clientOf, outputOption, settingOptions, wantsJson } from '../terminal/command.ts';
+import { ANSWER_OPTIONS, type CliCommand, clientOf, printAnswer } from '../terminal/command.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
-import { renderFields, renderJson, renderMoment } from '../terminal/render.ts';
+import { renderFields, renderMoment } from '../terminal/render.ts';
 
 /** The status is needed most when the leader hangs, so it does not wait longer for that. */
 const LEADER_ANSWER_MS = 2_000;
@@ -16,11 +15,11 @@ const LEADER_ANSWER_MS = 2_000;
 export const clusterStatus: CliCommand = {
   command: 'status',
   describe: 'Show leader, members and workers',
-  build: (parser) => parser.options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) }),
+  options: ANSWER_OPTIONS,
   async run(io, args) {
     const client = await clientOf(io, args);
     const status = await completeStatus(client);
-    io.stdout.write(wantsJson(args) ? renderJson(status) : renderStatus(io, status));
+    printAnswer(io, args, status, () => renderStatus(io, status));
     return status.leader === null ? ERRORS.NO_LEADER.exit : 0;
   },
 };
@@ -56,22 +55,24 @@ function renderStatus(io: CliIo, status: ClusterStatus): string {
     ['applied', String(status.appliedIndex)],
     ['protocol', status.protocol === null ? '-' : String(status.protocol)],
   ]);
-  const areAllReachable = status.members.every(({ unreachableSince }) => unreachableSince === undefined);
   const trail = (matchIndex: number) => Math.max(0, status.commitIndex - matchIndex);
-  const since: Column<MemberStatus> = {
-    title: 'unreachable since',
-    cell: ({ unreachableSince = '-' }) => unreachableSince,
-    short: ({ unreachableSince = '-' }) => renderMoment(unreachableSince),
-  };
-  const version: Column<MemberStatus> = { title: 'version', cell: (member) => String(member.version ?? '-') };
   const columns: readonly Column<MemberStatus>[] = [
     { title: 'member', cell: ({ id }) => id, cutTo: 16 },
     { title: 'address', cell: ({ address }) => address, cutTo: 15 },
     { title: 'role', cell: ({ role }) => role },
     { title: 'match', cell: ({ matchIndex }) => String(matchIndex ?? '-'), rank: 1 },
     { title: 'trails', cell: ({ matchIndex }) => (matchIndex === null ? '-' : String(trail(matchIndex))) },
-    ...(status.members.some((member) => member.version !== undefined) ? [version] : []),
-    ...(areAllReachable ? [] : [since]),
+    {
+      title: 'version',
+      cell: ({ version }) => String(version ?? '-'),
+      isNeeded: ({ version }) => version !== undefined,
+    },
+    {
+      title: 'unreachable since',
+      cell: ({ unreachableSince = '-' }) => unreachableSince,
+      short: ({ unreachableSince = '-' }) => renderMoment(unreachableSince),
+      isNeeded: ({ unreachableSince }) => unreachableSince !== undefined,
+    },
   ];
   const members = renderFitted(io.stdout, columns, status.members);
   const workers = renderFitted(io.stdout, WORKER_COLUMNS, status.workers);

@@ -3,8 +3,7 @@
  */
 
 import { ERRORS } from '../../base/errors.ts';
-import { hasCode } from '../../base/expected-errors.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
+import { unless } from '../../base/expected-errors.ts';
 import {
   clusterFindings,
   diskFindings,
@@ -18,9 +17,8 @@ import { plainText } from '../../protocol/api/message-text.ts';
 import { RESTORE_WITH_DATA } from '../../protocol/api/restored-jobs.ts';
 import { reasonText } from '../../state/model/reasons.ts';
 import { DEFAULT_NAMESPACE, partsOf } from '../../state/namespaces/namespace.ts';
-import { type CliCommand, clientOf, outputOption, settingOptions, settingsOf, wantsJson } from '../terminal/command.ts';
+import { ANSWER_OPTIONS, type CliCommand, clientOf, printAnswer, settingsOf } from '../terminal/command.ts';
 import { type CliClient, type CliIo, hint, inNamespace } from '../terminal/io.ts';
-import { renderJson } from '../terminal/render.ts';
 import { completeStatus } from './cluster-status.ts';
 import { withForeignNodes } from './other-clusters.ts';
 
@@ -37,15 +35,18 @@ interface Located extends Finding {
 export const doctor: CliCommand = {
   command: 'doctor',
   describe: 'Say what is wrong with the cluster and its jobs, and what to do next',
-  build: (parser) => parser.options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) }),
+  options: ANSWER_OPTIONS,
   async run(io, args) {
     const client = await clientOf(io, args);
     const status = await withForeignNodes(io, settingsOf(io, args), await completeStatus(client));
     const findings: Located[] = [...clusterFindings(status)];
     if (status.leader !== null) {
-      findings.push(...diskFindings(await client.disks().catch(unlessOlderNode)));
+      // An older node knows neither the disks nor the parameter `notices`.
+      findings.push(...diskFindings((await client.disks().catch(unless('NOT_FOUND'))) ?? []));
       findings.push(...workerFindings(await client.workers()));
-      const jobs = [...(await currentJobs(io, client)), ...(await undeliveredJobs(client))];
+      const current = await currentJobs(io, client);
+      const undelivered = await client.list({ notices: 'undelivered', limit: JOBS_MAX }).catch(unless('BAD_REQUEST'));
+      const jobs = [...current, ...(undelivered ?? [])];
       for (const job of new Map(jobs.map((one) => [one.id, one])).values()) {
         findings.push(...located(findingsOf(job, io.now()), job.namespace));
       }
@@ -54,7 +55,7 @@ export const doctor: CliCommand = {
         findings.push(...located(scheduleFindings([{ ...schedule, key }]), namespace));
       }
     }
-    io.stdout.write(wantsJson(args) ? renderJson({ findings }) : renderFindings(io, findings));
+    printAnswer(io, args, { findings }, () => renderFindings(io, findings));
     if (status.leader === null) return ERRORS.NO_LEADER.exit;
     return findings.length === 0 ? 0 : 1;
   },
@@ -74,11 +75,6 @@ function located(findings: readonly Finding[], namespace = DEFAULT_NAMESPACE): r
   return namespace === DEFAULT_NAMESPACE ? findings : findings.map((finding) => ({ ...finding, namespace }));
 }
 
-function unlessOlderNode(thrown: unknown): never[] {
-  if (hasCode(thrown, 'NOT_FOUND')) return [];
-  throw thrown;
-}
-
 async function currentJobs(io: CliIo, client: CliClient): Promise<readonly JobJson[]> {
   const states = ['running', 'pending', 'paused', 'failed', 'done'] as const;
   const lists = await Promise.all(states.map((state) => client.list({ state, limit: JOBS_MAX })));
@@ -86,16 +82,6 @@ async function currentJobs(io: CliIo, client: CliClient): Promise<readonly JobJs
     if (state === 'done' && restored?.lacksData !== true) return false;
     return finishedAt === null || io.now() - Date.parse(finishedAt) < ENDED_LATELY_MS;
   });
-}
-
-async function undeliveredJobs(client: CliClient): Promise<readonly JobJson[]> {
-  try {
-    return await client.list({ notices: 'undelivered', limit: JOBS_MAX });
-  } catch (thrown) {
-    // An older node does not know the parameter.
-    if (hasCode(thrown, 'BAD_REQUEST')) return [];
-    throw thrown;
-  }
 }
 
 function renderFindings(io: CliIo, findings: readonly Located[]): string {

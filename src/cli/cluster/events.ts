@@ -2,55 +2,47 @@
  * polaris events: what happens in the cluster, one line per event, until Ctrl-C.
  */
 
-import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import { type LiveEvent, TOPICS, type Topic } from '../../protocol/api/events.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import {
+  ANSWER_OPTIONS,
   type CliArguments,
   type CliCommand,
   clientOf,
-  outputOption,
-  settingOptions,
+  numberOf,
+  rejectValue,
   textOf,
+  valueOption,
   wantsJson,
 } from '../terminal/command.ts';
-import { EXIT_INTERRUPTED } from '../terminal/job-exit.ts';
+import { EXIT_INTERRUPTED, untilInterrupted } from '../terminal/job-exit.ts';
 import { percentOf, renderRate, renderSeconds } from '../terminal/render.ts';
 
 export const events: CliCommand = {
   command: 'events',
   describe: 'Show what happens in the cluster, until Ctrl-C',
-  build: (parser) =>
-    parser
-      .options({
-        job: { type: 'string', requiresArg: true, describe: 'Only events of this job' },
-        topic: {
-          type: 'string',
-          requiresArg: true,
-          describe: `Only these topics, separated by commas: ${TOPICS.join(',')}`,
-        },
-        since: { type: 'string', requiresArg: true, describe: 'Also show past events after this log index' },
-        ...outputOption(),
-        ...settingOptions(CLIENT_KEYS),
-      })
-      .example('$0 events --topic workers,cluster', 'workers that come and go, members and leaders'),
+  options: {
+    job: valueOption('Only events of this job'),
+    topic: valueOption(`Only these topics, separated by commas: ${TOPICS.join(',')}`),
+    since: valueOption('Also show past events after this log index'),
+    ...ANSWER_OPTIONS,
+  },
+  examples: [['$0 events --topic workers,cluster', 'workers that come and go, members and leaders']],
   async run(io, args) {
-    const filter = { job: textOf(args, 'job') ?? undefined, topics: topicsOf(args), since: sinceOf(args) };
+    const filter = {
+      job: textOf(args, 'job') ?? undefined,
+      topics: topicsOf(args),
+      since: numberOf(args, 'since', 'an index of the log, as "index" in -o json', /^\d{1,15}$/) ?? undefined,
+    };
     const client = await clientOf(io, args);
-    const { signal, release } = io.interruptible();
-    try {
+    return untilInterrupted(io, async (signal) => {
       for await (const event of client.events({ ...filter, signal })) {
         if (wantsJson(args)) io.stdout.write(`${JSON.stringify(event)}\n`);
         else if (event.event !== 'connected') io.stdout.write(`${plainText(lineOf(event))}\n`);
       }
-    } catch (thrown) {
-      if (!signal.aborted) throw thrown;
-    } finally {
-      release();
-    }
-    return EXIT_INTERRUPTED;
+      return EXIT_INTERRUPTED;
+    });
   },
 };
 
@@ -58,19 +50,7 @@ export const events: CliCommand = {
 function topicsOf(args: CliArguments): readonly Topic[] | undefined {
   return textOf(args, 'topic')
     ?.split(',')
-    .map((text) => {
-      const topic = TOPICS.find((one) => one === text);
-      if (topic !== undefined) return topic;
-      throw new PolarisError('USAGE', `--topic must be some of ${TOPICS.join(',')}, not "${text}"`);
-    });
-}
-
-/** @throws PolarisError USAGE */
-function sinceOf(args: CliArguments): number | undefined {
-  const text = textOf(args, 'since');
-  if (text === null) return undefined;
-  if (/^\d{1,15}$/.test(text)) return Number(text);
-  throw new PolarisError('USAGE', `--since must be an index of the log, as "index" in -o json, not "${text}"`);
+    .map((text) => TOPICS.find((topic) => topic === text) ?? rejectValue('topic', `some of ${TOPICS.join(',')}`, text));
 }
 
 /** The time, the event, and what it is about as `name=value`. */

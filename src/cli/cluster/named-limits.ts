@@ -2,22 +2,22 @@
  * polaris limit set|list|delete
  */
 
-import { hasCode } from '../../base/expected-errors.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
+import { unless } from '../../base/expected-errors.ts';
 import type { LimitFields, NamedLimitJson } from '../../protocol/api/limits.ts';
 import { slowedText, spentText, usageTexts } from '../../protocol/api/spending-text.ts';
 import { parseAssignments } from '../terminal/assignments.ts';
 import {
+  ANSWER_OPTIONS,
+  CLIENT_OPTIONS,
   type CliCommand,
   clientOf,
-  outputOption,
+  listOf,
   positionalOf,
+  printAnswer,
   requiredArgument,
-  settingOptions,
-  wantsJson,
 } from '../terminal/command.ts';
-import { type Column, renderFitted } from '../terminal/fitted-table.ts';
-import { renderJson, shortId } from '../terminal/render.ts';
+import { type Column, printList, renderFitted } from '../terminal/fitted-table.ts';
+import { shortId } from '../terminal/render.ts';
 
 const NAME = requiredArgument('Name of the limit');
 /** Of the jobs that wait. */
@@ -27,49 +27,46 @@ export const limitSet: CliCommand = {
   command: 'set <name> <change..>',
   describe:
     'Create or change a limit that several jobs share, such as requests=100/min, or tasks=4 for four tasks at once',
-  build: (parser) =>
-    parser
-      .positional('name', NAME)
-      .positional('change', {
-        type: 'string',
-        array: true,
-        describe: 'UNIT=AMOUNT/s, /min, /h or /day; tasks=N; null removes one',
-        demandOption: true,
-      })
-      .options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) })
-      .example('$0 limit set models requests=5000/min tokens=2e6/min', 'for all jobs with --option limits=models')
-      .example('$0 limit set shop-db tasks=4', 'four tasks at a time'),
+  operands: {
+    name: NAME,
+    change: {
+      type: 'string',
+      array: true,
+      describe: 'UNIT=AMOUNT/s, /min, /h or /day; tasks=N; null removes one',
+      demandOption: true,
+    },
+  },
+  options: ANSWER_OPTIONS,
+  examples: [
+    ['$0 limit set models requests=5000/min tokens=2e6/min', 'for all jobs with --option limits=models'],
+    ['$0 limit set shop-db tasks=4', 'four tasks at a time'],
+  ],
   async run(io, args) {
     const name = positionalOf(args, 'name');
-    const words = args['change'];
     // The server checks units and values.
-    const changes = parseAssignments(Array.isArray(words) ? words.map(String) : [], 'change') as LimitFields;
+    const changes = parseAssignments(listOf(args, 'change'), 'change') as LimitFields;
     const { namedLimits: limits } = await clientOf(io, args);
-    const before = await limits.get(name).catch((thrown: unknown) => {
-      if (hasCode(thrown, 'NOT_FOUND')) return null;
-      throw thrown;
-    });
+    const before = await limits.get(name).catch(unless('NOT_FOUND'));
     const limit = await limits.set(name, { ...before?.rates, tasks: before?.tasks ?? null, ...changes });
-    io.stdout.write(wantsJson(args) ? renderJson(limit) : renderFitted(io.stdout, COLUMNS, [limit]));
-    return 0;
+    return printAnswer(io, args, limit, () => renderFitted(io.stdout, COLUMNS, [limit]));
   },
 };
 
 export const limitList: CliCommand = {
   command: 'list',
   describe: 'List shared limits with their usage and waiting jobs',
-  build: (parser) => parser.options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) }),
+  options: ANSWER_OPTIONS,
   async run(io, args) {
     const limits = await (await clientOf(io, args)).namedLimits.list();
-    io.stdout.write(wantsJson(args) ? renderJson({ limits }) : renderFitted(io.stdout, COLUMNS, limits));
-    return 0;
+    return printList(io, args, 'limits', COLUMNS, limits);
   },
 };
 
 export const limitDelete: CliCommand = {
   command: 'delete <name>',
   describe: 'Delete a limit that no unfinished job uses',
-  build: (parser) => parser.positional('name', NAME).options(settingOptions(CLIENT_KEYS)),
+  operands: { name: NAME },
+  options: CLIENT_OPTIONS,
   async run(io, args) {
     const name = positionalOf(args, 'name');
     await (await clientOf(io, args)).namedLimits.drop(name);

@@ -2,21 +2,19 @@
  * polaris dataset get NAME [FILE|-]
  */
 
-import { CLIENT_KEYS } from '../../node/config.ts';
-import { type CliCommand, clientOf, positionalOf, settingOptions } from '../terminal/command.ts';
+import { CLIENT_OPTIONS, type CliCommand, clientOf, positionalOf, requiredArgument } from '../terminal/command.ts';
 import { acceptOf, inForm } from '../terminal/table-form.ts';
 import { FILE_ARGUMENT, FORMAT_OPTION, noteArrow, tableTarget, writeWithProgress } from '../terminal/table-output.ts';
 
 export const datasetGet: CliCommand = {
   command: 'get <name> [file]',
   describe: 'Write a dataset to a file or to stdout',
-  build: (parser) =>
-    parser
-      .positional('name', { type: 'string', describe: 'Name of the dataset', demandOption: true })
-      .positional('file', FILE_ARGUMENT)
-      .options({ ...FORMAT_OPTION, ...settingOptions(CLIENT_KEYS) })
-      .example('$0 dataset get words words.parquet', 'the extension selects the format')
-      .example('$0 dataset get words -o csv | head', 'CSV on stdout'),
+  operands: { name: requiredArgument('Name of the dataset'), file: FILE_ARGUMENT },
+  options: { ...FORMAT_OPTION, ...CLIENT_OPTIONS },
+  examples: [
+    ['$0 dataset get words words.parquet', 'the extension selects the format'],
+    ['$0 dataset get words -o csv | head', 'CSV on stdout'],
+  ],
   async run(io, args) {
     const name = positionalOf(args, 'name');
     const target = tableTarget(io, args);

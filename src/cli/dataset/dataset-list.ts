@@ -3,16 +3,16 @@
  */
 
 import { errorText, PolarisError } from '../../base/errors.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import type { DatasetJson } from '../../protocol/api/datasets.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import {
+  ANSWER_OPTIONS,
+  CLIENT_OPTIONS,
   type CliCommand,
   clientOf,
-  outputOption,
   positionalOf,
   requiredArgument,
-  settingOptions,
+  valueOption,
   wantsJson,
 } from '../terminal/command.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
@@ -29,7 +29,7 @@ const NAME = requiredArgument('Name of the dataset');
 export const datasetList: CliCommand = {
   command: 'list',
   describe: 'List datasets by name',
-  build: (parser) => parser.options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) }),
+  options: ANSWER_OPTIONS,
   async run(io, args) {
     const datasets = await (await clientOf(io, args)).datasets.list();
     const text = () => renderFitted(io.stdout, columnsAt(io.now()), datasets);
@@ -41,7 +41,8 @@ export const datasetList: CliCommand = {
 export const datasetShow: CliCommand = {
   command: 'show <name>',
   describe: 'Show columns, rows, version and expiry of a dataset',
-  build: (parser) => parser.positional('name', NAME).options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) }),
+  operands: { name: NAME },
+  options: ANSWER_OPTIONS,
   async run(io, args) {
     const client = await clientOf(io, args);
     const dataset = await client.datasets.info(positionalOf(args, 'name'));
@@ -72,11 +73,11 @@ function renderDataset(output: Output, dataset: DatasetJson, start: DatasetStart
 export const datasetRemove: CliCommand = {
   command: 'rm <name>',
   describe: 'Remove a dataset',
-  build: (parser) =>
-    parser.positional('name', NAME).options({
-      'if-version': { type: 'string', requiresArg: true, describe: 'Remove it only if this is its version' },
-      ...settingOptions(CLIENT_KEYS),
-    }),
+  operands: { name: NAME },
+  options: {
+    'if-version': valueOption('Remove it only if this is its version'),
+    ...CLIENT_OPTIONS,
+  },
   async run(io, args) {
     const name = positionalOf(args, 'name');
     const ifVersion = ifVersionOf(args);
@@ -102,7 +103,8 @@ function pinning(
   return {
     command: `${verb} <name>`,
     describe,
-    build: (parser) => parser.positional('name', NAME).options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) }),
+    operands: { name: NAME },
+    options: ANSWER_OPTIONS,
     async run(io, args) {
       const dataset = await change(await clientOf(io, args), positionalOf(args, 'name'));
       io.stdout.write(wantsJson(args) ? renderJson(dataset) : `${dataset.name} ${verb}ned\n`);

@@ -6,18 +6,19 @@
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { IfVersion, PutOptions } from '../../client/datasets.ts';
 import type { DataSource } from '../../client/transport/upload.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import type { DatasetJson } from '../../protocol/api/datasets.ts';
 import {
+  ANSWER_OPTIONS,
   type CliArguments,
   type CliCommand,
   clientOf,
   durationOf,
-  outputOption,
+  listArgument,
   positionalOf,
   requiredArgument,
-  settingOptions,
+  switchOption,
   textOf,
+  valueOption,
   wantsJson,
 } from '../terminal/command.ts';
 import { contentTypeOf, FORMAT_OPTIONS, readingFrom, sourceFormat } from '../terminal/dataset-formats.ts';
@@ -32,27 +33,24 @@ import { isOneFile, partitionKeys, tableFiles } from './table-files.ts';
 export const datasetPut: CliCommand = {
   command: 'put <name> <file> [more..]',
   describe: 'Store files as a dataset, or replace the dataset',
-  build: (parser) =>
-    parser
-      .positional('name', requiredArgument('Name of the dataset'))
-      .positional('file', requiredArgument('File or folder to store; - is stdin'))
-      .positional('more', { type: 'string', array: true, describe: 'Further files or folders of the same table' })
-      .options({
-        ...FORMAT_OPTIONS,
-        ttl: { type: 'string', requiresArg: true, describe: 'Remove the dataset after 30m, 2h or 7d' },
-        pin: { type: 'boolean', default: false, describe: 'Keep the dataset beyond its --ttl until it is unpinned' },
-        'if-version': {
-          type: 'string',
-          requiresArg: true,
-          describe: 'Store only if the dataset has this version, such as 17, or does not exist (none)',
-        },
-        ...outputOption(),
-        ...settingOptions(CLIENT_KEYS),
-      })
-      .example('$0 dataset put words words.csv --ttl 7d', 'store a CSV file for a week')
-      .example('$0 dataset put trades cold/*.parquet', 'many files as one table')
-      .example('$0 dataset put sales report.xlsx --sheet March', 'a sheet of a workbook')
-      .example('psql -c "COPY users TO STDOUT CSV HEADER" | $0 dataset put users - --type csv', 'from a program'),
+  operands: {
+    name: requiredArgument('Name of the dataset'),
+    file: requiredArgument('File or folder to store; - is stdin'),
+    more: listArgument('Further files or folders of the same table'),
+  },
+  options: {
+    ...FORMAT_OPTIONS,
+    ttl: valueOption('Remove the dataset after 30m, 2h or 7d'),
+    pin: switchOption('Keep the dataset beyond its --ttl until it is unpinned'),
+    'if-version': valueOption('Store only if the dataset has this version, such as 17, or does not exist (none)'),
+    ...ANSWER_OPTIONS,
+  },
+  examples: [
+    ['$0 dataset put words words.csv --ttl 7d', 'store a CSV file for a week'],
+    ['$0 dataset put trades cold/*.parquet', 'many files as one table'],
+    ['$0 dataset put sales report.xlsx --sheet March', 'a sheet of a workbook'],
+    ['psql -c "COPY users TO STDOUT CSV HEADER" | $0 dataset put users - --type csv', 'from a program'],
+  ],
   async run(io, args) {
     const name = positionalOf(args, 'name');
     const file = positionalOf(args, 'file');

@@ -7,16 +7,17 @@
 
 import { PolarisError } from '../../base/errors.ts';
 import type { Content } from '../../client/transport/download.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import type { DatasetJson, PlanJson } from '../../protocol/api/datasets.ts';
 import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import {
+  CLIENT_OPTIONS,
   type CliArguments,
   type CliCommand,
   clientOf,
   positionalOf,
+  requiredArgument,
   STDOUT_FILE,
-  settingOptions,
+  switchOption,
   textOf,
 } from '../terminal/command.ts';
 import { type CliClient, type CliIo, colours } from '../terminal/io.ts';
@@ -35,34 +36,25 @@ const FORMATS = [...OWN_FORMATS, ...OUTPUT_FORMATS.filter((name) => name !== 'te
 export const query: CliCommand = {
   command: 'query <sql> [file]',
   describe: 'Query datasets with SQL',
-  build: (parser) =>
-    parser
-      .positional('sql', {
-        type: 'string',
-        describe: 'A SELECT over datasets; - reads it from stdin',
-        demandOption: true,
-      })
-      .positional('file', FILE_ARGUMENT)
-      .options({
-        output: {
-          alias: 'o',
-          choices: FORMATS,
-          describe: 'Output format',
-          defaultDescription: 'by file extension; on stdout table for a terminal, otherwise arrow',
-        },
-        ...STYLE_OPTIONS,
-        plan: { type: 'boolean', default: false, describe: 'Print how the query would run, without running it' },
-        job: {
-          type: 'boolean',
-          default: false,
-          describe: 'Split the query across the workers, for data too large for one node',
-        },
-        into: { type: 'string', describe: 'Store the result as this dataset instead of printing it' },
-        ...settingOptions(CLIENT_KEYS),
-      })
-      .example('$0 query "SELECT region, sum(amount) AS total FROM trades GROUP BY region"', 'a table on a terminal')
-      .example('$0 query "SELECT * FROM trades WHERE amount > 100" large.parquet', 'the extension selects the format')
-      .example('$0 query \'SELECT * FROM "trades_*"\' --into trades', 'many datasets, stored as one'),
+  operands: { sql: requiredArgument('A SELECT over datasets; - reads it from stdin'), file: FILE_ARGUMENT },
+  options: {
+    output: {
+      alias: 'o',
+      choices: FORMATS,
+      describe: 'Output format',
+      defaultDescription: 'by file extension; on stdout table for a terminal, otherwise arrow',
+    },
+    ...STYLE_OPTIONS,
+    plan: switchOption('Print how the query would run, without running it'),
+    job: switchOption('Split the query across the workers, for data too large for one node'),
+    into: { type: 'string', describe: 'Store the result as this dataset instead of printing it' },
+    ...CLIENT_OPTIONS,
+  },
+  examples: [
+    ['$0 query "SELECT region, sum(amount) AS total FROM trades GROUP BY region"', 'a table on a terminal'],
+    ['$0 query "SELECT * FROM trades WHERE amount > 100" large.parquet', 'the extension selects the format'],
+    ['$0 query \'SELECT * FROM "trades_*"\' --into trades', 'many datasets, stored as one'],
+  ],
   async run(io, args) {
     if (args['plan'] === true && args['job'] === true) {
       throw new PolarisError('USAGE', '--plan and --job cannot be combined');

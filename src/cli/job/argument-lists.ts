@@ -8,7 +8,7 @@ import { PolarisError } from '../../base/errors.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
 import type { Input } from '../../run/model/input.ts';
 import { pathPart } from '../../worker/jobhost/process/program-template.ts';
-import { type CliArguments, STDOUT_FILE } from '../terminal/command.ts';
+import { type CliArguments, listOf, STDOUT_FILE } from '../terminal/command.ts';
 import { openSource } from '../terminal/file-source.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { countOf } from '../terminal/render.ts';
@@ -69,14 +69,13 @@ export class ArgumentLists {
       );
     }
     this.row = this.#lists.map((_, list) => this.#placeholder(list, ''));
-    const texts = (name: string): string[] => [args[name] ?? []].flat().map(String);
     const translated = (text: string): string => this.#translated(text).join(' ');
     this.escaped = words.slice(0, end).flatMap((word) => this.#translated(word, true));
     this.args = {
       ...args,
       '--': words.slice(0, end).flatMap((word) => this.#translated(word)),
-      fields: texts('fields').map((field) => (/^(?:env\.|tag=)/.test(field) ? translated(field) : field)),
-      files: texts('files').flatMap((word) => this.#translated(word)),
+      fields: listOf(args, 'fields').map((field) => (/^(?:env\.|tag=)/.test(field) ? translated(field) : field)),
+      files: listOf(args, 'files').flatMap((word) => this.#translated(word)),
     };
   }
 

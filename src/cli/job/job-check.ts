@@ -4,29 +4,27 @@
 
 import { ERRORS, PolarisError } from '../../base/errors.ts';
 import { hasMaskedPassword } from '../../base/secrets.ts';
-import type { Json } from '../../base/types.ts';
 import type { SubmitRequest } from '../../client/polaris-client.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import { runMarkOf } from '../../protocol/api/backfill-run.ts';
+import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import {
+  ANSWER_OPTIONS,
   type CliCommand,
   clientOf,
   durationOf,
   JOB_ID,
-  outputOption,
   positionalOf,
-  settingOptions,
-  wantsJson,
+  printAnswer,
+  valueOption,
 } from '../terminal/command.ts';
 import { type CliClient, colours, hint } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
 import { createProgressView } from '../terminal/job-progress.ts';
-import { renderJson, renderTable, shortId } from '../terminal/render.ts';
+import { renderTable, shortId } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 
-type Fields = Readonly<Record<string, Json>>;
 type Key = Readonly<Record<string, string | null>>;
 
 /** All of them, which can be millions, are the result of the job. */
@@ -39,19 +37,12 @@ const EXIT_INCOMPLETE = 1;
 export const jobCheck: CliCommand = {
   command: 'check <id>',
   describe: 'Find the rows that a backfill has left wrong, using the SQL in its field "check", and print their keys',
-  build: (parser) =>
-    parser
-      .positional('id', JOB_ID)
-      .options({
-        timeout: {
-          type: 'string',
-          requiresArg: true,
-          describe: 'Stop waiting after this time, such as 10m (exit code 6)',
-        },
-        ...outputOption(),
-        ...settingOptions(CLIENT_KEYS),
-      })
-      .epilogue('Exit codes: 0 no row is wrong, 3 rows are wrong, 1 or 7 not all rows were checked.'),
+  operands: { id: JOB_ID },
+  options: {
+    timeout: valueOption('Stop waiting after this time, such as 10m (exit code 6)'),
+    ...ANSWER_OPTIONS,
+  },
+  epilogue: 'Exit codes: 0 no row is wrong, 3 rows are wrong, 1 or 7 not all rows were checked.',
   async run(io, args) {
     const timeoutMs = durationOf(args, 'timeout');
     const client = await clientOf(io, args);
@@ -65,7 +56,7 @@ export const jobCheck: CliCommand = {
     if (job?.state !== 'done') return job?.state === 'failed' ? EXIT_INCOMPLETE : exit;
     const { rows: wrong } = await client.results.info(id);
     const keys = wrong === 0 ? [] : await firstKeys(client, id);
-    io.stdout.write(wantsJson(args) ? renderJson({ job: checked.id, checkJob: id, wrong, keys }) : tableOf(keys));
+    printAnswer(io, args, { job: checked.id, checkJob: id, wrong, keys }, () => tableOf(keys));
     const all = wrong > keys.length ? hint(io, ` To list all: polaris job result ${id} -o csv`) : '';
     const rows = wrong === 0 ? 'No row is' : wrong === 1 ? '1 row is' : `${wrong.toLocaleString('en-US')} rows are`;
     io.stderr.write(`${rows} wrong.${all}\n`);

@@ -5,7 +5,6 @@
  */
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { isAbsolute, join, relative } from 'node:path';
-import type { Options } from 'yargs';
 import { PolarisError } from '../../base/errors.ts';
 import type { Json } from '../../base/types.ts';
 import { type CodeOptions, isCodePath, transformOf } from '../../client/code/code-source.ts';
@@ -17,32 +16,28 @@ import type { CodePaths } from '../../run/model/submission.ts';
 import { LABEL_VALUE_LENGTH_MAX, type Labels } from '../../state/model/annotations.ts';
 import { isFunction, sentTypeName } from '../../state/model/job-code.ts';
 import { FUNCTION_DESCRIPTION } from '../../worker/jobhost/function/description.ts';
-import { type CliArguments, textOf } from '../terminal/command.ts';
+import {
+  type CliArguments,
+  listOf,
+  type OptionTable,
+  repeatedOption,
+  textOf,
+  valueOption,
+} from '../terminal/command.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { printWarnings, reportingCode } from '../terminal/warnings.ts';
 
-export const CODE_OPTIONS: { readonly [name: string]: Options } = {
-  code: {
-    type: 'string',
-    requiresArg: true,
-    describe: 'Folder to send to the workers with the program or function',
-  },
-  chunk: { type: 'string', requiresArg: true, describe: 'Call the function with lists of at most this many rows' },
-  processes: {
-    type: 'string',
-    requiresArg: true,
-    describe: 'Maximum number of Python processes in the whole job. If -j is higher, each runs several calls at once',
-  },
+export const CODE_OPTIONS: OptionTable = {
+  code: valueOption('Folder to send to the workers with the program or function'),
+  chunk: valueOption('Call the function with lists of at most this many rows'),
+  processes: valueOption(
+    'Maximum number of Python processes in the whole job. If -j is higher, each runs several calls at once',
+  ),
 };
 
 /** For `job retry` and `job resume`. */
-export const CHANGE_OPTION: { readonly code: Options } = {
-  code: {
-    type: 'string',
-    array: true,
-    nargs: 1,
-    describe: 'Replace the code file of the job, or the folder that was sent with it; repeatable',
-  },
+export const CHANGE_OPTION: OptionTable = {
+  code: repeatedOption('Replace the code file of the job, or the folder that was sent with it; repeatable'),
 };
 
 /** By file descriptor. They name the files of `--code DIR` to which a run writes. */
@@ -144,7 +139,7 @@ export async function codeChangeOf(
   client: Pick<CliClient, 'show'>,
   id: string,
 ): Promise<CodeOptions> {
-  const given = [args['code'] ?? []].flat().map(String);
+  const given = listOf(args, 'code');
   const [first, second] = given;
   if (first === undefined) return {};
   if (given.length > 2) throw new PolarisError('USAGE', '--code may be given twice: for a function and for its folder');

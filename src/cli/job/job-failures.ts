@@ -3,7 +3,6 @@
  */
 
 import { rangeText } from '../../base/range-text.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type FailureLine,
   failureLines,
@@ -12,7 +11,7 @@ import {
   inputText,
 } from '../../protocol/api/failures-csv.ts';
 import type { FailuresJson } from '../../protocol/api/jobs.ts';
-import { type CliCommand, clientOf, settingOptions, textOf } from '../terminal/command.ts';
+import { CLIENT_OPTIONS, type CliCommand, clientOf, textOf } from '../terminal/command.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import { type CliIo, writeAll } from '../terminal/io.ts';
 import { renderJson, renderMoment } from '../terminal/render.ts';
@@ -25,19 +24,17 @@ const FORMS = ['table', 'json', 'csv'] as const;
 export const jobFailures: CliCommand = {
   command: 'failures [id]',
   describe: 'List failed and uncertain ranges with their errors',
-  build: (parser) =>
-    parser
-      .positional('id', OPTIONAL_JOB_ID)
-      .options({
-        output: { alias: 'o', choices: FORMS, default: 'table', describe: 'Output format' },
-        'with-input': {
-          type: 'boolean',
-          describe: 'Add the input row of every point',
-          defaultDescription: 'one input row per range, and only with -o table',
-        },
-        ...settingOptions(CLIENT_KEYS),
-      })
-      .example('$0 job failures 0b5b --with-input -o csv', 'one line per failed point, with its input row'),
+  operands: { id: OPTIONAL_JOB_ID },
+  options: {
+    output: { alias: 'o', choices: FORMS, default: 'table', describe: 'Output format' },
+    'with-input': {
+      type: 'boolean',
+      describe: 'Add the input row of every point',
+      defaultDescription: 'one input row per range, and only with -o table',
+    },
+    ...CLIENT_OPTIONS,
+  },
+  examples: [['$0 job failures 0b5b --with-input -o csv', 'one line per failed point, with its input row']],
   async run(io, args) {
     const id = await listedJobId(io, args);
     const client = await clientOf(io, { ...args, id });
@@ -106,7 +103,7 @@ export async function* csv(
 async function* tables(io: CliIo, pages: AsyncIterable<FailuresJson>, withInput: boolean): AsyncGenerator<string> {
   for await (const page of pages) {
     const lines = [...failureLines(page)];
-    yield table(io, withInput ? byPoint(lines, page) : lines);
+    yield renderFitted(io.stdout, COLUMNS, withInput ? byPoint(lines, page) : lines);
   }
 }
 
@@ -120,15 +117,6 @@ function byPoint(lines: readonly FailureLine[], { inputColumns = [] }: FailuresJ
   });
 }
 
-function table(io: CliIo, lines: readonly FailureLine[]): string {
-  const hasInput = lines.some((line) => line.inputText !== undefined);
-  return renderFitted(
-    io.stdout,
-    COLUMNS.filter(({ title }) => hasInput || title !== 'input'),
-    lines,
-  );
-}
-
 export function inputCell({ inputText: text, start, end }: Pick<FailureLine, 'inputText' | 'start' | 'end'>): string {
   if (text === undefined) return '-';
   return end - start > 1 ? `${text} and ${end - start - 1} more` : text;
@@ -137,7 +125,7 @@ export function inputCell({ inputText: text, start, end }: Pick<FailureLine, 'in
 const COLUMNS: readonly Column<FailureLine>[] = [
   { title: 'kind', cell: ({ kind }) => kind },
   { title: 'range', cell: ({ start, end }) => rangeText(start, end) },
-  { title: 'input', cell: inputCell, cutTo: 24 },
+  { title: 'input', cell: inputCell, cutTo: 24, isNeeded: (line) => line.inputText !== undefined },
   { title: 'attempts', cell: ({ kind, attempts }) => String(attempts ?? (kind === 'uncertain' ? 1 : '-')), rank: 2 },
   { title: 'worker', cell: ({ worker }) => worker ?? '-', cutTo: 8, rank: 3 },
   { title: 'at', cell: ({ at }) => at ?? '-', short: ({ at }) => (at === undefined ? '-' : renderMoment(at)), rank: 1 },

@@ -17,11 +17,9 @@ const PACK_MS_MAX = 120_000;
 export const jobInit: CliCommand = {
   command: 'init <name>',
   describe: 'Write a folder with a new job type and its test',
-  build: (parser) =>
-    parser
-      .positional('name', requiredArgument('Name of the job type and of the folder'))
-      .options({ js: { type: 'boolean', describe: 'JavaScript instead of TypeScript' } })
-      .example('$0 job init send-mail', 'writes the folder send-mail, and says how to test and run it'),
+  operands: { name: requiredArgument('Name of the job type and of the folder') },
+  options: { js: { type: 'boolean', describe: 'JavaScript instead of TypeScript' } },
+  examples: [['$0 job init send-mail', 'writes the folder send-mail, and says how to test and run it']],
   async run(io, args) {
     const name = positionalOf(args, 'name');
     if (!NAME_PATTERN.test(name) || name.length > NAME_LENGTH_MAX) {

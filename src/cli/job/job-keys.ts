@@ -3,14 +3,13 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import {
+  CLIENT_OPTIONS,
   type CliArguments,
   type CliCommand,
   clientOf,
   JOB_ID,
   positionalOf,
-  settingOptions,
   textOf,
 } from '../terminal/command.ts';
 import { acceptOf, inForm, OUTPUT_FORMATS, STYLE_OPTIONS } from '../terminal/table-form.ts';
@@ -19,17 +18,16 @@ import { tableTarget, writeOutput } from '../terminal/table-output.ts';
 export const jobKeys: CliCommand = {
   command: 'keys <id> [key]',
   describe: 'Write the keyed state of a job: all keys with their values, or one',
-  build: (parser) =>
-    parser
-      .positional('id', JOB_ID)
-      .positional('key', { type: 'string', describe: 'Only this key; exit code 1 if it has no value' })
-      .options({
-        output: { alias: 'o', choices: OUTPUT_FORMATS, default: 'csv', describe: 'Output format' },
-        ...STYLE_OPTIONS,
-        ...settingOptions(CLIENT_KEYS),
-      })
-      .example('$0 job keys 0b5b whale', 'the value of one key, as JSON text')
-      .example('$0 job keys 0b5b -o parquet > keys.parquet', 'all keys, at one row of the input'),
+  operands: { id: JOB_ID, key: { type: 'string', describe: 'Only this key; exit code 1 if it has no value' } },
+  options: {
+    output: { alias: 'o', choices: OUTPUT_FORMATS, default: 'csv', describe: 'Output format' },
+    ...STYLE_OPTIONS,
+    ...CLIENT_OPTIONS,
+  },
+  examples: [
+    ['$0 job keys 0b5b whale', 'the value of one key, as JSON text'],
+    ['$0 job keys 0b5b -o parquet > keys.parquet', 'all keys, at one row of the input'],
+  ],
   async run(io, args) {
     const target = tableTarget(io, args);
     const key = keyOf(args);

@@ -1,60 +1,60 @@
 /**
  * Title and labels of jobs: the options `--title` and `--label`, and polaris job label ID key=value… key-…
  */
-import type { Options } from 'yargs';
 import { PolarisError } from '../../base/errors.ts';
+import { withoutNulls } from '../../base/without-nulls.ts';
 import type { JobChanges, JobRequest } from '../../client/polaris-client.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { type Labels, repetitionComplaint } from '../../state/model/annotations.ts';
+import { splitAssignment } from '../terminal/assignments.ts';
 import {
+  ANSWER_OPTIONS,
   type CliArguments,
   type CliCommand,
   clientOf,
   JOB_ID,
-  outputOption,
+  listArgument,
+  listOf,
+  type OptionTable,
   positionalOf,
-  settingOptions,
+  printAnswer,
+  repeatedOption,
   textOf,
-  wantsJson,
+  valueOption,
 } from '../terminal/command.ts';
-import { renderJson, renderLabels } from '../terminal/render.ts';
+import { renderLabels } from '../terminal/render.ts';
 
-export const LABEL_OPTIONS: { readonly [name: string]: Options } = {
-  title: { type: 'string', requiresArg: true, describe: 'What the job is for, in a few words' },
-  label: { type: 'string', array: true, nargs: 1, describe: 'Label key=value to find the job by; repeatable' },
+export const LABEL_OPTIONS: OptionTable = {
+  title: valueOption('What the job is for, in a few words'),
+  label: repeatedOption('Label key=value to find the job by; repeatable'),
 };
 
 /** `--title` and `--label` of a submit. @throws PolarisError USAGE */
 export function namingOf(args: CliArguments): Pick<JobRequest, 'title' | 'labels'> {
-  const title = textOf(args, 'title');
-  const labels = labelsOf(args, 'label');
-  return { ...(title === null ? {} : { title }), ...(labels === null ? {} : { labels }) };
+  return withoutNulls({ title: textOf(args, 'title'), labels: labelsOf(args, 'label') });
 }
 
 /** Null without any. @throws PolarisError USAGE */
 export function labelsOf(args: CliArguments, name: string): Labels | null {
-  const words = wordsOf(args, name);
-  return words.length === 0 ? null : byKey(words.map((word) => labelIn(word, `--${name}`)));
+  const words = listOf(args, name);
+  return words.length === 0 ? null : byKey(words.map((word) => splitAssignment(word, `--${name}`)));
 }
 
 export const jobLabel: CliCommand = {
   command: 'label <id> [change..]',
   describe: 'Change title and labels of a job, also of a finished one',
-  build: (parser) =>
-    parser
-      .positional('id', JOB_ID)
-      .positional('change', { type: 'string', array: true, describe: 'key=value, or key- to remove a label' })
-      .options({
-        title: { type: 'string', requiresArg: true, describe: 'New title; an empty one removes it' },
-        ...outputOption(),
-        ...settingOptions(CLIENT_KEYS),
-      })
-      .example('$0 job label 3f team=growth draft-', 'set one label and remove another')
-      .example('$0 job label 3f --title "Emails in lower case"', 'a title instead of the job type'),
+  operands: { id: JOB_ID, change: listArgument('key=value, or key- to remove a label') },
+  options: {
+    title: valueOption('New title; an empty one removes it'),
+    ...ANSWER_OPTIONS,
+  },
+  examples: [
+    ['$0 job label 3f team=growth draft-', 'set one label and remove another'],
+    ['$0 job label 3f --title "Emails in lower case"', 'a title instead of the job type'],
+  ],
   async run(io, args) {
     const title = textOf(args, 'title');
-    const words = wordsOf(args, 'change');
+    const words = listOf(args, 'change');
     if (title === null && words.length === 0) {
       throw new PolarisError('USAGE', 'nothing to change; give key=value, key- or --title');
     }
@@ -65,21 +65,13 @@ export const jobLabel: CliCommand = {
     const client = await clientOf(io, args);
     const job = await client.label(positionalOf(args, 'id'), changes);
     const shown = [job.title, renderLabels(job.labels)].filter((part) => part !== null && part !== '');
-    io.stdout.write(wantsJson(args) ? renderJson(job) : `${plainText([job.id, ...shown].join(' '))}\n`);
-    return 0;
+    return printAnswer(io, args, job, () => `${plainText([job.id, ...shown].join(' '))}\n`);
   },
 };
 
 function changeIn(word: string): readonly [string, string | null] {
-  if (word.includes('=') || !word.endsWith('-')) return labelIn(word, 'change');
+  if (word.includes('=') || !word.endsWith('-')) return splitAssignment(word, 'change');
   return [word.slice(0, -1), null];
-}
-
-/** The value is always text. The server checks both parts. */
-function labelIn(word: string, what: string): readonly [string, string] {
-  const equals = word.indexOf('=');
-  if (equals < 1) throw new PolarisError('USAGE', `${what} must look like key=value, not "${word}"`);
-  return [word.slice(0, equals), word.slice(equals + 1)];
 }
 
 /** @throws PolarisError USAGE */
@@ -87,9 +79,4 @@ function byKey<T>(entries: readonly (readonly [string, T])[]): { readonly [key: 
   const repetition = repetitionComplaint(entries);
   if (repetition !== null) throw new PolarisError('USAGE', repetition);
   return Object.fromEntries(entries);
-}
-
-function wordsOf(args: CliArguments, name: string): readonly string[] {
-  const given = args[name];
-  return Array.isArray(given) ? given.map(String) : [];
 }

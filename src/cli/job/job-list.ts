@@ -5,16 +5,15 @@
 
 import { abridged } from '../../base/cut-text.ts';
 import { rangeText } from '../../base/range-text.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import { summaryOf } from '../../protocol/api/job-summary.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { aboutOf, shownProgress } from '../../protocol/api/point-names.ts';
 import type { JobState } from '../../state/model/job-types.ts';
 import { hasCause } from '../../state/model/reasons.ts';
-import { type CliCommand, clientOf, limitOf, outputOption, settingOptions, wantsJson } from '../terminal/command.ts';
+import { ANSWER_OPTIONS, type CliCommand, clientOf, limitOf, printAnswer, valueOption } from '../terminal/command.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import type { CliIo } from '../terminal/io.ts';
-import { percentOf, renderJson, renderLabels, renderRate, renderSeconds, stateText } from '../terminal/render.ts';
+import { percentOf, renderLabels, renderRate, renderSeconds, stateText } from '../terminal/render.ts';
 import { FILTER_OPTIONS, filterOf } from './job-filter.ts';
 
 const STATES: readonly JobState[] = ['pending', 'running', 'paused', 'done', 'failed', 'cancelled'];
@@ -22,28 +21,21 @@ const STATES: readonly JobState[] = ['pending', 'running', 'paused', 'done', 'fa
 export const jobList: CliCommand = {
   command: 'list',
   describe: 'List jobs, newest first',
-  build: (parser) =>
-    parser.options({
-      state: { choices: STATES, describe: 'Only jobs in this state; repeatable' },
-      ...FILTER_OPTIONS,
-      name: { type: 'string', requiresArg: true, describe: 'Only jobs of this job type' },
-      until: { type: 'string', requiresArg: true, describe: 'Only jobs older than this age or time' },
-      search: {
-        type: 'string',
-        requiresArg: true,
-        describe: 'Only jobs with these words in id, job type, title or labels',
-      },
-      limit: { type: 'string', requiresArg: true, describe: 'Maximum number of jobs', defaultDescription: '100' },
-      ...outputOption(),
-      ...settingOptions(CLIENT_KEYS),
-    }),
+  options: {
+    state: { choices: STATES, describe: 'Only jobs in this state; repeatable' },
+    ...FILTER_OPTIONS,
+    name: valueOption('Only jobs of this job type'),
+    until: valueOption('Only jobs older than this age or time'),
+    search: valueOption('Only jobs with these words in id, job type, title or labels'),
+    limit: valueOption('Maximum number of jobs', '100'),
+    ...ANSWER_OPTIONS,
+  },
   async run(io, args) {
     const limit = limitOf(args);
     const filter = filterOf(args, io.now());
     const client = await clientOf(io, args);
     const jobs = await client.list({ ...filter, ...(limit === null ? {} : { limit }) });
-    io.stdout.write(wantsJson(args) ? renderJson({ jobs }) : listText(io, jobs));
-    return 0;
+    return printAnswer(io, args, { jobs }, () => listText(io, jobs));
   },
 };
 
@@ -61,40 +53,43 @@ function listText(io: CliIo, jobs: readonly JobJson[]): string {
   const idLength = uniqueLength(jobs.map((job) => job.id));
   const summaries = new Map(jobs.map((job) => [job, summaryOf(job)]));
   const ageOf = (job: JobJson) => renderSeconds((io.now() - Date.parse(job.createdAt)) / 1_000);
-  const has = (isThere: (job: JobJson) => boolean, column: Column<JobJson>) => (jobs.some(isThere) ? [column] : []);
   const columns: readonly Column<JobJson>[] = [
     { title: 'id', cell: (job) => job.id, short: (job) => job.id.slice(0, idLength) },
-    ...has((job) => job.namespace !== undefined, { title: 'namespace', cell: (job) => job.namespace ?? 'default' }),
+    { title: 'namespace', cell: (job) => job.namespace ?? 'default', isNeeded: (job) => job.namespace !== undefined },
     { title: 'name', cell: (job) => job.name, cutTo: NAME_SHOWN_MIN },
-    ...has((job) => job.title !== null, {
+    {
       title: 'title',
       cell: (job) => job.title ?? '-',
       cutTo: TITLE_SHOWN_MIN,
       rank: 7,
-    }),
+      isNeeded: (job) => job.title !== null,
+    },
     { title: 'range', cell: (job) => rangeText(job.start, job.end), rank: 5 },
     { title: 'state', cell: listedState },
     { title: 'progress', cell: percentOf },
-    ...has((job) => job.progress.failed > 0, {
+    {
       title: 'failed',
       cell: (job) => `${job.progress.failed > 0 && aboutOf(job) ? '~' : ''}${shownProgress(job).failed}`,
-    }),
+      isNeeded: (job) => job.progress.failed > 0,
+    },
     { title: 'rate', cell: renderRate, rank: 2 },
     { title: 'eta', cell: (job) => renderSeconds(shownProgress(job).etaSeconds), rank: 4 },
     { title: 'created', cell: (job) => job.createdAt, short: ageOf, shortTitle: 'age', rank: 3 },
-    ...has((job) => Object.keys(job.labels).length > 0, {
+    {
       title: 'labels',
       cell: (job) => renderLabels(job.labels) || '-',
       cutTo: LABELS_SHOWN_MIN,
       rank: 1,
-    }),
+      isNeeded: (job) => Object.keys(job.labels).length > 0,
+    },
     // Last, because it has spaces: scripts find the other columns by their place.
-    ...has((job) => summaries.get(job) !== null, {
+    {
       title: 'does',
       cell: (job) => abridged(summaries.get(job) ?? '-', SUMMARY_SHOWN_MAX),
       cutTo: SUMMARY_SHOWN_MIN,
       rank: 6,
-    }),
+      isNeeded: (job) => summaries.get(job) !== null,
+    },
   ];
   return renderFitted(io.stdout, columns, jobs);
 }

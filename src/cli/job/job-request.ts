@@ -1,10 +1,10 @@
 /**
  * Options that describe a job, for `run`, `job submit` and `schedule put`.
  */
-import type { Options } from 'yargs';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { roundingIn } from '../../base/json-numbers.ts';
 import { MIB } from '../../base/units.ts';
+import { withoutNulls } from '../../base/without-nulls.ts';
 import type { JobRequest, ScheduleRequest } from '../../client/polaris-client.ts';
 import { pythonEntry } from '../../jobtype/code/manifest.ts';
 import { readPointFile, readPointList } from '../../protocol/api/point-list.ts';
@@ -12,9 +12,23 @@ import { usesPoint } from '../../protocol/api/program-placeholders.ts';
 import type { Packed, Submission } from '../../run/model/submission.ts';
 import { isFunction, sentTypeName } from '../../state/model/job-code.ts';
 import { type Assigned, assign, parseAssignments } from '../terminal/assignments.ts';
-import { type CliArguments, durationOf, pointOf, positionalOf, readText, textOf } from '../terminal/command.ts';
+import {
+  type CliArguments,
+  durationOf,
+  listArgument,
+  listOf,
+  type OptionTable,
+  parsedOf,
+  pointOf,
+  positionalOf,
+  readText,
+  rejectValue,
+  repeatedOption,
+  startOf,
+  textOf,
+  valueOption,
+} from '../terminal/command.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
-import { startOf } from '../terminal/row-start.ts';
 import { parseMoment } from '../terminal/typed-values.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { CODE_OPTIONS, codePathsOf, functionType, pack, packForSql, typeOfCode } from './job-code.ts';
@@ -25,20 +39,14 @@ import type { TypeSource } from './request/known-types.ts';
 /** Some millions of lines, which may be few ranges. */
 const POINT_FILE_BYTES_MAX = 64 * MIB;
 
-export const REQUEST_OPTIONS: { readonly [name: string]: Options } = {
-  start: { type: 'string', requiresArg: true, describe: 'First point' },
-  end: { type: 'string', requiresArg: true, describe: 'End of the range, exclusive' },
-  metadata: {
-    type: 'string',
-    requiresArg: true,
-    describe: 'All fields of the job as one JSON object; @FILE reads it from a file',
-  },
-  delivery: {
-    type: 'string',
-    requiresArg: true,
-    describe: 'at-least-once, at-most-once or exactly-once, if the job type supports it',
-    defaultDescription: 'at-least-once for most job types',
-  },
+export const REQUEST_OPTIONS: OptionTable = {
+  start: valueOption('First point'),
+  end: valueOption('End of the range, exclusive'),
+  metadata: valueOption('All fields of the job as one JSON object; @FILE reads it from a file'),
+  delivery: valueOption(
+    'at-least-once, at-most-once or exactly-once, if the job type supports it',
+    'at-least-once for most job types',
+  ),
   parallel: {
     alias: 'j',
     type: 'string',
@@ -46,55 +54,30 @@ export const REQUEST_OPTIONS: { readonly [name: string]: Options } = {
     describe: 'Maximum number of concurrent programs, requests, function calls or SQL batches in the whole job',
     defaultDescription: 'one per slot',
   },
-  rate: {
-    type: 'string',
-    requiresArg: true,
-    describe: 'Rate limit in points, such as 5/s, 20/min, 100/h or 500/day. A sql job also takes 1000rows/s',
-  },
+  rate: valueOption('Rate limit in points, such as 5/s, 20/min, 100/h or 500/day. A sql job also takes 1000rows/s'),
   ...CODE_OPTIONS,
   ...LABEL_OPTIONS,
-  option: {
-    type: 'string',
-    array: true,
-    nargs: 1,
-    describe: 'Set an option of the job, such as maxAttempts=5 or priority=1; repeatable',
-  },
+  option: repeatedOption('Set an option of the job, such as maxAttempts=5 or priority=1; repeatable'),
 };
 
 /** What a single job has in addition. */
-export const SUBMIT_OPTIONS: { readonly [name: string]: Options } = {
-  points: {
-    type: 'string',
-    requiresArg: true,
-    describe:
-      'Run only these points: numbers or start:end:step ranges, separated by commas. @FILE reads a file, and "-" reads stdin',
-  },
+export const SUBMIT_OPTIONS: OptionTable = {
+  points: valueOption(
+    'Run only these points: numbers or start:end:step ranges, separated by commas. @FILE reads a file, and "-" reads stdin',
+  ),
   ...INPUT_OPTIONS,
   tag: { type: 'boolean', describe: 'Prefix each output line of a program with its input value and a tab' },
-  from: {
-    type: 'string',
-    requiresArg: true,
-    describe: 'Where to start in a stream: a row number, "first", or "end" for new rows only',
-    defaultDescription: 'first',
-  },
-  id: {
-    type: 'string',
-    requiresArg: true,
-    describe: 'Choose the id of the job (a UUIDv4). Submitting the same id again creates no second job',
-  },
-  after: { type: 'string', requiresArg: true, describe: 'Start once the job with this id is done' },
-  at: { type: 'string', requiresArg: true, describe: 'Start at 2026-01-31T09:00Z, or in +10m' },
+  from: valueOption('Where to start in a stream: a row number, "first", or "end" for new rows only', 'first'),
+  id: valueOption('Choose the id of the job (a UUIDv4). Submitting the same id again creates no second job'),
+  after: valueOption('Start once the job with this id is done'),
+  at: valueOption('Start at 2026-01-31T09:00Z, or in +10m'),
 };
 
 /** Of the positional `name`. */
 export const NAME_TEXT = 'Job type, such as exec; or code to send: ./score.ts, ./score.py:score, ./jobs/resize';
 
 /** The positional `[fields..]`. */
-export const FIELDS = {
-  type: 'string',
-  array: true,
-  describe: 'Metadata of the job: field=value, a.b=value or field=@FILE',
-} as const;
+export const FIELDS = listArgument('Metadata of the job: field=value, a.b=value or field=@FILE');
 
 /** The job of a schedule, whose range may come from its Master. @throws PolarisError USAGE, BAD_RANGE, BAD_METADATA */
 export async function requestOf(
@@ -132,8 +115,7 @@ export async function submissionOf(
   return {
     ...(await typeOf(io, args, types, isInPlace)),
     ...range,
-    ...(input === null ? {} : { input }),
-    ...(from === undefined ? {} : { from }),
+    ...withoutNulls({ input, from }),
     ...namingOf(args),
   };
 }
@@ -157,12 +139,9 @@ export async function withStart(
 
 /** Epoch ms; null if the option is absent. Local time unless the text has a zone. @throws PolarisError USAGE */
 function momentOf(args: CliArguments, name: string, nowMs: number): number | null {
-  const text = textOf(args, name);
-  if (text === null) return null;
-  if (text.startsWith('+')) return Math.round(nowMs + (durationOf({ [name]: text.slice(1) }, name) ?? 0));
-  const at = parseMoment(text);
-  if (at !== null) return at;
-  throw new PolarisError('USAGE', `--${name} must be a time such as 2026-01-31T09:00Z or +10m, not "${text}"`);
+  return parsedOf(args, name, 'a time such as 2026-01-31T09:00Z or +10m', (text) =>
+    text.startsWith('+') ? Math.round(nowMs + (durationOf({ [name]: text.slice(1) }, name) ?? 0)) : parseMoment(text),
+  );
 }
 
 /** `--points`: a list, or a file with one. Sent in the shortest form. */
@@ -226,7 +205,7 @@ async function metadataOf(io: CliIo, args: CliArguments, name: string, types: Ty
   const given = textOf(args, 'metadata');
   const base = given === null ? {} : parseMetadata(given);
   const chunk = textOf(args, 'chunk');
-  const fields = Array.isArray(args['fields']) ? args['fields'].map(String) : [];
+  const fields = listOf(args, 'fields');
   const words = chunk === null ? fields : [...fields, `chunk=${chunk}`];
   if (words.length === 0) return base;
   const type = (await types(name)) ?? { name, metadataSchema: null };
@@ -239,12 +218,12 @@ async function metadataOf(io: CliIo, args: CliArguments, name: string, types: Ty
 
 /** The words after `--` are the `command`. */
 function withCommand(metadata: Assigned, args: CliArguments): Assigned {
-  const command = args['--'];
-  if (!Array.isArray(command) || command.length === 0) return metadata;
+  const command = listOf(args, '--');
+  if (command.length === 0) return metadata;
   if (Object.hasOwn(metadata, 'command')) {
     throw new PolarisError('USAGE', 'the command is given twice: in the metadata and after --');
   }
-  return { ...metadata, command: command.map(String) };
+  return { ...metadata, command };
 }
 
 /** A field `tag` says more than `--tag`, so it is kept. Beside lists, the option has become their placeholders. */
@@ -267,8 +246,7 @@ function parseMetadata(given: string): Assigned {
 }
 
 function optionsOf(args: CliArguments): Assigned {
-  const given = args['option'];
-  const options = parseAssignments(Array.isArray(given) ? given.map(String) : [], '--option');
+  const options = parseAssignments(listOf(args, 'option'), '--option');
   const delivery = textOf(args, 'delivery');
   if (delivery !== null) assign(options, 'delivery', delivery, '--option');
   const parallel = textOf(args, 'parallel');
@@ -277,8 +255,7 @@ function optionsOf(args: CliArguments): Assigned {
   if (processes !== null) {
     if (pythonEntry(textOf(args, 'name') ?? '') === null)
       throw new PolarisError('USAGE', '--processes is for a Python function; -j sets how much else runs at a time');
-    if (!/^[1-9]\d*$/.test(processes))
-      throw new PolarisError('USAGE', `--processes must be a whole number from 1 on, not "${processes}"`);
+    if (!/^[1-9]\d*$/.test(processes)) rejectValue('processes', 'a whole number from 1 on', processes);
     // Each task of a Python function has one process.
     assign(options, 'maxConcurrency', Number(processes), '--option');
   }

@@ -8,21 +8,22 @@
 import { ERRORS, PolarisError } from '../../base/errors.ts';
 import type { ResultContent } from '../../client/results.ts';
 import { sourceOf } from '../../data/arrow/sources.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import {
+  CLIENT_OPTIONS,
   type CliArguments,
   type CliCommand,
   clientOf,
   JOB_ID,
   positionalOf,
+  rangeOptionOf,
   STDOUT_FILE,
-  settingOptions,
+  switchOption,
   textOf,
+  valueOption,
 } from '../terminal/command.ts';
-import type { CliIo } from '../terminal/io.ts';
-import { hint } from '../terminal/io.ts';
-import { EXIT_INTERRUPTED } from '../terminal/job-exit.ts';
+import { type CliIo, hint } from '../terminal/io.ts';
+import { untilInterrupted } from '../terminal/job-exit.ts';
 import { acceptOf, inForm, STYLE_OPTIONS } from '../terminal/table-form.ts';
 import {
   FILE_ARGUMENT,
@@ -34,52 +35,34 @@ import {
 } from '../terminal/table-output.ts';
 import { INSECURE_OPTION, sendOverTcp, type TcpAddress, tcpAddressOf } from '../terminal/tcp.ts';
 import { ALL_ROWS_OPTION, allRowsBytes } from './all-rows.ts';
-import { parseRange } from './job-retry.ts';
 import { formOf, JOB_RESULT_OPTIONS, ResultFollower, type ResultForm } from './result-output.ts';
 
 export const jobResult: CliCommand = {
   command: 'result <id> [file]',
   describe: 'Write the result of a job to a file or to stdout',
-  build: (parser) =>
-    parser
-      .positional('id', JOB_ID)
-      .positional('file', FILE_ARGUMENT)
-      .options({
-        ...JOB_RESULT_OPTIONS,
-        output: {
-          ...JOB_RESULT_OPTIONS.output,
-          defaultDescription: `${FORMAT_OPTION.output.defaultDescription}. The output of programs is written unchanged`,
-        },
-        ...ALL_ROWS_OPTION,
-        follow: { type: 'boolean', default: false, describe: 'Write rows as they are committed, until the job ends' },
-        range: { type: 'string', requiresArg: true, describe: 'A:B, only the rows of points A to B-1' },
-        numbered: {
-          type: 'boolean',
-          default: false,
-          describe: 'For jobs with keyed state: add two columns, the partition and the row number within it',
-        },
-        tcp: {
-          type: 'string',
-          requiresArg: true,
-          describe: 'Send the rows to HOST:PORT instead, by default as JSON lines',
-        },
-        ...INSECURE_OPTION,
-        ...settingOptions(CLIENT_KEYS),
-      })
-      .example('$0 job result 0b5b words.parquet', 'the extension selects the format')
-      .example('$0 job result 0b5b scored.csv --with-input', 'each row beside its input')
-      .example('$0 job result 0b5b --follow -o jsonl', 'rows as they are committed'),
+  operands: { id: JOB_ID, file: FILE_ARGUMENT },
+  options: {
+    ...JOB_RESULT_OPTIONS,
+    output: {
+      ...JOB_RESULT_OPTIONS.output,
+      defaultDescription: `${FORMAT_OPTION.output.defaultDescription}. The output of programs is written unchanged`,
+    },
+    ...ALL_ROWS_OPTION,
+    follow: switchOption('Write rows as they are committed, until the job ends'),
+    range: valueOption('A:B, only the rows of points A to B-1'),
+    numbered: switchOption('For jobs with keyed state: add two columns, the partition and the row number within it'),
+    tcp: valueOption('Send the rows to HOST:PORT instead, by default as JSON lines'),
+    ...INSECURE_OPTION,
+    ...CLIENT_OPTIONS,
+  },
+  examples: [
+    ['$0 job result 0b5b words.parquet', 'the extension selects the format'],
+    ['$0 job result 0b5b scored.csv --with-input', 'each row beside its input'],
+    ['$0 job result 0b5b --follow -o jsonl', 'rows as they are committed'],
+  ],
   async run(io, args) {
     const target = targetOf(io, args);
-    const { signal, release } = io.interruptible();
-    try {
-      return await writeResult(io, args, target, signal);
-    } catch (thrown) {
-      if (signal.aborted) return EXIT_INTERRUPTED;
-      throw thrown;
-    } finally {
-      release();
-    }
+    return untilInterrupted(io, (signal) => writeResult(io, args, target, signal));
   },
 };
 
@@ -111,8 +94,7 @@ function targetOf(io: CliIo, args: CliArguments): Target {
 
 async function writeResult(io: CliIo, args: CliArguments, target: Target, signal: AbortSignal): Promise<number> {
   const { file, tcp, withInput } = target;
-  const text = textOf(args, 'range');
-  const range = text === null ? {} : { range: parseRange(text) };
+  const range = rangeOptionOf(args);
   const client = await clientOf(io, args);
   const info = await client.results.info(positionalOf(args, 'id'), { signal, ...range });
   const { job, raw: isRaw = false } = info;

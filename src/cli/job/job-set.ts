@@ -4,41 +4,37 @@
 
 import { hasCode } from '../../base/expected-errors.ts';
 import { withoutPasswordFields } from '../../base/secrets.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { renderSettings } from '../../protocol/api/settings-text.ts';
 import { isControl, isSetting } from '../../state/model/job-types.ts';
 import { parseAssignments } from '../terminal/assignments.ts';
 import {
+  ANSWER_OPTIONS,
   type CliCommand,
   clientOf,
   JOB_ID,
-  outputOption,
+  listOf,
   positionalOf,
-  settingOptions,
-  wantsJson,
+  printAnswer,
 } from '../terminal/command.ts';
 import type { CliClient } from '../terminal/io.ts';
-import { renderJson } from '../terminal/render.ts';
 import { CHANGE_NOTE } from '../terminal/running-calls.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 
 export const jobSet: CliCommand = {
   command: 'set <id> <change..>',
   describe: 'Change options or fields of a job, such as parallel or priority',
-  build: (parser) =>
-    parser
-      .positional('id', JOB_ID)
-      .positional('change', { type: 'string', array: true, describe: 'key=value', demandOption: true })
-      .options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) })
-      .example('$0 job set 3f parallel=4 pointsPerSecond=100', 'limit the load on an external service')
-      .example('$0 job set 3f pointsPerSecond=null tolerate=5%', 'no rate limit, and accept 5% failed points')
-      .example('$0 job set 3f budget=tokens:80e6 pauseAfter=10%', 'raise its budget, and pause after a tenth')
-      .example('$0 job set 3f batchRows=500 lagMax=null', 'change a field of the metadata, and remove another'),
+  operands: { id: JOB_ID, change: { type: 'string', array: true, describe: 'key=value', demandOption: true } },
+  options: ANSWER_OPTIONS,
+  examples: [
+    ['$0 job set 3f parallel=4 pointsPerSecond=100', 'limit the load on an external service'],
+    ['$0 job set 3f pointsPerSecond=null tolerate=5%', 'no rate limit, and accept 5% failed points'],
+    ['$0 job set 3f budget=tokens:80e6 pauseAfter=10%', 'raise its budget, and pause after a tenth'],
+    ['$0 job set 3f batchRows=500 lagMax=null', 'change a field of the metadata, and remove another'],
+  ],
   async run(io, args) {
-    const words = args['change'];
-    const changes = parseAssignments(Array.isArray(words) ? words.map(String) : [], 'change');
+    const changes = parseAssignments(listOf(args, 'change'), 'change');
     const client = await clientOf(io, args);
     const id = positionalOf(args, 'id');
     // A job type may have a settable field with the name of a setting, and that field has precedence.
@@ -53,7 +49,7 @@ export const jobSet: CliCommand = {
       ([name, value]) => ` ${name}=${JSON.stringify(value)}`,
     );
     const line = `${job.id} ${renderSettings(job.controls)}${shown.join('')}\n`;
-    io.stdout.write(wantsJson(args) ? renderJson(job) : line);
+    printAnswer(io, args, job, () => line);
     const outdatesCalls = Object.keys(others).length > 0 && job.progress.leased > 0;
     if (outdatesCalls && job.options.taskTimeoutMs === null) io.stderr.write(CHANGE_NOTE);
     return 0;

@@ -4,30 +4,22 @@
 
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import { asideText } from '../../protocol/api/aside-workers.ts';
 import { codeChangeText, shortVersion } from '../../protocol/api/code.ts';
 import { undeliveredText } from '../../protocol/api/job-findings.ts';
 import { summaryOf } from '../../protocol/api/job-summary.ts';
-import type { InputJson, JobJson } from '../../protocol/api/jobs.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText, pointsOf } from '../../protocol/api/message-text.ts';
 import type { PartitionJson, PartitionSummaryJson } from '../../protocol/api/partitions.ts';
 import { aboutOf, doneRowsText, pointUnitOf, shownProgress } from '../../protocol/api/point-names.ts';
 import { renderSettings } from '../../protocol/api/settings-text.ts';
 import { changedText, newRowsTexts, noChangeWarning, sinkName } from '../../protocol/api/sink-text.ts';
 import { spendingText } from '../../protocol/api/spending-text.ts';
-import {
-  type CliCommand,
-  clientOf,
-  JOB_ID,
-  outputOption,
-  positionalOf,
-  settingOptions,
-  wantsJson,
-} from '../terminal/command.ts';
+import { ANSWER_OPTIONS, type CliCommand, clientOf, JOB_ID, positionalOf, wantsJson } from '../terminal/command.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import { type CliClient, type CliIo, colours, hint, withHintedReason } from '../terminal/io.ts';
 import { errorsText, nextSteps, trialText } from '../terminal/job-explanation.ts';
+import type { Field } from '../terminal/render.ts';
 import {
   percentOf,
   renderCode,
@@ -48,7 +40,8 @@ const LINES_SHOWN = 10;
 export const jobShow: CliCommand = {
   command: 'show <id>',
   describe: 'Show one job: what it does, its progress, options and errors',
-  build: (parser) => parser.positional('id', JOB_ID).options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) }),
+  operands: { id: JOB_ID },
+  options: ANSWER_OPTIONS,
   async run(io, args) {
     const client = await clientOf(io, args);
     const job = await client.show(positionalOf(args, 'id'));
@@ -57,7 +50,8 @@ export const jobShow: CliCommand = {
       return 0;
     }
     io.stdout.write(renderFields(fieldsOf(withHintedReason(io, job), colours(io, io.stdout))));
-    if (job.partitions !== undefined) await showPartitions(io, client, job.id);
+    if (job.partitions !== undefined)
+      io.stdout.write(`\n${renderFitted(io.stdout, PARTITION_COLUMNS, await client.partitions(job.id))}`);
     if (job.deleted === true) return 0;
     await showOutput(io, client, job.id);
     // A pending job may wait for one that runs as it should.
@@ -74,16 +68,13 @@ const PARTITION_COLUMNS: readonly Column<PartitionJson>[] = [
   { title: 'position', cell: ({ position }) => String(position) },
   { title: 'lag', cell: ({ lagRows }) => String(lagRows) },
   { title: 'keys', cell: ({ keys }) => String(keys) },
+  {
+    title: 'error',
+    cell: ({ failure }) => failure?.error ?? '-',
+    cutTo: 24,
+    isNeeded: ({ failure }) => failure !== null,
+  },
 ];
-const FAILURE: Column<PartitionJson> = { title: 'error', cell: ({ failure }) => failure?.error ?? '-', cutTo: 24 };
-
-async function showPartitions(io: CliIo, client: CliClient, id: string): Promise<void> {
-  const partitions = await client.partitions(id);
-  const columns = partitions.some(({ failure }) => failure !== null)
-    ? [...PARTITION_COLUMNS, FAILURE]
-    : PARTITION_COLUMNS;
-  io.stdout.write(`\n${renderFitted(io.stdout, columns, partitions)}`);
-}
 
 function partitionFields({ count, failed, position, keys, skippedRows }: PartitionSummaryJson): [string, string][] {
   return [
@@ -94,24 +85,16 @@ function partitionFields({ count, failed, position, keys, skippedRows }: Partiti
   ];
 }
 
-function sinkFields(job: JobJson): readonly (readonly [string, string])[] {
+function sinkFields(job: JobJson): readonly Field[] {
   const { sink } = job;
   if (sink === undefined) return [];
   const effect = noChangeWarning(job) ?? changedText(sink);
   const lost = sink.lostPoints === 0 ? '' : `; it had lost ${pointsOf(sink.lostPoints)}`;
   return [
-    ...(effect === null ? [] : [['effect', effect] as const]),
-    ...(sink.details?.nextKey === undefined ? [] : [['next key', plainText(sink.details.nextKey)] as const]),
+    ['effect', effect],
+    ['next key', sink.details?.nextKey === undefined ? null : plainText(sink.details.nextKey)],
     ...newRowsTexts(sink).map((text) => ['new rows', plainText(text)] as const),
     [sinkName(job), `${sink.confirmedAt === null ? 'not confirmed' : `confirmed at ${sink.confirmedAt}`}${lost}`],
-  ];
-}
-
-function spendingFields(job: JobJson): readonly (readonly [string, string])[] {
-  const spent = spendingText(job);
-  return [
-    ...(spent === null ? [] : [['spent', spent] as const]),
-    ...(job.limitWarning === undefined ? [] : [['warning', job.limitWarning] as const]),
   ];
 }
 
@@ -158,28 +141,20 @@ function fixedOptions({ options, controls, partitions }: JobJson): object {
 }
 
 /** The versions that have run points are named unless they are just that of its code. */
-function codeFields({ code, versions = [], codeChange }: JobJson): readonly (readonly [string, string])[] {
+function codeFields({ code, versions = [], codeChange }: JobJson): readonly Field[] {
   const isPlain = versions.every((version) => version === code?.version);
   const where = versions.length > 1 ? '; job verify has their ranges' : '';
   return [
-    ...(code === undefined ? [] : [['code', renderCode(code)] as const]),
-    ...(isPlain ? [] : [['ran', `by code ${versions.map(shortVersion).join(', ')}${where}`] as const]),
-    ...(codeChange === undefined ? [] : [['changed', codeChangeText(codeChange)] as const]),
+    ['code', code && renderCode(code)],
+    ['ran', isPlain ? null : `by code ${versions.map(shortVersion).join(', ')}${where}`],
+    ['changed', codeChange && codeChangeText(codeChange)],
   ];
 }
 
-function inputField({ dataset, handle }: InputJson): readonly [string, string] {
-  return ['input', `${dataset ?? 'planned'}: ${handle.rows} rows, ${renderBytes(handle.bytes)}`];
-}
-
-function streamField({ name, sealed }: NonNullable<JobJson['stream']>): readonly [string, string] {
-  return ['input', `stream ${name}, ${sealed ? 'sealed' : 'to which rows can still come'}`];
-}
-
-function fieldsOf(job: JobJson, coloured: boolean): readonly (readonly [string, string])[] {
+function fieldsOf(job: JobJson, coloured: boolean): readonly Field[] {
   const progress = shownProgress(job);
   const counted = (count: number): string => `${count > 0 ? aboutOf(job) : ''}${count}`;
-  const summary = summaryOf(job);
+  const { input, stream } = job;
   if (job.deleted === true) {
     return [
       ['id', job.id],
@@ -191,23 +166,21 @@ function fieldsOf(job: JobJson, coloured: boolean): readonly (readonly [string, 
     ['id', job.id],
     ['name', plainText(job.name)],
     ...codeFields(job),
-    ...(summary === null ? [] : [['does', summary] as const]),
-    ...(job.title === null ? [] : [['title', plainText(job.title)] as const]),
-    ...(Object.keys(job.labels).length === 0 ? [] : [['labels', plainText(renderLabels(job.labels))] as const]),
+    ['does', summaryOf(job)],
+    ['title', job.title === null ? null : plainText(job.title)],
+    ['labels', plainText(renderLabels(job.labels)) || null],
     ['range', job.awaitsPlan ? 'planned when it starts' : rangeText(job.start, job.end)],
-    ...(job.points === undefined ? [] : [['points', job.points] as const]),
-    ...(job.input === null ? [] : [inputField(job.input)]),
-    ...(job.stream === undefined ? [] : [streamField(job.stream)]),
-    ...(job.reused === undefined
-      ? []
-      : [['reused', `${pointsOf(job.reused.points)} of job ${job.reused.job}`] as const]),
-    ...(job.continuedBy === undefined ? [] : [['continued by', job.continuedBy] as const]),
+    ['points', job.points],
+    ['input', input && `${input.dataset ?? 'planned'}: ${input.handle.rows} rows, ${renderBytes(input.handle.bytes)}`],
+    ['input', stream && `stream ${stream.name}, ${stream.sealed ? 'sealed' : 'to which rows can still come'}`],
+    ['reused', job.reused && `${pointsOf(job.reused.points)} of job ${job.reused.job}`],
+    ['continued by', job.continuedBy],
     ['state', renderState(job, coloured)],
     ['run', String(job.run)],
     ['reason', plainText(job.reason ?? '-')],
-    ...(job.undelivered === undefined ? [] : [['notice', plainText(undeliveredText(job.undelivered))] as const]),
+    ['notice', job.undelivered && plainText(undeliveredText(job.undelivered))],
     ...(job.asideWorkers ?? []).map((one) => ['worker', plainText(asideText(one))] as const),
-    ...(job.acknowledgedAt === undefined ? [] : [['seen', `acknowledged at ${job.acknowledgedAt}`] as const]),
+    ['seen', job.acknowledgedAt && `acknowledged at ${job.acknowledgedAt}`],
     [
       'progress',
       job.options.dryRun
@@ -220,10 +193,11 @@ function fieldsOf(job: JobJson, coloured: boolean): readonly (readonly [string, 
     ['failed', counted(progress.failed)],
     ['uncertain', String(progress.uncertain)],
     ['reexecuted', `${progress.reexecuted}${pointUnitOf(job)}`],
-    ...(progress.lagRows === undefined ? [] : [['lag', renderLag(progress)] as const]),
+    ['lag', progress.lagRows === undefined ? null : renderLag(progress)],
     ...(job.partitions === undefined ? [] : partitionFields(job.partitions)),
     ...sinkFields(job),
-    ...spendingFields(job),
+    ['spent', spendingText(job)],
+    ['warning', job.limitWarning],
     ['rate', renderRate(job)],
     ['eta', renderSeconds(progress.etaSeconds)],
     ['created', job.createdAt],

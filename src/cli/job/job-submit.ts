@@ -4,83 +4,68 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
-import { hasCode } from '../../base/expected-errors.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
+import { unless } from '../../base/expected-errors.ts';
 import { defaultOptions } from '../../protocol/api/default-options.ts';
 import { placeholdersIn } from '../../protocol/api/program-placeholders.ts';
 import type { Input } from '../../run/model/input.ts';
 import type { Submission } from '../../run/model/submission.ts';
 import { isDatasetName } from '../../state/model/dataset-registry.ts';
 import {
+  ANSWER_OPTIONS,
   type CliArguments,
   type CliCommand,
   clientOf,
   durationOf,
-  outputOption,
-  settingOptions,
+  printAnswer,
+  switchOption,
   textOf,
-  wantsJson,
+  valueOption,
 } from '../terminal/command.ts';
 import { type CliClient, type CliIo, colours } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
 import { createProgressView } from '../terminal/job-progress.ts';
-import { renderJson } from '../terminal/render.ts';
-import { printWarnings, reportingCode } from '../terminal/warnings.ts';
+import { printWarnings, reportingCode, warn } from '../terminal/warnings.ts';
 import { codePathsOf } from './job-code.ts';
 import { dryRun } from './job-dry-run.ts';
 import { fileOptionOf, missingInput, namesFile, readInput } from './job-input.ts';
-import {
-  FIELDS,
-  NAME_TEXT,
-  REQUEST_OPTIONS,
-  requestOf,
-  SUBMIT_OPTIONS,
-  submissionOf,
-  withStart,
-} from './job-request.ts';
+import { FIELDS, NAME_TEXT, REQUEST_OPTIONS, SUBMIT_OPTIONS, submissionOf, withStart } from './job-request.ts';
 import { createOutputView } from './output-view.ts';
 import { needsDefaults, withNumbers, withProgramDefaults } from './program-defaults.ts';
 import { namesType, needsStdin, type ProgramLine, programLineOf, warnOfProgram } from './program-line.ts';
 import { clusterTypes } from './request/known-types.ts';
+import { putSchedule } from './schedules.ts';
 
 export const jobSubmit: CliCommand = {
   command: 'submit [name] [fields..]',
   describe: 'Submit a job and print its id',
   takesProgram: true,
   describesType: true,
-  build: (parser) =>
-    parser
-      .positional('name', { type: 'string', describe: `${NAME_TEXT}; none for a program as in polaris run` })
-      .positional('fields', FIELDS)
-      .options({
-        ...REQUEST_OPTIONS,
-        ...SUBMIT_OPTIONS,
-        every: {
-          type: 'string',
-          requiresArg: true,
-          describe: 'Submit repeatedly, on a cron schedule such as "0 3 * * *"; needs --key',
-        },
-        key: { type: 'string', requiresArg: true, describe: 'Name of the schedule' },
-        'time-zone': { type: 'string', requiresArg: true, describe: 'Time zone of --every', defaultDescription: 'UTC' },
-        wait: { type: 'boolean', default: false, describe: 'Wait until the job ends, and show its progress' },
-        'dry-run': { type: 'boolean', default: false, describe: 'Only print what the job would do' },
-        timeout: {
-          type: 'string',
-          requiresArg: true,
-          describe: 'Stop waiting after this time, such as 10m; needs --wait',
-        },
-        ...outputOption(),
-        ...settingOptions(CLIENT_KEYS),
-      })
-      .example('$0 job submit exec --start 0 --end 100 --wait -- echo {start} {end}', 'run a program')
-      .example("$0 job submit http --input customers.csv url='http://crm/customers/{row.id}'", 'a request for each row')
-      .example('$0 job submit --input list.txt -- gzip {}', 'a program for each line, as with polaris run')
-      .example('$0 job submit ./score.py:score --input customers.csv', 'a function for each row; its code is sent')
-      .example('$0 job submit ./jobs/resize --input photos', 'a job type in a folder, which no node has')
-      .example('$0 job submit exec --code . --input photos -- ./tag.sh {row.path}', 'a program, with its folder')
-      .example('$0 job submit sql --help', 'the fields of a job type')
-      .example('$0 job submit mail --start 0 --end 1000 subject=Hello text=@mail.txt', 'run a job type of your own')
-      .example('$0 job submit mail --start 0 --end 1000 --every "0 3 * * *" --key nightly', 'run it every night at 3'),
+  operands: {
+    name: { type: 'string', describe: `${NAME_TEXT}; none for a program as in polaris run` },
+    fields: FIELDS,
+  },
+  options: {
+    ...REQUEST_OPTIONS,
+    ...SUBMIT_OPTIONS,
+    every: valueOption('Submit repeatedly, on a cron schedule such as "0 3 * * *"; needs --key'),
+    key: valueOption('Name of the schedule'),
+    'time-zone': valueOption('Time zone of --every', 'UTC'),
+    wait: switchOption('Wait until the job ends, and show its progress'),
+    'dry-run': switchOption('Only print what the job would do'),
+    timeout: valueOption('Stop waiting after this time, such as 10m; needs --wait'),
+    ...ANSWER_OPTIONS,
+  },
+  examples: [
+    ['$0 job submit exec --start 0 --end 100 --wait -- echo {start} {end}', 'run a program'],
+    ["$0 job submit http --input customers.csv url='http://crm/customers/{row.id}'", 'a request for each row'],
+    ['$0 job submit --input list.txt -- gzip {}', 'a program for each line, as with polaris run'],
+    ['$0 job submit ./score.py:score --input customers.csv', 'a function for each row; its code is sent'],
+    ['$0 job submit ./jobs/resize --input photos', 'a job type in a folder, which no node has'],
+    ['$0 job submit exec --code . --input photos -- ./tag.sh {row.path}', 'a program, with its folder'],
+    ['$0 job submit sql --help', 'the fields of a job type'],
+    ['$0 job submit mail --start 0 --end 1000 subject=Hello text=@mail.txt', 'run a job type of your own'],
+    ['$0 job submit mail --start 0 --end 1000 --every "0 3 * * *" --key nightly', 'run it every night at 3'],
+  ],
   async run(io, given) {
     if (!namesType(given) && [given['--'] ?? []].flat().length === 0)
       throw new PolarisError('USAGE', 'Missing: <name>');
@@ -118,7 +103,7 @@ export const jobSubmit: CliCommand = {
     const options = { ...(traceparent !== undefined && { traceparent }), ...reportingCode(io, request.code) };
     const job = await withRows((complete) => client.submit(complete, options));
     printWarnings(io, job);
-    io.stdout.write(wantsJson(args) ? renderJson(job) : `${job.id}\n`);
+    printAnswer(io, args, job, () => `${job.id}\n`);
     if (args['wait'] !== true) return 0;
     const view = createProgressView(io.stderr, colours(io, io.stderr));
     const output = createOutputView(io, client, job.id, view);
@@ -172,7 +157,7 @@ function asProgram(
   const isLost = names.every((name) => name !== 'start' && name !== 'end') && (hasRows || names.includes(''));
   if (isLost && command !== undefined && perPoint === undefined && stdin === undefined && stays !== true) {
     const advice = 'for one program per row or point, leave out the word exec, or set perPoint=true and write {}';
-    printWarnings(io, { warnings: [`the program runs once per range, and no argument says which; ${advice}`] });
+    warn(io, `the program runs once per range, and no argument says which; ${advice}`);
   }
   return typed;
 }
@@ -201,17 +186,10 @@ function checkCombination(args: CliArguments): void {
 async function schedule(io: CliIo, line: ProgramLine, cron: string, isLineOfRun: boolean): Promise<number> {
   const { args, lists } = line;
   if (lists !== null) throw new PolarisError('USAGE', '::: cannot be combined with --every');
-  const timeZone = textOf(args, 'time-zone');
-  const client = await clientOf(io, args);
-  const wanted = {
-    cron,
-    job: asProgram(io, line, await requestOf(io, args, clusterTypes(client)), false, isLineOfRun),
-    ...(timeZone === null ? {} : { timeZone }),
-  };
-  const put = await client.putSchedule(textOf(args, 'key') ?? '', wanted, reportingCode(io, wanted.job.code));
-  printWarnings(io, put);
-  io.stdout.write(wantsJson(args) ? renderJson(put) : `${put.key}\n`);
-  return 0;
+  const put = await putSchedule(io, args, textOf(args, 'key') ?? '', cron, (job) =>
+    asProgram(io, line, job, false, isLineOfRun),
+  );
+  return printAnswer(io, args, put, () => `${put.key}\n`);
 }
 
 /** Calls `submit` with a request whose input, if it is a file, is on the cluster. */
@@ -229,7 +207,7 @@ async function withInput<T>(
       return submit(request).catch((thrown: unknown) => Promise.reject(missingInput(given, thrown)));
     const stored = await storedAs(client, given);
     if (stored !== null) {
-      printWarnings(io, { warnings: [`the input is the ${stored} "${given}"; write ./${given} for the file`] });
+      warn(io, `the input is the ${stored} "${given}"; write ./${given} for the file`);
       return submit(request);
     }
   }
@@ -252,13 +230,9 @@ async function withStored<T>(
 /** What has this name on the cluster. */
 async function storedAs({ datasets, streams }: CliClient, name: string): Promise<'dataset' | 'stream' | null> {
   if (!isDatasetName(name)) return null;
-  const isAbsent = (thrown: unknown): null => {
-    if (hasCode(thrown, 'NOT_FOUND')) return null;
-    throw thrown;
-  };
   const [dataset, stream] = await Promise.all([
-    datasets.info(name).catch(isAbsent),
-    streams.info(name).catch(isAbsent),
+    datasets.info(name).catch(unless('NOT_FOUND')),
+    streams.info(name).catch(unless('NOT_FOUND')),
   ]);
   return dataset !== null ? 'dataset' : stream !== null ? 'stream' : null;
 }

@@ -5,24 +5,22 @@
 import { PolarisError } from '../../base/errors.ts';
 import { nearestName } from '../../base/nearest-name.ts';
 import type { Archive } from '../../jobtype/code/archive.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import type { JobTypeJson } from '../../protocol/api/job-types.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import {
+  ANSWER_OPTIONS,
   type CliArguments,
   type CliCommand,
   connect,
-  outputOption,
-  settingOptions,
   settingsOf,
   textOf,
   wantsJson,
 } from '../terminal/command.ts';
-import { type Column, renderFitted } from '../terminal/fitted-table.ts';
+import { type Column, printList } from '../terminal/fitted-table.ts';
 import { helpWidth } from '../terminal/help-text.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { renderJson } from '../terminal/render.ts';
-import { printWarnings } from '../terminal/warnings.ts';
+import { warn } from '../terminal/warnings.ts';
 import { namesCode, pack, typeOfCode } from './job-code.ts';
 import { bundledTypes, knownTypes, localTypes } from './request/known-types.ts';
 
@@ -37,11 +35,9 @@ const COLUMNS: readonly Column<JobTypeJson>[] = [
 export const jobTypes: CliCommand = {
   command: 'types [name]',
   describe: 'List the job types, or show the fields of one',
-  build: (parser) =>
-    parser
-      .positional('name', { type: 'string', describe: 'Job type, such as sql' })
-      .options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) })
-      .example('$0 job types http', 'its fields, and examples'),
+  operands: { name: { type: 'string', describe: 'Job type, such as sql' } },
+  options: ANSWER_OPTIONS,
+  examples: [['$0 job types http', 'its fields, and examples']],
   async run(io, args) {
     const name = textOf(args, 'name');
     if (name !== null) {
@@ -55,8 +51,7 @@ export const jobTypes: CliCommand = {
       return 0;
     }
     const types = await typesOf(io, args);
-    io.stdout.write(wantsJson(args) ? renderJson({ jobTypes: types }) : renderFitted(io.stdout, COLUMNS, types));
-    return 0;
+    return printList(io, args, 'jobTypes', COLUMNS, types);
   },
 };
 
@@ -95,7 +90,7 @@ async function typesOf(io: CliIo, args: CliArguments): Promise<readonly JobTypeJ
   } catch (thrown) {
     if (!(thrown instanceof PolarisError) || !thrown.row.retry) throw thrown;
     const isWorthSaying = !isGuess || thrown.code !== 'UNREACHABLE';
-    if (isWorthSaying) printWarnings(io, { warnings: [`only the bundled job types are known: ${thrown.detail}`] });
+    if (isWorthSaying) warn(io, `only the bundled job types are known: ${thrown.detail}`);
     return bundledTypes();
   }
 }

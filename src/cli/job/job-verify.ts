@@ -5,22 +5,22 @@
 import { ERRORS } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { shellWord } from '../../base/shell.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import { codeChangeText, versionsText } from '../../protocol/api/code.ts';
 import { fieldChangesText, LISTED_RANGES_MAX, type ReexecutedJson, type VerifyJson } from '../../protocol/api/jobs.ts';
-import { plainText } from '../../protocol/api/message-text.ts';
+import { plainText, shortList } from '../../protocol/api/message-text.ts';
 import { skippedText } from '../../protocol/api/partitions.ts';
 import { changedText, newRowsTexts, proofText, sinkName } from '../../protocol/api/sink-text.ts';
 import {
+  CLIENT_OPTIONS,
   type CliCommand,
   clientOf,
   JOB_ID,
   positionalOf,
-  settingOptions,
   textOf,
   wantsJson,
 } from '../terminal/command.ts';
 import { hint, writeAll } from '../terminal/io.ts';
+import type { Field } from '../terminal/render.ts';
 import { renderFields, renderJson, renderRanges } from '../terminal/render.ts';
 import { csv, inputCell } from './job-failures.ts';
 
@@ -30,26 +30,23 @@ const RANGES_SHOWN = 10;
 export const jobVerify: CliCommand = {
   command: 'verify <id>',
   describe: 'Check that every point of a job is acknowledged',
-  build: (parser) =>
-    parser
-      .positional('id', JOB_ID)
-      .options({
-        sink: {
-          type: 'boolean',
-          describe:
-            'For a finished exactly-once job: ask the target system which points it has stored, and mark missing ones as failed',
-        },
-        output: {
-          alias: 'o',
-          choices: ['table', 'json', 'csv'],
-          default: 'table',
-          describe: 'Output format; csv lists each point that may have run twice, with its input row',
-        },
-        ...settingOptions(CLIENT_KEYS),
-      })
-      .epilogue(
-        'The line "claim" says how often points may have run. A sink is a target system that can confirm its writes. Exit codes: 0 every point is acknowledged, 3 points are missing, failed, uncertain, skipped or not confirmed yet, or the job is a dry run.',
-      ),
+  operands: { id: JOB_ID },
+  options: {
+    sink: {
+      type: 'boolean',
+      describe:
+        'For a finished exactly-once job: ask the target system which points it has stored, and mark missing ones as failed',
+    },
+    output: {
+      alias: 'o',
+      choices: ['table', 'json', 'csv'],
+      default: 'table',
+      describe: 'Output format; csv lists each point that may have run twice, with its input row',
+    },
+    ...CLIENT_OPTIONS,
+  },
+  epilogue:
+    'The line "claim" says how often points may have run. A sink is a target system that can confirm its writes. Exit codes: 0 every point is acknowledged, 3 points are missing, failed, uncertain, skipped or not confirmed yet, or the job is a dry run.',
   async run(io, args) {
     const client = await clientOf(io, args);
     const id = positionalOf(args, 'id');
@@ -80,11 +77,11 @@ export const jobVerify: CliCommand = {
 };
 
 /** @param rows the first repeated ranges, each with its first input row */
-function fieldsOf(verified: VerifyJson, rows: readonly ReexecutedJson[]): readonly (readonly [string, string])[] {
+function fieldsOf(verified: VerifyJson, rows: readonly ReexecutedJson[]): readonly Field[] {
   const again = verified.reexecuted.map(({ start, end, times, workers }) => {
     return `${rangeText(start, end)} (x${times} by ${workers.join(',')})`;
   });
-  const more = again.length > RANGES_SHOWN ? ` and ${again.length - RANGES_SHOWN} more` : '';
+  const { versions = [], codeChange } = verified;
   const none = verified.restoredPoints === undefined ? 'none' : 'unknown: the job was restored from a backup';
   const rangesCell = (ranges: VerifyJson['failed']): string =>
     verified.hasMoreRanges && ranges.length === LISTED_RANGES_MAX
@@ -96,12 +93,12 @@ function fieldsOf(verified: VerifyJson, rows: readonly ReexecutedJson[]): readon
     ['failed', rangesCell(verified.failed)],
     ['uncertain', renderRanges(verified.uncertain, RANGES_SHOWN)],
     ...skippedLines(verified).map((line) => ['skipped', line] as const),
-    ['reexecuted', again.length === 0 ? none : `${again.slice(0, RANGES_SHOWN).join(' ')}${more}`],
+    ['reexecuted', again.length === 0 ? none : shortList(again, RANGES_SHOWN, ' ')],
     ...rows.map((range) => ['check', `${rangeText(range.start, range.end)} ${plainText(inputCell(range))}`] as const),
-    ...(verified.isOpenEnded === true ? [['end', 'open: more rows can come'] as const] : []),
+    ['end', verified.isOpenEnded === true ? 'open: more rows can come' : null],
     ...reusedFields(verified),
-    ...ranFields(verified),
-    ...(verified.fieldChanges === undefined ? [] : [['changed', plainText(fieldChangesText(verified))] as const]),
+    ['ran', [versionsText(versions), codeChange && codeChangeText(codeChange)].filter(Boolean).join('; ') || null],
+    ['changed', verified.fieldChanges && plainText(fieldChangesText(verified))],
     ...sinkFields(verified),
     ...newRowsTexts(verified.sink).map((text) => ['new rows', plainText(text)] as const),
     ['proof', proofText(verified)],
@@ -109,22 +106,19 @@ function fieldsOf(verified: VerifyJson, rows: readonly ReexecutedJson[]): readon
   ];
 }
 
-function reusedFields({ reused }: VerifyJson): readonly (readonly [string, string])[] {
+function reusedFields({ reused }: VerifyJson): readonly Field[] {
   if (reused === undefined) return [];
   const repeats = reused.reexecuted === 0 ? '' : `; up to ${reused.reexecuted} that it had begun ran again`;
   return [['reused', `${reused.points} points of job ${reused.job}${repeats}`]];
 }
 
-function ranFields({ versions = [], codeChange }: VerifyJson): readonly (readonly [string, string])[] {
-  const parts = [versionsText(versions), codeChange === undefined ? '' : codeChangeText(codeChange)].filter(Boolean);
-  return parts.length === 0 ? [] : [['ran', parts.join('; ')]];
-}
-
-function sinkFields({ sink }: VerifyJson): readonly (readonly [string, string])[] {
+function sinkFields({ sink }: VerifyJson): readonly Field[] {
   if (sink === undefined) return [];
   const changed = sink.changed === 0 && !sink.unwritten ? 'NO ROW CHANGED' : changedText(sink);
-  const lost = [`lost by the ${sinkName({ sink })}`, renderRanges(sink.lost, RANGES_SHOWN)] as const;
-  return changed === null ? [lost] : [lost, ['effect', changed]];
+  return [
+    [`lost by the ${sinkName({ sink })}`, renderRanges(sink.lost, RANGES_SHOWN)],
+    ['effect', changed],
+  ];
 }
 
 function skippedLines({ skipped }: VerifyJson): readonly string[] {

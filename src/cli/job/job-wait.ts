@@ -3,16 +3,17 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import {
+  ANSWER_OPTIONS,
   type CliArguments,
   type CliCommand,
   clientOf,
   durationOf,
-  outputOption,
+  listArgument,
+  listOf,
   pointOf,
-  settingOptions,
+  valueOption,
   wantsJson,
 } from '../terminal/command.ts';
 import { type CliClient, type CliIo, colours } from '../terminal/io.ts';
@@ -24,28 +25,22 @@ import { FILTER_OPTIONS, filterOf } from './job-filter.ts';
 export const jobWait: CliCommand = {
   command: 'wait [ids..]',
   describe: 'Wait until jobs end',
-  build: (parser) =>
-    parser
-      .positional('ids', { type: 'string', array: true, describe: 'Ids of the jobs; their first characters suffice' })
-      .options({
-        ...FILTER_OPTIONS,
-        row: { type: 'string', requiresArg: true, describe: 'Wait only for this input row, counted from 0' },
-        timeout: {
-          type: 'string',
-          requiresArg: true,
-          describe: 'Stop waiting after this time, such as 10m (exit code 6)',
-        },
-        ...outputOption(),
-        ...settingOptions(CLIENT_KEYS),
-      })
-      .example('$0 job wait 3f 4a && ./report', 'run a program once both jobs are done')
-      .example('$0 job wait --label batch=42', 'all jobs that have the label now, also those that ended already')
-      .epilogue(
-        'Exit codes: 0 done, 3 finished with failed ranges or skipped rows, 1 cancelled, 7 paused itself, 6 timed out, 5 no leader. Of several jobs the first of 7, 3 and 1 that applies to one of them. Without a job that has the label, 1.',
-      ),
+  operands: { ids: listArgument('Ids of the jobs; their first characters suffice') },
+  options: {
+    ...FILTER_OPTIONS,
+    row: valueOption('Wait only for this input row, counted from 0'),
+    timeout: valueOption('Stop waiting after this time, such as 10m (exit code 6)'),
+    ...ANSWER_OPTIONS,
+  },
+  examples: [
+    ['$0 job wait 3f 4a && ./report', 'run a program once both jobs are done'],
+    ['$0 job wait --label batch=42', 'all jobs that have the label now, also those that ended already'],
+  ],
+  epilogue:
+    'Exit codes: 0 done, 3 finished with failed ranges or skipped rows, 1 cancelled, 7 paused itself, 6 timed out, 5 no leader. Of several jobs the first of 7, 3 and 1 that applies to one of them. Without a job that has the label, 1.',
   async run(io, args) {
     const timeoutMs = durationOf(args, 'timeout');
-    const ids = Array.isArray(args['ids']) ? args['ids'].map(String) : [];
+    const ids = listOf(args, 'ids');
     const isFiltered = args['label'] !== undefined || args['since'] !== undefined;
     if ((ids.length === 0) === !isFiltered) {
       throw new PolarisError('USAGE', 'name the jobs to wait for, either by their ids or by --label');

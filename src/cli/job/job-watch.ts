@@ -3,16 +3,7 @@
  * JSON object per line.
  */
 
-import { CLIENT_KEYS } from '../../node/config.ts';
-import {
-  type CliCommand,
-  clientOf,
-  JOB_ID,
-  outputOption,
-  positionalOf,
-  settingOptions,
-  wantsJson,
-} from '../terminal/command.ts';
+import { ANSWER_OPTIONS, type CliCommand, clientOf, JOB_ID, positionalOf, wantsJson } from '../terminal/command.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
 import { createProgressView, type ProgressView } from '../terminal/job-progress.ts';
@@ -21,13 +12,10 @@ import { createRangeView } from '../terminal/range-view.ts';
 export const jobWatch: CliCommand = {
   command: 'watch <id>',
   describe: 'Show the progress of a job until it ends',
-  build: (parser) =>
-    parser
-      .positional('id', JOB_ID)
-      .options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) })
-      .epilogue(
-        'Exit codes: 0 done, 3 finished with failed ranges, 1 cancelled, 7 paused itself, 5 no leader. Ctrl-C does not stop the job.',
-      ),
+  operands: { id: JOB_ID },
+  options: ANSWER_OPTIONS,
+  epilogue:
+    'Exit codes: 0 done, 3 finished with failed ranges, 1 cancelled, 7 paused itself, 5 no leader. Ctrl-C does not stop the job.',
   async run(io, args) {
     const client = await clientOf(io, args);
     const { exit } = await waitForJob(io, client, positionalOf(args, 'id'), {

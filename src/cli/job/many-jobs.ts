@@ -2,28 +2,29 @@
  * polaris job pause|resume|cancel|retry|delete with several ids or with `--label`. Each job gets a line on stdout, or on stderr if it is
  * refused. The exit code is that of the first refusal.
  */
-import type { Argv, PositionalOptions } from 'yargs';
 import { ERRORS, PolarisError } from '../../base/errors.ts';
 import { shellLine } from '../../base/shell.ts';
 import { actOnEach, type JobSelection } from '../../client/bulk-actions.ts';
 import { appliesTo, type BulkAction } from '../../protocol/api/job-actions.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
-import { type CliArguments, clientOf, JOB_ID, textOf, wantsJson } from '../terminal/command.ts';
+import {
+  type CliArguments,
+  clientOf,
+  JOB_ID,
+  listArgument,
+  repeatedOption,
+  textOf,
+  wantsJson,
+} from '../terminal/command.ts';
 import { type CliClient, type CliIo, hint } from '../terminal/io.ts';
 import { renderJson } from '../terminal/render.ts';
 import { labelsOf } from './job-labels.ts';
 
 export const JOB_OPERANDS = '[id] [more..]';
 
-export function withJobOperands(parser: Argv, id: PositionalOptions = { ...JOB_ID, demandOption: false }): Argv {
-  return parser
-    .positional('id', id)
-    .positional('more', { type: 'string', array: true, describe: 'Ids of further jobs' })
-    .options({
-      label: { type: 'string', array: true, nargs: 1, describe: 'The jobs with this label key=value; repeatable' },
-    });
-}
+export const JOB_IDS = { id: { ...JOB_ID, demandOption: false }, more: listArgument('Ids of further jobs') };
+export const LABEL_SELECTOR = repeatedOption('The jobs with this label key=value; repeatable');
 
 export function jobLine({ id, state, deleted }: JobJson): string {
   return `${id} ${deleted === true ? 'deleted' : state}\n`;

@@ -6,9 +6,9 @@ import { PolarisError } from '../../base/errors.ts';
 import type { Input } from '../../run/model/input.ts';
 import type { Submission } from '../../run/model/submission.ts';
 import { isFunction } from '../../state/model/job-code.ts';
-import { type CliArguments, textOf } from '../terminal/command.ts';
+import { type CliArguments, listOf, textOf } from '../terminal/command.ts';
 import type { CliIo } from '../terminal/io.ts';
-import { printWarnings } from '../terminal/warnings.ts';
+import { printWarnings, warn } from '../terminal/warnings.ts';
 import type { ArgumentLists } from './argument-lists.ts';
 import { fileOptionOf } from './job-input.ts';
 import { LIST_MARK, startsParallel, warningsFor } from './request/program-words.ts';
@@ -24,8 +24,6 @@ const READ_STDIN = ['exec', 'http'];
 /** A list of values has no placeholder, so `echo ::: {}` prints three colons. */
 const ROW_PLACEHOLDER = /\{(?:[./]*|row\..+)\}/;
 
-const wordsOf = (args: CliArguments, name: string): string[] => [args[name] ?? []].flat().map(String);
-
 /** Whether the first operand is a job type or code. `run stdout=jsonl -- ./x` begins with a field. */
 export function namesType(args: CliArguments): boolean {
   return textOf(args, 'name')?.includes('=') === false;
@@ -33,7 +31,7 @@ export function namesType(args: CliArguments): boolean {
 
 /** A line without a job type is a job of `exec`. @throws PolarisError USAGE */
 export async function programLineOf(io: CliIo, given: CliArguments): Promise<ProgramLine> {
-  const fields = [...wordsOf(given, 'name'), ...wordsOf(given, 'fields')];
+  const fields = [...listOf(given, 'name'), ...listOf(given, 'fields')];
   const named = namesType(given) ? given : { ...given, name: 'exec', fields };
   if (named['name'] !== 'exec') {
     if (given['tag'] === true) throw new PolarisError('USAGE', '--tag is for programs; use --with-input');
@@ -45,13 +43,13 @@ export async function programLineOf(io: CliIo, given: CliArguments): Promise<Pro
 }
 
 async function listsOf(io: CliIo, args: CliArguments): Promise<ArgumentLists | null> {
-  const words = wordsOf(args, '--');
+  const words = listOf(args, '--');
   const at = words.findIndex((word) => LIST_MARK.test(word));
   if (at < 0 || startsParallel(words)) return null;
   const source = ['input', 'start', 'end', 'points'].find((name) => args[name] !== undefined);
   if (source !== undefined || words.slice(at).some((word) => ROW_PLACEHOLDER.test(word))) {
     const why = source === undefined ? 'a placeholder follows it' : `the job has --${source}`;
-    printWarnings(io, { warnings: [`${words[at]} begins no list and is passed to the program, since ${why}`] });
+    warn(io, `${words[at]} begins no list and is passed to the program, since ${why}`);
     return null;
   }
   const option = fileOptionOf({ ...args, null: undefined, 'empty-lines': undefined });
@@ -62,13 +60,13 @@ async function listsOf(io: CliIo, args: CliArguments): Promise<ArgumentLists | n
 /** Warns of what the program would get in another way than its user expects. */
 export function warnOfProgram(io: CliIo, { args, lists }: ProgramLine, { name, metadata }: Submission): void {
   if (name !== 'exec') return;
-  const words = lists?.escaped ?? wordsOf(args, '--');
+  const words = lists?.escaped ?? listOf(args, '--');
   printWarnings(io, { warnings: warningsFor(words, metadata?.['shell'] === true) });
 }
 
 /** An empty stdin beside a `:::` that began no list shows that it was meant to. @throws PolarisError USAGE */
 export function checkListMeant({ args, lists }: ProgramLine, input: Input | null): void {
-  const words = wordsOf(args, '--');
+  const words = listOf(args, '--');
   if (lists !== null || input?.rows !== 0 || args['input'] !== undefined || startsParallel(words)) return;
   if (!words.some((word) => LIST_MARK.test(word))) return;
   throw new PolarisError(

@@ -2,17 +2,16 @@
  * Reads all that the web page shows of a job, and writes it with the page into one file.
  */
 import { readFileSync } from 'node:fs';
-import { hasCode } from '../../base/expected-errors.ts';
+import { unless } from '../../base/expected-errors.ts';
 import { builtPath } from '../../base/package.ts';
 import { withoutPasswordFields } from '../../base/secrets.ts';
-import { writeFileAtomic } from '../../data/blobs/files/atomic-file.ts';
 import { MAP_ITEMS_MAX } from '../../protocol/api/job-map.ts';
 import type { FailuresJson, JobJson } from '../../protocol/api/jobs.ts';
 import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import { firstRows, type Row, type Rows } from '../../web/data/first-rows.ts';
 import type { Report } from '../../web/data/report.ts';
-import { STDOUT_FILE } from '../terminal/command.ts';
-import { type CliClient, type CliIo, writeAll } from '../terminal/io.ts';
+import type { CliClient, CliIo } from '../terminal/io.ts';
+import { writeOutput } from '../terminal/table-output.ts';
 import { reportPage } from './report-page.ts';
 
 /** Buckets of the map: the pixels of a wide screen. */
@@ -28,8 +27,7 @@ export async function saveReport(io: CliIo, client: CliClient, id: string, file:
   const answers = withoutPasswordFields(await answersFor(client, job));
   const report = { savedAt: new Date(io.now()).toISOString(), job: job.id, answers };
   const page = Buffer.from(reportPage({ ...pageFiles(), report }));
-  if (file === STDOUT_FILE) await writeAll(io.stdout, [page]);
-  else await writeFileAtomic(file, [page]);
+  await writeOutput(io, file, [page]);
 }
 
 function pageFiles(): { readonly script: string; readonly styles: string } {
@@ -45,7 +43,7 @@ async function answersFor(client: CliClient, job: JobJson): Promise<Report['answ
     client.verify(job.id),
     failuresOf(client, job),
     client.results.info(job.id),
-    resultOf(client, job.id),
+    resultOf(client, job.id).catch(unless('NO_RESULT')),
     outputOf(client, job),
   ]);
   return {
@@ -74,13 +72,7 @@ async function outputOf(client: CliClient, { id, options }: JobJson): Promise<Ro
   return { columns: [], rows, hasMore: false };
 }
 
-/** Null without rows. */
-async function resultOf(client: CliClient, id: string): Promise<Rows | null> {
-  try {
-    const { body } = await client.results.get(id, { accept: MEDIA_TYPES.jsonl });
-    return await firstRows(body, RESULT_ROWS);
-  } catch (thrown) {
-    if (hasCode(thrown, 'NO_RESULT')) return null;
-    throw thrown;
-  }
+async function resultOf(client: CliClient, id: string): Promise<Rows> {
+  const { body } = await client.results.get(id, { accept: MEDIA_TYPES.jsonl });
+  return firstRows(body, RESULT_ROWS);
 }

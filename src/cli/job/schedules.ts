@@ -3,30 +3,26 @@
  */
 
 import { rangeText } from '../../base/range-text.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import type { ScheduleJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { renderSettings } from '../../protocol/api/settings-text.ts';
+import type { Submission } from '../../run/model/submission.ts';
 import {
+  ANSWER_OPTIONS,
+  CLIENT_OPTIONS,
+  type CliArguments,
   type CliCommand,
   clientOf,
-  outputOption,
   positionalOf,
+  printAnswer,
   requiredArgument,
-  settingOptions,
   textOf,
-  wantsJson,
+  valueOption,
 } from '../terminal/command.ts';
-import { type Column, renderFitted } from '../terminal/fitted-table.ts';
-import {
-  renderCode,
-  renderFields,
-  renderJson,
-  renderLabels,
-  renderMetadata,
-  renderUntil,
-  shortId,
-} from '../terminal/render.ts';
+import { type Column, printList } from '../terminal/fitted-table.ts';
+import type { CliIo } from '../terminal/io.ts';
+import type { Field } from '../terminal/render.ts';
+import { renderCode, renderFields, renderLabels, renderMetadata, renderUntil, shortId } from '../terminal/render.ts';
 import { printWarnings, reportingCode } from '../terminal/warnings.ts';
 import { FIELDS, NAME_TEXT, REQUEST_OPTIONS, requestOf } from './job-request.ts';
 import { clusterTypes } from './request/known-types.ts';
@@ -38,67 +34,72 @@ export const schedulePut: CliCommand = {
   describe: 'Create or replace a schedule, which submits a job repeatedly',
   takesProgram: true,
   describesType: true,
-  build: (parser) =>
-    parser
-      .positional('key', KEY)
-      .positional('name', requiredArgument(NAME_TEXT))
-      .positional('fields', FIELDS)
-      .options({
-        cron: {
-          type: 'string',
-          requiresArg: true,
-          demandOption: true,
-          describe: 'When to submit: minute hour day month weekday, such as "0 3 * * *"; seconds may come first',
-        },
-        'time-zone': { type: 'string', requiresArg: true, describe: 'Time zone of --cron', defaultDescription: 'UTC' },
-        ...REQUEST_OPTIONS,
-        ...outputOption(),
-        ...settingOptions(CLIENT_KEYS),
-      })
-      .example('$0 schedule put nightly mail --cron "0 3 * * *" --start 0 --end 1000', 'every night at 3'),
+  operands: { key: KEY, name: requiredArgument(NAME_TEXT), fields: FIELDS },
+  options: {
+    cron: {
+      type: 'string',
+      requiresArg: true,
+      demandOption: true,
+      describe: 'When to submit: minute hour day month weekday, such as "0 3 * * *"; seconds may come first',
+    },
+    'time-zone': valueOption('Time zone of --cron', 'UTC'),
+    ...REQUEST_OPTIONS,
+    ...ANSWER_OPTIONS,
+  },
+  examples: [['$0 schedule put nightly mail --cron "0 3 * * *" --start 0 --end 1000', 'every night at 3']],
   async run(io, args) {
-    const timeZone = textOf(args, 'time-zone');
     const cron = positionalOf(args, 'cron');
-    const client = await clientOf(io, args);
-    const wanted = {
-      cron,
-      job: await requestOf(io, args, clusterTypes(client)),
-      ...(timeZone === null ? {} : { timeZone }),
-    };
-    const schedule = await client.putSchedule(positionalOf(args, 'key'), wanted, reportingCode(io, wanted.job.code));
-    printWarnings(io, schedule);
-    io.stdout.write(wantsJson(args) ? renderJson(schedule) : `${schedule.key} ${schedule.nextAt ?? 'never'}\n`);
-    return 0;
+    const schedule = await putSchedule(io, args, positionalOf(args, 'key'), cron);
+    return printAnswer(io, args, schedule, () => `${schedule.key} ${schedule.nextAt ?? 'never'}\n`);
   },
 };
+
+/** Stores a schedule for the job of the command line. @param complete adds defaults to that job */
+export async function putSchedule(
+  io: CliIo,
+  args: CliArguments,
+  key: string,
+  cron: string,
+  complete = (job: Submission) => job,
+): Promise<ScheduleJson> {
+  const timeZone = textOf(args, 'time-zone');
+  const client = await clientOf(io, args);
+  const job = complete(await requestOf(io, args, clusterTypes(client)));
+  const schedule = await client.putSchedule(
+    key,
+    { cron, job, ...(timeZone !== null && { timeZone }) },
+    reportingCode(io, job.code),
+  );
+  printWarnings(io, schedule);
+  return schedule;
+}
 
 export const scheduleList: CliCommand = {
   command: 'list',
   describe: 'List schedules with their next time and last job',
-  build: (parser) => parser.options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) }),
+  options: ANSWER_OPTIONS,
   async run(io, args) {
     const schedules = await (await clientOf(io, args)).schedules();
-    const text = () => renderFitted(io.stdout, columnsFor(schedules, io.now()), schedules);
-    io.stdout.write(wantsJson(args) ? renderJson({ schedules }) : text());
-    return 0;
+    return printList(io, args, 'schedules', columnsAt(io.now()), schedules);
   },
 };
 
 export const scheduleShow: CliCommand = {
   command: 'show <key>',
   describe: 'Show a schedule with its job, its next time, and the error if its last submit failed',
-  build: (parser) => parser.positional('key', KEY).options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) }),
+  operands: { key: KEY },
+  options: ANSWER_OPTIONS,
   async run(io, args) {
     const schedule = await (await clientOf(io, args)).schedule(positionalOf(args, 'key'));
-    io.stdout.write(wantsJson(args) ? renderJson(schedule) : renderFields(fieldsOf(schedule)));
-    return 0;
+    return printAnswer(io, args, schedule, () => renderFields(fieldsOf(schedule)));
   },
 };
 
 export const scheduleRemove: CliCommand = {
   command: 'rm <key>',
   describe: 'Remove a schedule; its jobs stay',
-  build: (parser) => parser.positional('key', KEY).options(settingOptions(CLIENT_KEYS)),
+  operands: { key: KEY },
+  options: CLIENT_OPTIONS,
   async run(io, args) {
     const key = positionalOf(args, 'key');
     await (await clientOf(io, args)).dropSchedule(key);
@@ -107,7 +108,7 @@ export const scheduleRemove: CliCommand = {
   },
 };
 
-function fieldsOf(schedule: ScheduleJson): readonly (readonly [string, string])[] {
+function fieldsOf(schedule: ScheduleJson): readonly Field[] {
   const { key, cron, timeZone, job, nextAt, lastJob, skipped, lastError } = schedule;
   // A schedule has no dry run, and most jobs run on any worker.
   const { dryRun: _, requires = [], ...options } = job.options;
@@ -118,12 +119,12 @@ function fieldsOf(schedule: ScheduleJson): readonly (readonly [string, string])[
     ['next', nextAt ?? 'never'],
     ['last job', lastJob ?? '-'],
     ['skipped', String(skipped)],
-    ...(lastError === undefined ? [] : [['last error', plainText(errorOf(schedule))] as const]),
+    ['last error', lastError && plainText(errorOf(schedule))],
     ['job type', plainText(job.name)],
-    ...(job.code === undefined ? [] : [['code', renderCode(job.code)] as const]),
+    ['code', job.code && renderCode(job.code)],
     ['range', schedule.plansEachRun ? 'planned for each run' : rangeText(job.start, job.end)],
-    ...(job.title === null ? [] : [['title', plainText(job.title)] as const]),
-    ...(Object.keys(job.labels).length === 0 ? [] : [['labels', plainText(renderLabels(job.labels))] as const]),
+    ['title', job.title === null ? null : plainText(job.title)],
+    ['labels', plainText(renderLabels(job.labels)) || null],
     ['options', plainText(renderSettings(shown))],
     ['metadata', renderMetadata(job.metadata)],
   ];
@@ -133,14 +134,7 @@ function errorOf({ lastError }: ScheduleJson): string {
   return lastError === undefined ? '-' : `${lastError.at}: ${lastError.text}`;
 }
 
-function columnsFor(schedules: readonly ScheduleJson[], now: number): readonly Column<ScheduleJson>[] {
-  const title: Column<ScheduleJson> = { title: 'title', cell: ({ job }) => job.title ?? '-', cutTo: 12, rank: 2 };
-  const error: Column<ScheduleJson> = {
-    title: 'last error',
-    cell: errorOf,
-    short: ({ lastError }) => lastError?.text ?? '-',
-    cutTo: 16,
-  };
+function columnsAt(now: number): readonly Column<ScheduleJson>[] {
   return [
     { title: 'key', cell: ({ key }) => key, cutTo: 16 },
     { title: 'cron', cell: ({ cron }) => cron, cutTo: 11 },
@@ -150,10 +144,22 @@ function columnsFor(schedules: readonly ScheduleJson[], now: number): readonly C
       cell: ({ job, plansEachRun }) => (plansEachRun ? job.name : `${job.name} ${rangeText(job.start, job.end)}`),
       cutTo: 12,
     },
-    ...(schedules.some(({ job }) => job.title !== null) ? [title] : []),
+    {
+      title: 'title',
+      cell: ({ job }) => job.title ?? '-',
+      cutTo: 12,
+      rank: 2,
+      isNeeded: ({ job }) => job.title !== null,
+    },
     { title: 'next', cell: ({ nextAt }) => nextAt ?? 'never', short: ({ nextAt }) => renderUntil(nextAt, now) },
     { title: 'skipped', cell: ({ skipped }) => String(skipped), rank: 3 },
     { title: 'last job', cell: ({ lastJob }) => lastJob ?? '-', short: ({ lastJob }) => shortId(lastJob ?? '-') },
-    ...(schedules.some(({ lastError }) => lastError !== undefined) ? [error] : []),
+    {
+      title: 'last error',
+      cell: errorOf,
+      short: ({ lastError }) => lastError?.text ?? '-',
+      cutTo: 16,
+      isNeeded: ({ lastError }) => lastError !== undefined,
+    },
   ];
 }

@@ -9,6 +9,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { PolarisError } from '../../base/errors.ts';
+import { orNull } from '../../base/or-null.ts';
 
 const FIRST_PORT = 7070;
 const LAST_PORT = 65_535;
@@ -40,12 +41,8 @@ function savedPorts(path: string, count: number): readonly number[] {
 }
 
 function readPorts(path: string): readonly number[] {
-  try {
-    const { ports } = JSON.parse(readFileSync(path, 'utf8')) as { ports?: unknown };
-    if (Array.isArray(ports) && ports.every(Number.isInteger)) return ports;
-  } catch (cause) {
-    throw new PolarisError('USAGE', `${path} is damaged`, { cause });
-  }
+  const ports: unknown = orNull(() => JSON.parse(readFileSync(path, 'utf8')).ports);
+  if (Array.isArray(ports) && ports.every(Number.isInteger)) return ports;
   throw new PolarisError('USAGE', `${path} is damaged`);
 }
 

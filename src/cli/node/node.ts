@@ -8,19 +8,16 @@ import { type CliCommand, settingOptions, settingsOf } from '../terminal/command
 export const node: CliCommand = {
   command: 'node',
   describe: 'Run a node',
-  build: (parser) =>
-    parser
-      .options(settingOptions(NODE_KEYS))
-      .example('$0 node', 'a cluster of one node at http://127.0.0.1:7070')
-      .example(
-        '$0 node --id n1 --listen 127.0.0.1:7071 --peers n1=127.0.0.1:7071,n2=127.0.0.1:7072,n3=127.0.0.1:7073',
-        'one of three nodes',
-      )
-      .example(
-        '$0 node --id w1 --role worker --listen 127.0.0.1:0 --join 127.0.0.1:7071',
-        'a worker that is not a voter',
-      )
-      .epilogue('Precedence: flag, environment variable, config file, default.'),
+  options: settingOptions(NODE_KEYS),
+  examples: [
+    ['$0 node', 'a cluster of one node at http://127.0.0.1:7070'],
+    [
+      '$0 node --id n1 --listen 127.0.0.1:7071 --peers n1=127.0.0.1:7071,n2=127.0.0.1:7072,n3=127.0.0.1:7073',
+      'one of three nodes',
+    ],
+    ['$0 node --id w1 --role worker --listen 127.0.0.1:0 --join 127.0.0.1:7071', 'a worker that is not a voter'],
+  ],
+  epilogue: 'Precedence: flag, environment variable, config file, default.',
   async run(io, args) {
     const { forgetFirstToken, takeFirstToken } = await import('../access/node-secrets.ts');
     const firstTokenHash = takeFirstToken(process.env);

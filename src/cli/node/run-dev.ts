@@ -4,13 +4,13 @@
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { availableCores } from '../../base/available-cores.ts';
-import { PolarisError } from '../../base/errors.ts';
 import { orNull } from '../../base/or-null.ts';
 import { ask } from '../../client/transport/exchange.ts';
 import { SETTINGS } from '../../node/config.ts';
 import { removeRoot, rootsIn, WRITTEN } from '../../worker/jobhost/node/code-removal.ts';
-import { type CliArguments, textOf } from '../terminal/command.ts';
+import { type CliArguments, rejectValue, textOf } from '../terminal/command.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { DevNode, nodeArguments } from './dev-node.ts';
 import { choosePorts } from './dev-ports.ts';
@@ -122,7 +122,7 @@ async function reloadTypes(
     for (const node of nodes) {
       if (ended.aborted) return;
       await node.restart();
-      while (!ended.aborted && node.isRunning && !(await knowsLeader(node.url, ended))) await pause();
+      while (!ended.aborted && node.isRunning && !(await knowsLeader(node.url, ended))) await sleep(LEADER_POLL_MS);
     }
     if (ended.aborted) return;
     io.stderr.write('polaris: all nodes have the new code, and jobs that were running go on with it\n');
@@ -140,12 +140,8 @@ async function announceLeader(io: CliIo, nodes: readonly DevNode[], ended: Abort
       io.stderr.write(`The cluster is up: see it at ${url}/ in a browser. Ctrl-C ends it. Try:\n${exampleFor(url)}\n`);
       return;
     }
-    await pause();
+    await sleep(LEADER_POLL_MS);
   }
-}
-
-function pause(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, LEADER_POLL_MS));
 }
 
 function exampleFor(url: string): string {
@@ -167,5 +163,5 @@ async function knowsLeader(url: string, ended: AbortSignal): Promise<boolean> {
 function countOf(text: string): number {
   const count = Number(text);
   if (Number.isInteger(count) && count >= 1 && count <= NODES_MAX) return count;
-  throw new PolarisError('USAGE', `--nodes must be an integer from 1 to ${NODES_MAX}, not "${text}"`);
+  return rejectValue('nodes', `an integer from 1 to ${NODES_MAX}`, text);
 }

@@ -25,7 +25,7 @@ import { submissionOf, withStart } from '../job/job-request.ts';
 import { withNumbers, withProgramDefaults } from '../job/program-defaults.ts';
 import { checkListMeant, namesType, needsStdin, programLineOf, warnOfProgram } from '../job/program-line.ts';
 import { clusterTypes, localTypes } from '../job/request/known-types.ts';
-import { type CliArguments, settingsOf, textOf } from '../terminal/command.ts';
+import { type CliArguments, listOf, settingsOf, textOf } from '../terminal/command.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { hostOf } from './cli-host.ts';
 
@@ -75,7 +75,7 @@ export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null)
       ...(numbered !== typed && { unnumbered: () => withDefaults(typed) }),
       runName,
       ...(scope === null && otherPackingOf(submission, codePaths, isInPlace)),
-      fileTemplates: [named['files'] ?? []].flat().map(String),
+      fileTemplates: listOf(named, 'files'),
       readLines: (bytes) => readInput({ ...io, stdin: () => bytes }, {}, '-'),
     });
   } catch (thrown) {
@@ -102,7 +102,7 @@ function runNameOf(args: CliArguments): string | undefined {
 
 /** @throws PolarisError USAGE */
 function machinesOf(args: CliArguments, { name, code }: Submission): Work['machines'] {
-  const [on = [], env = []] = ['on', 'env'].map((flag) => [args[flag] ?? []].flat().map(String));
+  const [on = [], env = []] = ['on', 'env'].map((flag) => listOf(args, flag));
   if (on.length === 0) return undefined;
   const isSent = code !== undefined && code.manifest.kind !== 'files';
   if (name === 'exec' || name === 'http' || (isSent && name !== 'sql')) return { on, env };
@@ -122,8 +122,8 @@ async function readRows(io: CliIo, args: CliArguments, source: string, scope: Sc
 /** @throws PolarisError USAGE */
 function checkOperands(args: CliArguments): void {
   const first = textOf(args, 'name') ?? '';
-  const rest = Array.isArray(args['fields']) ? args['fields'].map(String) : [];
-  const hasProgram = Array.isArray(args['--']) && args['--'].length > 0;
+  const rest = listOf(args, 'fields');
+  const hasProgram = listOf(args, '--').length > 0;
   if (
     !hasProgram &&
     (!namesType(args) || (/[/ ]/.test(first) && !isCodeOrFolder(first)) || rest.some((word) => !word.includes('=')))
@@ -178,7 +178,7 @@ export async function formerMetadataOf(
   args: CliArguments,
   work: Work,
 ): Promise<NonNullable<Submission['metadata']> | null> {
-  const words = [args['fields'] ?? []].flat().map(String);
+  const words = listOf(args, 'fields');
   if (work.isAgain || work.runName !== undefined || !words.some((word) => FIRST_INDEX.test(word))) return null;
   const { withoutLists } = await import('../job/request/fields.ts');
   return withoutLists(work.request.metadata ?? {}, words);

@@ -10,7 +10,7 @@ import { UNIQUE_ID_LENGTH } from '../../run/folder/run-jobs.ts';
 import { type ListedRun, listRuns, type RunState } from '../../run/inventory/list-runs.ts';
 import { type NextCommand, removeRun } from '../../run/inventory/remove-run.ts';
 import { hostOf } from '../run/cli-host.ts';
-import { type CliArguments, pastOf, wantsJson } from '../terminal/command.ts';
+import { type CliArguments, listOf, pastOf, wantsJson } from '../terminal/command.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { renderJson, shortId } from '../terminal/render.ts';
 import { renderBytes } from '../terminal/transfer-progress.ts';
@@ -30,7 +30,7 @@ const NEXT_TEXTS: { readonly [next in NextCommand]: string } = {
 export async function removeRuns(io: CliIo, args: CliArguments): Promise<number> {
   const host = hostOf(io);
   const folder = new RunFolder();
-  const words = [args['runs'] ?? []].flat().map(String);
+  const words = listOf(args, 'runs');
   const filter = filterOf(args, io.now());
   if ((words.length === 0) === (filter === null)) {
     throw new PolarisError('USAGE', 'either name the runs, or select them with --finished, --older-than or --all');

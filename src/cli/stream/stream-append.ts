@@ -5,22 +5,22 @@
 import { setImmediate } from 'node:timers/promises';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { SendOptions } from '../../client/stream-producer.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import { type FormatName, SOURCE_FORMATS, SOURCE_TYPES, type SourceFormat } from '../../protocol/api/media-types.ts';
 import {
+  CLIENT_OPTIONS,
   type CliArguments,
   type CliCommand,
   clientOf,
   positionalOf,
   requiredArgument,
   STDOUT_FILE,
-  settingOptions,
   textOf,
 } from '../terminal/command.ts';
 import { READING_OPTIONS, readingFrom, sourceFormat } from '../terminal/dataset-formats.ts';
 import { openSource } from '../terminal/file-source.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { EXIT_INTERRUPTED } from '../terminal/job-exit.ts';
+import { quantity } from '../terminal/render.ts';
 import { createTransferView } from '../terminal/transfer-progress.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 
@@ -30,25 +30,27 @@ export const IN_GROUPS: readonly FormatName[] = ['text', 'jsonl', 'csv'];
 export const streamAppend: CliCommand = {
   command: 'append <name> <file>',
   describe: 'Append the rows of a file or a pipe; the first rows create the stream',
-  build: (parser) =>
-    parser
-      .positional('name', requiredArgument('Name of the stream'))
-      .positional('file', requiredArgument('File to append; - is stdin, whose rows are sent as they come'))
-      .options({
-        type: {
-          choices: SOURCE_FORMATS,
-          describe: 'Format of the rows',
-          defaultDescription: 'by file extension, otherwise text: one row per line',
-        },
-        ...READING_OPTIONS,
-        types: {
-          ...READING_OPTIONS.types,
-          describe: 'Column types of a new stream, for CSV or JSON lines, such as zip:utf8,amount:float64',
-        },
-        ...settingOptions(CLIENT_KEYS),
-      })
-      .example('$0 stream append orders orders.csv', 'all rows of a file')
-      .example('tail -F access.log | $0 stream append log -', 'lines as they are written'),
+  operands: {
+    name: requiredArgument('Name of the stream'),
+    file: requiredArgument('File to append; - is stdin, whose rows are sent as they come'),
+  },
+  options: {
+    type: {
+      choices: SOURCE_FORMATS,
+      describe: 'Format of the rows',
+      defaultDescription: 'by file extension, otherwise text: one row per line',
+    },
+    ...READING_OPTIONS,
+    types: {
+      ...READING_OPTIONS.types,
+      describe: 'Column types of a new stream, for CSV or JSON lines, such as zip:utf8,amount:float64',
+    },
+    ...CLIENT_OPTIONS,
+  },
+  examples: [
+    ['$0 stream append orders orders.csv', 'all rows of a file'],
+    ['tail -F access.log | $0 stream append log -', 'lines as they are written'],
+  ],
   async run(io, args) {
     const name = positionalOf(args, 'name');
     const file = positionalOf(args, 'file');
@@ -65,7 +67,7 @@ export const streamAppend: CliCommand = {
       });
       view.end(null);
       printWarnings(io, answer);
-      io.stdout.write(`${rowsText(Number(end) - Number(start))} appended\n`);
+      io.stdout.write(`${quantity(Number(end) - Number(start), 'row')} appended\n`);
       return 0;
     } catch (thrown) {
       view.end(null);
@@ -90,13 +92,9 @@ async function appendPipe(io: CliIo, { streams }: CliClient, name: string, how: 
   } finally {
     release();
     // After an error, too: the rows before it are stored.
-    io.stdout.write(`${rowsText(rows)} appended\n`);
+    io.stdout.write(`${quantity(rows, 'row')} appended\n`);
   }
   return signal.aborted ? EXIT_INTERRUPTED : 0;
-}
-
-export function rowsText(rows: number): string {
-  return `${rows} ${rows === 1 ? 'row' : 'rows'}`;
 }
 
 /** @throws the reason of the signal, so that whole records are still sent, and a begun one is not taken for the last */

@@ -2,55 +2,51 @@
  * polaris stream get NAME [FILE|-]
  */
 
-import { CLIENT_KEYS } from '../../node/config.ts';
-import { type CliCommand, clientOf, positionalOf, STDOUT_FILE, settingOptions, textOf } from '../terminal/command.ts';
+import {
+  CLIENT_OPTIONS,
+  type CliCommand,
+  clientOf,
+  positionalOf,
+  requiredArgument,
+  STDOUT_FILE,
+  startOf,
+  switchOption,
+  textOf,
+  valueOption,
+} from '../terminal/command.ts';
 import { writeConfirmed } from '../terminal/confirmed-output.ts';
-import { EXIT_INTERRUPTED } from '../terminal/job-exit.ts';
-import { startOf } from '../terminal/row-start.ts';
+import { untilInterrupted } from '../terminal/job-exit.ts';
 import { acceptOf, inForm } from '../terminal/table-form.ts';
 import { FILE_ARGUMENT, FORMAT_OPTION, noteArrow, tableTarget, writeWithProgress } from '../terminal/table-output.ts';
 
 export const streamGet: CliCommand = {
   command: 'get <name> [file]',
   describe: 'Write the rows of a stream to a file or to stdout',
-  build: (parser) =>
-    parser
-      .positional('name', { type: 'string', describe: 'Name of the stream', demandOption: true })
-      .positional('file', FILE_ARGUMENT)
-      .options({
-        ...FORMAT_OPTION,
-        from: {
-          type: 'string',
-          requiresArg: true,
-          describe: 'Where to start: a row number, first, or end for new rows only',
-          defaultDescription: 'first',
-        },
-        follow: {
-          type: 'boolean',
-          default: false,
-          describe: 'Write further rows as they come, until the stream is sealed',
-        },
-        reader: {
-          type: 'string',
-          requiresArg: true,
-          describe: 'Save your position under this name, and continue there next time; the stream keeps unread rows',
-        },
-        ...settingOptions(CLIENT_KEYS),
-      })
-      .example('$0 stream get log --follow -o jsonl', 'rows as they are appended')
-      .example('$0 stream get orders new.csv --reader export', 'only the rows since the last time'),
+  operands: { name: requiredArgument('Name of the stream'), file: FILE_ARGUMENT },
+  options: {
+    ...FORMAT_OPTION,
+    from: valueOption('Where to start: a row number, first, or end for new rows only', 'first'),
+    follow: switchOption('Write further rows as they come, until the stream is sealed'),
+    reader: valueOption(
+      'Save your position under this name, and continue there next time; the stream keeps unread rows',
+    ),
+    ...CLIENT_OPTIONS,
+  },
+  examples: [
+    ['$0 stream get log --follow -o jsonl', 'rows as they are appended'],
+    ['$0 stream get orders new.csv --reader export', 'only the rows since the last time'],
+  ],
   async run(io, args) {
     const name = positionalOf(args, 'name');
     const target = tableTarget(io, args);
     const { file, format } = target;
     const options = {
-      from: startOf(args),
+      from: startOf(args) ?? undefined,
       follow: args['follow'] === true,
       reader: textOf(args, 'reader') ?? undefined,
     };
     const { streams } = await clientOf(io, args);
-    const { signal, release } = io.interruptible();
-    try {
+    return untilInterrupted(io, async (signal) => {
       const isConfirmed = file === STDOUT_FILE && options.reader !== undefined;
       // A file counts only once it is in place, also with --follow, and a workbook only once it is complete.
       const autoCommit = isConfirmed && options.follow && format !== 'xlsx';
@@ -66,11 +62,6 @@ export const streamGet: CliCommand = {
       else await writeWithProgress(io, { file, name, rows: null }, body);
       await commit();
       return 0;
-    } catch (thrown) {
-      if (signal.aborted) return EXIT_INTERRUPTED;
-      throw thrown;
-    } finally {
-      release();
-    }
+    });
   },
 };

@@ -2,26 +2,30 @@
  * polaris stream list|show|set|seal|rm
  */
 
-import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import type { ColumnChangeJson, StreamJson } from '../../protocol/api/streams.ts';
 import { COLUMN_TYPES } from '../../state/model/stream-types.ts';
 import {
+  ANSWER_OPTIONS,
+  CLIENT_OPTIONS,
   type CliArguments,
   type CliCommand,
   clientOf,
   durationOf,
-  outputOption,
+  listOf,
+  parsedOf,
   positionalOf,
+  printAnswer,
+  rejectValue,
+  repeatedOption,
   requiredArgument,
-  settingOptions,
   textOf,
-  wantsJson,
+  valueOption,
 } from '../terminal/command.ts';
-import { type Column, renderFitted } from '../terminal/fitted-table.ts';
+import { type Column, printList } from '../terminal/fitted-table.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
-import { renderFields, renderJson, renderSeconds } from '../terminal/render.ts';
+import type { Field } from '../terminal/render.ts';
+import { renderFields, renderSeconds } from '../terminal/render.ts';
 import { renderBytes } from '../terminal/transfer-progress.ts';
 import { parseInteger } from '../terminal/typed-values.ts';
 
@@ -32,11 +36,10 @@ const NONE = 'none';
 export const streamList: CliCommand = {
   command: 'list',
   describe: 'List streams by name',
-  build: (parser) => parser.options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) }),
+  options: ANSWER_OPTIONS,
   async run(io, args) {
     const streams = await (await clientOf(io, args)).streams.list();
-    io.stdout.write(wantsJson(args) ? renderJson({ streams }) : renderFitted(io.stdout, COLUMNS, streams));
-    return 0;
+    return printList(io, args, 'streams', COLUMNS, streams);
   },
 };
 
@@ -53,36 +56,26 @@ export const streamSeal = command(
 export const streamSet: CliCommand = {
   command: 'set <name>',
   describe: 'Change how long rows are kept, or add columns; creates the stream if there is none',
-  build: (parser) =>
-    parser
-      .positional('name', NAME)
-      .options({
-        'max-age': {
-          type: 'string',
-          requiresArg: true,
-          describe: `Drop rows older than this, such as 7d; "${NONE}" removes the limit`,
-        },
-        'max-bytes': {
-          type: 'string',
-          requiresArg: true,
-          describe: `Drop the oldest rows beyond this size; "${NONE}" removes the limit`,
-        },
-        'add-column': {
-          type: 'string',
-          array: true,
-          nargs: 1,
-          describe: `Add a column, or widen the type of an existing column: NAME:${COLUMN_TYPES.join('|')}; repeatable`,
-        },
-        ...outputOption(),
-        ...settingOptions(CLIENT_KEYS),
-      })
-      .example('$0 stream set log --max-age 7d --max-bytes 10e9', 'a week, and 10 GB at most')
-      .example('$0 stream set orders --add-column coupon:utf8', 'a column that is null in earlier rows'),
+  operands: { name: NAME },
+  options: {
+    'max-age': valueOption(`Drop rows older than this, such as 7d; "${NONE}" removes the limit`),
+    'max-bytes': valueOption(`Drop the oldest rows beyond this size; "${NONE}" removes the limit`),
+    'add-column': repeatedOption(
+      `Add a column, or widen the type of an existing column: NAME:${COLUMN_TYPES.join('|')}; repeatable`,
+    ),
+    ...ANSWER_OPTIONS,
+  },
+  examples: [
+    ['$0 stream set log --max-age 7d --max-bytes 10e9', 'a week, and 10 GB at most'],
+    ['$0 stream set orders --add-column coupon:utf8', 'a column that is null in earlier rows'],
+  ],
   async run(io, args) {
     const name = positionalOf(args, 'name');
     const maxAgeMs = limitOf(args, 'max-age', () => durationOf(args, 'max-age'));
-    const maxBytes = limitOf(args, 'max-bytes', () => bytesOf(args));
-    const addColumns = ((args['add-column'] ?? []) as readonly string[]).map(columnOf);
+    const maxBytes = limitOf(args, 'max-bytes', () =>
+      parsedOf(args, 'max-bytes', `a number of bytes such as 10e9, or ${NONE}`, (text) => parseInteger(text, 1)),
+    );
+    const addColumns = listOf(args, 'add-column').map(columnOf);
     const changes = {
       ...(addColumns.length > 0 && { addColumns }),
       ...(maxAgeMs !== undefined && { maxAgeMs }),
@@ -95,7 +88,8 @@ export const streamSet: CliCommand = {
 export const streamRemove: CliCommand = {
   command: 'rm <name>',
   describe: 'Remove a stream with its rows',
-  build: (parser) => parser.positional('name', NAME).options(settingOptions(CLIENT_KEYS)),
+  operands: { name: NAME },
+  options: CLIENT_OPTIONS,
   async run(io, args) {
     const name = positionalOf(args, 'name');
     await (await clientOf(io, args)).streams.drop(name);
@@ -113,14 +107,14 @@ function command(
   return {
     command: `${verb} <name>`,
     describe,
-    build: (parser) => parser.positional('name', NAME).options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) }),
+    operands: { name: NAME },
+    options: ANSWER_OPTIONS,
     run: async (io, args) => print(io, args, await run(await clientOf(io, args), positionalOf(args, 'name'))),
   };
 }
 
 function print(io: CliIo, args: CliArguments, stream: StreamJson): number {
-  io.stdout.write(wantsJson(args) ? renderJson(stream) : renderFields(fieldsOf(stream)));
-  return 0;
+  return printAnswer(io, args, stream, () => renderFields(fieldsOf(stream)));
 }
 
 /** Undefined if the option is absent, null for `none`. */
@@ -134,14 +128,7 @@ function columnOf(text: string): Pick<ColumnChangeJson, 'name' | 'type'> {
   const colon = text.lastIndexOf(':');
   const type = COLUMN_TYPES.find((known) => known === text.slice(colon + 1));
   if (colon > 0 && type !== undefined) return { name: text.slice(0, colon), type };
-  throw new PolarisError('USAGE', `--add-column must be NAME:${COLUMN_TYPES.join('|')}, not "${text}"`);
-}
-
-function bytesOf(args: CliArguments): number {
-  const text = textOf(args, 'max-bytes') ?? '';
-  const bytes = parseInteger(text);
-  if (bytes !== null && bytes > 0) return bytes;
-  throw new PolarisError('USAGE', `--max-bytes must be a number of bytes such as 10e9, or ${NONE}, not "${text}"`);
+  return rejectValue('add-column', `NAME:${COLUMN_TYPES.join('|')}`, text);
 }
 
 const COLUMNS: readonly Column<StreamJson>[] = [
@@ -153,7 +140,7 @@ const COLUMNS: readonly Column<StreamJson>[] = [
   { title: 'readers', cell: ({ readers }) => String(readers.length), rank: 1 },
 ];
 
-function fieldsOf(stream: StreamJson): readonly (readonly [string, string])[] {
+function fieldsOf(stream: StreamJson): readonly Field[] {
   const { name, createdAt, sealed, start, end, bytes, maxAgeMs, maxBytes, jobs, readers, neededBy } = stream;
   return [
     ['name', name],

@@ -4,25 +4,28 @@
  * TCP acknowledges bytes, not rows: what a sender has written may be lost with this process. With --ack, each connection is told
  * how many of its rows are stored, so that its sender can send the others again.
  */
-import { createServer, type Server, type Socket } from 'node:net';
+
+import { once } from 'node:events';
+import { createServer, type Socket } from 'node:net';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { KIB } from '../../base/units.ts';
 import type { SendOptions } from '../../client/stream-producer.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
 import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import {
+  CLIENT_OPTIONS,
   type CliCommand,
   clientOf,
   positionalOf,
   requiredArgument,
-  settingOptions,
+  switchOption,
   textOf,
 } from '../terminal/command.ts';
 import { READING_OPTIONS, readingFrom } from '../terminal/dataset-formats.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
+import { quantity } from '../terminal/render.ts';
 import { INSECURE_OPTION, type TcpAddress, tcpAddressOf } from '../terminal/tcp.ts';
-import { IN_GROUPS, rowsText, untilAborted } from './stream-append.ts';
+import { IN_GROUPS, untilAborted } from './stream-append.ts';
 
 /** Each holds some hundred kilobytes, and sends a request at a time. */
 const CONNECTIONS_MAX = 1_024;
@@ -36,22 +39,16 @@ const { sheet: _, ...ROW_OPTIONS } = READING_OPTIONS;
 export const streamListen: CliCommand = {
   command: 'listen <name>',
   describe: 'Append the lines that programs send over TCP, until Ctrl-C',
-  build: (parser) =>
-    parser
-      .positional('name', requiredArgument('Name of the stream'))
-      .options({
-        tcp: { type: 'string', requiresArg: true, demandOption: true, describe: 'HOST:PORT to listen on' },
-        ack: {
-          type: 'boolean',
-          default: false,
-          describe: 'Tell each sender how many of its rows are stored',
-        },
-        type: { choices: IN_GROUPS, default: 'text', describe: 'Format of the rows' },
-        ...ROW_OPTIONS,
-        ...INSECURE_OPTION,
-        ...settingOptions(CLIENT_KEYS),
-      })
-      .example('$0 stream listen log --tcp 127.0.0.1:5140', 'then: echo hello | nc -N 127.0.0.1 5140'),
+  operands: { name: requiredArgument('Name of the stream') },
+  options: {
+    tcp: { type: 'string', requiresArg: true, demandOption: true, describe: 'HOST:PORT to listen on' },
+    ack: switchOption('Tell each sender how many of its rows are stored'),
+    type: { choices: IN_GROUPS, default: 'text', describe: 'Format of the rows' },
+    ...ROW_OPTIONS,
+    ...INSECURE_OPTION,
+    ...CLIENT_OPTIONS,
+  },
+  examples: [['$0 stream listen log --tcp 127.0.0.1:5140', 'then: echo hello | nc -N 127.0.0.1 5140']],
   async run(io, args) {
     const name = positionalOf(args, 'name');
     const address = tcpAddressOf(args);
@@ -69,7 +66,7 @@ export const streamListen: CliCommand = {
       return 0;
     } finally {
       release();
-      io.stdout.write(`${rowsText(listener.rows)} appended\n`);
+      io.stdout.write(`${quantity(listener.rows, 'row')} appended\n`);
     }
   },
 };
@@ -105,14 +102,18 @@ class RowListener {
       void taken.then(() => connections.delete(taken));
     });
     server.maxConnections = CONNECTIONS_MAX;
-    await listen(server, address);
+    await once(server.listen(address), 'listening').catch((cause: unknown) => {
+      throw new PolarisError('CANNOT_LISTEN', `${address.host}:${address.port}: ${errorText(cause)}`, { cause });
+    });
+    // A connection that cannot be accepted must not end the others.
+    server.on('error', () => {});
     const { port } = server.address() as { readonly port: number };
     this.#io.stderr.write(`listening on ${address.host}:${port}\n`);
     const end = (): void => this.#ending.abort();
     if (signal.aborted) end();
     else signal.addEventListener('abort', end, { once: true });
     const { signal: ending } = this.#ending;
-    if (!ending.aborted) await new Promise((resolve) => ending.addEventListener('abort', resolve, { once: true }));
+    if (!ending.aborted) await once(ending, 'abort');
     server.close();
     await Promise.all(connections);
     if (this.#failure !== null) throw this.#failure;
@@ -139,20 +140,10 @@ class RowListener {
     } catch (thrown) {
       if (thrown === this.#ending.signal.reason) return void socket.end();
       socket.destroy();
-      this.#io.stderr.write(`${sender} after ${rowsText(stored)}: ${plainText(errorText(thrown))}\n`);
+      this.#io.stderr.write(`${sender} after ${quantity(stored, 'row')}: ${plainText(errorText(thrown))}\n`);
       if (!(thrown instanceof PolarisError) || !FINAL.includes(thrown.code)) return;
       this.#failure = thrown;
       this.#ending.abort();
     }
   }
-}
-
-function listen(server: Server, address: TcpAddress): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once('error', (cause) => {
-      const detail = `${address.host}:${address.port}: ${errorText(cause)}`;
-      reject(new PolarisError('CANNOT_LISTEN', detail, { cause }));
-    });
-    server.listen(address, resolve);
-  });
 }

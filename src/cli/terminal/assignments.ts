@@ -13,12 +13,17 @@ export type Assigned = { readonly [key: string]: Json };
 export function parseAssignments(words: readonly string[], what: string): Assigned {
   const assigned: Assigned = {};
   for (const word of words) {
-    const equals = word.indexOf('=');
-    if (equals < 1) throw new PolarisError('USAGE', `${what} must look like key=value, not "${word}"`);
-    const key = word.slice(0, equals);
-    assign(assigned, key, readValue(key, word.slice(equals + 1)), what);
+    const [key, text] = splitAssignment(word, what);
+    assign(assigned, key, readValue(key, text), what);
   }
   return assigned;
+}
+
+/** @throws PolarisError USAGE */
+export function splitAssignment(word: string, what: string): readonly [key: string, text: string] {
+  const equals = word.indexOf('=');
+  if (equals < 1) throw new PolarisError('USAGE', `${what} must look like key=value, not "${word}"`);
+  return [word.slice(0, equals), word.slice(equals + 1)];
 }
 
 /** @throws PolarisError USAGE if the key already has a value */

@@ -5,11 +5,12 @@
  * a usage error and never NaN.
  */
 import { readFileSync, statSync } from 'node:fs';
-import type { Argv, Options } from 'yargs';
+import type { Options, PositionalOptions } from 'yargs';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { withoutPasswords } from '../../base/secrets.ts';
 import { optionWords } from '../../base/shell.ts';
 import type { Address } from '../../base/types.ts';
+import { withoutNulls } from '../../base/without-nulls.ts';
 import type { Access } from '../../client/transport/endpoint.ts';
 import {
   CLIENT_KEYS,
@@ -21,13 +22,17 @@ import {
   type Settings,
   unknownVariables,
 } from '../../node/config.ts';
-import { plainText } from '../../protocol/api/message-text.ts';
+import type { RangeJson } from '../../protocol/api/jobs.ts';
 import type { CliClient, CliIo } from './io.ts';
+import { renderJson } from './render.ts';
 import { parseDuration, parseInteger, parseMoment } from './typed-values.ts';
+import { warn } from './warnings.ts';
 
 export interface CliArguments {
   readonly [name: string]: unknown;
 }
+
+export type OptionTable = { readonly [flag: string]: Options };
 
 export interface CliCommand {
   /** Name and positionals in the syntax of yargs, such as `get <name> [file]`. */
@@ -39,10 +44,16 @@ export interface CliCommand {
   readonly describesType?: true;
   /** The noun of its group selects it even without the verb. */
   readonly isDefault?: true;
-  readonly build: (parser: Argv) => Argv;
+  readonly operands?: { readonly [name: string]: PositionalOptions };
+  readonly options: OptionTable;
+  /** In a line, `$0` stands for the program. */
+  readonly examples?: readonly (readonly [line: string, purpose: string])[];
+  readonly epilogue?: string;
   /** Resolves with the exit code. Throws a PolarisError, which `main` prints. */
   readonly run: (io: CliIo, args: CliArguments) => Promise<number>;
 }
+
+export type Commands = readonly (CliCommand | CommandGroup)[];
 
 export interface CommandGroup {
   readonly noun: string;
@@ -57,7 +68,7 @@ export function nameOf(entry: CliCommand | CommandGroup): string {
 
 /** The command with which these words begin, and the words that name it, or its group if it has none. */
 export function findCommand(
-  commands: readonly (CliCommand | CommandGroup)[],
+  commands: Commands,
   words: readonly string[],
 ): { readonly path: readonly string[]; readonly command: CliCommand | null } {
   const first = commands.find((entry) => nameOf(entry) === words[0]);
@@ -72,12 +83,35 @@ export function requiredArgument(describe: string) {
   return { type: 'string', describe, demandOption: true } as const;
 }
 
+/** A positional argument that takes the remaining words. */
+export function listArgument(describe: string): PositionalOptions {
+  return { type: 'string', array: true, describe };
+}
+
+export function valueOption(describe: string, defaultDescription?: string): Options {
+  return { type: 'string', requiresArg: true, describe, defaultDescription };
+}
+
+export function repeatedOption(describe: string): Options {
+  return { type: 'string', array: true, nargs: 1, describe };
+}
+
+export function switchOption(describe: string): Options {
+  return { type: 'boolean', default: false, describe };
+}
+
+export const OUTPUT_OPTION: OptionTable = {
+  output: { alias: 'o', choices: ['table', 'json'], default: 'table', describe: 'Output format' },
+};
+export const CLIENT_OPTIONS = settingOptions(CLIENT_KEYS);
+/** The options of a command that asks a cluster and calls `printAnswer`. */
+export const ANSWER_OPTIONS = { ...OUTPUT_OPTION, ...CLIENT_OPTIONS };
 export const JOB_ID = requiredArgument('Id of the job; its first characters suffice');
 
 /** Options for these settings. The help shows their environment variables and defaults. */
-export function settingOptions(keys: readonly SettingKey[]): { readonly [flag: string]: Options } {
+export function settingOptions(keys: readonly SettingKey[]): OptionTable {
   const options: { [flag: string]: Options } = {
-    config: { type: 'string', requiresArg: true, describe: 'JSON file of settings [POLARIS_CONFIG]' },
+    config: valueOption('JSON file of settings [POLARIS_CONFIG]'),
   };
   for (const key of keys) {
     const { kind, flag, text, defaultText } = SETTINGS[key];
@@ -91,12 +125,8 @@ export function settingOptions(keys: readonly SettingKey[]): { readonly [flag: s
 }
 
 /** Those of a command's options that say how to reach a cluster. For a node they have another meaning. */
-export function connectionFlagsOf(options: { readonly [flag: string]: Options }): readonly string[] {
-  return 'url' in options ? Object.keys(settingOptions(CLIENT_KEYS)).filter((flag) => flag in options) : [];
-}
-
-export function outputOption(): { readonly output: Options } {
-  return { output: { alias: 'o', choices: ['table', 'json'], default: 'table', describe: 'Output format' } };
+export function connectionFlagsOf(options: OptionTable): readonly string[] {
+  return 'url' in options ? Object.keys(CLIENT_OPTIONS).filter((flag) => flag in options) : [];
 }
 
 /** A command may read its settings several times, and warns only once. */
@@ -105,7 +135,7 @@ const warned = new WeakSet<CliIo>();
 export function settingsOf(io: CliIo, args: CliArguments): Settings {
   const path = textOf(args, 'config') ?? (io.environment['POLARIS_CONFIG'] || null);
   for (const name of warned.has(io) ? [] : unknownVariables(io.environment)) {
-    io.stderr.write(`polaris: warning: ${plainText(name)} is not a setting and has no effect\n`);
+    warn(io, `${name} is not a setting and has no effect`);
   }
   warned.add(io);
   const flags = Object.fromEntries(SETTING_KEYS.map((key) => [key, args[SETTINGS[key].flag]]));
@@ -118,7 +148,7 @@ export function settingsOf(io: CliIo, args: CliArguments): Settings {
 
 /** The options of a call that `clientOf` reads, as words of another call. */
 export function clientOptionsOf(args: CliArguments): readonly string[] {
-  return ['config', ...CLIENT_KEYS.map((key) => SETTINGS[key].flag)].flatMap((flag) => {
+  return Object.keys(CLIENT_OPTIONS).flatMap((flag) => {
     const value = args[flag];
     return typeof value === 'string' ? optionWords(flag, withoutPasswords(value)) : [];
   });
@@ -151,13 +181,23 @@ function accessOf({ tlsCa, tlsCert, tlsKey, tokenFile, namespace }: Settings, { 
     tokenFile === undefined ? environment['POLARIS_TOKEN'] || undefined : readText(tokenFile as string).trim();
   return {
     tls,
-    ...(token === undefined ? {} : { token }),
-    ...(namespace === undefined ? {} : { namespace: namespace as string }),
+    ...withoutNulls({ token, namespace: namespace as string | undefined }),
   };
 }
 
 export function wantsJson(args: CliArguments): boolean {
   return args['output'] === 'json';
+}
+
+/** Prints the answer as JSON or as text, as `--output` says. Returns the exit code of a success. */
+export function printAnswer<T>(io: CliIo, args: CliArguments, answer: T, render: (answer: T) => string): number {
+  io.stdout.write(wantsJson(args) ? renderJson(answer) : render(answer));
+  return 0;
+}
+
+/** The values of a repeatable option, or of a list of operands. */
+export function listOf(args: CliArguments, name: string): string[] {
+  return [args[name] ?? []].flat().map(String);
 }
 
 /** The value of an option that may be given once; null if it is absent. */
@@ -177,7 +217,7 @@ export function positionalOf(args: CliArguments, name: string): string {
 
 /** Whether a command such as `job cancel` has `--label`, or more than one id. */
 export function namesManyJobs(args: CliArguments): boolean {
-  return args['label'] !== undefined || [args['more'] ?? []].flat().length > 0;
+  return args['label'] !== undefined || listOf(args, 'more').length > 0;
 }
 
 /** The file name that replaces a lone `-`; commands read it as stdin or stdout. */
@@ -198,31 +238,66 @@ export function pointOf(args: CliArguments, name: string): number | null {
   throw new PolarisError('BAD_RANGE', `--${name} must be an integer within ±(2^53-1), not "${text}"`);
 }
 
-/** Milliseconds, null if absent. @throws PolarisError USAGE */
+/** Returns null if the option is absent. @param parse returns null for a malformed text. @throws PolarisError USAGE */
+export function parsedOf<T>(
+  args: CliArguments,
+  name: string,
+  expected: string,
+  parse: (text: string) => T | null,
+): T | null {
+  const text = textOf(args, name);
+  return text === null ? null : (parse(text) ?? rejectValue(name, expected, text));
+}
+
+export function rejectValue(name: string, expected: string, text: string): never {
+  throw new PolarisError('USAGE', `--${name} must be ${expected}, not "${text}"`);
+}
+
+/** Returns milliseconds. */
 export function durationOf(args: CliArguments, name: string): number | null {
-  const text = textOf(args, name);
-  if (text === null) return null;
-  const ms = parseDuration(text);
-  if (ms !== null) return ms;
-  throw new PolarisError('USAGE', `--${name} must be a duration such as 30s, 10m, 1h30m or 2d, not "${text}"`);
+  return parsedOf(args, name, 'a duration such as 30s, 10m, 1h30m or 2d', parseDuration);
 }
 
-/** A time in the past as epoch ms: an age such as `2h`, or a point in time; null if absent. @throws PolarisError USAGE */
+/** Reads an age such as `2h`, or a point in time. Returns epoch ms. */
 export function pastOf(args: CliArguments, name: string, now: number): number | null {
-  const text = textOf(args, name);
-  if (text === null) return null;
-  const ageMs = parseDuration(text);
-  const at = ageMs === null ? parseMoment(text) : now - ageMs;
-  if (at !== null) return at;
-  throw new PolarisError('USAGE', `--${name} must be an age such as 2h or a time such as 2026-01-31, not "${text}"`);
+  return parsedOf(args, name, 'an age such as 2h or a time such as 2026-01-31', (text) => {
+    const ageMs = parseDuration(text);
+    return ageMs === null ? parseMoment(text) : now - ageMs;
+  });
 }
 
-/** The number of items in a list; null if absent. @throws PolarisError USAGE */
+/** Reads a number that is written as the pattern says. */
+export function numberOf(
+  args: CliArguments,
+  name: string,
+  expected: string,
+  pattern: RegExp,
+  max = Infinity,
+): number | null {
+  return parsedOf(args, name, expected, (text) => (pattern.test(text) && Number(text) <= max ? Number(text) : null));
+}
+
+/** Reads `--limit`, the number of items in a list. */
 export function limitOf(args: CliArguments): number | null {
-  const text = textOf(args, 'limit');
-  if (text === null) return null;
-  if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
-  throw new PolarisError('USAGE', `--limit must be a positive integer, not "${text}"`);
+  return numberOf(args, 'limit', 'a positive integer', /^[1-9]\d{0,8}$/);
+}
+
+/** Reads `--from`, the row at which to begin in a stream. */
+export function startOf(args: CliArguments): number | 'first' | 'end' | null {
+  return parsedOf(args, 'from', 'first, end or the number of a row', (text) =>
+    text === 'first' || text === 'end' ? text : parseInteger(text, 0),
+  );
+}
+
+/** Reads `--range A:B` as the option of a request. */
+export function rangeOptionOf(args: CliArguments): { readonly range?: RangeJson } {
+  const range = parsedOf(args, 'range', 'A:B, two integers with A < B', (text): RangeJson | null => {
+    const found = /^(-?\d{1,16}):(-?\d{1,16})$/.exec(text);
+    const start = Number(found?.[1]);
+    const end = Number(found?.[2]);
+    return Number.isSafeInteger(start) && Number.isSafeInteger(end) && start < end ? [start, end] : null;
+  });
+  return withoutNulls({ range });
 }
 
 /** The text of a file in UTF-8, or in UTF-16 with a byte order mark. @throws PolarisError USAGE */

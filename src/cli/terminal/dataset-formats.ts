@@ -1,7 +1,6 @@
 /**
  * Dataset formats on the command line, selected by name or by file extension.
  */
-import type { Options } from 'yargs';
 import { PolarisError } from '../../base/errors.ts';
 import { formatOfFile, isOtherWorkbook } from '../../protocol/api/input-files.ts';
 import { SOURCE_FORMATS, SOURCE_TYPES, type SourceFormat } from '../../protocol/api/media-types.ts';
@@ -12,15 +11,19 @@ import {
   SKIP_ROWS_MAX,
   type TableReading,
 } from '../../protocol/api/table-reading.ts';
-import { type CliArguments, STDOUT_FILE, textOf } from './command.ts';
+import {
+  type CliArguments,
+  numberOf,
+  type OptionTable,
+  parsedOf,
+  STDOUT_FILE,
+  textOf,
+  valueOption,
+} from './command.ts';
 
 /** How the cells of a table are read. */
 export const READING_OPTIONS = {
-  types: {
-    type: 'string',
-    requiresArg: true,
-    describe: 'Column types for CSV and JSON lines, such as zip:utf8,amount:decimal,day:date',
-  },
+  types: valueOption('Column types for CSV and JSON lines, such as zip:utf8,amount:decimal,day:date'),
   header: { type: 'boolean', describe: 'The first row of CSV has the column names; --no-header: it is data' },
   detect: {
     choices: ['all'],
@@ -28,16 +31,11 @@ export const READING_OPTIONS = {
   },
   'date-order': { choices: DATE_ORDERS, describe: 'Order of day, month and year in dates such as 01/02/2026' },
   'decimal-mark': { choices: DECIMAL_MARKS, describe: 'Decimal mark of the numbers in the input' },
-  sheet: {
-    type: 'string',
-    requiresArg: true,
-    describe: 'Sheet of a workbook, by its name or position',
-    defaultDescription: 'the first',
-  },
-  'skip-rows': { type: 'string', requiresArg: true, describe: 'Number of lines or rows to skip above the table' },
+  sheet: valueOption('Sheet of a workbook, by its name or position', 'the first'),
+  'skip-rows': valueOption('Number of lines or rows to skip above the table'),
   quotes: { type: 'boolean', describe: 'Treat " as the quote character in CSV and TSV; --no-quotes treats it as text' },
   'empty-lines': { type: 'boolean', describe: 'Each empty line is a row, too' },
-} as const satisfies { readonly [name: string]: Options };
+} as const satisfies OptionTable;
 
 /** How a file is read. */
 export const FORMAT_OPTIONS = {
@@ -47,12 +45,8 @@ export const FORMAT_OPTIONS = {
     defaultDescription: 'by file extension',
   },
   ...READING_OPTIONS,
-  charset: {
-    type: 'string',
-    requiresArg: true,
-    describe: 'Encoding of a text file that is not Unicode, such as windows-1252',
-  },
-} as const satisfies { readonly [name: string]: Options };
+  charset: valueOption('Encoding of a text file that is not Unicode, such as windows-1252'),
+} as const satisfies OptionTable;
 
 /** The READING_OPTIONS of this call. */
 export function readingFrom(args: CliArguments): TableReading {
@@ -65,26 +59,15 @@ export function readingFrom(args: CliArguments): TableReading {
     dateOrder: choice('date-order', DATE_ORDERS),
     decimalMark: choice('decimal-mark', DECIMAL_MARKS),
     sheet: textOf(args, 'sheet') ?? undefined,
-    skipRows: skipRowsOf(args),
+    skipRows: numberOf(args, 'skip-rows', `an integer from 0 to ${SKIP_ROWS_MAX}`, /^\d+$/, SKIP_ROWS_MAX) ?? undefined,
     quotes: typeof args['quotes'] === 'boolean' ? args['quotes'] : undefined,
     emptyLines: args['empty-lines'] === true || undefined,
   });
 }
 
-function skipRowsOf(args: CliArguments): number | undefined {
-  const text = textOf(args, 'skip-rows');
-  if (text === null) return undefined;
-  if (/^\d+$/.test(text) && Number(text) <= SKIP_ROWS_MAX) return Number(text);
-  throw new PolarisError('USAGE', `--skip-rows must be an integer from 0 to ${SKIP_ROWS_MAX}, not "${text}"`);
-}
-
 /** Null if the option is absent. */
 export function formatOf<T extends string>(args: CliArguments, option: string, names: readonly T[]): T | null {
-  const name = textOf(args, option);
-  if (name === null) return null;
-  const format = names.find((known) => known === name);
-  if (format !== undefined) return format;
-  throw new PolarisError('USAGE', `--${option} must be one of ${names.join(', ')}, not "${name}"`);
+  return parsedOf(args, option, `one of ${names.join(', ')}`, (text) => names.find((name) => name === text) ?? null);
 }
 
 /** The format of a file to store. @throws PolarisError USAGE if it is unknown */

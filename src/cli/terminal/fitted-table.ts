@@ -2,7 +2,9 @@
  * Tables that fit the terminal: all columns for a pipe and on a wide terminal. On a narrow one cells take their short form, long
  * texts are cut, and the columns that matter least are left out, in this order.
  */
-import { COLUMNS_DEFAULT, type Output } from './io.ts';
+
+import { type CliArguments, printAnswer } from './command.ts';
+import { type CliIo, COLUMNS_DEFAULT, type Output } from './io.ts';
 import { renderTable, widthOf } from './render.ts';
 
 export interface Column<T> {
@@ -16,16 +18,18 @@ export interface Column<T> {
   readonly cutTo?: number;
   /** It may be left out: those with the lowest number first. */
   readonly rank?: number;
+  /** The column is left out unless this holds for at least one item. */
+  readonly isNeeded?: (item: T, at: number, items: readonly T[]) => boolean;
 }
 
 export function renderFitted<T>(output: Output, columns: readonly Column<T>[], items: readonly T[]): string {
-  if (output.isTTY !== true) return tableOf(columns, items);
-  return renderWithin(output.columns ?? COLUMNS_DEFAULT, columns, items);
+  return renderWithin(output.isTTY === true ? (output.columns ?? COLUMNS_DEFAULT) : Infinity, columns, items);
 }
 
-export function renderWithin<T>(width: number, columns: readonly Column<T>[], items: readonly T[]): string {
+export function renderWithin<T>(width: number, all: readonly Column<T>[], items: readonly T[]): string {
+  const columns = all.filter(({ isNeeded }) => isNeeded === undefined || items.some(isNeeded));
   const full = tableOf(columns, items);
-  if (fits(full, width)) return full;
+  if (width === Infinity || fits(full, width)) return full;
   let shown = columns.map((column) => {
     const { title, cell, short = cell, shortTitle = title } = column;
     return { ...column, title: shortTitle, cell: short };
@@ -85,4 +89,15 @@ function fits(table: string, width: number): boolean {
 
 function widthOfLines(table: string): number {
   return Math.max(...table.split('\n').map(widthOf));
+}
+
+/** Prints the items as a table, or as JSON under this key. Returns the exit code of a success. */
+export function printList<T>(
+  io: CliIo,
+  args: CliArguments,
+  key: string,
+  columns: readonly Column<T>[],
+  items: readonly T[],
+): number {
+  return printAnswer(io, args, { [key]: items }, () => renderFitted(io.stdout, columns, items));
 }

@@ -166,3 +166,16 @@ export async function waitForJobs(
 function headingOf(job: JobJson): string {
   return `${plainText([job.id, stateText(job), job.title ?? ''].join(' ').trim())}\n`;
 }
+
+/** Runs a command that Ctrl-C may end. Returns its exit code. */
+export async function untilInterrupted(io: CliIo, run: (signal: AbortSignal) => Promise<number>): Promise<number> {
+  const { signal, release } = io.interruptible();
+  try {
+    return await run(signal);
+  } catch (thrown) {
+    if (signal.aborted) return EXIT_INTERRUPTED;
+    throw thrown;
+  } finally {
+    release();
+  }
+}

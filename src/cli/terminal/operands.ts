@@ -4,7 +4,7 @@
  * yargs takes no positional from behind `--`, and none that begins with `-`. So it parses numbered stand-ins, which begin with a
  * character that no argument of a process can have.
  */
-import { type CliArguments, type CliCommand, type CommandGroup, findCommand } from './command.ts';
+import { type CliArguments, type Commands, findCommand } from './command.ts';
 
 export interface Operands {
   readonly words: readonly string[];
@@ -12,7 +12,7 @@ export interface Operands {
   restore(args: CliArguments): CliArguments;
 }
 
-export function withStandIns(commands: readonly (CliCommand | CommandGroup)[], words: readonly string[]): Operands {
+export function withStandIns(commands: Commands, words: readonly string[]): Operands {
   const end = words.indexOf('--');
   const { command } = findCommand(commands, words);
   if (end < 0 || command === null || command.takesProgram === true) return { words, restore: (args) => args };

@@ -11,7 +11,7 @@ import type { CodeReport } from '../../client/code/code-source.ts';
 import type { Archive } from '../../jobtype/code/archive.ts';
 import { type CodeJson, shortVersion } from '../../protocol/api/code.ts';
 import type { JobJson, RangeJson } from '../../protocol/api/jobs.ts';
-import { plainText } from '../../protocol/api/message-text.ts';
+import { plainText, shortList } from '../../protocol/api/message-text.ts';
 import { countOf, shownProgress } from '../../protocol/api/point-names.ts';
 import type { JobState } from '../../state/model/job-types.ts';
 import { type Style, styled } from './escape-codes.ts';
@@ -42,8 +42,12 @@ export function widthOf(text: string): number {
   return [...visible].length + (visible.match(doubleWidth)?.length ?? 0);
 }
 
+/** A field without a value is not shown. */
+export type Field = readonly [name: string, value: string | null | undefined];
+
 /** One `name  value` line per field, with aligned values. */
-export function renderFields(fields: readonly (readonly [name: string, value: string])[]): string {
+export function renderFields(all: readonly Field[]): string {
+  const fields = all.filter(([, value]) => value != null);
   const width = Math.max(...fields.map(([name]) => name.length));
   return fields.map(([name, value]) => `${name.padEnd(width)}  ${value}\n`).join('');
 }
@@ -95,7 +99,7 @@ export function renderRate(job: Pick<JobJson, 'progress' | 'rows' | 'finishedAt'
 
 /** How far a job is behind its stream: `12 rows, 3s`. */
 export function renderLag({ lagRows = 0, lagMs = 0 }: Pick<JobJson['progress'], 'lagRows' | 'lagMs'>): string {
-  return lagRows === 0 ? 'none' : `${lagRows} ${lagRows === 1 ? 'row' : 'rows'}, ${renderSeconds(lagMs / 1_000)}`;
+  return lagRows === 0 ? 'none' : `${quantity(lagRows, 'row')}, ${renderSeconds(lagMs / 1_000)}`;
 }
 
 export function renderSeconds(seconds: number | null): string {
@@ -121,8 +125,11 @@ export function shortId(id: string): string {
 
 export function renderRanges(ranges: readonly RangeJson[], countMax: number): string {
   if (ranges.length === 0) return 'none';
-  const shown = ranges.slice(0, countMax).map(([start, end]) => rangeText(start, end));
-  return ranges.length > countMax ? `${shown.join(' ')} and ${ranges.length - countMax} more` : shown.join(' ');
+  return shortList(
+    ranges.map(([start, end]) => rangeText(start, end)),
+    countMax,
+    ' ',
+  );
 }
 
 const STATE_STYLE: { readonly [state in JobState]: Style } = {
@@ -149,4 +156,9 @@ export function renderCodeReport(manifest: Archive['manifest'], { version, files
   const size = `${countOf(files)} ${files === 1 ? 'file' : 'files'}, ${renderBytes(bytes)}`;
   const how = sent ? 'sent' : 'unchanged, so nothing was sent';
   return `Code ${renderCode({ ...manifest, version })}: ${size}, ${how}`;
+}
+
+/** `1 row`, `12 rows`. */
+export function quantity(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }

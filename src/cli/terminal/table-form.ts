@@ -3,7 +3,6 @@
  *
  * Nodes write the formats of MEDIA_TYPES. TSV, other styles of CSV and workbooks are made here from Arrow, so they need no newer node.
  */
-import type { Options } from 'yargs';
 import { PolarisError } from '../../base/errors.ts';
 import { arrowFor } from '../../client/result-pages.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
@@ -12,7 +11,7 @@ import { formatOfTarget } from '../../protocol/api/input-files.ts';
 import { FORMAT_NAMES, MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import { DECIMAL_MARKS } from '../../protocol/api/table-reading.ts';
 import type { TableForm } from '../../run/model/input.ts';
-import { type CliArguments, STDOUT_FILE } from './command.ts';
+import { type CliArguments, type OptionTable, STDOUT_FILE } from './command.ts';
 import { formatOf } from './dataset-formats.ts';
 import type { CliIo } from './io.ts';
 
@@ -24,7 +23,7 @@ const SEPARATOR_NAMES = Object.keys(SEPARATORS) as (keyof typeof SEPARATORS)[];
 export const STYLE_OPTIONS = {
   'output-separator': { choices: SEPARATOR_NAMES, describe: 'Separator of the CSV that is written' },
   'output-decimal-mark': { choices: DECIMAL_MARKS, describe: 'Decimal mark of the CSV or TSV that is written' },
-} as const satisfies { readonly [name: string]: Options };
+} as const satisfies OptionTable;
 
 const BINARY: readonly TableForm['format'][] = ['arrow', 'arrow-file', 'parquet', 'xlsx'];
 

@@ -49,7 +49,11 @@ export function noteArrow(io: CliIo, { isUnasked }: TableTarget): void {
 }
 
 /** @throws PolarisError FILE_FAILED, and any error of the source */
-export async function writeOutput(io: CliIo, file: string, body: AsyncIterable<Uint8Array>): Promise<void> {
+export async function writeOutput(
+  io: CliIo,
+  file: string,
+  body: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+): Promise<void> {
   if (file === STDOUT_FILE) return writeAll(io.stdout, body);
   const { writeFileAtomic } = await import('../../data/blobs/files/atomic-file.ts');
   return writeFileAtomic(file, body);

@@ -4,22 +4,17 @@
 import { connect } from 'node:net';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import type { Options } from 'yargs';
 import { isLoopback, splitAddress } from '../../base/address.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
-import { type CliArguments, textOf } from './command.ts';
+import { type CliArguments, type OptionTable, switchOption, textOf } from './command.ts';
 
 export interface TcpAddress {
   readonly host: string;
   readonly port: number;
 }
 
-export const INSECURE_OPTION: { readonly insecure: Options } = {
-  insecure: {
-    type: 'boolean',
-    default: false,
-    describe: 'Allow --tcp with other machines. The connection has no encryption or authentication',
-  },
+export const INSECURE_OPTION: OptionTable = {
+  insecure: switchOption('Allow --tcp with other machines. The connection has no encryption or authentication'),
 };
 
 /** `--tcp`; null if it is absent. @throws PolarisError USAGE, NOT_LOOPBACK */

@@ -3,15 +3,15 @@
  * has no single meaning, so that the caller names the option in its error.
  */
 
-/** `1000000`, `1_000_000`, `1,000,000` or `1e6`; null unless it is an exact integer. */
-export function parseInteger(text: string): number | null {
+/** `1000000`, `1_000_000`, `1,000,000` or `1e6`; null unless it is an exact integer within the bounds. */
+export function parseInteger(text: string, min = -Infinity, max = Infinity): number | null {
   const plain = text.trim();
   const isGrouped = /^[+-]?\d{1,3}(,\d{3})+$/.test(plain) || /^[+-]?\d+(_\d+)+$/.test(plain);
   const digits = isGrouped ? plain.replaceAll(/[,_]/g, '') : plain;
   if (!/^[+-]?\d{1,20}(\.\d{1,20})?(e\+?\d{1,2})?$/i.test(digits)) return null;
   const value = Number(digits);
   // Adding zero turns -0 into 0.
-  return Number.isSafeInteger(value) ? value + 0 : null;
+  return Number.isSafeInteger(value) && value >= min && value <= max ? value + 0 : null;
 }
 
 const UNITS_MS: readonly (readonly [unit: RegExp, ms: number])[] = [
