@@ -6,7 +6,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import { closeSync, constants, openSync, readSync, type Stats, statSync } from 'node:fs';
+import { closeSync, constants, fstatSync, openSync, readSync, type Stats, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { orNull } from './or-null.ts';
 import { KIB } from './units.ts';
@@ -34,6 +34,12 @@ export function changeBetween(recorded: FileVersion, present: FileVersion): File
 /** Returns null if the path is missing or cannot be reached. */
 export function statsAt(path: string): Stats | null {
   return orNull(() => statSync(path, { throwIfNoEntry: false })) ?? null;
+}
+
+/** Returns a test for the files to which stdout and stderr are redirected. They change in each command, so they have no version. */
+export function ownOutputTest(): (file: Pick<Stats, 'dev' | 'ino'>) => boolean {
+  const outputs = [1, 2].flatMap((descriptor) => orNull(() => fstatSync(descriptor)) ?? []);
+  return (file) => outputs.some(({ dev, ino }) => dev === file.dev && ino === file.ino);
 }
 
 /** polarisd/callee/opened_files.py makes the same stamp. @throws errors of the disk */

@@ -2,25 +2,33 @@
  * All commands of the command line.
  */
 import { audit } from './access/audit.ts';
-import { namespaceList, namespaceSet } from './access/namespaces.ts';
-import { tokenCreate, tokenList, tokenRevoke } from './access/tokens.ts';
+import { namespaceCommands } from './access/namespaces.ts';
+import { tokenCommands } from './access/tokens.ts';
 import { chaos } from './chaos.ts';
 import { clusterBackup } from './cluster/cluster-backup.ts';
-import { clusterForgetType } from './cluster/cluster-forget-type.ts';
 import { clusterAdd, clusterPromote, clusterRemove, clusterTransfer } from './cluster/cluster-members.ts';
 import { clusterRestore } from './cluster/cluster-restore.ts';
-import { clusterSet } from './cluster/cluster-set.ts';
+import { clusterForgetType, clusterSet } from './cluster/cluster-set.ts';
 import { clusterStatus } from './cluster/cluster-status.ts';
 import { doctor } from './cluster/doctor.ts';
 import { events } from './cluster/events.ts';
-import { limitDelete, limitList, limitSet } from './cluster/named-limits.ts';
-import { workerDrain, workerList } from './cluster/workers.ts';
+import { limitCommands } from './cluster/named-limits.ts';
+import { workerCommands } from './cluster/workers.ts';
 import { datasetGet } from './dataset/dataset-get.ts';
 import { datasetList, datasetPin, datasetRemove, datasetShow, datasetUnpin } from './dataset/dataset-list.ts';
 import { datasetPut } from './dataset/dataset-put.ts';
 import { query } from './dataset/query.ts';
 import { jobCheck } from './job/job-check.ts';
-import { jobAcknowledge, jobApprove, jobCancel, jobDelete, jobPause, jobResume } from './job/job-control.ts';
+import {
+  jobAcknowledge,
+  jobApprove,
+  jobCancel,
+  jobDelete,
+  jobPause,
+  jobResume,
+  jobRetry,
+  jobSkip,
+} from './job/job-control.ts';
 import { jobFailures } from './job/job-failures.ts';
 import { jobInit } from './job/job-init.ts';
 import { jobKeys } from './job/job-keys.ts';
@@ -29,19 +37,17 @@ import { jobList } from './job/job-list.ts';
 import { jobLogs } from './job/job-logs.ts';
 import { jobReport } from './job/job-report.ts';
 import { jobResult } from './job/job-result.ts';
-import { jobRetry, jobSkip } from './job/job-retry.ts';
 import { jobSet } from './job/job-set.ts';
 import { jobShow } from './job/job-show.ts';
 import { jobSubmit } from './job/job-submit.ts';
 import { jobTypes } from './job/job-types.ts';
 import { jobVerify } from './job/job-verify.ts';
-import { jobWait } from './job/job-wait.ts';
-import { jobWatch } from './job/job-watch.ts';
-import { scheduleList, schedulePut, scheduleRemove, scheduleShow } from './job/schedules.ts';
+import { jobWait, jobWatch } from './job/job-wait.ts';
+import { scheduleCommands } from './job/schedules.ts';
 import { dev } from './node/dev.ts';
 import { node } from './node/node.ts';
 import { run } from './run/run.ts';
-import { runsList, runsRemove } from './runs/runs.ts';
+import { runsCommands } from './runs/runs.ts';
 import { streamAppend } from './stream/stream-append.ts';
 import { streamGet } from './stream/stream-get.ts';
 import { streamList, streamRemove, streamSeal, streamSet, streamShow } from './stream/stream-list.ts';
@@ -50,7 +56,7 @@ import type { Commands } from './terminal/command.ts';
 
 const JOBS: Commands = [
   run,
-  { noun: 'runs', describe: 'List and remove the runs of this folder', verbs: [runsList, runsRemove] },
+  runsCommands,
   {
     noun: 'job',
     describe: 'Submit, follow and control jobs',
@@ -81,12 +87,8 @@ const JOBS: Commands = [
       jobInit,
     ],
   },
-  {
-    noun: 'schedule',
-    describe: 'Submit jobs on a cron schedule',
-    verbs: [schedulePut, scheduleList, scheduleShow, scheduleRemove],
-  },
-  { noun: 'limit', describe: 'Set and list rates that jobs share', verbs: [limitSet, limitList, limitDelete] },
+  scheduleCommands,
+  limitCommands,
 ];
 
 const DATA: Commands = [
@@ -106,7 +108,7 @@ const DATA: Commands = [
 const CLUSTER: Commands = [
   dev,
   node,
-  { noun: 'worker', describe: 'List and drain workers', verbs: [workerList, workerDrain] },
+  workerCommands,
   {
     noun: 'cluster',
     describe: 'Show the cluster, change its members and limits, back it up and restore it',
@@ -117,15 +119,7 @@ const CLUSTER: Commands = [
   },
 ];
 
-const ACCESS: Commands = [
-  {
-    noun: 'token',
-    describe: 'Create, list and revoke access tokens',
-    verbs: [tokenCreate, tokenList, tokenRevoke],
-  },
-  audit,
-  { noun: 'namespace', describe: 'List namespaces and set their quotas', verbs: [namespaceSet, namespaceList] },
-];
+const ACCESS: Commands = [tokenCommands, audit, namespaceCommands];
 
 /** The sections of `polaris --help`, one for each task. Those that a new user needs come first. */
 export const HELP_SECTIONS: readonly { readonly title: string; readonly commands: Commands }[] = [

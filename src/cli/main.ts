@@ -35,12 +35,12 @@ export async function main(argv: readonly string[], outside: CliIo): Promise<num
   let io = guardedIo(outside, []);
   try {
     checkArgumentBytes(argv);
-    if (argv[0] === 'run' && WITH_NODE.test(argv.join(' '))) refuseWindows();
+    const line = argv.join(' ');
+    if (argv[0] === 'run' && WITH_NODE.test(line)) refuseWindows();
     // The children of scripts and the worker of `--on` are not commands for users, so the help and the parser do not know them.
-    if (argv.join(' ') === 'run --node-of-map') return await (await import('./run/serve-map.ts')).serveMap(io);
-    if (argv.join(' ') === 'run --node-of-loops') return await (await import('./run/serve-loops.ts')).serveLoops(io);
-    if (argv.join(' ') === 'run --as-worker')
-      return await (await import('../run/machines/piped-worker.ts')).serveAsWorker();
+    if (line === 'run --node-of-map') return await (await import('./run/serve-map.ts')).serveMap(io);
+    if (line === 'run --node-of-loops') return await (await import('./run/serve-loops.ts')).serveLoops(io);
+    if (line === 'run --as-worker') return await (await import('../run/machines/piped-worker.ts')).serveAsWorker();
     const call = await parse(expandDashes(argv), io);
     if (call === null) return 0;
     if (WITH_NODE.test(call.name)) refuseWindows();
@@ -82,7 +82,12 @@ function guardedIo(outside: CliIo, clientOptions: readonly string[]): CliIo {
       stderr ??= guarded(outside.stderr);
       return stderr;
     },
-    ...{ stdin, environment, connect, interruptible, now, clientOptions },
+    stdin,
+    environment,
+    connect,
+    interruptible,
+    now,
+    clientOptions,
   };
 }
 

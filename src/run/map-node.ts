@@ -165,7 +165,14 @@ export class MapNode {
     const isOutdated =
       last === undefined || hasOtherCode(last, request) || (await changedOpenedFiles(id, last.id)).length > 0;
     const options = {
-      ...{ id, folder, settings, slots, reuses, isTemporary, note: 'map', signal: this.#signal },
+      id,
+      folder,
+      settings,
+      slots,
+      reuses,
+      isTemporary,
+      note: 'map',
+      signal: this.#signal,
       ...(name === null ? { command } : { name }),
       again: request.again || (isOutdated && !request.hasEffects && !reuses && name === null),
       jobType: ANY_FUNCTION,

@@ -7,15 +7,13 @@ import { plainText } from '../protocol/api/message-text.ts';
 import { hasEffects } from '../protocol/api/reuse.ts';
 import { RunOfOtherDatabase } from './backfill/backfill-start.ts';
 import type { Backend, Invocation, Start } from './model/backend.ts';
-import type { RunClient, RunHost } from './model/host.ts';
+import type { RunHost } from './model/host.ts';
 import { PROGRAM_LABEL } from './model/previous.ts';
 import { isReusable } from './model/reusable.ts';
-import type { Submission } from './model/submission.ts';
-import type { Work } from './model/work.ts';
+import { runIdOf, type Work } from './model/work.ts';
 import { findPrevious } from './previous/find-previous.ts';
-import { withRequest } from './start/job-start.ts';
 import { checkProgram, renewProgramLabel } from './start/run-labels.ts';
-import { mixedFilesOf } from './versions/opened-files.ts';
+import { mixedFilesOf, warnOfOpenedFiles } from './versions/opened-files.ts';
 import { sourcesChangedText } from './versions/source-text.ts';
 
 /** Calls `use` with the work as it continues previous jobs, and once more without them if they belong to another database. */
@@ -41,21 +39,6 @@ export async function withEngine<T>(
   const engine = await backend.open({ ...work, isAgain: work.isAgain || work.isOutdated }, signal);
   try {
     return await use({ ...options, engine });
-  } finally {
-    await engine.close();
-  }
-}
-
-/** Calls `use` with the request for a dry run, and with a client that can submit it. */
-export async function withDryRun<T>(
-  backend: Backend,
-  work: Work,
-  use: (client: RunClient, request: Submission) => Promise<T>,
-): Promise<T> {
-  const engine = await backend.open(work);
-  try {
-    engine.startWork();
-    return await withRequest(engine, work, ({ id: _, ...request }) => use(engine.client, request));
   } finally {
     await engine.close();
   }
@@ -91,7 +74,7 @@ async function warnOfEditedScript({ host, work }: Invocation, { job }: Start): P
 
 /** Lets the tasks of the job run, unless its result is stored. */
 export async function beginWork(
-  { host, engine, work }: Invocation,
+  { host, backend, engine, work }: Invocation,
   { job, how }: Start,
   firstLine: string,
 ): Promise<void> {
@@ -103,7 +86,7 @@ export async function beginWork(
     });
     return;
   }
-  if (how === 'continued') await engine.checkOpenedFiles?.(job, 'continued');
+  if (how === 'continued' && backend.scope === null) await warnOfOpenedFiles(host, runIdOf(work), job, 'continued');
   engine.startWork();
   host.notify(firstLine);
   await engine.machines?.start(job.id, (notice) => host.notify(`polaris: ${plainText(notice)}`));
@@ -116,9 +99,10 @@ export async function finishWork(
   how: Start['how'],
   verified: VerifyJson,
 ): Promise<readonly string[]> {
-  const { host, engine, work, signal } = invocation;
+  const { host, backend, engine, work, signal } = invocation;
   const mixed = isProven(verified) ? mixedFilesOf(invocation, job) : [];
-  if (mixed.length === 0) await engine.checkOpenedFiles?.(job, how === 'stored' ? 'stored' : 'ended');
+  if (mixed.length === 0 && backend.scope === null)
+    await warnOfOpenedFiles(host, runIdOf(work), job, how === 'stored' ? 'stored' : 'ended');
   if (how !== 'stored') await checkProgram(invocation, job);
   await work.files?.settle(host);
   await engine.finish(signal);

@@ -1,11 +1,11 @@
 /** The spelling of a range. */
 import { expect, test } from 'vitest';
 import { pointsText, rangeText } from '../../src/base/range-text.ts';
-import { parseRange } from '../../src/http/request/request-schema.ts';
+import { rangeOptionOf } from '../../src/cli/terminal/command.ts';
 
 test('a range is spelled as --range takes it', () => {
   expect(rangeText(0, 1_000)).toBe('0:1000');
-  expect(parseRange(rangeText(-5, 1_000_000))).toEqual([-5, 1_000_000]);
+  expect(rangeOptionOf({ range: rangeText(-5, 1_000_000) }).range).toEqual([-5, 1_000_000]);
 });
 
 test('a single point is its number', () => {

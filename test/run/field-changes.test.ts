@@ -15,9 +15,9 @@ import { amendableFields, fieldsToSet, requestedChanges } from '../../src/run/mo
 import type { Backend } from '../../src/run/model/backend.ts';
 import { formerKeyOf, keyOf } from '../../src/run/model/identity.ts';
 import type { Work } from '../../src/run/model/work.ts';
+import { stoppedAtCredentials } from '../../src/run/previous/changes.ts';
 import { newJobText } from '../../src/run/previous/decision-text.ts';
 import { factsOf, findPrevious } from '../../src/run/previous/find-previous.ts';
-import { stoppedAtCredentials } from '../../src/run/previous/refused-token.ts';
 import { fillOptions } from '../../src/state/model/options.ts';
 import { jobOf } from '../cli/fake-io.ts';
 

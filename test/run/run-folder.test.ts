@@ -14,7 +14,7 @@ import { text } from 'node:stream/consumers';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { hostOf } from '../../src/cli/run/cli-host.ts';
-import { folderRequestOf } from '../../src/cli/run/folder-request.ts';
+import { folderClientOf } from '../../src/cli/run/folder-request.ts';
 import { type CliClient, type CliIo, processIo } from '../../src/cli/terminal/io.ts';
 import { systemPrng } from '../../src/node/system-env.ts';
 import type { JobJson } from '../../src/protocol/api/jobs.ts';
@@ -206,7 +206,7 @@ describe('other commands', () => {
     const clients = new FolderClients(host, {}, folder, await clusterWith(jobOf()));
     onTestFinished(() => clients.close());
     const clientOf = async (id: string) =>
-      must(await clients.clientFor(folderRequestOf('job watch', { id })!), 'the folder has it');
+      must(await folderClientOf(clients, 'job watch', { id }), 'the folder has it');
     const [ofStopped, ofLive] = [await clientOf(A), await clientOf(B)];
     const drain = async (items: AsyncIterable<unknown>) => {
       for await (const _ of items);
@@ -236,8 +236,7 @@ describe('other commands', () => {
       const clients = new FolderClients(host, {}, folder, url);
       said.length = 0;
       try {
-        const wanted = folderRequestOf(command, args);
-        const client = wanted && (await clients.clientFor(wanted));
+        const client = await folderClientOf(clients, command, args);
         return client === null ? null : await use(client);
       } finally {
         await clients.close();

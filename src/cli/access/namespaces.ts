@@ -8,7 +8,7 @@ import type { Quotas } from '../../state/model/quotas.ts';
 import {
   ANSWER_OPTIONS,
   type CliArguments,
-  type CliCommand,
+  type CommandGroup,
   clientOf,
   positionalOf,
   printAnswer,
@@ -26,36 +26,41 @@ const NONE = 'none';
 
 const FLAGS = { openJobs: 'open-jobs', slots: 'slots', datasetBytes: 'dataset-bytes' } as const;
 
-export const namespaceSet: CliCommand = {
-  command: 'set <name>',
-  describe: 'Set quotas of a namespace (the jobs and data of one team); omitted quotas are kept',
-  operands: { name: requiredArgument('Name of the namespace') },
-  options: {
-    'open-jobs': valueOption(`Maximum number of unfinished jobs, or ${NONE}`),
-    slots: valueOption(`Maximum number of slots in use, or ${NONE}`),
-    'dataset-bytes': valueOption(`Maximum total bytes of datasets, or ${NONE}`),
-    ...ANSWER_OPTIONS,
-  },
-  examples: [['$0 namespace set team-a --open-jobs 100 --slots 8', 'limit the jobs of a team']],
-  async run(io, args) {
-    const name = positionalOf(args, 'name');
-    const changes = quotasOf(args);
-    // `slots` is also a setting of nodes, which cannot be `none`.
-    const { namespaces } = await clientOf(io, { ...args, slots: undefined });
-    const { quotas } = await namespaces.get(name);
-    const changed = await namespaces.set(name, { ...quotas, ...changes });
-    return printAnswer(io, args, changed, () => renderFitted(io.stdout, COLUMNS, [changed]));
-  },
-};
-
-export const namespaceList: CliCommand = {
-  command: 'list',
-  describe: 'List namespaces with their quotas and usage',
-  options: ANSWER_OPTIONS,
-  async run(io, args) {
-    const namespaces = await (await clientOf(io, args)).namespaces.list();
-    return printList(io, args, 'namespaces', COLUMNS, namespaces);
-  },
+export const namespaceCommands: CommandGroup = {
+  noun: 'namespace',
+  describe: 'List namespaces and set their quotas',
+  verbs: [
+    {
+      command: 'set <name>',
+      describe: 'Set quotas of a namespace (the jobs and data of one team); omitted quotas are kept',
+      operands: { name: requiredArgument('Name of the namespace') },
+      options: {
+        'open-jobs': valueOption(`Maximum number of unfinished jobs, or ${NONE}`),
+        slots: valueOption(`Maximum number of slots in use, or ${NONE}`),
+        'dataset-bytes': valueOption(`Maximum total bytes of datasets, or ${NONE}`),
+        ...ANSWER_OPTIONS,
+      },
+      examples: [['$0 namespace set team-a --open-jobs 100 --slots 8', 'limit the jobs of a team']],
+      async run(io, args) {
+        const name = positionalOf(args, 'name');
+        const changes = quotasOf(args);
+        // `slots` is also a setting of nodes, which cannot be `none`.
+        const { namespaces } = await clientOf(io, { ...args, slots: undefined });
+        const { quotas } = await namespaces.get(name);
+        const changed = await namespaces.set(name, { ...quotas, ...changes });
+        return printAnswer(io, args, changed, () => renderFitted(io.stdout, COLUMNS, [changed]));
+      },
+    },
+    {
+      command: 'list',
+      describe: 'List namespaces with their quotas and usage',
+      options: ANSWER_OPTIONS,
+      async run(io, args) {
+        const namespaces = await (await clientOf(io, args)).namespaces.list();
+        return printList(io, args, 'namespaces', COLUMNS, namespaces);
+      },
+    },
+  ],
 };
 
 /** @throws PolarisError USAGE */

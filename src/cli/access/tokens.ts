@@ -10,7 +10,7 @@ import { ROLES } from '../../state/access/token.ts';
 import {
   ANSWER_OPTIONS,
   CLIENT_OPTIONS,
-  type CliCommand,
+  type CommandGroup,
   clientOf,
   durationOf,
   numberOf,
@@ -23,73 +23,79 @@ import {
 import { type Column, printList } from '../terminal/fitted-table.ts';
 import { renderUntil } from '../terminal/render.ts';
 
-export const tokenCreate: CliCommand = {
-  command: 'create <name>',
-  describe: 'Create an access token, and print its secret once',
-  operands: { name: requiredArgument('Name for lists, errors and logs, such as the team that gets it') },
-  options: {
-    role: { choices: ROLES, demandOption: true, requiresArg: true, describe: 'What it may do' },
-    'job-types': valueOption(
-      'Job types that the token may use, separated by commas. The wildcard * does not cover exec, sql, http, append, hash-files, code (uploaded code) or throttle:command. For the role worker, it covers no bundled job type',
-      '*',
-    ),
-    expires: valueOption('Lifetime, such as 90d', 'none'),
-    'requests-per-second': valueOption(
-      'Requests per second that each node accepts from the token; not for the role worker',
-      'no limit',
-    ),
-    ...ANSWER_OPTIONS,
-    namespace: valueOption('Where it may be used', 'default'),
-  },
-  examples: [['$0 token create ci --role submit --job-types mail,exec --expires 90d > ci.token', 'for a build server']],
-  async run(io, args) {
-    const lifeMs = durationOf(args, 'expires');
-    const limits = withoutNulls({
-      jobTypes: textOf(args, 'job-types')
-        ?.split(',')
-        .map((type) => type.trim()),
-      namespace: textOf(args, 'namespace'),
-      expiresAt: lifeMs === null ? null : isoTime(io.now() + lifeMs),
-      requestsPerSecond: numberOf(args, 'requests-per-second', 'a positive integer', /^[1-9]\d*$/),
-    });
-    const token = await (await clientOf(io, args)).tokens.create({
-      name: positionalOf(args, 'name'),
-      role: roleOf(args['role']),
-      ...limits,
-    });
-    printAnswer(io, args, token, () => `${token.secret}\n`);
-    io.stderr.write(`Token ${token.id} created. Its secret is not shown again.\n`);
-    return 0;
-  },
-};
-
-export const tokenList: CliCommand = {
-  command: 'list',
-  describe: 'List access tokens without their secrets',
-  options: ANSWER_OPTIONS,
-  async run(io, args) {
-    const tokens = await (await clientOf(io, args)).tokens.list();
-    return printList(io, args, 'tokens', columnsAt(io.now()), tokens);
-  },
-};
-
-export const tokenRevoke: CliCommand = {
-  command: 'revoke <token>',
-  describe: 'Revoke an access token for ever',
-  operands: { token: requiredArgument('Its id, or its name if no other valid token has it') },
-  options: CLIENT_OPTIONS,
-  async run(io, args) {
-    const given = positionalOf(args, 'token');
-    const { tokens } = await clientOf(io, args);
-    const named = (await tokens.list()).filter(({ name, state }) => name === given && state !== 'revoked');
-    if (named.length > 1) {
-      const ids = named.map(({ id }) => id).join(', ');
-      throw new PolarisError('USAGE', `several tokens have the name "${given}"; give one of the ids ${ids}`);
-    }
-    const { id, name } = await tokens.revoke(named[0]?.id ?? given);
-    io.stdout.write(`${id} revoked (${name})\n`);
-    return 0;
-  },
+export const tokenCommands: CommandGroup = {
+  noun: 'token',
+  describe: 'Create, list and revoke access tokens',
+  verbs: [
+    {
+      command: 'create <name>',
+      describe: 'Create an access token, and print its secret once',
+      operands: { name: requiredArgument('Name for lists, errors and logs, such as the team that gets it') },
+      options: {
+        role: { choices: ROLES, demandOption: true, requiresArg: true, describe: 'What it may do' },
+        'job-types': valueOption(
+          'Job types that the token may use, separated by commas. The wildcard * does not cover exec, sql, http, append, hash-files, code (uploaded code) or throttle:command. For the role worker, it covers no bundled job type',
+          '*',
+        ),
+        expires: valueOption('Lifetime, such as 90d', 'none'),
+        'requests-per-second': valueOption(
+          'Requests per second that each node accepts from the token; not for the role worker',
+          'no limit',
+        ),
+        ...ANSWER_OPTIONS,
+        namespace: valueOption('Where it may be used', 'default'),
+      },
+      examples: [
+        ['$0 token create ci --role submit --job-types mail,exec --expires 90d > ci.token', 'for a build server'],
+      ],
+      async run(io, args) {
+        const lifeMs = durationOf(args, 'expires');
+        const limits = withoutNulls({
+          jobTypes: textOf(args, 'job-types')
+            ?.split(',')
+            .map((type) => type.trim()),
+          namespace: textOf(args, 'namespace'),
+          expiresAt: lifeMs === null ? null : isoTime(io.now() + lifeMs),
+          requestsPerSecond: numberOf(args, 'requests-per-second', 'a positive integer', /^[1-9]\d*$/),
+        });
+        const token = await (await clientOf(io, args)).tokens.create({
+          name: positionalOf(args, 'name'),
+          role: roleOf(args['role']),
+          ...limits,
+        });
+        printAnswer(io, args, token, () => `${token.secret}\n`);
+        io.stderr.write(`Token ${token.id} created. Its secret is not shown again.\n`);
+        return 0;
+      },
+    },
+    {
+      command: 'list',
+      describe: 'List access tokens without their secrets',
+      options: ANSWER_OPTIONS,
+      async run(io, args) {
+        const tokens = await (await clientOf(io, args)).tokens.list();
+        return printList(io, args, 'tokens', columnsAt(io.now()), tokens);
+      },
+    },
+    {
+      command: 'revoke <token>',
+      describe: 'Revoke an access token for ever',
+      operands: { token: requiredArgument('Its id, or its name if no other valid token has it') },
+      options: CLIENT_OPTIONS,
+      async run(io, args) {
+        const given = positionalOf(args, 'token');
+        const { tokens } = await clientOf(io, args);
+        const named = (await tokens.list()).filter(({ name, state }) => name === given && state !== 'revoked');
+        if (named.length > 1) {
+          const ids = named.map(({ id }) => id).join(', ');
+          throw new PolarisError('USAGE', `several tokens have the name "${given}"; give one of the ids ${ids}`);
+        }
+        const { id, name } = await tokens.revoke(named[0]?.id ?? given);
+        io.stdout.write(`${id} revoked (${name})\n`);
+        return 0;
+      },
+    },
+  ],
 };
 
 function roleOf(value: unknown): TokenJson['role'] {

@@ -8,7 +8,8 @@
  * The end describes the file, so it can be written to a pipe without knowing what will be read. Contents are checked by
  * their hashes when they are read. The magic is that of all backups, so older versions name the format that they lack.
  */
-import { createHash } from 'node:crypto';
+
+import { hash } from 'node:crypto';
 import { type FileHandle, open } from 'node:fs/promises';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
@@ -55,7 +56,7 @@ export function archiveEnd(blobs: ReadonlyMap<BlobHash, ArchivedBlob>, state: Ui
   lengths.writeBigUInt64BE(BigInt(blobs.size));
   lengths.writeBigUInt64BE(BigInt(state.length), 8);
   const described = Buffer.concat([index, state, lengths]);
-  return Buffer.concat([described, createHash('sha256').update(described).digest()]);
+  return Buffer.concat([described, hash('sha256', described, 'buffer')]);
 }
 
 /** A backup file of either format. */
@@ -77,17 +78,16 @@ export class BackupFile {
 
   /** The caller closes it. @throws PolarisError FILE_FAILED, BAD_BACKUP */
   static async open(path: string): Promise<BackupFile> {
-    const file = await open(path, 'r').catch((cause: unknown) => {
-      throw new PolarisError('FILE_FAILED', `${path} cannot be read: ${errorText(cause)}`, { cause });
-    });
+    let file: FileHandle | undefined;
     try {
+      file = await open(path, 'r');
       const { size } = await file.stat();
       const head = await readAt(file, 0, Math.min(size, HEAD_BYTES));
       if (head.equals(archiveHead())) return new BackupFile(file, ...(await readEnd(file, size)));
       if (size > BACKUP_BYTES_MAX) throw badBackup('it is too large');
       return new BackupFile(file, decodeBackup(await readAt(file, 0, size)), new Map());
     } catch (thrown) {
-      await file.close();
+      await file?.close();
       if (thrown instanceof PolarisError) throw thrown;
       throw new PolarisError('FILE_FAILED', `${path} cannot be read: ${errorText(thrown)}`, { cause: thrown });
     }
@@ -116,7 +116,7 @@ async function readEnd(file: FileHandle, size: number): Promise<[Backup, Map<Blo
     throw badBackup('its end is not that of a backup, so it was truncated or changed');
   }
   const described = await readAt(file, indexAt, size - HASH_BYTES - indexAt);
-  if (!createHash('sha256').update(described).digest().equals(trailer.subarray(16))) {
+  if (!hash('sha256', described, 'buffer').equals(trailer.subarray(16))) {
     throw badBackup('its checksum does not match, so it was truncated or changed');
   }
   const blobs = new Map<BlobHash, ArchivedBlob>();

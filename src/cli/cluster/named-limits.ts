@@ -9,7 +9,7 @@ import { parseAssignments } from '../terminal/assignments.ts';
 import {
   ANSWER_OPTIONS,
   CLIENT_OPTIONS,
-  type CliCommand,
+  type CommandGroup,
   clientOf,
   listOf,
   positionalOf,
@@ -23,56 +23,60 @@ const NAME = requiredArgument('Name of the limit');
 /** Of the jobs that wait. */
 const IDS_SHOWN = 3;
 
-export const limitSet: CliCommand = {
-  command: 'set <name> <change..>',
-  describe:
-    'Create or change a limit that several jobs share, such as requests=100/min, or tasks=4 for four tasks at once',
-  operands: {
-    name: NAME,
-    change: {
-      type: 'string',
-      array: true,
-      describe: 'UNIT=AMOUNT/s, /min, /h or /day; tasks=N; null removes one',
-      demandOption: true,
+export const limitCommands: CommandGroup = {
+  noun: 'limit',
+  describe: 'Set and list rates that jobs share',
+  verbs: [
+    {
+      command: 'set <name> <change..>',
+      describe:
+        'Create or change a limit that several jobs share, such as requests=100/min, or tasks=4 for four tasks at once',
+      operands: {
+        name: NAME,
+        change: {
+          type: 'string',
+          array: true,
+          describe: 'UNIT=AMOUNT/s, /min, /h or /day; tasks=N; null removes one',
+          demandOption: true,
+        },
+      },
+      options: ANSWER_OPTIONS,
+      examples: [
+        ['$0 limit set models requests=5000/min tokens=2e6/min', 'for all jobs with --option limits=models'],
+        ['$0 limit set shop-db tasks=4', 'four tasks at a time'],
+      ],
+      async run(io, args) {
+        const name = positionalOf(args, 'name');
+        // The server checks units and values.
+        const changes = parseAssignments(listOf(args, 'change'), 'change') as LimitFields;
+        const { namedLimits: limits } = await clientOf(io, args);
+        const before = await limits.get(name).catch(unless('NOT_FOUND'));
+        const limit = await limits.set(name, { ...before?.rates, tasks: before?.tasks ?? null, ...changes });
+        return printAnswer(io, args, limit, () => renderFitted(io.stdout, COLUMNS, [limit]));
+      },
     },
-  },
-  options: ANSWER_OPTIONS,
-  examples: [
-    ['$0 limit set models requests=5000/min tokens=2e6/min', 'for all jobs with --option limits=models'],
-    ['$0 limit set shop-db tasks=4', 'four tasks at a time'],
+    {
+      command: 'list',
+      describe: 'List shared limits with their usage and waiting jobs',
+      options: ANSWER_OPTIONS,
+      async run(io, args) {
+        const limits = await (await clientOf(io, args)).namedLimits.list();
+        return printList(io, args, 'limits', COLUMNS, limits);
+      },
+    },
+    {
+      command: 'delete <name>',
+      describe: 'Delete a limit that no unfinished job uses',
+      operands: { name: NAME },
+      options: CLIENT_OPTIONS,
+      async run(io, args) {
+        const name = positionalOf(args, 'name');
+        await (await clientOf(io, args)).namedLimits.drop(name);
+        io.stdout.write(`${name} deleted\n`);
+        return 0;
+      },
+    },
   ],
-  async run(io, args) {
-    const name = positionalOf(args, 'name');
-    // The server checks units and values.
-    const changes = parseAssignments(listOf(args, 'change'), 'change') as LimitFields;
-    const { namedLimits: limits } = await clientOf(io, args);
-    const before = await limits.get(name).catch(unless('NOT_FOUND'));
-    const limit = await limits.set(name, { ...before?.rates, tasks: before?.tasks ?? null, ...changes });
-    return printAnswer(io, args, limit, () => renderFitted(io.stdout, COLUMNS, [limit]));
-  },
-};
-
-export const limitList: CliCommand = {
-  command: 'list',
-  describe: 'List shared limits with their usage and waiting jobs',
-  options: ANSWER_OPTIONS,
-  async run(io, args) {
-    const limits = await (await clientOf(io, args)).namedLimits.list();
-    return printList(io, args, 'limits', COLUMNS, limits);
-  },
-};
-
-export const limitDelete: CliCommand = {
-  command: 'delete <name>',
-  describe: 'Delete a limit that no unfinished job uses',
-  operands: { name: NAME },
-  options: CLIENT_OPTIONS,
-  async run(io, args) {
-    const name = positionalOf(args, 'name');
-    await (await clientOf(io, args)).namedLimits.drop(name);
-    io.stdout.write(`${name} deleted\n`);
-    return 0;
-  },
 };
 
 const COLUMNS: readonly Column<NamedLimitJson>[] = [

@@ -8,7 +8,7 @@ import { shortVersion } from '../../protocol/api/code.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import {
   ANSWER_OPTIONS,
-  type CliCommand,
+  type CommandGroup,
   clientOf,
   positionalOf,
   printAnswer,
@@ -18,36 +18,41 @@ import {
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import { DRAIN_NOTE } from '../terminal/running-calls.ts';
 
-export const workerList: CliCommand = {
-  command: 'list',
-  describe: 'List workers with their tasks and job types',
-  options: ANSWER_OPTIONS,
-  async run(io, args) {
-    const workers = await (await clientOf(io, args)).workers();
-    const notes = [...workers.flatMap(loadFailures), ...workers.flatMap(asideNote)];
-    return printAnswer(io, args, { workers }, () => renderFitted(io.stdout, COLUMNS, workers) + notes.join(''));
-  },
-};
-
-export const workerDrain: CliCommand = {
-  command: 'drain <id>',
-  describe: 'Stop giving tasks to a worker, and reassign its current tasks',
-  operands: { id: requiredArgument('Id of the worker') },
-  options: {
-    undo: switchOption('Give it tasks again'),
-    ...ANSWER_OPTIONS,
-  },
-  examples: [
-    ['$0 worker drain w1', 'w1 takes no more tasks'],
-    ['$0 worker drain w1 --undo', 'w1 takes tasks again'],
+export const workerCommands: CommandGroup = {
+  noun: 'worker',
+  describe: 'List and drain workers',
+  verbs: [
+    {
+      command: 'list',
+      describe: 'List workers with their tasks and job types',
+      options: ANSWER_OPTIONS,
+      async run(io, args) {
+        const workers = await (await clientOf(io, args)).workers();
+        const notes = [...workers.flatMap(loadFailures), ...workers.flatMap(asideNote)];
+        return printAnswer(io, args, { workers }, () => renderFitted(io.stdout, COLUMNS, workers) + notes.join(''));
+      },
+    },
+    {
+      command: 'drain <id>',
+      describe: 'Stop giving tasks to a worker, and reassign its current tasks',
+      operands: { id: requiredArgument('Id of the worker') },
+      options: {
+        undo: switchOption('Give it tasks again'),
+        ...ANSWER_OPTIONS,
+      },
+      examples: [
+        ['$0 worker drain w1', 'w1 takes no more tasks'],
+        ['$0 worker drain w1 --undo', 'w1 takes tasks again'],
+      ],
+      async run(io, args) {
+        const client = await clientOf(io, args);
+        const worker = await client.drainWorker(positionalOf(args, 'id'), args['undo'] !== true);
+        printAnswer(io, args, worker, () => `${worker.id} ${stateOf(worker)}\n`);
+        if (worker.draining === true && worker.busy > 0) io.stderr.write(DRAIN_NOTE);
+        return 0;
+      },
+    },
   ],
-  async run(io, args) {
-    const client = await clientOf(io, args);
-    const worker = await client.drainWorker(positionalOf(args, 'id'), args['undo'] !== true);
-    printAnswer(io, args, worker, () => `${worker.id} ${stateOf(worker)}\n`);
-    if (worker.draining === true && worker.busy > 0) io.stderr.write(DRAIN_NOTE);
-    return 0;
-  },
 };
 
 const COLUMNS: readonly Column<WorkerJson>[] = [

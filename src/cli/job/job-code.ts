@@ -61,14 +61,21 @@ export function codePathsOf(args: CliArguments): CodePaths | null {
 }
 
 /** @param metadata of the job, as far as it is known @param leftOut paths in its folder @throws PolarisError BAD_CODE, CODE_TOO_LARGE */
-export async function pack(paths: CodePaths, metadata: Json = {}, leftOut: readonly string[] = []): Promise<Archive> {
+export async function pack(
+  paths: CodePaths,
+  metadata: Json = {},
+  leftOut: readonly string[] = [],
+  isTransform = false,
+): Promise<Archive> {
+  const { folder, isInPlace } = paths;
   const { python, command } = (metadata ?? {}) as Fields;
   const { packCode } = await import('../../client/code/pack-code.ts');
   return packCode(paths, {
     python: wordsOf(python),
     command: wordsOf(command),
-    isInPlace: paths.isInPlace,
-    leavesOut: leavingOut(paths, leftOut),
+    isTransform,
+    isInPlace: isInPlace && !isTransform,
+    leavesOut: (path) => leftOut.some((name) => folder !== undefined && path === join(realpathSync(folder), name)),
   });
 }
 
@@ -84,13 +91,7 @@ export async function packForSql(
 ): Promise<Archive | undefined> {
   const entry = transformOf({ name: 'sql', metadata });
   if (entry === undefined) return paths === null ? undefined : pack(paths, metadata, leftOut);
-  const { packCode } = await import('../../client/code/pack-code.ts');
-  const python = wordsOf((metadata as Fields)['python']);
-  return packCode({ entry, ...paths }, { isTransform: true, python, leavesOut: leavingOut(paths ?? {}, leftOut) });
-}
-
-function leavingOut({ folder }: CodePaths, names: readonly string[]): (path: string) => boolean {
-  return (path) => names.some((name) => folder !== undefined && path === join(realpathSync(folder), name));
+  return pack({ entry, ...paths }, metadata, leftOut, true);
 }
 
 function wordsOf(value: Json | undefined): string | readonly string[] | undefined {

@@ -1,5 +1,5 @@
 /**
- * polaris job pause|resume|cancel|delete ID… and polaris job approve|acknowledge ID.
+ * polaris job pause|resume|cancel|delete|retry ID… and polaris job approve|acknowledge|skip ID.
  */
 
 import {
@@ -8,9 +8,14 @@ import {
   clientOf,
   JOB_ID,
   namesManyJobs,
+  type OptionTable,
   positionalOf,
   printAnswer,
+  rangeOptionOf,
+  switchOption,
+  valueOption,
 } from '../terminal/command.ts';
+import { OPTIONAL_JOB_ID, retriedJobId } from './implied-job.ts';
 import { CHANGE_OPTION, codeChangeOf } from './job-code.ts';
 import { actOnMany, JOB_IDS, JOB_OPERANDS, jobLine, LABEL_SELECTOR } from './many-jobs.ts';
 
@@ -21,28 +26,29 @@ export const jobApprove = review('approve', 'Approve a job that someone else has
 export const jobAcknowledge = review('acknowledge', 'Hide a job from `doctor` until something new goes wrong');
 
 export const jobResume: CliCommand = {
-  command: `resume ${JOB_OPERANDS}`,
-  describe: 'Resume paused jobs',
-  operands: JOB_IDS,
-  options: { label: LABEL_SELECTOR, ...CHANGE_OPTION, ...ANSWER_OPTIONS },
+  ...control('resume', 'Resume paused jobs', CHANGE_OPTION),
   examples: [['$0 job resume 0b5b --code ./score.ts', 'the points that are left, with the repaired code']],
-  async run(io, args) {
-    if (namesManyJobs(args)) return actOnMany(io, args, 'resume');
-    const [id, client] = [positionalOf(args, 'id'), await clientOf(io, args)];
-    return printAnswer(io, args, await client.resume(id, await codeChangeOf(io, args, client, id)), jobLine);
-  },
 };
 
-function control(action: 'pause' | 'cancel' | 'delete', describe: string): CliCommand {
+function control(
+  action: 'pause' | 'resume' | 'cancel' | 'delete',
+  describe: string,
+  options: OptionTable = {},
+): CliCommand {
   return {
     command: `${action} ${JOB_OPERANDS}`,
     describe,
     operands: JOB_IDS,
-    options: { label: LABEL_SELECTOR, ...ANSWER_OPTIONS },
+    options: { label: LABEL_SELECTOR, ...options, ...ANSWER_OPTIONS },
     async run(io, args) {
       if (namesManyJobs(args)) return actOnMany(io, args, action);
-      const [id, client] = [positionalOf(args, 'id'), await clientOf(io, args)];
-      return printAnswer(io, args, await client[action === 'delete' ? 'deleteJob' : action](id), jobLine);
+      const id = positionalOf(args, 'id');
+      const client = await clientOf(io, args);
+      const changed =
+        action === 'resume'
+          ? client.resume(id, await codeChangeOf(io, args, client, id))
+          : client[action === 'delete' ? 'deleteJob' : action](id);
+      return printAnswer(io, args, await changed, jobLine);
     },
   };
 }
@@ -61,3 +67,41 @@ function review(action: 'approve' | 'acknowledge', describe: string): CliCommand
     },
   };
 }
+
+export const jobRetry: CliCommand = {
+  command: `retry ${JOB_OPERANDS}`,
+  describe: 'Run the failed points of jobs again',
+  operands: { ...JOB_IDS, id: OPTIONAL_JOB_ID },
+  options: {
+    label: LABEL_SELECTOR,
+    range: valueOption('A:B, only failed points from A to B-1'),
+    uncertain: switchOption('Also uncertain points, which may then take effect twice'),
+    ...CHANGE_OPTION,
+    ...ANSWER_OPTIONS,
+  },
+  examples: [['$0 job retry 0b5b --code ./score.ts', 'only what failed, with the repaired code']],
+  async run(io, args) {
+    if (namesManyJobs(args)) return actOnMany(io, args, 'retry');
+    const range = rangeOptionOf(args);
+    const id = await retriedJobId(io, args);
+    const client = await clientOf(io, { ...args, id });
+    const change = await codeChangeOf(io, args, client, id);
+    const job = await client.retry(id, { ...range, uncertain: args['uncertain'] === true, ...change });
+    return printAnswer(io, args, job, jobLine);
+  },
+};
+
+export const jobSkip: CliCommand = {
+  command: 'skip <id>',
+  describe: 'Permanently give up on failed rows. Only for jobs that read a stream or keep state per key',
+  operands: { id: JOB_ID },
+  options: {
+    range: valueOption('A:B, only failures at the rows A to B-1'),
+    ...ANSWER_OPTIONS,
+  },
+  async run(io, args) {
+    const range = rangeOptionOf(args);
+    const job = await (await clientOf(io, args)).skip(positionalOf(args, 'id'), range);
+    return printAnswer(io, args, job, jobLine);
+  },
+};

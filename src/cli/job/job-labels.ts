@@ -59,7 +59,7 @@ export const jobLabel: CliCommand = {
       throw new PolarisError('USAGE', 'nothing to change; give key=value, key- or --title');
     }
     const changes: JobChanges = {
-      ...(title === null ? {} : { title: title === '' ? null : title }),
+      ...(title !== null && { title: title === '' ? null : title }),
       ...(words.length === 0 ? {} : { labels: byKey(words.map(changeIn)) }),
     };
     const client = await clientOf(io, args);

@@ -34,7 +34,7 @@ export const jobList: CliCommand = {
     const limit = limitOf(args);
     const filter = filterOf(args, io.now());
     const client = await clientOf(io, args);
-    const jobs = await client.list({ ...filter, ...(limit === null ? {} : { limit }) });
+    const jobs = await client.list({ ...filter, ...(limit !== null && { limit }) });
     return printAnswer(io, args, { jobs }, () => listText(io, jobs));
   },
 };

@@ -1,5 +1,6 @@
 /**
- * polaris job wait ID… | --label key=value: progress goes to stderr; stdout gets the ended jobs with -o json, and otherwise nothing.
+ * polaris job wait|watch: follow jobs until they end. `wait` shows the progress on stderr, and prints the ended jobs only with -o json.
+ * `watch` shows it on stdout: as a bar on a terminal, as lines elsewhere, and with -o json as one object per line.
  */
 
 import { PolarisError } from '../../base/errors.ts';
@@ -10,15 +11,18 @@ import {
   type CliCommand,
   clientOf,
   durationOf,
+  JOB_ID,
   listArgument,
   listOf,
   pointOf,
+  positionalOf,
   valueOption,
   wantsJson,
 } from '../terminal/command.ts';
 import { type CliClient, type CliIo, colours } from '../terminal/io.ts';
 import { waitForJob, waitForJobs } from '../terminal/job-exit.ts';
-import { createProgressView } from '../terminal/job-progress.ts';
+import { createProgressView, type ProgressView } from '../terminal/job-progress.ts';
+import { createRangeView } from '../terminal/range-view.ts';
 import { renderJson } from '../terminal/render.ts';
 import { FILTER_OPTIONS, filterOf } from './job-filter.ts';
 
@@ -70,4 +74,39 @@ async function labelled(io: CliIo, client: CliClient, args: CliArguments): Promi
   const jobs = all.filter(({ options }) => !options.dryRun);
   if (jobs.length > 0) return jobs;
   throw new PolarisError('NOT_FOUND', `no job has the label ${[args['label']].flat().join(' and ')}`);
+}
+
+export const jobWatch: CliCommand = {
+  command: 'watch <id>',
+  describe: 'Show the progress of a job until it ends',
+  operands: { id: JOB_ID },
+  options: ANSWER_OPTIONS,
+  epilogue:
+    'Exit codes: 0 done, 3 finished with failed ranges, 1 cancelled, 7 paused itself, 5 no leader. Ctrl-C does not stop the job.',
+  async run(io, args) {
+    const client = await clientOf(io, args);
+    const { exit } = await waitForJob(io, client, positionalOf(args, 'id'), {
+      timeoutMs: null,
+      view: wantsJson(args) ? jsonView(io) : textView(io, client),
+      byEvents: true,
+    });
+    return exit;
+  },
+};
+
+function textView(io: CliIo, client: CliClient): ProgressView {
+  return io.stdout.isTTY === true ? createRangeView(io, client) : createProgressView(io.stdout, false);
+}
+
+/** One line per change. */
+function jsonView(io: CliIo): ProgressView {
+  let last = '';
+  return {
+    show(job) {
+      const line = JSON.stringify(job);
+      if (line !== last) io.stdout.write(`${line}\n`);
+      last = line;
+    },
+    end() {},
+  };
 }

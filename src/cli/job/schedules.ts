@@ -11,7 +11,7 @@ import {
   ANSWER_OPTIONS,
   CLIENT_OPTIONS,
   type CliArguments,
-  type CliCommand,
+  type CommandGroup,
   clientOf,
   positionalOf,
   printAnswer,
@@ -21,37 +21,81 @@ import {
 } from '../terminal/command.ts';
 import { type Column, printList } from '../terminal/fitted-table.ts';
 import type { CliIo } from '../terminal/io.ts';
-import type { Field } from '../terminal/render.ts';
-import { renderCode, renderFields, renderLabels, renderMetadata, renderUntil, shortId } from '../terminal/render.ts';
+import {
+  type Field,
+  renderCode,
+  renderFields,
+  renderLabels,
+  renderMetadata,
+  renderUntil,
+  shortId,
+} from '../terminal/render.ts';
 import { printWarnings, reportingCode } from '../terminal/warnings.ts';
 import { FIELDS, NAME_TEXT, REQUEST_OPTIONS, requestOf } from './job-request.ts';
 import { clusterTypes } from './request/known-types.ts';
 
 const KEY = requiredArgument('Name of the schedule');
 
-export const schedulePut: CliCommand = {
-  command: 'put <key> <name> [fields..]',
-  describe: 'Create or replace a schedule, which submits a job repeatedly',
-  takesProgram: true,
-  describesType: true,
-  operands: { key: KEY, name: requiredArgument(NAME_TEXT), fields: FIELDS },
-  options: {
-    cron: {
-      type: 'string',
-      requiresArg: true,
-      demandOption: true,
-      describe: 'When to submit: minute hour day month weekday, such as "0 3 * * *"; seconds may come first',
+export const scheduleCommands: CommandGroup = {
+  noun: 'schedule',
+  describe: 'Submit jobs on a cron schedule',
+  verbs: [
+    {
+      command: 'put <key> <name> [fields..]',
+      describe: 'Create or replace a schedule, which submits a job repeatedly',
+      takesProgram: true,
+      describesType: true,
+      operands: { key: KEY, name: requiredArgument(NAME_TEXT), fields: FIELDS },
+      options: {
+        cron: {
+          type: 'string',
+          requiresArg: true,
+          demandOption: true,
+          describe: 'When to submit: minute hour day month weekday, such as "0 3 * * *"; seconds may come first',
+        },
+        'time-zone': valueOption('Time zone of --cron', 'UTC'),
+        ...REQUEST_OPTIONS,
+        ...ANSWER_OPTIONS,
+      },
+      examples: [['$0 schedule put nightly mail --cron "0 3 * * *" --start 0 --end 1000', 'every night at 3']],
+      async run(io, args) {
+        const cron = positionalOf(args, 'cron');
+        const schedule = await putSchedule(io, args, positionalOf(args, 'key'), cron);
+        return printAnswer(io, args, schedule, () => `${schedule.key} ${schedule.nextAt ?? 'never'}\n`);
+      },
     },
-    'time-zone': valueOption('Time zone of --cron', 'UTC'),
-    ...REQUEST_OPTIONS,
-    ...ANSWER_OPTIONS,
-  },
-  examples: [['$0 schedule put nightly mail --cron "0 3 * * *" --start 0 --end 1000', 'every night at 3']],
-  async run(io, args) {
-    const cron = positionalOf(args, 'cron');
-    const schedule = await putSchedule(io, args, positionalOf(args, 'key'), cron);
-    return printAnswer(io, args, schedule, () => `${schedule.key} ${schedule.nextAt ?? 'never'}\n`);
-  },
+    {
+      command: 'list',
+      describe: 'List schedules with their next time and last job',
+      options: ANSWER_OPTIONS,
+      async run(io, args) {
+        const schedules = await (await clientOf(io, args)).schedules();
+        return printList(io, args, 'schedules', columnsAt(io.now()), schedules);
+      },
+    },
+    {
+      command: 'show <key>',
+      describe: 'Show a schedule with its job, its next time, and the error if its last submit failed',
+      operands: { key: KEY },
+      options: ANSWER_OPTIONS,
+      async run(io, args) {
+        const schedule = await (await clientOf(io, args)).schedule(positionalOf(args, 'key'));
+        return printAnswer(io, args, schedule, () => renderFields(fieldsOf(schedule)));
+      },
+    },
+    {
+      command: 'rm <key>',
+      describe: 'Remove a schedule; its jobs stay',
+      operands: { key: KEY },
+      options: CLIENT_OPTIONS,
+      async run(io, args) {
+        const key = positionalOf(args, 'key');
+        await (await clientOf(io, args)).dropSchedule(key);
+        io.stdout.write(`${key} removed\n`);
+        return 0;
+      },
+    },
+  ],
 };
 
 /** Stores a schedule for the job of the command line. @param complete adds defaults to that job */
@@ -73,40 +117,6 @@ export async function putSchedule(
   printWarnings(io, schedule);
   return schedule;
 }
-
-export const scheduleList: CliCommand = {
-  command: 'list',
-  describe: 'List schedules with their next time and last job',
-  options: ANSWER_OPTIONS,
-  async run(io, args) {
-    const schedules = await (await clientOf(io, args)).schedules();
-    return printList(io, args, 'schedules', columnsAt(io.now()), schedules);
-  },
-};
-
-export const scheduleShow: CliCommand = {
-  command: 'show <key>',
-  describe: 'Show a schedule with its job, its next time, and the error if its last submit failed',
-  operands: { key: KEY },
-  options: ANSWER_OPTIONS,
-  async run(io, args) {
-    const schedule = await (await clientOf(io, args)).schedule(positionalOf(args, 'key'));
-    return printAnswer(io, args, schedule, () => renderFields(fieldsOf(schedule)));
-  },
-};
-
-export const scheduleRemove: CliCommand = {
-  command: 'rm <key>',
-  describe: 'Remove a schedule; its jobs stay',
-  operands: { key: KEY },
-  options: CLIENT_OPTIONS,
-  async run(io, args) {
-    const key = positionalOf(args, 'key');
-    await (await clientOf(io, args)).dropSchedule(key);
-    io.stdout.write(`${key} removed\n`);
-    return 0;
-  },
-};
 
 function fieldsOf(schedule: ScheduleJson): readonly Field[] {
   const { key, cron, timeZone, job, nextAt, lastJob, skipped, lastError } = schedule;

@@ -4,11 +4,10 @@
 
 import type { Settings } from '../../node/config.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
-import { jobsWithFailures } from '../../run/folder/failed-jobs.ts';
-import type { FolderRequest } from '../../run/folder/folder-clients.ts';
 import { FolderClients } from '../../run/folder/folder-clients.ts';
-import type { CliArguments } from '../terminal/command.ts';
-import { namesManyJobs, textOf } from '../terminal/command.ts';
+import { jobsWithFailures } from '../../run/folder/run-jobs.ts';
+import type { RunClient } from '../../run/model/host.ts';
+import { type CliArguments, namesManyJobs, textOf } from '../terminal/command.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { hostOf } from './cli-host.ts';
 
@@ -25,20 +24,25 @@ export function localFailures(io: CliIo): Promise<readonly JobJson[]> {
 }
 
 /** Returns null if the command does not concern local runs. @param command such as `job show` */
-export function folderRequestOf(command: string, args: CliArguments): FolderRequest | null {
-  const isWaiting = command === 'job wait' || command === 'job watch' || args['follow'] === true;
+export function folderClientOf(
+  clients: FolderClients,
+  command: string,
+  args: CliArguments,
+): Promise<RunClient | null> | null {
+  if (clients.isEmpty) return null;
+  clients.isWaiting = command === 'job wait' || command === 'job watch' || args['follow'] === true;
   const ids = [args['id'] ?? args['ids'] ?? []].flat().map(String);
   if (command === 'query') {
     const sql = textOf(args, 'sql') ?? '';
-    return { kind: 'query', sql, storesResult: args['into'] !== undefined, isJob: args['job'] === true };
+    return clients.forQuery({ sql, storesResult: args['into'] !== undefined, isJob: args['job'] === true });
   }
-  if (command === 'doctor') return { kind: 'any-node' };
-  if (command === 'job list' || (command === 'job wait' && ids.length !== 1)) return { kind: 'all-jobs', isWaiting };
+  if (command === 'doctor') return clients.forAllJobs({ needsNode: true });
+  if (command === 'job list' || (command === 'job wait' && ids.length !== 1)) return clients.forAllJobs();
   if (command === 'job delete' || (TAKE_MANY.includes(command) && namesManyJobs(args))) {
-    return { kind: 'all-jobs', isWaiting };
+    return clients.forAllJobs();
   }
   // The id of a submit is that of a new job.
   const [id] = command.startsWith('job ') && command !== 'job submit' ? ids : [];
   if (id === undefined) return null;
-  return command === 'job check' ? { kind: 'check', id } : { kind: 'job', id, isWaiting };
+  return command === 'job check' ? clients.forCheck(id) : clients.forJob(id);
 }

@@ -71,7 +71,15 @@ export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null)
   try {
     checkListMeant(line, input);
     return await describeWork(scope, {
-      ...{ request, codePaths, source, input, machines, isAgain, isAmend, isReuse, isDryRun },
+      request,
+      codePaths,
+      source,
+      input,
+      machines,
+      isAgain,
+      isAmend,
+      isReuse,
+      isDryRun,
       ...(numbered !== typed && { unnumbered: () => withDefaults(typed) }),
       runName,
       ...(scope === null && otherPackingOf(submission, codePaths, isInPlace)),

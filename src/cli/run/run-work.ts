@@ -16,8 +16,8 @@ import { sameCommand } from '../../run/model/change-text.ts';
 import type { TableForm } from '../../run/model/input.ts';
 import type { Work } from '../../run/model/work.ts';
 import { withFormerBody } from '../../run/previous/former-keys.ts';
-import { beginWork, findStaleFiles, withDryRun, withEngine, withPreviousJobs } from '../../run/run-steps.ts';
-import { startJob } from '../../run/start/job-start.ts';
+import { beginWork, findStaleFiles, withEngine, withPreviousJobs } from '../../run/run-steps.ts';
+import { startJob, withRequest } from '../../run/start/job-start.ts';
 import { dryRun } from '../job/job-dry-run.ts';
 import { resultOptionsOf } from '../job/result-output.ts';
 import { type CliArguments, durationOf, settingsOf } from '../terminal/command.ts';
@@ -76,7 +76,12 @@ export async function runWork(io: CliIo, args: CliArguments): Promise<number> {
     const formerMetadata = await formerMetadataOf(args, work);
     if (formerMetadata !== null) work = await withFormerBody(host, backend, work, formerMetadata);
     if (work.isDryRun)
-      return await withDryRun(backend, work, (client, request) => dryRun(io, client, request, options.timeoutMs));
+      return await withEngine({ host, backend, work, signal: new AbortController().signal }, ({ engine }) => {
+        engine.startWork();
+        return withRequest(engine, work, ({ id: _, ...request }) =>
+          dryRun(io, engine.client, request, options.timeoutMs),
+        );
+      });
     if (args['catch-up'] === true) return await doRounds(io, backend, work, options);
     return (await findAndDo(io, backend, work, options)).exit;
   } catch (thrown) {

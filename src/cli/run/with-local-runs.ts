@@ -14,7 +14,7 @@ export async function withLocalRuns<T>(io: CliIo, command: string, run: (io: Cli
   let clients: FolderClients | undefined;
   const localClient: CliIo['localClient'] = async (args, settings) => {
     if (!existsSync(RUNS)) return null;
-    const { folderRequestOf, openFolderClients } = await import('./folder-request.ts');
+    const { folderClientOf, openFolderClients } = await import('./folder-request.ts');
     try {
       refuseWindows();
       clients ??= openFolderClients(io, settings);
@@ -23,8 +23,7 @@ export async function withLocalRuns<T>(io: CliIo, command: string, run: (io: Cli
       warn(io, thrown.detail);
       return null;
     }
-    const request = folderRequestOf(command, args);
-    return request && clients.clientFor(request);
+    return folderClientOf(clients, command, args);
   };
   const localFailures: CliIo['localFailures'] = async () =>
     existsSync(RUNS) && process.platform !== 'win32' ? (await import('./folder-request.ts')).localFailures(io) : [];

@@ -11,6 +11,7 @@ import { withoutPasswords } from '../../base/secrets.ts';
 import { optionWords } from '../../base/shell.ts';
 import type { Address } from '../../base/types.ts';
 import { withoutNulls } from '../../base/without-nulls.ts';
+import { encodingOf } from '../../client/code/source-text.ts';
 import type { Access } from '../../client/transport/endpoint.ts';
 import {
   CLIENT_KEYS,
@@ -173,8 +174,8 @@ function accessOf({ tlsCa, tlsCert, tlsKey, tokenFile, namespace }: Settings, { 
     throw new PolarisError('USAGE', '--tls-cert and --tls-key belong together');
   }
   const tls = {
-    ...(tlsCa === undefined ? {} : { ca: readText(tlsCa as string) }),
-    ...(tlsCert === undefined ? {} : { cert: readText(tlsCert as string), key: readText(tlsKey as string) }),
+    ...(tlsCa !== undefined && { ca: readText(tlsCa as string) }),
+    ...(tlsCert !== undefined && { cert: readText(tlsCert as string), key: readText(tlsKey as string) }),
   };
   // An empty variable counts as unset, like those of settings.
   const token =
@@ -309,10 +310,8 @@ export function readText(path: string | 0, bytesMax = Number.POSITIVE_INFINITY):
   } catch (cause) {
     throw new PolarisError('USAGE', `cannot read ${path === 0 ? 'stdin' : path}: ${errorText(cause)}`, { cause });
   }
-  const mark = `${bytes[0]} ${bytes[1]}`;
-  const encoding = mark === '255 254' ? 'utf-16le' : mark === '254 255' ? 'utf-16be' : 'utf-8';
   try {
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes);
+    return new TextDecoder(encodingOf(bytes), { fatal: true }).decode(bytes);
   } catch (cause) {
     throw new PolarisError('USAGE', `${path === 0 ? 'stdin' : path} is not in UTF-8; save it in that encoding`, {
       cause,

@@ -63,8 +63,8 @@ export async function waitForJob(
         if (note !== '') io.stderr.write(io.stderr.isTTY === true ? CLEAR_LINE + note : note);
         await options.view.show(shown);
       },
-      ...(changes === null ? {} : { changed: (waitMs: number) => changes.next(waitMs) }),
-      ...(options.timeoutMs === null ? {} : { timeoutMs: options.timeoutMs }),
+      ...(changes !== null && { changed: (waitMs: number) => changes.next(waitMs) }),
+      ...(options.timeoutMs !== null && { timeoutMs: options.timeoutMs }),
     });
     options.view.end();
     const exit = options.row === undefined ? exitOf(job) : await exitAtRow(client, job, options.row);

@@ -4,7 +4,8 @@
  *
  * Invariant: only the syntax of modules is normalized. Any other file may be read as data, so each of its bytes counts.
  */
-import { createHash } from 'node:crypto';
+
+import { hash } from 'node:crypto';
 import type { Archive } from '../../jobtype/code/archive.ts';
 import { FINGERPRINT_LABEL, LABEL_DIGITS } from '../../protocol/api/deletion-marks.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
@@ -16,7 +17,7 @@ export type SyntaxDigests = { readonly [contentDigest: string]: string };
 export type CodeIdentity = Pick<Archive, 'version' | 'fingerprint' | 'formerVersion'>;
 
 export function digestOf(content: string | Uint8Array): string {
-  return createHash('sha256').update(content).digest('hex');
+  return hash('sha256', content);
 }
 
 export function fingerprintOf({ manifest, files }: Archive, syntax: SyntaxDigests): string {

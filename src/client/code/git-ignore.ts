@@ -4,9 +4,11 @@
  * The patterns of all files from the top down are rewritten to start at the top and matched as one list. Matched file by file, a
  * nested file could not include a folder again that an outer one excludes.
  */
-import { existsSync, readFileSync, statSync } from 'node:fs';
+
+import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import ignore, { type Ignore } from 'ignore';
+import { statsAt } from '../../base/file-version.ts';
 import { commonFolder, findUpward, isWithin } from './paths.ts';
 import { sourceText } from './source-text.ts';
 
@@ -80,7 +82,7 @@ function escaped(path: string): string {
 }
 
 function patternsIn(file: string): string[] {
-  if (!existsSync(file) || !statSync(file).isFile()) return [];
+  if (!statsAt(file)?.isFile()) return [];
   const lines = sourceText(readFileSync(file)).split(/\r?\n/);
   return lines.filter((line) => !/^(?:#|!?\/? *$)/.test(line));
 }

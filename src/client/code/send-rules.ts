@@ -1,9 +1,10 @@
 /**
  * SendRules: which files may be sent as code, and why not. The Python client has the same rules.
  */
-import { existsSync, fstatSync, readdirSync, realpathSync, type Stats, statSync } from 'node:fs';
+import { existsSync, readdirSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import type { PolarisError } from '../../base/errors.ts';
+import { ownOutputTest } from '../../base/file-version.ts';
 import { movedRunsDir } from '../../base/runs-dir.ts';
 import { badCode } from '../../jobtype/code/manifest.ts';
 import { GitIgnore } from './git-ignore.ts';
@@ -23,7 +24,7 @@ export class SendRules {
   readonly #gitIgnore: GitIgnore;
   readonly #folderBans = new Map<string, string | null>();
   readonly #runFolders = runFolders();
-  readonly #ownOutputs = [1, 2].flatMap(fileOfDescriptor);
+  readonly #isOwnOutput = ownOutputTest();
 
   /** @param cwd real path of the working directory @throws PolarisError BAD_CODE if the folder itself is never sent */
   constructor(root: string, cwd: string) {
@@ -37,7 +38,7 @@ export class SendRules {
   ban(path: string, stats: Stats): string | null {
     if (stats.isDirectory()) return this.#folderBan(path);
     if (!stats.isFile()) return 'it is not a regular file';
-    if (this.#ownOutputs.some(({ dev, ino }) => dev === stats.dev && ino === stats.ino)) {
+    if (this.#isOwnOutput(stats)) {
       return 'it is the output of this command';
     }
     return nameBan(basename(path)) ?? this.#folderBan(dirname(path));
@@ -94,13 +95,4 @@ function runFolders(): readonly string[] {
   const top = realpathSync(moved);
   const isOwn = readdirSync(top).every((name) => name === 'runs' || name === '.gitignore');
   return [join(top, 'runs'), ...(isOwn ? [top] : [])];
-}
-
-function fileOfDescriptor(descriptor: number): Stats[] {
-  try {
-    return [fstatSync(descriptor)].filter((stats) => stats.isFile());
-  } catch {
-    // It is closed.
-    return [];
-  }
 }

@@ -3,15 +3,21 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
+import { unless } from '../../base/expected-errors.ts';
+import { wasDeleted } from '../../client/rerun/deleted-job.ts';
 import { needsWork } from '../../client/rerun/previous-job.ts';
 import type { Settings } from '../../node/config.ts';
+import { ADOPTED_LABEL, RUN_LABEL } from '../../protocol/api/deletion-marks.ts';
 import { isInputName } from '../../protocol/api/input-files.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
-import type { Backend, Engine } from '../model/backend.ts';
-import type { RunHost } from '../model/host.ts';
+import type { Backend, Engine, KnownRuns } from '../model/backend.ts';
+import type { RunClient, RunHost } from '../model/host.ts';
 import { INPUT_LABEL } from '../model/previous.ts';
+import { stoppedAtCredentials } from '../previous/changes.ts';
 import { pauseIfPossible } from '../start/job-start.ts';
-import { COMPARED_JOBS_MAX, runsOfCluster } from './known-runs.ts';
+
+/** A command is compared with this many of the newest jobs of its type, and of the unfinished ones. The state has an index for both. */
+const COMPARED_JOBS_MAX = 200;
 
 export async function clusterBackend(host: RunHost, settings: Settings): Promise<Backend> {
   const client = await host.connectCluster(settings);
@@ -58,5 +64,31 @@ export async function clusterBackend(host: RunHost, settings: Settings): Promise
     },
     backfills: () => client.list({ name: 'sql', limit: Number.POSITIVE_INFINITY }),
     open: async () => engine,
+  };
+}
+
+function runsOfCluster(client: RunClient): KnownRuns {
+  return {
+    async has(key, id) {
+      const [first, later] = await Promise.all([
+        client.show(id ?? key).catch(unless('JOB_NOT_FOUND')),
+        client.list({ labels: { [RUN_LABEL]: key }, limit: 1 }),
+      ]);
+      return later.length > 0 || (first !== null && id === undefined) || wasDeleted(client, [key]);
+    },
+    isRemoved: () => false,
+    lastJob: () => null,
+    async candidates({ request: { name }, key }) {
+      const lists = await Promise.all([
+        client.list({ name, limit: COMPARED_JOBS_MAX }),
+        client.list({ name, state: ['pending', 'running', 'paused', 'failed'], limit: COMPARED_JOBS_MAX }),
+        client.list({ labels: { [ADOPTED_LABEL]: key }, limit: 1 }),
+      ]);
+      return lists.flat();
+    },
+    stoppedAtCredentials: (job) => stoppedAtCredentials(client, job),
+    async adopt({ id }, key) {
+      await client.label(id, { labels: { [ADOPTED_LABEL]: key } });
+    },
   };
 }

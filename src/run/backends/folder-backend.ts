@@ -6,24 +6,21 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { must } from '../../base/assert.ts';
 import { availableCores } from '../../base/available-cores.ts';
+import { PolarisError } from '../../base/errors.ts';
 import type { Settings } from '../../node/config.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { ANY_FUNCTION } from '../../worker/jobhost/protocol/code-entries.ts';
+import { tableOf } from '../backfill/backfills.ts';
 import { previousRuns } from '../folder/previous-runs.ts';
 import { RunFolder } from '../folder/run-folder.ts';
-import { jobsOfRun } from '../folder/visit-run.ts';
-import type { Backend, Engine } from '../model/backend.ts';
+import { jobsOfRun, Visit } from '../folder/visit-run.ts';
+import type { Backend, Engine, KnownRuns } from '../model/backend.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
-import { keyOf } from '../model/identity.ts';
+import { keyOf, keyOfJob } from '../model/identity.ts';
 import { runIdOf, type Work } from '../model/work.ts';
-import {
-  changedOpenedFiles,
-  inheritOpenedFiles,
-  warnOfOpenedFiles,
-  watchOpenedFiles,
-} from '../versions/opened-files.ts';
-import { noteOf, runsOfFolder } from './known-runs.ts';
+import { stoppedAtCredentials } from '../previous/changes.ts';
+import { watchOpenedFiles } from '../versions/opened-files.ts';
 import { chosenSlots, localSlots, slotsOfEachMachine } from './slots.ts';
 
 /** Enough for a few attempts at a webhook. */
@@ -98,7 +95,10 @@ async function openEngine(
   const threads = chosenSlots(request, settings.slots);
   const remote = machines && { ...machines, slotsMin: slotsOfEachMachine(request), sharesFolder: work.files !== null };
   const options = {
-    ...{ id, folder, settings, signal },
+    id,
+    folder,
+    settings,
+    signal,
     note: isDryRun ? null : noteOf(work),
     command: commandOf(work),
     name: work.runName ?? work.partOfRun,
@@ -122,14 +122,7 @@ async function openEngine(
       const { checkSources } = await import('../versions/check-sources.ts');
       return checkSources({ folder, id, started: run.started, work, now: () => host.now() }, start);
     },
-    checkOpenedFiles: (job, moment) => warnOfOpenedFiles(host, id, job, moment),
     withPrevious: (previous, use) => (previous.run === id ? use(run.client) : run.withOther(previous.run!, use)),
-    async inherit({ json: job, run: runId }, jobId) {
-      await warnOfOpenedFiles(host, runId!, job, 'continued');
-      // The user is asked once about a change.
-      const accepted = work.isAmend ? await changedOpenedFiles(runId!, job.id) : [];
-      inheritOpenedFiles({ runId: runId!, jobId: job.id }, { runId: id, jobId }, accepted);
-    },
     async finish(stopped) {
       await awaitNotices(host, run.client, stopped);
       const [job] = work.adopted === undefined ? [] : await run.client.list({ limit: 1 });
@@ -159,4 +152,44 @@ async function awaitNotices(host: RunHost, client: RunClient, stopped: AbortSign
     }
     await sleep(NOTICE_POLL_MS);
   }
+}
+
+function runsOfFolder(host: RunHost, folder: RunFolder): KnownRuns {
+  /** A damaged run must not keep another one from starting. */
+  const jobsOf = (run: string): Promise<readonly JobJson[]> =>
+    jobsOfRun(host, folder, run).catch((thrown: unknown) => {
+      if (!(thrown instanceof PolarisError)) throw thrown;
+      host.warn(`the run ${run} may be over the same rows, and cannot be read (${thrown.code})`);
+      return [];
+    });
+  return {
+    async has(key, id) {
+      if (id === undefined) return folder.ids().includes(key);
+      return folder.ids().includes(id) && (await jobsOf(id)).some((job) => keyOfJob(job) === key);
+    },
+    isRemoved: (key) => folder.tombstoneOf(key) !== null,
+    lastJob: (key) => folder.read(key, 'jobs.json')?.jobs[0] ?? null,
+    async candidates(work) {
+      const note = noteOf(work);
+      const jobs: JobJson[] = [];
+      for (const run of folder.list()) {
+        // Runs of earlier releases have a note only for a backfill. A live one is not asked without need, since it may be suspended.
+        if (run.note !== note && (run.note !== null || run.isLive)) continue;
+        const stored = folder.read(run.id, 'run.json');
+        if (stored === null || stored.isTemporary === true) continue;
+        const [newest] = await jobsOf(run.id);
+        if (newest !== undefined) jobs.push(newest);
+      }
+      return jobs;
+    },
+    stoppedAtCredentials: (job, run) =>
+      new Visit(host, folder, run ?? job.id).during((client) => stoppedAtCredentials(client, job)),
+    adopt: async () => {},
+  };
+}
+
+/** Equal for runs that may differ only in their fields: the table of a backfill, or else the job type with its input or range. */
+function noteOf({ request, content, runName }: Work): string {
+  if (runName !== undefined) return tableOf(request) ?? 'named';
+  return tableOf(request) ?? `rows ${keyOf({ ...request, metadata: {} }, content)}`;
 }

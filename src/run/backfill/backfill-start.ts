@@ -141,10 +141,9 @@ export function isUnchanged(answer: FenceAnswer | null, job: JobJson): boolean {
 /** A corrected command cannot cancel the job of a local folder. @throws PolarisError WRONG_STATE if one has run in its place */
 function refuseReplaced(job: JobJson, { own, replacedBy }: FenceAnswer): void {
   if (replacedBy === undefined || own?.job !== job.id || !mayBeUnchanged(job)) return;
-  throw new PolarisError(
-    'WRONG_STATE',
-    `job ${job.id} had changed no row, and job ${replacedBy} of another command has replaced it; nothing ran. ` +
-      'Add --again to run this one over all rows, also those that the other has changed',
+  throw nothingRan(
+    `job ${job.id} had changed no row, and job ${replacedBy} of another command has replaced it`,
+    'Add --again to run this one over all rows, also those that the other has changed',
   );
 }
 
@@ -238,4 +237,13 @@ export async function takenOver(
   const ended = await engine.client.wait(job.id, { signal, untilStalled: true, timeoutMs: CONFIRM_MS });
   if (ended.state !== 'done') return { job: ended, how: 'continued', retried: 0 };
   return { job: { ...ended, finishedAt: doneAt ?? ended.finishedAt }, how: 'stored', retried: 0 };
+}
+
+/** The database finds a job by the name alone, and has compared only its fields and its code. @throws PolarisError WRONG_STATE */
+export function refuseChangedTakeover({ lost, answer }: BackfillStatus): void {
+  if (lost === null || answer?.twin?.job === lost.job) return;
+  throw nothingRan(
+    `only the database knows job ${lost.job} of this run, which had another range`,
+    'Its own command takes it over, and --again runs all rows',
+  );
 }

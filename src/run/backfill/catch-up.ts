@@ -91,8 +91,13 @@ function roundAfter(job: JobJson, { adopted: _, formerKeys: __, ...work }: Work,
   const { at: _at, after: _after, pauseAfter: _pauseAfter, ...options } = work.request.options ?? {};
   const request = { ...work.request, options, id: derivedId('catch-up', job.id) };
   return {
-    ...{ ...work, request, key: keyOf(request, null, scope?.namespace), after: { edge: rows.edge, key } },
-    ...{ isAgain: false, isAmend: false, isOutdated: false },
+    ...work,
+    request,
+    key: keyOf(request, null, scope?.namespace),
+    after: { edge: rows.edge, key },
+    isAgain: false,
+    isAmend: false,
+    isOutdated: false,
     runName: undefined,
     partOfRun: work.runName ?? work.partOfRun,
   };

@@ -7,7 +7,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { connect } from 'node:net';
-import { must, unreachable } from '../../base/assert.ts';
+import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { PAGE_ITEMS_DEFAULT } from '../../base/limits.ts';
 import type { ListOptions } from '../../client/polaris-client.ts';
@@ -27,19 +27,10 @@ import { Visit } from './visit-run.ts';
 /** Loopback accepts or refuses at once, unless a filter drops the packet. */
 const PROBE_MS = 500;
 interface FolderQuery {
-  readonly kind: 'query';
   readonly sql: string;
   readonly storesResult: boolean;
   readonly isJob: boolean;
 }
-
-/** What a command needs a client for. A waiting command needs every job that it names, so a cluster that refuses it is an error. */
-export type FolderRequest =
-  | { readonly kind: 'job'; readonly id: string; readonly isWaiting: boolean }
-  | { readonly kind: 'all-jobs'; readonly isWaiting: boolean }
-  | { readonly kind: 'any-node' }
-  | { readonly kind: 'check'; readonly id: string }
-  | FolderQuery;
 
 export class FolderClients {
   readonly #host: RunHost;
@@ -51,7 +42,8 @@ export class FolderClients {
   readonly #closers: (() => Promise<void>)[] = [];
   readonly #closed = new AbortController();
   readonly #notified = new Set<string>();
-  #isWaiting = false;
+  /** A waiting command needs every job that it names, so a cluster that refuses it is an error. */
+  isWaiting = false;
   #isUp: Promise<boolean> | undefined;
 
   /** @param url the default address. @throws PolarisError FOLDER_UNUSABLE */
@@ -63,24 +55,8 @@ export class FolderClients {
     this.#url = url;
   }
 
-  /** Resolves with null if the command concerns only the default address. */
-  async clientFor(request: FolderRequest): Promise<RunClient | null> {
-    if (this.#jobs.isEmpty) return null;
-    this.#isWaiting = 'isWaiting' in request && request.isWaiting;
-    switch (request.kind) {
-      case 'job':
-        return this.#ofJob(request.id);
-      case 'all-jobs':
-        return this.#ofAll(await this.#cluster());
-      case 'any-node':
-        return this.#ofAll(await this.#anyNode());
-      case 'check':
-        return this.#forCheck(request.id);
-      case 'query':
-        return this.#forQuery(request);
-      default:
-        return unreachable(request);
-    }
+  get isEmpty(): boolean {
+    return this.#jobs.isEmpty;
   }
 
   async has(id: string): Promise<boolean> {
@@ -93,7 +69,7 @@ export class FolderClients {
     for (const close of this.#closers.splice(0)) await close();
   }
 
-  async #ofJob(given: string): Promise<RunClient> {
+  async forJob(given: string): Promise<RunClient> {
     const found = await this.#jobs.find(given);
     const isUp = await this.#isClusterUp();
     if (found === null) {
@@ -104,7 +80,7 @@ export class FolderClients {
     if (isUp && given.length < UNIQUE_ID_LENGTH) await this.#refuseAmbiguous(given, job);
     if (isUp) this.#notifyOnce(`job ${job.id} is a run of ${FOLDER}/; for a job of the cluster add --url ${this.#url}`);
     const client = await this.#visit(run);
-    if (this.#isWaiting) {
+    if (this.isWaiting) {
       const isWorked = () => this.#folder.holderOf(run)?.isWorking === true || this.#folder.isWanted(run);
       return withIdleGuard(client, { isWorked, closed: this.#closed.signal });
     }
@@ -117,8 +93,8 @@ export class FolderClients {
   }
 
   /** The check is a run of its own, since work in the run of the backfill would continue that, too. */
-  async #forCheck(given: string): Promise<RunClient> {
-    const checked = await this.#ofJob(given);
+  async forCheck(given: string): Promise<RunClient> {
+    const checked = await this.forJob(given);
     if ((await this.#jobs.find(given)) === null) return checked;
     const job = await checked.show(given);
     // The node of the backfill is not held for as long as the check takes.
@@ -157,8 +133,9 @@ export class FolderClients {
   }
 
   /** Lists the jobs of all backends, and sends a call whose first argument is a job id to the backend of that job. */
-  #ofAll(others: RunClient): RunClient {
-    const ofJob = (id: string) => this.#ofJob(id);
+  async forAllJobs({ needsNode = false } = {}): Promise<RunClient> {
+    const others = await (needsNode ? this.#anyNode() : this.#cluster());
+    const ofJob = (id: string) => this.forJob(id);
     const own: Partial<RunClient> = {
       list: (options) => this.#list(options),
       show: async (id) => (await ofJob(id)).show(id),
@@ -193,7 +170,7 @@ export class FolderClients {
         );
       } catch (thrown) {
         // The port may belong to another user, or to another program. A wait must not miss the jobs of the cluster.
-        if (!(thrown instanceof PolarisError) || this.#isWaiting) throw thrown;
+        if (!(thrown instanceof PolarisError) || this.isWaiting) throw thrown;
         this.#notifyOnce(
           `warning: these are only the runs of ${FOLDER}/, since ${this.#url} answers ${thrown.message}`,
         );
@@ -209,7 +186,7 @@ export class FolderClients {
   }
 
   /** The results of several runs meet in a temporary one, which also has workers for `--job`. */
-  async #forQuery({ sql, storesResult, isJob }: FolderQuery): Promise<RunClient | null> {
+  async forQuery({ sql, storesResult, isJob }: FolderQuery): Promise<RunClient | null> {
     const { Database } = await import('../../data/duckdb/database.ts');
     const parser = await Database.open({ threads: 1 });
     const { datasets } = await parser.parse(sql).finally(() => parser.close());
@@ -224,7 +201,7 @@ export class FolderClients {
       throw new PolarisError('USAGE', `--into needs a cluster, and ${first[0]} is in ${FOLDER}/; name a file instead`);
     }
     const isOneRun = [...tables.values()].every(({ run }) => run === first[1].run);
-    if (isOneRun && !isJob) return this.#ofJob(must(jobOfResultName(first[0]), 'it was found by that'));
+    if (isOneRun && !isJob) return this.forJob(must(jobOfResultName(first[0]), 'it was found by that'));
     const [{ openRun }, { withResult }] = await Promise.all([import('./open-run.ts'), import('./run-result.ts')]);
     const run = await openRun(this.#host, { id: randomUUID(), isTemporary: true, folder: this.#folder });
     this.#closers.push(run.close);

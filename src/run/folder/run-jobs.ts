@@ -2,14 +2,17 @@
  * RunJobs: the jobs of all runs of a folder, found by id or by a filter as a node would find them.
  */
 
+import { join } from 'node:path';
 import { PolarisError } from '../../base/errors.ts';
 import { CANDIDATES_MAX } from '../../base/limits.ts';
 import type { ListOptions } from '../../client/polaris-client.ts';
 import { needsWork, newestFirst } from '../../client/rerun/previous-job.ts';
+import { hasFailures } from '../../protocol/api/job-findings.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { REASONS } from '../../state/model/reasons.ts';
 import type { RunHost } from '../model/host.ts';
-import type { RunFolder } from './run-folder.ts';
+import { modifiedAt } from './clean-up.ts';
+import { RunFolder } from './run-folder.ts';
 import { jobsOfRun, type VisitPurpose } from './visit-run.ts';
 
 /** Two jobs have the same first 8 digits once in 4 billion, so a search for as many ends at the first match. */
@@ -105,4 +108,16 @@ export function isListed(
     (notices === undefined || job.undelivered !== undefined) &&
     words.every((word) => job.id.startsWith(word) || text.includes(word))
   );
+}
+
+/** Only the newest job of each run counts. The run that was used last comes first. @throws PolarisError FOLDER_UNUSABLE */
+export async function jobsWithFailures(host: RunHost, folder = new RunFolder()): Promise<readonly JobJson[]> {
+  const newest = new Map<string, JobJson>();
+  for (const { run, job } of await new RunJobs(host, folder).all()) if (!newest.has(run)) newest.set(run, job);
+  // A run that is in use has no such file.
+  const usedAt = (run: string): number => modifiedAt(join(folder.dirOf(run), 'jobs.json')) ?? Number.MAX_SAFE_INTEGER;
+  return [...newest]
+    .filter(([, job]) => job.state !== 'cancelled' && hasFailures(job))
+    .sort(([one], [other]) => usedAt(other) - usedAt(one))
+    .map(([, job]) => job);
 }

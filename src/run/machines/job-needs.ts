@@ -77,12 +77,16 @@ export async function needsOf(
     { path: '', text: `${job.spec.metadata}\n${values}` },
   ];
   return {
-    ...{ folder: needsFolder ? folder : null, programs, variables },
+    folder: needsFolder ? folder : null,
+    programs,
+    variables,
     secrets: secretNames(JSON.stringify(name === 'http' ? metadata : isExec && (metadata.env ?? {}))),
     files: {
       named: [...new Set(data.map((path) => relative('.', path)))],
       mentioned: [...new Set(inCode.folders)],
-      ...{ isProgram: isExec, startsPrograms, sinceMs: job.createdAt },
+      isProgram: isExec,
+      startsPrograms,
+      sinceMs: job.createdAt,
       ofRows: async (takesInner) =>
         name === 'http' ? [] : withRows(started, job, (rows) => pathsInRows(rows, base, takesInner)),
       inFolder: base === null ? null : () => withRows(started, job, (rows) => mentionsOf(words, rows)),

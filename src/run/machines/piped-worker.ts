@@ -114,7 +114,9 @@ class PipedWorker {
       await pipeline(this.#open(channel.STREAMS.pickle).end(), createWriteStream(join(dataDir, channel.PICKLE)));
     if (this.#phase !== 'starting') return;
     this.#node = await startWorkerNode({
-      ...{ setup, dataDir, writtenDir: folder.writtenDir },
+      setup,
+      dataDir,
+      writtenDir: folder.writtenDir,
       connect: () => channel.asSocket(this.#open(channel.STREAMS.connection)),
       output: {
         print: (job, printed) => this.#print(job, printed),

@@ -64,7 +64,9 @@ function slurmPrefixes(environment: Environment): Prefix[] {
     throw new PolarisError('USAGE', `--on slurm: the CPUs ${cpus} do not match the nodes ${list}`);
   return nodes.map((node, at) => ({
     script: `${SRUN} --nodelist=${shellWord(node)}${gpus ? ` --gpus=${gpus}` : ''}`,
-    ...{ title: `--on slurm, node ${node}`, name: nameOf(node), cores: counts[at] ?? null },
+    title: `--on slurm, node ${node}`,
+    name: nameOf(node),
+    cores: counts[at] ?? null,
   }));
 }
 

@@ -61,7 +61,9 @@ export async function openRunOn(host: RunHost, options: RunOptions, remote: Remo
   machines = new RunMachines(run, { ...options, ...remote, prefixes, worksHere });
   const { allowWork, stop } = machines;
   return {
-    ...{ ...run, machines, startWork: allowWork },
+    ...run,
+    machines,
+    startWork: allowWork,
     drain: (job) => run.drain(job, stop()),
     closeKept: async () => void (await Promise.all([stop(), run.closeKept()])),
     close: () => stop().then(run.close),
@@ -113,13 +115,11 @@ class RunMachines implements Machines {
     const recordDiffering = (path: string): Promise<unknown> =>
       client.label(job, { labels: { [DIFFERING_FILE_LABEL]: headOf(plainText(path), LABEL_VALUE_LENGTH_MAX) } });
     const options: MachineOptions = {
-      ...{
-        started,
-        setup,
-        notify,
-        files: new FileComparison(recordFile, files, this.#ended.signal, recordDiffering),
-        pickleFile: join(this.#directory, PICKLE),
-      },
+      started,
+      setup,
+      notify,
+      files: new FileComparison(recordFile, files, this.#ended.signal, recordDiffering),
+      pickleFile: join(this.#directory, PICKLE),
       newId: (name) => this.#newId(name),
       changed: () => this.#changed(),
     };
@@ -191,7 +191,12 @@ class RunMachines implements Machines {
     const { files, ...needs } = await needsOf(started, job, [...usedEnv, ...env]);
     const witness = join(this.#directory, 'node.json');
     return {
-      ...{ job: id, jobType, slotsMin, watch, leader: started.address, cwd: process.cwd() },
+      job: id,
+      jobType,
+      slotsMin,
+      watch,
+      leader: started.address,
+      cwd: process.cwd(),
       machineCount: this.#options.prefixes.length,
       stopGraceMs: settings?.stopGraceMs as number | undefined,
       variables: Object.fromEntries(names.map((name) => [name, process.env[name] ?? ''])),

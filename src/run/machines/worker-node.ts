@@ -51,7 +51,10 @@ export async function startWorkerNode(options: WorkerNodeOptions): Promise<Node>
   const { id, role, slots, labels, join, stopGraceMs } = config;
   const log = SILENT;
   const transport: PeerTransport = {
-    ...{ connect, dial: connect, prove: () => null, refusal: () => null },
+    connect,
+    dial: connect,
+    prove: () => null,
+    refusal: () => null,
     agent: (settings) => Object.assign(new Agent(settings), { createConnection: connect }),
   };
   const network = createPeers({ log, prng: systemPrng, address: ADDRESS, tls: transport });
@@ -64,11 +67,25 @@ export async function startWorkerNode(options: WorkerNodeOptions): Promise<Node>
   const runSlots = slots > setup.slotsMin ? slots * setup.machineCount : Math.max(slots, setup.machineCount);
   process.env[INTERVAL_VARIABLE] = String(Math.min(REPORT_MS_MAX, REPORT_MS_PER_SLOT * runSlots));
   const executor = createExecutor({
-    ...{ types, slots, dataDir, writtenDir, log, output, stopGraceMs },
-    ...{ nodeId: id, hostEntry: builtPath('bin/host-main.js'), localCwd: process.cwd() },
+    types,
+    slots,
+    dataDir,
+    writtenDir,
+    log,
+    output,
+    stopGraceMs,
+    nodeId: id,
+    hostEntry: builtPath('bin/host-main.js'),
+    localCwd: process.cwd(),
   });
   const env: Env = {
-    ...{ clock: systemClock, timers: systemTimers, prng: systemPrng, network, executor, log, fatal },
+    clock: systemClock,
+    timers: systemTimers,
+    prng: systemPrng,
+    network,
+    executor,
+    log,
+    fatal,
     store: { write: (_batch, done) => setImmediate(done, null), close: async () => {} },
     hooks: createHookClient(process.env),
   };

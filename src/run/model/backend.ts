@@ -32,9 +32,6 @@ export interface Machines {
   readonly failed: Promise<never>;
 }
 
-/** `continued` is before the work starts, `ended` after it, and `stored` is for a job of which nothing ran. */
-export type Moment = 'continued' | 'ended' | 'stored';
-
 export interface Engine {
   readonly client: RunClient;
   readonly machines?: Machines;
@@ -47,14 +44,10 @@ export interface Engine {
   pageOf(id: string): string;
   /** Compares and records the sources of the job, before `startWork`. The sources of a cluster's job are on its workers. */
   checkSources?(start: Start): Promise<SourceChanges>;
-  /** Warns if files that the job's function has read have changed. A cluster does not know them. */
-  checkOpenedFiles?(job: JobJson, moment: Moment): Promise<void>;
   /** A local node grants nothing before, so that a job that was interrupted can first be changed or cancelled. */
   startWork(): void;
   /** While `use` runs, `client` can compare and reuse the rows of the earlier job. `use` gets a client that has that job. */
   withPrevious<T>(previous: RunJob, use: (client: RunClient) => Promise<T>): Promise<T>;
-  /** The job with this id will reuse rows of the earlier one, so it depends on the files that the function has read for them. */
-  inherit?(previous: RunJob, id: string): Promise<void>;
   /** Ends the tasks of a local node, and the processes that they keep. The client can still read what they have printed. */
   drain?(id: string): Promise<CutOff | null>;
   /** Lets Python and programs that stay exit, after the end of a local job. */

@@ -30,46 +30,18 @@ export interface RunHost {
   fatal(error: Error, log: ProcessLog['log']): never;
 }
 
-type ControlMethod = 'retry' | 'skip' | 'set' | 'failures' | 'workers' | 'drainWorker' | ScheduleMethod;
-type ScheduleMethod = 'schedules' | 'schedule' | 'putSchedule' | 'dropSchedule';
-type MemberMethod = 'backup' | 'backupBlob' | 'node' | 'addMember' | 'removeMember' | 'promoteMember' | 'transfer';
-type LimitMethod = 'limits' | 'setLimits' | 'forgetType' | 'jobTypes';
+type SdkOnly =
+  | 'actOnJobs'
+  | 'cacheStats'
+  | 'healthCheck'
+  | 'load'
+  | 'loadStream'
+  | 'query'
+  | 'queryStream'
+  | 'store'
+  | 'storeBatch'
+  | 'submitBatch';
 
 /** The methods of PolarisClient that the engine and its front ends use. */
-export type RunClient = Pick<
-  PolarisClient,
-  | 'submit'
-  | 'compare'
-  | 'list'
-  | 'show'
-  | 'ranges'
-  | 'verify'
-  | 'answers'
-  | 'rows'
-  | 'logs'
-  | 'events'
-  | 'label'
-  | 'pause'
-  | 'resume'
-  | 'cancel'
-  | 'deleteJob'
-  | 'approve'
-  | 'acknowledge'
-  | 'wait'
-  | 'cluster'
-  | 'disks'
-  | ControlMethod
-  | MemberMethod
-  | LimitMethod
-  | 'datasets'
-  | 'streams'
-  | 'queries'
-  | 'results'
-  | 'keys'
-  | 'partitions'
-  | 'tokens'
-  | 'audit'
-  | 'namespaces'
-  | 'namedLimits'
-> &
+export type RunClient = Omit<PolarisClient, SdkOnly | 'currentUrl' | 'map'> &
   Partial<Pick<PolarisClient, 'currentUrl'>> & { map(id: string, options?: MapOptions): Promise<JobMapJson> };

@@ -12,10 +12,12 @@ import { FINGERPRINT_LABEL } from '../../protocol/api/deletion-marks.ts';
 import { type FieldDifference, fieldDifferences, resizesChunks } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isContinuable, isUnfinished } from '../../protocol/api/reuse.ts';
+import { quotesRefusedToken } from '../../state/model/reasons.ts';
 import { isShDash } from '../../worker/jobhost/process/bash-syntax.ts';
 import { bashSyntaxOf } from '../../worker/jobhost/process/program-shell.ts';
 import { differencesOf, isAmendable, namesOf, needsConsent } from '../model/amendments.ts';
 import type { Backend } from '../model/backend.ts';
+import type { RunClient } from '../model/host.ts';
 import {
   FUNCTIONS_LABEL,
   INPUT_LABEL,
@@ -169,4 +171,16 @@ function flagged(kind: ChangeKind, hasChanged: boolean): Change[] {
 
 function named(kind: ChangeKind, names: readonly string[]): Change[] {
   return names.length > 0 ? [{ kind, names }] : [];
+}
+
+/**
+ * Whether the job waits for a 401 or 403, or its last failure was one. An earlier 403 among other failures is about its row, since
+ * the token has worked after it.
+ */
+export async function stoppedAtCredentials(client: Pick<RunClient, 'failures'>, job: JobJson): Promise<boolean> {
+  if (quotesRefusedToken(job.reason)) return true;
+  const { failed, retrying = [] } = await client.failures(job.id);
+  if (retrying.some(({ error }) => quotesRefusedToken(error))) return true;
+  const lastAt = failed.reduce((last, { at }) => Math.max(last, Date.parse(at)), 0);
+  return failed.some(({ at, error }) => Date.parse(at) === lastAt && quotesRefusedToken(error));
 }

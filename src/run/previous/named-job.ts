@@ -1,20 +1,21 @@
 /**
- * Gathers the facts about the job of a named run. The name has found that job, so all that differs from it is a change.
+ * Compares a command with the job of its named run, and makes the labels that the next comparison reads. The name has found that job,
+ * so all that differs from it is a change.
  */
 import { derivedId } from '../../base/derived-id.ts';
 import type { Change, ChangeKind, Facts } from '../../client/rerun/facts.ts';
-import { namedFacts } from '../../client/rerun/named-run.ts';
+import { namedFacts, underName } from '../../client/rerun/named-run.ts';
 import type { FieldDifference } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { differencesOf, isAmendable, namesOf, needsConsent } from '../model/amendments.ts';
 import type { Invocation } from '../model/backend.ts';
 import { keyOf } from '../model/identity.ts';
-import { COMMAND_LABEL, type RunJob, type StoredJob } from '../model/previous.ts';
+import { COMMAND_LABEL, PROGRAM_LABEL, type RunJob, type StoredJob } from '../model/previous.ts';
+import type { Submission } from '../model/submission.ts';
 import type { Work } from '../model/work.ts';
-import { codeChanges, deliveryChange, fieldChanges, runJob } from './changes.ts';
+import { codeChanges, deliveryChange, fieldChanges, runJob, stoppedAtCredentials } from './changes.ts';
 import { factsOf } from './find-previous.ts';
-import { stoppedAtCredentials } from './refused-token.ts';
 
 /** check-sources.ts compares the files of the command line by their content, and the leader compares the digests of `--files` with the rows. */
 const IGNORED: readonly ChangeKind[] = ['argument-files', 'file-digests'];
@@ -33,11 +34,11 @@ export async function factsUnderName(invocation: Invocation, job: JobJson | unde
   return { ...facts, canReuse, ...namedFacts(previous, rowsDigest(work)) };
 }
 
-export function rowsDigest({ content, request: { start, end, points, from } }: Work): string {
+function rowsDigest({ content, request: { start, end, points, from } }: Work): string {
   return derivedId('rows of a run', JSON.stringify([content, start, end, points, from]));
 }
 
-export function commandDigest({ request }: Work): string {
+function commandDigest({ request }: Work): string {
   return keyOf({ name: request.name, metadata: request.metadata ?? {} }, request.code?.version ?? null);
 }
 
@@ -65,4 +66,24 @@ async function changedFields({ engine, work }: Invocation, job: JobJson, takesPa
   const fixed = differences.filter((one) => !mayChange(one));
   if (fixed.length > 0) return [{ kind: 'fixed-fields', names: namesOf(fixed) }];
   return fieldChanges(job, differences, () => stoppedAtCredentials(engine.client, job));
+}
+
+/** Returns the request for the successor of the newest job. */
+export function namedRequest(work: Work, name: string, newest: JobJson | null): Submission {
+  const { request, isAgain: again, isAmend: amend } = work;
+  const labels = { ...request.labels, ...versionLabels(work) };
+  return underName(
+    { ...request, labels },
+    { name, rows: rowsDigest(work), previous: newest?.id ?? null, again, amend },
+  );
+}
+
+/** A finished job takes no other fields or code, so only its labels can keep the next command from asking again. */
+export async function acceptCommand({ engine, work }: Invocation, job: JobJson): Promise<void> {
+  await engine.client.label(job.id, { labels: versionLabels(work) });
+}
+
+function versionLabels(work: Work): JobJson['labels'] {
+  const { programVersion } = work;
+  return { [COMMAND_LABEL]: commandDigest(work), ...(programVersion !== null && { [PROGRAM_LABEL]: programVersion }) };
 }

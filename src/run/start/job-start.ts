@@ -27,6 +27,7 @@ import {
   type BackfillStatus,
   inThisDatabase,
   isUnchanged,
+  refuseChangedTakeover,
   refuseSecondBackfill,
   statusOf,
   takenOver,
@@ -43,11 +44,10 @@ import type { Work } from '../model/work.ts';
 import { ownJob } from '../previous/changes.ts';
 import { newJobText, refusalError } from '../previous/decision-text.ts';
 import { factsOf } from '../previous/find-previous.ts';
-import { factsUnderName } from '../previous/named-job.ts';
+import { acceptCommand, factsUnderName, namedRequest } from '../previous/named-job.ts';
 import { acceptOpenedFiles } from '../versions/opened-files.ts';
 import { changeFields } from './change-fields.ts';
 import { continueJob, takesCode, waitsForOthers } from './continue-job.ts';
-import { acceptCommand, namedRequest, refuseChangedTakeover } from './named-start.ts';
 import { refuseDeleted } from './refuse-deleted.ts';
 import { compareRows, submitReusing } from './reuse-rows.ts';
 import { renewFingerprint, renewProgramLabel, renewVariables, withOwnLabels } from './run-labels.ts';

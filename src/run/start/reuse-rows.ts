@@ -4,9 +4,10 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { must } from '../../base/assert.ts';
-import { type ErrorCode, PolarisError } from '../../base/errors.ts';
+import type { ErrorCode } from '../../base/errors.ts';
 import { hasCode, unless } from '../../base/expected-errors.ts';
 import type { SubmitOptions } from '../../client/polaris-client.ts';
+import { nothingRan } from '../../client/rerun/driver.ts';
 import type { Comparison, Reuse } from '../../client/rerun/facts.ts';
 import { sharesRows } from '../../client/rerun/planner.ts';
 import { needsWork } from '../../client/rerun/previous-job.ts';
@@ -21,6 +22,7 @@ import type { RunJob } from '../model/previous.ts';
 import { isReusable } from '../model/reusable.ts';
 import type { Submission } from '../model/submission.ts';
 import { progressClause } from '../previous/decision-text.ts';
+import { passOnOpenedFiles } from '../versions/opened-files.ts';
 import { withTextColumns } from './run-labels.ts';
 
 /** The tasks of a paused job end within seconds, or with the session of their worker. */
@@ -99,14 +101,14 @@ export function submitReusing(
     const stopped = await stop(invocation, client, job.id);
     const mayHaveGoneOn = kind === 'repair' && job.run === null && isActive(job.json);
     if (mayHaveGoneOn && !(await compare(invocation, job, request)).isRepair) {
-      throw new PolarisError(
-        'WRONG_STATE',
-        `job ${job.id} has meanwhile done rows that have changed, and was paused; nothing ran. Add --reuse to run the changed rows and the rest`,
+      throw nothingRan(
+        `job ${job.id} has meanwhile done rows that have changed, and was paused`,
+        'Add --reuse to run the changed rows and the rest',
       );
     }
     const inherits = isUnfinished(stopped) || work.runName !== undefined;
     const retyped = await withFormerTypes(invocation, job, request);
-    await engine.inherit?.(job, must(request.id, 'the id is chosen first'));
+    await passOnOpenedFiles(invocation, job, must(request.id, 'the id is chosen first'));
     const reusing = {
       ...request,
       ...(inherits && { options: inheritedOptions(invocation, stopped) }),

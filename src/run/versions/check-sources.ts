@@ -1,9 +1,9 @@
 /**
  * Checks the sources of a local job before its tasks start, and stores their record in its run.
  */
-import { fstatSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
 import { must } from '../../base/assert.ts';
+import { ownOutputTest } from '../../base/file-version.ts';
 import { orNull } from '../../base/or-null.ts';
 import { ReadQueue } from '../../http/request/read-queue.ts';
 import { JobInput } from '../../http/results/job-input.ts';
@@ -35,9 +35,11 @@ export async function checkSources(run: LocalRun, start: Start): Promise<SourceC
   // Unlike a script, another file of the command line may be an output, as the files of rows may.
   const others = commandFiles(work, start, argumentFiles);
   const ofRows = (await filesOf(run, job)).filter(({ path }) => !others.some((other) => other.path === path));
+  // The list of `ls | polaris run … > sums` has `sums`.
+  const isOwnOutput = ownOutputTest();
   const present = {
     scripts,
-    files: withoutOwnOutput([...others, ...ofRows]),
+    files: [...others, ...ofRows].filter(({ stats }) => !isOwnOutput(stats)),
     doneRows: doneRowsOf(job),
     isAmend: work.isAmend,
     // Under a name, only `--amend` accepts a change.
@@ -107,10 +109,4 @@ async function filesOf({ started: { node, data }, work, now }: LocalRun, { id }:
   } finally {
     await input.close();
   }
-}
-
-/** The list of `ls | polaris run … > sums` has `sums`. */
-function withoutOwnOutput(files: readonly PresentFile[]): PresentFile[] {
-  const outputs = [1, 2].flatMap((descriptor) => orNull(() => fstatSync(descriptor)) ?? []);
-  return files.filter(({ stats }) => !outputs.some(({ dev, ino }) => dev === stats.dev && ino === stats.ino));
 }

@@ -21,7 +21,7 @@ import {
   watchFileOf,
 } from '../../worker/jobhost/function/opened-record.ts';
 import { RunFolder, usable } from '../folder/run-folder.ts';
-import type { Invocation, Moment } from '../model/backend.ts';
+import type { Invocation } from '../model/backend.ts';
 import { changedFilesText } from '../model/change-text.ts';
 import type { RunHost } from '../model/host.ts';
 import type { RunJob } from '../model/previous.ts';
@@ -33,6 +33,9 @@ import { sha256OfFile } from './file-digests.ts';
 const TRUSTED_STAMP_BYTES = MIB;
 /** Lines for one file, after which a new stamp of the same content is no longer noted, and the file is hashed each time. */
 const STAMPS_KEPT = 32;
+/** `continued` is before the work starts, `ended` after it, and `stored` is for a job of which nothing ran. */
+type Moment = 'continued' | 'ended' | 'stored';
+
 export interface JobOfRun {
   readonly runId: string;
   readonly jobId: string;
@@ -137,6 +140,19 @@ export async function warnOfOpenedFiles(host: RunHost, runId: string, job: JobJs
   const changed = await changedOpenedFiles(runId, id);
   if (changed.length === 0) return;
   host.warn(openedFilesText(job, changed, moment));
+}
+
+/** The job with this id will reuse rows of the previous one, so it depends on the files that the function has read for them. */
+export async function passOnOpenedFiles(
+  { host, work }: Invocation,
+  { json: job, run }: RunJob,
+  jobId: string,
+): Promise<void> {
+  if (run === null) return;
+  await warnOfOpenedFiles(host, run, job, 'continued');
+  // The user is asked once about a change.
+  const accepted = work.isAmend ? await changedOpenedFiles(run, job.id) : [];
+  inheritOpenedFiles({ runId: run, jobId: job.id }, { runId: runIdOf(work), jobId }, accepted);
 }
 
 /** The job keeps its rows, so the user is not asked again about the files that were changed or supplied. */
