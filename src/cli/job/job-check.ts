@@ -19,9 +19,8 @@ import {
   printAnswer,
   valueOption,
 } from '../terminal/command.ts';
-import { type CliClient, colours, hint } from '../terminal/io.ts';
+import { type CliClient, hint } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
-import { createProgressView } from '../terminal/job-progress.ts';
 import { renderTable, shortId } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 
@@ -50,8 +49,7 @@ export const jobCheck: CliCommand = {
     const submitted = await client.submit(checkOf(checked));
     printWarnings(io, submitted);
     const { id } = submitted;
-    const view = createProgressView(io.stderr, colours(io, io.stderr));
-    const { exit, job } = await waitForJob(io, client, id, { timeoutMs, view });
+    const { exit, job } = await waitForJob(io, client, id, { timeoutMs });
     if (job?.state === 'failed') io.stderr.write(hint(io, `Not all rows were checked: polaris job failures ${id}\n`));
     if (job?.state !== 'done') return job?.state === 'failed' ? EXIT_INCOMPLETE : exit;
     const { rows: wrong } = await client.results.info(id);

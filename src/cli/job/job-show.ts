@@ -19,8 +19,8 @@ import { ANSWER_OPTIONS, type CliCommand, clientOf, JOB_ID, positionalOf, wantsJ
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import { type CliClient, type CliIo, colours, hint, withHintedReason } from '../terminal/io.ts';
 import { errorsText, nextSteps, trialText } from '../terminal/job-explanation.ts';
-import type { Field } from '../terminal/render.ts';
 import {
+  type Field,
   percentOf,
   renderCode,
   renderFields,

@@ -20,8 +20,7 @@ import {
   wantsJson,
 } from '../terminal/command.ts';
 import { hint, writeAll } from '../terminal/io.ts';
-import type { Field } from '../terminal/render.ts';
-import { renderFields, renderJson, renderRanges } from '../terminal/render.ts';
+import { type Field, renderFields, renderJson, renderRanges } from '../terminal/render.ts';
 import { csv, inputCell } from './job-failures.ts';
 
 /** Per line; -o json has more. */

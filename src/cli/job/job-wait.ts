@@ -19,7 +19,7 @@ import {
   valueOption,
   wantsJson,
 } from '../terminal/command.ts';
-import { type CliClient, type CliIo, colours } from '../terminal/io.ts';
+import type { CliClient, CliIo } from '../terminal/io.ts';
 import { waitForJob, waitForJobs } from '../terminal/job-exit.ts';
 import { createProgressView, type ProgressView } from '../terminal/job-progress.ts';
 import { createRangeView } from '../terminal/range-view.ts';
@@ -54,8 +54,7 @@ export const jobWait: CliCommand = {
     if (row !== null && ids.length !== 1) throw new PolarisError('USAGE', '--row needs the id of one job');
     const client = await clientOf(io, args);
     if (ids.length === 1) {
-      const view = createProgressView(io.stderr, colours(io, io.stderr));
-      const { exit, job } = await waitForJob(io, client, id, { timeoutMs, view, ...(row !== null && { row }) });
+      const { exit, job } = await waitForJob(io, client, id, { timeoutMs, ...(row !== null && { row }) });
       if (job !== null && wantsJson(args)) io.stdout.write(renderJson(job));
       return exit;
     }

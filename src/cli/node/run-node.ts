@@ -21,12 +21,12 @@ export async function runNode(config: NodeProcessConfig, firstTokenHash: string 
   const output = openLog({ level: config.logLevel, node: config.id });
   const { log } = output;
   const dir = await openDataDir(config.dataDir, log, blobDirOf(config));
-  const fatal = (error: Error) => exitFatal(error, output);
+  const fatal = (error: unknown) => exitFatal(error, output);
   const { address, jobTypes, stop } = await startNode(config, dir, { log, fatal, firstTokenHash });
   stopOnSignal(output, () => stop().then(() => dir.store.close()));
   // Only now: a supervisor that reads this line may send a signal at once.
   announce(config, address, jobTypes, log);
-  exitOnFaults(output);
+  process.on('uncaughtException', fatal).on('unhandledRejection', fatal);
 }
 
 /** The shared directory, if this node stores blobs there. */
@@ -64,15 +64,8 @@ function stopOnSignal(output: ProcessLog, stop: () => Promise<void>): void {
       output.log.info({ signal }, 'stopping');
       stop().then(
         () => process.exit(0),
-        (error: unknown) => exitFatal(error instanceof Error ? error : new Error(String(error)), output),
+        (error: unknown) => exitFatal(error, output),
       );
     });
   }
-}
-
-function exitOnFaults(output: ProcessLog): void {
-  process.on('uncaughtException', (error) => exitFatal(error, output));
-  process.on('unhandledRejection', (reason) =>
-    exitFatal(reason instanceof Error ? reason : new Error(String(reason)), output),
-  );
 }

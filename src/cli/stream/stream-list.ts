@@ -24,8 +24,7 @@ import {
 } from '../terminal/command.ts';
 import { type Column, printList } from '../terminal/fitted-table.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
-import type { Field } from '../terminal/render.ts';
-import { renderFields, renderSeconds } from '../terminal/render.ts';
+import { type Field, renderFields, renderSeconds } from '../terminal/render.ts';
 import { renderBytes } from '../terminal/transfer-progress.ts';
 import { parseInteger } from '../terminal/typed-values.ts';
 

@@ -7,7 +7,8 @@ import { PolarisError } from '../../base/errors.ts';
 import type { ProcessLog } from '../../base/logger.ts';
 
 /** Prints the error as the last line and exits. Job hosts end when their channel closes. */
-export function exitFatal(error: Error, { log, print }: ProcessLog): never {
+export function exitFatal(thrown: unknown, { log, print }: ProcessLog): never {
+  const error = thrown instanceof Error ? thrown : new Error(String(thrown));
   if (error instanceof PolarisError) {
     log.error({ code: error.code, detail: error.detail, cause: String(error.cause ?? '') }, 'fatal');
     print(`polaris: ${error.code}: ${error.detail}`);

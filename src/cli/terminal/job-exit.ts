@@ -9,10 +9,10 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import type { CodePaths } from '../../run/model/submission.ts';
 import { CLEAR_LINE } from './escape-codes.ts';
-import { type CliClient, type CliIo, hint, withHintedReason } from './io.ts';
+import { type CliClient, type CliIo, colours, hint, withHintedReason } from './io.ts';
 import { JobChanges } from './job-changes.ts';
 import { commandLine, explainEnd } from './job-explanation.ts';
-import type { ProgressView } from './job-progress.ts';
+import { createProgressView, type ProgressView } from './job-progress.ts';
 import { renderSeconds, stateText } from './render.ts';
 import { WaitNotes } from './wait-notes.ts';
 
@@ -37,7 +37,8 @@ export async function waitForJob(
   id: string,
   options: {
     readonly timeoutMs: number | null;
-    readonly view: Pick<ProgressView, 'show' | 'end'>;
+    /** By default, the progress is shown on stderr. */
+    readonly view?: Pick<ProgressView, 'show' | 'end'>;
     /** Looks at the job after its events, and not at intervals. */
     readonly byEvents?: boolean;
     /** Waits only for this row. */
@@ -46,6 +47,7 @@ export async function waitForJob(
   },
 ): Promise<{ readonly exit: number; readonly job: JobJson | null }> {
   const { signal, release } = io.interruptible();
+  const { view = createProgressView(io.stderr, colours(io, io.stderr)) } = options;
   const changes = options.byEvents === true ? new JobChanges(client, id, signal) : null;
   // `job watch` has the reason on a line of its own.
   const notes = options.byEvents === true ? null : new WaitNotes(io, client);
@@ -61,17 +63,17 @@ export async function waitForJob(
         const shown = withHintedReason(io, seen);
         const note = (await notes?.noteFor(shown)) ?? '';
         if (note !== '') io.stderr.write(io.stderr.isTTY === true ? CLEAR_LINE + note : note);
-        await options.view.show(shown);
+        await view.show(shown);
       },
       ...(changes !== null && { changed: (waitMs: number) => changes.next(waitMs) }),
       ...(options.timeoutMs !== null && { timeoutMs: options.timeoutMs }),
     });
-    options.view.end();
+    view.end();
     const exit = options.row === undefined ? exitOf(job) : await exitAtRow(client, job, options.row);
     if (options.row === undefined || exit !== 0) await explainEnd(io, client, job, { codePaths: options.codePaths });
     return { exit, job };
   } catch (thrown) {
-    options.view.end();
+    view.end();
     if (last.job !== undefined && isEndOfWait(io, thrown, until)) {
       const time = renderSeconds((options.timeoutMs ?? 0) / 1_000);
       throw new PolarisError('TIMED_OUT', `job ${last.job.id} is still ${last.job.state} after ${time}`);

@@ -9,7 +9,7 @@ import type { StoredJob, StoredJobs } from '../model/previous.ts';
 import type { RunFolder } from './run-folder.ts';
 import { jobsOfRun } from './visit-run.ts';
 
-/** The jobs of all runs that have an input. @param own the run of the command itself. @param command as in `run.json` */
+/** Returns the jobs of all runs that have an input. @param own the run of the command itself. @param command as in `run.json` */
 export async function previousRuns(
   host: RunHost,
   folder: RunFolder,

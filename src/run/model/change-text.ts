@@ -1,5 +1,5 @@
 /**
- * Descriptions of changes that appear both in errors of the engine and in the messages of a front end.
+ * Phrases that both the engine and the command line use in their messages.
  */
 
 import { plainText } from '../../protocol/api/message-text.ts';

@@ -50,7 +50,7 @@ import { changeFields } from './change-fields.ts';
 import { continueJob, takesCode, waitsForOthers } from './continue-job.ts';
 import { refuseDeleted } from './refuse-deleted.ts';
 import { compareRows, submitReusing } from './reuse-rows.ts';
-import { renewFingerprint, renewProgramLabel, renewVariables, withOwnLabels } from './run-labels.ts';
+import { renewLabels, withOwnLabels } from './run-labels.ts';
 
 /** Older jobs of a command are open only after a crash during `--again`, but a backfill has one for each of its databases. */
 const JOBS_SEEN = 1_000;
@@ -169,9 +169,7 @@ async function keepJob(
     return { job: job.json, how: 'stored', retried: 0, acceptedEdit: acceptedEdit(work, job) };
   }
   const start = await continueJob(invocation, job);
-  await renewProgramLabel(invocation, job.json);
-  await renewVariables(invocation, job.json);
-  if (takesCode(work, job)) await renewFingerprint(invocation, job.json);
+  await renewLabels(invocation, job.json, takesCode(work, job));
   return start;
 }
 

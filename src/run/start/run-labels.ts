@@ -64,17 +64,16 @@ export async function renewProgramLabel(invocation: Invocation, job: JobJson): P
     await invocation.engine.client.label(job.id, { labels });
 }
 
-/** For a job that goes on, perhaps with other values. */
-export async function renewVariables(invocation: Invocation, job: JobJson): Promise<void> {
-  if (changedVariables(invocation, job).length === 0) return;
-  await invocation.engine.client.label(job.id, { labels: variablesLabel(invocation, job) });
-}
-
-/** Records the fingerprint of the code with which `--amend` has continued the job. */
-export async function renewFingerprint({ engine, work }: Invocation, job: JobJson): Promise<void> {
+/** Records the script, the variables and the code with which a job goes on. */
+export async function renewLabels(invocation: Invocation, job: JobJson, hasNewCode: boolean): Promise<void> {
+  const { engine, work } = invocation;
+  await renewProgramLabel(invocation, job);
+  if (changedVariables(invocation, job).length > 0)
+    await engine.client.label(job.id, { labels: variablesLabel(invocation, job) });
   const labels = fingerprintLabel(work.request.code);
   const hasRoom = Object.keys({ ...job.labels, ...work.request.labels, ...labels }).length <= LABELS_MAX;
-  if (hasRoom && work.request.code?.fingerprint !== undefined) await engine.client.label(job.id, { labels });
+  if (hasNewCode && hasRoom && work.request.code?.fingerprint !== undefined)
+    await engine.client.label(job.id, { labels });
 }
 
 /** The default of one attempt does not forbid another on a healthy worker. A run on one machine has no other worker. */
