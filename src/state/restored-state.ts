@@ -27,6 +27,7 @@ import { qualified } from './namespaces/namespace.ts';
 import { decodeState, encodeState, type StateImage } from './registries/state-snapshot.ts';
 import { StateMachine } from './state-machine.ts';
 import { Stream } from './streams/stream.ts';
+import { expireLease } from './transitions/lease-end.ts';
 
 /**
  * The log of a restored cluster begins this far after the index of the backup, so that its epochs are higher than any
@@ -117,11 +118,13 @@ function withoutLeases(image: JobImage, source: Stream | undefined, at: number):
   if (image.state === 'failed' && image.spec.options.delivery === 'at-most-once')
     return { ...image, reason: REASONS.restored };
   if (isFinished(image.state)) return image;
-  const job = Job.restore(image, new BlobReferences(), source);
-  for (const { epoch } of image.tasks) job.expire(epoch, null, at, () => {});
+  // The leases end by the rules of the first protocol version, so that any version can store the result.
+  const context = { blobs: new BlobReferences(), protocol: 1, emit: () => {}, hasRoomForFailures: () => false };
+  const job = Job.restore(image, context, source);
+  for (const { epoch } of image.tasks) expireLease(job, epoch, null, at);
   job.disown();
-  const { overstated, wereRefused, forgiven, firstFailures, tasks } = job.image;
-  const after: JobImage = { ...copyOfJob(job.view), tasks, overstated, wereRefused, forgiven, firstFailures };
+  const { overstated, wereRefused, forgiven, firstFailures, tasks } = job;
+  const after: JobImage = { ...copyOfJob(job), tasks, overstated, wereRefused, forgiven, firstFailures };
   return job.finished ? after : { ...after, state: 'paused', reason: REASONS.restored };
 }
 

@@ -8,7 +8,6 @@
  * Invariants: entries are applied without a gap · epochs only grow · a covered point is never leased again, unless its sink has
  * lost it · a job is done if and only if it is covered · open jobs, finished jobs and workers are bounded.
  */
-
 import { assert, InvariantError } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
 import type { BlobHash } from '../base/handle.ts';
@@ -157,7 +156,7 @@ export class StateMachine implements ReplicatedState {
   }
 
   job(id: JobId): JobView | undefined {
-    return this.#state.jobs.get(id)?.view;
+    return this.#state.jobs.get(id);
   }
 
   get jobCount(): number {
@@ -172,12 +171,12 @@ export class StateMachine implements ReplicatedState {
     return this.#state.jobs.isFull;
   }
 
-  *jobs(): Generator<JobView> {
-    for (const job of this.#state.jobs.values()) yield job.view;
+  jobs(): IterableIterator<JobView> {
+    return this.#state.jobs.values();
   }
 
-  *newestJobs(before: JobId | null, query?: JobQuery): Generator<JobView> {
-    for (const job of this.#state.jobs.newest(before, query)) yield job.view;
+  newestJobs(before: JobId | null, query?: JobQuery): Generator<JobView> {
+    return this.#state.jobs.newest(before, query);
   }
 
   endOfEvicted(id: JobId, namespace?: string): EndState | null {

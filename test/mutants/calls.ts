@@ -111,7 +111,7 @@ const aside = settlementOf(`,
     row: 78,
     name: 'a resume does not lengthen the streak that pauses a job',
     why: 'A job with many bad rows in a row never gets past them.',
-    edits: [{ file: 'src/state/job/job.ts', find: '2 * this.#sharedCalls', replace: 'this.#sharedCalls' }],
+    edits: [{ file: 'src/state/transitions/tolerance.ts', find: '2 * job.sharedCalls', replace: 'job.sharedCalls' }],
     catchers: [
       test('test/state/failure-streak.test.ts', 'a few resumes take a job past many rows that are really bad'),
     ],

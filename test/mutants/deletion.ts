@@ -11,7 +11,7 @@ export const DELETION: readonly Mutant[] = [
     row: 250,
     name: 'a job is deleted while another one waits for it',
     why: 'the waiting job is paused, and no retry can free it any more',
-    edits: [{ file: APPLY, find: 'view.waitsFor === id', replace: 'false' }],
+    edits: [{ file: APPLY, find: 'waitsFor === id', replace: 'false' }],
     catchers: [
       test(STATE_TESTS, 'a job stays while an open one waits for it'),
       test('test/sim/ended-jobs.test.ts', 'jobs are deleted during faults, but none that is open or waited for'),

@@ -42,7 +42,7 @@ export const PARTITIONS: readonly Mutant[] = [
     why: 'Partitions that are behind never get these rows.',
     edits: [
       {
-        file: 'src/state/job/job.ts',
+        file: 'src/state/apply/partitions.ts',
         find: 'releaseBelow(smallestPosition(table.view))',
         replace: 'releaseBelow(Math.max(...table.view.list.map(({ position }) => position)))',
       },

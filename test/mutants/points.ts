@@ -56,7 +56,7 @@ export const POINTS: readonly Mutant[] = [
     why: 'They run again without being listed in the proof, also with at-most-once.',
     edits: [
       {
-        file: 'src/state/job/job.ts',
+        file: 'src/state/transitions/lease-end.ts',
         find: 'touched: range.end, error: closing',
         replace: 'touched: range.start, error: closing',
       },
@@ -68,7 +68,11 @@ export const POINTS: readonly Mutant[] = [
     name: 'a request that was sent again within its call is not counted',
     why: 'The proof says that no point ran twice, although some had their effect twice.',
     edits: [
-      { file: 'src/state/job/job.ts', find: 'if (outcome.isRepeated) ', replace: 'if (outcome.isRepeated === false) ' },
+      {
+        file: 'src/state/transitions/progress.ts',
+        find: 'if (outcome.isRepeated) ',
+        replace: 'if (outcome.isRepeated === false) ',
+      },
     ],
     catchers: [test(OVERTAKEN, 'the proof counts the requests that were sent again within a call')],
   },
@@ -78,7 +82,7 @@ export const POINTS: readonly Mutant[] = [
     why: 'The job is verified, and the rows of its slow calls are missing.',
     edits: [
       {
-        file: 'src/state/job/job.ts',
+        file: 'src/state/transitions/progress.ts',
         find: 'const outputs = output === undefined ? [] : [output];',
         replace: 'const outputs: never[] = [];',
       },

@@ -7,7 +7,7 @@ const FIRST_ROW = 220;
 const HEALTH = 'src/leader/dispatch/worker-health.ts';
 const PLANNER = 'src/leader/dispatch/grant-planner.ts';
 const ASIDE = 'src/state/model/aside-workers.ts';
-const JOB = 'src/state/job/job.ts';
+const EXCUSES = 'src/state/transitions/excuses.ts';
 
 const FAILS = 'Good rows fail on a broken worker.';
 const REPEATS = 'A row runs again although the user has forbidden that, or without a bound.';
@@ -40,12 +40,12 @@ const RULES: readonly Rule[] = [
   ['probes that lose their points are frequent', FAILS, HEALTH, 'OUTAGE_PAUSE_MS_MAX : COSTLY_PAUSE_MS', 'OUTAGE_PAUSE_MS_MAX : OUTAGE_PAUSE_MS_MAX', ofLeader('probes ever more rarely where a failed probe loses its point')],
   ['at-most-once is excused', REPEATS, ASIDE, "if (spec.options.delivery === 'at-most-once') return false;", '', ONE_ATTEMPT],
   ['an explicit single attempt is excused', REPEATS, ASIDE, 'spec.options.maxAttempts > 1 || isDefault', 'true', ONE_ATTEMPT],
-  ['a retry is excused', REPEATS, JOB, ' || isTried(lease)) return false;', ') return false;', ofState('a later failure there is excused once, also if it is the last point')],
-  ['a final failure is excused', REPEATS, 'src/state/job/lease.ts', ' && nonRetryable !== true', '', ofState('a failure that the code puts down to its point is not excused')],
-  ['a refunded point is not counted as repeated', 'The proof understates the repetitions.', JOB, 'this.wereRefused ? part.start : part.end', 'part.start', ofState('the points that a worker has failed get their attempt back, and count as repeated')],
-  ['one worker pauses the job', STALLS, JOB, 'this.#mayFailLocally(worker, error)', 'false', ofState('failures in a row pause a job only once every worker with a task has failed')],
+  ['a retry is excused', REPEATS, EXCUSES, ' || isTried(lease)) return false;', ') return false;', ofState('a later failure there is excused once, also if it is the last point')],
+  ['a final failure is excused', REPEATS, EXCUSES, 'nonRetryable === true || ', '', ofState('a failure that the code puts down to its point is not excused')],
+  ['a refunded point is not counted as repeated', 'The proof understates the repetitions.', EXCUSES, 'job.wereRefused ? part.start : part.end', 'part.start', ofState('the points that a worker has failed get their attempt back, and count as repeated')],
+  ['one worker pauses the job', STALLS, 'src/state/transitions/tolerance.ts', 'mayFailLocally(job, worker, error)', 'false', ofState('failures in a row pause a job only once every worker with a task has failed')],
   ['a reader passes points that will run again', 'The output lacks rows.', 'src/http/results/result-page.ts', 'if (refundable(failed)) return', 'if (false) return', ofState('a reader of the result waits at a failed point while that may get its attempt back')],
-  ['workers are judged under an older voter', 'Replicas diverge.', 'src/state/registries/job-registry.ts', 'this.#protocol >= SINCE.asideWorkers', 'true', ofLeader('judges no worker while a voter is older')],
+  ['workers are judged under an older voter', 'Replicas diverge.', EXCUSES, "job.supports('asideWorkers')", 'true', ofLeader('judges no worker while a voter is older')],
 ];
 
 export const SICK_WORKERS: readonly Mutant[] = RULES.map(([name, why, file, find, replace, catcher], at) => ({

@@ -28,7 +28,7 @@ export const STREAMS: readonly Mutant[] = [
       {
         file: 'src/state/job/job.ts',
         find: 'return passedEnd(this, this.spec.start);',
-        replace: 'return this.covered.length === 0 ? this.spec.start : this.#frontier;',
+        replace: 'return this.covered.length === 0 ? this.spec.start : this.frontier;',
       },
     ],
     catchers: [

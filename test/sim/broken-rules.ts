@@ -4,7 +4,7 @@
  * Each rule replaces one method of the daemon, or changes the model around it; `install` returns the function that
  * undoes this.
  */
-
+import { vi } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import { Pool } from '../../src/base/pool.ts';
@@ -25,7 +25,7 @@ import { DurableState } from '../../src/raft/core/durable-state.ts';
 import { Leadership } from '../../src/raft/core/leadership.ts';
 import { RaftLog } from '../../src/raft/core/log.ts';
 import { Raft } from '../../src/raft/core/raft.ts';
-import { decodeCommand, encodeCommand } from '../../src/state/commands/table.ts';
+import { type Command, decodeCommand, encodeCommand } from '../../src/state/commands/table.ts';
 import { CollectedState } from '../../src/state/job/collected-state.ts';
 import { Job } from '../../src/state/job/job.ts';
 import { copyOfJob } from '../../src/state/job/job-fields.ts';
@@ -44,6 +44,7 @@ import { CodeRegistry } from '../../src/state/registries/code-registry.ts';
 import { EndedJobs } from '../../src/state/registries/ended-jobs.ts';
 import { ScheduleRegistry } from '../../src/state/registries/schedule-registry.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
+import * as leaseEnd from '../../src/state/transitions/lease-end.ts';
 import { LeaseHolder } from '../../src/worker/core/lease-holder.ts';
 import { PendingOutputs } from '../../src/worker/core/pending-outputs.ts';
 import { KeyStore } from '../../src/worker/jobhost/partitions/key-store.ts';
@@ -115,6 +116,27 @@ function replaceMethod<T extends object, K extends keyof T>(
   };
 }
 
+/** Every replica applies the result of `rewrite` in place of the committed command. */
+function rewriteCommands(rewrite: (command: Command, table: StateMachine) => Command): () => void {
+  return replaceMethod(StateMachine.prototype, 'apply', (original) => {
+    return function patched(this: StateMachine, index, payload) {
+      if (payload.length === 0) return original.call(this, index, payload);
+      return original.call(this, index, encodeCommand(rewrite(decodeCommand(payload), this)));
+    };
+  });
+}
+
+/** Calls `act` each time that a worker has reported a task as complete. */
+function afterCompletion(act: (job: Job) => void): () => void {
+  const { endLease } = leaseEnd;
+  const spy = vi.spyOn(leaseEnd, 'endLease').mockImplementation((job, ending, at) => {
+    const outcome = endLease(job, ending, at);
+    if (ending.how === 'complete') act(job);
+    return outcome;
+  });
+  return () => spy.mockRestore();
+}
+
 /** The grant planner sees other controls than those that were set. */
 function replaceControls(changes: Partial<Controls>): () => void {
   let isPlanning = false;
@@ -170,10 +192,9 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     firstSeed: 3,
     sinkChance: 1,
     install: () =>
-      replaceMethod(Job.prototype, 'sinkAnswered', (original) => {
-        return function patched(this: Job, answer, at, emit) {
-          return original.call(this, { ...answer, lost: [] }, at, emit);
-        };
+      rewriteCommands((command, table) => {
+        if (command.kind !== 'sink-answered' || table.job(command.job)?.finishedAt !== null) return command;
+        return { ...command, answer: { ...command.answer, lost: [] } };
       }),
   },
   {
@@ -401,25 +422,22 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     name: 'points that a lost worker had claimed are granted again',
     seedsMax: 60,
     firstSeed: 28,
-    install: () =>
-      replaceMethod(Job.prototype, 'expire', (original) => {
-        return function patched(this: Job, epoch, reason, at, emit) {
-          const cursor = this.lease(epoch)?.cursor ?? 0;
-          if (this.spec.options.delivery !== 'at-most-once') original.call(this, epoch, reason, at, emit);
-          else this.release({ epoch, cursor, begun: cursor, outputs: [] }, at, emit);
-        };
-      }),
+    install: () => {
+      const { expireLease, endLease } = leaseEnd;
+      const spy = vi.spyOn(leaseEnd, 'expireLease').mockImplementation((job, epoch, reason, at) => {
+        const cursor = job.lease(epoch)?.cursor ?? 0;
+        if (!job.isAtMostOnce) expireLease(job, epoch, reason, at);
+        else endLease(job, { how: 'release', error: '', epoch, cursor, begun: cursor, outputs: [] }, at);
+      });
+      return () => spy.mockRestore();
+    },
   },
   {
     name: 'a retry includes uncertain points without being asked',
     seedsMax: 60,
     firstSeed: 94,
     install: () =>
-      replaceMethod(Job.prototype, 'retry', (original) => {
-        return function patched(this: Job, range, _withUncertain, at, emit) {
-          return original.call(this, range, true, at, emit);
-        };
-      }),
+      rewriteCommands((command) => (command.kind === 'retry-job' ? { ...command, uncertain: true } : command)),
   },
   {
     name: 'progress counts points that were not worked',
@@ -601,8 +619,8 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     firstSeed: 37,
     install: () =>
       replaceMethod(Job.prototype, 'dependencyEnded', (original) => {
-        return function patched(this: Job, _reason, at, emit) {
-          original.call(this, null, at, emit);
+        return function patched(this: Job) {
+          original.call(this, null);
         };
       }),
   },
@@ -629,27 +647,15 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     seedsMax: 20,
     firstSeed: 14,
     install: () =>
-      replaceMethod(Job.prototype, 'complete', (original) => {
-        return function patched(this: Job, ending, at, emit) {
-          const isLive = original.call(this, ending, at, emit);
-          const { state, run } = this.view;
-          if (this.finished) emit({ kind: 'job-finished', job: this.spec.id, run, state });
-          return isLive;
-        };
+      afterCompletion((job) => {
+        if (job.finished) job.emit({ kind: 'job-finished', job: job.spec.id, run: job.run, state: job.state });
       }),
   },
   {
     name: 'the table forgets undelivered notices',
     seedsMax: 20,
     firstSeed: 5,
-    install: () =>
-      replaceMethod(Job.prototype, 'complete', (original) => {
-        return function patched(this: Job, ending, at, emit) {
-          const isLive = original.call(this, ending, at, emit);
-          this.noticeDelivered(this.view.run);
-          return isLive;
-        };
-      }),
+    install: () => afterCompletion((job) => job.noticeDelivered(job.run)),
   },
   {
     name: 'a notice names another run than the one that ended',

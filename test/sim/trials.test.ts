@@ -1,9 +1,8 @@
 /** The control `pauseAfter`, in virtual time. The auditor checks each grant, and each end of a trial. */
-
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { must } from '../../src/base/assert.ts';
-import { Job } from '../../src/state/job/job.ts';
 import { REASONS } from '../../src/state/model/reasons.ts';
+import * as grants from '../../src/state/transitions/grants.ts';
 import { Scenario } from './scenario.ts';
 
 const POINTS = 4_000;
@@ -66,12 +65,12 @@ it('tasks that reach beyond a pause that is set later stop, and the points befor
 });
 
 it('a grant that is not cut at the pause is found', () => {
-  const { grant } = Job.prototype;
-  const spy = vi.spyOn(Job.prototype, 'grant').mockImplementation(function (this: Job, request, emit) {
-    const { pauseAfter } = this.controls;
-    this.set({ pauseAfter: null }, () => {});
-    const lease = grant.call(this, request, emit);
-    this.set({ pauseAfter }, () => {});
+  const { grantLease } = grants;
+  const spy = vi.spyOn(grants, 'grantLease').mockImplementation((job, request) => {
+    const { controls } = job;
+    job.controls = { ...controls, pauseAfter: null };
+    const lease = grantLease(job, request);
+    job.controls = controls;
     return lease;
   });
   onTestFinished(() => spy.mockRestore());

@@ -1,8 +1,7 @@
 /** Jobs with more failed ranges than protocol version 6 has room for. */
-
 import { describe, expect, test } from 'vitest';
 import { FAILED_RANGES_MAX } from '../../src/base/limits.ts';
-import { PROTOCOL } from '../../src/base/protocol.ts';
+import { PROTOCOL, SINCE } from '../../src/base/protocol.ts';
 import type { Range } from '../../src/base/types.ts';
 import { groupsOf } from '../../src/http/jobs/failure-groups.ts';
 import { rangesJson, verifyJson } from '../../src/http/jobs/job-json.ts';
@@ -78,16 +77,8 @@ test('scattered failures do not pause a job, and a retry runs each of them once 
 test('a list without room for its bytes takes no further range, and one with room does again', () => {
   let hasRoom = false;
   const failures = new JobFailures(ALL_POINTS, {
-    allowsManyFailures: true,
-    countsRepetitions: true,
-    findsSharedFailures: false,
-    allowsFilters: false,
-    expectsKills: false,
-    spansHoles: false,
-    cutsChunksAtGaps: false,
-    judgesWorkers: false,
-    expectsBadRows: false,
-    hasFailureBytes: () => hasRoom,
+    protocol: SINCE.lateOutcomes,
+    hasRoomForFailures: () => hasRoom,
   });
   const add = (at: number) =>
     failures.addFailed({ start: 2 * at, end: 2 * at + 1, error: '', attempts: 1, worker: 'w', at });

@@ -1,5 +1,4 @@
 /** Restoring a backup as the state of a new cluster. */
-
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { PolarisError } from '../../src/base/errors.ts';
@@ -150,7 +149,7 @@ describe('a restored state', () => {
     const once = restore(pen.table);
     const twice = restore(once);
     expect(twice.appliedIndex - once.appliedIndex).toBe(RESTORE_INDEX_GAP);
-    expect({ ...jobOf(twice) }).toEqual({ ...jobOf(once) });
+    expect(unmarked(jobOf(twice))).toEqual(unmarked(jobOf(once)));
   });
 });
 
@@ -242,7 +241,7 @@ describe('a restored state after random events', () => {
           expect(job.covered).toEqual(IntervalSet.from([...old.covered, ...claimed]).ranges);
           expect(job.failed).toEqual(old.failed);
           expect(job.frontier).toBe(old.frontier);
-          if (isFinished(old.state)) expect({ ...job }).toEqual({ ...old });
+          if (isFinished(old.state)) expect(unmarked(job)).toEqual(unmarked(old));
           else if (!isFinished(job.state))
             expect(job).toMatchObject({ state: 'paused', reason: 'restored', tasks: [] });
         }
@@ -275,3 +274,8 @@ describe('a restored state after random events', () => {
     expect(ran).toBeGreaterThan(20);
   });
 });
+
+/** Returns the fields of a job without the two in which a restore leaves its mark. */
+function unmarked(job: JobView): object {
+  return { ...copyOfJob(job), reason: undefined, spec: { ...job.spec, restored: undefined } };
+}

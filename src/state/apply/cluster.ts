@@ -1,7 +1,6 @@
 /**
  * Applies the commands of the cluster as a whole.
  */
-
 import { ERROR_TEXT_MAX, NAMESPACES_MAX } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
 import { tokenId } from '../access/token.ts';
@@ -9,6 +8,7 @@ import { protocolTooNew } from '../codec/log-shapes.ts';
 import type { CLUSTER_COMMANDS } from '../commands/cluster.ts';
 import { NOTHING, OK, refused } from '../model/outcomes.ts';
 import { REASONS } from '../model/reasons.ts';
+import { pauseFor } from '../transitions/tolerance.ts';
 import type { Handlers } from './handlers.ts';
 
 export const CLUSTER_HANDLERS: Handlers<typeof CLUSTER_COMMANDS> = {
@@ -33,7 +33,7 @@ export const CLUSTER_HANDLERS: Handlers<typeof CLUSTER_COMMANDS> = {
       const job = jobs.change(id);
       if (action === 'shorten') job?.shortenErrors(length);
       else if (action === 'evict') jobs.evictJob(id, emit);
-      else if (action === 'pause' && job?.state === 'running') job.pauseFor(REASONS.stateFull, emit);
+      else if (action === 'pause' && job?.state === 'running') pauseFor(job, REASONS.stateFull);
     }
     return OK;
   },

@@ -3,13 +3,15 @@
  *
  * A command checks with `refusalOfCode` before it changes anything, so it takes effect as a whole or not at all.
  */
-
+import { must } from '../../base/assert.ts';
+import type { Epoch } from '../../base/types.ts';
 import type { Job } from '../job/job.ts';
 import type { CodeKind, CodeTraits, JobCode, StampedCode } from '../model/job-code.ts';
 import type { JobSpec } from '../model/job-types.ts';
 import { type Refusal, refused } from '../model/outcomes.ts';
 import { routesAlike } from '../model/partition-types.ts';
 import type { State } from '../registries/state.ts';
+import { resetForNewCode } from '../transitions/remaining-points.ts';
 import { isSubjectToApproval } from './spec.ts';
 
 const KINDS: { readonly [K in CodeKind]: string } = {
@@ -62,6 +64,25 @@ function misfitOf({ awaits, options, routing }: JobSpec, former: JobCode, { kind
 export function changeCode(state: State, job: Job, { stamp: _, ...code }: StampedCode): void {
   if (job.spec.code?.version === code.version) return;
   state.code.remove(job.spec);
-  job.changeCode(code, state.epochMax, state.emit);
+  replaceCode(job, code, state.epochMax);
   state.code.add(job.spec);
+}
+
+/**
+ * New leases run this code, with all their attempts. Live ones keep theirs until they end.
+ * @param epochMax no live lease has a larger epoch.
+ */
+function replaceCode(job: Job, code: JobCode, epochMax: Epoch): void {
+  const formerCode = must(job.spec.code, 'only sent code is changed');
+  for (const lease of job.leases.list) {
+    if (lease.formerCode !== undefined) continue;
+    job.blobs.hold(formerCode.handle.hash);
+    job.leases.set({ ...lease, formerCode });
+  }
+  job.blobs.hold(code.handle.hash);
+  job.blobs.release(formerCode.handle.hash);
+  for (const range of job.returnedRanges.takeAll()) job.returnedRanges.add(resetForNewCode(job, range));
+  const { submittedVersion = formerCode.version } = job.spec;
+  job.spec = { ...job.spec, code, submittedVersion, setAtEpoch: epochMax };
+  job.emit({ kind: 'code-set', job: job.spec.id });
 }

@@ -13,7 +13,7 @@ import type { State } from '../registries/state.ts';
 const RESULT_SUFFIX = '.result';
 
 export function deleteJob(state: State, { id, namespace, marks }: CommandOf<'delete-job'>): Outcome {
-  const job = state.jobs.get(id)?.view;
+  const job = state.jobs.get(id);
   // A request may be repeated after its answer was lost.
   if (job?.spec.namespace !== namespace) return state.stateOf(id, namespace) === null ? state.noJob(id) : NOTHING;
   const end = job.state;
@@ -27,8 +27,8 @@ export function deleteJob(state: State, { id, namespace, marks }: CommandOf<'del
 
 /** Says which open job needs this one, and why. Returns null if none does. */
 function openUserOf(state: State, { id, namespace }: JobSpec): string | null {
-  for (const { spec, view } of state.jobs.newest(null, { namespace, states: ['pending', 'running', 'paused'] })) {
-    if (view.waitsFor === id) return `job ${spec.id} waits for it`;
+  for (const { spec, waitsFor } of state.jobs.newest(null, { namespace, states: ['pending', 'running', 'paused'] })) {
+    if (waitsFor === id) return `job ${spec.id} waits for it`;
     const input = spec.inputName?.toLowerCase() ?? '';
     // The id in the name of a result may be shortened.
     const isReader = input.endsWith(RESULT_SUFFIX) && id.startsWith(input.slice(0, -RESULT_SUFFIX.length));

@@ -1,7 +1,6 @@
 /**
  * Applies the commands that create and control jobs.
  */
-
 import { unreachable } from '../../base/assert.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { JobId } from '../../base/types.ts';
@@ -16,9 +15,14 @@ import type { JobState } from '../model/job-types.ts';
 import { NOTHING, OK, type Outcome, refused } from '../model/outcomes.ts';
 import type { State } from '../registries/state.ts';
 import { droppedRefusal } from '../streams/stream-registry.ts';
+import { dependencyEnded, startIfEmpty } from '../transitions/completion.ts';
+import { cancelJob } from '../transitions/lease-end.ts';
+import { resumeJob, skipInPartitions, skipInStream } from '../transitions/resume.ts';
+import { firstToRetry, retryPoints, reuseRows } from '../transitions/retries.ts';
 import { changeCode, refusalOfCode } from './code.ts';
 import { deleteJob } from './deletion.ts';
 import type { Handlers } from './handlers.ts';
+import { onJob } from './handlers.ts';
 import { annotate, setControls } from './job-changes.ts';
 import { refusalOfLimits } from './limits.ts';
 import { evictOlderCopy, refusalOfName } from './named-run.ts';
@@ -37,23 +41,20 @@ export const JOB_HANDLERS: Handlers<typeof JOB_COMMANDS> = {
   },
 
   /** Refused with the access token that submitted the job. */
-  'approve-job'(state, { id, at, by }) {
-    const job = state.jobs.change(id);
-    if (job === undefined) return state.noJob(id);
+  'approve-job': onJob((job, { id, at, by }, state) => {
     if (job.submitter === null) return refused('WRONG_STATE', `job ${id} does not wait for approval`);
     const approver = by?.token?.id;
     if (approver === undefined) return refused('FORBIDDEN', 'an approval needs an access token');
     if (approver === job.submitter) {
       return refused('FORBIDDEN', 'a job cannot be approved with the access token that submitted it');
     }
-    job.approve(at, state.emit);
+    job.approved();
+    startIfEmpty(job, at);
     checkDependency(state, job, at);
     return OK;
-  },
+  }),
 
-  'control-job'(state, { id, action, at, code }) {
-    const job = state.jobs.change(id);
-    if (job === undefined) return state.noJob(id);
+  'control-job': onJob((job, { id, action, at, code }, state) => {
     if (action === 'resume' && code !== undefined && job.isResumable) {
       const misfit = refusalOfCode(state, job, code);
       if (misfit !== null) return misfit;
@@ -62,12 +63,10 @@ export const JOB_HANDLERS: Handlers<typeof JOB_COMMANDS> = {
     if (act(state, job, action, at)) return OK;
     if (job.submitter !== null)
       return refused('WRONG_STATE', `job ${id} waits for approval: polaris job approve ${id}`);
-    return refused('WRONG_STATE', `job ${id} is ${job.view.state}: there is nothing to ${action}`);
-  },
+    return refused('WRONG_STATE', `job ${id} is ${job.state}: there is nothing to ${action}`);
+  }),
 
-  'retry-job'(state, { id, range, uncertain, code, at }) {
-    const job = state.jobs.change(id);
-    if (job === undefined) return state.noJob(id);
+  'retry-job': onJob((job, { id, range, uncertain, code, at }, state) => {
     const { finished } = job;
     const crowded = finished ? state.jobs.refusal(job) : null;
     if (crowded !== null) return refused('TOO_MANY_JOBS', crowded);
@@ -75,37 +74,34 @@ export const JOB_HANDLERS: Handlers<typeof JOB_COMMANDS> = {
     const excess = finished ? state.namespaces.refusal(namespace, 'openJobs', 1) : null;
     if (excess !== null) return refused('QUOTA_EXCEEDED', excess);
     const stream = state.streamOf(job.spec);
-    const first = job.spec.stream === undefined ? null : job.firstToRetry(range, uncertain);
+    const first = job.spec.stream === undefined ? null : firstToRetry(job, range, uncertain);
     const dropped = first === null ? null : droppedRefusal(stream, first);
     if (dropped !== null) return dropped;
     const misfit = code === undefined ? null : refusalOfCode(state, job, code);
     if (misfit !== null) return misfit;
-    const refusal = job.retry(range, uncertain, at, state.emit);
+    const refusal = retryPoints(job, range, uncertain, at);
     if (refusal !== null) return refused('WRONG_STATE', `job ${id} has nothing to retry: ${refusal}`);
     if (finished) reopen(state, job);
     if (code !== undefined) changeCode(state, job, code);
     if (!finished || state.protocol < SINCE.dependencyRetries) return OK;
-    for (const waiting of state.waitingFor(id)) waiting.dependencyRetried(state.emit);
+    for (const waiting of state.waitingFor(id)) waiting.dependencyRetried();
     return OK;
-  },
+  }),
 
-  'skip-rows'(state, { id, range, at }) {
-    const job = state.jobs.change(id);
-    if (job === undefined) return state.noJob(id);
+  'skip-rows': onJob((job, { id, range, at }, state) => {
     const isOfStream = job.spec.stream !== undefined && job.partitions === null && state.protocol >= SINCE.skippedRows;
-    const refusal = isOfStream ? job.skipInStream(range, at, state.emit) : job.skip(range, at, state.emit);
+    const refusal = isOfStream ? skipInStream(job, range, at) : skipInPartitions(job, range, at);
     return refusal === null ? OK : refused('WRONG_STATE', `job ${id} has nothing to skip: ${refusal}`);
-  },
+  }),
 
-  'set-job': setControls,
-  'annotate-job': annotate,
+  'set-job': onJob<CommandOf<'set-job'>>(setControls),
+  'annotate-job': onJob<CommandOf<'annotate-job'>>(annotate),
 
-  'acknowledge-job'(state, { id, troubles, at }) {
-    const job = state.jobs.change(id);
-    if (job === undefined) return state.noJob(id);
-    job.acknowledge({ at, troubles }, state.emit);
+  'acknowledge-job': onJob((job, { id, troubles, at }) => {
+    job.acknowledgement = { at, troubles };
+    job.emit({ kind: 'job-annotated', job: id });
     return OK;
-  },
+  }),
 
   'delete-job': deleteJob,
 
@@ -150,16 +146,16 @@ export function submit(state: State, command: CommandOf<'submit-job'>): Outcome 
     state.types.declare({ name: spec.name, approval: true });
   }
   const admitted = approval === 'unknown' ? { ...spec, isUndeclared: true } : spec;
-  const job = new Job(admitted, annotations, at, state.blobs, stream, state.jobs);
-  if (reused !== undefined) job.reuse(reused);
+  const job = new Job(admitted, annotations, at, state, stream);
+  if (reused !== undefined) reuseRows(job, reused);
   state.jobs.add(job);
   stream?.jobOpened(job);
   state.keyedJobs.opened(spec);
   state.emit({ kind: 'job-submitted', job: spec.id });
   if (after !== null && before !== 'done') runAfter(state, job, after, before, at);
-  if (approval === 'needed') job.awaitApproval(by?.token?.id ?? NO_TOKEN, state.emit);
+  if (approval === 'needed') job.awaitApproval(by?.token?.id ?? NO_TOKEN);
   if (reused?.handOver != null) handOver(state, reused.handOver.id, spec.id, at);
-  job.startIfEmpty(at, state.emit);
+  startIfEmpty(job, at);
   // Last, because it may evict the job that this one runs after.
   if (spec.named !== undefined) evictOlderCopy(state, spec.named);
   state.jobs.evict(at, state.emit);
@@ -177,18 +173,19 @@ function approvalOf(state: State, { spec, needsApproval }: CommandOf<'submit-job
 
 function runAfter(state: State, job: Job, id: JobId, before: JobState, at: number): void {
   job.waitFor(id);
-  if (isFinished(before)) job.dependencyEnded(dependencyReason(id, before, state.protocol), at, state.emit);
+  if (isFinished(before)) dependencyEnded(job, dependencyReason(id, before, state.protocol), at);
   state.addWaiting(job.spec.id, id);
 }
 
 function act(state: State, job: Job, action: CommandOf<'control-job'>['action'], at: number): boolean {
   switch (action) {
     case 'pause':
-      return job.pause(state.protocol >= SINCE.dependencyRetries, state.emit);
+      if (!job.finished) job.pauseByRequest(job.supports('dependencyRetries'));
+      return !job.finished;
     case 'resume':
       return resume(state, job, at);
     case 'cancel':
-      return job.cancel(at, state.emit);
+      return cancelJob(job, at);
     default:
       return unreachable(action);
   }
@@ -197,17 +194,17 @@ function act(state: State, job: Job, action: CommandOf<'control-job'>['action'],
 /** The resume after a restore only undoes the restore's pause, so it does not override the wait for another job. */
 function resume(state: State, job: Job, at: number): boolean {
   const isRestored = state.isHeldByRestore(job);
-  if (!job.resume(at, state.emit, isRestored)) return false;
+  if (!resumeJob(job, at, isRestored)) return false;
   if (isRestored) checkDependency(state, job, at);
   return true;
 }
 
 /** Unapproved and restored jobs ignore the failure of the job that they run after, so it is checked when they go on. */
 function checkDependency(state: State, job: Job, at: number): void {
-  const { waitsFor } = job.view;
+  const { waitsFor } = job;
   const before = waitsFor === null ? null : state.stateOf(waitsFor, job.spec.namespace);
   if (waitsFor === null || before === null || !isFinished(before)) return;
-  job.dependencyEnded(dependencyReason(waitsFor, before, state.protocol), at, state.emit);
+  dependencyEnded(job, dependencyReason(waitsFor, before, state.protocol), at);
 }
 
 /** A finished job starts its next run. */

@@ -20,8 +20,8 @@ export const LIMIT_HANDLERS: Handlers<typeof LIMIT_COMMANDS> = {
   'drop-limit'(state, { name }) {
     const { namespace, name: plain } = partsOf(name);
     if (state.namedLimits.get(name) === undefined) return refused('NOT_FOUND', `there is no limit "${plain}"`);
-    for (const { finished, spec, view } of state.jobs.values()) {
-      if (finished || spec.namespace !== namespace || !view.controls.limits.includes(plain)) continue;
+    for (const { finished, spec, controls } of state.jobs.values()) {
+      if (finished || spec.namespace !== namespace || !controls.limits.includes(plain)) continue;
       return refused('WRONG_STATE', `job ${spec.id} has the limit "${plain}": let it end, or set other limits for it`);
     }
     for (const { key, spec } of state.schedules.inOrder()) {

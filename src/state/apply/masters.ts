@@ -1,32 +1,87 @@
 /**
  * Applies the commands of Masters and sinks.
  */
-
+import type { Handle } from '../../base/handle.ts';
+import { ERROR_TEXT_MAX } from '../../base/limits.ts';
+import type { LogIndex } from '../../base/types.ts';
 import type { MASTER_COMMANDS } from '../commands/masters.ts';
-import { OK } from '../model/outcomes.ts';
+import type { CommandOf } from '../commands/table.ts';
+import type { Job } from '../job/job.ts';
+import { skippedPoints } from '../job/skipped-rows.ts';
+import { OK, type Outcome, type Refusal, refused } from '../model/outcomes.ts';
+import { clipApplied } from '../model/text.ts';
+import { finishRun, resumeAfterOutputs } from '../transitions/completion.ts';
 import type { Handlers } from './handlers.ts';
-import { reopen } from './jobs.ts';
+import { onJob } from './handlers.ts';
+import { sinkAnswered, sinkCounted, sinkFailed } from './sinks.ts';
 
 export const MASTER_HANDLERS: Handlers<typeof MASTER_COMMANDS> = {
-  'take-master': (state, { job, keepsOutputs }, index) =>
-    state.jobs.change(job)?.takeMaster(index, keepsOutputs === true, state.emit) ?? state.noJob(job),
-  fold: (state, command) => state.jobs.change(command.job)?.fold(command, state.emit) ?? state.noJob(command.job),
-  'finish-master': (state, command) =>
-    state.jobs.change(command.job)?.finishMaster(command, state.emit) ?? state.noJob(command.job),
-  'master-failed': (state, command) =>
-    state.jobs.change(command.job)?.masterFailed(command, state.emit) ?? state.noJob(command.job),
-
-  'sink-answered'(state, { job: id, answer, at }) {
-    const job = state.jobs.change(id);
-    if (job === undefined) return state.noJob(id);
-    if (!job.finished) return job.sinkAnswered(answer, at, state.emit);
-    const refusal = job.sinkRefusal(answer);
-    if (refusal !== null) return refusal;
-    if (answer.lost.length > 0 && job.state !== 'cancelled') reopen(state, job);
-    job.sinkAnsweredLater(answer, at, state.emit);
-    return OK;
-  },
-
-  'sink-counted': (state, command) => state.jobs.change(command.job)?.sinkCounted(command) ?? state.noJob(command.job),
-  'sink-failed': (state, { job, error }) => state.jobs.change(job)?.sinkFailed(error, state.emit) ?? state.noJob(job),
+  'take-master': onJob((job, { keepsOutputs }, _state, index) => takeMaster(job, index, keepsOutputs)),
+  fold: onJob(fold),
+  'finish-master': onJob(finishMaster),
+  'master-failed': onJob(masterFailed),
+  'sink-answered': onJob(sinkAnswered),
+  'sink-counted': onJob(sinkCounted),
+  'sink-failed': onJob((job, { error }) => sinkFailed(job, error)),
 };
+
+/** The Master of the current leader takes over the job. */
+function takeMaster(job: Job, epoch: LogIndex, keepsOutputs = false): Outcome {
+  if (job.finished || !job.spec.collects || job.spec.awaits !== undefined) return job.wrongState('collect');
+  // A stream has no end, so its outputs cannot all be kept.
+  job.collectedState.take(epoch, keepsOutputs && job.spec.stream === undefined);
+  job.emit({ kind: 'master-taken', job: job.spec.id, epoch });
+  return { kind: 'taken', epoch };
+}
+
+/** Replaces outputs by a Master state that contains them, in one step. */
+function fold(job: Job, { epoch, outputs, state, stamp }: CommandOf<'fold'>): Outcome {
+  const refusal = refusalOfMaster(job, epoch, state, stamp);
+  if (refusal !== null) return refusal;
+  if (job.master?.keepsOutputs === true || !job.outputSet.fold(outputs)) {
+    return refused('WRONG_STATE', `job ${job.spec.id} has no output at some of the points to fold`);
+  }
+  const former = job.master?.state ?? null;
+  job.collectedState.fold(outputs.length, state);
+  job.emit({
+    kind: 'outputs-folded',
+    job: job.spec.id,
+    count: outputs.length,
+    ...(former && { formerState: former.hash }),
+  });
+  resumeAfterOutputs(job);
+  return OK;
+}
+
+/** The Master has returned its result: the job ends if everything is covered or skipped, and folded. */
+function finishMaster(job: Job, { epoch, result, stamp, keptRows, at }: CommandOf<'finish-master'>): Outcome {
+  const refusal = refusalOfMaster(job, epoch, result, stamp);
+  if (refusal !== null) return refusal;
+  const isCovered = !job.isOpenEnded && job.coveredPoints + skippedPoints(job) === job.totalPoints;
+  const rows = job.outputs.reduce((sum, { handle }) => sum + handle.rows, 0);
+  const isCollected = job.master?.keepsOutputs === true ? keptRows === rows : job.outputSet.count === 0;
+  if (job.taskCount > 0 || !isCovered || !isCollected || job.isUnconfirmed) {
+    return refused('WRONG_STATE', `job ${job.spec.id} is not covered, or has outputs that are not folded`);
+  }
+  job.collectedState.setResult(result);
+  finishRun(job, at);
+  return OK;
+}
+
+/** Pauses the job until the operator has looked at the error of its Master. */
+function masterFailed(job: Job, { epoch, error }: CommandOf<'master-failed'>): Outcome {
+  const refusal = refusalOfMaster(job, epoch, null, 0);
+  if (refusal !== null) return refusal;
+  job.transition('paused', clipApplied(`its Master failed: ${error}`, ERROR_TEXT_MAX));
+  return OK;
+}
+
+/** Why a command of a Master is rejected; null if it is valid. */
+function refusalOfMaster(job: Job, epoch: LogIndex, handle: Handle | null, stamp: LogIndex): Refusal | null {
+  if (job.finished || !job.spec.collects) return job.wrongState('collect');
+  if (!job.collectedState.isMaster(epoch)) {
+    return refused('STALE_EPOCH', `another Master took job ${job.spec.id} after epoch ${epoch}`);
+  }
+  const lost = handle === null ? null : job.blobs.refusal(handle.hash, stamp);
+  return lost === null ? null : refused('BLOB_CONDEMNED', lost);
+}

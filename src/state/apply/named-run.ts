@@ -32,6 +32,6 @@ export function refusalOfName(state: State, { named, namespace }: JobSpec): Refu
 export function evictOlderCopy(state: State, { key, previous }: NamedRun): void {
   const id = previous === null ? null : state.jobs.get(previous)?.spec.named?.previous;
   const job = id == null ? undefined : state.jobs.get(id);
-  if (job?.spec.named?.key !== key || !job.finished || job.view.untold.length > 0) return;
+  if (job?.spec.named?.key !== key || !job.finished || job.untold.length > 0) return;
   if (job.spec.input !== null || job.outputCount > 0) state.jobs.evictJob(job.spec.id, state.emit);
 }

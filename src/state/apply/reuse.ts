@@ -5,6 +5,7 @@ import type { JobId } from '../../base/types.ts';
 import { type Refusal, refused } from '../model/outcomes.ts';
 import type { ComparedJob, ReusedRows } from '../model/reuse.ts';
 import type { State } from '../registries/state.ts';
+import { cancelJob } from '../transitions/lease-end.ts';
 
 /** Why a job cannot start with these rows; null if it can. */
 export function refusalOfReuse(state: State, { outputs, handOver }: ReusedRows): Refusal | null {
@@ -17,7 +18,7 @@ export function refusalOfReuse(state: State, { outputs, handOver }: ReusedRows):
 
 /** A hand-over may be repeated while the job that it named does not exist, since a crash may have kept that from its submit. */
 export function refusalOfHandOver(state: State, { id, coveredPoints, uncertainPoints }: ComparedJob): Refusal | null {
-  const job = state.jobs.get(id)?.view;
+  const job = state.jobs.get(id);
   if (job === undefined) return refused('JOB_NOT_FOUND', `there is no job ${id}`);
   const { continuedBy, namespace } = job.spec;
   if (continuedBy !== undefined && state.stateOf(continuedBy, namespace) !== null) {
@@ -29,5 +30,8 @@ export function refusalOfHandOver(state: State, { id, coveredPoints, uncertainPo
 
 /** `refusalOfHandOver` must be null. */
 export function handOver(state: State, id: JobId, to: JobId, at: number): void {
-  state.jobs.change(id)?.handOver(to, at, state.emit);
+  const job = state.jobs.change(id);
+  if (job === undefined) return;
+  job.spec = { ...job.spec, continuedBy: to };
+  cancelJob(job, at);
 }

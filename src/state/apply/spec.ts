@@ -2,11 +2,9 @@
  * Applies the commands that replace the specification of a job: the result of its Master's `preflight` and `plan` at its start,
  * and changes of its metadata or its settings.
  */
-
 import { PolarisError } from '../../base/errors.ts';
 import { ERROR_TEXT_MAX } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
-import type { JobId } from '../../base/types.ts';
 import type { SPEC_COMMANDS } from '../commands/jobs.ts';
 import type { CommandOf } from '../commands/table.ts';
 import type { Job } from '../job/job.ts';
@@ -17,36 +15,36 @@ import { OK, type Outcome, refused } from '../model/outcomes.ts';
 import { awaitsStart, startedSpec, withFields, withPlacedPause, withSettings } from '../model/spec-changes.ts';
 import { clipApplied, utf8Length } from '../model/text.ts';
 import type { State } from '../registries/state.ts';
+import { startIfEmpty } from '../transitions/completion.ts';
+import { pauseFor } from '../transitions/tolerance.ts';
 import type { Handlers } from './handlers.ts';
+import { type JobHandler, onJob } from './handlers.ts';
 import { annotate, refusalOfAnnotations, refusalOfControls, setControls } from './job-changes.ts';
 
 export const SPEC_HANDLERS: Handlers<typeof SPEC_COMMANDS> = {
-  'start-job': (state, command) => changeSpec(state, command, (job) => start(state, job, command)),
-  'set-metadata': (state, command) => changeSpec(state, command, (job) => setMetadata(state, job, command)),
-  'set-settings': (state, command) => changeSpec(state, command, (job) => setSettings(state, job, command)),
-  'change-job': (state, command) => changeSpec(state, command, (job) => changeWhole(state, job, command)),
-  'start-failed': (state, command) =>
-    changeSpec(state, command, (job) => {
-      if (!awaitsStart(job)) return notStarting(job);
-      job.pauseFor(clipApplied(`it cannot start: ${command.error}`, ERROR_TEXT_MAX), state.emit);
-      return OK;
-    }),
+  'start-job': onJob(evictingAfter(start)),
+  'set-metadata': onJob(evictingAfter(setMetadata)),
+  'set-settings': onJob(evictingAfter(setSettings)),
+  'change-job': onJob(evictingAfter(changeWhole)),
+  'start-failed': onJob(evictingAfter(startFailed)),
 };
 
-function changeSpec(
-  state: State,
-  { id, at }: { readonly id: JobId; readonly at: number },
-  change: (job: Job) => Outcome,
-): Outcome {
-  const job = state.jobs.change(id);
-  if (job === undefined) return state.noJob(id);
-  const outcome = change(job);
-  // The metadata of finished jobs may have to make room.
-  state.jobs.evict(at, state.emit);
-  return outcome;
+/** Evicts finished jobs after the change, because a larger specification may exceed the namespace's share of metadata. */
+function evictingAfter<C extends { readonly at: number }>(change: JobHandler<NoInfer<C>>): JobHandler<C> {
+  return (job, command, state, index) => {
+    const outcome = change(job, command, state, index);
+    state.jobs.evict(command.at, state.emit);
+    return outcome;
+  };
 }
 
-function start(state: State, job: Job, { at, plan, pauseAfter, placedPause }: CommandOf<'start-job'>): Outcome {
+function startFailed(job: Job, { error }: CommandOf<'start-failed'>): Outcome {
+  if (!awaitsStart(job)) return notStarting(job);
+  pauseFor(job, clipApplied(`it cannot start: ${error}`, ERROR_TEXT_MAX));
+  return OK;
+}
+
+function start(job: Job, { at, plan, pauseAfter, placedPause }: CommandOf<'start-job'>, state: State): Outcome {
   // A job that was paused meanwhile is planned again when it is resumed.
   if (!awaitsStart(job) || (job.spec.awaits === 'plan') !== (plan !== null)) return notStarting(job);
   if (pauseAfter !== undefined && pauseAfter !== job.controls.pauseAfter) {
@@ -56,13 +54,14 @@ function start(state: State, job: Job, { at, plan, pauseAfter, placedPause }: Co
   if (lost !== null) return refused('BLOB_CONDEMNED', lost);
   const refusal = replaceSpec(state, job, () => withPlacedPause(startedSpec(job.spec, plan), placedPause));
   if (refusal !== null) return refusal;
-  job.mayStart(at, state.emit);
+  job.announce();
+  startIfEmpty(job, at);
   return OK;
 }
 
 /** The metadata changes first, and its refusal changes nothing. All other parts are checked before. */
-function changeWhole(state: State, job: Job, command: CommandOf<'change-job'>): Outcome {
-  const { id, at, metadata, settings, controls, annotations } = command;
+function changeWhole(job: Job, command: CommandOf<'change-job'>, state: State): Outcome {
+  const { at, metadata, settings, controls, annotations } = command;
   // The job also keeps the metadata of its submit.
   const growth = metadata === undefined ? 0 : utf8Length(metadata.fields) + utf8Length(job.spec.metadata);
   const refusal =
@@ -70,18 +69,18 @@ function changeWhole(state: State, job: Job, command: CommandOf<'change-job'>): 
     (controls && refusalOfControls(state, job, controls)) ??
     (annotations && refusalOfAnnotations(state, job, annotations.changes, growth)) ??
     null;
-  const outcome = refusal ?? (metadata === undefined ? OK : setMetadata(state, job, metadata));
+  const outcome = refusal ?? (metadata === undefined ? OK : setMetadata(job, metadata, state));
   if (outcome.kind === 'refused') return outcome;
-  if (settings !== undefined) setSettings(state, job, settings);
-  if (controls !== undefined) setControls(state, { id, ...controls });
-  if (annotations !== undefined) annotate(state, { id, at, ...annotations });
+  if (settings !== undefined) setSettings(job, settings, state);
+  if (controls !== undefined) setControls(job, controls, state);
+  if (annotations !== undefined) annotate(job, { at, ...annotations }, state);
   return OK;
 }
 
 function setMetadata(
-  state: State,
   job: Job,
   { fields, workerProtocol }: Pick<CommandOf<'set-metadata'>, 'fields' | 'workerProtocol'>,
+  state: State,
 ): Outcome {
   const { spec } = job;
   const needed = workerProtocol !== null && workerProtocol > (spec.workerProtocol ?? 0) && { workerProtocol };
@@ -91,7 +90,7 @@ function setMetadata(
   );
 }
 
-function setSettings(state: State, job: Job, { changes }: Pick<CommandOf<'set-settings'>, 'changes'>): Outcome {
+function setSettings(job: Job, { changes }: Pick<CommandOf<'set-settings'>, 'changes'>, state: State): Outcome {
   return (
     refusalOfSettings(state, job, changes) ?? changeRemainingWork(state, job, () => withSettings(job.spec, changes))
   );
@@ -100,7 +99,7 @@ function setSettings(state: State, job: Job, { changes }: Pick<CommandOf<'set-se
 function refusalOfSettings(state: State, job: Job, changes: Partial<Settings>): Refusal | null {
   const { id, options } = withSettings(job.spec, changes);
   // A live task may have used its whole window. If it were lost, a smaller one would hide points that have run.
-  if (options.commitEvery < job.spec.options.commitEvery && job.view.tasks.length > 0) {
+  if (options.commitEvery < job.spec.options.commitEvery && job.tasks.length > 0) {
     return refused('WRONG_STATE', `commitEvery cannot be lowered while tasks run: pause job ${id} first`);
   }
   return refusalOfChange(state, job, 'settings');
@@ -126,8 +125,8 @@ function changeRemainingWork(state: State, job: Job, changed: () => JobSpec): Ou
 }
 
 /** A retry grants tasks at once, so the fields for it must change before. */
-function mayChangeAfterEnd({ protocol }: State, { state, view }: Job): boolean {
-  return protocol >= SINCE.endedChanges && state !== 'cancelled' && view.failedPoints + view.uncertainPoints > 0;
+function mayChangeAfterEnd({ protocol }: State, { state, failedPoints, uncertainPoints }: Job): boolean {
+  return protocol >= SINCE.endedChanges && state !== 'cancelled' && failedPoints + uncertainPoints > 0;
 }
 
 /** Before or after its approval: either way, one token would decide alone what the job does. */

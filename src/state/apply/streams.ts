@@ -9,6 +9,7 @@ import { COLUMN_CHANGES_MAX } from '../model/stream-types.ts';
 import type { State } from '../registries/state.ts';
 import type { Stream } from '../streams/stream.ts';
 import { droppedRefusal, type Moment } from '../streams/stream-registry.ts';
+import { streamSealed } from '../transitions/completion.ts';
 import type { Handlers } from './handlers.ts';
 
 export const STREAM_HANDLERS: Handlers<typeof STREAM_COMMANDS> = {
@@ -23,7 +24,10 @@ export const STREAM_HANDLERS: Handlers<typeof STREAM_COMMANDS> = {
     const outcome = refusal ?? change(state, name, (stream) => setStream(stream, command));
     if (seal && outcome.kind === 'ok') {
       // Jobs that have worked all rows are done.
-      for (const id of [...(state.streams.get(name)?.jobs ?? [])]) state.jobs.change(id)?.streamSealed(at, state.emit);
+      for (const id of [...(state.streams.get(name)?.jobs ?? [])]) {
+        const job = state.jobs.change(id);
+        if (job !== undefined) streamSealed(job, at);
+      }
     }
     return outcome;
   },

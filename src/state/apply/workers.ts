@@ -11,6 +11,7 @@ import { approvalRemains } from '../model/requirements.ts';
 import { FOREGROUND_LABEL } from '../model/suspects.ts';
 import type { State } from '../registries/state.ts';
 import type { WorkerRecord } from '../registries/worker-registry.ts';
+import { expireLease } from '../transitions/lease-end.ts';
 import type { Handlers } from './handlers.ts';
 
 /** A full state needs workers to end its jobs. With so many offers each, all of them take some 60 MB. */
@@ -77,7 +78,7 @@ function endWorker(state: State, worker: WorkerRecord, reason: string, at: numbe
   state.emit({ kind: 'worker-ended', worker: id, incarnation, reason });
   const counted = state.protocol >= SINCE.suspects && !labels.includes(FOREGROUND_LABEL) ? reason : null;
   for (const epoch of worker.view.epochs) {
-    must(state.leased(epoch), 'a live epoch has a job').expire(epoch, counted, at, state.emit);
+    expireLease(must(state.leased(epoch), 'a live epoch has a job'), epoch, counted, at);
   }
   for (const job of state.keyedJobs.ids()) state.jobs.change(job)?.disown(id);
   state.workers.remove(id);

@@ -8,10 +8,9 @@
  * Invariants: only ranges without covered points have a checkpoint · stages only grow while the code stays the same ·
  * each checkpoint refers to its blob.
  */
-
 import type { Handle } from '../../base/handle.ts';
 import type { Point } from '../../base/types.ts';
-import type { StageCheckpoint } from '../model/job-types.ts';
+import type { JobSpec, StageCheckpoint } from '../model/job-types.ts';
 import { absentHandles } from '../model/named-run.ts';
 import type { JobView } from '../model/views.ts';
 import type { FailedLeaseSplit } from './failed-lease.ts';
@@ -32,11 +31,15 @@ export function retryWhole(lease: Lease, begun: Point, error: string, maxAttempt
 
 /** The handles of all blobs that a job refers to, with duplicates. */
 export function* handlesOf(job: Pick<JobView, 'spec'> & Collected): Generator<Handle> {
-  if (job.spec.input !== null) yield job.spec.input;
-  if (job.spec.files !== undefined) yield job.spec.files;
-  if (job.spec.code !== undefined) yield job.spec.code.handle;
-  yield* absentHandles(job.spec.named);
+  yield* handlesOfSpec(job.spec);
   yield* handlesOfWork(job);
+}
+
+export function* handlesOfSpec({ input, files, code, named }: JobSpec): Generator<Handle> {
+  if (input !== null) yield input;
+  if (files !== undefined) yield files;
+  if (code !== undefined) yield code.handle;
+  yield* absentHandles(named);
 }
 
 type Collected = Pick<JobView, 'outputs' | 'tasks' | 'returned' | 'master' | 'result' | 'partitions'>;

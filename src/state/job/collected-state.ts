@@ -8,59 +8,49 @@
  *
  * Invariants: epochs only grow · state and result refer to their blobs · a result is kept until the next retry.
  */
-import { assert } from '../../base/assert.ts';
+import { assert, must } from '../../base/assert.ts';
 import type { Handle } from '../../base/handle.ts';
-import { ERROR_TEXT_MAX } from '../../base/limits.ts';
 import type { LogIndex } from '../../base/types.ts';
 import type { BlobReferences } from '../model/blob-references.ts';
-import { clipApplied } from '../model/text.ts';
 import type { MasterView } from '../model/views.ts';
 
 export class CollectedState {
   readonly #blobs: BlobReferences;
-  #master: MasterView | null = null;
-  #result: Handle | null = null;
+  master: MasterView | null = null;
+  result: Handle | null = null;
 
   constructor(blobs: BlobReferences) {
     this.#blobs = blobs;
   }
 
-  get master(): MasterView | null {
-    return this.#master;
-  }
-
-  get result(): Handle | null {
-    return this.#result;
-  }
-
   /** @param keepsOutputs has no effect once an output was folded. */
   take(epoch: LogIndex, keepsOutputs: boolean): void {
-    assert(epoch > (this.#master?.epoch ?? 0), 'the epochs of a Master only grow');
-    const { state = null, folded = 0 } = this.#master ?? {};
-    this.#master = Object.freeze({ epoch, state, folded, ...(keepsOutputs && folded === 0 && { keepsOutputs }) });
+    assert(epoch > (this.master?.epoch ?? 0), 'the epochs of a Master only grow');
+    const { state = null, folded = 0 } = this.master ?? {};
+    this.master = Object.freeze({ epoch, state, folded, ...(keepsOutputs && folded === 0 && { keepsOutputs }) });
   }
 
   /** Whether this is the epoch of the current Master. */
   isMaster(epoch: LogIndex): boolean {
-    return this.#master?.epoch === epoch;
+    return this.master?.epoch === epoch;
   }
 
   /** Replaces the state by one that contains `count` more outputs. */
   fold(count: number, state: Handle | null): void {
-    const { epoch, folded, state: former } = this.#known();
+    const { epoch, folded, state: former } = must(this.master, 'a Master takes the job before it folds');
     this.#replace(former, state);
-    this.#master = Object.freeze({ epoch, state, folded: folded + count });
+    this.master = Object.freeze({ epoch, state, folded: folded + count });
   }
 
   setResult(result: Handle | null): void {
-    this.#replace(this.#result, result);
-    this.#result = result;
+    this.#replace(this.result, result);
+    this.result = result;
   }
 
   /** Restores a snapshot. The caller adds the blob references. */
   restore(master: MasterView | null, result: Handle | null): void {
-    this.#master = master;
-    this.#result = result;
+    this.master = master;
+    this.result = result;
   }
 
   /** Adds the new reference before it releases the old one, because both may be the same blob. */
@@ -68,14 +58,4 @@ export class CollectedState {
     if (next !== null) this.#blobs.hold(next.hash);
     if (former !== null) this.#blobs.release(former.hash);
   }
-
-  #known(): MasterView {
-    assert(this.#master !== null, 'a Master takes the job before it folds');
-    return this.#master;
-  }
-}
-
-/** Why a job was paused after an error of its Master. */
-export function masterFailureReason(error: string): string {
-  return clipApplied(`its Master failed: ${error}`, ERROR_TEXT_MAX);
 }

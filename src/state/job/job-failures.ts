@@ -10,9 +10,10 @@
  * Invariants: the sums match the lists · each list is sorted, disjoint, bounded, and never changed after it was
  * returned.
  */
-
 import { assert } from '../../base/assert.ts';
 import { FAILED_RANGES_MAX, UNCERTAIN_RANGES_MAX } from '../../base/limits.ts';
+import { SINCE } from '../../base/protocol.ts';
+import { firstFrom } from '../../base/search.ts';
 import type { NodeId, Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
 import { failureList, NO_FAILURES } from '../codec/range-shapes.ts';
@@ -22,7 +23,7 @@ import { EVERYWHERE, type RangeList } from '../model/range-list.ts';
 import { reasonFor } from '../model/reasons.ts';
 import { countIn, type JobPoints } from '../model/selection.ts';
 import { clipApplied } from '../model/text.ts';
-import type { FailedRange, Reexecuted } from '../model/views.ts';
+import type { FailedRange, JobView, Reexecuted } from '../model/views.ts';
 import {
   FAILURE_BYTES_STEP,
   MANY_FAILED_RANGES_MAX,
@@ -37,11 +38,7 @@ import { SKIPPED_RANGES_MAX } from './skipped-rows.ts';
 export const FIRST_FAILURES_MAX = 20;
 
 /** What a snapshot contains of it. */
-export interface JobFailuresImage {
-  readonly failures: RangeList<FailedRange>;
-  readonly queued: RangeList<FailedRange>;
-  readonly uncertain: readonly Uncertain[];
-  readonly reexecuted: readonly Reexecuted[];
+export interface JobFailuresImage extends Pick<JobView, 'failures' | 'queued' | 'uncertain' | 'reexecuted'> {
   /** The repetitions that `reexecuted` has only because its ranges were merged. */
   readonly overstated: number;
   /** None of the failed and queued points had an effect in its last attempt. */
@@ -59,136 +56,63 @@ export interface RetrySelection {
   readonly rest: { readonly failed: RangeList<FailedRange>; readonly uncertain: readonly Uncertain[] };
 }
 
-/** What the cluster allows a job, which may change while it runs. */
-export interface FailureRoom {
-  /** Whether the protocol version in effect has long lists of failed ranges. */
-  readonly allowsManyFailures: boolean;
-  /** Whether the protocol version in effect stores `overstated`. */
-  readonly countsRepetitions: boolean;
-  /** Whether the protocol version in effect stores a streak. */
-  readonly findsSharedFailures: boolean;
-  /** Whether the protocol version in effect leaves the rows that a filter rejects out of the streak. */
-  readonly allowsFilters: boolean;
-  /** Whether the protocol version in effect considers that a lost worker may have been killed. */
-  readonly expectsKills: boolean;
-  /** Whether the protocol version in effect has leases that span done gaps. */
-  readonly spansHoles: boolean;
-  /** A function that takes a context gets chunks without done gaps. */
-  readonly cutsChunksAtGaps: boolean;
-  /** Whether the protocol version in effect sets workers aside. */
-  readonly judgesWorkers: boolean;
-  /** Whether the protocol version in effect lets every backfill set rows aside, and expects retried rows to fail again. */
-  readonly expectsBadRows: boolean;
-  /** Whether those of all open jobs leave room for more. */
-  hasFailureBytes(): boolean;
+/** The state of the cluster that determines how many failures a job may record. It can change while the job runs. */
+export interface FailureLimits {
+  /** The protocol version in effect. */
+  readonly protocol: number;
+  /** Returns true if the failure lists of all open jobs together are below OPEN_FAILURE_BYTES_MAX. */
+  hasRoomForFailures(): boolean;
 }
-
-export const FEW_FAILURES: FailureRoom = {
-  allowsManyFailures: false,
-  countsRepetitions: false,
-  findsSharedFailures: false,
-  allowsFilters: false,
-  expectsKills: false,
-  spansHoles: false,
-  cutsChunksAtGaps: false,
-  judgesWorkers: false,
-  expectsBadRows: false,
-  hasFailureBytes: () => false,
-};
 
 /** Shared by all jobs without failures. */
 const NONE: readonly never[] = Object.freeze([]);
 
 export class JobFailures {
   readonly #jobPoints: JobPoints;
-  readonly #room: FailureRoom;
+  readonly #limits: FailureLimits;
   /** Without the skipped ones, which have a bound of their own, since no retry removes them. */
   #failed = NO_FAILURES;
-  #skipped = NO_FAILURES;
+  skipped = NO_FAILURES;
   /** Both together; null after a change. */
   #all: RangeList<FailedRange> | null = NO_FAILURES;
-  #failedPoints = 0;
-  #queued = NO_FAILURES;
-  #queuedPoints = 0;
-  #uncertain: readonly Uncertain[] = NONE;
-  #uncertainPoints = 0;
-  #reexecuted: readonly Reexecuted[] = NONE;
+  failedPoints = 0;
+  queued = NO_FAILURES;
+  queuedPoints = 0;
+  uncertain: readonly Uncertain[] = NONE;
+  uncertainPoints = 0;
+  reexecuted: readonly Reexecuted[] = NONE;
   #reexecutedPoints = 0;
-  #overstated = 0;
-  #wereRefused = false;
-  #forgiven = 0;
-  #firstFailures: number | null = 0;
+  overstated = 0;
+  wereRefused = false;
+  forgiven = 0;
+  firstFailures: number | null = 0;
 
-  constructor(points: JobPoints, room: FailureRoom) {
+  constructor(points: JobPoints, limits: FailureLimits) {
     this.#jobPoints = points;
-    this.#room = room;
+    this.#limits = limits;
   }
 
   get failures(): RangeList<FailedRange> {
-    this.#all ??= this.#failed.merge(this.#skipped);
+    this.#all ??= this.#failed.merge(this.skipped);
     return this.#all;
-  }
-
-  get skipped(): RangeList<FailedRange> {
-    return this.#skipped;
   }
 
   get firstFailed(): FailedRange | undefined {
     return this.#failed.first;
   }
 
-  get queued(): RangeList<FailedRange> {
-    return this.#queued;
-  }
-
-  get queuedPoints(): number {
-    return this.#queuedPoints;
-  }
-
   /** Those that count towards the limits of long lists. */
   get count(): number {
-    return this.#failed.count + this.#queued.count;
+    return this.#failed.count + this.queued.count;
   }
 
   /** Of a long list; 0 for a short one. */
   get bytes(): number {
-    return this.count <= FAILED_RANGES_MAX ? 0 : this.#failed.byteLength + this.#queued.byteLength;
-  }
-
-  get failedPoints(): number {
-    return this.#failedPoints;
-  }
-
-  get uncertain(): readonly Uncertain[] {
-    return this.#uncertain;
-  }
-
-  get uncertainPoints(): number {
-    return this.#uncertainPoints;
-  }
-
-  get reexecuted(): readonly Reexecuted[] {
-    return this.#reexecuted;
+    return this.count <= FAILED_RANGES_MAX ? 0 : this.#failed.byteLength + this.queued.byteLength;
   }
 
   get reexecutedPoints(): number {
-    return this.#reexecutedPoints - this.#overstated;
-  }
-
-  get overstated(): number {
-    return this.#overstated;
-  }
-
-  get wereRefused(): boolean {
-    return this.#wereRefused;
-  }
-
-  get forgiven(): number {
-    return this.#forgiven;
-  }
-
-  get firstFailures(): number | null {
-    return this.#firstFailures;
+    return this.#reexecutedPoints - this.overstated;
   }
 
   /** @param maySkip only a job over a stream has skipped ranges, and others need not unpack theirs. */
@@ -198,53 +122,54 @@ export class JobFailures {
   ): void {
     const all = maySkip ? [...failures] : [];
     const skipped = all.filter((range) => range.skipped);
-    if (skipped.length > 0) this.#skipped = failureList(skipped);
+    if (skipped.length > 0) this.skipped = failureList(skipped);
     this.#setFailed(skipped.length === 0 ? failures : failureList(all.filter((range) => !range.skipped)));
-    this.#failedPoints = countIn(this.#jobPoints, failures);
+    this.failedPoints = countIn(this.#jobPoints, failures);
     this.enqueue(queued);
     this.#setUncertain(frozen(uncertain));
-    this.#reexecuted = Object.freeze([...reexecuted]);
+    this.reexecuted = Object.freeze([...reexecuted]);
     this.#reexecutedPoints = reexecutedPoints(reexecuted, this.#jobPoints);
-    this.#overstated = overstated;
-    this.#wereRefused = wereRefused;
-    this.#forgiven = forgiven;
-    this.#firstFailures = firstFailures;
+    this.overstated = overstated;
+    this.wereRefused = wereRefused;
+    this.forgiven = forgiven;
+    this.firstFailures = firstFailures;
   }
 
   /** Points that may have run before were granted to this worker. The range may have further ones, which are not counted. */
   addReexecuted(range: Range, worker: NodeId, points = this.#jobPoints.count(range.start, range.end)): void {
     const exact = this.#reexecutedPoints + points;
-    this.#reexecuted = addReexecuted(this.#reexecuted, range, worker);
-    this.#reexecutedPoints = reexecutedPoints(this.#reexecuted, this.#jobPoints);
-    if (this.#room.countsRepetitions) this.#overstated += Math.max(this.#reexecutedPoints - exact, 0);
+    this.reexecuted = addReexecuted(this.reexecuted, range, worker);
+    this.#reexecutedPoints = reexecutedPoints(this.reexecuted, this.#jobPoints);
+    if (this.#limits.protocol >= SINCE.lateOutcomes) this.overstated += Math.max(this.#reexecutedPoints - exact, 0);
   }
 
   /** False if there is no room for it. */
   addFailed(range: FailedRange, wasRefused = false): boolean {
-    this.#wereRefused = wasRefused && (this.#wereRefused || this.count === 0);
+    this.wereRefused = wasRefused && (this.wereRefused || this.count === 0);
     const longer = withFailed(this.#failed, range);
-    if (!this.#room.allowsManyFailures) return this.#add(range, shortened(longer));
+    if (this.#limits.protocol < SINCE.manyFailures) return this.#add(range, shortened(longer));
     return this.#add(range, longer.count <= this.#failed.count || this.#hasRoom ? longer : null);
   }
 
   /** For a finished job, whose `bytes` must not change: only as long as its list is short. */
   addToShort(range: FailedRange): boolean {
     if (this.count > FAILED_RANGES_MAX) return false;
-    this.#wereRefused = false;
+    this.wereRefused = false;
     const failed = shortened(withFailed(this.#failed, range));
-    return this.#add(range, failed !== null && failed.count + this.#queued.count <= FAILED_RANGES_MAX ? failed : null);
+    return this.#add(range, failed !== null && failed.count + this.queued.count <= FAILED_RANGES_MAX ? failed : null);
   }
 
   #add({ start, end }: Range, failed: RangeList<FailedRange> | null): boolean {
     if (failed === null) return false;
     this.#setFailed(failed);
-    this.#failedPoints += this.#jobPoints.count(start, end);
+    this.failedPoints += this.#jobPoints.count(start, end);
     return true;
   }
 
   /** Why a job pauses when `addFailed` fails. */
   get fullReason(): string {
-    if (!this.#room.allowsManyFailures) return `it has ${FAILED_RANGES_MAX} failed ranges that cannot be merged`;
+    if (this.#limits.protocol < SINCE.manyFailures)
+      return `it has ${FAILED_RANGES_MAX} failed ranges that cannot be merged`;
     if (this.count >= MANY_FAILED_RANGES_MAX) return `it has ${MANY_FAILED_RANGES_MAX} failed ranges`;
     return `the errors of open jobs take ${OPEN_FAILURE_BYTES_MAX / MIB} MiB: retry their failed points, or let one of them end`;
   }
@@ -253,27 +178,27 @@ export class JobFailures {
   get #hasRoom(): boolean {
     const { count } = this;
     if (count < FAILED_RANGES_MAX) return true;
-    return count < MANY_FAILED_RANGES_MAX && (count % FAILURE_BYTES_STEP !== 0 || this.#room.hasFailureBytes());
+    return count < MANY_FAILED_RANGES_MAX && (count % FAILURE_BYTES_STEP !== 0 || this.#limits.hasRoomForFailures());
   }
 
   /** Leaves a long list alone, whose bytes are counted and would take seconds to rewrite. */
   shortenErrors(length: number): void {
     const cut = (ranges: RangeList<FailedRange>) =>
       failureList([...ranges].map((range) => ({ ...range, error: clipApplied(range.error, length) })));
-    if (this.count + this.#skipped.count > FAILED_RANGES_MAX) return;
-    this.#skipped = cut(this.#skipped);
-    this.#queued = cut(this.#queued);
+    if (this.count + this.skipped.count > FAILED_RANGES_MAX) return;
+    this.skipped = cut(this.skipped);
+    this.queued = cut(this.queued);
     this.#setFailed(cut(this.#failed));
   }
 
   addUncertain(range: Uncertain): void {
-    this.#setUncertain(addUncertain(this.#uncertain, range));
+    this.#setUncertain(addUncertain(this.uncertain, range));
   }
 
   /** Selects the ranges within `range` (null for all) without changing anything. Skipped ones are never selected. */
   select(range: Range | null, withUncertain: boolean): RetrySelection {
     const failed = this.#failed.split(range ?? EVERYWHERE);
-    const uncertain = withUncertain ? splitAt(this.#uncertain, range) : { inside: [], outside: this.#uncertain };
+    const uncertain = withUncertain ? splitAt(this.uncertain, range) : { inside: [], outside: this.uncertain };
     const rest = { failed: failed.outside, uncertain: uncertain.outside };
     return { failed: failed.inside, uncertain: uncertain.inside, rest };
   }
@@ -282,48 +207,49 @@ export class JobFailures {
   remove({ failed, rest }: RetrySelection): boolean {
     if (!this.#fits(rest.failed)) return false;
     this.#setFailed(rest.failed);
-    this.#failedPoints -= countIn(this.#jobPoints, failed);
+    this.failedPoints -= countIn(this.#jobPoints, failed);
     this.#setUncertain(rest.uncertain);
     return true;
   }
 
   /** Marks the selected failed ranges as skipped. False, without a change, if there would be too many. */
   skip({ failed, rest }: RetrySelection): boolean {
-    if (this.#skipped.count + failed.count > SKIPPED_RANGES_MAX || !this.#fits(rest.failed)) return false;
-    this.#skipped = this.#skipped.merge(failureList([...failed].map((range) => ({ ...range, skipped: true }))));
+    if (this.skipped.count + failed.count > SKIPPED_RANGES_MAX || !this.#fits(rest.failed)) return false;
+    this.skipped = this.skipped.merge(failureList([...failed].map((range) => ({ ...range, skipped: true }))));
     this.#setFailed(rest.failed);
     return true;
   }
 
   #fits({ count }: RangeList): boolean {
-    return count + this.#queued.count <= (this.#room.allowsManyFailures ? MANY_FAILED_RANGES_MAX : FAILED_RANGES_MAX);
+    const countMax = this.#limits.protocol < SINCE.manyFailures ? FAILED_RANGES_MAX : MANY_FAILED_RANGES_MAX;
+    return count + this.queued.count <= countMax;
   }
 
   /** Ranges that were removed wait for their retry. */
   enqueue(ranges: RangeList<FailedRange>): void {
-    this.#queued = this.#queued.merge(ranges);
-    this.#queuedPoints += countIn(this.#jobPoints, ranges);
+    this.queued = this.queued.merge(ranges);
+    this.queuedPoints += countIn(this.#jobPoints, ranges);
   }
 
   /** Removes the queued ranges within this one. */
   dequeue(range: Range): void {
-    this.#queuedPoints -= countIn(this.#jobPoints, this.#queued, range);
-    this.#queued = this.#queued.replace(range, []);
+    this.queuedPoints -= countIn(this.#jobPoints, this.queued, range);
+    this.queued = this.queued.replace(range, []);
   }
 
   /** A task made progress. */
   acknowledged(): void {
-    this.#firstFailures = null;
+    this.firstFailures = null;
   }
 
   taskFailed(): void {
-    if (this.#firstFailures !== null) this.#firstFailures += 1;
+    if (this.firstFailures !== null) this.firstFailures += 1;
   }
 
   /** The operator has acknowledged the failures so far. */
   forgive(): void {
-    this.#forgiven = this.#failedPoints + this.#uncertainPoints;
-    this.#firstFailures = 0;
+    this.forgiven = this.failedPoints + this.uncertainPoints;
+    this.firstFailures = 0;
   }
 
   /**
@@ -335,15 +261,15 @@ export class JobFailures {
   pauseReason({ tolerate, parallel }: Controls, total: number, last: string, mayBeLocal = false): string | null {
     // As for `grep` over files of which few match. Only protocol version 7 has `parallel`, so older replicas never see this case.
     const expectsFailures = tolerate === '100%' && parallel !== null;
-    if (!expectsFailures && !mayBeLocal && (this.#firstFailures ?? 0) >= FIRST_FAILURES_MAX) {
+    if (!expectsFailures && !mayBeLocal && (this.firstFailures ?? 0) >= FIRST_FAILURES_MAX) {
       return reasonFor('firstFailures', FIRST_FAILURES_MAX, ` in a row, the last on ${last}`);
     }
-    const newFailures = this.#failedPoints + this.#uncertainPoints - this.#forgiven;
+    const newFailures = this.failedPoints + this.uncertainPoints - this.forgiven;
     if (newFailures > toleratedPoints(tolerate, total)) {
-      const counts = reasonFor('failures', this.#failedPoints, ` and ${this.#uncertainPoints} are uncertain`);
+      const counts = reasonFor('failures', this.failedPoints, ` and ${this.uncertainPoints} are uncertain`);
       return `${counts}, more than it tolerates (${tolerate})`;
     }
-    return this.#uncertain.length > UNCERTAIN_RANGES_MAX ? `it has ${this.#uncertain.length} uncertain ranges` : null;
+    return this.uncertain.length > UNCERTAIN_RANGES_MAX ? `it has ${this.uncertain.length} uncertain ranges` : null;
   }
 
   #setFailed(failed: RangeList<FailedRange>): void {
@@ -352,8 +278,8 @@ export class JobFailures {
   }
 
   #setUncertain(uncertain: readonly Uncertain[]): void {
-    this.#uncertain = uncertain;
-    this.#uncertainPoints = uncertain.reduce((sum, { start, end }) => sum + this.#jobPoints.count(start, end), 0);
+    this.uncertain = uncertain;
+    this.uncertainPoints = uncertain.reduce((sum, { start, end }) => sum + this.#jobPoints.count(start, end), 0);
   }
 }
 
@@ -363,8 +289,7 @@ function frozen<T>(list: readonly T[]): readonly T[] {
 
 /** Index at which the range is to be inserted. */
 function indexFor(list: readonly Range[], range: Range, invariant: string): number {
-  const found = list.findIndex((other) => other.start >= range.start);
-  const place = found === -1 ? list.length : found;
+  const place = firstFrom(list, range.start);
   assert((list[place - 1]?.end ?? range.start) <= range.start, invariant);
   assert((list[place]?.start ?? range.end) >= range.end, invariant);
   return place;

@@ -3,13 +3,12 @@
  *
  * Invariants: a finished job changes only by its next run · only finished jobs have `finishedAt` · one notice per run.
  */
-
 import { assert } from '../../base/assert.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { JobId } from '../../base/types.ts';
 import type { Acknowledgement } from '../model/acknowledgement.ts';
 import type { JobSpec, JobState, RunEnd } from '../model/job-types.ts';
-import { NO_PAUSE_NOTICES } from '../model/pause-notices.ts';
+import { NO_PAUSE_NOTICES, wantsPauseNotices } from '../model/pause-notices.ts';
 import { FOR_OUTPUTS, hasCause, partsOfReason, REASONS, reasonFor } from '../model/reasons.ts';
 import { clipApplied } from '../model/text.ts';
 import type { JobView } from '../model/views.ts';
@@ -34,178 +33,160 @@ export const REASON_LENGTH_KEPT = 160;
 
 const NONE: readonly RunEnd[] = Object.freeze([]);
 
-export class JobLifecycle {
-  readonly #id: JobId;
-  /** Whether a Master or a hook wants a notice at the end of each run. */
-  readonly #notifies: boolean;
-  #now: JobLifecycleImage = {
-    state: 'pending',
-    reason: null,
-    startedAt: null,
-    finishedAt: null,
-    waitsFor: null,
-    submitter: null,
-    run: 1,
-    untold: NONE,
-    pauseNotices: NO_PAUSE_NOTICES,
-    acknowledgement: null,
-  };
-
-  constructor({ id, overseen, options }: JobSpec) {
-    this.#id = id;
-    this.#notifies = overseen || options.onDone !== null;
-  }
-
-  get now(): JobLifecycleImage {
-    return this.#now;
-  }
+export abstract class JobLifecycle implements JobLifecycleImage {
+  abstract readonly spec: JobSpec;
+  abstract readonly emit: Emit;
+  state: JobState = 'pending';
+  reason: string | null = null;
+  startedAt: number | null = null;
+  finishedAt: number | null = null;
+  waitsFor: JobId | null = null;
+  submitter: string | null = null;
+  run = 1;
+  untold = NONE;
+  pauseNotices = NO_PAUSE_NOTICES;
+  acknowledgement: Acknowledgement | null = null;
 
   get finished(): boolean {
-    return isFinished(this.#now.state);
+    return isFinished(this.state);
   }
 
-  restore(image: JobLifecycleImage): void {
-    const { state, reason, startedAt, finishedAt, waitsFor, submitter, untold, pauseNotices, run, acknowledgement } =
-      image;
-    const notices = untold.length === 0 ? NONE : untold;
-    this.#now = {
-      state,
-      reason,
-      startedAt,
-      finishedAt,
-      waitsFor,
-      submitter,
-      run,
-      untold: notices,
-      pauseNotices,
-      acknowledgement,
-    };
+  protected restoreLifecycle(image: JobLifecycleImage): void {
+    this.state = image.state;
+    this.reason = image.reason;
+    this.startedAt = image.startedAt;
+    this.finishedAt = image.finishedAt;
+    this.waitsFor = image.waitsFor;
+    this.submitter = image.submitter;
+    this.run = image.run;
+    this.pauseNotices = image.pauseNotices;
+    this.acknowledgement = image.acknowledgement;
+    if (image.untold.length > 0) this.untold = image.untold;
   }
 
   /** The job is being worked. Called for every grant; the first one starts the job. */
-  started(at: number, emit: Emit): void {
-    this.#set({ startedAt: this.#now.startedAt ?? at });
-    this.transition('running', null, emit);
+  started(at: number): void {
+    this.startedAt ??= at;
+    this.transition('running', null);
   }
 
-  transition(state: JobState, reason: string | null, emit: Emit): void {
-    if (this.#now.state === state) return;
+  transition(state: JobState, reason: string | null): void {
+    if (this.state === state) return;
     assert(!this.finished, 'a finished job changes only by a retry');
-    this.#enter(state, reason, emit);
+    this.#enter(state, reason);
   }
 
-  finish(state: RunEnd['state'], reason: string | null, at: number, emit: Emit): void {
-    const { untold, run } = this.#now;
-    this.#set({ finishedAt: at, waitsFor: null, submitter: null });
-    if (this.#notifies) this.#set({ untold: Object.freeze([...untold, { run, state }]) });
-    this.transition(state, reason, emit);
-    emit({ kind: 'job-finished', job: this.#id, run, state });
+  finish(state: RunEnd['state'], reason: string | null, at: number): void {
+    const { untold, run } = this;
+    this.finishedAt = at;
+    this.waitsFor = null;
+    this.submitter = null;
+    const wantsNotice = this.spec.overseen || this.spec.options.onDone !== null;
+    if (wantsNotice) this.untold = Object.freeze([...untold, { run, state }]);
+    this.transition(state, reason);
+    this.emit({ kind: 'job-finished', job: this.spec.id, run, state });
   }
 
   /** Resumes the job, or starts the next run of a finished one. */
-  restart(emit: Emit): void {
-    this.#set({ acknowledgement: null });
-    if (this.finished) this.#set({ run: this.#now.run + 1, finishedAt: null });
-    if (this.#now.state !== 'running') this.#enter('running', null, emit);
+  restart(): void {
+    this.acknowledgement = null;
+    if (this.finished) {
+      this.run += 1;
+      this.finishedAt = null;
+    }
+    if (this.state !== 'running') this.#enter('running', null);
   }
 
   /** The job may start only when the given one is done. Null removes the condition. */
   waitFor(job: JobId | null): void {
-    assert(job === null || this.#now.startedAt === null, 'only a job that has not begun waits for another');
-    this.#set({ waitsFor: job });
+    assert(job === null || this.startedAt === null, 'only a job that has not begun waits for another');
+    this.waitsFor = job;
   }
 
   /** Pauses the job until it is approved with an access token other than that of its submitter. */
-  awaitApproval(submitter: string, emit: Emit): void {
-    this.#set({ submitter });
-    this.#enter('paused', REASONS.approval, emit);
+  awaitApproval(submitter: string): void {
+    this.submitter = submitter;
+    this.#enter('paused', REASONS.approval);
   }
 
-  approved(emit: Emit): void {
-    this.#set({ submitter: null });
-    this.#enter('pending', null, emit);
+  approved(): void {
+    this.submitter = null;
+    this.#enter('pending', null);
   }
 
   /**
    * Pauses until the operator resumes the job.
    * @param always also if it is paused until something else happens, which then no longer resumes it.
    */
-  pauseByRequest(always: boolean, emit: Emit): void {
-    const { state, reason } = this.#now;
+  pauseByRequest(always: boolean): void {
+    const { state, reason } = this;
     const endsItself = this.#isForDependency || hasCause(reason, ...FOR_OUTPUTS);
-    if (state !== 'paused' || (always && endsItself)) this.#enter('paused', REASONS.request, emit);
+    if (state !== 'paused' || (always && endsItself)) this.#enter('paused', REASONS.request);
   }
 
   shortenReason(): void {
-    const { reason } = this.#now;
-    if (reason !== null) this.#set({ reason: clipApplied(reason, REASON_LENGTH_KEPT) });
+    const { reason } = this;
+    if (reason !== null) this.reason = clipApplied(reason, REASON_LENGTH_KEPT);
   }
 
   /** Replaces the reason of a job that is paused already. */
-  pauseFor(reason: string, emit: Emit): void {
-    this.#enter('paused', reason, emit);
+  forcePause(reason: string): void {
+    this.#enter('paused', reason);
   }
 
   /** The job that this one waits for has ended: it may start, or pauses for this reason. */
-  dependencyEnded(reason: string | null, emit: Emit): void {
-    if (this.#now.waitsFor === null || this.finished) return;
-    if (reason !== null) return this.transition('paused', reason, emit);
-    this.#set({ waitsFor: null });
-    this.announce(emit);
+  dependencyEnded(reason: string | null): void {
+    if (this.waitsFor === null || this.finished) return;
+    if (reason !== null) return this.transition('paused', reason);
+    this.waitsFor = null;
+    this.announce();
   }
 
   /** The state stays the same, but the event announces that the job can be granted now. */
-  announce(emit: Emit): void {
-    this.#enter(this.#now.state, this.#now.reason, emit);
+  announce(): void {
+    this.#enter(this.state, this.reason);
   }
 
   /** The job that this one waits for was retried. If that had paused this one, it waits again. */
-  dependencyRetried(emit: Emit): void {
-    if (this.#isForDependency) this.#enter('pending', null, emit);
+  dependencyRetried(): void {
+    if (this.#isForDependency) this.#enter('pending', null);
   }
 
   /** The completion notice of a run was delivered. False if that was known. */
   noticeDelivered(run: number): boolean {
-    const { untold } = this.#now;
+    const { untold } = this;
     const left = untold.filter((end) => end.run !== run);
     if (left.length === untold.length) return false;
-    this.#set({ untold: Object.freeze(left) });
+    this.untold = Object.freeze(left);
     return true;
   }
 
   /** The pause that has just begun needs a notice. */
   countPause(): void {
-    const { count, delivered } = this.#now.pauseNotices;
-    this.#set({ pauseNotices: { count: count + 1, delivered } });
+    if (!wantsPauseNotices(this.spec.options)) return;
+    const { count, delivered } = this.pauseNotices;
+    this.pauseNotices = { count: count + 1, delivered };
   }
 
   /** The notice of a pause was delivered. False if that was known. */
   pauseNoticeDelivered(pause: number): boolean {
-    const { count, delivered } = this.#now.pauseNotices;
+    const { count, delivered } = this.pauseNotices;
     if (pause <= delivered || pause > count) return false;
-    this.#set({ pauseNotices: { count, delivered: pause } });
+    this.pauseNotices = { count, delivered: pause };
     return true;
   }
 
-  /** An acknowledgement lasts until the job is retried, fails or pauses itself. */
-  acknowledge(acknowledgement: Acknowledgement): void {
-    this.#set({ acknowledgement });
-  }
-
   get #isForDependency(): boolean {
-    const { state, reason, waitsFor } = this.#now;
+    const { state, reason, waitsFor } = this;
     return state === 'paused' && partsOfReason(reason, 'dependency')?.[0] === waitsFor;
   }
 
-  #enter(state: JobState, reason: string | null, emit: Emit): void {
+  #enter(state: JobState, reason: string | null): void {
     const isTrouble = state === 'failed' || (state === 'paused' && !hasCause(reason, 'request'));
-    if (isTrouble && state !== this.#now.state) this.#set({ acknowledgement: null });
-    this.#set({ state, reason });
-    emit({ kind: 'job-state', job: this.#id, state, reason });
-  }
-
-  #set(changes: Partial<JobLifecycleImage>): void {
-    this.#now = { ...this.#now, ...changes };
+    if (isTrouble && state !== this.state) this.acknowledgement = null;
+    this.state = state;
+    this.reason = reason;
+    this.emit({ kind: 'job-state', job: this.spec.id, state, reason });
   }
 }
 

@@ -6,9 +6,7 @@
  * `commitEvery` points that are not committed: those beyond the cursor, and overtaken ones. A lease that claims its points
  * gets only those, which are fewer unless points are cheap.
  */
-
 import { assert, unreachable } from '../../base/assert.ts';
-import { isFilteredOut } from '../../base/shared-failures.ts';
 import type { Epoch, Point, Range } from '../../base/types.ts';
 import type { StateEvent } from '../model/events.ts';
 import type { JobOptions, JobSpec } from '../model/job-types.ts';
@@ -63,12 +61,6 @@ export function endOfSetAside({ start, end: touched, how, error, hadNoEffect }: 
 /** Whether the end counts against the job. Failures of its former code do not. */
 export function isAttempt({ formerCode }: Lease, { how }: LeaseEnd): boolean {
   return how === 'failed' && formerCode === undefined;
-}
-
-/** Whether the points have failed, and another worker might complete them. Code that gives them up has blamed the points. */
-export function mayBlameWorker(lease: Lease, closing: LeaseEnd): boolean {
-  const { nonRetryable, deferral, error } = closing;
-  return isAttempt(lease, closing) && nonRetryable !== true && deferral === undefined && !isFilteredOut(error);
 }
 
 /** The part of a task that determines which points may be started. */

@@ -6,7 +6,6 @@
  *
  * Invariants: lost ranges only grow, up to LOST_RANGES_MAX · a confirmation ends when points are leased again.
  */
-
 import { ERROR_TEXT_MAX } from '../../base/limits.ts';
 import type { Point, Range } from '../../base/types.ts';
 import { IntervalSet } from '../model/interval-set.ts';
@@ -29,29 +28,25 @@ const NEW: SinkView = Object.freeze({
 });
 
 export class SinkRecord {
-  #view = NEW;
+  view = NEW;
   #lost = new IntervalSet();
 
-  get view(): SinkView {
-    return this.#view;
-  }
-
   restore(view: SinkView): void {
-    this.#view = view;
+    this.view = view;
     this.#lost = IntervalSet.from(view.lost);
   }
 
   set(changes: Partial<Pick<SinkView, 'confirmedAt' | 'changed' | 'unwritten' | 'details'>>): void {
-    this.#view = Object.freeze({ ...this.#view, ...changes });
+    this.view = Object.freeze({ ...this.view, ...changes });
   }
 
   hasRoomFor(lost: readonly Range[]): boolean {
-    return IntervalSet.from([...this.#view.lost, ...lost]).count <= LOST_RANGES_MAX;
+    return IntervalSet.from([...this.view.lost, ...lost]).count <= LOST_RANGES_MAX;
   }
 
   addLoss(lost: readonly Range[]): void {
     for (const { start, end } of lost) this.#lost.add(start, end);
-    this.#view = Object.freeze({ ...this.#view, lost: this.#lost.ranges, losses: this.#view.losses + 1 });
+    this.view = Object.freeze({ ...this.view, lost: this.#lost.ranges, losses: this.view.losses + 1 });
   }
 
   wasLost(point: Point): boolean {

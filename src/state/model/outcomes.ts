@@ -75,3 +75,7 @@ export type Refusal = Extract<Outcome, { readonly kind: 'refused' }>;
 export function refused(code: Refusal['code'], detail: string): Refusal {
   return { kind: 'refused', code, detail };
 }
+
+export function staleEpoch(epoch: Epoch): Refusal {
+  return refused('STALE_EPOCH', `epoch ${epoch} has ended`);
+}

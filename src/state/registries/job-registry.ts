@@ -7,7 +7,6 @@
  * Invariants: the numbers of open and of finished jobs and the size of their metadata are bounded, and so are the
  * outputs of finished jobs.
  */
-
 import { assert, must } from '../../base/assert.ts';
 import { KEPT_KEYS_BYTES } from '../../base/kept-keys.ts';
 import { SINCE } from '../../base/protocol.ts';
@@ -16,14 +15,13 @@ import type { JobId } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
 import { OPEN_FAILURE_BYTES_MAX } from '../job/failed-ranges.ts';
 import type { Job } from '../job/job.ts';
-import type { FailureRoom } from '../job/job-failures.ts';
 import { isFinished } from '../job/job-lifecycle.ts';
 import type { Emit } from '../job/lease.ts';
 import type { Annotations } from '../model/annotations.ts';
 import { type ClusterLimits, DEFAULT_LIMITS } from '../model/cluster-limits.ts';
 import type { JobSpec } from '../model/job-types.ts';
 import { utf8Length } from '../model/text.ts';
-import type { JobQuery } from '../model/views.ts';
+import type { JobQuery, JobView } from '../model/views.ts';
 import { EncodedJobs } from './encoded-jobs.ts';
 import { JobIndex } from './job-index.ts';
 import { JobRetention } from './job-retention.ts';
@@ -46,14 +44,14 @@ const GAPS_MIN = 1_000;
 const SELECTED_PART_MAX = 1 / 8;
 
 /** A job for readers. Only `change` gives one that can be changed, so that no snapshot has an older state of it. */
-export type KnownJob = Pick<Job, 'spec' | 'annotations' | 'view' | 'finished' | 'outputCount'>;
+export type KnownJob = JobView & Pick<Job, 'finished'>;
 type Sized = Pick<Job, 'spec' | 'annotations'>;
 
-export class JobRegistry implements FailureRoom {
+export class JobRegistry {
   readonly #byId = new Map<JobId, Job>();
   /** In order of submission, with gaps where jobs were evicted. */
   #order: (Job | null)[] = [];
-  readonly #encoded = new EncodedJobs<Job>((job) => encodeJob(job.image, this.#protocol));
+  readonly #encoded = new EncodedJobs<Job>((job) => encodeJob(job, this.#protocol));
   readonly #index = new JobIndex<Job>();
   /** In the order in which they finished, with the sum of the corrections of the clock since then. */
   readonly #finished = new Map<JobId, number>();
@@ -87,44 +85,8 @@ export class JobRegistry implements FailureRoom {
     return this.#retention.roomForOutputs(job);
   }
 
-  get allowsManyFailures(): boolean {
-    return this.#protocol >= SINCE.manyFailures;
-  }
-
-  get countsRepetitions(): boolean {
-    return this.#protocol >= SINCE.lateOutcomes;
-  }
-
-  get findsSharedFailures(): boolean {
-    return this.#protocol >= SINCE.sharedFailures;
-  }
-
-  get allowsFilters(): boolean {
-    return this.#protocol >= SINCE.filters;
-  }
-
-  get spansHoles(): boolean {
-    return this.#protocol >= SINCE.doneGaps;
-  }
-
-  get cutsChunksAtGaps(): boolean {
-    return this.#protocol >= SINCE.consecutiveChunks;
-  }
-
-  get judgesWorkers(): boolean {
-    return this.#protocol >= SINCE.asideWorkers;
-  }
-
-  get expectsBadRows(): boolean {
-    return this.#protocol >= SINCE.badRows;
-  }
-
-  get expectsKills(): boolean {
-    return this.#protocol >= SINCE.killedWorkers;
-  }
-
   /** Asked once in some hundred failures, so the sum is not kept. */
-  hasFailureBytes(): boolean {
+  hasRoomForFailures(): boolean {
     let bytes = 0;
     for (const job of this.#byId.values()) if (!job.finished) bytes += job.failureBytes;
     return bytes < OPEN_FAILURE_BYTES_MAX;
@@ -290,10 +252,11 @@ export class JobRegistry implements FailureRoom {
   }
 
   /** Changes title and labels of a job. */
-  annotate(job: Job, annotations: Annotations, emit: Emit): void {
+  annotate(job: Job, annotations: Annotations): void {
     const more = sizeOfAnnotations(annotations) - sizeOfAnnotations(job.annotations);
     const { labels } = job.annotations;
-    this.changing(job).annotate(annotations, emit);
+    this.changing(job).annotations = annotations;
+    job.emit({ kind: 'job-annotated', job: job.spec.id });
     this.#index.relabelled(job, labels);
     this.#retention.countBytes(job, more);
   }
@@ -348,7 +311,7 @@ export class JobRegistry implements FailureRoom {
   evict(at: number, emit: Emit): void {
     for (const [id, movedMs] of this.#finished) {
       const job = this.#finishedJob(id);
-      const ageMs = at - must(job.view.finishedAt, 'a finished job has a time') - movedMs;
+      const ageMs = at - must(job.finishedAt, 'a finished job has a time') - movedMs;
       if (ageMs <= this.#limits.finishedDays * DAY_MS) break;
       if (!job.spec.named?.isNewest) this.#drop(job, emit);
     }
@@ -375,7 +338,7 @@ export class JobRegistry implements FailureRoom {
 
   #drop(job: Job, emit: Emit): void {
     const { id } = job.spec;
-    const { state } = job.view;
+    const { state } = job;
     assert(isFinished(state), 'only finished jobs are evicted');
     emit({ kind: 'job-evicted', job: id, state });
     this.#finished.delete(id);

@@ -4,7 +4,6 @@
  *
  * Invariants: an epoch belongs to one job · the worker of a lease exists with the lease's incarnation.
  */
-
 import { assert, must } from '../../base/assert.ts';
 import { DATASETS_MAX, OUTPUTS_PER_ENTRY_MAX, OUTPUTS_TOTAL_MAX } from '../../base/limits.ts';
 import { Pool } from '../../base/pool.ts';
@@ -14,7 +13,7 @@ import type { Epoch, JobId, LogIndex } from '../../base/types.ts';
 import { TokenRegistry } from '../access/token-registry.ts';
 import { AuditLog } from '../audit/audit-log.ts';
 import type { Command } from '../commands/table.ts';
-import { Job } from '../job/job.ts';
+import { Job, type JobContext } from '../job/job.ts';
 import { dependencyReason, isFinished } from '../job/job-lifecycle.ts';
 import { BlobReferences } from '../model/blob-references.ts';
 import { type Dataset, DatasetRegistry } from '../model/dataset-registry.ts';
@@ -29,6 +28,7 @@ import { NamespaceRegistry } from '../namespaces/namespace-registry.ts';
 import { KeyedJobs } from '../partitions/keyed-jobs.ts';
 import type { Stream } from '../streams/stream.ts';
 import { StreamRegistry } from '../streams/stream-registry.ts';
+import { dependencyEnded } from '../transitions/completion.ts';
 import { CodeRegistry } from './code-registry.ts';
 import { EndedJobs, evictedText } from './ended-jobs.ts';
 import { JobRegistry } from './job-registry.ts';
@@ -38,7 +38,7 @@ import { joinState, type StateImage } from './state-snapshot.ts';
 import { TypeRegistry } from './type-registry.ts';
 import { WorkerRegistry } from './worker-registry.ts';
 
-export class State {
+export class State implements JobContext {
   /** The highest protocol version that this node knows. */
   readonly protocolMax: number;
   protocol = 1;
@@ -78,6 +78,10 @@ export class State {
     return epochMaxAt(this.appliedIndex, this.protocol);
   }
 
+  hasRoomForFailures(): boolean {
+    return this.jobs.hasRoomForFailures();
+  }
+
   task(epoch: Epoch): Task | undefined {
     return this.#jobOfEpoch.get(epoch)?.lease(epoch);
   }
@@ -97,7 +101,7 @@ export class State {
   stateOf(id: JobId, namespace: string): JobState | null {
     const job = this.jobs.get(id);
     if (job === undefined || job.spec.namespace !== namespace) return this.endedJobs.stateOf(id, namespace);
-    return job.view.state;
+    return job.state;
   }
 
   /** The stream that the job works; null if there is none, or if it was removed. */
@@ -116,7 +120,7 @@ export class State {
   /** The jobs that still wait for this one, to change them. */
   *waitingFor(id: JobId): Generator<Job> {
     for (const waiting of this.#waiting.get(id) ?? []) {
-      if (this.jobs.get(waiting)?.view.waitsFor === id) yield must(this.jobs.change(waiting), 'it is registered');
+      if (this.jobs.get(waiting)?.waitsFor === id) yield must(this.jobs.change(waiting), 'it is registered');
     }
   }
 
@@ -198,7 +202,7 @@ export class State {
     yield image.workers.length + image.streams.streams.length;
     for (const jobImage of image.jobs) {
       const stream = this.streamOf(jobImage.spec);
-      const job = Job.restore(jobImage, this.blobs, stream, this.jobs);
+      const job = Job.restore(jobImage, this, stream);
       this.jobs.add(job);
       this.code.add(job.spec);
       if (isFinished(jobImage.state)) this.code.finished(job.spec);
@@ -208,7 +212,7 @@ export class State {
         stream?.jobOpened(job);
       }
       for (const task of jobImage.tasks) this.#link(job, task);
-      if (job.view.waitsFor !== null) this.addWaiting(job.spec.id, job.view.waitsFor);
+      if (job.waitsFor !== null) this.addWaiting(job.spec.id, job.waitsFor);
       yield 1 + jobImage.tasks.length + jobImage.outputs.length;
     }
     this.endedJobs = EndedJobs.from(image.endedJobs, image.endedJobsApart);
@@ -247,7 +251,7 @@ export class State {
   #pauseForOutputs(): void {
     for (const event of [...this.#events]) {
       const job = event.kind === 'outputs-added' ? this.jobs.change(event.job) : undefined;
-      if (job !== undefined && this.jobs.roomForOutputs(job) < -OUTPUTS_PER_ENTRY_MAX) job.pauseForOutputs(this.emit);
+      if (job !== undefined && this.jobs.roomForOutputs(job) < -OUTPUTS_PER_ENTRY_MAX) job.pauseForOutputs();
     }
   }
 
@@ -300,11 +304,11 @@ export class State {
     if (this.#ended.length > 1) return;
     for (const id of this.#ended) {
       if (!this.#waiting.has(id)) continue;
-      const { state, finishedAt } = must(this.jobs.get(id), 'a job that ended is registered').view;
+      const { state, finishedAt } = must(this.jobs.get(id), 'a job that ended is registered');
       const at = must(finishedAt, 'a finished job has a time');
       const reason = dependencyReason(id, state, this.protocol);
       for (const job of this.waitingFor(id)) {
-        if (reason === null || !this.isHeldByRestore(job)) job.dependencyEnded(reason, at, this.emit);
+        if (reason === null || !this.isHeldByRestore(job)) dependencyEnded(job, reason, at);
       }
       // If it was not done, the waiting jobs are paused and stay linked to it: a retry may still complete it.
       if (state === 'done') this.#waiting.delete(id);

@@ -1,0 +1,84 @@
+/**
+ * Starts and finishes a job, and pauses it at the end of its trial. Other transitions call these checks after a change.
+ */
+import { ERROR_TEXT_MAX, OUTPUTS_PER_JOB_MAX } from '../../base/limits.ts';
+import { NO_RANGES } from '../codec/range-shapes.ts';
+import type { Job } from '../job/job.ts';
+import { toleratedPoints } from '../model/options.ts';
+import type { PartitionsView } from '../model/partition-types.ts';
+import { FOR_OUTPUTS, isPausedFor, REASONS, reasonFor } from '../model/reasons.ts';
+import { clipApplied } from '../model/text.ts';
+import { hasReachedPause } from '../model/trial.ts';
+import { failureText, isStuck } from '../partitions/positions.ts';
+
+/**
+ * Starts a job that will get no grant, unless something holds it: it has no points, or has reused all of them or all of its trial.
+ * It is then done or paused, or waits only for its Master's result.
+ */
+export function startIfEmpty(job: Job, at: number): void {
+  const { state, waitsFor } = job;
+  const isIdle = job.spec.reuses === undefined ? job.totalPoints === 0 : job.isWorked || hasReachedPause(job);
+  if (!isIdle || job.isOpenEnded || state !== 'pending' || waitsFor !== null) return;
+  if (job.spec.awaits !== undefined) return;
+  job.started(at);
+  finishIfComplete(job, at);
+  checkTrial(job);
+}
+
+/** The job that this one waits for has ended: it may start, or pauses for this reason. */
+export function dependencyEnded(job: Job, reason: string | null, at: number): void {
+  job.dependencyEnded(reason);
+  startIfEmpty(job, at);
+}
+
+/** The stream of the job was sealed: it has no more points than now. */
+export function streamSealed(job: Job, at: number): void {
+  if (job.startedAt === null) startIfEmpty(job, at);
+  else finishIfComplete(job, at);
+}
+
+export function finishIfComplete(job: Job, at: number): void {
+  if (job.spec.awaits !== undefined) return;
+  if (job.partitionTable !== null) return finishOrPausePartitions(job, job.partitionTable.view, at);
+  if (job.isCancelling || job.taskCount > 0 || !job.isWorked || job.isAwaited) return;
+  finishRun(job, at);
+}
+
+export function finishRun(job: Job, at: number): void {
+  const { failedPoints } = job.failureRecord;
+  job.setDoneGaps(NO_RANGES);
+  if (failedPoints === 0) job.finish('done', null, at);
+  else job.finish('failed', reasonFor('failures', failedPoints), at);
+}
+
+/** A job with partitions never ends as failed: later rows depend on the failed ones, so it pauses in front of them. */
+function finishOrPausePartitions(job: Job, partitions: PartitionsView, at: number): void {
+  if (job.isCancelling) return;
+  const { list, newlySkipped } = partitions;
+  const { tolerate } = job.controls;
+  if (newlySkipped > toleratedPoints(tolerate, job.totalPoints)) {
+    job.transition('paused', `${newlySkipped} rows were skipped, more than it tolerates (${tolerate})`);
+  } else if (isStuck(job, partitions)) {
+    job.transition('paused', clipApplied(failureText(job, partitions) ?? '', ERROR_TEXT_MAX));
+  } else if (job.taskCount === 0 && list.every((partition) => partition.isFinished)) {
+    job.disown();
+    job.finish('done', null, at);
+  }
+}
+
+/** Pauses the job if its trial has ended. */
+export function checkTrial(job: Job): void {
+  if (job.state !== 'running' || job.isCancelling || job.taskCount > 0 || job.isWorked) return;
+  if (hasReachedPause(job)) job.transition('paused', REASONS.trial);
+}
+
+/** The time since its last lease was a pause. */
+export function continueTrial(job: Job, at: number): void {
+  if (job.trial !== null && job.taskCount === 0) job.trial = { ...job.trial, at };
+}
+
+export function resumeAfterOutputs(job: Job): void {
+  if (!isPausedFor(job, ...FOR_OUTPUTS) || job.outputCount > OUTPUTS_PER_JOB_MAX / 2) return;
+  job.transition('running', null);
+  checkTrial(job);
+}

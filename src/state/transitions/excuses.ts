@@ -1,0 +1,73 @@
+/**
+ * Excuses the failures of a faulty worker: their points run again without losing an attempt (model/aside-workers.ts).
+ */
+import { firstFrom } from '../../base/search.ts';
+import { isFilteredOut } from '../../base/shared-failures.ts';
+import type { Range } from '../../base/types.ts';
+import type { Job } from '../job/job.ts';
+import { isAttempt, type Lease, type LeaseEnd } from '../job/lease.ts';
+import { excused, isTried, untried } from '../job/returned-ranges.ts';
+import { ASIDE_WORKERS_MAX, type AsideWorker, isAside, mayExcuse, withAside } from '../model/aside-workers.ts';
+import { countIn } from '../model/selection.ts';
+
+/** Gives back the first attempts of these ranges, and excuses the later failures of the worker. The job must be open. */
+export function setWorkerAside(
+  job: Job,
+  verdict: Pick<AsideWorker, 'worker' | 'incarnation' | 'error'>,
+  ranges: readonly Range[],
+): void {
+  let points = 0;
+  for (const range of mayExcuse(job) ? ranges : []) points += excuseTried(job, range) + excuseFailed(job, range);
+  job.asideWorkers = withAside(job.asideWorkers, verdict, points);
+  job.checkPointCount();
+  job.emit({ kind: 'workers-judged', job: job.spec.id });
+}
+
+/** Returns the number of points that get their attempt back, as does the next method. */
+function excuseTried(job: Job, { start }: Range): number {
+  const range = job.tried[firstFrom(job.tried, start)];
+  if (range?.start !== start || range.attempts !== 1 || range.deferral !== undefined) return 0;
+  job.returnedRanges.takeTried(start, { overGaps: true, maySplit: false });
+  job.returnedRanges.add(excused(range));
+  return job.openPoints.count(start, range.end);
+}
+
+/** With further attempts, a failed range has failed again since. Partitions stop at one until the operator resumes them. */
+function excuseFailed(job: Job, range: Range): number {
+  if (range.start >= range.end || job.spec.options.maxAttempts > 1 || job.partitionTable !== null) return 0;
+  const cut = job.failureRecord.select(job.points.widen(range.start, range.end), false);
+  const parts = [...cut.failed].flatMap((failed) => job.splitAtLosses(failed));
+  if (!job.hasRoomFor(parts.length) || !job.failureRecord.remove(cut)) return 0;
+  for (const part of parts) job.giveBack(excused(untried(part, job.wereRefused ? part.start : part.end)));
+  return countIn(job.points, cut.failed);
+}
+
+export function mayBlameWorker(job: Job, lease: Lease, closing: LeaseEnd): boolean {
+  const { nonRetryable, deferral, error } = closing;
+  const blamesPoints = nonRetryable === true || deferral !== undefined;
+  if (!isAttempt(lease, closing) || blamesPoints || isFilteredOut(error)) return false;
+  return job.supports('asideWorkers') && !job.spec.options.dryRun;
+}
+
+export function isExcusedFailure(job: Job, lease: Lease, closing: LeaseEnd): boolean {
+  if (!mayBlameWorker(job, lease, closing) || isTried(lease)) return false;
+  return isAside(job.asideWorkers, lease.worker) && mayExcuse(job);
+}
+
+export function noteFailure(job: Job, lease: Lease, closing: LeaseEnd): void {
+  const { worker, cursor } = lease;
+  const [isFirst, isExcused] = [!isTried(lease), isExcusedFailure(job, lease, closing)];
+  const failing = job.failingWorkers;
+  if (isFirst && !failing.includes(worker)) job.failingWorkers = [...failing, worker].slice(0, ASIDE_WORKERS_MAX);
+  const range = { start: cursor, end: closing.touched > cursor ? closing.touched : lease.end };
+  job.emit({ kind: 'attempt-failed', job: job.spec.id, worker, range, error: closing.error, isFirst, isExcused });
+}
+
+/** The points are returned as after a first failure, but keep all their attempts. */
+export function handleExcused(job: Job, lease: Lease, { touched, error, hadNoEffect }: LeaseEnd): void {
+  const { cursor: start, checkpoint, worker, incarnation } = lease;
+  const end = touched > start && checkpoint === null && job.maySplitInThree ? touched : lease.end;
+  job.giveBack(excused({ ...untried({ start, end }, hadNoEffect ? start : touched), checkpoint }));
+  if (end < lease.end) job.giveBack(untried({ start: end, end: lease.end }, end));
+  job.asideWorkers = withAside(job.asideWorkers, { worker, incarnation, error }, job.openPoints.count(start, end));
+}

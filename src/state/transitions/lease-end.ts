@@ -1,0 +1,114 @@
+/**
+ * Ends a lease: on the final report of its worker, when the session of its worker expires, or when its job is cancelled.
+ */
+import { assert } from '../../base/assert.ts';
+import { ERROR_TEXT_MAX } from '../../base/limits.ts';
+import type { Epoch } from '../../base/types.ts';
+import type { Job } from '../job/job.ts';
+import { begunEnd, exposedEnd, isAttempt, type Lease, type LeaseEnd } from '../job/lease.ts';
+import { lostSessionError } from '../job/lost-lease.ts';
+import { addSpent, chargeOf } from '../job/spending.ts';
+import type { Ending, TaskEnding } from '../model/lease-types.ts';
+import { OK, type Outcome, type Refusal, staleEpoch } from '../model/outcomes.ts';
+import { unsettledOf } from '../model/overtaken.ts';
+import { clipApplied } from '../model/text.ts';
+import { checkTrial, finishIfComplete } from './completion.ts';
+import { isExcusedFailure } from './excuses.ts';
+import { advanceLease } from './progress.ts';
+import { handleRemaining } from './remaining-points.ts';
+import { checkTolerance, countFailedTask, extendStreak, refundStreak } from './tolerance.ts';
+
+/**
+ * Applies the final report of a task and ends its lease. If the outputs cannot be stored, the progress is ignored, and the
+ * range is returned or fails.
+ */
+export function endLease(job: Job, ending: TaskEnding, at: number): Outcome {
+  const lease = job.leases.get(ending.epoch);
+  if (lease === undefined) return staleEpoch(ending.epoch);
+  const moved = advanceLease(job, lease, ending, at);
+  if ('code' in moved) {
+    if (moved.code !== 'STALE_EPOCH') closeRefused(job, lease, ending, moved, at);
+    return moved;
+  }
+  const { nonRetryable = false, deferral, hadNoEffect } = ending;
+  const touched = begunEnd(moved, ending);
+  const hasError = ending.how === 'fail' || (ending.how === 'release' && deferral !== undefined);
+  const error = hasError ? clipApplied(ending.error, ERROR_TEXT_MAX) : '';
+  closeLease(job, moved, { how: outcomeOf(ending, moved), touched, error, nonRetryable, deferral, hadNoEffect, at });
+  return OK;
+}
+
+/**
+ * The worker is lost without a report, so all points that it was allowed to start may have run.
+ *
+ * @param reason why its session ended; null if the lost session does not count against the points.
+ */
+export function expireLease(job: Job, epoch: Epoch, reason: string | null, at: number): void {
+  const lease = job.leases.get(epoch);
+  assert(lease !== undefined, 'a worker holds only live leases');
+  // A dry run works no points, so none of them can be the cause.
+  const isCounted = reason !== null && !job.spec.options.dryRun;
+  const error = isCounted ? clipApplied(lostSessionError(reason, job.supports('killedWorkers')), ERROR_TEXT_MAX) : '';
+  closeLease(job, lease, { how: 'expired', touched: exposedEnd(lease, job.spec, job.openPoints), error, at });
+}
+
+/** Ends all leases at once. If all points were worked and only the reports were missing, the job finishes instead. */
+export function cancelJob(job: Job, at: number): boolean {
+  if (job.state === 'cancelled') return true;
+  if (job.finished) return false;
+  // Uncertain points count as covered, but must not make a cancelled job done.
+  job.isCancelling = job.leases.points > 0 || !job.isWorked || job.isAwaited || job.partitionTable !== null;
+  for (const lease of job.leases.list) {
+    closeLease(job, lease, { how: 'cancelled', touched: exposedEnd(lease, job.spec, job.openPoints), error: '', at });
+  }
+  job.isCancelling = false;
+  if (job.finished) return true;
+  for (const { checkpoint } of job.returnedRanges.list) {
+    if (checkpoint !== null) job.blobs.release(checkpoint.handle.hash);
+  }
+  job.returnedRanges.compact();
+  job.disown();
+  job.finish('cancelled', null, at);
+  job.checkPointCount();
+  return true;
+}
+
+function outcomeOf({ how }: TaskEnding, lease: Lease): LeaseEnd['how'] {
+  if (how === 'fail') return 'failed';
+  return how === 'complete' && unsettledOf(lease).length === 0 ? 'completed' : 'released';
+}
+
+/** A schema conflict counts as a failure of the task; lost blob copies do not. */
+function closeRefused(job: Job, lease: Lease, ending: Ending, { code, detail }: Refusal, at: number): void {
+  const isConflict = code === 'SCHEMA_CONFLICT';
+  const error = isConflict ? clipApplied(detail, ERROR_TEXT_MAX) : '';
+  closeLease(job, lease, { how: isConflict ? 'failed' : 'released', touched: begunEnd(lease, ending), error, at });
+}
+
+function closeLease(job: Job, lease: Lease, closing: LeaseEnd): void {
+  const { epoch, worker, cursor, end, overtaken = [] } = lease;
+  // Each leaves the lease in its turn, so that the bound on open ranges counts the others.
+  for (const [at, range] of overtaken.entries()) {
+    job.leases.set({ ...lease, overtaken: overtaken.slice(at + 1) });
+    job.emit({ kind: 'points-set-aside', job: job.spec.id, epoch, range, isLate: true });
+    const part = { ...lease, cursor: range.start, end: range.end };
+    handleRemaining(job, part, { how: closing.how, touched: range.end, error: closing.error, at: closing.at });
+  }
+  job.leases.remove(epoch);
+  job.spentByEnded = addSpent(job.spentByEnded, chargeOf(lease), job.controls);
+  if (lease.formerCode !== undefined) job.blobs.release(lease.formerCode.handle.hash);
+  const rest = cursor < end ? { start: cursor, end } : null;
+  job.emit({ kind: 'task-ended', job: job.spec.id, epoch, worker, how: closing.how, rest });
+  if (rest !== null) handleRemaining(job, lease, closing);
+  const isExcused = isExcusedFailure(job, lease, closing);
+  if (closing.deferral === undefined && !isExcused) extendStreak(job, lease, closing);
+  // A retry that was granted before the pause brings its attempts back, also if it is only released.
+  if (job.isPausedForStreak) refundStreak(job);
+  job.checkPointCount();
+  if (isAttempt(lease, closing) && !isExcused) countFailedTask(job, cursor);
+  finishIfComplete(job, closing.at);
+  checkTolerance(job, lease.worker, closing.error);
+  const trial = job.trial;
+  if (trial !== null) job.trial = { ...trial, ms: trial.ms + Math.max(0, closing.at - trial.at), at: closing.at };
+  checkTrial(job);
+}

@@ -1,0 +1,216 @@
+/**
+ * Applies the progress reports of a live lease. Points are covered in the same step in which their outputs are added.
+ */
+import { assert } from '../../base/assert.ts';
+import { ERROR_TEXT_MAX, OPEN_RANGES_MAX, OUTPUTS_PER_JOB_MAX } from '../../base/limits.ts';
+import { SHARED_CALLS } from '../../base/shared-failures.ts';
+import type { Point, Range } from '../../base/types.ts';
+import type { CommandOf } from '../commands/table.ts';
+import { goesFurther } from '../job/checkpoints.ts';
+import { hasChunks } from '../job/failure-streak.ts';
+import type { Job } from '../job/job.ts';
+import { endOfSetAside, isAttempt, type Lease } from '../job/lease.ts';
+import { freshOutputs } from '../job/outputs.ts';
+import { withoutLosses } from '../job/returned-ranges.ts';
+import { NO_WORKERS } from '../model/aside-workers.ts';
+import { holesIn } from '../model/done-gaps.ts';
+import type { StateEvent } from '../model/events.ts';
+import type { StampedOutput } from '../model/job-types.ts';
+import type { Headway } from '../model/lease-types.ts';
+import { NOTHING, OK, type Outcome, type Refusal, refused, staleEpoch } from '../model/outcomes.ts';
+import { areValid, type LateOutcome, rangeWith, STORED_OVERTAKEN_MAX, withoutRange } from '../model/overtaken.ts';
+import { REASONS } from '../model/reasons.ts';
+import { freshSetAside, type SetAside } from '../model/set-aside.ts';
+import { clipApplied } from '../model/text.ts';
+import { hasBadRows, maySetAside } from '../model/width.ts';
+import { isExcusedFailure } from './excuses.ts';
+import { handleRemaining } from './remaining-points.ts';
+import { checkTolerance, countFailedTask, extendStreak, refundStreak } from './tolerance.ts';
+
+/**
+ * 'stale' if the epoch has ended, or if cursor or claim are beyond its end. 'refused' if the outputs cannot be
+ * stored: the lease must end, but only after its worker was told to stop, because its code is still running. A cursor
+ * or claim below the known one changes nothing.
+ */
+export function applyProgress(job: Job, headway: Headway, at: number): 'live' | 'stale' | 'refused' {
+  const lease = job.leases.get(headway.epoch);
+  if (lease === undefined) return 'stale';
+  // The task may have been shortened after the claim was gathered.
+  const claimed = lease.isClaiming ? Math.min(headway.claimed, lease.end) : headway.claimed;
+  if (claimed > lease.end) return 'stale';
+  const moved = advanceLease(job, lease, headway, at);
+  if ('code' in moved) return moved.code === 'STALE_EPOCH' ? 'stale' : 'refused';
+  if ((lease.isClaiming || job.isAtMostOnce) && claimed > moved.claimed) job.leases.set({ ...moved, claimed });
+  return 'live';
+}
+
+/** Stores the checkpoint of a pipeline that completed a stage for the whole range of a live lease. */
+export function storeCheckpoint(job: Job, { epoch, checkpoint, stamp }: CommandOf<'checkpoint'>): Outcome {
+  const lease = job.leases.get(epoch);
+  if (lease === undefined) return staleEpoch(epoch);
+  if (lease.cursor > lease.start || !goesFurther(checkpoint, lease)) return NOTHING;
+  const lost = job.blobs.refusal(checkpoint.handle.hash, stamp);
+  if (lost !== null) return refused('BLOB_CONDEMNED', lost);
+  job.blobs.hold(checkpoint.handle.hash);
+  job.leases.set({ ...withoutLosses(job.withoutCheckpoint(lease)), checkpoint });
+  const { worker } = lease;
+  job.emit({ kind: 'task-checkpointed', job: job.spec.id, epoch, worker, stage: checkpoint.stage });
+  return OK;
+}
+
+/**
+ * Advances the cursor of a live lease and adds the outputs of its points. Only this extends the coverage. If an
+ * output cannot be stored, nothing changes.
+ */
+export function advanceLease(job: Job, lease: Lease, report: Omit<Headway, 'claimed'>, at: number): Lease | Refusal {
+  const { epoch, outputs } = report;
+  // Points that a sink has lost keep the outputs of their first acknowledgement.
+  const wasLost = job.sinkRecord?.wasLost(lease.start) === true;
+  const emitted = wasLost ? [] : outputs;
+  const fresh = report.cursor > lease.end ? null : freshOutputs(emitted, lease, report.cursor);
+  const setAside = freshSetAside(report.setAside ?? [], outputs, lease.cursor, report.cursor);
+  const late = report.late ?? [];
+  const asideCount = (setAside?.length ?? 0) + late.length;
+  const isAllowed = job.supports('badRows') ? hasBadRows(job.spec) : maySetAside(job.spec);
+  if (fresh === null || setAside === null || (asideCount > 0 && !(isAllowed && areValid(late)))) {
+    return refused('STALE_EPOCH', `epoch ${epoch} ends before ${report.cursor}, or its outputs are invalid`);
+  }
+  const open = late.filter((one) => one.end > lease.cursor || rangeWith(lease.overtaken, one) !== undefined);
+  const unsettled: readonly LateOutcome[] = wasLost ? open.map(({ output: _, ...outcome }) => outcome) : open;
+  const refusal = refusalOfOutputs(job, [...fresh, ...unsettled.flatMap(({ output }) => output ?? [])]);
+  if (refusal !== null) return refusal;
+  // Each may come back in two halves, and a late outcome may also divide its overtaken range.
+  const added = 2 * setAside.length + 3 * unsettled.length;
+  const isCrowded = (lease.overtaken?.length ?? 0) + asideCount > STORED_OVERTAKEN_MAX;
+  if (added > 0 && (!job.hasRoomFor(added) || isCrowded)) {
+    return refused('OVERLOADED', `the job has ${OPEN_RANGES_MAX} open ranges`);
+  }
+  let moved = lease;
+  for (const range of setAside) moved = setRangeAside(job, coverUpTo(job, moved, range.start), range, at);
+  moved = coverUpTo(job, moved, report.cursor);
+  addOutputs(job, fresh);
+  for (const outcome of unsettled) moved = settleLate(job, moved, outcome, at);
+  const left = [
+    ...setAside.filter(({ isOvertaken }) => !isOvertaken),
+    ...unsettled.filter(({ how }) => how !== 'done'),
+  ];
+  const lastFailure = left.findLast(({ error }) => error !== '') ?? left.at(-1);
+  if (lastFailure !== undefined) checkTolerance(job, lease.worker, clipApplied(lastFailure.error, ERROR_TEXT_MAX));
+  return moved;
+}
+
+/** Takes the range at the cursor out of a lease, and ends it as if it were a lease of its own. */
+function setRangeAside(job: Job, lease: Lease, range: SetAside, at: number): Lease {
+  const { epoch, cursor: start } = lease;
+  const end = job.openPoints.next(range.end, lease.end);
+  if (end <= start) return lease;
+  const moved = { ...job.withoutCheckpoint(lease), cursor: end, claimed: Math.max(lease.claimed, end) };
+  const event = { kind: 'points-set-aside', job: job.spec.id, epoch, range: { start, end } } as const;
+  if (range.isOvertaken) {
+    const keeping = { ...moved, overtaken: [...(lease.overtaken ?? []), event.range] };
+    job.leases.set(keeping);
+    job.emit({ ...event, isOvertaken: true });
+    return keeping;
+  }
+  job.leases.set(moved);
+  job.emit(event);
+  endPart(job, lease, { ...range, start, end }, at);
+  return moved;
+}
+
+/** Ends points that have left their lease as if they were a lease of their own. */
+function endPart(job: Job, lease: Lease, part: SetAside, at: number): void {
+  const closing = endOfSetAside({ ...part, error: clipApplied(part.error, ERROR_TEXT_MAX) }, at);
+  handleRemaining(job, { ...lease, cursor: part.start, end: part.end, checkpoint: null }, closing);
+  // A chunk that was answered wrongly has not failed for what its single rows would show.
+  const isChunk = hasChunks(job.spec) && job.openPoints.count(part.start, part.end) > 1;
+  const isAnswered = isChunk && part.how === 'reject' && !part.hadNoEffect;
+  const isExcused = isExcusedFailure(job, lease, closing);
+  if (!isAnswered && !isExcused) extendStreak(job, { ...lease, cursor: part.start }, closing);
+  if (job.isPausedForStreak) refundStreak(job);
+  if (isAttempt(lease, closing) && !isExcused) countFailedTask(job, part.start);
+  job.checkPointCount();
+}
+
+function settleLate(job: Job, lease: Lease, outcome: LateOutcome, at: number): Lease {
+  const { epoch, worker, overtaken = [] } = lease;
+  const { start, how, output } = outcome;
+  const around = rangeWith(overtaken, outcome);
+  if (around === undefined || job.openPoints.next(start, outcome.end) !== start) return lease;
+  const range = { start, end: job.openPoints.next(outcome.end, around.end) };
+  const settled = { ...lease, overtaken: withoutRange(overtaken, range) };
+  job.leases.set(settled);
+  if (outcome.isRepeated) job.addReexecuted(job.openPoints.trim(start, range.end), worker);
+  if (how === 'done') {
+    job.emit({ ...coverFor(job, lease, range), isLate: true });
+    const outputs = output === undefined ? [] : [output];
+    addOutputs(job, outputs);
+  } else {
+    job.emit({ kind: 'points-set-aside', job: job.spec.id, epoch, range, isLate: true });
+    endPart(job, lease, { ...outcome, ...range, how }, at);
+  }
+  return settled;
+}
+
+function coverUpTo(job: Job, lease: Lease, point: Point): Lease {
+  const cursor = job.openPoints.next(point, lease.end);
+  if (cursor <= lease.cursor) return lease;
+  const moved = {
+    ...withoutLosses(job.withoutCheckpoint(lease)),
+    cursor,
+    claimed: Math.max(lease.claimed, cursor),
+  };
+  job.leases.set(moved);
+  job.emit(coverFor(job, lease, { start: lease.cursor, end: cursor }));
+  return moved;
+}
+
+/** Covers points that have left their lease, and returns the event. */
+function coverFor(
+  job: Job,
+  { epoch, worker, version }: Lease,
+  range: Range,
+): Extract<StateEvent, { kind: 'task-progressed' }> {
+  const { start: from, end: to } = range;
+  const added = job.cover(from, to);
+  assert(added + job.doneGaps.extentIn(range).width === to - from, 'a covered point is never leased again');
+  for (const hole of holesIn(job.doneGaps, range)) job.versionRecord?.cover(hole, version ?? null);
+  job.failureRecord.acknowledged();
+  job.failingWorkers = NO_WORKERS;
+  // The calls that were in progress at the pause still belong to its streak.
+  if (!job.isPausedForStreak) {
+    job.streak = null;
+    job.sharedCalls = SHARED_CALLS;
+  }
+  job.checkPointCount();
+  return {
+    kind: 'task-progressed',
+    job: job.spec.id,
+    epoch,
+    worker,
+    from,
+    to,
+    points: job.openPoints.count(from, to),
+  };
+}
+
+/** Why the outputs cannot be stored; null if they can. */
+function refusalOfOutputs(job: Job, outputs: readonly StampedOutput[]): Refusal | null {
+  const lost = job.outputSet.lost(outputs);
+  if (lost !== null) return refused('BLOB_CONDEMNED', lost);
+  // Partitions apply each output by itself, so the type of a widened column may differ between them.
+  const mayDiffer = job.partitionTable !== null && job.source?.columnChanges.some(({ isNew }) => !isNew) === true;
+  const conflict = mayDiffer ? null : job.outputSet.conflict(outputs);
+  if (conflict !== null) return refused('SCHEMA_CONFLICT', conflict);
+  return job.outputSet.hasRoomFor(outputs.length) ? null : refused('OVERLOADED', REASONS.outputs);
+}
+
+function addOutputs(job: Job, outputs: readonly StampedOutput[]): void {
+  const [first] = outputs;
+  if (first === undefined) return;
+  job.outputSet.add(outputs);
+  job.emit({ kind: 'outputs-added', job: job.spec.id, from: first.start, count: outputs.length });
+  if (job.outputSet.count >= OUTPUTS_PER_JOB_MAX && !job.isCancelling) {
+    job.transition('paused', REASONS.outputs);
+  }
+}

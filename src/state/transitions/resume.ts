@@ -1,0 +1,73 @@
+/**
+ * Resumes a paused job at the request of an operator, who may skip its failed rows.
+ */
+import type { Range } from '../../base/types.ts';
+import type { Job } from '../job/job.ts';
+import { SKIPPED_RANGES_MAX } from '../job/skipped-rows.ts';
+import { isPausedFor } from '../model/reasons.ts';
+import { countIn } from '../model/selection.ts';
+import { hasReachedPause } from '../model/trial.ts';
+import { checkTrial, continueTrial, finishIfComplete, startIfEmpty } from './completion.ts';
+import { skipPoints } from './remaining-points.ts';
+import { forgiveFailures } from './tolerance.ts';
+
+/**
+ * False unless it `isResumable`. After a trial the job goes on to its end, unless it has got a later `pauseAfter`.
+ *
+ * @param keepsWaiting whether the job still waits for the one that it runs after
+ */
+export function resumeJob(job: Job, at: number, keepsWaiting = false): boolean {
+  if (!job.isResumable) return false;
+  if (isPausedFor(job, 'trial') && hasReachedPause(job)) {
+    job.placePause(null, undefined);
+    job.set({ pauseAfter: null });
+  }
+  proceed(job, at, keepsWaiting);
+  return true;
+}
+
+/** Leaves failed rows within `range` (null for all) out of the keyed state, and resumes. The reason if there are none. */
+export function skipInPartitions(job: Job, range: Range | null, at: number): string | null {
+  const table = job.partitionTable;
+  if (table === null) return 'it has no partitions, so failed points stop nothing';
+  if (job.finished) return `it is ${job.state}`;
+  // A gap that stayed failed would stop the partitions, though all points are covered.
+  const cut = job.failureRecord.select(range && job.points.widen(range.start, range.end), false);
+  const hasPoints = countIn(job.points, cut.failed) > 0;
+  if (hasPoints && !job.failureRecord.remove(cut)) return 'there are too many: choose a larger range';
+  if (!table.skip(range, job) && !hasPoints) return 'no rows there failed';
+  if (hasPoints) for (const failed of cut.failed) skipPoints(job, table, failed, null);
+  job.checkPointCount();
+  job.emit({ kind: 'partitions-changed', job: job.spec.id });
+  proceed(job, at);
+  return null;
+}
+
+/** Without partitions: gives up failed rows of its stream within `range` (null for all), and resumes. The reason if there are none. */
+export function skipInStream(job: Job, range: Range | null, at: number): string | null {
+  if (job.finished) return `it is ${job.state}`;
+  const cut = job.failureRecord.select(range, false);
+  if (cut.failed.count === 0) return 'no rows there failed';
+  if (!job.failureRecord.skip(cut)) {
+    return `a job keeps ${SKIPPED_RANGES_MAX} skipped ranges; cancel it, and submit one that starts behind them`;
+  }
+  forgiveFailures(job);
+  // Its state may stay the same, and its followers and its Master must look again.
+  if (job.state === 'paused') proceed(job, at);
+  else job.announce();
+  return null;
+}
+
+function proceed(job: Job, at: number, keepsWaiting = false): void {
+  const { state, startedAt } = job;
+  if (state === 'paused') {
+    continueTrial(job, at);
+    forgiveFailures(job);
+    // A resume by the operator overrides the dependency on another job.
+    if (!keepsWaiting) job.waitFor(null);
+  }
+  job.transition(startedAt === null ? 'pending' : 'running', null);
+  startIfEmpty(job, at);
+  if (job.partitionTable !== null) finishIfComplete(job, at);
+  checkTrial(job);
+}
