@@ -12,7 +12,6 @@
  * - `onComplete` is called at least once per run, always with the same key, and no call about a run follows its
  *   acknowledged completion.
  */
-
 import type { RecordBatch, Table } from 'apache-arrow';
 import type { JobId, Json, Point, Range } from '../base/types.ts';
 import type { Rows } from '../data/rows/plain-rows.ts';
@@ -22,25 +21,25 @@ import type { SinkDetails } from '../state/model/sink-types.ts';
 
 export type { PlacedPause };
 
-interface WithSecrets {
+interface MasterContext {
   /** As `task.secret`, from the rules file of the node that runs the Master. */
   secret(name: string): string;
+  /** Writes one line to the log of the node, at most 100 per second. */
+  log(line: string): void;
 }
 
 /** State and progress of a job, as `onProgress` and `onComplete` get it. */
-export interface OverseenJob<M = Readonly<Record<string, Json>>> extends Omit<JobReport, 'job'>, WithSecrets {
+export interface OverseenJob<M = Readonly<Record<string, Json>>> extends Omit<JobReport, 'job'>, MasterContext {
   /** Id of the job. */
   readonly id: JobId;
   /** The metadata of the job, with planned and changed fields. */
   readonly metadata: M;
   /** `<job>/<run>`: the same in every call about one run. Use it as idempotency key for effects outside. */
   readonly key: string;
-  /** Writes one line to the log of the node, at most 100 per second. */
-  log(line: string): void;
 }
 
 /** A job that has no range yet: it is being submitted, or it starts later and its time has come. */
-export interface PlannedJob<M = Readonly<Record<string, Json>>> extends WithSecrets {
+export interface PlannedJob<M = Readonly<Record<string, Json>>> extends MasterContext {
   /** Id that the job will have. */
   readonly id: JobId;
   /** The metadata of the submit. */
@@ -52,12 +51,10 @@ export interface PlannedJob<M = Readonly<Record<string, Json>>> extends WithSecr
      */
     rows(name: string): Promise<number>;
   };
-  /** Writes one line to the log of the node, at most 100 per second. */
-  log(line: string): void;
 }
 
 /** A job that has had no effect yet. */
-export interface StartingJob<M = Readonly<Record<string, Json>>> extends WithSecrets {
+export interface StartingJob<M = Readonly<Record<string, Json>>> extends MasterContext {
   /** Id that the job has, or will have. */
   readonly id: JobId;
   /** The metadata of the submit. */
@@ -69,8 +66,6 @@ export interface StartingJob<M = Readonly<Record<string, Json>>> extends WithSec
   readonly startsLater?: boolean;
   /** Reports something that does not stop the job: to its submitter, or at a later start in the log of the leader. */
   warn(text: string): void;
-  /** Writes one line to the log of the node, at most 100 per second. */
-  log(line: string): void;
 }
 
 /** The points of a job: all rows of a dataset, some of them, or a range without input. */
@@ -90,7 +85,7 @@ export interface Plan {
 }
 
 /** A job that is to pause after a part of its work. */
-export interface JobInTrial<M = Readonly<Record<string, Json>>> extends WithSecrets {
+export interface JobInTrial<M = Readonly<Record<string, Json>>> extends MasterContext {
   /** Id that the job has, or will have. */
   readonly id: JobId;
   /** The metadata of the job, with planned fields. */
@@ -100,12 +95,10 @@ export interface JobInTrial<M = Readonly<Record<string, Json>>> extends WithSecr
   readonly end: Point;
   /** An amount such as 1000, or a share such as "1%". */
   readonly pauseAfter: Tolerance;
-  /** Writes one line to the log of the node, at most 100 per second. */
-  log(line: string): void;
 }
 
 /** A job whose metadata is about to change. */
-export interface ChangedJob<M = Readonly<Record<string, Json>>> extends WithSecrets {
+export interface ChangedJob<M = Readonly<Record<string, Json>>> extends MasterContext {
   /** Id of the job. */
   readonly id: JobId;
   /** The metadata that it has now, with planned fields. */
@@ -114,12 +107,10 @@ export interface ChangedJob<M = Readonly<Record<string, Json>>> extends WithSecr
   /** The range of the job; empty while it awaits its plan. */
   readonly start: Point;
   readonly end: Point;
-  /** Writes one line to the log of the node, at most 100 per second. */
-  log(line: string): void;
 }
 
 /** An exactly-once job whose sink is asked what it holds. */
-export interface InspectedJob<M = Readonly<Record<string, Json>>> extends WithSecrets {
+export interface InspectedJob<M = Readonly<Record<string, Json>>> extends MasterContext {
   /** Id of the job. */
   readonly id: JobId;
   /** The metadata of the job. */
@@ -132,8 +123,6 @@ export interface InspectedJob<M = Readonly<Record<string, Json>>> extends WithSe
    * `changed` is used, for display.
    */
   readonly isFinal: boolean;
-  /** Writes one line to the log of the node, at most 100 per second. */
-  log(line: string): void;
 }
 
 /** What a sink holds of one job. */
@@ -149,13 +138,11 @@ export interface SinkContents {
 }
 
 /** The job whose outputs are being collected. */
-export interface CollectingJob<M = Readonly<Record<string, Json>>> extends WithSecrets {
+export interface CollectingJob<M = Readonly<Record<string, Json>>> extends MasterContext {
   /** Id of the job. */
   readonly job: JobId;
   /** The metadata of the job, with planned fields. */
   readonly metadata: M;
-  /** Writes one line to the log of the node, at most 100 per second. */
-  log(line: string): void;
 }
 
 /** Where a collected batch comes from. */

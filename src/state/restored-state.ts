@@ -22,7 +22,7 @@ import { isFinished } from './job/job-lifecycle.ts';
 import { withoutLostOutputs } from './lost-outputs.ts';
 import { BlobReferences } from './model/blob-references.ts';
 import { REASONS } from './model/reasons.ts';
-import { countIn, pointsOf } from './model/selection.ts';
+import { countIn, countOf, pointsOf } from './model/selection.ts';
 import { qualified } from './namespaces/namespace.ts';
 import { decodeState, encodeState, type StateImage } from './registries/state-snapshot.ts';
 import { StateMachine } from './state-machine.ts';
@@ -75,7 +75,7 @@ function withoutWorkers(image: StateImage, at: number, { missing, lost }: Absent
     const stopped = withoutLeases(job, source, at);
     const gone = isFinished(job.state) ? lost : missing;
     if (gone.size === 0) return stopped;
-    const end = source === undefined ? job.spec.end : source.isSealed ? source.end : null;
+    const end = source?.isSealed === false ? null : (source ?? job.spec).end;
     return withoutLostOutputs(stopped, { isLost: ({ hash }) => gone.has(hash), at, protocol: image.protocol, end });
   });
   const jobs = settled.map((job, place) => marked(job, unrecordedPoints(image.jobs[place]!), missing));
@@ -98,7 +98,7 @@ function unrecordedPoints({ spec, state, frontier, coverage, uncertain }: JobIma
   if (state === 'cancelled' || (isFinished(state) && spec.continuedBy !== undefined)) return 0;
   if (spec.awaits === 'plan') return Number.MAX_SAFE_INTEGER;
   const points = pointsOf(spec);
-  const undone = uncertain.reduce((sum, { start, end }) => sum + points.count(start, end), 0);
+  const undone = countOf(uncertain, points);
   // The range of a job over a stream has no end of its own.
   const end = isFinished(state) && spec.stream !== undefined ? frontier : spec.end;
   return points.count(spec.start, end) - countIn(points, coverage) + undone;

@@ -4,7 +4,6 @@
  * The running checks in `Job` compare only sums. This module checks every range and reference, at a cost proportional
  * to the size of the state. It runs on restored snapshots, and in tests and the simulator after each command.
  */
-
 import { assert } from '../base/assert.ts';
 import type { BlobHash, Handle } from '../base/handle.ts';
 import {
@@ -34,9 +33,9 @@ import { IntervalSet } from './model/interval-set.ts';
 import { unsettledOf } from './model/overtaken.ts';
 import { wantsPauseNotices } from './model/pause-notices.ts';
 import { contains, joined } from './model/range-list.ts';
-import { countIn, type JobPoints, pointsOf } from './model/selection.ts';
+import { countIn, countOf, pointsOf } from './model/selection.ts';
 import { hasReachedPause } from './model/trial.ts';
-import type { JobView, StateView } from './model/views.ts';
+import type { JobView, Reexecuted, StateView } from './model/views.ts';
 import { hasBadRows } from './model/width.ts';
 import { partsOf } from './namespaces/namespace.ts';
 import { checkPartitions } from './partitions/partition-invariants.ts';
@@ -282,7 +281,7 @@ function checkUncertain(job: JobView): void {
     assert(contains(job.coverage, range), 'uncertain points are covered');
     before = range.end;
   }
-  assert(sumOf(pointsOf(job.spec), uncertain) === job.uncertainPoints, 'the number of uncertain points is right');
+  assert(countOf(uncertain, pointsOf(job.spec)) === job.uncertainPoints, 'the number of uncertain points is right');
 }
 
 function checkReexecuted(job: JobView): void {
@@ -291,7 +290,7 @@ function checkReexecuted(job: JobView): void {
   assert(isBounded, 'failed ranges are bounded');
   assert(job.reexecuted.length <= REEXECUTED_RANGES_MAX, 're-executed ranges are bounded');
   let points = 0;
-  let last: { readonly end: number; readonly times: number; readonly workers: readonly string[] } = {
+  let last: Omit<Reexecuted, 'start'> = {
     end: job.spec.start,
     times: 0,
     workers: [],
@@ -322,7 +321,8 @@ function checkOutputs(job: JobView): void {
   const acknowledged = lost.reduce(joined, job.coverage);
   // Only outputs that are a job's result are merged across holes.
   const isMerged = !job.spec.collects && job.partitions === null;
-  let [before, hostEnd] = [job.spec.start, job.spec.start];
+  let before = job.spec.start;
+  let hostEnd = job.spec.start;
   for (const output of outputs) {
     const { start, end } = output;
     assert(before <= start && start < end, 'outputs are sorted and not empty');
@@ -330,12 +330,9 @@ function checkOutputs(job: JobView): void {
     assert(!isLate || (isMerged && end < hostEnd), 'outputs do not overlap, unless they are late');
     const mayDiffer = job.partitions !== null && job.spec.stream !== undefined;
     assert(mayDiffer || output.handle.schema === schema?.schema, 'the outputs of a job have one schema');
-    for (const part of isMerged && !isLate
-      ? [
-          { start, end: start + 1 },
-          { start: end - 1, end },
-        ]
-      : [output]) {
+    const firstPoint = { start, end: start + 1 };
+    const lastPoint = { start: end - 1, end };
+    for (const part of isMerged && !isLate ? [firstPoint, lastPoint] : [output]) {
       assert(contains(acknowledged, part), 'the points of an output are covered, or were lost by the sink');
       const uncertain = job.uncertain[firstAfter(job.uncertain, part.start)];
       assert(uncertain === undefined || part.end <= uncertain.start, 'uncertain points have no outputs');
@@ -416,8 +413,4 @@ function checkState(job: JobView): void {
   assert(hasStart || (job.startedAt !== null) === isGranted, 'the first grant moves the frontier');
   assert(spec.continuedBy === undefined || isFinished(state), 'a job that was handed over stays finished');
   assert((state === 'paused' || state === 'failed') === (job.reason !== null), 'paused and failed jobs have a reason');
-}
-
-function sumOf(points: JobPoints, ranges: readonly Range[]): number {
-  return ranges.reduce((sum, { start, end }) => sum + points.count(start, end), 0);
 }

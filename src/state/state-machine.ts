@@ -39,16 +39,7 @@ import { NOTHING, type Outcome } from './model/outcomes.ts';
 import type { Namespace } from './model/quotas.ts';
 import type { AuditRecord } from './model/requester.ts';
 import type { StreamView } from './model/stream-types.ts';
-import type {
-  ClockView,
-  JobQuery,
-  JobView,
-  ReplicatedState,
-  Schedule,
-  StateSize,
-  Task,
-  WorkerView,
-} from './model/views.ts';
+import type { ClockView, JobQuery, JobView, Schedule, StateSize, StateView, Task, WorkerView } from './model/views.ts';
 import { DEFAULT_NAMESPACE } from './namespaces/namespace.ts';
 import type { EndState } from './registries/ended-jobs.ts';
 import { State } from './registries/state.ts';
@@ -78,7 +69,7 @@ interface Applied {
   readonly inline?: readonly InlineOutput[];
 }
 
-export class StateMachine implements ReplicatedState {
+export class StateMachine implements StateView {
   #state: State;
 
   /** @param protocolMax the highest protocol version that this node knows. */
@@ -86,6 +77,7 @@ export class StateMachine implements ReplicatedState {
     this.#state = new State(protocolMax);
   }
 
+  /** Applies the next log entry. `payload` comes from `encodeCommand`, or is empty for the no-op of a new leader. */
   apply(index: LogIndex, payload: Uint8Array): Applied {
     const state = this.#state;
     assert(index === state.appliedIndex + 1, 'entries are applied in order, each once');
@@ -98,6 +90,7 @@ export class StateMachine implements ReplicatedState {
     return { outcome, events: state.applied(index), ...(inline.length > 0 && { inline }) };
   }
 
+  /** Returns `head` followed by the canonical bytes of the state. Prepending it later would copy a large state again. */
   snapshot(head: Uint8Array = NO_HEAD): Uint8Array {
     return atOnce(this.takingSnapshot(head));
   }

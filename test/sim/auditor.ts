@@ -10,7 +10,6 @@
  * at-most-once only a retry repeats one · acknowledged cursors are committed · replicas with the same applied index have the same
  * bytes · the invariants of the state machine after each entry.
  */
-
 import { crc32 } from 'node:zlib';
 import { must } from '../../src/base/assert.ts';
 import { openRecord } from '../../src/base/log-record.ts';
@@ -29,7 +28,7 @@ import type { RangeList } from '../../src/state/model/range-list.ts';
 import { REASONS } from '../../src/state/model/reasons.ts';
 import { type JobPoints, selectionOf } from '../../src/state/model/selection.ts';
 import { isSuspect, SUSPECT_AFTER_SESSIONS } from '../../src/state/model/suspects.ts';
-import type { JobView, ReplicatedState, Task } from '../../src/state/model/views.ts';
+import type { JobView, Task } from '../../src/state/model/views.ts';
 import { checkJob } from '../../src/state/state-invariants.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
 import { type Block, begunAt, ExecutionLog, type Repeat } from './execution-log.ts';
@@ -90,7 +89,7 @@ const CHECKED_TASKS = 200;
 const CHECKED_EVERY_ENTRIES = 100;
 
 export class Auditor {
-  readonly table: ReplicatedState = new StateMachine();
+  readonly table: StateMachine = new StateMachine();
   readonly executionLog = new ExecutionLog((block, repeats) => this.#executed(block, repeats));
   readonly calls = new CallCounter();
   readonly leases = new Map<Epoch, LeaseRecord>();
@@ -570,7 +569,7 @@ export class Auditor {
   }
 
   /** Replicas at the same index have the same bytes. */
-  compare(id: NodeId, { table, roster }: { readonly table: ReplicatedState; readonly roster: Roster }): void {
+  compare(id: NodeId, { table, roster }: { readonly table: StateMachine; readonly roster: Roster }): void {
     if (table.appliedIndex !== this.table.appliedIndex) return;
     this.#compareRoster(id, table.appliedIndex, roster);
     const equal = crc32(table.snapshot()) === crc32(this.table.snapshot());

@@ -1,6 +1,6 @@
 /** Sent code, in virtual time. code.ts checks versions and blobs after each entry. */
 import { expect, it } from 'vitest';
-import { coveredByVersion } from '../../src/state/job/job-versions.ts';
+import { coveredByVersion } from '../state/covered-by-version.ts';
 import { brokenImport, changedCode, condemnedCode, lostDuringSetUp, lostSinkWriter } from './code-scenarios.ts';
 
 it('a job whose code changes names each range by one version, and lets the former code go', () => {

@@ -6,7 +6,6 @@
  * never began costs no attempt and no uncertain point · a blob of code is held exactly while a job, a lease or a schedule has it,
  * and its copies stay (output-checker.ts).
  */
-
 import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { assert, must } from '../../src/base/assert.ts';
@@ -18,7 +17,6 @@ import type { Epoch, JobId, LogIndex, Range } from '../../src/base/types.ts';
 import type { ExecutorEnding } from '../../src/protocol/interfaces/env.ts';
 import type { TaskOrder } from '../../src/protocol/wire/messages.ts';
 import type { Command } from '../../src/state/commands/table.ts';
-import { coveredByVersion } from '../../src/state/job/job-versions.ts';
 import { UNKNOWN, VERSION_RANGES_MAX, type VersionRange } from '../../src/state/model/code-versions.ts';
 import { holesIn } from '../../src/state/model/done-gaps.ts';
 import { IntervalSet } from '../../src/state/model/interval-set.ts';
@@ -33,6 +31,7 @@ import {
 import type { ScheduledSpec } from '../../src/state/model/job-types.ts';
 import { pointsOf } from '../../src/state/model/selection.ts';
 import type { JobView } from '../../src/state/model/views.ts';
+import { coveredByVersion } from '../state/covered-by-version.ts';
 import type { AppliedCommand } from './auditor.ts';
 import { KEYED_TYPE } from './keyed/words.ts';
 import { expectThat } from './violation.ts';

@@ -2,10 +2,10 @@
 import { describe, expect, test } from 'vitest';
 import { createPrng } from '../../src/base/prng.ts';
 import { PROTOCOL } from '../../src/base/protocol.ts';
-import { coveredByVersion } from '../../src/state/job/job-versions.ts';
 import { VersionMap } from '../../src/state/job/version-map.ts';
 import { RANGE_VERSIONS_MAX, unionOf, VERSION_RANGES_MAX, type Version } from '../../src/state/model/code-versions.ts';
 import { encodeRuns } from '../../src/state/model/selection.ts';
+import { coveredByVersion } from './covered-by-version.ts';
 import { handleOf, jobId, MAIL, Pen, type SpecChanges } from './fixtures.ts';
 import { StreamPen } from './streams/pen.ts';
 

@@ -1,5 +1,4 @@
 /** Leases that span the done rows between scattered ones, in the state machine. */
-
 import { expect, test } from 'vitest';
 import { createPrng, type Prng } from '../../src/base/prng.ts';
 import { PROTOCOL, SINCE } from '../../src/base/protocol.ts';
@@ -7,7 +6,6 @@ import type { Range } from '../../src/base/types.ts';
 import { progressJson, rangesJson } from '../../src/http/jobs/job-json.ts';
 import { orderOf } from '../../src/leader/lease-notifier.ts';
 import { rangeList } from '../../src/state/codec/range-shapes.ts';
-import { coveredByVersion } from '../../src/state/job/job-versions.ts';
 import { keepsChunks } from '../../src/state/job/joined-holes.ts';
 import { mergeOf, nextOutputMerge } from '../../src/state/job/output-merge-plan.ts';
 import { maySpanHoles, SEPARATE_HOLES } from '../../src/state/model/done-gaps.ts';
@@ -17,6 +15,7 @@ import { REASONS } from '../../src/state/model/reasons.ts';
 import { selectionOf } from '../../src/state/model/selection.ts';
 import type { Task } from '../../src/state/model/views.ts';
 import { restoredIndex, restoreState } from '../../src/state/restored-state.ts';
+import { coveredByVersion } from './covered-by-version.ts';
 import { handleOf, jobId, Pen, type SpecChanges, sentCode, specOf } from './fixtures.ts';
 
 const JOB = jobId(1);

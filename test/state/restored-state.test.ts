@@ -10,7 +10,7 @@ import { encodeCommand } from '../../src/state/commands/table.ts';
 import { copyOfJob } from '../../src/state/job/job-fields.ts';
 import { isFinished } from '../../src/state/job/job-lifecycle.ts';
 import { IntervalSet } from '../../src/state/model/interval-set.ts';
-import type { JobView, ReplicatedState, StateView } from '../../src/state/model/views.ts';
+import type { JobView, StateView } from '../../src/state/model/views.ts';
 import { RESTORE_INDEX_GAP, restoredIndex, restoreState } from '../../src/state/restored-state.ts';
 import { checkInvariants } from '../../src/state/state-invariants.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
@@ -21,7 +21,7 @@ import { StreamPen } from './streams/pen.ts';
 
 const AT = 5_000;
 
-function restore(table: ReplicatedState): StateMachine {
+function restore(table: StateMachine): StateMachine {
   const restored = new StateMachine();
   restored.restore(restoredIndex(table.appliedIndex), restoreState(table.appliedIndex, table.snapshot(), AT));
   checkInvariants(restored);

@@ -1,11 +1,9 @@
 /** Jobs and schedules that hold their code, and changes of it. */
-
 import { describe, expect, test } from 'vitest';
 import { codeChangeOf } from '../../src/http/code/versions.ts';
 import { orderOf } from '../../src/leader/lease-notifier.ts';
 import { referencedBlobs } from '../../src/node/core/backup.ts';
 import { encodeCommand } from '../../src/state/commands/table.ts';
-import { coveredByVersion } from '../../src/state/job/job-versions.ts';
 import { CODE_OFFER, type CodeTraits, type JobCode } from '../../src/state/model/job-code.ts';
 import { traitsOf } from '../../src/state/model/job-traits.ts';
 import { ROUTING_LENGTH } from '../../src/state/model/partition-types.ts';
@@ -13,6 +11,7 @@ import { maySetAside } from '../../src/state/model/width.ts';
 import { NamespaceView } from '../../src/state/namespaces/namespace-view.ts';
 import { restoredIndex, restoreState } from '../../src/state/restored-state.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
+import { coveredByVersion } from './covered-by-version.ts';
 import { handleOf, jobId, MAIL, type SpecChanges, sentCode, specOf } from './fixtures.ts';
 import { StreamPen } from './streams/pen.ts';
 

@@ -19,10 +19,10 @@ import { bytesIn, growBallast } from './ballast.ts';
 import { measureDisk } from './disk-room.ts';
 
 /** A look takes some ten system calls. */
-const LOOK_EVERY_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 
 /** Between two attempts to make the log smaller, each of which encodes the state. */
-const SHRINK_EVERY_LOOKS = 10;
+const SHRINK_EVERY_POLLS = 10;
 
 /** The two steps that make a log smaller. */
 export interface ShrinkingLog {
@@ -41,14 +41,14 @@ export class DiskWatch {
   #refusal: PolarisError | null = null;
   #shrinking: ShrinkingLog | null = null;
   /** Looks in a row at which jobs were refused. */
-  #refusedLooks = 0;
+  #refusedPolls = 0;
   /** Size of the log after its last compaction. */
   #compactedBytes = 0;
   /** The directories whose room was low at the last look. */
   readonly #low = new Set<string>();
   #hasFailed = false;
   #timer: NodeJS.Timeout | null = null;
-  #looking: Promise<void> = Promise.resolve();
+  #polling: Promise<void> = Promise.resolve();
   #stopped = false;
 
   /** @param blobDir of `--blobs dir:PATH` */
@@ -90,25 +90,25 @@ export class DiskWatch {
 
   /** Resolves after the first look. */
   async start(): Promise<void> {
-    this.#looking = this.#look();
-    await this.#looking;
-    if (!this.#stopped) this.#timer = setTimeout(() => void this.start(), LOOK_EVERY_MS).unref();
+    this.#polling = this.#poll();
+    await this.#polling;
+    if (!this.#stopped) this.#timer = setTimeout(() => void this.start(), POLL_INTERVAL_MS).unref();
   }
 
   async stop(): Promise<void> {
     this.#stopped = true;
     if (this.#timer !== null) clearTimeout(this.#timer);
-    await this.#looking;
+    await this.#polling;
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const space = await measureDisk(this.#dataDir);
     this.#space = space;
     if (space !== null) {
       this.#warn(this.#dataDir, space);
       if (this.#hasBallast) await this.#growBallast(space);
       this.#refusal = await this.refusalOfJobs();
-      if (this.#refusal === null) this.#refusedLooks = 0;
+      if (this.#refusal === null) this.#refusedPolls = 0;
       else await this.#shrink(space);
     }
     if (this.#blobDir === null) return;
@@ -133,7 +133,7 @@ export class DiskWatch {
   /** A snapshot at one look, and the compaction at the next, when it is written. */
   async #shrink(space: DiskSpace): Promise<void> {
     if (this.#shrinking === null) return;
-    const step = this.#refusedLooks++ % SHRINK_EVERY_LOOKS;
+    const step = this.#refusedPolls++ % SHRINK_EVERY_POLLS;
     const logBytes = await this.#logBytes();
     const bytesMax = shrinkingSnapshotBytes(space, logBytes);
     if (bytesMax === null) return;

@@ -9,8 +9,20 @@ import { join } from 'node:path';
 
 /** All that a node creates in its data directory. */
 const OWN_ENTRIES: ReadonlySet<string> = new Set([
-  ...['log', 'mark', 'damaged', 'reserve', 'reserve-inodes', 'blobs', 'small-blobs', 'cluster'],
-  ...['output', 'spool', 'tasks', 'folds', 'hosts', 'job-types'],
+  'log',
+  'mark',
+  'damaged',
+  'reserve',
+  'reserve-inodes',
+  'blobs',
+  'small-blobs',
+  'cluster',
+  'output',
+  'spool',
+  'tasks',
+  'folds',
+  'hosts',
+  'job-types',
 ]);
 const OF_OTHERS = 0o077;
 const STICKY = 0o1000;

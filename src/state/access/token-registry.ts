@@ -9,13 +9,8 @@
  */
 import { assert } from '../../base/assert.ts';
 import { TOKENS_MAX } from '../../base/limits.ts';
+import { type Refusal, refused } from '../model/outcomes.ts';
 import { type Token, type TokenSpec, tokenId } from './token.ts';
-
-/** Why a change has no effect. */
-export interface TokenRefusal {
-  readonly code: 'TOKEN_CONFLICT' | 'NOT_FOUND' | 'OVERLOADED';
-  readonly detail: string;
-}
 
 export class TokenRegistry {
   readonly #byId = new Map<string, Token>();
@@ -33,32 +28,32 @@ export class TokenRegistry {
   }
 
   /** Creates a token, or changes the one with the same secret. */
-  put(spec: TokenSpec, at: number): TokenRefusal | null {
+  put(spec: TokenSpec, at: number): Refusal | null {
     const id = tokenId(spec);
     const former = this.#byId.get(id);
     if (former !== undefined && former.revokedAt !== null) {
-      return { code: 'TOKEN_CONFLICT', detail: `token ${id} was revoked; create another one` };
+      return refused('TOKEN_CONFLICT', `token ${id} was revoked; create another one`);
     }
     const token = { ...spec, createdAt: former?.createdAt ?? at, revokedAt: null };
     if (!isLastingAdmin(token) && !this.#hasOtherAdmin(id)) {
-      return { code: 'TOKEN_CONFLICT', detail: 'an administrator without an expiry must be left; create one first' };
+      return refused('TOKEN_CONFLICT', 'an administrator without an expiry must be left; create one first');
     }
     if (former === undefined && this.#byId.size >= TOKENS_MAX && !this.#forgetOne()) {
-      return { code: 'OVERLOADED', detail: `there are ${TOKENS_MAX} tokens; revoke one of them` };
+      return refused('OVERLOADED', `there are ${TOKENS_MAX} tokens; revoke one of them`);
     }
     this.#byId.set(id, token);
     return null;
   }
 
-  revoke(id: string, at: number): TokenRefusal | null {
+  revoke(id: string, at: number): Refusal | null {
     const token = this.#byId.get(id);
-    if (token === undefined) return { code: 'NOT_FOUND', detail: `there is no token ${id}` };
+    if (token === undefined) return refused('NOT_FOUND', `there is no token ${id}`);
     if (token.revokedAt !== null) return null;
     if (!this.#hasOtherAdmin(id)) {
-      return {
-        code: 'TOKEN_CONFLICT',
-        detail: `token ${id} is the last administrator without an expiry; create another one first`,
-      };
+      return refused(
+        'TOKEN_CONFLICT',
+        `token ${id} is the last administrator without an expiry; create another one first`,
+      );
     }
     this.#byId.set(id, { ...token, revokedAt: at });
     return null;

@@ -48,14 +48,14 @@ export const CLUSTER_HANDLERS: Handlers<typeof CLUSTER_COMMANDS> = {
 
   'put-token'(state, { token, at }) {
     const refusal = state.tokens.put(token, at);
-    if (refusal !== null) return refused(refusal.code, refusal.detail);
+    if (refusal !== null) return refusal;
     state.emit({ kind: 'token-put', id: tokenId(token), name: token.name, role: token.role });
     return OK;
   },
 
   'revoke-token'(state, { id, at }) {
     const refusal = state.tokens.revoke(id, at);
-    if (refusal !== null) return refused(refusal.code, refusal.detail);
+    if (refusal !== null) return refusal;
     state.emit({ kind: 'token-revoked', id });
     return OK;
   },

@@ -40,8 +40,10 @@ export function refusalOfCode(state: State, job: Job, code: StampedCode): Refusa
     refused('WRONG_STATE', `the code of job ${spec.id} cannot change: ${why}; submit a new job for what is left`);
   if (spec.code === undefined) return wrong(`it runs the installed job type "${spec.name}"`);
   if (spec.code.version === code.version) return null;
-  const misfit = isSubjectToApproval(state, job) ? 'it needs an approval' : misfitOf(spec, spec.code, code);
-  if (misfit !== null) return wrong(misfit);
+  const incompatibility = isSubjectToApproval(state, job)
+    ? 'it needs an approval'
+    : incompatibilityOf(spec, spec.code, code);
+  if (incompatibility !== null) return wrong(incompatibility);
   if (spec.code.hasFolder === true && code.hasFolder !== true) {
     const advice = 'name the folder too, with a second --code or as `folder`';
     return refused('WRONG_STATE', `job ${spec.id} has the files of a folder, which the new code lacks: ${advice}`);
@@ -49,7 +51,11 @@ export function refusalOfCode(state: State, job: Job, code: StampedCode): Refusa
   return state.code.refusal(spec.namespace, code, job.finished ? undefined : spec.code);
 }
 
-function misfitOf({ awaits, options, routing }: JobSpec, former: JobCode, { kind, traits }: JobCode): string | null {
+function incompatibilityOf(
+  { awaits, options, routing }: JobSpec,
+  former: JobCode,
+  { kind, traits }: JobCode,
+): string | null {
   if (kind !== former.kind) return `it runs ${KINDS[former.kind]}, and this is ${KINDS[kind]}`;
   if (kind === 'files') return null;
   const differing = FIXED_TRAITS.find(([trait]) => traits[trait] !== former.traits[trait]);

@@ -29,7 +29,7 @@ export function refusalOfControls(state: State, job: Job, { changes, placedPause
   const missing = refusalOfLimits(state, namespace, changes.limits);
   if (missing !== null) return missing;
   const { pauseAfter = job.controls.pauseAfter } = changes;
-  const complaint = pauseAfter === job.controls.pauseAfter ? null : complaintOfPause(job, pauseAfter, placedPause);
+  const complaint = pauseAfter === job.controls.pauseAfter ? null : pauseAfterError(job, pauseAfter, placedPause);
   return complaint === null ? null : refused('WRONG_STATE', `job ${id} ${complaint}`);
 }
 
@@ -61,7 +61,7 @@ export function refusalOfAnnotations(
 }
 
 /** Returns why the job cannot pause there, else null. */
-function complaintOfPause(
+function pauseAfterError(
   job: Job,
   pauseAfter: Controls['pauseAfter'],
   placedPause: JobSpec['placedPause'],

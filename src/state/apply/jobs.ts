@@ -56,8 +56,8 @@ export const JOB_HANDLERS: Handlers<typeof JOB_COMMANDS> = {
 
   'control-job': onJob((job, { id, action, at, code }, state) => {
     if (action === 'resume' && code !== undefined && job.isResumable) {
-      const misfit = refusalOfCode(state, job, code);
-      if (misfit !== null) return misfit;
+      const incompatibility = refusalOfCode(state, job, code);
+      if (incompatibility !== null) return incompatibility;
       changeCode(state, job, code);
     }
     if (act(state, job, action, at)) return OK;
@@ -77,8 +77,8 @@ export const JOB_HANDLERS: Handlers<typeof JOB_COMMANDS> = {
     const first = job.spec.stream === undefined ? null : firstToRetry(job, range, uncertain);
     const dropped = first === null ? null : droppedRefusal(stream, first);
     if (dropped !== null) return dropped;
-    const misfit = code === undefined ? null : refusalOfCode(state, job, code);
-    if (misfit !== null) return misfit;
+    const incompatibility = code === undefined ? null : refusalOfCode(state, job, code);
+    if (incompatibility !== null) return incompatibility;
     const refusal = retryPoints(job, range, uncertain, at);
     if (refusal !== null) return refused('WRONG_STATE', `job ${id} has nothing to retry: ${refusal}`);
     if (finished) reopen(state, job);

@@ -68,8 +68,8 @@ function setStream(stream: Stream, { changes, columns, seal }: CommandOf<'set-st
     }
     stream.changeColumns(columns);
   }
-  stream.setRetention(changes);
-  if (seal) stream.seal();
+  Object.assign(stream, changes);
+  if (seal) stream.isSealed = true;
   return OK;
 }
 

@@ -4,7 +4,6 @@
  * What is decoded here has passed a checksum, so a value that does not fit means a damaged disk or a foreign version.
  * Numbers of the options follow the bounds in `NUMBER_OPTIONS`.
  */
-
 import { Packr, Unpackr } from 'msgpackr';
 import { errorText as errorTextOf, PolarisError } from '../../base/errors.ts';
 import { type BlobHash, type Handle, isBlobHash, isSchemaHash, type SchemaHash } from '../../base/handle.ts';
@@ -213,7 +212,9 @@ export const late = since(
   optional(
     list(
       struct<LateOutcome>({
-        ...{ ...range, how: oneOf(...LATE_HOWS), error: clippedErrorText },
+        ...range,
+        how: oneOf(...LATE_HOWS),
+        error: clippedErrorText,
         output: optional(stampedOutput),
         hadNoEffect: optional(bit),
         isRepeated: optional(bit),

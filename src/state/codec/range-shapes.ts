@@ -54,7 +54,8 @@ const FAILED: Packing<FailedRange> = {
     const [, details] = unpack(bytes, WHAT) as [unknown, Uint8Array];
     const rows = unpack(details, WHAT) as readonly StoredFailure[];
     const known = new Map<number, string[]>();
-    let [worker, at] = ['', 0];
+    let worker = '';
+    let at = 0;
     return spansIn(bytes).map(({ start, end }, place): FailedRange => {
       const [error, attempts, otherWorker, later, skipped] = rows[place]!;
       worker = otherWorker ?? worker;
@@ -98,7 +99,8 @@ function listShape<T extends Range>(
   empty: RangeList<T>,
   countMax: number,
 ): Shape<RangeList<T>> {
-  const [plain, blocks] = [list(element, countMax), list(binary, countMax)];
+  const plain = list(element, countMax);
+  const blocks = list(binary, countMax);
   return {
     newest: SINCE.manyFailures,
     encode(ranges, version) {
@@ -129,7 +131,8 @@ function spansIn(bytes: Uint8Array): readonly Range[] {
   const steps: unknown = Array.isArray(columns) ? columns[0] : null;
   if (!Array.isArray(steps)) throw new ShapeError(`${WHAT} has no borders`);
   const spans: Range[] = [];
-  for (let at = 0, end = 0; at < steps.length; at += 2) {
+  let end = 0;
+  for (let at = 0; at < steps.length; at += 2) {
     const start = end + steps[at];
     end = start + steps[at + 1];
     if (!Number.isSafeInteger(start) || !Number.isSafeInteger(end)) throw new ShapeError(`${WHAT} has a wrong border`);

@@ -1,7 +1,6 @@
 /**
  * Commands of leases: grants, progress, and the ends of tasks.
  */
-
 import {
   COMMIT_EVERY_MAX,
   CURSORS_PER_ENTRY_MAX,
@@ -133,7 +132,9 @@ function placeOf(key: string, places: Map<string, number>): number {
 const endings = checked(
   list(
     struct<TaskEnding>({
-      ...{ ...ending, how: oneOf('complete', 'fail', 'release'), error: clippedErrorText },
+      ...ending,
+      how: oneOf('complete', 'fail', 'release'),
+      error: clippedErrorText,
       nonRetryable: since(SINCE.nonRetryable, optional(bit), undefined),
       deferral,
       setAside,

@@ -19,7 +19,7 @@ export interface FailedLeaseSplit {
   /** Ranges to retry, and those that were not started. */
   readonly back: readonly Returned[];
   /** The range that failed permanently, if any. */
-  readonly failed: { readonly start: Point; readonly end: Point; readonly attempts: number } | null;
+  readonly failed: Pick<Returned, 'start' | 'end' | 'attempts'> | null;
 }
 
 /**

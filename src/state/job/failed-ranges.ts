@@ -26,7 +26,8 @@ type Failures = RangeList<FailedRange>;
 /** With a range, which becomes one with adjacent ones that have the same error. */
 export function withFailed(list: Failures, range: FailedRange): Failures {
   assert(list.overlapping(range).next().done === true, 'failed ranges do not overlap');
-  const [before, after] = [list.find(range.start - 1), list.find(range.end)];
+  const before = list.find(range.start - 1);
+  const after = list.find(range.end);
   let merged = range;
   if (before?.error === range.error) merged = mergeFailed(before, merged);
   if (after?.error === range.error) merged = mergeFailed(merged, after);

@@ -31,7 +31,7 @@ export function isWatched(job: Watched, task: Pick<Task, 'cursor' | 'attempts'>,
 }
 
 /** Whether the next task is to have a single point, whose call shows whether chunks or batches fail for one of their rows. */
-export function probes({ spec, controls, streak }: Pick<JobView, 'spec' | 'controls' | 'streak'>): boolean {
+export function needsProbe({ spec, controls, streak }: Pick<JobView, 'spec' | 'controls' | 'streak'>): boolean {
   if (!isSuspicious(streak) || controls.tolerate !== TOLERATE_DEFAULT) return false;
   return hasChunks(spec) || traitsOf(spec).isBackfill;
 }
@@ -59,7 +59,7 @@ export interface FailedCall extends Range {
   readonly points: number;
 }
 
-export function lengthened(before: JobStreak | null, { start, end, cause, points }: FailedCall): JobStreak {
+export function extendedStreak(before: JobStreak | null, { start, end, cause, points }: FailedCall): JobStreak {
   const streak = withFailure(before, cause, points);
   if (before === null || streak.calls === 1) return { ...streak, start, end };
   return { ...streak, start: Math.min(start, before.start), end: Math.max(end, before.end) };

@@ -13,7 +13,7 @@
 import { assert } from '../../base/assert.ts';
 import { FAILED_RANGES_MAX, UNCERTAIN_RANGES_MAX } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
-import { firstFrom } from '../../base/search.ts';
+import { firstAfter } from '../../base/search.ts';
 import type { NodeId, Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
 import { failureList, NO_FAILURES } from '../codec/range-shapes.ts';
@@ -21,7 +21,7 @@ import type { Controls, Uncertain } from '../model/job-types.ts';
 import { toleratedPoints } from '../model/options.ts';
 import { EVERYWHERE, type RangeList } from '../model/range-list.ts';
 import { reasonFor } from '../model/reasons.ts';
-import { countIn, type JobPoints } from '../model/selection.ts';
+import { countIn, countOf, type JobPoints } from '../model/selection.ts';
 import { clipApplied } from '../model/text.ts';
 import type { FailedRange, JobView, Reexecuted } from '../model/views.ts';
 import {
@@ -191,8 +191,11 @@ export class JobFailures {
     this.#setFailed(cut(this.#failed));
   }
 
+  /** Uncertain ranges are never merged, because each names the worker that may know the outcome. */
   addUncertain(range: Uncertain): void {
-    this.#setUncertain(addUncertain(this.uncertain, range));
+    const index = firstAfter(this.uncertain, range.start);
+    assert((this.uncertain[index]?.start ?? range.end) >= range.end, 'uncertain ranges do not overlap');
+    this.#setUncertain(Object.freeze(this.uncertain.toSpliced(index, 0, range)));
   }
 
   /** Selects the ranges within `range` (null for all) without changing anything. Skipped ones are never selected. */
@@ -279,25 +282,12 @@ export class JobFailures {
 
   #setUncertain(uncertain: readonly Uncertain[]): void {
     this.uncertain = uncertain;
-    this.uncertainPoints = uncertain.reduce((sum, { start, end }) => sum + this.#jobPoints.count(start, end), 0);
+    this.uncertainPoints = countOf(uncertain, this.#jobPoints);
   }
 }
 
 function frozen<T>(list: readonly T[]): readonly T[] {
   return list.length === 0 ? NONE : Object.freeze([...list]);
-}
-
-/** Index at which the range is to be inserted. */
-function indexFor(list: readonly Range[], range: Range, invariant: string): number {
-  const place = firstFrom(list, range.start);
-  assert((list[place - 1]?.end ?? range.start) <= range.start, invariant);
-  assert((list[place]?.start ?? range.end) >= range.end, invariant);
-  return place;
-}
-
-/** Adds an uncertain range. Ranges are never merged, because each names the worker that may know the outcome. */
-export function addUncertain(list: readonly Uncertain[], range: Uncertain): readonly Uncertain[] {
-  return Object.freeze(list.toSpliced(indexFor(list, range, 'uncertain ranges do not overlap'), 0, range));
 }
 
 /** Splits the ranges at the borders of `range`. If it is null, all are inside. */

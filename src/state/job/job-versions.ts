@@ -8,15 +8,8 @@
  * Invariant: the versions of a covered point include that of the code whose effect lasts, or the unknown one.
  */
 import type { Range } from '../../base/types.ts';
-import {
-  sameVersions,
-  UNKNOWN,
-  unionOf,
-  type Version,
-  type VersionRange,
-  type VersionsView,
-} from '../model/code-versions.ts';
-import { EVERYWHERE, gapsOf } from '../model/range-list.ts';
+import { UNKNOWN, unionOf, type Version, type VersionRange, type VersionsView } from '../model/code-versions.ts';
+import { gapsOf } from '../model/range-list.ts';
 import { pointsOf } from '../model/selection.ts';
 import type { JobView } from '../model/views.ts';
 import { VersionMap } from './version-map.ts';
@@ -65,24 +58,6 @@ export class JobVersions {
   }
 }
 
-/** The covered points of a job with their versions, ascending. Ranges begin and end with a point, and may have gaps of its selection. */
-export function coveredByVersion(job: Pick<JobView, 'spec' | 'coverage' | 'versions'>): VersionRange[] {
-  const points = pointsOf(job.spec);
-  const recorded = job.versions?.covered ?? [{ ...EVERYWHERE, versions: UNKNOWN }];
-  const ranges: VersionRange[] = [];
-  for (const { start, end, versions } of recorded) {
-    for (const part of job.coverage.spans({ start, end })) {
-      if (points.count(part.start, part.end) === 0) continue;
-      const range = { ...points.trim(part.start, part.end), versions };
-      const last = ranges.at(-1);
-      const continues = last !== undefined && points.count(last.end, range.start) === 0;
-      if (continues && sameVersions(last.versions, versions)) ranges[ranges.length - 1] = { ...last, end: range.end };
-      else ranges.push(range);
-    }
-  }
-  return ranges;
-}
-
 /** For each recorded range with a covered point: from its first one to its last. At most VERSION_RANGES_MAX, however many holes. */
 export function versionSpans({
   spec,
@@ -95,7 +70,8 @@ export function versionSpans({
     return undefined;
   };
   return (versions?.covered ?? []).flatMap((range) => {
-    const [first, last] = [firstWithPoint(coverage.spans(range)), firstWithPoint(coverage.spansBackwards(range))];
+    const first = firstWithPoint(coverage.spans(range));
+    const last = firstWithPoint(coverage.spansBackwards(range));
     return first === undefined || last === undefined ? [] : [{ ...range, start: first.start, end: last.end }];
   });
 }

@@ -21,7 +21,9 @@ export function joinedHoles(job: Queuing, first: FailedRange): Range {
   if (doneGaps.count === 0 || keepsChunks(job, first)) return first;
   const rest = { start: first.end, end: nextOutputEdge(job.outputs, first.start) };
   const gaps = doneGaps.spans(rest);
-  let [end, count, points] = [first.end, 1, first.end - first.start];
+  let end = first.end;
+  let count = 1;
+  let points = first.end - first.start;
   for (const hole of queued.overlapping(rest)) {
     points += hole.end - hole.start;
     if (++count > LEASE_RUNS_MAX || points > JOINED_POINTS) break;

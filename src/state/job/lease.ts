@@ -7,11 +7,11 @@
  * gets only those, which are fewer unless points are cheap.
  */
 import { assert, unreachable } from '../../base/assert.ts';
-import type { Epoch, Point, Range } from '../../base/types.ts';
-import type { StateEvent } from '../model/events.ts';
+import type { Epoch, Point } from '../../base/types.ts';
+import type { EventOf, StateEvent } from '../model/events.ts';
 import type { JobOptions, JobSpec } from '../model/job-types.ts';
 import type { Ending } from '../model/lease-types.ts';
-import { ALL_POINTS, type JobPoints, pointsOf } from '../model/selection.ts';
+import { ALL_POINTS, countOf, type JobPoints, pointsOf } from '../model/selection.ts';
 import type { SetAside } from '../model/set-aside.ts';
 import type { Deferral, Task } from '../model/views.ts';
 
@@ -22,11 +22,9 @@ export interface Lease extends Task {
 
 export type Emit = (event: StateEvent) => void;
 
-type How = Extract<StateEvent, { kind: 'task-ended' }>['how'];
-
 /** The end of a lease. */
 export interface LeaseEnd {
-  readonly how: How;
+  readonly how: EventOf<'task-ended'>['how'];
   /** First point after all that may have run. */
   readonly touched: Point;
   /** Error of a failure or deferral, else empty. */
@@ -96,10 +94,6 @@ export function exposedEnd(lease: Lease, spec: JobSpec, points = pointsOf(spec))
 /** The lowest end to which a task can be shortened. Its worker may give up claimed points, unless they would be uncertain. */
 export function lowestEnd({ cursor, claimed, isClaiming }: Windowed): Point {
   return isClaiming ? cursor : claimed;
-}
-
-function countOf(ranges: readonly Range[] | undefined, points: JobPoints): number {
-  return ranges?.reduce((sum, { start, end }) => sum + points.count(start, end), 0) ?? 0;
 }
 
 /** First point after all that the worker reports as started, limited to its lease. */

@@ -5,7 +5,6 @@
  * Each failure ends an output. So a job with many merges across them, and the late outputs of their retry (outputs.ts) into the
  * result, before it ends.
  */
-
 import { FAILED_RANGES_MAX, INLINE_BYTES_MAX, OUTPUTS_PER_JOB_MAX, OUTPUTS_TOTAL_MAX } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
 import { firstFrom } from '../../base/search.ts';
@@ -122,15 +121,18 @@ export function nextFragments(job: JobView): readonly Output[] | null {
   const { outputs, spec, coverage } = job;
   const { commitEvery, taskSize } = spec.options;
   if (spec.collects || firstWithLate(outputs) >= 0) return null;
-  for (let from = 0, to = 0; from < outputs.length; from = Math.max(to, from + 1)) {
+  let from = 0;
+  while (from < outputs.length) {
     const { start } = outputs[from]!;
     const restOfTask = taskSize === null ? commitEvery : taskSize - ((start - spec.start) % taskSize);
     const endMax = Math.min(start + Math.min(commitEvery, restOfTask), coverage.find(start)?.end ?? start);
     const fits = (output?: Output): boolean =>
       output !== undefined && output.end <= endMax && output.handle.bytes <= INLINE_BYTES_MAX;
-    for (to = from; to - from < FRAGMENTS_MAX && fits(outputs[to]); ) to++;
+    let to = from;
+    while (to - from < FRAGMENTS_MAX && fits(outputs[to])) to++;
     if (to - from >= FRAGMENTS_MIN && mayMergeOutputs(job, { start, end: outputs[to - 1]!.end }, false))
       return outputs.slice(from, to);
+    from = Math.max(to, from + 1);
   }
   return null;
 }

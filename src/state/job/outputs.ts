@@ -10,7 +10,6 @@
  * Invariants: sorted by start, and disjoint but for late outputs · their rows are of covered points · all have the schema of the first one · each refers to
  * its blob · at most OUTPUTS_HELD_MAX.
  */
-
 import { assert } from '../../base/assert.ts';
 import { OUTPUTS_HELD_MAX } from '../../base/limits.ts';
 import { firstFrom } from '../../base/search.ts';
@@ -46,7 +45,7 @@ const NONE: readonly Output[] = Object.freeze([]);
 
 export class Outputs {
   readonly #blobs: BlobReferences;
-  readonly #sorted: Output[] = [];
+  #sorted: Output[] = [];
   #list: readonly Output[] | null = NONE;
   #schema: OutputSchema | null = null;
 
@@ -112,12 +111,9 @@ export class Outputs {
   /** Removes the outputs that begin at these points. False, without a change, if one of them does not exist. */
   fold(starts: readonly Point[]): boolean {
     const folded = new Set(starts);
-    const gone: Output[] = [];
-    const left: Output[] = [];
-    for (const output of this.#sorted) (folded.has(output.start) ? gone : left).push(output);
+    const gone = this.#sorted.filter(({ start }) => folded.has(start));
     if (gone.length !== starts.length) return false;
-    this.#sorted.length = 0;
-    for (const output of left) this.#sorted.push(output);
+    this.#sorted = this.#sorted.filter(({ start }) => !folded.has(start));
     this.#list = null;
     for (const { handle } of gone) this.#blobs.release(handle.hash);
     return true;
@@ -165,7 +161,7 @@ export class Outputs {
   restore(outputs: readonly Output[], schema: OutputSchema | null): void {
     assert(this.#sorted.length === 0, 'outputs are restored once');
     this.#list = null;
-    for (const output of outputs) this.#sorted.push(output);
+    this.#sorted = [...outputs];
     this.#schema = schema;
   }
 }

@@ -34,7 +34,7 @@ export function addReexecuted(
       continue;
     }
     push(result, { ...old, end: low });
-    push(result, { start: low, end: high, times: old.times + 1, workers: together(old.workers, alone) });
+    push(result, { start: low, end: high, times: old.times + 1, workers: mergedWorkers(old.workers, alone) });
     push(result, { ...old, start: high });
     from = high;
   }
@@ -53,7 +53,7 @@ export function reexecutedPoints(
 }
 
 /** Workers of both lists without duplicates, up to the limit. */
-function together(left: readonly NodeId[], right: readonly NodeId[]): readonly NodeId[] {
+function mergedWorkers(left: readonly NodeId[], right: readonly NodeId[]): readonly NodeId[] {
   const all = [...left];
   for (const worker of right) if (!all.includes(worker) && all.length < REEXECUTED_WORKERS_MAX) all.push(worker);
   return all;
@@ -101,6 +101,6 @@ function mergeCheapest(result: Reexecuted[]): void {
 }
 
 function span(left: Reexecuted, right: Reexecuted): Reexecuted {
-  const workers = together(left.workers, right.workers);
+  const workers = mergedWorkers(left.workers, right.workers);
   return { start: left.start, end: right.end, times: Math.max(left.times, right.times), workers };
 }

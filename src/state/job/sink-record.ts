@@ -36,7 +36,7 @@ export class SinkRecord {
     this.#lost = IntervalSet.from(view.lost);
   }
 
-  set(changes: Partial<Pick<SinkView, 'confirmedAt' | 'changed' | 'unwritten' | 'details'>>): void {
+  set(changes: Partial<Omit<SinkView, 'lost' | 'losses'>>): void {
     this.view = Object.freeze({ ...this.view, ...changes });
   }
 

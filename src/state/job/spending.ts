@@ -16,7 +16,11 @@ export function chargeOf({ spent = NO_UNITS, reserved }: Pick<Task, 'spent' | 'r
 export function addSpent(total: Units, more: Units, { budget }: Pick<Controls, 'budget'>): Units {
   const added = Object.entries(more).filter(([, amount]) => amount > 0);
   if (added.length === 0) return total;
-  const rank = (unit: string) => (Object.hasOwn(budget ?? NO_UNITS, unit) ? 0 : Object.hasOwn(total, unit) ? 1 : 2);
+  // If there are too many units, keep those of the budget first, and then those that were counted before.
+  const rank = (unit: string): number => {
+    if (Object.hasOwn(budget ?? NO_UNITS, unit)) return 0;
+    return Object.hasOwn(total, unit) ? 1 : 2;
+  };
   const sums = Object.entries(addUnits(total, byUnit(added)));
   return byUnit(sums.sort(([one], [other]) => rank(one) - rank(other)).slice(0, SPENT_UNITS_MAX));
 }

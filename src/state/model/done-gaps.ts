@@ -9,6 +9,7 @@
  * so the rows of a lease lie within one output or within none (job/outputs.ts).
  */
 import type { Point, Range } from '../../base/types.ts';
+import { complementOf } from './interval-set.ts';
 import { traitsOf } from './job-traits.ts';
 import type { JobSpec } from './job-types.ts';
 import type { RangeList } from './range-list.ts';
@@ -36,13 +37,8 @@ export function openPointsOf({ spec, doneGaps }: Gapped): JobPoints {
 }
 
 /** The parts of a range that lie between the gaps. */
-export function* holesIn(gaps: RangeList, { start, end }: Range): Generator<Range, undefined> {
-  let reached = start;
-  for (const gap of gaps.spans({ start, end })) {
-    if (reached < gap.start) yield { start: reached, end: gap.start };
-    reached = gap.end;
-  }
-  if (reached < end) yield { start: reached, end };
+export function holesIn(gaps: RangeList, range: Range): Generator<Range, undefined> {
+  return complementOf(gaps.spans(range), range);
 }
 
 /** Where a point is among the open points of a job. For a job with all points of its range, that is the point itself. */
@@ -53,7 +49,8 @@ export function placeOf(job: Gapped, point: Point): number {
 /** A task with places instead of points, for code that calculates with their number. */
 export function inPlaces(job: Gapped, task: Task): Task {
   if (!hasGaps(job)) return task;
-  const [start, end] = [placeOf(job, task.start), placeOf(job, task.end)];
+  const start = placeOf(job, task.start);
+  const end = placeOf(job, task.end);
   return { ...task, start, end, cursor: placeOf(job, task.cursor), claimed: placeOf(job, task.claimed) };
 }
 

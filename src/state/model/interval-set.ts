@@ -7,7 +7,6 @@
  *
  * Invariants: marks ascend strictly · their count is even · `points` is the total size of the ranges and a safe integer.
  */
-
 import { assert } from '../../base/assert.ts';
 import { firstIndex } from '../../base/search.ts';
 import type { Point, Range } from '../../base/types.ts';
@@ -98,13 +97,8 @@ export class IntervalSet {
   }
 
   /** The parts of `[start, end)` that are not in the set. */
-  *gaps(start: Point, end: Point): Generator<Range> {
-    let from = start;
-    for (const range of this.within(start, end)) {
-      if (from < range.start) yield { start: from, end: range.start };
-      from = range.end;
-    }
-    if (from < end) yield { start: from, end };
+  gaps(start: Point, end: Point): Generator<Range> {
+    return complementOf(this.within(start, end), { start, end });
   }
 
   /**
@@ -131,6 +125,16 @@ export class IntervalSet {
     const count = this.#countBelow(point);
     return this.#marks[count] === point ? count + 1 : count;
   }
+}
+
+/** Yields the parts of a range that are outside of `parts`, which must be sorted, disjoint and within the range. */
+export function* complementOf(parts: Iterable<Range>, { start, end }: Range): Generator<Range, undefined> {
+  let reached = start;
+  for (const part of parts) {
+    if (reached < part.start) yield { start: reached, end: part.start };
+    reached = part.end;
+  }
+  if (reached < end) yield { start: reached, end };
 }
 
 function checkRange(start: Point, end: Point): void {

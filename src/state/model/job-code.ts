@@ -70,7 +70,15 @@ export function codeTraitsOf(type: Pick<CodeTraits, 'exposure' | 'overseen'> & P
   const { exposure, overseen, inspectsSink = false, plans = false, collects = null, approval = false } = type;
   const { dryRun = false, isPipeline = false, partitions = null, routing, keyHash, isStateless } = type;
   return {
-    ...{ exposure, overseen, inspectsSink, plans, collects, approval, dryRun, isPipeline, partitions },
+    exposure,
+    overseen,
+    inspectsSink,
+    plans,
+    collects,
+    approval,
+    dryRun,
+    isPipeline,
+    partitions,
     ...(routing !== undefined && { routing }),
     ...(keyHash !== undefined && { keyHash }),
     ...(isStateless && { isStateless }),

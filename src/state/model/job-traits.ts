@@ -117,8 +117,18 @@ const TABLE: ReadonlyMap<string, Row> = new Map([
 
 /** The folders of `jobs/`. A runner that offers one of these names gets the tasks that were meant for the nodes. */
 export const BUNDLED_TYPES: readonly string[] = [
-  ...['append', 'csv-clean', 'exec', 'fulfilment', 'hash-files', 'http'],
-  ...['query', 'running-totals', 'sql', 'trades', 'window-sums', 'wordcount'],
+  'append',
+  'csv-clean',
+  'exec',
+  'fulfilment',
+  'hash-files',
+  'http',
+  'query',
+  'running-totals',
+  'sql',
+  'trades',
+  'window-sums',
+  'wordcount',
 ];
 
 export type Typed = Pick<JobSpec, 'name' | 'metadata' | 'code' | 'isOwnType'>;

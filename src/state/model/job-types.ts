@@ -3,7 +3,6 @@
  *
  * Job threads load this module, so it imports types only.
  */
-
 import type { Handle, SchemaHash } from '../../base/handle.ts';
 import type { KeptKeys } from '../../base/kept-keys.ts';
 import type { Units } from '../../base/spending.ts';
@@ -19,9 +18,9 @@ import type { JobCode } from './job-code.ts';
  *   again only on request.
  * - exactly-once: a fenced sink stores effect and cursor together. Leases are those of at-least-once.
  */
-export type Delivery = 'at-least-once' | 'at-most-once' | 'exactly-once';
+export type Delivery = (typeof DELIVERIES)[number];
 
-export const DELIVERIES = ['at-least-once', 'at-most-once', 'exactly-once'] as const satisfies readonly Delivery[];
+export const DELIVERIES = ['at-least-once', 'at-most-once', 'exactly-once'] as const;
 
 /** A number of points, or a share of all points. */
 export type Tolerance = number | `${number}%`;
@@ -113,7 +112,7 @@ export const NOTICE_FORMATS = ['json', 'slack', 'mattermost', 'discord', 'teams'
 export type NoticeFormat = (typeof NOTICE_FORMATS)[number];
 
 /** All options of a job, with defaults filled in. */
-export interface JobOptions {
+export interface JobOptions extends Controls {
   readonly delivery: Delivery;
   /** Points that may run beyond the committed cursor: at most as many are repeated when a slot is lost. */
   readonly commitEvery: number;
@@ -126,17 +125,6 @@ export interface JobOptions {
   readonly memoryMb: number | null;
   /** Attempts at a point before it counts as failed. */
   readonly maxAttempts: number;
-  /** Initial values of the controls. */
-  readonly priority: number;
-  readonly weight: number;
-  readonly maxConcurrency: number | null;
-  readonly parallel: number | null;
-  readonly pointsPerSecond: number | null;
-  readonly rate: string | null;
-  readonly limits: readonly string[];
-  readonly budget: Units | null;
-  readonly tolerate: Tolerance;
-  readonly pauseAfter: Tolerance | null;
   readonly throttle: Throttle | null;
   /** URL that is called at the end of each run. */
   readonly onDone: string | null;
@@ -305,9 +293,7 @@ export interface AbsentRows {
 }
 
 /** Points that were claimed under this lease and not acknowledged: they ran once or not at all. */
-export interface Uncertain {
-  readonly start: Point;
-  readonly end: Point;
+export interface Uncertain extends Range {
   readonly epoch: Epoch;
   readonly worker: NodeId;
   readonly at: number;

@@ -63,19 +63,15 @@ export interface Grant {
 }
 
 /** One of many ends of tasks. `error` is empty unless the task failed or has a deferral. */
-export interface TaskEnding extends Ending {
+export interface TaskEnding extends Ending, Pick<Headway, 'setAside' | 'late'> {
   readonly how: 'complete' | 'fail' | 'release';
   readonly error: string;
   /** No further attempt at the points that failed can succeed. Absent: false. */
   readonly nonRetryable?: boolean;
   /** A service has refused the begun points: a release defers them, a failure gives them up. With at-most-once they had no effect. */
   readonly deferral?: Deferral;
-  /** This has the same meaning as in `Headway`. */
-  readonly setAside?: readonly SetAside[];
   /** All calls of the task have spent this. If that is unknown, the task is charged what it may have spent. */
   readonly spent?: Units;
-  /** This has the same meaning as in `Headway`. */
-  readonly late?: readonly LateOutcome[];
   /** The begun points had no effect, as when their service refused them. Absent: they may have had one. */
   readonly hadNoEffect?: boolean;
 }

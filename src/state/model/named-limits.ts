@@ -122,6 +122,6 @@ export function checkRate(value: unknown): string | null {
   return rateText(rate);
 }
 
-function badOption(detail: string): PolarisError {
+export function badOption(detail: string): PolarisError {
   return new PolarisError('BAD_OPTION', detail);
 }

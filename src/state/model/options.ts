@@ -2,24 +2,12 @@
  * Job options: their names, bounds and defaults. Defaults are filled in at submit, so that two submits can be compared, and so
  * that a later build with other defaults changes no existing job.
  */
-
-import { PolarisError } from '../../base/errors.ts';
 import { COMMIT_EVERY_MAX, PARALLEL_MAX, STAGES_MAX, TASK_SIZE_MAX } from '../../base/limits.ts';
 import type { JobId } from '../../base/types.ts';
 import { complaintAboutHeaders, isHookUrl, readThrottle } from './hooks.ts';
-import type {
-  Checkpoints,
-  Controls,
-  Delivery,
-  JobOptions,
-  JobSpec,
-  NoticeFormat,
-  Settings,
-  Throttle,
-  Tolerance,
-} from './job-types.ts';
+import type { Checkpoints, Controls, JobOptions, JobSpec, Settings, Throttle, Tolerance } from './job-types.ts';
 import { DELIVERIES, NOTICE_FORMATS } from './job-types.ts';
-import { checkBudget, checkLimits, checkRate } from './named-limits.ts';
+import { badOption, checkBudget, checkLimits, checkRate } from './named-limits.ts';
 import { isCheckpoints } from './pipelines.ts';
 import { readWorkerLabels } from './worker-labels.ts';
 
@@ -115,7 +103,7 @@ export function sameOptions(left: JobOptions, right: JobOptions): boolean {
 export function fillOptions(partial: Readonly<Record<string, unknown>>): JobOptions {
   for (const name of Object.keys(partial)) {
     if (OPTION_NAMES.some((known) => known === name)) continue;
-    throw new PolarisError('BAD_OPTION', `there is no option "${name}"; there are ${OPTION_NAMES.join(', ')}`);
+    throw badOption(`there is no option "${name}"; there are ${OPTION_NAMES.join(', ')}`);
   }
   const given = (name: keyof JobOptions): unknown => (Object.hasOwn(partial, name) ? partial[name] : undefined);
   const bounded = (name: BoundedOption): number => {
@@ -124,12 +112,13 @@ export function fillOptions(partial: Readonly<Record<string, unknown>>): JobOpti
   const nullable = (name: Exclude<NumberOption, BoundedOption>): number | null => {
     return (given(name) ?? null) === null ? null : checkNumber(name, given(name));
   };
-  const [backoffMs, backoffMaxMs] = [nullable('backoffMs'), nullable('backoffMaxMs')];
+  const backoffMs = nullable('backoffMs');
+  const backoffMaxMs = nullable('backoffMaxMs');
   if (backoffMs !== null && backoffMaxMs !== null && backoffMs > backoffMaxMs) {
-    throw bad(`backoffMs (${backoffMs}) must not be more than backoffMaxMs (${backoffMaxMs})`);
+    throw badOption(`backoffMs (${backoffMs}) must not be more than backoffMaxMs (${backoffMaxMs})`);
   }
   return {
-    delivery: checkDelivery(given('delivery') ?? 'at-least-once'),
+    delivery: checkChoice('delivery', DELIVERIES, given('delivery') ?? 'at-least-once'),
     commitEvery: bounded('commitEvery'),
     commitIntervalMs: bounded('commitIntervalMs'),
     taskSize: nullable('taskSize'),
@@ -145,7 +134,7 @@ export function fillOptions(partial: Readonly<Record<string, unknown>>): JobOpti
     onDone: checkUrl(given('onDone') ?? null),
     after: checkAfter(given('after') ?? null),
     at: nullable('at'),
-    onDoneFormat: checkFormat(given('onDoneFormat') ?? 'json'),
+    onDoneFormat: checkChoice('onDoneFormat', NOTICE_FORMATS, given('onDoneFormat') ?? 'json'),
     dryRun: checkFlag('dryRun', given('dryRun') ?? false),
     requires: checkRequired(given('requires') ?? []),
     skipFailed: checkFlag('skipFailed', given('skipFailed') ?? false),
@@ -195,76 +184,68 @@ export function isTolerance(value: unknown): value is Tolerance {
 /** @throws PolarisError BAD_OPTION */
 export function checkCheckpoints(value: unknown): Checkpoints | null {
   if (value === null || isCheckpoints(value)) return value;
-  throw bad(`checkpoints must be every-stage, none or a number of stages from 1 to ${STAGES_MAX}, not ${shown(value)}`);
+  throw badOption(
+    `checkpoints must be every-stage, none or a number of stages from 1 to ${STAGES_MAX}, not ${shown(value)}`,
+  );
 }
 
 function checkTolerance(value: unknown): Tolerance {
   if (isTolerance(value)) return value;
-  throw bad(`tolerate must be a number of points or a percentage such as "5%", not ${shown(value)}`);
+  throw badOption(`tolerate must be a number of points or a percentage such as "5%", not ${shown(value)}`);
 }
 
 function checkPauseAfter(value: unknown): Tolerance | null {
   if (value === null || (isTolerance(value) && Number.parseFloat(String(value)) > 0)) return value;
-  throw bad(`pauseAfter must be a number of points or a percentage such as "1%", above 0, not ${shown(value)}`);
+  throw badOption(`pauseAfter must be a number of points or a percentage such as "1%", above 0, not ${shown(value)}`);
 }
 
-function checkDelivery(value: unknown): Delivery {
-  const known = DELIVERIES.find((delivery) => delivery === value);
+function checkChoice<T>(name: keyof JobOptions, choices: readonly T[], value: unknown): T {
+  const known = choices.find((choice) => choice === value);
   if (known !== undefined) return known;
-  throw bad(`delivery must be one of ${DELIVERIES.join(', ')}, not ${shown(value)}`);
+  throw badOption(`${name} must be one of ${choices.join(', ')}, not ${shown(value)}`);
 }
 
 function checkThrottle(value: unknown): Throttle | null {
   if (value === null) return null;
   const read = readThrottle(value);
-  if ('complaint' in read) throw bad(read.complaint);
+  if ('complaint' in read) throw badOption(read.complaint);
   if ('url' in read.throttle && !isHookUrl(read.throttle.url)) {
-    throw bad(`throttle.url ${HOOK_URL_RULE}`);
+    throw badOption(`throttle.url ${HOOK_URL_RULE}`);
   }
   const complaint = complaintAboutHeaders(read.throttle);
-  if (complaint !== null) throw bad(complaint);
+  if (complaint !== null) throw badOption(complaint);
   return read.throttle;
 }
 
 function checkUrl(value: unknown): string | null {
   if (value === null || (typeof value === 'string' && isHookUrl(value))) return value;
-  throw bad(`onDone ${HOOK_URL_RULE}, not ${shown(value)}`);
-}
-
-function checkFormat(value: unknown): NoticeFormat {
-  const known = NOTICE_FORMATS.find((format) => format === value);
-  if (known !== undefined) return known;
-  throw bad(`onDoneFormat must be one of ${NOTICE_FORMATS.join(', ')}, not ${shown(value)}`);
+  throw badOption(`onDone ${HOOK_URL_RULE}, not ${shown(value)}`);
 }
 
 function checkFlag(name: keyof JobOptions, value: unknown): boolean {
   if (typeof value === 'boolean') return value;
-  throw bad(`${name} must be true or false, not ${shown(value)}`);
+  throw badOption(`${name} must be true or false, not ${shown(value)}`);
 }
 
 function checkRequired(value: unknown): readonly string[] {
   const read = readWorkerLabels(value);
-  if ('complaint' in read) throw bad(`requires ${read.complaint}`);
+  if ('complaint' in read) throw badOption(`requires ${read.complaint}`);
   return read.labels;
 }
 
 function checkAfter(value: unknown): JobId | null {
   if (value === null) return null;
   if (typeof value === 'string' && UUID_V4.test(value.toLowerCase())) return value.toLowerCase();
-  throw bad(`after must be the complete id of a job, not ${shown(value)}`);
+  throw badOption(`after must be the complete id of a job, not ${shown(value)}`);
 }
 
 function checkNumber(name: NumberOption, value: unknown): number {
   const { min, max } = NUMBER_OPTIONS[name];
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min && value <= max) return value;
-  throw bad(`${name} must be an integer from ${min} to ${max}, not ${shown(value)}`);
+  throw badOption(`${name} must be an integer from ${min} to ${max}, not ${shown(value)}`);
 }
 
 function shown(value: unknown): string {
   if (typeof value === 'number') return String(value);
   return typeof value === 'string' && value.length <= 64 ? `"${value}"` : typeof value;
-}
-
-function bad(detail: string): PolarisError {
-  return new PolarisError('BAD_OPTION', detail);
 }

@@ -7,10 +7,10 @@
  *
  * Invariant: a range is the first of its block exactly if it is the first of all, or its start `isBorder`.
  */
-
 import { assert, must } from '../../base/assert.ts';
 import { firstAfter } from '../../base/search.ts';
 import type { Point, Range } from '../../base/types.ts';
+import { complementOf } from './interval-set.ts';
 
 /** The bytes of a block. Equal ranges must give equal bytes. */
 export interface Packing<T extends Range> {
@@ -186,7 +186,8 @@ export class RangeList<T extends Range = Range> implements Iterable<T>, Extent {
   /** Of `spans`, in a time that does not grow with their number. */
   extentIn({ start, end }: Range): Extent {
     if (start >= end) return { count: 0, width: 0 };
-    const [below, upTo] = [this.#below(start), this.#below(end)];
+    const below = this.#below(start);
+    const upTo = this.#below(end);
     return { count: upTo.count - below.count + (below.isCut ? 1 : 0), width: upTo.width - below.width };
   }
 
@@ -199,7 +200,8 @@ export class RangeList<T extends Range = Range> implements Iterable<T>, Extent {
     const changed = blocksOf(this.#packing, [...before, ...ranges, ...after]);
     // Otherwise each change would pack a block that no list has any more.
     for (const block of near) if (!changed.includes(block)) unpacked.delete(block);
-    const [gone, added] = [extentOf(near), extentOf(changed)];
+    const gone = extentOf(near);
+    const added = extentOf(changed);
     const extent = { count: this.count - gone.count + added.count, width: this.width - gone.width + added.width };
     return new RangeList(this.#packing, blocks.toSpliced(from, near.length, ...changed), extent);
   }
@@ -293,12 +295,8 @@ function* gapParts(lists: readonly RangeList[], range: Range): Generator<Range> 
     yield* gapParts(lists, { start, end: middle });
     return yield* gapParts(lists, { start: middle, end });
   }
-  let reached = start;
-  for (const span of lists.flatMap((list) => [...list.spans(range)]).sort((one, other) => one.start - other.start)) {
-    if (span.start > reached) yield { start: reached, end: span.start };
-    reached = span.end;
-  }
-  if (reached < end) yield { start: reached, end };
+  const spans = lists.flatMap((list) => [...list.spans(range)]).sort((one, other) => one.start - other.start);
+  yield* complementOf(spans, range);
 }
 
 /** The first `count` of them. */
@@ -336,7 +334,9 @@ function blocksOf<T extends Range>(packing: Packing<T>, pieces: readonly Piece<T
 
 /** Unpacks only the blocks that reach across an end of the range. */
 function divide<T extends Range>(blocks: readonly Block<T>[], { start, end }: Range) {
-  const [before, overlapping, after]: [Piece<T>[], Piece<T>[], Piece<T>[]] = [[], [], []];
+  const before: Piece<T>[] = [];
+  const overlapping: Piece<T>[] = [];
+  const after: Piece<T>[] = [];
   for (const block of blocks) {
     const isAcross = (block.start < start && start < block.end) || (block.start < end && end < block.end);
     for (const piece of isAcross ? block.ranges : [block]) {
@@ -348,7 +348,8 @@ function divide<T extends Range>(blocks: readonly Block<T>[], { start, end }: Ra
 }
 
 function extentOf(parts: readonly Extent[]): Extent {
-  let [count, width] = [0, 0];
+  let count = 0;
+  let width = 0;
   for (const part of parts) {
     count += part.count;
     width += part.width;

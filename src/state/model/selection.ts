@@ -7,7 +7,6 @@
  *
  * Invariants: runs are sorted and do not overlap · the first one begins with the range of the job, and the last one ends it.
  */
-
 import { firstIndex } from '../../base/search.ts';
 import type { Point, Range } from '../../base/types.ts';
 import { KIB } from '../../base/units.ts';
@@ -25,7 +24,7 @@ export const POINT_RUNS_MAX = 100_000;
 /** Encoded. Together with the largest metadata, they fit into one log entry. */
 export const POINTS_BYTES_MAX = 768 * KIB;
 /** Points of overlapping runs with steps, which are expanded to single points. */
-const WRITTEN_OUT_MAX = 1_000_000;
+const EXPANDED_POINTS_MAX = 1_000_000;
 /** Of one lease, whose order contains them: some 40 KB, while heartbeats wait behind it. Replicas apply it, so it never changes. */
 export const LEASE_RUNS_MAX = 10_000;
 
@@ -91,7 +90,8 @@ export class Selection implements JobPoints {
   }
 
   widen(start: Point, end: Point): Range {
-    const [before, after] = [this.#below(start), this.#below(end)];
+    const before = this.#below(start);
+    const after = this.#below(end);
     return {
       start: before === 0 ? start : this.at(before - 1) + 1,
       end: after === this.points ? Math.max(end, this.at(after - 1) + 1) : this.at(after),
@@ -200,7 +200,7 @@ function tight({ start, end, step }: Run): Run {
 /** Of runs that overlap. */
 function union(runs: readonly Run[]): readonly Run[] | null {
   const steps = runs.filter(({ step }) => step > 1);
-  if (steps.reduce((sum, run) => sum + lengthOf(run), 0) > WRITTEN_OUT_MAX) return null;
+  if (steps.reduce((sum, run) => sum + lengthOf(run), 0) > EXPANDED_POINTS_MAX) return null;
   const plain = runs.filter(({ step }) => step === 1);
   for (const { start, end, step } of steps) {
     for (let point = start; point < end; point += step) plain.push({ start: point, end: point + 1, step: 1 });
@@ -289,6 +289,11 @@ export function countIn(points: JobPoints, ranges: RangeList, within = EVERYWHER
   let count = 0;
   for (const { start, end } of ranges.spans(within)) count += points.count(start, end);
   return count;
+}
+
+/** Returns the number of points in an array of disjoint ranges. */
+export function countOf(ranges: readonly Range[] | undefined, points: JobPoints): number {
+  return ranges?.reduce((sum, { start, end }) => sum + points.count(start, end), 0) ?? 0;
 }
 
 type Counted = Pick<JobView, 'end' | 'frontier' | 'coveredPoints' | 'failedPoints'> & {

@@ -29,14 +29,17 @@ export interface SinkDetails {
   readonly warning?: string | undefined;
 }
 
-export interface SinkView {
-  /** When the sink held all covered points. Null before the job is worked, and again after a retry. */
-  readonly confirmedAt: number | null;
+export interface SinkCounts {
   /** Rows that the job has changed, as the sink last counted them; null without a count. */
   readonly changed: number | null;
   /** Rows that it has read and not written, counted with them. */
   readonly unwritten?: number | undefined;
   readonly details?: SinkDetails | undefined;
+}
+
+export interface SinkView extends SinkCounts {
+  /** When the sink held all covered points. Null before the job is worked, and again after a retry. */
+  readonly confirmedAt: number | null;
   /** Acknowledged points that the sink lacked at some time: disjoint, ascending ranges that do not touch. */
   readonly lost: readonly Range[];
   /** Number of answers that lacked points. */
@@ -47,12 +50,9 @@ export interface SinkView {
  * The answer of a sink, compared with the coverage at the time of the question. Coverage only grows between two losses, so
  * `coveredPoints` and `losses` identify that coverage.
  */
-export interface SinkAnswer {
+export interface SinkAnswer extends SinkCounts {
   readonly coveredPoints: number;
   readonly losses: number;
   /** Covered points that the sink lacks, ascending. Of too many ranges, the first LOST_RANGES_MAX + 1. */
   readonly lost: readonly Range[];
-  readonly changed: number | null;
-  readonly unwritten?: number | undefined;
-  readonly details?: SinkDetails | undefined;
 }

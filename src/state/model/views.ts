@@ -7,7 +7,6 @@
  * Invariants: tasks of a job never overlap · covered points, open parts of tasks, returned, queued and failed ranges and
  * [frontier, end) tile [start, end).
  */
-
 import type { BlobHash, Handle } from '../../base/handle.ts';
 import type { ServiceId } from '../../base/services.ts';
 import type { Streak } from '../../base/shared-failures.ts';
@@ -30,7 +29,6 @@ import type { AsideWorker } from './aside-workers.ts';
 import type { ClusterLimits } from './cluster-limits.ts';
 import type { VersionsView } from './code-versions.ts';
 import type { Dataset } from './dataset-registry.ts';
-import type { StateEvent } from './events.ts';
 import type { JobCode } from './job-code.ts';
 import type {
   Controls,
@@ -45,7 +43,6 @@ import type {
   Uncertain,
 } from './job-types.ts';
 import type { NamedLimit } from './named-limits.ts';
-import type { Outcome } from './outcomes.ts';
 import type { PartitionsView } from './partition-types.ts';
 import type { PauseNotices } from './pause-notices.ts';
 import type { Namespace } from './quotas.ts';
@@ -135,9 +132,7 @@ export interface Deferral {
 }
 
 /** A range of an ended task that is not covered. Points of [start, touched) may have run. */
-export interface Returned {
-  readonly start: Point;
-  readonly end: Point;
+export interface Returned extends Range {
   readonly touched: Point;
   /** Failed attempts. */
   readonly attempts: number;
@@ -153,9 +148,7 @@ export interface Returned {
   readonly isExcused?: boolean | undefined;
 }
 
-export interface FailedRange {
-  readonly start: Point;
-  readonly end: Point;
+export interface FailedRange extends Range {
   readonly error: string;
   readonly attempts: number;
   readonly worker: NodeId;
@@ -165,9 +158,7 @@ export interface FailedRange {
 }
 
 /** Points that may have run again, at most `times` times. `workers` are the first REEXECUTED_WORKERS_MAX. */
-export interface Reexecuted {
-  readonly start: Point;
-  readonly end: Point;
+export interface Reexecuted extends Range {
   readonly times: number;
   readonly workers: readonly NodeId[];
 }
@@ -388,17 +379,4 @@ export interface StateSize {
   readonly bytes: number;
   /** What the measurement has cost, in the units of base/steps.ts. */
   readonly cost: number;
-}
-
-/**
- * The state machine. Equal commands at equal indexes give equal states on every replica, and equal states give equal
- * bytes. Implemented by `StateMachine`.
- */
-export interface ReplicatedState extends StateView {
-  /** Indexes have no gaps. `payload` is made by `encodeCommand`, or empty for the no-op of a new leader. */
-  apply(index: LogIndex, payload: Uint8Array): { readonly outcome: Outcome; readonly events: readonly StateEvent[] };
-  /** Canonical bytes of the complete state, after those of `head`: another copy of a large state would take long. */
-  snapshot(head?: Uint8Array): Uint8Array;
-  /** Replaces the complete state. */
-  restore(index: LogIndex, snapshot: Uint8Array): void;
 }

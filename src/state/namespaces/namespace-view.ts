@@ -4,7 +4,6 @@
  * Nodes, their job types and blobs are shared by all namespaces. Access tokens and the audit log are shown as they are, since only
  * administrators may read them.
  */
-
 import type { BlobHash } from '../../base/handle.ts';
 import type { Epoch, JobId, LogIndex, NodeId } from '../../base/types.ts';
 import type { Token } from '../access/token.ts';
@@ -223,8 +222,20 @@ function named(stream: StreamView, name: string): StreamView {
   const { id, createdAt, schema, start, end, isSealed, bytes, maxAgeMs, maxBytes, chunks, readers, jobs, neededBy } =
     stream;
   return {
-    ...{ name, id, createdAt, schema, start, end, isSealed, bytes },
-    ...{ maxAgeMs, maxBytes, chunks, readers, jobs, neededBy },
+    name,
+    id,
+    createdAt,
+    schema,
+    start,
+    end,
+    isSealed,
+    bytes,
+    maxAgeMs,
+    maxBytes,
+    chunks,
+    readers,
+    jobs,
+    neededBy,
     columnChanges: stream.columnChanges,
     excess: (elapsedMs) => stream.excess(elapsedMs),
   };

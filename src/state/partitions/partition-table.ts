@@ -7,7 +7,6 @@
  * Invariants: only the current epoch changes a partition · position, changed keys and result rows change together · positions
  * only grow, never pass an uncovered point, and never divide an output · the state can be read at the smallest position.
  */
-
 import type { LogIndex, NodeId, Point, Range } from '../../base/types.ts';
 import type { CommandOf } from '../commands/table.ts';
 import type { BlobReferences } from '../model/blob-references.ts';
@@ -35,8 +34,15 @@ const LOGS: readonly LogName[] = ['changes', 'results'];
 
 export function newPartitions(count: number, start: Point): PartitionsView {
   const partition: PartitionView = {
-    ...{ owner: null, epoch: 0, position: start, lastStep: 0, keys: 0 },
-    ...{ compaction: null, failure: null, skipsBelow: start, isFinished: false },
+    owner: null,
+    epoch: 0,
+    position: start,
+    lastStep: 0,
+    keys: 0,
+    compaction: null,
+    failure: null,
+    skipsBelow: start,
+    isFinished: false,
   };
   const list = new Array<PartitionView>(count).fill(partition);
   return { list, changes: emptyLog(count), results: emptyLog(count), skipped: [], newlySkipped: 0 };

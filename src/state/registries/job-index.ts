@@ -6,15 +6,11 @@
  *
  * Invariant: a job is in the sets of its terms, and in no others.
  */
-import type { Annotations, Labels } from '../model/annotations.ts';
-import type { JobSpec, JobState } from '../model/job-types.ts';
-import type { JobQuery } from '../model/views.ts';
+import type { Labels } from '../model/annotations.ts';
+import type { JobState } from '../model/job-types.ts';
+import type { JobQuery, JobView } from '../model/views.ts';
 
-export interface IndexedJob {
-  readonly spec: JobSpec;
-  readonly annotations: Annotations;
-  readonly state: JobState;
-}
+type IndexedJob = Pick<JobView, 'spec' | 'annotations' | 'state'>;
 
 const STATES: readonly JobState[] = ['pending', 'running', 'paused', 'done', 'failed', 'cancelled'];
 
@@ -22,15 +18,11 @@ export class JobIndex<J extends IndexedJob> {
   readonly #byTerm = new Map<string, Set<J>>();
 
   add(job: J): void {
-    for (const term of [stateTerm(job.state), ...lastingTerms(job), ...labelTerms(job.annotations.labels)]) {
-      this.#put(term, job);
-    }
+    for (const term of termsOf(job)) this.#put(term, job);
   }
 
   remove(job: J): void {
-    for (const term of [stateTerm(job.state), ...lastingTerms(job), ...labelTerms(job.annotations.labels)]) {
-      this.#drop(term, job);
-    }
+    for (const term of termsOf(job)) this.#drop(term, job);
   }
 
   /** Its state has changed. */
@@ -100,8 +92,8 @@ function namespaceTerm(namespace: string): string {
   return `namespace ${namespace}`;
 }
 
-function lastingTerms({ spec: { name, namespace } }: IndexedJob): readonly string[] {
-  return [nameTerm(name), namespaceTerm(namespace)];
+function termsOf({ state, spec, annotations }: IndexedJob): readonly string[] {
+  return [stateTerm(state), nameTerm(spec.name), namespaceTerm(spec.namespace), ...labelTerms(annotations.labels)];
 }
 
 function labelTerms(labels: Labels): readonly string[] {

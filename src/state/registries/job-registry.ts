@@ -107,7 +107,7 @@ export class JobRegistry {
       retention.countOutputs(job, job.outputCount);
     }
     for (const id of this.#finished.keys()) {
-      const job = this.#finishedJob(id);
+      const job = this.registered(id);
       retention.finish(job, this.#sizeOf(job));
     }
     return retention;
@@ -123,7 +123,7 @@ export class JobRegistry {
 
   /** Adds to the number of outputs; negative if some were folded. */
   countOutputs(id: JobId, difference: number): void {
-    this.#retention.countOutputs(must(this.#byId.get(id), 'a job with outputs is registered'), difference);
+    this.#retention.countOutputs(this.registered(id), difference);
   }
 
   get(id: JobId): KnownJob | undefined {
@@ -190,12 +190,12 @@ export class JobRegistry {
 
   /** The state of a job has changed. */
   moved(id: JobId): void {
-    this.#index.moved(must(this.#byId.get(id), 'a job that changes is registered'));
+    this.#index.moved(this.registered(id));
   }
 
   /** Indexes of the finished jobs among all jobs, in the order in which they finished. */
   finishedPlaces(): number[] {
-    const places = [...this.#finished.keys()].map((id) => this.#finishedJob(id).place);
+    const places = [...this.#finished.keys()].map((id) => this.registered(id).place);
     const sorted = [...places].sort((left, right) => left - right);
     const indexes = new Map<number, number>();
     let index = 0;
@@ -293,7 +293,7 @@ export class JobRegistry {
   }
 
   finish(id: JobId, movedMs = 0): Job {
-    const job = must(this.#byId.get(id), 'a job that finishes is registered');
+    const job = this.registered(id);
     assert(job.finished && !this.#finished.has(id), 'a job finishes once per run');
     this.#finished.set(id, movedMs);
     this.#retention.finish(job, this.#sizeOf(job));
@@ -302,7 +302,7 @@ export class JobRegistry {
 
   /** A finished job starts its next run. */
   reopen(id: JobId): void {
-    const job = must(this.#byId.get(id), 'a job that is reopened is registered');
+    const job = this.registered(id);
     assert(this.#finished.delete(id), 'only a finished job is reopened');
     this.#retention.reopen(job, this.#sizeOf(job));
   }
@@ -310,7 +310,7 @@ export class JobRegistry {
   /** Evicts finished jobs until age, number, metadata and outputs are within their limits. */
   evict(at: number, emit: Emit): void {
     for (const [id, movedMs] of this.#finished) {
-      const job = this.#finishedJob(id);
+      const job = this.registered(id);
       const ageMs = at - must(job.finishedAt, 'a finished job has a time') - movedMs;
       if (ageMs <= this.#limits.finishedDays * DAY_MS) break;
       if (!job.spec.named?.isNewest) this.#drop(job, emit);
@@ -320,7 +320,7 @@ export class JobRegistry {
 
   /** Evicts a finished job ahead of its time. */
   evictJob(id: JobId, emit: Emit): void {
-    if (this.#finished.has(id)) this.#drop(this.#finishedJob(id), emit);
+    if (this.#finished.has(id)) this.#drop(this.registered(id), emit);
   }
 
   #closeGaps(): void {
@@ -332,8 +332,9 @@ export class JobRegistry {
     this.#order = jobs;
   }
 
-  #finishedJob(id: JobId): Job {
-    return must(this.#byId.get(id), 'a finished job is registered');
+  /** Returns a job that must exist. To modify it, use `change` instead. */
+  registered(id: JobId): Job {
+    return must(this.#byId.get(id), 'a job is registered until it is evicted');
   }
 
   #drop(job: Job, emit: Emit): void {

@@ -18,7 +18,7 @@ import { dependencyReason, isFinished } from '../job/job-lifecycle.ts';
 import { BlobReferences } from '../model/blob-references.ts';
 import { type Dataset, DatasetRegistry } from '../model/dataset-registry.ts';
 import { epochMaxAt } from '../model/epochs.ts';
-import type { StateEvent } from '../model/events.ts';
+import type { EventOf, StateEvent } from '../model/events.ts';
 import type { JobSpec, JobState } from '../model/job-types.ts';
 import { type Outcome, refused } from '../model/outcomes.ts';
 import { hasPausedItself, isPausedFor } from '../model/reasons.ts';
@@ -258,41 +258,53 @@ export class State implements JobContext {
   /** Records an event and updates the indexes over all jobs. */
   #handleEvent(event: StateEvent): void {
     this.#events.push(event);
-    if (event.kind === 'job-state') this.jobs.moved(event.job);
-    if (event.kind === 'job-evicted') {
-      // A job may still wait for it: before version 2, one with the same id can be submitted again.
-      if (this.waitingFor(event.job).next().done === true) this.#waiting.delete(event.job);
-      const spec = this.#specOf(event.job);
-      const { namespace } = spec;
-      this.code.evicted(spec);
-      const account = accountOf(namespace, this.protocol);
-      if (this.protocol >= SINCE.endedJobs) this.endedJobs.add(event.job, event.state, namespace, account);
-      if (spec.named?.isNewest) this.endedJobs.add(spec.named.key, event.state, namespace, account);
-    } else if (event.kind === 'task-granted') {
-      const job = must(this.jobs.change(event.job), 'the job of a lease exists');
-      this.#link(job, must(job.lease(event.epoch), 'a granted lease is live'));
-    } else if (event.kind === 'job-submitted') {
-      this.namespaces.count(this.#specOf(event.job).namespace, 'openJobs', 1);
-      this.code.add(this.#specOf(event.job));
-    } else if (event.kind === 'task-ended') {
-      this.#jobOfEpoch.delete(event.epoch);
-      this.namespaces.count(this.#specOf(event.job).namespace, 'slots', -1);
-      must(this.workers.get(event.worker), 'the worker of a lease has a session').removeLease(event.epoch);
-    } else if (event.kind === 'job-state' && isFinished(event.state)) {
-      const { spec } = this.jobs.finish(event.job);
-      this.streamOf(spec)?.jobFinished(event.job);
-      this.keyedJobs.finished(event.job);
-      this.code.finished(spec);
-      this.namespaces.count(this.#specOf(event.job).namespace, 'openJobs', -1);
-    } else if (event.kind === 'job-state' && hasPausedItself(event)) {
-      if (this.protocol >= SINCE.pauseNotices) this.jobs.change(event.job)?.countPause();
-    } else if (event.kind === 'job-finished') {
-      this.#startDependents(event.job);
-    } else if (event.kind === 'outputs-added') {
-      this.jobs.countOutputs(event.job, event.count);
-    } else if (event.kind === 'outputs-folded') {
-      this.jobs.countOutputs(event.job, -event.count);
+    switch (event.kind) {
+      case 'job-submitted':
+        return this.#onSubmitted(this.jobs.registered(event.job).spec);
+      case 'job-state':
+        return this.#onStateChanged(event);
+      case 'job-finished':
+        return this.#startDependents(event.job);
+      case 'job-evicted':
+        return this.#onEvicted(event);
+      case 'task-granted': {
+        const job = must(this.jobs.change(event.job), 'the job of a lease exists');
+        return this.#link(job, must(job.lease(event.epoch), 'a granted lease is live'));
+      }
+      case 'task-ended':
+        return this.#unlink(event);
+      case 'outputs-added':
+        return this.jobs.countOutputs(event.job, event.count);
+      case 'outputs-folded':
+        return this.jobs.countOutputs(event.job, -event.count);
     }
+  }
+
+  #onSubmitted(spec: JobSpec): void {
+    this.namespaces.count(spec.namespace, 'openJobs', 1);
+    this.code.add(spec);
+  }
+
+  #onStateChanged(event: EventOf<'job-state'>): void {
+    this.jobs.moved(event.job);
+    if (hasPausedItself(event) && this.protocol >= SINCE.pauseNotices) this.jobs.change(event.job)?.countPause();
+    if (!isFinished(event.state)) return;
+    const { spec } = this.jobs.finish(event.job);
+    this.streamOf(spec)?.jobFinished(event.job);
+    this.keyedJobs.finished(event.job);
+    this.code.finished(spec);
+    this.namespaces.count(spec.namespace, 'openJobs', -1);
+  }
+
+  #onEvicted(event: EventOf<'job-evicted'>): void {
+    // Keep the entry while a job still waits: before protocol version 2, the evicted id can be submitted again.
+    if (this.waitingFor(event.job).next().done === true) this.#waiting.delete(event.job);
+    const { spec } = this.jobs.registered(event.job);
+    const { namespace } = spec;
+    this.code.evicted(spec);
+    const account = accountOf(namespace, this.protocol);
+    if (this.protocol >= SINCE.endedJobs) this.endedJobs.add(event.job, event.state, namespace, account);
+    if (spec.named?.isNewest) this.endedJobs.add(spec.named.key, event.state, namespace, account);
   }
 
   /**
@@ -304,7 +316,7 @@ export class State implements JobContext {
     if (this.#ended.length > 1) return;
     for (const id of this.#ended) {
       if (!this.#waiting.has(id)) continue;
-      const { state, finishedAt } = must(this.jobs.get(id), 'a job that ended is registered');
+      const { state, finishedAt } = this.jobs.registered(id);
       const at = must(finishedAt, 'a finished job has a time');
       const reason = dependencyReason(id, state, this.protocol);
       for (const job of this.waitingFor(id)) {
@@ -321,15 +333,17 @@ export class State implements JobContext {
     return this.protocol >= SINCE.restoredWaits && isPausedFor(job, 'restored');
   }
 
-  #specOf(id: JobId): JobSpec {
-    return must(this.jobs.get(id), 'a job is registered until it is evicted').spec;
-  }
-
   #link(job: Job, task: Task): void {
     assert(!this.#jobOfEpoch.has(task.epoch), 'an epoch is granted once');
     this.#jobOfEpoch.set(task.epoch, job);
     this.namespaces.count(job.spec.namespace, 'slots', 1);
     const worker = this.workers.current(task.worker, task.incarnation);
     must(worker, 'the worker of a lease has a session').addLease(task);
+  }
+
+  #unlink({ job, epoch, worker }: EventOf<'task-ended'>): void {
+    this.#jobOfEpoch.delete(epoch);
+    this.namespaces.count(this.jobs.registered(job).spec.namespace, 'slots', -1);
+    must(this.workers.get(worker), 'the worker of a lease has a session').removeLease(epoch);
   }
 }

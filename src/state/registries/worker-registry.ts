@@ -9,6 +9,7 @@
  */
 import { assert, must } from '../../base/assert.ts';
 import { SUSPECT_QUARTERS_MAX } from '../../base/limits.ts';
+import { firstIndex } from '../../base/search.ts';
 import type { Epoch, Incarnation, NodeId } from '../../base/types.ts';
 import { requirementsOf } from '../model/requirements.ts';
 import type { Task, WorkerView } from '../model/views.ts';
@@ -139,11 +140,5 @@ export class WorkerRegistry {
 
 /** Returns the position of the first worker whose id is not below `id`. */
 function positionOf(id: NodeId, sorted: readonly WorkerRecord[]): number {
-  let low = 0;
-  for (let high = sorted.length; low < high; ) {
-    const middle = (low + high) >>> 1;
-    if (must(sorted[middle], 'a position in the list').view.id < id) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return firstIndex(sorted.length, (at) => sorted[at]!.view.id >= id);
 }

@@ -41,12 +41,17 @@ export function nextMerge(chunks: readonly Chunk[], from: number, leased: readon
 /** The places of the next chunks to merge, by their bytes; null if there are none. */
 export function neighboursToMerge(sizes: readonly number[]): Range | null {
   for (let limit = SMALL_BYTES; limit * MERGED_MIN <= MERGED_BYTES_MAX; limit *= MERGED_MIN) {
-    for (let start = 0, end = 0; start < sizes.length; start = ++end) {
-      for (let bytes = 0; end < sizes.length && end - start < MERGED_MAX; end++) {
+    let start = 0;
+    while (start < sizes.length) {
+      let end = start;
+      let bytes = 0;
+      while (end < sizes.length && end - start < MERGED_MAX) {
         bytes += sizes[end]!;
         if (sizes[end]! > limit || bytes > MERGED_BYTES_MAX) break;
+        end++;
       }
       if (end - start >= MERGED_MIN) return { start, end };
+      start = end + 1;
     }
   }
   return null;

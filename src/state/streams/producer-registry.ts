@@ -16,7 +16,7 @@ export const PRODUCERS_MAX = 16_384;
 /** A producer that is silent for so long is forgotten: no client repeats an append after days. */
 const FORGET_MS = 7 * 24 * 3_600_000;
 /** After this silence, another producer can have its place: far longer than a client tries to repeat an append. */
-const GIVE_WAY_MS = 10 * 60_000;
+const EVICTABLE_AFTER_MS = 10 * 60_000;
 
 /** The last append of a producer. */
 export interface Producer {
@@ -49,7 +49,7 @@ export class ProducerRegistry {
       this.#forget(producer);
     }
     while (this.#pool.refusal(namespace, 'producers', protocol) !== null) {
-      const silent = this.#candidates(namespace, protocol).find(({ seenAt }) => now - seenAt >= GIVE_WAY_MS);
+      const silent = this.#candidates(namespace, protocol).find(({ seenAt }) => now - seenAt >= EVICTABLE_AFTER_MS);
       if (silent === undefined) return false;
       this.#forget(silent);
     }

@@ -7,15 +7,14 @@
  * Invariants: streams and chunks are added within their namespace's shares of STREAMS_MAX and CHUNKS_MAX · a stream and a dataset
  * never have the same name · each append has its rows once, and rows have no gap between them.
  */
-
 import { assert } from '../../base/assert.ts';
 import { Pool } from '../../base/pool.ts';
 import { rangeText } from '../../base/range-text.ts';
 import type { LogIndex, Point } from '../../base/types.ts';
 import type { CommandOf } from '../commands/table.ts';
+import type { Emit } from '../job/lease.ts';
 import type { BlobReferences } from '../model/blob-references.ts';
 import type { DatasetRegistry } from '../model/dataset-registry.ts';
-import type { StateEvent } from '../model/events.ts';
 import type { AppendOutcome } from '../model/outcomes.ts';
 import { NOTHING, OK, type Outcome, type Refusal, refused } from '../model/outcomes.ts';
 import type { Append, AppendGroup } from '../model/stream-types.ts';
@@ -41,8 +40,6 @@ export interface Moment {
   /** The version in effect. */
   readonly protocol: number;
 }
-
-type Emit = (event: StateEvent) => void;
 
 export interface StreamsImage {
   /** In name order. */
@@ -244,13 +241,13 @@ export class StreamRegistry {
 }
 
 function newStream(name: string, { index, at }: Moment): StreamImage {
-  const retention = { maxAgeMs: null, maxBytes: null };
   return {
     name,
     id: index,
     createdAt: at,
     schema: null,
-    ...retention,
+    maxAgeMs: null,
+    maxBytes: null,
     isSealed: false,
     chunks: [],
     readers: [],

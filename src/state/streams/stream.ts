@@ -4,7 +4,6 @@
  * Invariants: chunks have no gap · each chunk refers to its blob · the last chunk is never dropped · a row that an open job or a
  * reader needs is never dropped.
  */
-
 import { assert, must } from '../../base/assert.ts';
 import type { Handle, SchemaHash } from '../../base/handle.ts';
 import { firstAfter } from '../../base/search.ts';
@@ -15,7 +14,6 @@ import type {
   AppliedColumnChange,
   Chunk,
   Need,
-  Retention,
   SchemaChange,
   StreamReader,
   StreamView,
@@ -60,31 +58,25 @@ export class Stream implements StreamView {
   readonly #chunks: Chunk[] = [];
   readonly #readers = new Map<string, StreamReader>();
   readonly #jobs = new Map<JobId, StreamJob>();
-  #schema: SchemaHash | null;
-  #columnChanges: readonly AppliedColumnChange[];
-  #retention: Retention;
-  #isSealed: boolean;
-  #bytes = 0;
+  schema: SchemaHash | null;
+  columnChanges: readonly AppliedColumnChange[];
+  maxAgeMs: number | null;
+  maxBytes: number | null;
+  isSealed: boolean;
+  bytes = 0;
 
   constructor(image: StreamImage, blobs: BlobReferences) {
     this.name = image.name;
     this.id = image.id;
     this.createdAt = image.createdAt;
     this.#blobs = blobs;
-    this.#schema = image.schema;
-    this.#columnChanges = image.columnChanges;
-    this.#retention = { maxAgeMs: image.maxAgeMs, maxBytes: image.maxBytes };
-    this.#isSealed = image.isSealed;
+    this.schema = image.schema;
+    this.columnChanges = image.columnChanges;
+    this.maxAgeMs = image.maxAgeMs;
+    this.maxBytes = image.maxBytes;
+    this.isSealed = image.isSealed;
     for (const reader of image.readers) this.#readers.set(reader.name, reader);
     for (const chunk of image.chunks) this.#push(chunk);
-  }
-
-  get schema(): SchemaHash | null {
-    return this.#schema;
-  }
-
-  get columnChanges(): readonly AppliedColumnChange[] {
-    return this.#columnChanges;
   }
 
   get start(): Point {
@@ -95,31 +87,15 @@ export class Stream implements StreamView {
     return this.#chunks.at(-1)?.end ?? 0;
   }
 
-  get isSealed(): boolean {
-    return this.#isSealed;
-  }
-
-  get bytes(): number {
-    return this.#bytes;
-  }
-
   /** The last chunk does not count: it can be dropped as soon as another one follows. */
   get isFull(): boolean {
     const last = this.#chunks.at(-1);
-    const { maxBytes } = this.#retention;
-    return maxBytes !== null && last !== undefined && this.#bytes - bytesOf(last) >= FULL_FACTOR * maxBytes;
+    const { maxBytes } = this;
+    return maxBytes !== null && last !== undefined && this.bytes - bytesOf(last) >= FULL_FACTOR * maxBytes;
   }
 
   get size(): StreamSize {
-    return { chunks: this.#chunks.length, bytes: this.#bytes };
-  }
-
-  get maxAgeMs(): number | null {
-    return this.#retention.maxAgeMs;
-  }
-
-  get maxBytes(): number | null {
-    return this.#retention.maxBytes;
+    return { chunks: this.#chunks.length, bytes: this.bytes };
   }
 
   get chunks(): readonly Chunk[] {
@@ -154,13 +130,13 @@ export class Stream implements StreamView {
   /** Returns how far a task that begins with this row can go. */
   endOfChunks(from: Point): Point {
     const last = Math.min(firstAfter(this.#chunks, from) + TASK_CHUNKS_MAX, this.#chunks.length) - 1;
-    return Math.min(this.#chunks[last]?.end ?? from, nextWidening(this.#columnChanges, from));
+    return Math.min(this.#chunks[last]?.end ?? from, nextWidening(this.columnChanges, from));
   }
 
   /** Adds rows of a blob behind the last row, and returns the number of the first one. */
   append(added: Pick<Chunk, 'handle' | 'offset' | 'addedAt'>, rows: number): Point {
     const start = this.end;
-    this.#schema ??= added.handle.schema;
+    this.schema ??= added.handle.schema;
     const last = this.#chunks.at(-1);
     if (rows === 0 && last !== undefined) return start;
     const isNext = last !== undefined && follows(added, last);
@@ -211,8 +187,8 @@ export class Stream implements StreamView {
   }
 
   excess(now: number): Point | null {
-    const { maxAgeMs, maxBytes } = this.#retention;
-    let left = this.#bytes;
+    const { maxAgeMs, maxBytes } = this;
+    let left = this.bytes;
     let count = 0;
     for (const chunk of this.#chunks) {
       const isOld = maxAgeMs !== null && now - chunk.addedAt > maxAgeMs;
@@ -230,18 +206,10 @@ export class Stream implements StreamView {
     return Math.max(0, Math.min(firstAfter(this.#chunks, limit), this.#chunks.length - 1));
   }
 
-  seal(): void {
-    this.#isSealed = true;
-  }
-
   changeColumns({ from, to, changes }: SchemaChange): void {
-    assert(from === this.#schema, 'columns are changed from the present ones');
-    this.#schema = to;
-    this.#columnChanges = [...this.#columnChanges, ...changes.map((change) => ({ ...change, row: this.end, from }))];
-  }
-
-  setRetention(changes: Partial<Retention>): void {
-    this.#retention = { ...this.#retention, ...changes };
+    assert(from === this.schema, 'columns are changed from the present ones');
+    this.schema = to;
+    this.columnChanges = [...this.columnChanges, ...changes.map((change) => ({ ...change, row: this.end, from }))];
   }
 
   /** Returns false if there are too many readers. */
@@ -279,14 +247,14 @@ export class Stream implements StreamView {
 
   #counted(chunk: Chunk): Chunk {
     this.#blobs.hold(chunk.handle.hash);
-    this.#bytes += bytesOf(chunk);
+    this.bytes += bytesOf(chunk);
     return chunk;
   }
 
   #remove(from: number, count: number): void {
     for (const chunk of this.#chunks.splice(from, count)) {
-      this.#blobs.release(must(chunk, 'a chunk that is removed exists').handle.hash);
-      this.#bytes -= bytesOf(chunk);
+      this.#blobs.release(chunk.handle.hash);
+      this.bytes -= bytesOf(chunk);
     }
   }
 }

@@ -56,7 +56,8 @@ export function isExcusedFailure(job: Job, lease: Lease, closing: LeaseEnd): boo
 
 export function noteFailure(job: Job, lease: Lease, closing: LeaseEnd): void {
   const { worker, cursor } = lease;
-  const [isFirst, isExcused] = [!isTried(lease), isExcusedFailure(job, lease, closing)];
+  const isFirst = !isTried(lease);
+  const isExcused = isExcusedFailure(job, lease, closing);
   const failing = job.failingWorkers;
   if (isFirst && !failing.includes(worker)) job.failingWorkers = [...failing, worker].slice(0, ASIDE_WORKERS_MAX);
   const range = { start: cursor, end: closing.touched > cursor ? closing.touched : lease.end };

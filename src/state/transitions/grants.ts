@@ -5,7 +5,7 @@ import { assert } from '../../base/assert.ts';
 import { RETURNED_RANGES_MAX } from '../../base/limits.ts';
 import { NO_UNITS } from '../../base/spending.ts';
 import type { Epoch, Point } from '../../base/types.ts';
-import { chunkOf, probes } from '../job/failure-streak.ts';
+import { chunkOf, needsProbe } from '../job/failure-streak.ts';
 import type { Job } from '../job/job.ts';
 import { JobVersions } from '../job/job-versions.ts';
 import { type Lease, lowestEnd } from '../job/lease.ts';
@@ -96,7 +96,7 @@ function pickRange(job: Job, { size, retry, overGaps = false, isAlone }: GrantRe
   assert(size >= 1, 'a grant has at least one point');
   if (retry === null) dequeueRetry(job);
   const crowded = !job.hasRoomFor(1);
-  const isProbe = !crowded && probes(job);
+  const isProbe = !crowded && needsProbe(job);
   // Splitting a range adds one, so a job with too many grants only whole ranges.
   const asked = { overGaps, maySplit: !crowded, isAlone, isProbe };
   if (retry !== null) return job.returnedRanges.takeTried(retry, asked, isProbe ? chunkOf(job.spec) : 1);

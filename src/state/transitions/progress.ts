@@ -14,7 +14,7 @@ import { freshOutputs } from '../job/outputs.ts';
 import { withoutLosses } from '../job/returned-ranges.ts';
 import { NO_WORKERS } from '../model/aside-workers.ts';
 import { holesIn } from '../model/done-gaps.ts';
-import type { StateEvent } from '../model/events.ts';
+import type { EventOf } from '../model/events.ts';
 import type { StampedOutput } from '../model/job-types.ts';
 import type { Headway } from '../model/lease-types.ts';
 import { NOTHING, OK, type Outcome, type Refusal, refused, staleEpoch } from '../model/outcomes.ts';
@@ -166,11 +166,7 @@ function coverUpTo(job: Job, lease: Lease, point: Point): Lease {
 }
 
 /** Covers points that have left their lease, and returns the event. */
-function coverFor(
-  job: Job,
-  { epoch, worker, version }: Lease,
-  range: Range,
-): Extract<StateEvent, { kind: 'task-progressed' }> {
+function coverFor(job: Job, { epoch, worker, version }: Lease, range: Range): EventOf<'task-progressed'> {
   const { start: from, end: to } = range;
   const added = job.cover(from, to);
   assert(added + job.doneGaps.extentIn(range).width === to - from, 'a covered point is never leased again');

@@ -11,7 +11,7 @@ import {
   SHARED_CALLS_MAX,
 } from '../../base/shared-failures.ts';
 import type { NodeId, Point } from '../../base/types.ts';
-import { belongsTo, causeOf, hasChunks, isWatched, lengthened } from '../job/failure-streak.ts';
+import { belongsTo, causeOf, extendedStreak, hasChunks, isWatched } from '../job/failure-streak.ts';
 import type { Job } from '../job/job.ts';
 import { isAttempt, type Lease, type LeaseEnd } from '../job/lease.ts';
 import { ASIDE_WORKERS_MAX, NO_WORKERS } from '../model/aside-workers.ts';
@@ -65,7 +65,8 @@ export function countFailedTask(job: Job, point: Point): void {
 }
 
 export function extendStreak(job: Job, lease: Lease, closing: LeaseEnd): void {
-  const [start, end] = [lease.cursor, closing.touched];
+  const start = lease.cursor;
+  const end = closing.touched;
   if (!isAttempt(lease, closing) || end <= start || !job.supports('sharedFailures')) return;
   if (job.supports('filters') && isFilteredOut(closing.error)) return;
   const cause = causeOf(job.spec, closing.error);
@@ -73,7 +74,7 @@ export function extendStreak(job: Job, lease: Lease, closing: LeaseEnd): void {
   const isHeld = job.isPausedForStreak && job.streak !== null;
   const isFinal = closing.nonRetryable === true || closing.deferral !== undefined;
   if ((!isHeld || gistOf(cause) === job.streak?.gist) && isWatched(job, lease, isFinal)) {
-    job.streak = lengthened(job.streak, { start, end, cause, points: job.openPoints.count(start, end) });
+    job.streak = extendedStreak(job.streak, { start, end, cause, points: job.openPoints.count(start, end) });
   }
   // After a resume, the pause for the first failures would come before that of the longer streak.
   if (job.sharedCalls > SHARED_CALLS && isSuspicious(job.streak)) job.failureRecord.acknowledged();

@@ -11,7 +11,6 @@
  * Invariants: one write in flight · a message is sent only after the state that it reports is synced · each index is applied
  * once, in order · a proposal is answered exactly once.
  */
-
 import { assert } from '../../../base/assert.ts';
 import { PolarisError } from '../../../base/errors.ts';
 import {
@@ -53,7 +52,7 @@ import { encodeCommand, inlineOutputsIn } from '../../../state/commands/table.ts
 import type { StateEvent } from '../../../state/model/events.ts';
 import type { InlineOutput } from '../../../state/model/inline-outputs.ts';
 import type { Outcome } from '../../../state/model/outcomes.ts';
-import type { ReplicatedState, StateSize } from '../../../state/model/views.ts';
+import type { StateSize } from '../../../state/model/views.ts';
 import { StateMachine } from '../../../state/state-machine.ts';
 import {
   commandIn,
@@ -240,7 +239,7 @@ export class Replica {
     this.#stateHashes = new StateHashes({ id, log });
   }
 
-  get table(): ReplicatedState {
+  get table(): StateMachine {
     return this.#machine;
   }
 
