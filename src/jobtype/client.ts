@@ -27,7 +27,7 @@ export interface BatchPiece extends Range {
 /** One point with its row of the job's input. */
 export interface PointRow {
   readonly point: Point;
-  /** The columns are properties: `row.email`. */
+  /** The row, with one property per column, as in `row.email`. */
   readonly row: StructRowProxy;
 }
 
@@ -68,16 +68,20 @@ export interface TaskContext<M = Readonly<Record<string, Json>>> {
    * is not retried automatically.
    */
   readonly delivery: Delivery;
-  /** The option of the job: how many points the code may have got and not acknowledged, and the largest piece of `chunks`. */
+  /**
+   * The job's option `commitEvery`: the maximum number of points that the code can hold unacknowledged. It also limits
+   * the size of `chunks`.
+   */
   readonly commitEvery: number;
   /**
-   * The limit of the job for the whole cluster when this task was granted; null without one. Polaris keeps to it; it is for code
-   * that spreads its requests over the second.
+   * The job's cluster-wide rate limit when this task was granted, or null without one. Polaris enforces it. Code needs
+   * it only to spread its requests evenly within a second.
    */
   readonly pointsPerSecond: number | null;
   /**
-   * The job only asks what it would do: describe that with `log`, have no effect, and return. The task has the whole range, and
-   * need not take points. Only for job types that declare `static dryRun = true`.
+   * True in a dry run. The code should then describe with `log` what it would do, and return without any effect. The
+   * task has the job's whole range, and need not iterate over it. Only job types that declare `static dryRun = true`
+   * get dry runs.
    */
   readonly dryRun: boolean;
   /** Name of the node or runner that runs the task. */
@@ -85,8 +89,8 @@ export interface TaskContext<M = Readonly<Record<string, Json>>> {
   /** The metadata that the job was submitted with. */
   readonly metadata: M;
   /**
-   * The header `traceparent` of the submit (W3C Trace Context), for requests and spans that belong to its trace; null if
-   * it had none.
+   * The header `traceparent` of the submit (W3C Trace Context), for requests and spans that belong to its trace, or
+   * null if it had none.
    */
   readonly traceparent: string | null;
   /**
@@ -104,7 +108,7 @@ export interface TaskContext<M = Readonly<Record<string, Json>>> {
    */
   headers(point?: Point): Record<string, string>;
   /**
-   * Waits until the limits and the budget of the job allow a call with this estimated cost. Without any, it only counts.
+   * Waits until the limits and the budget of the job allow a call with this estimated cost. If the job has neither, it only counts the cost.
    *
    * ```ts
    * const taken = await task.take({ requests: 1, tokens: text.length / 4 });
@@ -116,7 +120,7 @@ export interface TaskContext<M = Readonly<Record<string, Json>>> {
    * it rejects with `signal.reason`, and the point is not acknowledged.
    *
    * @param estimate by unit. Default: one of `requests`.
-   * @throws PolarisError BAD_OPTION for an amount that is not a number from 0 on, and beyond 8 units in a task.
+   * @throws PolarisError BAD_OPTION for an amount that is not a number of at least 0, or for more than 8 units in a task.
    */
   take(estimate?: Units): Promise<Taken>;
   /**
@@ -126,7 +130,7 @@ export interface TaskContext<M = Readonly<Record<string, Json>>> {
    * if (response.status === 429) throw task.retryAfter(Number(response.headers.get('retry-after')) || 10, 'the CRM is busy');
    * ```
    *
-   * The job gets no task on any worker for so long, then continues at its former rate, and loses no attempt. The point that threw
+   * The job gets no task on any worker for that many seconds, then continues at its former rate, and loses no attempt. The point that threw
    * runs again; with `at-most-once` it becomes uncertain. The longest time is a day. After a `take`, it also counts as
    * `refused(seconds)`.
    *
@@ -161,8 +165,9 @@ export interface TaskContext<M = Readonly<Record<string, Json>>> {
    */
   log(line: string): void;
   /**
-   * The value of a secret in the rules file of this worker (`POLARIS_HTTP_RULES`), whose entry has `"code"` in `for` and allows the
-   * namespace of the job. Each call reads it anew. From then on it is `***` in output and errors, but not in emitted rows.
+   * The value of a secret in the rules file of this worker (`POLARIS_HTTP_RULES`), whose entry has `"code"` in `for`
+   * and allows the namespace of the job. Each call rereads it. From then on it is `***` in output and errors, but
+   * not in emitted rows.
    *
    * @throws Error when the worker has no such secret for this job.
    */
@@ -176,15 +181,14 @@ export interface TaskContext<M = Readonly<Record<string, Json>>> {
    */
   points(): AsyncIterableIterator<Point>;
   /**
-   * As `points()`, in ranges `[start, end)` of `min(size, commitEvery)` points; the last one may be shorter. For larger
-   * ones submit the job with a larger `commitEvery`, which a log line recommends in this case. With a size of at most
-   * half of `commitEvery`, the next range is worked while the last one is committed.
-   *
+   * Like `points()`, but yields ranges `[start, end)` of `min(size, commitEvery)` points. The last range may be
+   * shorter. For larger ranges, submit the job with a larger `commitEvery`. If `size` is at most half of `commitEvery`,
+   * the next range runs while the previous one is being committed.
    * @throws PolarisError BAD_OPTION when the size is not a positive integer.
    */
   chunks(size: number): AsyncIterableIterator<Range>;
   /**
-   * No point between the current one and `point` exists: the next one that the code gets is `point`, or the task is at
+   * Skips all points between the current one and `point`: the next one that the code gets is `point`, or the task is at
    * its end. The points between are done at once, however many there are, and do not count for `pointsPerSecond`. For
    * ranges of ids with large gaps:
    *
@@ -214,18 +218,18 @@ export interface TaskContext<M = Readonly<Record<string, Json>>> {
    */
   acknowledge(): void;
   /**
-   * As `acknowledge()`, and resolves when that is committed. Rejects with `signal.reason` when the task must stop
-   * first.
+   * Like `acknowledge()`, but resolves once the acknowledgement is committed. Rejects with `signal.reason` if the task
+   * must stop first.
    */
   commit(): Promise<void>;
   /**
-   * As `points()`, each with its row of the job's input: row p belongs to point p.
+   * Like `points()`, but yields each point with its row of the job's input: row p belongs to point p.
    *
    * @throws PolarisError BAD_OPTION when the job has no input.
    */
   rows(): AsyncIterableIterator<PointRow>;
   /**
-   * As `chunks()`, each with its rows as one record batch of at most `commitEvery` rows.
+   * Like `chunks()`, but yields each range with its rows as one record batch of at most `commitEvery` rows.
    *
    * @throws PolarisError BAD_OPTION when the job has no input.
    */
@@ -243,14 +247,15 @@ export interface TaskContext<M = Readonly<Record<string, Json>>> {
    * exactly once, when these points are committed; if the point throws later, they are discarded. Resolves when the
    * next batch can be accepted.
    *
-   * Takes a plain object, a list of them, or a batch or table of apache-arrow. Objects are copied at once, and their keys and
-   * types may differ from row to row.
+   * Takes a plain object, a list of them, or a batch or table of apache-arrow. Objects are copied at once, and their
+   * keys and types may differ from row to row.
    *
-   * After a rejected `emit` nothing of it was accepted, and the point is not acknowledged unless a later `emit`
-   * for it succeeds.
+   * After a rejected `emit` nothing of it was accepted, and the point is not acknowledged unless a later `emit` for it
+   * succeeds.
    *
-   * @throws PolarisError BAD_OPTION when no point is being worked; BAD_DATA for a value that cannot be stored; BAD_SCHEMA
-   * when the columns of a batch differ from those of the task's first; BATCH_TOO_LARGE above 272 MiB per batch; BLOB_TOO_LARGE above 4 GiB per point.
+   * @throws PolarisError BAD_OPTION when no point is being worked; BAD_DATA for a value that cannot be stored;
+   *   BAD_SCHEMA when the columns of a batch differ from those of the task's first; BATCH_TOO_LARGE above 272 MiB per
+   *   batch; BLOB_TOO_LARGE above 4 GiB per point.
    */
   emit(rows: Rows | RecordBatch | Table): Promise<void>;
 }
@@ -298,29 +303,31 @@ export abstract class Client<M = Readonly<Record<string, Json>>> {
   declare static readonly deliveriesWhen?: { readonly [delivery in Delivery]?: Readonly<Record<string, unknown>> };
 
   /**
-   * Default of the option `commitEvery` for jobs of this type: 100. Declare more if points are cheap and may be repeated,
-   * since a crash repeats up to as many per slot. The option of a submit is stronger.
+   * This type's default for the option `commitEvery`, which is otherwise 100. Raise it if points are cheap and safe to
+   * repeat, since a crash repeats up to this many per slot. A submit can override it.
    */
   declare static readonly commitEvery?: number;
 
   /** Whether the code honours `task.dryRun`. Default: no, and a dry run is refused. */
   declare static readonly dryRun?: boolean;
 
-  /** Whether another person must approve each job before it starts, where the cluster has access tokens. Default: no. */
+  /**
+   * Whether another person must approve each job before it starts, where the cluster has access tokens. Default: no.
+   */
   declare static readonly approval?: boolean;
 
   /**
-   * Fields of the metadata that `job set` may change while a job is open. Live tasks are then released, and the next ones have the
-   * new `task.metadata`. Default: none.
+   * Fields of the metadata that `job set` may change while a job is open. Live tasks are then released, and the next
+   * ones have the new `task.metadata`. Default: none.
    */
   declare static readonly settable?: readonly string[];
 
   /**
    * Works one task.
    *
-   * Returning acknowledges every point that the code got, except the one during which `task.signal` aborted. Points that
-   * it did not take are returned to the job and do not count as failed, but returning without taking any point fails the
-   * task.
+   * Returning acknowledges every point that the code got, except the one during which `task.signal` aborted. Points
+   * that it did not take are returned to the job and do not count as failed, but returning without taking any point
+   * fails the task.
    *
    * Throwing fails the task at its first unacknowledged point. What is thrown after `task.signal` aborted does not
    * count as a failure.

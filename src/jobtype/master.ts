@@ -22,7 +22,7 @@ import type { SinkDetails } from '../state/model/sink-types.ts';
 export type { PlacedPause };
 
 interface MasterContext {
-  /** As `task.secret`, from the rules file of the node that runs the Master. */
+  /** Like `task.secret`, but reads the rules file of the node that runs the Master. */
   secret(name: string): string;
   /** Writes one line to the log of the node, at most 100 per second. */
   log(line: string): void;
@@ -34,11 +34,14 @@ export interface OverseenJob<M = Readonly<Record<string, Json>>> extends Omit<Jo
   readonly id: JobId;
   /** The metadata of the job, with planned and changed fields. */
   readonly metadata: M;
-  /** `<job>/<run>`: the same in every call about one run. Use it as idempotency key for effects outside. */
+  /**
+   * The text `<job>/<run>`, which is the same in every call about one run. Use it as the idempotency key for external
+   * effects.
+   */
   readonly key: string;
 }
 
-/** A job that has no range yet: it is being submitted, or it starts later and its time has come. */
+/** The job that `plan` receives. It has no range yet, and is either being submitted or about to start after a delay. */
 export interface PlannedJob<M = Readonly<Record<string, Json>>> extends MasterContext {
   /** Id that the job will have. */
   readonly id: JobId;
@@ -46,25 +49,28 @@ export interface PlannedJob<M = Readonly<Record<string, Json>>> extends MasterCo
   readonly metadata: M;
   readonly datasets: {
     /**
-     * Number of rows in the current version of a dataset. If the plan names the dataset as input, the job gets exactly
-     * this version. Rejects with NOT_FOUND when there is no such dataset.
+     * Returns the number of rows in the current version of a dataset. If the plan names the dataset as input, the job
+     * gets exactly this version. Rejects with NOT_FOUND when there is no such dataset.
      */
     rows(name: string): Promise<number>;
   };
 }
 
-/** A job that has had no effect yet. */
+/** The job that `preflight` receives. None of its points has run yet. */
 export interface StartingJob<M = Readonly<Record<string, Json>>> extends MasterContext {
   /** Id that the job has, or will have. */
   readonly id: JobId;
   /** The metadata of the submit. */
   readonly metadata: M;
   readonly delivery: Delivery;
-  /** The range of the submit; null if it has none, or if the job has an input. */
+  /** The range of the submit, or null if it has none, or if the job has an input. */
   readonly range: Range | null;
-  /** The job waits for another job or for its time, and is checked again then. Absent: no. */
+  /** True if the job waits for another job or for its start time. `preflight` is called again when it starts. */
   readonly startsLater?: boolean;
-  /** Reports something that does not stop the job: to its submitter, or at a later start in the log of the leader. */
+  /**
+   * Reports a problem that does not stop the job. The warning goes to the submitter, or to the leader's log if the job
+   * starts later.
+   */
   warn(text: string): void;
 }
 
@@ -72,15 +78,18 @@ export interface StartingJob<M = Readonly<Record<string, Json>>> extends MasterC
 export interface Plan {
   /** Name of a dataset. Row p becomes point p. */
   readonly input?: string;
-  /** In place of a name, the rows themselves. They are stored for this job. */
+  /** The input rows themselves, as an alternative to `input`. They are stored for this job. */
   readonly inputRows?: Batches;
   /** First point. Required without `input`; default: the first row. */
   readonly start?: Point;
   /** The job ends before this point. Required without `input`; default: after the last row. */
   readonly end?: Point;
-  /** Fields that tasks and later calls of the Master find in the metadata, besides those of the submit. */
+  /** Fields to add to the submitted metadata. Tasks and later calls of the Master see them. */
   readonly metadata?: Readonly<Record<string, Json>>;
-  /** The job also works without `metadata`. While older nodes cannot store it, it is left out, and the submit is not refused. */
+  /**
+   * True if the job also works without the planned `metadata`. If older nodes cannot store it, it is then dropped
+   * instead of failing the submit.
+   */
   readonly isMetadataOptional?: boolean;
 }
 
@@ -101,7 +110,7 @@ export interface JobInTrial<M = Readonly<Record<string, Json>>> extends MasterCo
 export interface ChangedJob<M = Readonly<Record<string, Json>>> extends MasterContext {
   /** Id of the job. */
   readonly id: JobId;
-  /** The metadata that it has now, with planned fields. */
+  /** The job's metadata before the change, including planned fields. */
   readonly before: M;
   readonly delivery: Delivery;
   /** The range of the job; empty while it awaits its plan. */
@@ -109,7 +118,7 @@ export interface ChangedJob<M = Readonly<Record<string, Json>>> extends MasterCo
   readonly end: Point;
 }
 
-/** An exactly-once job whose sink is asked what it holds. */
+/** The exactly-once job whose sink `inspectSink` must read. */
 export interface InspectedJob<M = Readonly<Record<string, Json>>> extends MasterContext {
   /** Id of the job. */
   readonly id: JobId;
@@ -119,8 +128,8 @@ export interface InspectedJob<M = Readonly<Record<string, Json>>> extends Master
   readonly start: Point;
   readonly end: Point;
   /**
-   * Whether the job is confirmed by the answer. Then no task runs, and what the sink reports must be on its disk. Otherwise only
-   * `changed` is used, for display.
+   * True if the result will confirm the job. No task is running then, and the sink must report only durable points. If
+   * false, only `changed` is used, for display.
    */
   readonly isFinal: boolean;
 }
@@ -129,11 +138,11 @@ export interface InspectedJob<M = Readonly<Record<string, Json>>> extends Master
 export interface SinkContents {
   /** The points that have taken effect, in any order. */
   readonly held: readonly Range[];
-  /** Number of rows that the job has changed. Absent or null: the sink does not count them. */
+  /** The number of rows that the job has changed, if the sink counts them. */
   readonly changed?: number | null;
-  /** Number of rows that it has read and not written, such as those that changed meanwhile. */
+  /** The number of rows that the job has read but not written, for example because they changed in the meantime. */
   readonly unwritten?: number | null;
-  /** Keys and further counts of a backfill, which are only shown. */
+  /** Keys and further counts of a backfill, which are used only for display. */
   readonly details?: SinkDetails;
 }
 
@@ -152,7 +161,10 @@ export interface CollectedTask<M = Readonly<Record<string, Json>>> extends Colle
   readonly end: Point;
 }
 
-/** What `emit` takes: plain rows, a batch or a table. An iterable may yield several of them. Large ones are split automatically. */
+/**
+ * Rows in any form that `emit` accepts (plain rows, a batch or a table), or an iterable of those. Large batches are
+ * split automatically.
+ */
 export type Batches = Emitted | Iterable<Emitted> | AsyncIterable<Emitted>;
 type Emitted = Rows | RecordBatch | Table;
 
@@ -185,21 +197,28 @@ type Emitted = Rows | RecordBatch | Table;
  */
 export abstract class Master<M = Readonly<Record<string, Json>>> {
   /**
-   * Whether `collect` gets outputs in the order of their points. Default: false, in the order in which they are
-   * committed, so that slow points delay nothing.
+   * If true, `collect` gets outputs in the order of their points. By default it gets them in commit order, so that slow
+   * points delay nothing.
    */
   readonly ordered?: boolean;
 
-  /** Checks a job before its first effect, and before `plan`. Throwing rejects the submit, or pauses a job that starts later. */
+  /**
+   * Checks a job before its first effect, and before `plan`. Throwing rejects the submit, or pauses a job that starts
+   * later.
+   */
   preflight?(job: StartingJob<M>): Promise<void> | void;
 
   /**
-   * Chooses the points of a job that was submitted without a range and without an input. Throwing rejects the submit. A job that
-   * starts later is planned at its start, where an outage holds it and any other error pauses it.
+   * Chooses the points of a job that was submitted without a range and without an input. Throwing rejects the submit. A
+   * job that starts later is planned at its start, where an unavailable service makes it wait, and any other error
+   * pauses it.
    */
   plan?(job: PlannedJob<M>): Promise<Plan> | Plan;
 
-  /** Lets `pauseAfter` count something else than points, such as rows with sparse keys. Throwing refuses the option. */
+  /**
+   * Translates `pauseAfter` into a point, so that it can count something other than points, such as rows with sparse
+   * keys. Throwing rejects the option.
+   */
   placePause?(job: JobInTrial<M>): Promise<PlacedPause> | PlacedPause;
 
   /** Checks the metadata that a job would have after `job set`, beyond its schema. Throwing refuses the change. */
@@ -212,33 +231,37 @@ export abstract class Master<M = Readonly<Record<string, Json>>> {
   collect?(batch: RecordBatch, task: CollectedTask<M>): Promise<void> | void;
 
   /**
-   * Everything collected so far, at most 256 MiB. Optional, unless the job reads a stream. It is stored about once per second while outputs arrive, so keep it
-   * small. An empty list means an empty state. `restore` gets plain rows as batches, with the columns that `collect` would get.
+   * Returns everything collected so far, at most 256 MiB. The method is optional unless the job reads a stream. The
+   * state is stored about once per second while outputs arrive, so keep it small. An empty list means an empty state.
+   * Plain rows reach `restore` as batches, with the columns that `collect` would get.
    */
   state?(): Promise<Batches> | Batches;
 
-  /** Sets the fields of a new instance from the rows of `state`, before any other call. Not called when there is no state yet. */
+  /**
+   * Sets the fields of a new instance from the rows of `state`, before any other call. Not called when there is no
+   * state yet.
+   */
   restore?(batches: readonly RecordBatch[]): Promise<void> | void;
 
   /**
-   * The result of the job, when all outputs are in the state. The job has no result when this returns nothing or an
-   * empty list.
+   * Returns the result of the job, after all outputs have been collected. If it returns nothing or an empty list, the
+   * job has no result.
    */
   finish?(job: CollectingJob<M>): Promise<Batches | null | undefined> | Batches | null | undefined;
 
   /**
-   * Reads from the sink of an exactly-once job what it holds. The job ends only after that: points that workers have
-   * acknowledged and the sink lacks run again. So a sink that cannot tell must throw, and never answer with fewer points. An
-   * outage holds the job; any other error pauses it.
+   * Returns the points that the sink of an exactly-once job holds. The job ends only after this check, and acknowledged
+   * points that the sink lacks run again. If the sink cannot be read, this must therefore throw instead of returning
+   * fewer points. An unavailable sink makes the job wait, and any other error pauses it.
    */
   inspectSink?(job: InspectedJob<M>): Promise<SinkContents> | SinkContents;
 
   /**
-   * The progress or the state of the job changed. Called at most once per second, and skipped while the last call runs
-   * or the leader changes. Errors are logged.
+   * Called when the progress or state of the job has changed, at most once per second. Calls are skipped while the
+   * previous one runs or the leader changes. Errors are logged.
    */
   onProgress?(job: OverseenJob<M>): Promise<void> | void;
 
-  /** A run of the job ended. Repeated with increasing delays until it returns without throwing. */
+  /** Called when a run of the job has ended. It is retried with increasing delays until it returns without throwing. */
   onComplete?(job: OverseenJob<M>): Promise<void> | void;
 }

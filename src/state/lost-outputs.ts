@@ -1,9 +1,9 @@
 /**
- * What becomes of a restored job whose outputs are gone.
+ * Repairs a job that is restored from a backup that lacks some of its outputs.
  *
- * A blob is on a majority of the voters when it is committed, so a single voter may lack the latest ones. The points of a lost
- * output become failed, and `job retry` runs them again. With at-most-once they become uncertain, so that they run again only on
- * request. A job that cannot repeat its points is cancelled.
+ * A blob is on a majority of the voters when it is committed, so a single voter may lack the latest ones. The points of
+ * a lost output become failed, and `job retry` runs them again. With at-most-once they become uncertain, so that they
+ * run again only on request. A job that cannot repeat its points is cancelled.
  *
  * Invariant: a point whose rows are lost does not count as done before it has run again.
  */
@@ -22,7 +22,7 @@ import { reasonFor } from './model/reasons.ts';
 import { countIn, pointsOf } from './model/selection.ts';
 
 const LOST_OUTPUT_ERROR = 'its output was lost with the former cluster';
-/** Failed and uncertain ranges name this in place of a worker. */
+/** The worker name of the failed and uncertain ranges that a restore creates. */
 const RESTORE = 'restore';
 
 export interface Loss {
@@ -30,11 +30,11 @@ export interface Loss {
   /** The time of the backup, epoch ms. */
   readonly at: number;
   readonly protocol: number;
-  /** The end of the job's points; null while its stream can grow. */
+  /** The end of the job's points, or null while its stream can grow. */
   readonly end: number | null;
 }
 
-/** @param job has no lease. */
+/** Returns the job without its lost outputs, and with their points no longer done. The job must have no lease. */
 export function withoutLostOutputs(job: JobImage, loss: Loss): JobImage {
   if (job.state === 'cancelled') return job;
   const { isLost, at, protocol } = loss;
@@ -45,7 +45,7 @@ export function withoutLostOutputs(job: JobImage, loss: Loss): JobImage {
   const returned = job.returned.map((range) =>
     range.checkpoint !== null && isLost(range.checkpoint.handle) ? { ...range, checkpoint: null } : range,
   );
-  // A Master's state or result has the rows of all points that it has collected.
+  // If the Master's state or result is lost, all points are affected, because it contains everything collected so far.
   const collected = job.result ?? job.master?.state ?? null;
   const hasLostAll = collected !== null && isLost(collected);
   const lost = hasLostAll ? [job.spec] : lostRanges(job.outputs, isLost);
@@ -58,22 +58,31 @@ export function withoutLostOutputs(job: JobImage, loss: Loss): JobImage {
   const rangesMax = protocol < SINCE.manyFailures ? FAILED_RANGES_MAX : MANY_FAILED_RANGES_MAX;
   if (after.failures.count + after.queued.count > rangesMax) return cancelled(job, at);
   if (after.uncertain.length > Math.max(job.uncertain.length, UNCERTAIN_RANGES_MAX)) return cancelled(job, at);
-  // Without failed points, such a job would stay done although its Master's result is gone.
+  // Cancel a job that lost its result but has no failed points to retry, because it would otherwise stay done.
   const lacksResult = job.result !== null && after.failures.count === 0;
   return canRepeat(job.spec) && !lacksResult ? settled(after, loss) : cancelled(after, at);
 }
 
-/** Whether the points are uncertain because their output was lost. No lease has the epoch 0. */
+/**
+ * Returns true if the range is uncertain because a restore lost its output. Such ranges have the epoch 0, which no
+ * lease has.
+ */
 export function isOfRestore({ epoch }: Uncertain): boolean {
   return epoch === 0;
 }
 
-/** A sink rejects the points that it has, and the Master of a stream has acted on the order of its rows. */
+/**
+ * Returns false if running points again cannot recreate their outputs: a sink rejects points that it already has, and
+ * the Master of a stream has already acted on the order of the rows.
+ */
 function canRepeat({ options, collects, stream }: JobSpec): boolean {
   return options.delivery !== 'exactly-once' && !(collects && stream !== undefined);
 }
 
-/** A merged output and the late ones within it share their range, so they are lost together. */
+/**
+ * Returns the ranges whose outputs are lost. A merged output and the late outputs inside it share one range, so they
+ * count as lost together.
+ */
 function lostRanges(outputs: readonly Output[], isLost: Loss['isLost']): Range[] {
   const lost: Range[] = [];
   let host: Output | undefined;
@@ -86,7 +95,7 @@ function lostRanges(outputs: readonly Output[], isLost: Loss['isLost']): Range[]
 
 function donePointsIn(job: JobImage, lost: IntervalSet): readonly Range[] {
   const points = pointsOf(job.spec);
-  // Uncertain points have no rows, and stay as they are.
+  // Exclude uncertain points, because they have no output to lose.
   const uncertain = IntervalSet.from(job.uncertain);
   return lost.ranges
     .flatMap((range) => [...job.coverage.spans(range)])
@@ -94,7 +103,10 @@ function donePointsIn(job: JobImage, lost: IntervalSet): readonly Range[] {
     .filter(({ start, end }) => points.count(start, end) > 0);
 }
 
-/** The points have had their effect. Failed ones would run again with the next `polaris run`, or in a job that reuses this one. */
+/**
+ * Marks the lost points of an at-most-once job as uncertain. They have had their effect, and as failed points the next
+ * `polaris run` would repeat them.
+ */
 function withUncertainPoints(job: JobImage, lost: readonly Range[], at: number): JobImage {
   const points = pointsOf(job.spec);
   const added = lost.map(({ start, end }) => ({ ...points.trim(start, end), epoch: 0, worker: RESTORE, at }));
@@ -102,7 +114,7 @@ function withUncertainPoints(job: JobImage, lost: readonly Range[], at: number):
 }
 
 function withFailedPoints(job: JobImage, uncovered: readonly Range[], at: number): JobImage {
-  // Done gaps within a returned range run with that range.
+  // Lost points inside a returned range need not fail, because they will run with that range.
   const open = IntervalSet.from(job.returned);
   const failed = uncovered
     .flatMap(({ start, end }) => [...open.gaps(start, end)])
@@ -124,14 +136,14 @@ function without(list: RangeList, gone: IntervalSet): RangeList {
   return rangeList([...list.spans()].flatMap(({ start, end }) => [...gone.gaps(start, end)]));
 }
 
-/** A job without open points has ended, unless it still waits for a merge or for its Master. */
+/** Finishes the job if it has no open points, unless it still waits for a merge or for its Master. */
 function settled(job: JobImage, { at, end }: Loss): JobImage {
   const points = pointsOf(job.spec);
   const failed = countIn(points, job.failures);
   const isWorked = end !== null && countIn(points, job.coverage) + failed === points.count(job.spec.start, end);
   const isAwaited = firstWithLate(job.outputs) >= 0 || (job.spec.collects && failed === 0);
   if (job.finishedAt === null && (!isWorked || isAwaited)) return job;
-  // An at-most-once job ends with its uncertain points, which its proof lists.
+  // Uncertain points do not keep a job from being done. Its proof lists them.
   if (failed === 0) return { ...ended(job, at), state: 'done', reason: null };
   return { ...ended(job, at), state: 'failed', reason: reasonFor('failures', failed), doneGaps: NO_RANGES };
 }

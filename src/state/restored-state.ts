@@ -3,11 +3,13 @@
  *
  * Workers of the old cluster may still be running, and the new cluster has no contact to them. All workers therefore
  * count as lost: their leases end, and all points that they were allowed to start count as touched. Unfinished jobs are
- * paused, because only the operator knows what happened after the backup was taken. They also get a mark, so that their proof
- * counts all points that the old cluster may have run since.
+ * paused, because only the operator knows what happened after the backup was taken. They also get a mark, so that their
+ * proof counts all points that the old cluster may have run since.
  *
- * Invariants: covered points stay covered, and finished jobs keep their points, unless their data is missing (lost-outputs.ts) ·
- * no lease and no worker remains · every epoch of the new cluster is higher than all epochs of the old one.
+ * Invariants:
+ * - covered points stay covered, and finished jobs keep their points, unless their data is missing (lost-outputs.ts);
+ * - no lease and no worker remains;
+ * - every epoch of the new cluster is higher than all epochs of the old one.
  */
 import { assert, InvariantError } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
@@ -39,16 +41,22 @@ export const RESTORE_INDEX_GAP = 2 ** 32;
 /** The blobs that the state refers to and that the new cluster will not have. */
 export interface AbsentBlobs {
   readonly missing: ReadonlySet<BlobHash>;
-  /** The missing blobs that the backup should have had. Only these change a finished job, whose data a backup may leave out. */
+  /**
+   * The missing blobs that the backup should have contained. Only these affect a finished job, because a backup may
+   * omit the data of finished jobs on purpose.
+   */
   readonly lost: ReadonlySet<BlobHash>;
 }
 
 const NONE_ABSENT: AbsentBlobs = { missing: new Set(), lost: new Set() };
 
-/** The first log index of the new cluster, for a backup taken at `index`. @throws PolarisError BAD_BACKUP */
+/**
+ * Returns the first log index of the new cluster, for a backup taken at `index`.
+ * @throws PolarisError BAD_BACKUP
+ */
 export function restoredIndex(index: LogIndex): LogIndex {
   const first = index + RESTORE_INDEX_GAP;
-  // Leaves space for a later restore of the new cluster.
+  // Require room for a second gap, so that the new cluster can be restored later too.
   if (Number.isSafeInteger((first + RESTORE_INDEX_GAP) * EPOCHS_PER_ENTRY)) return first;
   throw new PolarisError('BAD_BACKUP', `index ${index} is too high for a restore: no larger epochs are left`);
 }
@@ -59,7 +67,7 @@ export function restoredIndex(index: LogIndex): LogIndex {
  * @throws PolarisError LOG_DAMAGED when the backup cannot be decoded or violates an invariant.
  */
 export function restoreState(index: LogIndex, table: Uint8Array, at: number, absent = NONE_ABSENT): Uint8Array {
-  // Checks everything: the backup may have been damaged on its way.
+  // Load the backup once to check all its invariants, because it may have been damaged in transit.
   new StateMachine().restore(index, table);
   const restored = encodeState(withoutWorkers(decodeState(table), at, absent));
   checkRestored(index, restored);
@@ -70,7 +78,7 @@ function withoutWorkers(image: StateImage, at: number, { missing, lost }: Absent
   const streams = new Map(image.streams.streams.map((one) => [one.name, new Stream(one, new BlobReferences())]));
   const settled = image.jobs.map((job) => {
     const { stream, namespace, inputName } = job.spec;
-    // The stream of an open job is never removed.
+    // This lookup always succeeds for an open job, because a stream cannot be removed while a job processes it.
     const source = stream === undefined ? undefined : streams.get(qualified(namespace, inputName ?? ''));
     const stopped = withoutLeases(job, source, at);
     const gone = isFinished(job.state) ? lost : missing;
@@ -79,12 +87,13 @@ function withoutWorkers(image: StateImage, at: number, { missing, lost }: Absent
     return withoutLostOutputs(stopped, { isLost: ({ hash }) => gone.has(hash), at, protocol: image.protocol, end });
   });
   const jobs = settled.map((job, place) => marked(job, unrecordedPoints(image.jobs[place]!), missing));
-  // The only voter of the new cluster has this build, so no other has to understand the marks.
+  // Raise the protocol version if the marks need it. That is safe, because the new cluster's only voter runs this
+  // build.
   const hasMarks = jobs.some(({ spec }) => spec.restored !== undefined);
   const protocol = hasMarks ? Math.max(image.protocol, SINCE.restoreMarks) : image.protocol;
   const wasFinished = new Set(image.finished);
   const finished = [...image.finished];
-  // Jobs that only waited for the last report of a worker finish now, after all others.
+  // Append the jobs that the restore has finished, such as those that only lacked a final report.
   jobs.forEach((job, place) => {
     if (isFinished(job.state) && !wasFinished.has(place)) finished.push(place);
   });
@@ -93,13 +102,16 @@ function withoutWorkers(image: StateImage, at: number, { missing, lost }: Absent
   return { ...image, protocol, jobs, finished, workers: [], schedules };
 }
 
-/** The old cluster may have run or retried every point that was not done, also those that a plan or a stream has added since. */
+/**
+ * Returns how many points the old cluster may have run after the backup: every point that was not done, including those
+ * that a plan or a stream may have added.
+ */
 function unrecordedPoints({ spec, state, frontier, coverage, uncertain }: JobImage): number {
   if (state === 'cancelled' || (isFinished(state) && spec.continuedBy !== undefined)) return 0;
   if (spec.awaits === 'plan') return Number.MAX_SAFE_INTEGER;
   const points = pointsOf(spec);
   const undone = countOf(uncertain, points);
-  // The range of a job over a stream has no end of its own.
+  // Use the frontier for a finished job over a stream, because its specification has no real end.
   const end = isFinished(state) && spec.stream !== undefined ? frontier : spec.end;
   return points.count(spec.start, end) - countIn(points, coverage) + undone;
 }
@@ -107,14 +119,16 @@ function unrecordedPoints({ spec, state, frontier, coverage, uncertain }: JobIma
 function marked(job: JobImage, unrecorded: number, missing: ReadonlySet<BlobHash>): JobImage {
   const points = Math.min((job.spec.restored?.points ?? 0) + unrecorded, Number.MAX_SAFE_INTEGER);
   const lacksData = missing.size > 0 && [...handlesOf(job)].some(({ hash }) => missing.has(hash));
-  // The old cluster may have had a successor of a finished job, whose rows the next successor would run again.
+  // Mark even a finished at-most-once job. The old cluster may have run a successor of it, whose rows a new successor
+  // would repeat.
   const isMarked = points > 0 || lacksData || job.spec.options.delivery === 'at-most-once';
   if (!isMarked && job.spec.restored === undefined) return job;
   return { ...job, spec: { ...job.spec, restored: { points, lacksData, isInherited: false } } };
 }
 
 function withoutLeases(image: JobImage, source: Stream | undefined, at: number): JobImage {
-  // The reason keeps a retry from repeating the points that the old cluster may have retried.
+  // Mark a failed at-most-once job as restored, so that a retry does not repeat points that the old cluster may already
+  // have retried.
   if (image.state === 'failed' && image.spec.options.delivery === 'at-most-once')
     return { ...image, reason: REASONS.restored };
   if (isFinished(image.state)) return image;
@@ -128,7 +142,7 @@ function withoutLeases(image: JobImage, source: Stream | undefined, at: number):
   return job.finished ? after : { ...after, state: 'paused', reason: REASONS.restored };
 }
 
-/** Checks the encoded result, not the intermediate values. */
+/** Decodes the new snapshot and checks it, so that the check covers exactly what the new cluster will load. */
 function checkRestored(index: LogIndex, restored: Uint8Array): void {
   const table = new StateMachine();
   try {

@@ -87,7 +87,7 @@ export function* checkingInvariants(table: StateView): Steps {
   }
 }
 
-/** The number of references to each blob is right. */
+/** Checks the reference count of each blob. */
 function* checkingHeld(table: StateView): Steps {
   const references = new Map<BlobHash, number>();
   const refer = ({ hash }: Handle): void => void references.set(hash, (references.get(hash) ?? 0) + 1);
@@ -106,7 +106,7 @@ function* checkingHeld(table: StateView): Steps {
   for (const hash of held) assert(table.referencesTo(hash) === references.get(hash), 'the reference counts are right');
 }
 
-/** What each namespace uses is counted right. */
+/** Checks the recorded usage of each namespace. */
 function* checkingUsed(table: StateView): Steps {
   const used = new Map<string, { openJobs: number; slots: number; datasetBytes: number }>();
   const usedBy = (namespace: string) => {
@@ -143,7 +143,9 @@ function* checkingUsed(table: StateView): Steps {
   assert(others.length === 0, 'a namespace that uses something is listed');
 }
 
-/** No namespace has more than the limit of a pool, and all together at most twice as much. */
+/**
+ * Checks that no namespace exceeds the limit of a shared resource, and that all together use at most twice that limit.
+ */
 function checkPools(table: StateView): void {
   const schedules = new Pool(SCHEDULES_MAX);
   const datasets = new Pool(DATASETS_MAX);
@@ -249,7 +251,7 @@ function checkTasks(job: JobView): void {
     const claims = job.spec.options.delivery === 'at-most-once' || task.isClaiming === true;
     assert(claims || task.claimed === task.cursor, 'only a lease that keeps to its claim has one');
     const acknowledged = task.cursor === task.start || contains(job.coverage, { start: task.start, end: task.cursor });
-    // What was set aside is failed, returned or leased again: the ranges of a job have no gap.
+    // Points that were set aside need no check here, because `checkTiling` accounts for every point.
     assert(acknowledged || hasBadRows(job.spec), 'points below a cursor are covered, or were set aside');
     const isPassed = ({ start, end }: Range): boolean => task.start <= start && end <= task.cursor;
     assert(task.overtaken?.every(isPassed) !== false, 'overtaken points lie below the cursor of their task');
@@ -394,12 +396,12 @@ function checkState(job: JobView): void {
     untold.every((end, at) => end.run > (untold[at - 1]?.run ?? 0) && end.run <= last),
     'notices are sorted and belong to ended runs',
   );
-  // A job without points has no open ones before it starts.
+  // A job with nothing to run must not count as over before it has started.
   const isBegun = job.startedAt !== null || total > job.coveredPoints;
   const over = isBegun && !job.isOpenEnded && job.tasks.length === 0 && job.coveredPoints + job.failedPoints === total;
-  // A cancel may leave all open points uncertain, and therefore covered.
+  // A cancelled job can be fully covered, because cancelling may make all its open points uncertain.
   const isSettled = state === 'done' || state === 'failed' || (over && state === 'cancelled');
-  // If the job collects, it is done only when its Master has returned the result; partitions have to finish, a sink to confirm.
+  // A job without open points may still wait for its Master's result, its partitions, its sink or a merge.
   const lacksResult = job.partitions !== null || (spec.collects && job.failedPoints === skippedPoints(job));
   const isAwaited =
     (lacksResult || job.sink?.confirmedAt === null || firstWithLate(job.outputs) >= 0) && !isFinished(state);

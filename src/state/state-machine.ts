@@ -1,12 +1,16 @@
 /**
- * StateMachine: the replicated state machine. Applies the commands of the log in order, each by its handler in `apply/`, and
- * returns outcomes and events.
+ * StateMachine: the replicated state machine. Applies the commands of the log in order, each by its handler in
+ * `apply/`, and returns outcomes and events.
  *
  * All replicas must reach the same state from the same bytes, so nothing here reads a clock, uses randomness, or
  * depends on an iteration order that is not part of the state.
  *
- * Invariants: entries are applied without a gap · epochs only grow · a covered point is never leased again, unless its sink has
- * lost it · a job is done if and only if it is covered · open jobs, finished jobs and workers are bounded.
+ * Invariants:
+ * - entries are applied without a gap;
+ * - epochs only grow;
+ * - a covered point is never leased again, unless its sink has lost it;
+ * - a job is done if and only if it is covered;
+ * - open jobs, finished jobs and workers are bounded.
  */
 import { assert, InvariantError } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
@@ -65,7 +69,7 @@ const NO_HEAD = new Uint8Array(0);
 interface Applied {
   readonly outcome: Outcome;
   readonly events: readonly StateEvent[];
-  /** The replica must give these to its blob store. Absent: none. */
+  /** The outputs whose bytes are in the log entry. The replica must put them into its blob store. */
   readonly inline?: readonly InlineOutput[];
 }
 
@@ -90,7 +94,9 @@ export class StateMachine implements StateView {
     return { outcome, events: state.applied(index), ...(inline.length > 0 && { inline }) };
   }
 
-  /** Returns `head` followed by the canonical bytes of the state. Prepending it later would copy a large state again. */
+  /**
+   * Returns `head` followed by the canonical bytes of the state. Prepending it later would copy a large state again.
+   */
   snapshot(head: Uint8Array = NO_HEAD): Uint8Array {
     return atOnce(this.takingSnapshot(head));
   }
@@ -99,7 +105,9 @@ export class StateMachine implements StateView {
     return this.#state.snapshot(head);
   }
 
-  /** No command may be applied between the steps. */
+  /**
+   * Computes the size of a snapshot in steps, and the cost of doing so. No command may be applied between the steps.
+   */
   *measuring(): Steps<StateSize> {
     const steps = this.#state.measure();
     for (let cost = 0; ; ) {
@@ -110,7 +118,10 @@ export class StateMachine implements StateView {
     }
   }
 
-  /** @throws PolarisError LOG_DAMAGED. The state is then unchanged. */
+  /**
+   * Replaces the whole state with a snapshot.
+   * @throws PolarisError LOG_DAMAGED, in which case the state is unchanged
+   */
   restore(index: LogIndex, snapshot: Uint8Array): void {
     atOnce(this.restoring(index, snapshot));
   }
@@ -277,7 +288,7 @@ export class StateMachine implements StateView {
   }
 
   everOffered(name: string, namespace: string = DEFAULT_NAMESPACE): boolean {
-    // The registry is bounded, so it may lack a type that is still offered.
+    // Check the live workers too, because the bounded registry may have evicted a type that is still offered.
     return this.#state.types.isKnown(name, namespace) || this.#state.workers.isOffered(name, namespace);
   }
 

@@ -7,8 +7,10 @@
  * All functions are pure. The leader calls them before it proposes a change, and every node when it applies the change,
  * with the same result.
  *
- * Invariants: there is always at least one voter · a joint configuration is left before the next change · a simple
- * change adds or removes at most one voter.
+ * Invariants:
+ * - there is always at least one voter;
+ * - a joint configuration is left before the next change;
+ * - a simple change adds or removes at most one voter.
  */
 import { unreachable } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';

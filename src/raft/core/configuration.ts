@@ -4,8 +4,10 @@
  * `confchange.ts` derives the next configuration. Snapshots contain it, so its lists are sorted: equal memberships have
  * equal bytes on all nodes.
  *
- * Invariants: a learner is not a voter in either half · `learnersNext` are voters of the outgoing half only ·
- * `learnersNext` and `autoLeave` are set only in a joint configuration.
+ * Invariants:
+ * - a learner is not a voter in either half;
+ * - `learnersNext` are voters of the outgoing half only;
+ * - `learnersNext` and `autoLeave` are set only in a joint configuration.
  */
 import { assert } from '../../base/assert.ts';
 import type { NodeId } from '../../base/types.ts';
@@ -20,7 +22,7 @@ export const NO_MEMBERS: Configuration = {
   autoLeave: false,
 };
 
-/** A configuration that is not joint. */
+/** Returns a configuration that is not joint. */
 export function configurationOf(voters: readonly NodeId[], learners: readonly NodeId[] = []): Configuration {
   return checked({ ...NO_MEMBERS, voters: sorted(voters), learners: sorted(learners) });
 }
@@ -50,7 +52,7 @@ export function isJoint(configuration: Configuration): boolean {
   return configuration.votersOutgoing.length > 0;
 }
 
-/** Of either half. */
+/** Returns true if the node votes in the incoming or the outgoing half of the configuration. */
 export function isVoter(configuration: Configuration, id: NodeId): boolean {
   return configuration.voters.includes(id) || configuration.votersOutgoing.includes(id);
 }
@@ -59,7 +61,7 @@ export function isMember(configuration: Configuration, id: NodeId): boolean {
   return isVoter(configuration, id) || configuration.learners.includes(id);
 }
 
-/** Voters of both halves, sorted, so that all nodes iterate in the same order. */
+/** Returns the voters of both halves. They are sorted, so that all nodes iterate in the same order. */
 export function votersOf(configuration: Configuration): readonly NodeId[] {
   if (!isJoint(configuration)) return configuration.voters;
   return sorted(new Set([...configuration.voters, ...configuration.votersOutgoing]));

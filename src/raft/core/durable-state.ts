@@ -5,8 +5,10 @@
  * exception: they make no claim about the leader's own disk, so they are sent in parallel with its write (Raft thesis
  * §10.2.1).
  *
- * Invariants: one write at a time · one write contains term, vote and all unsaved entries · a held message is sent only
- * after the state it depends on is durable.
+ * Invariants:
+ * - one write at a time;
+ * - one write contains term, vote and all unsaved entries;
+ * - a held message is sent only after the state it depends on is durable.
  */
 import { assert, must } from '../../base/assert.ts';
 import type { LogIndex, NodeId, Term } from '../../base/types.ts';
@@ -16,7 +18,7 @@ import type { HardState, RaftMessage, Write } from './types.ts';
 export class DurableState {
   readonly #log: RaftLog;
   #saved: HardState;
-  /** The state after the write in flight; null while none is. */
+  /** The state that will be durable after the write in flight, or null if no write is in flight. */
   #writing: HardState | null = null;
   /** A snapshot of this node's state machine is being written, which excludes other writes. */
   #compacting = false;
@@ -24,7 +26,7 @@ export class DurableState {
   /** The commit index on disk must reach at least this index. */
   #commitRequired: LogIndex = 0;
   #held: RaftMessage[] = [];
-  /** Ready to send. */
+  /** The messages that are ready to be sent. */
   #outgoing: RaftMessage[] = [];
 
   constructor(log: RaftLog, saved: HardState) {
@@ -67,7 +69,7 @@ export class DurableState {
   }
 
   #maySend(message: RaftMessage, term: Term, vote: NodeId | null): boolean {
-    // A pre-vote request commits to nothing.
+    // A pre-vote request promises nothing, so it need not wait for the disk.
     if (message.type === 'pre-vote') return true;
     if (!this.holdsVote(term, vote)) return false;
     return message.type !== 'append-reply' || message.rejected || message.index <= this.#log.persisted;
@@ -84,14 +86,14 @@ export class DurableState {
   }
 
   /**
-   * Forces the commit index to disk, as after a configuration change. After a restart, a node that did not know about the
-   * change might need votes from members that it removed.
+   * Forces the commit index to disk, as after a configuration change. After a restart, a node that did not know about
+   * the change might need votes from members that it removed.
    */
   requireCommit(index: LogIndex): void {
     this.#commitRequired = Math.max(this.#commitRequired, index);
   }
 
-  /** The term has changed: messages of the old term are no longer of use. */
+  /** Discards the held messages when the term changes, because they belong to the old term. */
   dropHeld(): void {
     this.#held = [];
   }
@@ -111,7 +113,8 @@ export class DurableState {
       return null;
     }
     const { entries, snapshot } = this.#log.takeWrite();
-    // Any other new commit index alone is not worth a sync: after a restart the leader sends it again.
+    // The commit index is saved along with other changes. It normally causes no write of its own, because the leader
+    // resends it after a restart.
     const hardState = isVoteNew || now.commit !== this.#saved.commit ? now : null;
     assert(now.term >= this.#saved.term, 'the term on disk never decreases');
     this.#writing = hardState ?? this.#saved;
@@ -121,7 +124,7 @@ export class DurableState {
     return { hardState, entries, snapshot, messages };
   }
 
-  /** The write is durable: sends the held messages that no longer have to wait. */
+  /** Records that the write in flight is durable, and releases the messages that waited for it. */
   written(term: Term, vote: NodeId | null): void {
     this.#saved = must(this.#writing, 'a write was in flight');
     this.#writing = null;
@@ -133,7 +136,7 @@ export class DurableState {
   }
 }
 
-/** Whether the held reply acknowledges more than the new one. */
+/** Returns true if the held reply acknowledges more than the new one. */
 function supersedes(held: RaftMessage, message: RaftMessage): boolean {
   return (
     held.type === 'append-reply' &&

@@ -32,7 +32,7 @@ export class ElectionTimer {
     this.#timeout = this.#prng.integer(this.#ticksMin, this.#ticksMax);
   }
 
-  /** True when the election timeout has elapsed. */
+  /** Advances the timer. Returns true if the election timeout has elapsed. */
   tick(): boolean {
     this.#elapsed++;
     return this.#elapsed >= this.#timeout;
@@ -43,7 +43,7 @@ export class ElectionTimer {
     this.#timeout = this.#prng.integer(this.#ticksMin, this.#ticksMax);
   }
 
-  /** Below the shortest election timeout of any node: until then, no node has a reason to campaign. */
+  /** True if less than the minimum election timeout has passed, so that no node has a reason to campaign yet. */
   get isFresh(): boolean {
     return this.#elapsed < this.#ticksMin;
   }

@@ -3,11 +3,12 @@
  *
  * The caller has checked that the message comes from the leader of the current term. That leader has all committed
  * entries (Raft §5.4.3, Leader Completeness), so everything at or below our commit index matches. Late appends, and
- * appends that begin before our snapshot, are therefore harmless. If a term shows otherwise, the disks of other voters have lost
- * entries, and this node stops before it overwrites or acknowledges anything.
+ * appends that begin before our snapshot, are therefore harmless. If a term shows otherwise, the disks of other voters
+ * have lost entries, and this node stops before it overwrites or acknowledges anything.
  *
- * Invariants: an append advances the commit index only over entries that it proved to match · entries at or below the
- * commit index are never truncated.
+ * Invariants:
+ * - an append advances the commit index only over entries that it proved to match;
+ * - entries at or below the commit index are never truncated.
  */
 
 import { assert, must } from '../../base/assert.ts';
@@ -29,20 +30,23 @@ export function acceptAppend(log: RaftLog, message: AppendMessage): AppendResult
   const overlap = entries[Math.min(log.commit - prevIndex, entries.length) - 1];
   if (overlap !== undefined) checkCommitted(log, overlap.index, overlap.term);
   if (prevIndex > log.commit && !log.matches(prevIndex, prevTerm)) return reject(log, prevIndex, prevTerm);
-  // Entries at or below the commit index are already here, or compacted into the snapshot.
+  // Skip the entries at or below the commit index, which are already in the log or the snapshot.
   const known = Math.max(0, log.commit - prevIndex);
   log.merge(known === 0 ? entries : entries.slice(known));
   const proven = Math.max(prevIndex + entries.length, log.commit);
-  // Entries after `proven` may stem from an earlier leader; the commit index of this message does not cover them.
+  // Commit no further than `proven`, because later entries in this log may come from an earlier leader.
   log.commitTo(Math.min(message.commit, proven));
   return accept(proven);
 }
 
-/** The leader's log has this term at this index. @throws PolarisError COMMITTED_ENTRIES_LOST */
+/**
+ * Checks that an entry of the leader's log, given by index and term, is consistent with what this node has committed.
+ * @throws PolarisError COMMITTED_ENTRIES_LOST
+ */
 function checkCommitted(log: RaftLog, index: LogIndex, term: Term): void {
   const { commit } = log;
   const commitTerm = must(log.termAt(commit), 'the log reaches back to the commit index');
-  // Terms never decrease along a log, which also tells about a compacted entry.
+  // Terms never decrease along a log, so even the term of a compacted entry cannot exceed `commitTerm`.
   const matches = index > commit ? term >= commitTerm : term === (log.termAt(index) ?? Math.min(term, commitTerm));
   if (!matches) throw lostEntries(commit);
 }
@@ -81,7 +85,10 @@ function accept(index: number): AppendResult {
   return { index, rejected: false, hintIndex: 0, hintTerm: 0 };
 }
 
-/** Whether the entries follow `prevIndex` without a gap and with non-decreasing terms. Other messages are dropped. */
+/**
+ * Returns true if the entries follow `prevIndex` without a gap and with non-decreasing terms. Other messages are
+ * dropped.
+ */
 export function isWellFormed(message: AppendMessage): boolean {
   let index = message.prevIndex;
   let term = message.prevTerm;

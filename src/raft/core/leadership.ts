@@ -4,9 +4,12 @@
  * The object is created when an election is won and discarded when the leader steps down, so no match index, heartbeat
  * round or read can leak into another term.
  *
- * Invariants: a leader only appends to its log · it commits only entries of its own term by counting replicas · it
- * counts itself only up to what is on its own disk, and only while it is a voter · replies of other terms are ignored ·
- * at most one configuration change is pending.
+ * Invariants:
+ * - a leader only appends to its log;
+ * - it commits only entries of its own term by counting replicas;
+ * - it counts itself only up to what is on its own disk, and only while it is a voter;
+ * - replies of other terms are ignored;
+ * - at most one configuration change is pending.
  */
 import type { LogIndex, NodeId, Term } from '../../base/types.ts';
 import { changed, LEAVE_JOINT } from './confchange.ts';
@@ -47,7 +50,10 @@ export class Leadership {
   readonly #log: RaftLog;
   readonly #trace: Tracer;
   readonly #tracker: ProgressTracker;
-  /** Index of the no-op. Once it is committed, so is everything that earlier leaders committed. */
+  /**
+   * The index of this leader's initial no-op entry. Once it is committed, the commit index covers everything that
+   * earlier leaders committed.
+   */
   readonly #startIndex: LogIndex;
   /** Upper bound for the index of a configuration change that is not applied yet. */
   #pendingConfIndex: LogIndex;
@@ -60,7 +66,7 @@ export class Leadership {
   readonly #finalAppends: RaftMessage[] = [];
   #uncommittedBytes = 0;
   #round = 0;
-  /** The first round is sent at once: it announces the leader and starts the check of the quorum. */
+  /** This starts as true, so that the first heartbeat round announces the leader immediately. */
   #isRoundDue = true;
   #ticksSinceHeartbeat = 0;
   #ticksSinceCheck = 0;
@@ -95,7 +101,7 @@ export class Leadership {
     return this.#transfer?.to ?? null;
   }
 
-  /** Whether a member may campaign despite the others' stickiness. */
+  /** True if a timeout-now is in effect. Its target may then win an election although this leader is still active. */
   get timeoutNowSent(): boolean {
     return this.#transfer?.timeoutNowSent ?? false;
   }
@@ -122,7 +128,8 @@ export class Leadership {
   #rejection(payload: Uint8Array): ProposeResult | null {
     if (this.#transfer !== null) return { ok: false, reason: 'transferring' };
     const bytes = this.#uncommittedBytes + payload.length;
-    // One proposal is always accepted, or a payload above the quota could never be committed.
+    // Always accept a proposal if nothing is uncommitted. Otherwise a payload larger than the quota could never be
+    // committed.
     const isOver = this.#uncommittedBytes > 0 && bytes > this.#options.uncommittedBytesMax;
     return isOver ? { ok: false, reason: 'overloaded' } : null;
   }
@@ -152,7 +159,7 @@ export class Leadership {
     this.#trace?.('Commit');
   }
 
-  /** The progress of all members: the leader first, then the others in id order. */
+  /** Returns the progress of all members: the leader first, then the others in id order. */
   progress(): Map<NodeId, MemberProgress> {
     const { persisted, lastIndex } = this.#log;
     const own: MemberProgress = {
@@ -169,7 +176,7 @@ export class Leadership {
 
   // ---- Membership ---------------------------------------------------------------------------------------------------
 
-  /** Called while the entry with the change is applied. */
+  /** Switches to a new configuration. It is called while the entry with the change is applied. */
   reconfigure(configuration: Configuration): void {
     const { lastIndex, applying } = this.#log;
     const removed = this.#tracker.reconfigure(configuration, lastIndex + 1, this.#round);
@@ -177,15 +184,18 @@ export class Leadership {
     if (this.#tracker.leaderVotes) this.#departure = null;
     else this.#departure ??= new LeaderDeparture(applying);
     const { transferee } = this;
-    // Once the timeout-now is sent, the transfer ends only by its timeout.
+    // Abort a transfer whose target is no longer a voter, unless the timeout-now has already been sent.
     const isTargetGone = transferee !== null && !configuration.voters.includes(transferee);
     if (isTargetGone && !this.timeoutNowSent) this.#transfer = null;
-    // The new configuration may need fewer replicas.
+    // Check commits and reads again, because the new configuration may have a smaller quorum.
     this.advanceCommit();
     this.#confirmReads();
   }
 
-  /** Informs a removed member once, if its log is close enough; after that it receives nothing more. */
+  /**
+   * Sends a removed member one last append, so that it learns of its removal. This is skipped if its log is too far
+   * behind.
+   */
   #sendFinalAppend(member: Progress): void {
     const isNear = member.state === 'replicate' && this.#log.termAt(member.next - 1) !== null;
     if (isNear && !member.isRegressed) this.#sendAppend(member, this.#finalAppends);
@@ -195,7 +205,7 @@ export class Leadership {
   applied(): void {
     const { autoLeave } = this.#tracker.configuration;
     if (!autoLeave || this.#pendingConfIndex > this.#log.applied) return;
-    // Ignores quota and transfers: load must not keep the cluster in a joint configuration.
+    // Bypass the checks for overload and transfers, so that load cannot keep the cluster in a joint configuration.
     this.#appendConfChange(LEAVE_JOINT, this.#options.encodeConfChange(LEAVE_JOINT));
   }
 
@@ -206,7 +216,7 @@ export class Leadership {
   }
 
   /**
-   * Before a departing leader steps down, the voter with the longest log may campaign without waiting for its timeout.
+   * Tells the voter with the longest log to campaign immediately. A departing leader calls this before it steps down.
    */
   sendTimeoutNow(messages: RaftMessage[]): void {
     if (this.timeoutNowSent) return;
@@ -228,7 +238,10 @@ export class Leadership {
     return { ok: true };
   }
 
-  /** False if a transfer has timed out after the timeout-now was sent: the target may still campaign, so step down. */
+  /**
+   * Advances the timer of a transfer. Returns false if the leader must step down, because the transfer timed out after
+   * its timeout-now was sent and the target may still campaign.
+   */
   #tickTransfer(): boolean {
     if (!(this.#transfer?.tick() ?? false)) return true;
     const { timeoutNowSent } = this;
@@ -240,7 +253,7 @@ export class Leadership {
     return { type: 'timeout-now', from: this.#options.id, to, term: this.term, round: this.#round };
   }
 
-  /** The target has the complete log on disk and has not been sent a timeout-now. */
+  /** True if the transfer's target has the complete log on disk and has not been sent a timeout-now yet. */
   get #isTargetReady(): boolean {
     const transfer = this.#transfer;
     if (transfer === null || transfer.timeoutNowSent) return false;
@@ -277,18 +290,22 @@ export class Leadership {
     this.#confirmReads();
   }
 
-  /** The highest heartbeat round that a quorum has answered. */
+  /** Returns the highest heartbeat round that a quorum has answered. */
   quorumRound(): number {
     return this.#tracker.quorum(this.#round, (member) => member.round);
   }
 
   // ---- Time ---------------------------------------------------------------------------------------------------------
 
-  /** False when this leader must step down: check-quorum failed, or a transfer ended with an unknown outcome. */
+  /**
+   * Advances the timers. Returns false if this leader must step down, because check-quorum failed or a transfer ended
+   * with an unknown outcome.
+   */
   tick(): boolean {
     for (const member of this.#tracker.others) member.tick();
     if (++this.#ticksSinceHeartbeat >= this.#options.heartbeatTicks) {
-      // Counts ticks only: rounds sent for reads must not delay the retries that depend on the heartbeat interval.
+      // Only this place resets the heartbeat timer. If the extra rounds for reads did too, they would delay the retries
+      // of appends.
       this.#ticksSinceHeartbeat = 0;
       this.#isRoundDue = true;
       for (const member of this.#tracker.others) member.heartbeat();
@@ -306,13 +323,16 @@ export class Leadership {
     this.#reads.add(id);
   }
 
-  /** Confirmed reads whose index was passed to the state machine: a prefix, because read indexes never decrease. */
+  /**
+   * Takes the confirmed reads whose index has been passed to the state machine. They form a prefix of the list, because
+   * read indexes never decrease.
+   */
   takeReads(): ReadyRead[] {
     const later = this.#confirmedReads.findIndex((read) => read.index > this.#log.applying);
     return this.#confirmedReads.splice(0, later === -1 ? this.#confirmedReads.length : later);
   }
 
-  /** Ids of all reads that were not returned by `takeReads`. */
+  /** Abandons all reads that `takeReads` has not returned, and returns their ids. */
   failReads(): number[] {
     const confirmed = this.#confirmedReads.splice(0);
     return [...confirmed.map((read) => read.id), ...this.#reads.fail()];
@@ -336,7 +356,9 @@ export class Leadership {
     return this.#tracker.others.some((member) => member.wantsAppend(this.#log.lastIndex, this.#log.commit));
   }
 
-  /** Adds all messages that are due. Called once per turn, so that its proposals share messages. */
+  /**
+   * Adds all messages that are due. It is called once per event-loop turn, so that the proposals of a turn are batched.
+   */
   collect(messages: RaftMessage[]): void {
     messages.push(...this.#finalAppends.splice(0));
     if (this.#wantsRound) this.#sendRound(messages);
@@ -353,7 +375,8 @@ export class Leadership {
     this.#round++;
     this.#isRoundDue = false;
     const { id: from } = this.#options;
-    // Before its first commit the commit index may be behind that of an earlier leader (thesis §6.4, step 1).
+    // Reads must wait for this leader's first commit, because until then its commit index may be stale (thesis §6.4,
+    // step 1).
     if (this.committedInTerm) this.#reads.bind(this.#round, this.#log.commit);
     for (const { id: to, match } of this.#tracker.others) {
       // Heartbeats carry no consistency check, so the commit index sent must not exceed the match index.
@@ -361,7 +384,7 @@ export class Leadership {
       messages.push({ type: 'heartbeat', from, to, term: this.term, commit, match, round: this.#round });
       this.#departure?.roundSent(to, this.#round, commit);
     }
-    // If the leader is the only voter, it is its own quorum.
+    // Confirm reads right away in case the leader is the only voter, since no reply would arrive.
     this.#confirmReads();
   }
 
@@ -388,8 +411,8 @@ export class Leadership {
   // ---- Compaction ---------------------------------------------------------------------------------------------------
 
   /**
-   * The lowest index to retain, so that followers can continue after the snapshot that is being sent to them. A lost
-   * snapshot is detected within a bounded time, and the next one is newer, so compaction is only delayed.
+   * Returns the lowest index to retain, so that followers can continue after the snapshot that is being sent to them. A
+   * lost snapshot is detected within a bounded time, and the next one is newer, so compaction is only delayed.
    */
   keepFromMax(): LogIndex {
     let keepFrom = Number.MAX_SAFE_INTEGER;

@@ -6,9 +6,11 @@
  * `persisted` is the last index on disk. Truncation lowers it: an entry that replaces another must be written again,
  * even if it has the same bytes. Entries up to `min(commit, persisted)` go to the state machine.
  *
- * Invariants: entries are contiguous and terms never decrease · base <= snapshot <= last · commit never decreases, and
- * no entry at or below it is truncated · applying <= persisted, except while a received snapshot is not durable: then
- * persisted is 0.
+ * Invariants:
+ * - entries are contiguous and terms never decrease;
+ * - base <= snapshot <= last;
+ * - commit never decreases, and no entry at or below it is truncated;
+ * - applying <= persisted, except while a received snapshot is not durable: then persisted is 0.
  */
 import { assert, must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
@@ -54,7 +56,8 @@ export class RaftLog {
       this.#baseTerm = meta.term;
       this.#entries = reaches ? [...initial.entries] : [];
     } else {
-      // Entries retained before the snapshot: the first one is used only for its term.
+      // The disk still has entries from before the snapshot. The first one becomes the base, of which only the term is
+      // needed.
       this.#baseIndex = first.index;
       this.#baseTerm = first.term;
       this.#entries = initial.entries.slice(1);
@@ -100,7 +103,7 @@ export class RaftLog {
     return this.#persisted;
   }
 
-  /** Null if the entry is compacted or does not exist. */
+  /** Returns the term of an entry, or null if it is compacted or does not exist. */
   termAt(index: LogIndex): Term | null {
     if (index === this.#baseIndex) return this.#baseTerm;
     return this.#entries[index - this.#baseIndex - 1]?.term ?? null;
@@ -111,8 +114,8 @@ export class RaftLog {
   }
 
   /**
-   * The largest index at or below `index` whose term is at most `term`, found by bisection. Terms before the base are
-   * unknown, so the search ends there.
+   * Returns the largest index at or below `index` whose term is at most `term`, found by bisection. Terms before the
+   * base are unknown, so the search ends there.
    */
   findConflictByTerm(index: LogIndex, term: Term): LogIndex {
     let high = Math.min(index, this.lastIndex);
@@ -125,7 +128,7 @@ export class RaftLog {
     return high;
   }
 
-  /** Entries in [from, to], up to `bytesMax`, but at least one unless the range is empty. */
+  /** Returns the entries in [from, to] that fit into `bytesMax`, but at least one unless the range is empty. */
   slice(from: LogIndex, to: LogIndex, bytesMax: number): Entry[] {
     assert(from > this.#baseIndex && to <= this.lastIndex, 'only entries that are in the log are read from it');
     let end = from;
@@ -138,14 +141,14 @@ export class RaftLog {
     return this.#entries.slice(from - this.#baseIndex - 1, end - this.#baseIndex - 1);
   }
 
-  /** Bytes of the records in [from, to]. */
+  /** Returns the total size of the records in [from, to]. */
   bytesBetween(from: LogIndex, to: LogIndex): number {
     let bytes = 0;
     for (let index = from; index <= to; index++) bytes += this.#entries[index - this.#baseIndex - 1]!.record.length;
     return bytes;
   }
 
-  /** Used by the leader, which only appends. */
+  /** Appends an entry to the end of the log. This is the only way in which a leader adds entries. */
   append(entry: Entry): void {
     assert(entry.index === this.lastIndex + 1, 'the log is contiguous');
     assert(entry.term >= this.lastTerm, 'terms never decrease along the log');
@@ -153,8 +156,9 @@ export class RaftLog {
   }
 
   /**
-   * Used by followers. `entries` follow an entry that is known to match. Entries already present are kept, with
-   * everything after them; only a conflict truncates the log (Raft §5.3). A late append therefore removes nothing.
+   * Merges the leader's entries into a follower's log. `entries` must follow an entry that is known to match. Entries
+   * already present are kept, with everything after them; only a conflict truncates the log (Raft §5.3). A late append
+   * therefore removes nothing.
    */
   merge(entries: readonly Entry[]): void {
     for (const [position, entry] of entries.entries()) {
@@ -199,7 +203,7 @@ export class RaftLog {
   /** Discards entries below `keepFrom`, which a durable snapshot of the state machine covers. */
   compact(snapshot: Snapshot, keepFrom: LogIndex): void {
     const { index, term } = snapshot.meta;
-    // A newer snapshot arrived from the leader while this one was being written.
+    // Ignore this snapshot if a newer one arrived from the leader while it was being written.
     if (index < this.#snapshot.meta.index) return;
     assert(index <= this.#applied, 'a snapshot contains only applied entries');
     assert(this.matches(index, term), 'the last entry of a snapshot is in the log');
@@ -216,7 +220,7 @@ export class RaftLog {
     return this.#unsavedSnapshot !== null || this.#submitted < this.lastIndex;
   }
 
-  /** Everything that is neither on disk nor in a write. */
+  /** Starts a write, and returns everything that is not on disk yet. */
   takeWrite(): LogWrite {
     assert(this.#writing === null, 'one write is in flight at a time');
     const entries = this.#entries.slice(this.#submitted - this.#baseIndex);
@@ -239,7 +243,10 @@ export class RaftLog {
     return this.#readySnapshot !== null || Math.min(this.#commit, this.#persisted) > this.#applying;
   }
 
-  /** Entries for the state machine: committed, and on this node's disk, so that they survive a restart. */
+  /**
+   * Takes the next entries for the state machine. They are committed and also on this node's disk, so they survive a
+   * restart.
+   */
   takeCommitted(bytesMax: number): { readonly snapshot: Snapshot | null; readonly committed: readonly Entry[] } {
     if (bytesMax === 0) return { snapshot: null, committed: [] };
     const snapshot = this.#readySnapshot;

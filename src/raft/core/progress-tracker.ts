@@ -4,8 +4,9 @@
  * Voters and learners are replicated to in the same way and differ only in quorums. A promoted learner therefore keeps
  * its progress, and so does a demoted voter.
  *
- * Invariants: every member except the leader has exactly one Progress · only voters count towards a quorum, and of them
- * only those that have not lost acknowledged entries.
+ * Invariants:
+ * - every member except the leader has exactly one Progress;
+ * - only voters count towards a quorum, and of them only those that have not lost acknowledged entries.
  */
 import { must } from '../../base/assert.ts';
 import type { LogIndex, NodeId } from '../../base/types.ts';
@@ -17,7 +18,7 @@ import type { Configuration, RaftOptions } from './types.ts';
 export class ProgressTracker {
   readonly #options: RaftOptions;
   #configuration: Configuration;
-  /** In id order. */
+  /** The progress of the other members, sorted by id. */
   #others: readonly Progress[];
 
   constructor(options: RaftOptions, configuration: Configuration, next: LogIndex) {
@@ -49,7 +50,10 @@ export class ProgressTracker {
     return this.#others.find((member) => member.id === id) ?? null;
   }
 
-  /** The highest value that a quorum has reached. `own` is the leader's value, which counts only if it is a voter. */
+  /**
+   * Returns the highest value that a quorum has reached. `own` is the leader's value, which counts only if it is a
+   * voter.
+   */
   quorum(own: number, reached: (member: Progress) => number): number {
     return quorumReached(this.#configuration, (id) => {
       if (id === this.#options.id) return own;
@@ -66,7 +70,7 @@ export class ProgressTracker {
       const known = before.find((member) => member.id === id);
       if (known !== undefined) return known;
       const added = this.#progressOf(id, next, round);
-      // Otherwise the next check-quorum would count the new member as inactive.
+      // Start the new member as active, because it may have no time to reply before the next check-quorum.
       added.markActive();
       return added;
     });

@@ -9,13 +9,19 @@
  *
  * Only members that replied since the last heartbeat are retried, so a crashed one costs no bandwidth.
  *
- * Invariants: match < next · match never decreases · at most one append in flight in `probe`, none in `snapshot`.
+ * Invariants:
+ * - match < next;
+ * - match never decreases;
+ * - at most one append in flight in `probe`, none in `snapshot`.
  */
 import { assert } from '../../base/assert.ts';
 import type { LogIndex, NodeId } from '../../base/types.ts';
 import type { MemberProgress } from './types.ts';
 
-/** 5 s without progress: then a probe finds out whether the snapshot was lost. A wrong guess costs one message. */
+/**
+ * After 5 s without progress on a snapshot, the leader sends a probe to find out whether it was lost. A false alarm
+ * costs only one message.
+ */
 export const SNAPSHOT_LOST_TICKS = 250;
 
 /** Unacknowledged appends: last index and bytes of each, oldest first. */
@@ -67,7 +73,7 @@ export interface ProgressOptions {
   readonly sinceRound: number;
   readonly inflightMessagesMax: number;
   readonly inflightBytesMax: number;
-  /** A new commit index alone is sent only after a tick. */
+  /** If true, an append that would carry only a new commit index is delayed until the next tick. */
   readonly lazyCommits: boolean;
 }
 
@@ -87,12 +93,15 @@ export class Progress {
   /** The commit index that the member will know from the appends sent so far. */
   #commitSent: LogIndex = 0;
   readonly #lazyCommits: boolean;
-  /** An append without entries may carry the commit index now. */
+  /** True if an empty append may be sent now just to carry a new commit index. */
   #isCommitDue = true;
   #snapshotIndex: LogIndex = 0;
   #snapshotTicks = 0;
   #probeSent = false;
-  /** Send an append even if it is empty: if earlier ones were lost, the member rejects it. */
+  /**
+   * True if an append must be sent even without entries. The member's rejection then reveals that earlier appends were
+   * lost.
+   */
   #probeNeeded = false;
   #activeSinceHeartbeat = false;
   #matchAtHeartbeat: LogIndex = 0;
@@ -170,7 +179,8 @@ export class Progress {
   }
 
   /**
-   * Records a heartbeat reply. False if the round was sent before this member was added: an earlier member had this id.
+   * Records a heartbeat reply. Returns false if the round was sent before this member was added, in which case the
+   * reply is from a former member with the same id.
    */
   answered(round: number): boolean {
     if (round <= this.#sinceRound) return false;
@@ -178,20 +188,21 @@ export class Progress {
     return true;
   }
 
-  /** Whether a reply arrived since the last call. */
+  /** Returns true if a reply arrived since the last call. */
   checkActive(): boolean {
     this.#wasActive = this.#active;
     this.#active = false;
     return this.#wasActive;
   }
 
-  /** The member's log matches up to `index`. True if the match index advanced. */
+  /** Records that the member's log matches up to `index`. Returns true if the match index advanced. */
   accepted(index: LogIndex): boolean {
     const advances = index > this.#match;
     if (advances) this.#match = index;
     this.#inflights.release(index);
     if (this.state === 'snapshot' && this.#match < this.#snapshotIndex) return advances;
-    // A stale reply says nothing about the current probe, but a higher match is always a valid point to continue from.
+    // Start replicating if the reply answers the current probe, or if it raises the match index, which is valid even in
+    // a stale reply.
     if (this.state !== 'replicate' && (advances || index === this.#next - 1)) {
       this.#become('replicate', this.#match + 1);
     }
@@ -209,7 +220,7 @@ export class Progress {
     this.#become('probe', Math.max(next, this.#match + 1));
   }
 
-  /** The member received another part of the snapshot, so it is not lost. */
+  /** Restarts the timeout for a lost snapshot, because the member has received another part of it. */
   snapshotProgressed(): void {
     this.#snapshotTicks = 0;
   }
@@ -226,7 +237,8 @@ export class Progress {
     if (this.state === 'probe') this.#probeSent = false;
     const isStalled = !this.#inflights.isEmpty && this.#match === this.#matchAtHeartbeat;
     if (this.state === 'replicate') this.#probeNeeded = isStalled;
-    // A probe, not the snapshot again: if the snapshot arrived, only the reply was lost; if not, the probe is rejected.
+    // Send a probe instead of the whole snapshot again, because perhaps only the reply was lost. If the snapshot was,
+    // the member rejects the probe.
     if (this.state === 'snapshot' && this.#snapshotTicks >= SNAPSHOT_LOST_TICKS) {
       this.#become('probe', this.#snapshotIndex + 1);
     }

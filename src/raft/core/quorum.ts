@@ -16,7 +16,7 @@ export function majorityOf(voterCount: number): number {
   return Math.floor(voterCount / 2) + 1;
 }
 
-/** The highest value that a quorum has reached; `reached` returns the value of one voter. */
+/** Returns the highest value that a quorum has reached; `reached` returns the value of one voter. */
 export function quorumReached(configuration: Configuration, reached: (id: NodeId) => number): number {
   const { voters, votersOutgoing } = configuration;
   const incoming = majorityReached(voters, reached);
@@ -29,7 +29,7 @@ function majorityReached(voters: readonly NodeId[], reached: (id: NodeId) => num
   return numbers[majorityOf(numbers.length) - 1]!;
 }
 
-/** Votes of non-voters are ignored. */
+/** Returns the result of an election so far. Votes of non-voters are ignored. */
 export function voteResult(configuration: Configuration, votes: ReadonlyMap<NodeId, boolean>): VoteResult {
   const { voters, votersOutgoing } = configuration;
   const incoming = majorityResult(voters, votes);

@@ -19,7 +19,10 @@
  * and because a node campaigns only after it has applied everything it knows to be committed. The configurations in use
  * at any time are therefore equal or adjacent, and quorums of adjacent configurations share a voter.
  *
- * Invariants: the term never decreases · at most one vote per term · at most one leader per term.
+ * Invariants:
+ * - the term never decreases;
+ * - at most one vote per term;
+ * - at most one leader per term.
  */
 import { assert, must, unreachable } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
@@ -53,7 +56,7 @@ import type {
 } from './types.ts';
 import { type Heartbeat, isReply, isVoteReply, type TimeoutNow, type VoteKind, type VoteRequest } from './types.ts';
 
-/** 2 s, twice the longest election timeout: a leader steps down when one write to its own disk takes longer. */
+/** A leader steps down if a write to its own disk takes this long. It is 2 s, twice the longest election timeout. */
 export const WRITE_STALLED_TICKS = 100;
 
 export class Raft implements RaftCore {
@@ -63,13 +66,13 @@ export class Raft implements RaftCore {
   readonly #timer: ElectionTimer;
   readonly #votes = new VoteTally();
   readonly #trace: Tracer;
-  /** As of the applied index. */
+  /** The configuration as of the applied index. */
   #configuration: Configuration;
   #role: Role = 'follower';
   #term: Term;
   #vote: NodeId | null;
   #leader: NodeId | null = null;
-  /** Set exactly while the role is leader. */
+  /** The leader's state. It is null in every other role. */
   #leadership: Leadership | null = null;
   #failedReads: number[] = [];
   /** Snapshots returned by `ready` that the state machine has not installed yet, oldest first. */
@@ -88,7 +91,7 @@ export class Raft implements RaftCore {
     this.#configuration = checked(initial.snapshot.meta.configuration);
     this.#timer = new ElectionTimer(options);
     const { hardState } = initial;
-    // A new founding member has the founding snapshot but no HardState; any other HardState covers the log's last term.
+    // A new founding member has no HardState yet, so it takes its term from the founding snapshot.
     this.#term = hardState.term === 0 ? initial.snapshot.meta.term : hardState.term;
     this.#vote = hardState.vote;
     if (this.#log.lastTerm > this.#term) {
@@ -123,7 +126,7 @@ export class Raft implements RaftCore {
     else if (this.#timer.tick() && this.#mayCampaign) this.#startPreVote();
   }
 
-  /** The only voter has no rival, so it need not wait for the election timeout. Has no effect on any other node. */
+  /** Starts an election immediately if this node is the only voter, since it has no rival to wait for. */
   campaignIfAlone(): void {
     const { voters, votersOutgoing } = this.#configuration;
     const isAlone = [...voters, ...votersOutgoing].every((voter) => voter === this.#options.id);
@@ -131,7 +134,8 @@ export class Raft implements RaftCore {
   }
 
   #tickLeader(leadership: Leadership): void {
-    // Heartbeats need no disk: without this check, a leader with a blocked disk would stay leader and commit nothing.
+    // Step down if the disk is stalled. Heartbeats need no disk, so the node would otherwise stay leader without making
+    // progress.
     const isStalled = !leadership.isAlone && this.#durableState.writeTicks >= WRITE_STALLED_TICKS;
     if (!leadership.tick() || isStalled) this.#becomeFollower(this.#term, null);
   }
@@ -139,11 +143,12 @@ export class Raft implements RaftCore {
   step(message: RaftMessage): void {
     const { from, to, term } = message;
     if (to !== this.#options.id || from === to) return;
-    // Requests may come from members of a configuration that is still unknown here, replies only from known ones.
+    // Drop replies from non-members. Requests are accepted, because they may come from a configuration that this node
+    // does not know yet.
     if (isReply(message) && !isMember(this.#configuration, from)) return;
     if (message.type === 'append' && !isWellFormed(message)) return;
     this.#traceMessage('Receive', message);
-    // The term of the message does not matter: a committed entry stays committed.
+    // Learn the commit index even from a message of an old term, because a committed entry stays committed.
     if (isVoteReply(message) && !message.granted) this.#learnCommit(message, term);
     if (term < this.#term) this.#rejectOldTerm(message);
     else if (term === this.#term || this.#enterTermOf(message)) this.#dispatch(message);
@@ -165,7 +170,10 @@ export class Raft implements RaftCore {
     return this.#configuration;
   }
 
-  /** Has the commit index written up to the entry that is being applied, so that a restart applies it without a leader. */
+  /**
+   * Forces the commit index to disk up to the entry being applied, so that a restart can apply that entry without a
+   * leader.
+   */
   saveCommit(): void {
     this.#durableState.requireCommit(this.#log.applying);
   }
@@ -211,7 +219,10 @@ export class Raft implements RaftCore {
     this.#durableState.compacting();
   }
 
-  /** The first of the last entries in [from, to] that have at most `bytesMax` together; `to + 1` if there is none. */
+  /**
+   * Returns the first index of the longest suffix of [from, to] that fits into `bytesMax`, or `to + 1` if no entry
+   * fits.
+   */
   firstWithin(from: LogIndex, to: LogIndex, bytesMax: number): LogIndex {
     let first = from;
     for (let bytes = this.#log.bytesBetween(from, to); bytes > bytesMax; first++) {
@@ -236,7 +247,7 @@ export class Raft implements RaftCore {
     return this.#leadership?.hasWork() ?? false;
   }
 
-  /** @param committedBytesMax 0 while the state machine is busy: it gets neither entries nor a snapshot. */
+  /** @param committedBytesMax pass 0 while the state machine is busy, so that it gets neither entries nor a snapshot */
   ready(committedBytesMax: number): Ready {
     const messages = this.#durableState.takeOutgoing();
     if (this.#leadership !== null) this.#collect(this.#leadership, messages);
@@ -301,7 +312,7 @@ export class Raft implements RaftCore {
     return { ...basic, match: new Map(ofVoters.map(([id, { match }]) => [id, match])), progress };
   }
 
-  /** For checkers: null if the entry is compacted or does not exist. */
+  /** Returns the term of an entry, or null if it is compacted or does not exist. */
   termAt(index: LogIndex): Term | null {
     return this.#log.termAt(index);
   }
@@ -344,9 +355,9 @@ export class Raft implements RaftCore {
     }
   }
 
-  /** Handles a higher term, adopting it if necessary. False when the message must be ignored. */
+  /** Handles a higher term, adopting it if necessary. Returns false if the message must be ignored. */
   #enterTermOf(message: RaftMessage): boolean {
-    // Pre-votes and granted pre-votes carry a future term that no node has entered yet.
+    // Do not adopt the term of a pre-vote or a granted pre-vote, because no node has entered that term yet.
     if (message.type === 'pre-vote') return true;
     if (message.type === 'pre-vote-reply' && message.granted) return true;
     if (message.type === 'vote' && !message.transfer && this.#isSticky()) return false;
@@ -354,7 +365,10 @@ export class Raft implements RaftCore {
     return true;
   }
 
-  /** True while a leader is known to be active. A leader steps down by check-quorum, so it needs no timer. */
+  /**
+   * Returns true while a leader is known to be active, in which case vote requests are ignored. A leader always counts
+   * itself as active, because check-quorum would otherwise make it step down.
+   */
   #isSticky(): boolean {
     return this.#leadership !== null || (this.#leader !== null && this.#timer.isFresh);
   }
@@ -414,7 +428,7 @@ export class Raft implements RaftCore {
     this.#role = 'follower';
     this.#leader = leader;
     this.#votes.clear();
-    // Repeated messages of the same leader change no state.
+    // Trace only real transitions, since every message from the leader calls this method.
     if (wasOther) this.#trace?.('BecomeFollower');
   }
 
@@ -432,12 +446,15 @@ export class Raft implements RaftCore {
     this.#becomeFollower(this.#term, leader);
   }
 
-  /** A committed entry may change the configuration, and with it the voters; it must be applied before a campaign. */
+  /** A node may campaign only after it has applied all committed entries, because one of them may change the voters. */
   get #mayCampaign(): boolean {
     return this.#log.applied === this.#log.commit;
   }
 
-  /** Only a voter can win. With a blocked disk it cannot store its own vote, and would only increase the term. */
+  /**
+   * True if a campaign can succeed. A non-voter cannot win, and a node with a stalled disk cannot store its own vote,
+   * so it would only raise the term.
+   */
   get #canWin(): boolean {
     return isVoter(this.#configuration, this.#options.id) && this.#durableState.writeTicks < WRITE_STALLED_TICKS;
   }
@@ -454,7 +471,8 @@ export class Raft implements RaftCore {
 
   /** The leader transfers leadership to this node. */
   #onTimeoutNow({ from, round }: TimeoutNow): void {
-    // After a later heartbeat round the message is void: the leader then assumes that it was lost.
+    // Ignore a timeout-now that arrives after a later heartbeat round, because the leader then assumes that it was
+    // lost.
     if (this.#leader !== from || round !== this.#lastRound) return;
     this.#timeoutNowPending = true;
     this.#campaignForTransfer();
@@ -562,7 +580,7 @@ export class Raft implements RaftCore {
     if (result === 'lost') this.#becomeFollower(this.#term, null);
     if (result !== 'won') return;
     if (this.#role === 'pre-candidate') this.#becomeCandidate(false);
-    // The other voters may have granted their votes before our own vote is on disk.
+    // Wait for this node's own vote to be durable, even if the other votes already form a quorum.
     else if (this.#votes.has(this.#options.id)) this.#becomeLeader();
   }
 
@@ -575,7 +593,7 @@ export class Raft implements RaftCore {
   #onHeartbeat({ from, commit, match, round }: Heartbeat): void {
     // Entries acknowledged to this leader are never truncated in its term. If they are missing, the disk lost them.
     const regressed = match > this.#log.lastIndex;
-    // The leader sends no commit index above what is known to match here.
+    // Committing without a consistency check is safe, because the leader caps `commit` at this node's match index.
     if (!regressed) this.#log.commitTo(commit);
     if (round > this.#lastRound) {
       this.#lastRound = round;

@@ -19,7 +19,7 @@ interface BoundReads {
 
 export class PendingReads {
   #waiting: number[] = [];
-  /** By round, oldest first. */
+  /** The reads that wait for a quorum, grouped by heartbeat round, oldest first. */
   #bound: BoundReads[] = [];
 
   get hasWaiting(): boolean {
@@ -48,7 +48,7 @@ export class PendingReads {
     if (count > 0) this.#bound.splice(0, count);
   }
 
-  /** Leadership is lost: returns the ids of all unconfirmed reads. */
+  /** Abandons all unconfirmed reads after a loss of leadership, and returns their ids. */
   fail(): number[] {
     const ids = [...this.#bound.flatMap((bound) => bound.ids), ...this.#waiting];
     this.#bound = [];

@@ -1,17 +1,17 @@
 /**
- * Trace events for each state change of a node, for reading and for checkers of recorded runs.
+ * Trace events for each state change of a node, for debugging and for checking recorded runs.
  *
  * Names and fields are those of etcd-io/raft's state trace, so that a trace can be validated against a specification of
  * Raft in the same way. Callers write `trace?.(…)`: without a listener, not even the arguments are computed.
  */
 import type { RaftMessage, TraceDetail, TraceName } from './types.ts';
 
-/** Records an event; null when tracing is off. */
+/** Records an event, or null when tracing is off. */
 export type Tracer = ((name: TraceName, detail?: TraceDetail) => void) | null;
 
 type Direction = 'Send' | 'Receive';
 
-/** Null for messages that change no state and are therefore not traced: pre-votes and timeout-now. */
+/** Returns the trace name of a message, or null for pre-votes and timeout-now, which are not traced. */
 export function traceNameOf(direction: Direction, type: RaftMessage['type']): TraceName | null {
   switch (type) {
     case 'append':

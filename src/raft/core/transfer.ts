@@ -6,8 +6,10 @@
  * a target that has seen a later heartbeat round, so a reply to such a round shows that the message was lost or
  * ignored.
  *
- * Invariants: the timeout-now is sent only to a target with the complete log · at most one is in effect · a transfer
- * ends after one election timeout.
+ * Invariants:
+ * - the timeout-now is sent only to a target with the complete log;
+ * - at most one is in effect;
+ * - a transfer ends after one election timeout.
  */
 import type { LogIndex, NodeId } from '../../base/types.ts';
 
@@ -15,7 +17,7 @@ export class LeadershipTransfer {
   readonly to: NodeId;
   readonly #ticksMax: number;
   #ticks = 0;
-  /** The last round sent before the timeout-now; null while none is in effect. */
+  /** The last round sent before the timeout-now, or null while none is in effect. */
   #timeoutNowRound: number | null = null;
 
   constructor(to: NodeId, ticksMax: number) {
@@ -28,7 +30,7 @@ export class LeadershipTransfer {
     return this.#timeoutNowRound !== null;
   }
 
-  /** True when the transfer has timed out. */
+  /** Advances the timer. Returns true if the transfer has timed out. */
   tick(): boolean {
     return ++this.#ticks >= this.#ticksMax;
   }
@@ -37,7 +39,10 @@ export class LeadershipTransfer {
     this.#timeoutNowRound = round;
   }
 
-  /** The target answered a later round, so it still follows: the timeout-now is void. */
+  /**
+   * Records a heartbeat reply from the target. A reply to a later round shows that it is still a follower, which voids
+   * the timeout-now.
+   */
   targetAnswered(round: number): void {
     if (this.#timeoutNowRound !== null && round > this.#timeoutNowRound) this.#timeoutNowRound = null;
   }
@@ -50,7 +55,7 @@ export class LeadershipTransfer {
 export class LeaderDeparture {
   /** Index of the configuration change. */
   readonly #index: LogIndex;
-  /** By member: the first heartbeat round that carried the commit of the change. */
+  /** For each member, the first heartbeat round that told it that the change is committed. */
   readonly #commitRounds = new Map<NodeId, number>();
   readonly #informed = new Set<NodeId>();
 

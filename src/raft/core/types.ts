@@ -16,7 +16,8 @@ export interface Entry {
 }
 
 /**
- * Must be durable before any message that depends on it is sent. `commit` may lag behind; it only speeds up a restart.
+ * The state that must be durable before any message that depends on it is sent. `commit` may lag behind; it only speeds
+ * up a restart.
  */
 export interface HardState {
   readonly term: Term;
@@ -31,7 +32,7 @@ export interface HardState {
 export interface Configuration {
   readonly voters: readonly NodeId[];
   readonly votersOutgoing: readonly NodeId[];
-  /** Receive all entries, but neither vote nor count towards a quorum. */
+  /** Learners receive all entries, but do not count towards any quorum. */
   readonly learners: readonly NodeId[];
   /** Voters of the outgoing half that become learners when the joint configuration is left. */
   readonly learnersNext: readonly NodeId[];
@@ -82,7 +83,10 @@ export type RaftMessage = Envelope &
   (
     | ({ readonly type: 'pre-vote'; readonly lastIndex: LogIndex; readonly lastTerm: Term } & CommitInfo)
     | ({ readonly type: 'pre-vote-reply'; readonly granted: boolean } & CommitInfo)
-    /** `transfer`: the leader requested this campaign, so voters ignore their stickiness to it. */
+    /**
+     * `transfer` is true if the leader requested this campaign. Voters then consider the request even though a leader
+     * is active.
+     */
     | ({
         readonly type: 'vote';
         readonly lastIndex: LogIndex;
@@ -110,13 +114,16 @@ export type RaftMessage = Envelope &
       }
     /**
      * `round` numbers the heartbeat rounds of a term, and the reply repeats it. ReadIndex and check-quorum depend on
-     * it. `match` is the last index that the receiver acknowledged to this leader; `regressed` replies that the entry
-     * is lost.
+     * it. `match` is the last index that the receiver acknowledged to this leader; the reply sets `regressed` if the
+     * receiver has lost that entry.
      */
     | { readonly type: 'heartbeat'; readonly commit: LogIndex; readonly match: LogIndex; readonly round: number }
     | { readonly type: 'heartbeat-reply'; readonly round: number; readonly regressed: boolean }
     | { readonly type: 'snapshot'; readonly snapshot: Snapshot }
-    /** Leadership transfer: campaign at once. Void if the receiver has seen a later heartbeat round. */
+    /**
+     * Tells the target of a leadership transfer to campaign immediately. It is ignored if the target has seen a later
+     * heartbeat round.
+     */
     | { readonly type: 'timeout-now'; readonly round: number }
   );
 
@@ -129,17 +136,17 @@ export interface RaftOptions {
   readonly electionTicksMin: number;
   readonly electionTicksMax: number;
   readonly heartbeatTicks: number;
-  /** Bytes of records in one append message; at least one entry is always sent. */
+  /** Maximum size of the records in one append message. At least one entry is always sent. */
   readonly appendBytesMax: number;
-  /** Messages and bytes of unacknowledged appends to one follower. */
+  /** These two options limit the unacknowledged appends to one follower, by count and by size. */
   readonly inflightMessagesMax: number;
   readonly inflightBytesMax: number;
   /**
-   * Followers learn of a commit with the next entries, or after a tick, instead of by a message of its own: half of all
-   * messages when commands come one at a time. Their states are then a tick older.
+   * If true, followers learn of a commit with the next entries or after a tick, instead of from a separate message.
+   * That halves the messages when commands arrive one at a time, but followers lag by up to a tick.
    */
   readonly lazyCommits?: boolean;
-  /** Bytes proposed and not yet committed; beyond it `propose` returns 'overloaded'. */
+  /** Maximum size of the entries that are proposed but not committed. Beyond it, `propose` returns 'overloaded'. */
   readonly uncommittedBytesMax: number;
   /** Encodes the record of a new entry. An empty payload is the no-op at the start of a term. */
   readonly seal: (term: Term, index: LogIndex, payload: Uint8Array) => Uint8Array;
@@ -159,7 +166,7 @@ export interface RaftInitial {
 /** One synced write; `messages` may be sent only after it is durable. */
 export interface Write {
   readonly hardState: HardState | null;
-  /** Contiguous; replaces everything on disk from its first index on. */
+  /** Contiguous entries, which replace everything on disk from their first index on. */
   readonly entries: readonly Entry[];
   /** A snapshot received from the leader: it replaces the complete log on disk. */
   readonly snapshot: Snapshot | null;
@@ -192,7 +199,10 @@ export type ProposeResult =
 
 export type TransferResult =
   | { readonly ok: true }
-  /** Only a voter of the incoming half can be the target, and none once another target has been sent a timeout-now. */
+  /**
+   * The target must be a voter of the incoming half. The reason is 'transferring' if another target has already been
+   * sent a timeout-now.
+   */
   | { readonly ok: false; readonly reason: 'not-leader' | 'not-a-voter' | 'leads-already' | 'transferring' };
 
 /** Replication progress of one member, known to the leader only. */
@@ -222,9 +232,9 @@ export interface BasicStatus {
   readonly lastIndex: LogIndex;
   readonly lastTerm: Term;
   readonly snapshotIndex: LogIndex;
-  /** As of the applied index. */
+  /** The configuration as of the applied index. */
   readonly configuration: Configuration;
-  /** Of both halves. */
+  /** The voters of both the incoming and the outgoing half. */
   readonly voters: readonly NodeId[];
   /** Leader only: an entry of its own term is committed, so it may serve reads and answer workers. */
   readonly committedInTerm: boolean;
@@ -274,17 +284,20 @@ export interface RaftCore {
    * to campaign. Aborted after one election timeout. Until the timeout-now is sent, another call may change the target.
    */
   transferLeadership(to: NodeId): TransferResult;
-  /** Requests a linearizable read (ReadIndex). False unless leader. `id` is returned in `reads` or `failedReads`. */
+  /**
+   * Requests a linearizable read (ReadIndex). Returns false if this node is not the leader. Otherwise `id` later
+   * appears in `reads` or `failedReads`.
+   */
   requestRead(id: number): boolean;
-  /** The next write for the disk, or null when there is nothing to write or one is in flight. */
+  /** Returns the next write for the disk, or null when there is nothing to write or one is in flight. */
   takeWrite(): Write | null;
-  /** The write in flight is durable. The driver then sends its messages. */
+  /** Reports that the write in flight is durable. The driver then sends the write's messages. */
   written(): void;
   /** Returns pending work, each item once. `committedBytesMax` bounds the committed entries per call. */
   ready(committedBytesMax: number): Ready;
-  /** Whether `ready` would return any work. */
+  /** Returns true if `ready` would return any work. */
   hasReady(): boolean;
-  /** The state machine has applied up to here. */
+  /** Reports that the state machine has applied all entries up to `index`. */
   applied(index: LogIndex): void;
   /** The driver is writing a snapshot of the state machine: no other write may start until `compacted`. */
   compacting(): void;
@@ -292,9 +305,9 @@ export interface RaftCore {
   compacted(snapshot: Snapshot, keepFrom: LogIndex): void;
   /** The follower received another part of the snapshot sent to it: this restarts the timeout for lost snapshots. */
   reportSnapshotProgress(to: NodeId): void;
-  /** Leader only, else 0: the last heartbeat round sent in this term. */
+  /** The last heartbeat round sent in this term, or 0 if this node is not the leader. */
   readonly round: number;
-  /** Leader only, else 0: the highest round that a quorum, including the leader, has answered. */
+  /** Returns the highest heartbeat round that a quorum has answered, or 0 if this node is not the leader. */
   quorumRound(): number;
   basicStatus(): BasicStatus;
   status(): RaftStatus;
@@ -354,7 +367,7 @@ export function isVoteReply(message: RaftMessage): message is VoteReply {
   return message.type === 'pre-vote-reply' || message.type === 'vote-reply';
 }
 
-/** Whether the message replies to a request of the receiver. */
+/** Returns true if the message replies to a request of the receiver. */
 export function isReply(message: RaftMessage): boolean {
   return message.type.endsWith('-reply');
 }

@@ -1,9 +1,10 @@
 /**
  * Ballast: the file `reserve` of a data directory, which holds the space that the next start needs.
  *
- * LevelDB writes while it opens a database, so a node could never start on a disk that another program has filled. A start deletes
- * the file, opens the log, and writes the file again. It is not synced: the file system sets its blocks aside at the write, and
- * what a power cut loses is written again. On a disk that is short of inodes, the empty files in `reserve-inodes` do the same.
+ * LevelDB writes while it opens a database, so a node could never start on a disk that another program has filled. A
+ * start deletes the file, opens the log, and writes the file again. It is not synced: the file system sets its blocks
+ * aside at the write, and what a power cut loses is written again. On a disk that is short of inodes, the empty files
+ * in `reserve-inodes` do the same.
  */
 import { randomBytes } from 'node:crypto';
 import { appendFile, mkdir, readdir, rm, stat } from 'node:fs/promises';
@@ -13,20 +14,28 @@ import { KIB } from '../../base/units.ts';
 
 const NAME = 'reserve';
 const INODES_NAME = 'reserve-inodes';
-/** Each database opens with some five new files, and the node makes some folders. */
+/**
+ * The number of inodes to reserve. Opening a database creates about five files, and the node also creates a few
+ * folders.
+ */
 const INODES = 16;
 /** The databases of a data directory. */
 const DATABASES = ['log', 'small-blobs'];
-/** Random, and larger than the blocks that ZFS and Btrfs compress by default. */
+/**
+ * The ballast repeats a random block of this size. It exceeds the default compression blocks of ZFS and Btrfs, so the
+ * file cannot be compressed.
+ */
 const BLOCK_BYTES = 256 * KIB;
 
-/** Never rejects: a directory that cannot be used is reported when the log is opened. */
+/** Deletes the ballast. Errors are ignored, because opening the log reports an unusable directory. */
 export async function dropBallast(dataDir: string): Promise<void> {
   await rm(join(dataDir, NAME), { force: true }).catch(() => {});
   await rm(join(dataDir, INODES_NAME), { force: true, recursive: true }).catch(() => {});
 }
 
-/** @throws errors of the file system; what was written until then stays. */
+/**
+ * Grows the ballast to the size that the next start needs. If the file system throws, the part already written is kept.
+ */
 export async function growBallast(dataDir: string, space: DiskSpace): Promise<void> {
   if (space.freeInodes !== undefined) await holdInodes(join(dataDir, INODES_NAME), space.freeInodes);
   const path = join(dataDir, NAME);
@@ -39,7 +48,7 @@ export async function growBallast(dataDir: string, space: DiskSpace): Promise<vo
   }
 }
 
-/** At most half of what is left, as with bytes. */
+/** Reserves inodes by creating empty files, but takes at most half of those available. */
 async function holdInodes(directory: string, free: number): Promise<void> {
   const { length: present } = await readdir(directory).catch(() => []);
   const wanted = Math.min(INODES, Math.floor((free + present) / 2));
@@ -53,12 +62,12 @@ async function unsortedBytes(dataDir: string): Promise<number> {
   return sum;
 }
 
-/** Of the LevelDB in this directory: what it writes again as tables when it is opened. */
+/** Returns the size of a LevelDB's write-ahead logs, which it rewrites as tables when it is opened. */
 export function writeAheadBytes(directory: string): Promise<number> {
   return bytesIn(directory, '.log');
 }
 
-/** Of the files in this directory whose names end so. */
+/** Returns the total size of the files in a directory whose names end with `ending`. */
 export async function bytesIn(directory: string, ending = ''): Promise<number> {
   let sum = 0;
   for (const name of await readdir(directory).catch(() => [])) {

@@ -4,7 +4,9 @@
  * LevelDB has no atomic range delete, so the store tracks which entries exist and deletes each key. Planning is pure:
  * all stores execute the same plan.
  *
- * Invariants: entries first..last are on disk without a gap · first <= snapshotIndex + 1 <= last + 1.
+ * Invariants:
+ * - entries first..last are on disk without a gap;
+ * - first <= snapshotIndex + 1 <= last + 1.
  */
 import { assert, must } from '../../base/assert.ts';
 import { openRecord } from '../../base/log-record.ts';
@@ -23,10 +25,10 @@ export interface Change {
 export interface LogBounds {
   readonly first: LogIndex;
   readonly last: LogIndex;
-  /** 0 when the log is empty and there is no snapshot. */
+  /** The term at `last`. It is 0 if the log is empty and there is no snapshot. */
   readonly lastTerm: Term;
   readonly snapshotIndex: LogIndex;
-  /** Term of the HardState; 0 if there is none. */
+  /** Term of the HardState, or 0 if there is none. */
   readonly savedTerm: Term;
   /** Whether the HardState contains a vote. */
   readonly voted: boolean;
@@ -34,11 +36,14 @@ export interface LogBounds {
 
 export interface BatchPlan {
   readonly changes: readonly Change[];
-  /** To be written with the changes. Its record may take several turns to make. */
+  /**
+   * A snapshot to write in the same batch. It is not among `changes`, because encoding it may take several event-loop
+   * turns.
+   */
   readonly snapshot: Snapshot | null;
   readonly inParts: boolean;
   readonly bounds: LogBounds;
-  /** Existing entries are deleted from the end of the log, or overwritten. */
+  /** True if the batch deletes or overwrites entries at the end of the log. */
   readonly truncates: boolean;
 }
 
@@ -60,7 +65,7 @@ function voteOf(hardState: HardState | null): Pick<LogBounds, 'savedTerm' | 'vot
   return { savedTerm: hardState?.term ?? 0, voted: hardState !== null && hardState.vote !== null };
 }
 
-/** The mark to write after the batch is synced. */
+/** Returns the mark to write after the batch is synced. */
 export function markOf({ last, lastTerm, savedTerm, voted }: LogBounds): Mark {
   return { index: last, term: lastTerm, savedTerm, voted };
 }
@@ -103,7 +108,7 @@ function planMeta(batch: StoreBatch, changes: Change[]): void {
   if (batch.hardState) changes.push({ key: cells.HARD_STATE_KEY, value: cells.encodeHardState(batch.hardState) });
 }
 
-/** Whether the log restarts after this snapshot: one from the leader, or the first one of a new member. */
+/** Returns true if the log restarts after this snapshot: one from the leader, or the first one of a new member. */
 function beginsLog(before: LogBounds, batch: StoreBatch): boolean {
   if (batch.resetLog === true) return true;
   const firstWritten = batch.entries?.[0]?.index ?? Number.POSITIVE_INFINITY;
@@ -143,7 +148,7 @@ export interface Mark {
   /** Index and term of the last entry. */
   readonly index: LogIndex;
   readonly term: Term;
-  /** Term of the HardState, and whether it had a vote: a node that lost its vote could vote twice. */
+  /** The term of the HardState. It is recorded with `voted`, because a node that lost its vote could vote twice. */
   readonly savedTerm: Term;
   readonly voted: boolean;
 }

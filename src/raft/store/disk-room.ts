@@ -1,11 +1,11 @@
 /**
- * Admission of data to a disk: each write of a blob or spool file first asks whether it leaves the reserve of the log
- * (base/disk-space.ts).
+ * Admission control for disk space: a blob or spool file is written only if the space reserved for the Raft log stays
+ * free (base/disk-space.ts).
  *
- * The file system is asked each time, since job hosts and other programs write to it as well. A write without room waits for the
- * node to delete its garbage, which slows a producer down instead of failing it.
+ * The free space is measured for each write, because job hosts and other programs use the disk too. A write without
+ * room waits for garbage collection, which slows a producer down instead of failing it.
  *
- * Invariant: writes of one process that are in flight together leave the reserve together.
+ * Invariant: the concurrent writes of one process, taken together, leave the reserve free.
  */
 
 import { type StatsFs, statfsSync } from 'node:fs';
@@ -16,24 +16,35 @@ import { PolarisError } from '../../base/errors.ts';
 import { orNull } from '../../base/or-null.ts';
 import { MIB } from '../../base/units.ts';
 
-/** Rows are dropped within a second, and their blobs deleted within two more. Half of the silence that a peer waits for. */
+/**
+ * How long a write waits for room. Garbage collection needs up to 3 s to drop rows and delete their blobs, and a peer
+ * times out after twice this wait.
+ */
 const ROOM_WAIT_MS = 5_000;
-/** After a wait in vain: the time in which SpaceReclaimer notices that something was dropped. */
+/**
+ * The shorter wait that applies after a write has timed out. It is just long enough for SpaceReclaimer to notice new
+ * garbage.
+ */
 const EXHAUSTED_WAIT_MS = 500;
 const ROOM_POLL_MS = 50;
 
-/** Totals of this process. Their difference may not be visible in the free space yet. */
+/**
+ * Running totals for this process. Their difference is in flight, so the measured free space may not reflect it yet.
+ */
 let admittedBytes = 0;
 let writtenBytes = 0;
-/** A write has waited in vain, and none was admitted since: the disk has no garbage, so the next ones are refused sooner. */
+/**
+ * True if a write has timed out and none was admitted since. The disk then has no garbage to free, so further writes
+ * are refused sooner.
+ */
 let isExhausted = false;
 
-/** New garbage was found, so writes without room wait for it. */
+/** Restores the full wait for room, because new garbage was found. */
 export function expectRoom(): void {
   isExhausted = false;
 }
 
-/** Null if the file system does not tell, like some that FUSE mounts. */
+/** Returns the disk's total and free space, or null if the file system does not report it, as with some FUSE mounts. */
 export function measureDisk(path: string): Promise<DiskSpace | null> {
   return statfs(path).then(spaceOf, () => null);
 }
@@ -42,7 +53,10 @@ function measureDiskSync(path: string): DiskSpace | null {
   return orNull(() => spaceOf(statfsSync(path)));
 }
 
-/** A disk without inodes is full as well, so the smaller of the two free shares counts. */
+/**
+ * Converts the result of `statfs`. A disk without free inodes is also full, so the smaller of the free shares of blocks
+ * and inodes counts.
+ */
 export function spaceOf(stats: Pick<StatsFs, 'bavail' | 'blocks' | 'bsize' | 'ffree' | 'files'>): DiskSpace | null {
   const { bavail, blocks, bsize, ffree, files } = stats;
   if (blocks === 0) return null;
@@ -54,7 +68,10 @@ export function spaceOf(stats: Pick<StatsFs, 'bavail' | 'blocks' | 'bsize' | 'ff
   };
 }
 
-/** Runs a write of so many bytes to the existing file at `path`. @throws PolarisError BLOB_STORE_FULL, and errors of `write` */
+/**
+ * Waits until the disk of the existing file at `path` has room for `bytes`, and then calls `write`.
+ * @throws PolarisError BLOB_STORE_FULL, or the errors of `write`
+ */
 export async function withRoom<T>(
   path: string,
   bytes: number,
@@ -75,14 +92,20 @@ export async function withRoom<T>(
   }
 }
 
-/** For a thread that writes synchronously. @throws PolarisError BLOB_STORE_FULL */
+/**
+ * Blocks the thread until the disk has room for `bytes`.
+ * @throws PolarisError BLOB_STORE_FULL
+ */
 export function awaitRoomSync(path: string, bytes: number): void {
   for (let waitedMs = 0; !admits(measureDiskSync(path), bytes, 'data', waitedMs); waitedMs += ROOM_POLL_MS) {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ROOM_POLL_MS);
   }
 }
 
-/** False: the write may wait. @throws PolarisError BLOB_STORE_FULL when it has waited enough */
+/**
+ * Returns true if the write fits, and false if it should keep waiting.
+ * @throws PolarisError BLOB_STORE_FULL once the wait has timed out
+ */
 function admits(space: DiskSpace | null, bytes: number, use: DiskUse, waitedMs: number): boolean {
   if (space === null) return true;
   if (bytes <= roomBytes(space, use)) {
@@ -94,7 +117,10 @@ function admits(space: DiskSpace | null, bytes: number, use: DiskUse, waitedMs: 
   throw noRoom(space);
 }
 
-/** For a file that is not written through `withRoom`: the refusal if its disk has no room left, or null. */
+/**
+ * Returns an error if the disk has no room for data, and null otherwise. It is for files that are not written through
+ * `withRoom`.
+ */
 export function refusalOfData(path: string): PolarisError | null {
   const space = measureDiskSync(path);
   return space === null || roomBytes(space) > 0 ? null : noRoom(space);

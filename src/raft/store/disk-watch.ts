@@ -1,6 +1,8 @@
 /**
- * DiskWatch: measures the file system of a data directory, keeps its ballast, and logs when its room gets low. A log that has no
- * room for more jobs is made smaller, since no new entry may come that would cause that.
+ * DiskWatch: polls the free space of a data directory, maintains its ballast (ballast.ts), and warns when space is low.
+ *
+ * If the disk is too full to accept jobs, it also shrinks the Raft log. New entries normally trigger that, but none may
+ * arrive while jobs are refused.
  */
 import { join } from 'node:path';
 import {
@@ -18,15 +20,18 @@ import { MIB } from '../../base/units.ts';
 import { bytesIn, growBallast } from './ballast.ts';
 import { measureDisk } from './disk-room.ts';
 
-/** A look takes some ten system calls. */
+/** Polling once per second is cheap, since a poll takes about ten system calls. */
 const POLL_INTERVAL_MS = 1_000;
 
-/** Between two attempts to make the log smaller, each of which encodes the state. */
+/**
+ * The number of polls between two attempts to shrink the log. Attempts are spaced out because each encodes the whole
+ * state.
+ */
 const SHRINK_EVERY_POLLS = 10;
 
 /** The two steps that make a log smaller. */
 export interface ShrinkingLog {
-  /** Starts to replace the entries by a snapshot, unless that has more bytes. */
+  /** Starts to replace the log's entries with a snapshot, unless the snapshot would exceed `bytesMax`. */
   snapshot(bytesMax: number): void;
   compact(): Promise<void>;
 }
@@ -40,18 +45,18 @@ export class DiskWatch {
   #blobSpace: DiskSpace | null = null;
   #refusal: PolarisError | null = null;
   #shrinking: ShrinkingLog | null = null;
-  /** Looks in a row at which jobs were refused. */
+  /** The number of consecutive polls that found no room for jobs. */
   #refusedPolls = 0;
   /** Size of the log after its last compaction. */
   #compactedBytes = 0;
-  /** The directories whose room was low at the last look. */
+  /** The directories that were low on space at the last poll. */
   readonly #low = new Set<string>();
   #hasFailed = false;
   #timer: NodeJS.Timeout | null = null;
   #polling: Promise<void> = Promise.resolve();
   #stopped = false;
 
-  /** @param blobDir of `--blobs dir:PATH` */
+  /** @param blobDir the separate blob directory given by `--blobs dir:PATH`, if any */
   constructor(dataDir: string, log: Logger, blobDir: string | null = null, { hasBallast = true } = {}) {
     this.#hasBallast = hasBallast;
     this.#blobDir = blobDir;
@@ -59,17 +64,20 @@ export class DiskWatch {
     this.#log = log;
   }
 
-  /** At the last look; null before the first, and if the file system does not tell. */
+  /**
+   * The space of the data directory at the last poll. It is null before the first poll, or if the file system does not
+   * report it.
+   */
   get space(): DiskSpace | null {
     return this.#space;
   }
 
-  /** The same for the directory of the blobs; null if they are elsewhere. */
+  /** The space of the separate blob directory at the last poll, or null if there is no such directory. */
   get blobSpace(): DiskSpace | null {
     return this.#blobSpace;
   }
 
-  /** `refusalOfJobs` at the last look. */
+  /** The result of `refusalOfJobs` at the last poll. */
   get refusal(): PolarisError | null {
     return this.#refusal;
   }
@@ -78,7 +86,10 @@ export class DiskWatch {
     this.#shrinking = log;
   }
 
-  /** Why the log takes no further job, or null. On a tight disk it is measured now, since submits can fill that between two looks. */
+  /**
+   * Returns an error if the disk has no room for another job, and null otherwise. A nearly full disk is measured again,
+   * because submits can fill it between two polls.
+   */
   async refusalOfJobs(): Promise<PolarisError | null> {
     if (this.#space === null || !isTight(this.#space)) return null;
     const [space, logBytes] = await Promise.all([measureDisk(this.#dataDir), this.#logBytes()]);
@@ -88,7 +99,7 @@ export class DiskWatch {
     return new PolarisError('BLOB_STORE_FULL', detail);
   }
 
-  /** Resolves after the first look. */
+  /** Starts polling, and resolves after the first poll. */
   async start(): Promise<void> {
     this.#polling = this.#poll();
     await this.#polling;
@@ -116,7 +127,7 @@ export class DiskWatch {
     if (this.#blobSpace !== null) this.#warn(this.#blobDir, this.#blobSpace);
   }
 
-  /** Each look tries again, so only the first failure is logged. */
+  /** Grows the ballast. Every poll retries this, so only the first failure is logged. */
   #growBallast(space: DiskSpace): Promise<void> {
     return growBallast(this.#dataDir, space).catch((cause: unknown) => {
       if (!this.#hasFailed) this.#log.warn({ error: errorText(cause) }, 'ballast-not-written');
@@ -130,7 +141,7 @@ export class DiskWatch {
     this.#low.add(path);
   }
 
-  /** A snapshot at one look, and the compaction at the next, when it is written. */
+  /** Shrinks the log over two polls: the first starts a snapshot, and the second compacts the database. */
   async #shrink(space: DiskSpace): Promise<void> {
     if (this.#shrinking === null) return;
     const step = this.#refusedPolls++ % SHRINK_EVERY_POLLS;
@@ -139,7 +150,7 @@ export class DiskWatch {
     if (bytesMax === null) return;
     if (step === 0) this.#shrinking.snapshot(bytesMax);
     if (step !== 1 || logBytes === this.#compactedBytes) return;
-    // LevelDB reports a failed compaction with the next write.
+    // The error can be ignored here, because LevelDB reports a failed compaction with the next write.
     await this.#shrinking.compact().catch(() => {});
     this.#compactedBytes = await this.#logBytes();
   }

@@ -5,8 +5,10 @@
  * contains `log/` (LevelDB), `mark` (sync-mark.ts) and, once damage was found, `damaged`. That file is needed because
  * LevelDB drops what it cannot read when it opens a database, so the next start would find no damage.
  *
- * Invariants: a batch is acknowledged only after fdatasync and `flushDrive` · nothing is written after a failed write, whose outcome is
- * unknown · a damaged directory never opens again.
+ * Invariants:
+ * - a batch is acknowledged only after fdatasync and `flushDrive`;
+ * - nothing is written after a failed write, whose outcome is unknown;
+ * - a damaged directory never opens again.
  */
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -39,12 +41,12 @@ type Database = Level<string, Uint8Array>;
 
 type ChainedBatch = ChainedBatchOf<Database, string, Uint8Array>;
 
-/** LevelDB takes some 2 µs for each key. */
+/** The cost of adding one key to a batch, in the units of base/steps.ts. It takes about 2 µs. */
 const CHANGE_COST = 0.2;
 const SNAPSHOT_PARTS_MAX = Math.ceil(STATE_BYTES_MAX / SNAPSHOT_PART_BYTES);
 
 export interface CompactingStore extends Store {
-  /** Returns the space of deleted entries and former snapshots to the file system, by writing the rest again. */
+  /** Rewrites the database to free the disk space of deleted entries and old snapshots. */
   compact(): Promise<void>;
 }
 
@@ -71,7 +73,7 @@ export async function openLevelStore(
       contents = await inTurns(readingContents(await database.iterator().all(), mark.found), nextTurn);
     }
     assert(contents !== null, 'a disk with an identity is not empty');
-    // The recovery has replaced the write-ahead log with a table.
+    // Flush the drive, because LevelDB's recovery has just replaced its write-ahead log with a table.
     await flushDrive(logDir);
     return { store: new LevelStore(database, mark, boundsOf(contents)), contents };
   } catch (thrown) {
@@ -81,11 +83,11 @@ export async function openLevelStore(
   }
 }
 
-/** Whether another process has the log open, as far as the locks of its file system reach. It changes none of the data. */
+/** Returns true if another process holds the lock of the log. It changes no data. */
 export async function isLogLocked(directory: string): Promise<boolean> {
   const logDir = resolve(directory, 'log');
   if (!existsSync(join(logDir, 'LOCK'))) return false;
-  // LevelDB takes the lock, and then fails for one of these options.
+  // With both options, opening always fails, but only after LevelDB has tried to take the lock.
   const database = new Level(logDir, { createIfMissing: false, errorIfExists: true });
   return database.open().then(
     () => false,
@@ -93,12 +95,12 @@ export async function isLogLocked(directory: string): Promise<boolean> {
   );
 }
 
-/** The binding has the same code for a file system that has no locks. */
+/** The message is checked too, because LEVEL_LOCKED is also reported on a file system that does not support locks. */
 function isLockedOut(cause: unknown): boolean {
   return errorCodeOf(cause) === 'LEVEL_LOCKED' && !/No locks|not implemented|not supported/i.test(errorText(cause));
 }
 
-/** Maps errors of LevelDB, which verifies its tables while reading, and of Node's file functions. */
+/** Converts an error of LevelDB or of the file system to LOG_DAMAGED or DISK_FAILED. */
 function toPolarisError(dir: string, thrown: unknown): unknown {
   if (thrown instanceof PolarisError || thrown instanceof InvariantError) return thrown;
   const text = errorText(thrown);
@@ -131,7 +133,7 @@ async function openDatabase(dir: string, logDir: string, known: boolean): Promis
     if (isLockedOut(cause)) {
       throw new PolarisError('DATA_DIR_BUSY', `another process uses the data directory ${dir}`, { cause });
     }
-    // A file named in LevelDB's manifest is missing: that is damage, not a lock.
+    // In an existing database, a missing file means damage, because LevelDB's manifest refers to it.
     const lost = known && text.includes('No such file');
     if (code === 'LEVEL_CORRUPTION' || lost) throw recordDamage(dir, logDamaged(text, cause));
     throw new PolarisError('DISK_FAILED', `the log in ${logDir} cannot be opened: ${text}`, { cause });
@@ -156,7 +158,7 @@ function checkRecovery(logDir: string): void {
 function recordedDamage(dir: string): string | null {
   const path = join(dir, 'damaged');
   if (!existsSync(path)) return null;
-  // On a full disk the file may exist without its text.
+  // Fall back to a generic message, because on a full disk the file may have been created empty.
   return readFileSync(path, 'utf8') || logDamaged('found at an earlier start').detail;
 }
 
@@ -183,12 +185,12 @@ function* filling(chained: ChainedBatch, { changes, snapshot, inParts }: BatchPl
   const partBytes =
     inParts && record.length <= SNAPSHOT_PARTS_MAX * SNAPSHOT_PART_BYTES ? SNAPSHOT_PART_BYTES : record.length;
   const count = Math.ceil(record.length / partBytes);
-  // The former snapshot may have had more.
+  // Delete the remaining keys, because the previous snapshot may have had more parts.
   for (let part = count; part < SNAPSHOT_PARTS_MAX; part++) chained.del(snapshotKey(part));
-  // Last, because LevelDB copies all of a batch when it outgrows its buffer.
+  // Add the large parts last, because LevelDB copies the whole batch each time it outgrows its buffer.
   for (let part = 0; part < count; part++) {
     const bytes = record.subarray(part * partBytes, (part + 1) * partBytes);
-    // Before the copy, so that a large one gets a turn of its own.
+    // Yield before the copy, so that a large part gets an event-loop turn of its own.
     yield costOfBytes(bytes.length);
     chained.put(snapshotKey(part), bytes);
   }
@@ -215,7 +217,7 @@ class LevelStore implements CompactingStore {
     const plan = this.#failed === null ? planBatch(this.#bounds, batch) : null;
     this.#inFlight = this.#commit(plan).then(() => {
       this.#inFlight = null;
-      // Outside the promise, so that an exception of the caller is not taken for a failed write.
+      // Call `done` outside the promise chain, so that an exception in it is not mistaken for a failed write.
       process.nextTick(done, this.#failed);
     });
   }
@@ -234,20 +236,20 @@ class LevelStore implements CompactingStore {
     await this.#inFlight;
     await this.#database.close();
     this.#mark.close();
-    // The directory of a run that was discarded is gone.
+    // Ignore errors, because the directory of a discarded run has already been deleted.
     await flushDrive(this.#database.location).catch(() => {});
     // The write in flight has scheduled its `done`. Wait until it was called.
     await new Promise<void>((resolve) => setImmediate(resolve));
   }
 
-  /** Never rejects. A failure is stored and reported for this and all later writes. */
+  /** Writes a batch and syncs it. It never rejects: a failure is stored, and reported for this and all later writes. */
   async #commit(plan: BatchPlan | null): Promise<void> {
     if (plan === null) return;
     try {
       if (plan.truncates) this.#mark.lower();
       const chained = this.#database.batch();
       const steps = filling(chained, plan);
-      // Nearly all batches are complete at once, and their write begins in this turn.
+      // Most batches are filled in one go and written without delay. Only a large one yields to the event loop.
       if (advance(steps).done !== true) await nextTurn().then(() => inTurns(steps, nextTurn));
       await chained.write({ sync: true });
       await flushDrive(this.#database.location);

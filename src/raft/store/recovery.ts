@@ -5,9 +5,13 @@
  * the middle of the log. A node without them could vote for a leader that lacks them too. Therefore every property of
  * an intact log is checked here, and a damaged node must not rejoin under its old id.
  *
- * Checked: all CRCs · entries first..last without a gap · terms never decrease · no gap between snapshot and entries ·
- * HardState has at least the term of the last entry and commits no missing one · log and HardState are not behind the
- * sync mark.
+ * Checked:
+ * - all CRCs;
+ * - entries first..last without a gap;
+ * - terms never decrease;
+ * - no gap between snapshot and entries;
+ * - HardState has at least the term of the last entry and commits no missing one;
+ * - log and HardState are not behind the sync mark.
  */
 import { PolarisError } from '../../base/errors.ts';
 import { openRecord } from '../../base/log-record.ts';
@@ -19,7 +23,7 @@ import { boundsOf } from './batch-plan.ts';
 import * as cells from './store-records.ts';
 import type { StoreContents } from './types.ts';
 
-/** Some 2 µs for a small record, as in base/steps.ts. */
+/** The cost of reading a small record, in the units of base/steps.ts. It takes about 2 µs. */
 const RECORD_COST = 0.2;
 
 type Log = Pick<StoreContents, 'entries' | 'snapshot' | 'hardState'>;
@@ -50,7 +54,7 @@ export function* readingContents(
     meta.delete(key);
     return cell === undefined ? null : decode(cell);
   };
-  // First, because it contains the format version of all other records.
+  // Read the identity first, because it contains the format version of all other records.
   const instanceId = read(cells.IDENTITY_KEY, cells.decodeIdentity);
   if (instanceId === null) throw cells.logDamaged('its instance id is missing');
   const entries: Entry[] = [];

@@ -24,17 +24,20 @@ export const FORMATION_KEY = 'meta/formation';
 export const HARD_STATE_KEY = 'meta/hard-state';
 export const SNAPSHOT_KEY = 'meta/snapshot';
 
-/** LevelDB copies a value twice in one call, which for this size takes some 10 ms. */
+/**
+ * A snapshot is stored in parts of this size. LevelDB copies each value twice synchronously, which then takes about 10
+ * ms.
+ */
 export const SNAPSHOT_PART_BYTES = 4 * MIB;
 
 const LOG_PREFIX = 'log/';
-/** 2^53 - 1 has fourteen hexadecimal digits. */
+/** The largest log index, 2^53 - 1, has fourteen hexadecimal digits. */
 const LOG_DIGITS = 14;
 const CRC_BYTES = 4;
 const NO_CRC = new Uint8Array(CRC_BYTES);
 const LENGTH_BYTES = 4;
 
-/** The record of a snapshot may continue in further values, whose bytes its CRC covers too. */
+/** Returns the key of one part of the snapshot record. A single CRC covers all parts. */
 export function snapshotKey(part: number): string {
   return part === 0 ? SNAPSHOT_KEY : `${SNAPSHOT_KEY}/${part}`;
 }
@@ -44,7 +47,7 @@ export function logKey(index: LogIndex): string {
   return LOG_PREFIX + index.toString(16).padStart(LOG_DIGITS, '0');
 }
 
-/** Null if the key is not that of an entry. */
+/** Returns the log index in a key, or null if the key does not belong to a log entry. */
 export function logIndexOf(key: string): LogIndex | null {
   if (!key.startsWith(LOG_PREFIX)) return null;
   const digits = key.slice(LOG_PREFIX.length);
@@ -71,7 +74,7 @@ const configurationSchema = z.strictObject({
 });
 const snapshotMetaSchema = z.strictObject({ index: count, term: count, configuration: configurationSchema });
 
-/** Damage found at open. The message says what is wrong and what to do. */
+/** Returns the error for damage that is found at startup. Its message says what is wrong and what to do. */
 export function logDamaged(what: string, cause?: unknown): PolarisError {
   const detail = `the log on disk is damaged (${what}): remove this member, move the data directory away, and start the node again`;
   return new PolarisError('LOG_DAMAGED', detail, { cause });
@@ -83,7 +86,7 @@ export function encodeIdentity(instanceId: InstanceId): Uint8Array {
 
 export function decodeIdentity(cell: Uint8Array): InstanceId {
   const { format } = openJson(IDENTITY_KEY, cell, formatSchema);
-  // Not reported as damage, because the version that wrote it can still read it.
+  // An unknown format is not reported as damage, because the version that wrote it can still read it.
   if (format !== STORE_FORMAT) {
     throw new PolarisError(
       'OTHER_FORMAT',
@@ -121,7 +124,7 @@ export function decodeHardState(cell: Uint8Array): HardState {
   return openJson(HARD_STATE_KEY, cell, hardStateSchema);
 }
 
-/** Layout after the CRC: length of the metadata, metadata as JSON, data. */
+/** Encodes a snapshot record: the CRC, the length of the metadata, the metadata as JSON, and the data. */
 export function* encodingSnapshot(snapshot: Snapshot): Steps<Uint8Array> {
   const meta = Buffer.from(JSON.stringify(snapshot.meta));
   const length = Buffer.allocUnsafe(LENGTH_BYTES);

@@ -15,12 +15,12 @@ import type { Mark } from './batch-plan.ts';
 
 const MARK_BYTES = 29;
 const NOTHING: Mark = { index: 0, term: 0, savedTerm: 0, voted: false };
-/** Created if missing, never truncated. */
+/** These flags create the file if it is missing, and never truncate it. */
 const OPEN_FLAGS = constants.O_RDWR | constants.O_CREAT;
 
 export class SyncMarkFile {
   readonly #descriptor: number;
-  /** The mark at open; null if there is none or a power cut damaged it. */
+  /** The mark at open, or null if there is none or a power cut damaged it. */
   readonly found: Mark | null;
   #current: Mark;
 
@@ -33,7 +33,7 @@ export class SyncMarkFile {
     syncDirectory(dirname(path));
   }
 
-  /** Called after each sync. Takes a few microseconds, since it writes only to the page cache. */
+  /** Updates the mark after a sync. That takes a few microseconds, because it writes only to the page cache. */
   raise(mark: Mark): void {
     const { index, term, savedTerm, voted } = this.#current;
     if (mark.index === index && mark.term === term && mark.savedTerm === savedTerm && mark.voted === voted) return;

@@ -11,35 +11,35 @@ import type { Entry, HardState, Snapshot } from '../core/types.ts';
 /** The record with which a cluster is founded. Every founding member stores the same bytes. */
 export interface Formation {
   readonly clusterId: ClusterId;
-  /** Sorted by id. `instanceId` binds each id to one data directory. */
+  /** The founding members, sorted by id. `instanceId` binds each id to one data directory. */
   readonly members: readonly { readonly id: NodeId; readonly instanceId: InstanceId; readonly address: Address }[];
 }
 
 export interface StoreBatch {
   readonly hardState?: HardState | null;
-  /** Contiguous. Replaces all entries on disk from the first index on. */
+  /** Contiguous entries, which replace all entries on disk from their first index on. */
   readonly entries?: readonly Entry[];
   readonly snapshot?: Snapshot | null;
-  /** With `snapshot`: true for a snapshot from the leader, which replaces the log; false for one of this node. */
+  /** True if `snapshot` comes from the leader and replaces the whole log. */
   readonly resetLog?: boolean;
-  /** With `snapshot`: it may be stored in parts, which builds before protocol version 7 cannot read. */
+  /** True if `snapshot` may be stored in several parts. Builds before protocol version 7 cannot read those. */
   readonly inParts?: boolean;
   /** Entries below this index are deleted. */
   readonly keepFrom?: LogIndex;
   readonly formation?: Formation;
   /** The cluster that a worker-only node joined. Founding members have it in their formation. */
   readonly clusterId?: ClusterId;
-  /** With `clusterId`: the id by which Raft knows this node, unless that is its node id. */
+  /** This node's id in Raft, if it differs from the node id. It is stored only together with `clusterId`. */
   readonly memberId?: NodeId;
 }
 
 /** Contents of the disk at open, after all checks of recovery.ts. */
 export interface StoreContents {
-  /** Generated and synced at the first open. */
+  /** The random id of this data directory, which is generated and synced when it is first opened. */
   readonly instanceId: InstanceId;
-  /** From the formation, or the cluster that a worker-only node joined. */
+  /** The cluster that this node founded or joined, or null if it has none yet. */
   readonly clusterId: ClusterId | null;
-  /** Absent: the node id. */
+  /** This node's id in Raft, if it differs from the node id. */
   readonly memberId?: NodeId;
   readonly formation: Formation | null;
   readonly hardState: HardState | null;
@@ -48,7 +48,7 @@ export interface StoreContents {
 }
 
 export interface Store {
-  /** Asserts that no other write is in flight. Always calls `done` in a later turn. */
+  /** Writes a batch, and always calls `done` asynchronously. No other write may be in flight. */
   write(batch: StoreBatch, done: (error: Error | null) => void): void;
   close(): Promise<void>;
 }

@@ -1,11 +1,14 @@
 /**
  * TokenRegistry: the access tokens of the cluster. With the first one, all nodes begin to require tokens.
  *
- * Revoked tokens are remembered, so that their holders learn why they are refused, and so that no repeated request makes one
- * valid again.
+ * Revoked tokens are remembered, so that their holders learn why they are refused, and so that no repeated request
+ * makes one valid again.
  *
- * Invariants: at most TOKENS_MAX · if there are tokens, one is a valid administrator without an expiry, so that the cluster
- * neither opens again nor locks everyone out · iterated in id order.
+ * Invariants:
+ * - at most TOKENS_MAX;
+ * - if there are tokens, one is a valid administrator without an expiry, so that the cluster neither opens again nor
+ *   locks everyone out;
+ * - iteration is in id order.
  */
 import { assert } from '../../base/assert.ts';
 import { TOKENS_MAX } from '../../base/limits.ts';
@@ -69,7 +72,7 @@ export class TokenRegistry {
     return false;
   }
 
-  /** Forgets the token that was revoked first; false if none was. */
+  /** Forgets the token that was revoked first. Returns false if no token is revoked. */
   #forgetOne(): boolean {
     let first: Token | null = null;
     for (const token of this.inOrder()) {
@@ -79,7 +82,7 @@ export class TokenRegistry {
   }
 }
 
-/** Whether it can always change the tokens. */
+/** Returns true for an administrator's token that is not revoked and never expires. */
 export function isLastingAdmin({ role, expiresAt, revokedAt }: Token): boolean {
   return role === 'admin' && expiresAt === null && revokedAt === null;
 }

@@ -2,19 +2,22 @@
  * Access tokens as values of the replicated state. The secret of a token is never part of it, only its SHA-256.
  */
 
-/** In the order of their numbers in the log: new ones are added at the end. */
+/** The log stores the index of a role, so add new roles at the end. */
 export const ROLES = ['read', 'submit', 'operate', 'admin', 'worker'] as const;
 export type Role = (typeof ROLES)[number];
 
-/** Stands for all job types but those that must be named (model/named-types.ts). */
+/** This wildcard allows all job types except those that a token must list explicitly (model/named-types.ts). */
 export const ANY_JOB_TYPE = '*';
-/** Allows throttles of kind `command`, which the leader runs. No folder of a job type has a colon in its name. */
+/**
+ * A token lists this among its job types to allow throttles that run a command on the leader. The colon keeps it
+ * distinct from real job types.
+ */
 export const THROTTLE_COMMAND = 'throttle:command';
 
-/** More than a node can answer. */
+/** The largest rate limit that a token can have. It is more than a node can serve. */
 export const REQUESTS_PER_SECOND_MAX = 1_000_000;
 
-/** Digits of a hash that are the id of its token: 64 bits, far more than a list of tokens needs. */
+/** A token's id consists of the first 16 hexadecimal digits of its hash. 64 bits make collisions negligible. */
 const ID_LENGTH = 16;
 
 /** A token as an administrator describes it. */
@@ -23,19 +26,19 @@ export interface TokenSpec {
   readonly hash: string;
   readonly name: string;
   readonly role: Role;
-  /** What the roles submit and operate may submit, and what the role worker may run, for which empty is `*`. */
+  /** The job types that the token may submit or, with the role `worker`, run. For a worker, an empty list means `*`. */
   readonly jobTypes: readonly string[];
-  /** Where it may be used; an administrator may choose another. */
+  /** The namespace in which the token is valid. For an administrator it is only the default. */
   readonly namespace: string;
-  /** Epoch ms; null: never. */
+  /** The expiry time in epoch milliseconds, or null if the token never expires. */
   readonly expiresAt: number | null;
-  /** At each node; null: no limit. */
+  /** The rate limit, which each node enforces separately, or null for no limit. */
   readonly requestsPerSecond: number | null;
 }
 
 export interface Token extends TokenSpec {
   readonly createdAt: number;
-  /** Null while it is valid. */
+  /** When the token was revoked, or null if it was not. */
   readonly revokedAt: number | null;
 }
 

@@ -23,13 +23,16 @@ export const CLUSTER_HANDLERS: Handlers<typeof CLUSTER_COMMANDS> = {
     return OK;
   },
 
-  /** `State.passTime` has corrected the clock, since it must not go by the wrong one. */
+  /**
+   * Nothing is left to do here: `State.passTime` applies the correction first, so that it never evicts by the wrong
+   * time.
+   */
   'correct-clock': () => OK,
 
   'shrink-state'({ jobs, emit }, { action, jobs: ids, length = ERROR_TEXT_MAX }) {
     if (action === 'refuse' || action === 'accept') jobs.isFull = action === 'refuse';
     for (const id of ids) {
-      // The job may have ended, or begun another run, since the leader chose it.
+      // Each action checks the job's state again, because it may have changed since the leader chose the job.
       const job = jobs.change(id);
       if (action === 'shorten') job?.shortenErrors(length);
       else if (action === 'evict') jobs.evictJob(id, emit);
@@ -38,7 +41,7 @@ export const CLUSTER_HANDLERS: Handlers<typeof CLUSTER_COMMANDS> = {
     return OK;
   },
 
-  /** The change itself is not in the state, so this entry tells the other nodes. */
+  /** Draining is not stored in the state, so this entry emits an event to inform the other nodes. */
   'record-change'(state, { action, object }) {
     if (action === 'worker drain' || action === 'worker drain --undo') {
       state.emit({ kind: 'drain-asked', worker: object, draining: action === 'worker drain' });

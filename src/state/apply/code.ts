@@ -1,5 +1,6 @@
 /**
- * Changes the code of a job, as part of a retry or a resume. Live leases keep and hold the former code, and are recalled.
+ * Changes the code of a job, as part of a retry or a resume. Live leases keep running the previous code until the
+ * leader recalls them.
  *
  * A command checks with `refusalOfCode` before it changes anything, so it takes effect as a whole or not at all.
  */
@@ -21,7 +22,10 @@ const KINDS: { readonly [K in CodeKind]: string } = {
   files: 'the files of a program',
 };
 
-/** What the stored state of a job, or the way in which it is run, depends on. */
+/**
+ * The traits that new code must not change, because the job's stored state or scheduling depends on them. Each has its
+ * text for the error message.
+ */
 const FIXED_TRAITS: readonly (readonly [keyof CodeTraits, string])[] = [
   ['exposure', 'whether it is a program or a pipeline'],
   ['isPipeline', 'whether it is a pipeline'],
@@ -33,7 +37,7 @@ const FIXED_TRAITS: readonly (readonly [keyof CodeTraits, string])[] = [
   ['approval', 'whether it needs an approval'],
 ];
 
-/** Why the job cannot continue with this code; null if it can. */
+/** Returns why the job cannot continue with this code, or null if it can. */
 export function refusalOfCode(state: State, job: Job, code: StampedCode): Refusal | null {
   const { spec } = job;
   const wrong = (why: string): Refusal =>
@@ -66,7 +70,7 @@ function incompatibilityOf(
   return options.dryRun && !traits.dryRun ? 'it is a dry run, which the new code does not support' : null;
 }
 
-/** For an open job, if `refusalOfCode` was null. */
+/** Changes the code of an open job. The caller must have checked `refusalOfCode`. */
 export function changeCode(state: State, job: Job, { stamp: _, ...code }: StampedCode): void {
   if (job.spec.code?.version === code.version) return;
   state.code.remove(job.spec);
@@ -75,8 +79,9 @@ export function changeCode(state: State, job: Job, { stamp: _, ...code }: Stampe
 }
 
 /**
- * New leases run this code, with all their attempts. Live ones keep theirs until they end.
- * @param epochMax no live lease has a larger epoch.
+ * Replaces the job's code, and resets the attempts of its returned ranges. Live leases keep the previous code until
+ * they end.
+ * @param epochMax an upper bound of the epochs of all live leases
  */
 function replaceCode(job: Job, code: JobCode, epochMax: Epoch): void {
   const formerCode = must(job.spec.code, 'only sent code is changed');

@@ -1,8 +1,11 @@
 /**
- * Applies the deletion of a job, which is an eviction on request. Blobs and code are counted by their holders, so only those go that
- * nothing else holds.
+ * Applies the deletion of a job, which is an eviction on request. Blobs and code are reference-counted, so they are
+ * deleted only if nothing else uses them.
  *
- * Invariants: only a finished job is deleted · no open job waits for a deleted one or reads its result · its id does not run again.
+ * Invariants:
+ * - only a finished job is deleted;
+ * - no open job waits for a deleted one or reads its result;
+ * - its id does not run again.
  */
 import type { CommandOf } from '../commands/table.ts';
 import { isFinished } from '../job/job-lifecycle.ts';
@@ -14,7 +17,7 @@ const RESULT_SUFFIX = '.result';
 
 export function deleteJob(state: State, { id, namespace, marks }: CommandOf<'delete-job'>): Outcome {
   const job = state.jobs.get(id);
-  // A request may be repeated after its answer was lost.
+  // Deleting an already deleted job succeeds, because a client may repeat a request whose response was lost.
   if (job?.spec.namespace !== namespace) return state.stateOf(id, namespace) === null ? state.noJob(id) : NOTHING;
   const end = job.state;
   if (!isFinished(end)) return refused('WRONG_STATE', `job ${id} is ${end}: cancel it, or wait for its end`);
@@ -30,7 +33,7 @@ function openUserOf(state: State, { id, namespace }: JobSpec): string | null {
   for (const { spec, waitsFor } of state.jobs.newest(null, { namespace, states: ['pending', 'running', 'paused'] })) {
     if (waitsFor === id) return `job ${spec.id} waits for it`;
     const input = spec.inputName?.toLowerCase() ?? '';
-    // The id in the name of a result may be shortened.
+    // Compare by prefix, because the name of a result may contain an abbreviated job id.
     const isReader = input.endsWith(RESULT_SUFFIX) && id.startsWith(input.slice(0, -RESULT_SUFFIX.length));
     if (isReader) return `job ${spec.id} reads its result`;
   }

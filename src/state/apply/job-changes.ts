@@ -1,6 +1,6 @@
 /**
- * Applies changes of the controls and the annotations of a job. Each has a check of its own, which `change-job` runs before it
- * changes anything.
+ * Applies changes of the controls and the annotations of a job. Each has a check of its own, which `change-job` runs
+ * before it changes anything.
  */
 import type { CommandOf } from '../commands/table.ts';
 import type { Job } from '../job/job.ts';
@@ -41,12 +41,12 @@ export function annotate(
   const refusal = refusalOfAnnotations(state, job, changes);
   if (refusal !== null) return refusal;
   state.jobs.annotate(job, withChanges(job.annotations, changes));
-  // Those of finished jobs may now be too many.
+  // Larger annotations may exceed the namespace's share, so evict finished jobs if necessary.
   state.jobs.evict(at, state.emit);
   return OK;
 }
 
-/** @param otherBytes the job may grow by these before. */
+/** @param otherBytes how much the same command may add to the job in other ways */
 export function refusalOfAnnotations(
   state: State,
   job: Job,
@@ -60,7 +60,7 @@ export function refusalOfAnnotations(
   return excess === null ? null : refused('TOO_MANY_JOBS', excess);
 }
 
-/** Returns why the job cannot pause there, else null. */
+/** Returns an error message if the job cannot use this `pauseAfter`, and null otherwise. */
 function pauseAfterError(
   job: Job,
   pauseAfter: Controls['pauseAfter'],
@@ -72,7 +72,8 @@ function pauseAfterError(
   const spec = withPlacedPause(job.spec, pauseAfter === null ? undefined : placedPause);
   const { frontier, returned, freshPoints, doneGaps, tried, tasks } = job;
   const controls = { ...job.controls, pauseAfter };
-  // A user who means "so many more" would otherwise run all the rest with the next resume.
+  // Refuse a pause point that has been passed. The user probably meant "this many more", and the next resume would run
+  // the whole job.
   if (hasReachedPause({ spec, controls, frontier, returned, freshPoints, doneGaps, tried, tasks })) {
     return `is past pauseAfter=${pauseAfter}, which counts from its start: give a larger one`;
   }

@@ -40,7 +40,7 @@ export const JOB_HANDLERS: Handlers<typeof JOB_COMMANDS> = {
     return refusal ?? OK;
   },
 
-  /** Refused with the access token that submitted the job. */
+  /** An approval must come from a different access token than the submit. */
   'approve-job': onJob((job, { id, at, by }, state) => {
     if (job.submitter === null) return refused('WRONG_STATE', `job ${id} does not wait for approval`);
     const approver = by?.token?.id;
@@ -116,7 +116,8 @@ export function submit(state: State, command: CommandOf<'submit-job'>): Outcome 
     if (sameSpec(known.spec, spec)) return { kind: 'exists', id: spec.id };
     return refused('SPEC_CONFLICT', `job ${spec.id} exists with another specification`);
   }
-  // The specification cannot be compared any more, and the job must not run again.
+  // Treat the id of an evicted job as a repeated submit. Its specification can no longer be compared, but it must not
+  // run again.
   if (state.endedJobs.stateOf(spec.id, spec.namespace) !== null) return { kind: 'exists', id: spec.id };
   const lost = state.blobs.refusalOfInput(spec.input, stamp) ?? state.blobs.refusalOfInput(spec.files ?? null, null);
   if (lost !== null) return refused('BLOB_CONDEMNED', lost);
@@ -141,7 +142,8 @@ export function submit(state: State, command: CommandOf<'submit-job'>): Outcome 
   const outdated = refusalOfName(state, spec) ?? (reused === undefined ? null : refusalOfReuse(state, reused));
   if (outdated !== null) return outdated;
   const approval = approvalOf(state, command);
-  // It may be the leader alone that has declared it, and the next one may lack the code.
+  // Record that the type needs approval, because only this leader may know that, and the next one may lack the type's
+  // code.
   if (approval === 'needed' && state.protocol >= SINCE.declaredTypes && !isSentType(spec.name)) {
     state.types.declare({ name: spec.name, approval: true });
   }
@@ -156,13 +158,16 @@ export function submit(state: State, command: CommandOf<'submit-job'>): Outcome 
   if (approval === 'needed') job.awaitApproval(by?.token?.id ?? NO_TOKEN);
   if (reused?.handOver != null) handOver(state, reused.handOver.id, spec.id, at);
   startIfEmpty(job, at);
-  // Last, because it may evict the job that this one runs after.
+  // Evict only now, because the evicted job could be the dependency that is used above.
   if (spec.named !== undefined) evictOlderCopy(state, spec.named);
   state.jobs.evict(at, state.emit);
   return { kind: 'created', id: spec.id };
 }
 
-/** A node may have joined since the leader proposed the submit, so the state has the last word. */
+/**
+ * Decides whether the job needs approval. The state is checked as well as the command, because a node may have declared
+ * the type since the leader proposed the submit.
+ */
 function approvalOf(state: State, { spec, needsApproval }: CommandOf<'submit-job'>): 'needed' | 'none' | 'unknown' {
   if (needsApproval === true) return 'needed';
   if (state.protocol < SINCE.declaredTypes || state.tokens.count === 0 || spec.options.dryRun) return 'none';
@@ -199,7 +204,10 @@ function resume(state: State, job: Job, at: number): boolean {
   return true;
 }
 
-/** Unapproved and restored jobs ignore the failure of the job that they run after, so it is checked when they go on. */
+/**
+ * Checks whether the job's dependency has ended. A job ignores a failure of its dependency while it awaits approval or
+ * is paused by a restore, so it must catch up afterwards.
+ */
 function checkDependency(state: State, job: Job, at: number): void {
   const { waitsFor } = job;
   const before = waitsFor === null ? null : state.stateOf(waitsFor, job.spec.namespace);
@@ -207,7 +215,7 @@ function checkDependency(state: State, job: Job, at: number): void {
   dependencyEnded(job, dependencyReason(waitsFor, before, state.protocol), at);
 }
 
-/** A finished job starts its next run. */
+/** Counts a finished job as open again in all registries, because it starts its next run. */
 export function reopen(state: State, job: Job): void {
   state.jobs.reopen(job.spec.id);
   state.code.reopened(job.spec);

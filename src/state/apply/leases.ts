@@ -61,7 +61,7 @@ export const LEASE_HANDLERS: Handlers<typeof LEASE_COMMANDS> = {
   'task-paused'(state, { epoch, reason }) {
     const job = state.leased(epoch);
     if (job === undefined) return staleEpoch(epoch);
-    // The job may have got its new code for this very reason.
+    // Ignore a pause from outdated code, because the new code may fix exactly this problem.
     if (job.lease(epoch)?.formerCode !== undefined) return NOTHING;
     if (state.protocol >= SINCE.pauseCauses) explainPause(job, reason);
     pauseFor(job, reason);

@@ -45,7 +45,7 @@ export const LIMIT_HANDLERS: Handlers<typeof LIMIT_COMMANDS> = {
   },
 };
 
-/** A mistyped name must not let a job run without its limit. Null if the namespace has all of these. */
+/** Returns a refusal if one of the limits does not exist, so that a mistyped name cannot let a job run unlimited. */
 export function refusalOfLimits(state: State, namespace: string, limits: readonly string[] = []): Refusal | null {
   const missing = limits.find((name) => state.namedLimits.get(qualified(namespace, name)) === undefined);
   return missing === undefined ? null : refused('NOT_FOUND', missingLimitText(missing));

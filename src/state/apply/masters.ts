@@ -28,7 +28,7 @@ export const MASTER_HANDLERS: Handlers<typeof MASTER_COMMANDS> = {
 /** The Master of the current leader takes over the job. */
 function takeMaster(job: Job, epoch: LogIndex, keepsOutputs = false): Outcome {
   if (job.finished || !job.spec.collects || job.spec.awaits !== undefined) return job.wrongState('collect');
-  // A stream has no end, so its outputs cannot all be kept.
+  // A job over a stream never keeps its outputs, because they would grow without bound.
   job.collectedState.take(epoch, keepsOutputs && job.spec.stream === undefined);
   job.emit({ kind: 'master-taken', job: job.spec.id, epoch });
   return { kind: 'taken', epoch };
@@ -53,7 +53,10 @@ function fold(job: Job, { epoch, outputs, state, stamp }: CommandOf<'fold'>): Ou
   return OK;
 }
 
-/** The Master has returned its result: the job ends if everything is covered or skipped, and folded. */
+/**
+ * Stores the Master's result and finishes the job. It is refused unless all points are covered or skipped, and all
+ * outputs are collected.
+ */
 function finishMaster(job: Job, { epoch, result, stamp, keptRows, at }: CommandOf<'finish-master'>): Outcome {
   const refusal = refusalOfMaster(job, epoch, result, stamp);
   if (refusal !== null) return refusal;
@@ -68,7 +71,7 @@ function finishMaster(job: Job, { epoch, result, stamp, keptRows, at }: CommandO
   return OK;
 }
 
-/** Pauses the job until the operator has looked at the error of its Master. */
+/** Pauses the job with the error of its Master as the reason. */
 function masterFailed(job: Job, { epoch, error }: CommandOf<'master-failed'>): Outcome {
   const refusal = refusalOfMaster(job, epoch, null, 0);
   if (refusal !== null) return refusal;
@@ -76,7 +79,7 @@ function masterFailed(job: Job, { epoch, error }: CommandOf<'master-failed'>): O
   return OK;
 }
 
-/** Why a command of a Master is rejected; null if it is valid. */
+/** Returns why a command of a Master is rejected, or null if it is valid. */
 function refusalOfMaster(job: Job, epoch: LogIndex, handle: Handle | null, stamp: LogIndex): Refusal | null {
   if (job.finished || !job.spec.collects) return job.wrongState('collect');
   if (!job.collectedState.isMaster(epoch)) {

@@ -26,8 +26,8 @@ export function refusalOfName(state: State, { named, namespace }: JobSpec): Refu
 }
 
 /**
- * Each job has a copy of the rows of its run, so the one before the previous job is evicted. The previous job stays, since a
- * client may still be reading its result.
+ * Evicts the third-newest job of a named run, since every job holds a full copy of the run's rows. The second-newest
+ * job is kept, because a client may still be reading its result.
  */
 export function evictOlderCopy(state: State, { key, previous }: NamedRun): void {
   const id = previous === null ? null : state.jobs.get(previous)?.spec.named?.previous;

@@ -1,5 +1,5 @@
 /**
- * Applies the commands of partitions, and merges of the blobs with the rows of a job.
+ * Applies the commands of partitions, and the commands that merge the outputs of a job.
  */
 import { ERROR_TEXT_MAX } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
@@ -27,7 +27,10 @@ export const PARTITION_HANDLERS: Handlers<typeof PARTITION_COMMANDS> = {
   'merge-failed': onJob(mergeFailed),
 };
 
-/** The chunks of partitions count as outputs, and no event tells how their number changes. */
+/**
+ * Wraps a handler so that it updates the total count of outputs. Chunks of partitions count as outputs, but no event
+ * reports their changes.
+ */
 function recountingOutputs<C>(apply: JobHandler<C>): JobHandler<C> {
   return (job, command, state, index) => {
     const before = job.outputCount;
@@ -69,7 +72,7 @@ function partitionsFailed(job: Job, { error }: CommandOf<'partitions-failed'>): 
   return OK;
 }
 
-/** Also in a finished job. */
+/** Merges chunks of a partition log. This is allowed even if the job is finished. */
 function mergePartitions(job: Job, merge: CommandOf<'merge-partitions'>): Outcome {
   if (job.partitionTable === null || job.spec.awaits !== undefined) return job.wrongState('apply');
   const outcome = job.partitionTable.merge(merge);
@@ -88,7 +91,7 @@ function mergeOutputs(job: Job, merged: CommandOf<'merge-outputs'>, { protocol }
   return OK;
 }
 
-/** Returns how many fewer outputs there are. */
+/** Replaces outputs with their merged blob. Returns by how much their count shrank, or 0 if the merge does not fit. */
 function replaceOutputs(job: Job, merged: CommandOf<'merge-outputs'>, acrossHoles: boolean): number {
   if (merged.late !== undefined) return job.outputSet.mergeLate(merged, merged.late);
   return mayMergeOutputs(job, merged, acrossHoles) ? job.outputSet.merge(merged) : 0;

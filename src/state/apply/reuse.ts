@@ -7,7 +7,7 @@ import type { ComparedJob, ReusedRows } from '../model/reuse.ts';
 import type { State } from '../registries/state.ts';
 import { cancelJob } from '../transitions/lease-end.ts';
 
-/** Why a job cannot start with these rows; null if it can. */
+/** Returns why a job cannot start with these rows, or null if it can. */
 export function refusalOfReuse(state: State, { outputs, handOver }: ReusedRows): Refusal | null {
   for (const { handle, stamp } of outputs) {
     const lost = state.blobs.refusal(handle.hash, stamp);
@@ -16,7 +16,10 @@ export function refusalOfReuse(state: State, { outputs, handOver }: ReusedRows):
   return handOver === null ? null : refusalOfHandOver(state, handOver);
 }
 
-/** A hand-over may be repeated while the job that it named does not exist, since a crash may have kept that from its submit. */
+/**
+ * Returns why a job cannot be handed over, or null if it can. A second hand-over is allowed if the first successor does
+ * not exist, because a crash may have prevented its submit.
+ */
 export function refusalOfHandOver(state: State, { id, coveredPoints, uncertainPoints }: ComparedJob): Refusal | null {
   const job = state.jobs.get(id);
   if (job === undefined) return refused('JOB_NOT_FOUND', `there is no job ${id}`);
@@ -28,7 +31,10 @@ export function refusalOfHandOver(state: State, { id, coveredPoints, uncertainPo
   return isSame ? null : refused('WRONG_STATE', `job ${id} has gone on while its rows were compared; pause it first`);
 }
 
-/** `refusalOfHandOver` must be null. */
+/**
+ * Cancels a job, and records that the job `to` runs its remaining rows. The caller must have checked
+ * `refusalOfHandOver`.
+ */
 export function handOver(state: State, id: JobId, to: JobId, at: number): void {
   const job = state.jobs.change(id);
   if (job === undefined) return;

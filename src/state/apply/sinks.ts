@@ -25,7 +25,10 @@ export function sinkAnswered(job: Job, { answer, at }: CommandOf<'sink-answered'
   return OK;
 }
 
-/** The sink has said what it holds of an open job: the job ends, or what is lost runs again. */
+/**
+ * Applies the inspection of an open job's sink. If nothing is lost, the job is confirmed. Otherwise the lost points run
+ * again.
+ */
 function answerOpenJob(job: Job, answer: SinkAnswer, at: number): Outcome {
   const sink = job.sinkRecord;
   if (sink === null || !awaitsSink(job)) return job.wrongState('confirm');
@@ -57,8 +60,8 @@ function answerOpenJob(job: Job, answer: SinkAnswer, at: number): Outcome {
 }
 
 /**
- * The sink has said what it holds of a finished job. What is lost fails, in a run of its own unless the job was cancelled.
- * `sinkRefusal` must be null.
+ * Applies the inspection of a finished job's sink. Lost points become failed, and the job fails in a new run unless it
+ * was cancelled. The caller must have checked `refusalOfAnswer`.
  */
 function answerFinishedJob(job: Job, { lost, changed, unwritten, details }: SinkAnswer, at: number): void {
   const sink = must(job.sinkRecord, 'an answer that is not refused is of a sink');
@@ -66,14 +69,15 @@ function answerFinishedJob(job: Job, { lost, changed, unwritten, details }: Sink
   if (isNewRun) job.collectedState.setResult(null);
   if (isNewRun) job.restart();
   const failed = failLost(job, lost, LOST_BY_SINK, at);
-  // What does not fit among the failed ranges is found when those are retried.
+  // Leave the job unconfirmed if some lost ranges did not fit into the failure list. The inspection after the next
+  // retry finds them again.
   sink.set({ changed, unwritten, details, confirmedAt: failed.length === lost.length ? at : null });
   if (lost.length > 0) uncoverLost(job, sink, failed);
   job.checkPointCount();
   if (isNewRun) job.finish('failed', reasonFor('failures', job.failedPoints, ` or were ${LOST_BY_SINK}`), at);
 }
 
-/** Why an answer of the sink cannot be applied; null if it can. */
+/** Returns why an answer of the sink cannot be applied, or null if it can. */
 function refusalOfAnswer(job: Job, { coveredPoints, losses, lost }: SinkAnswer): Refusal | null {
   const sink = job.sinkRecord;
   if (sink === null) return job.wrongState('confirm');
@@ -94,21 +98,21 @@ function refusalOfAnswer(job: Job, { coveredPoints, losses, lost }: SinkAnswer):
     : refused('OVERLOADED', `the sink has lost more than ${LOST_RANGES_MAX} separate ranges`);
 }
 
-/** A count never replaces that of a confirmation. */
+/** Stores interim row counts. They never overwrite the final counts of a confirmation. */
 export function sinkCounted(job: Job, { changed, unwritten, details }: CommandOf<'sink-counted'>): Outcome {
   if (!job.isUnconfirmed) return NOTHING;
   job.sinkRecord?.set({ changed, unwritten, details });
   return OK;
 }
 
-/** Pauses the job until the operator has looked at the error. */
+/** Pauses a job that awaits its confirmation, with the sink's error as the reason. */
 export function sinkFailed(job: Job, error: string): Outcome {
   if (!awaitsSink(job)) return job.wrongState('confirm');
   job.forcePause(sinkFailureReason(error));
   return OK;
 }
 
-/** Returns those of the ranges that fit among the failed ones. */
+/** Records lost ranges as failed until the failure list is full, and returns the recorded ones. */
 function failLost(job: Job, lost: readonly Range[], error: string, at: number): readonly Range[] {
   const failed: Range[] = [];
   for (const range of lost) {

@@ -1,6 +1,6 @@
 /**
- * Applies the commands that replace the specification of a job: the result of its Master's `preflight` and `plan` at its start,
- * and changes of its metadata or its settings.
+ * Applies the commands that replace the specification of a job: the result of its Master's `preflight` and `plan` at
+ * its start, and changes of its metadata or its settings.
  */
 import { PolarisError } from '../../base/errors.ts';
 import { ERROR_TEXT_MAX } from '../../base/limits.ts';
@@ -29,7 +29,9 @@ export const SPEC_HANDLERS: Handlers<typeof SPEC_COMMANDS> = {
   'start-failed': onJob(evictingAfter(startFailed)),
 };
 
-/** Evicts finished jobs after the change, because a larger specification may exceed the namespace's share of metadata. */
+/**
+ * Evicts finished jobs after the change, because a larger specification may exceed the namespace's share of metadata.
+ */
 function evictingAfter<C extends { readonly at: number }>(change: JobHandler<NoInfer<C>>): JobHandler<C> {
   return (job, command, state, index) => {
     const outcome = change(job, command, state, index);
@@ -45,7 +47,7 @@ function startFailed(job: Job, { error }: CommandOf<'start-failed'>): Outcome {
 }
 
 function start(job: Job, { at, plan, pauseAfter, placedPause }: CommandOf<'start-job'>, state: State): Outcome {
-  // A job that was paused meanwhile is planned again when it is resumed.
+  // Discard the result if the job was paused in the meantime. It is planned again when it is resumed.
   if (!awaitsStart(job) || (job.spec.awaits === 'plan') !== (plan !== null)) return notStarting(job);
   if (pauseAfter !== undefined && pauseAfter !== job.controls.pauseAfter) {
     return refused('WRONG_STATE', 'pauseAfter has changed meanwhile');
@@ -59,10 +61,13 @@ function start(job: Job, { at, plan, pauseAfter, placedPause }: CommandOf<'start
   return OK;
 }
 
-/** The metadata changes first, and its refusal changes nothing. All other parts are checked before. */
+/**
+ * Applies several changes atomically. All parts except the metadata are validated first. The metadata is then changed
+ * first, because only that step can still be refused.
+ */
 function changeWhole(job: Job, command: CommandOf<'change-job'>, state: State): Outcome {
   const { at, metadata, settings, controls, annotations } = command;
-  // The job also keeps the metadata of its submit.
+  // The estimate includes the current metadata, because the job keeps a copy of what was submitted.
   const growth = metadata === undefined ? 0 : utf8Length(metadata.fields) + utf8Length(job.spec.metadata);
   const refusal =
     (settings && refusalOfSettings(state, job, settings.changes)) ??
@@ -98,7 +103,8 @@ function setSettings(job: Job, { changes }: Pick<CommandOf<'set-settings'>, 'cha
 
 function refusalOfSettings(state: State, job: Job, changes: Partial<Settings>): Refusal | null {
   const { id, options } = withSettings(job.spec, changes);
-  // A live task may have used its whole window. If it were lost, a smaller one would hide points that have run.
+  // Refuse to lower `commitEvery` under live tasks. If such a task were lost, the smaller value would undercount the
+  // points that it may have run.
   if (options.commitEvery < job.spec.options.commitEvery && job.tasks.length > 0) {
     return refused('WRONG_STATE', `commitEvery cannot be lowered while tasks run: pause job ${id} first`);
   }
@@ -124,12 +130,18 @@ function changeRemainingWork(state: State, job: Job, changed: () => JobSpec): Ou
   return OK;
 }
 
-/** A retry grants tasks at once, so the fields for it must change before. */
+/**
+ * Returns true if a finished job can still be retried. Its metadata and settings may then change, which must happen
+ * before the retry grants tasks.
+ */
 function mayChangeAfterEnd({ protocol }: State, { state, failedPoints, uncertainPoints }: Job): boolean {
   return protocol >= SINCE.endedChanges && state !== 'cancelled' && failedPoints + uncertainPoints > 0;
 }
 
-/** Before or after its approval: either way, one token would decide alone what the job does. */
+/**
+ * Returns true if the job needs or needed an approval. Such a job must not be changed, because a single token could
+ * then decide what it does.
+ */
 export function isSubjectToApproval({ tokens, types }: State, { spec, submitter }: Job): boolean {
   const asks = isSentType(spec.name) ? spec.code?.traits.approval === true : types.needsApproval(spec.name);
   return submitter !== null || (tokens.count > 0 && !spec.options.dryRun && asks);

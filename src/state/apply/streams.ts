@@ -23,7 +23,7 @@ export const STREAM_HANDLERS: Handlers<typeof STREAM_COMMANDS> = {
     const refusal = create ? state.streams.create(name, momentOf(state, index, at)) : null;
     const outcome = refusal ?? change(state, name, (stream) => setStream(stream, command));
     if (seal && outcome.kind === 'ok') {
-      // Jobs that have worked all rows are done.
+      // Sealing finishes the jobs that have already processed all rows.
       for (const id of [...(state.streams.get(name)?.jobs ?? [])]) {
         const job = state.jobs.change(id);
         if (job !== undefined) streamSealed(job, at);

@@ -1,5 +1,5 @@
 /**
- * Applies the commands of the sessions of workers, and of what they offer.
+ * Applies the commands that manage worker sessions and the job types that workers offer.
  */
 import { must } from '../../base/assert.ts';
 import { WORKERS_MAX } from '../../base/limits.ts';
@@ -14,7 +14,10 @@ import type { WorkerRecord } from '../registries/worker-registry.ts';
 import { expireLease } from '../transitions/lease-end.ts';
 import type { Handlers } from './handlers.ts';
 
-/** A full state needs workers to end its jobs. With so many offers each, all of them take some 60 MB. */
+/**
+ * While the state is full, a new worker may offer only this many job types. Workers must still be able to join so that
+ * jobs can finish, and at this limit all workers together take about 60 MB.
+ */
 const FEW_OFFERS = 32;
 
 export const WORKER_HANDLERS: Handlers<typeof WORKER_COMMANDS> = {
@@ -66,7 +69,8 @@ export const WORKER_HANDLERS: Handlers<typeof WORKER_COMMANDS> = {
     const asking = workers.askingForApproval(name);
     if (asking !== undefined) return refused('WRONG_STATE', approvalRemains(asking.id, name));
     if (!types.forget(name)) return refused('NOT_FOUND', `no node has declared the job type "${name}"`);
-    // Otherwise it stays undeclared, in case its nodes return with the old code.
+    // Declare the type again only if a live node offers it. Absent nodes might return with the old code, which needs
+    // approvals.
     const isOnNode = workers.inOrder().some((worker) => worker.offersType(name) && !isRunner(worker.view.id));
     if (isOnNode) types.declare({ name, approval: false });
     return OK;

@@ -1,14 +1,15 @@
 /**
  * AuditLog: who changed what, when and from where.
  *
- * The entries that make the changes have their requesters, so a change costs no further entry, and no change is without its
- * record. Programs submit jobs by the thousand, and must not push out who changed a token or a member: these have a list of
- * their own. Within a list, a namespace pushes out only its own records, or those of one that has more.
+ * Each command carries its requester, so auditing needs no extra log entry and cannot miss a change. Administrative
+ * changes have their own list, so that thousands of job submits cannot evict them. Within a list, a namespace evicts
+ * only its own records, or those of a namespace that has more.
  *
- * Snapshots need the bytes of all records, so those of full pieces are kept.
+ * Every snapshot contains all records, so their encoding is cached in pieces.
  *
- * Invariants: of each list a namespace has at most its share of AUDIT_RECORDS_MAX, its newest records · equal records give
- * equal bytes, however they are split into pieces.
+ * Invariants:
+ * - in each list, a namespace keeps its newest records, up to its share of AUDIT_RECORDS_MAX;
+ * - equal records give equal bytes, however they are split into pieces.
  */
 
 import { must } from '../../base/assert.ts';
@@ -27,9 +28,9 @@ import type { Outcome } from '../model/outcomes.ts';
 import type { AuditRecord } from '../model/requester.ts';
 import { accountOf, DEFAULT_NAMESPACE, isNamespace, namespaceOfWorker, partsOf } from '../namespaces/namespace.ts';
 
-/** Of each list: a record takes some 100 bytes, so both add 2 MB to a snapshot. */
+/** Maximum number of records in each of the two lists. At about 100 bytes per record, they add 2 MB to a snapshot. */
 export const AUDIT_RECORDS_MAX = 10_000;
-/** Records that are encoded again when one of them is added or removed. */
+/** The number of records per cached piece. Adding or removing a record encodes its whole piece again. */
 const PIECE_RECORDS = 256;
 
 const record = struct<AuditRecord & { readonly account: string }>({
@@ -42,7 +43,7 @@ const record = struct<AuditRecord & { readonly account: string }>({
   codeVersion,
 });
 
-/** What tells the namespace of a record. */
+/** The parts of the state that are needed to find the namespace of a record. */
 interface Known {
   readonly protocol: number;
   readonly jobs: { get(id: JobId): { readonly spec: JobSpec } | undefined };
@@ -63,7 +64,7 @@ export class AuditLog {
     return log;
   }
 
-  /** Keeps the record of a command that changed something on request. */
+  /** Records a command if a client requested it and it had an effect. */
   applied(index: LogIndex, command: Command, { kind }: Outcome, known: Known): void {
     if (!('by' in command) || command.by === undefined) return;
     if (kind === 'refused' || kind === 'exists' || kind === 'nothing') return;
@@ -97,23 +98,26 @@ function codeIn(command: Command): JobCode | undefined {
     : undefined;
 }
 
-/** The job of these commands may be gone: one without points may be evicted by the command that submits it. */
+/**
+ * Returns the namespace for commands whose job may no longer exist. That includes a submit, which can immediately evict
+ * a job without points.
+ */
 function namespaceIn(command: Command): string | null {
   if (command.kind === 'submit-job') return command.spec.namespace;
   return command.kind === 'delete-job' ? command.namespace : null;
 }
 
-/** Changes of the cluster belong to `default`. */
+/** Derives the namespace of a record from its object. Cluster-wide changes belong to `default`. */
 function namespaceOf(action: string, object: string, { jobs }: Known): string {
   if (action.startsWith('job ')) return jobs.get(object)?.spec.namespace ?? DEFAULT_NAMESPACE;
   const named = /^(dataset|stream|schedule|limit) /.test(action) ? partsOf(object).namespace : null;
   const namespace = action.startsWith('worker ') ? namespaceOfWorker(object) : named;
-  // The object of `record-change` is any text.
+  // Validate the name, because the object of `record-change` can be any text.
   return namespace !== null && isNamespace(namespace) ? namespace : DEFAULT_NAMESPACE;
 }
 
 class SharedList {
-  /** By namespace. None is empty. */
+  /** The records of each namespace. Empty lists are removed. */
   readonly #lists = new Map<string, RecordList>();
   readonly #pool = new EvictingPool(AUDIT_RECORDS_MAX);
 
@@ -133,7 +137,7 @@ class SharedList {
     return [...this.#lists.values()].flatMap((list) => list.records());
   }
 
-  /** In the order of the namespaces' names. */
+  /** Yields the encoded records, sorted by namespace. */
   *pieces(version: number): Generator<Uint8Array> {
     for (const [, list] of [...this.#lists].sort(([one], [other]) => (one < other ? -1 : 1))) {
       yield* list.pieces(version);
@@ -149,14 +153,14 @@ class SharedList {
 
 interface Piece {
   readonly records: AuditRecord[];
-  /** Null after a change. */
+  /** The cached encoding of the records. A change resets it to null. */
   bytes: Uint8Array | null;
 }
 
 class RecordList {
   readonly #account: string;
   readonly #pieces: Piece[] = [];
-  /** The protocol version of the bytes that are kept. */
+  /** The protocol version in which the cached pieces are encoded. */
   #version = 0;
 
   constructor(account: string) {

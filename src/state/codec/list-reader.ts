@@ -1,6 +1,6 @@
 /**
- * ListReader: reads nested lists of MessagePack element by element. msgpackr reads a list only as a whole, which takes too long
- * for one turn if it has 100,000 jobs.
+ * ListReader: reads nested lists of MessagePack element by element. msgpackr reads a list only as a whole, which blocks
+ * the event loop for too long if it has 100,000 jobs.
  */
 import { Unpackr } from 'msgpackr';
 import { errorText, PolarisError } from '../../base/errors.ts';
@@ -8,7 +8,10 @@ import { KIB } from '../../base/units.ts';
 
 const unpackr = new Unpackr({ useRecords: false });
 
-/** Elements are unpacked in groups of so many bytes, since each call of msgpackr decodes up to 256 strings ahead. */
+/**
+ * Elements are unpacked in groups of about this size, because each call of msgpackr has the overhead of decoding up to
+ * 256 strings ahead.
+ */
 const GROUP_BYTES = 64 * KIB;
 
 const SHORT_LIST = 0x90;
@@ -16,7 +19,7 @@ const SHORT_LIST_LENGTHS = 16;
 const LIST_16 = 0xdc;
 const LIST_32 = 0xdd;
 
-/** How MessagePack begins a list of so many elements. */
+/** Returns the MessagePack header of an array with `count` elements. */
 export function listHead(count: number): Uint8Array {
   if (count < SHORT_LIST_LENGTHS) return Uint8Array.of(SHORT_LIST + count);
   if (count < 2 ** 16) return Uint8Array.of(LIST_16, count >>> 8, count);
@@ -25,11 +28,11 @@ export function listHead(count: number): Uint8Array {
 
 export interface Element {
   readonly value: unknown;
-  /** Of its encoding. */
+  /** The size of the element's encoding. */
   readonly bytes: number;
 }
 
-/** All methods throw PolarisError LOG_DAMAGED. */
+/** All methods throw PolarisError LOG_DAMAGED if the bytes are malformed. */
 export class ListReader {
   readonly #bytes: Uint8Array;
   readonly #what: string;

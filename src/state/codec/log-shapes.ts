@@ -1,8 +1,9 @@
 /**
- * Shapes of the values in log entries, snapshots and messages between nodes, and the bytes of the log.
+ * Shapes (codecs with validation, see base/shapes.ts) of the values in log entries, snapshots and messages between
+ * nodes.
  *
- * What is decoded here has passed a checksum, so a value that does not fit means a damaged disk or a foreign version.
- * Numbers of the options follow the bounds in `NUMBER_OPTIONS`.
+ * The input has already passed a checksum, so an invalid value means a damaged disk or an incompatible version. Numeric
+ * options use the bounds in `NUMBER_OPTIONS`.
  */
 import { Packr, Unpackr } from 'msgpackr';
 import { errorText as errorTextOf, PolarisError } from '../../base/errors.ts';
@@ -114,11 +115,11 @@ import { DEFAULT_NAMESPACE, isNamespace, NAMESPACE_LENGTH_MAX, partsOf, qualifie
 import { sinkDetails } from './sink-details.ts';
 import { pointRate, units } from './spending-shapes.ts';
 
-/** A throttle as JSON: its longest command. */
+/** Maximum length of a throttle as JSON. Most of it is room for a long command. */
 export const THROTTLE_LENGTH_MAX = 64 * KIB;
-/** A key is a name in a URL and in lists, like that of a job type. */
+/** A schedule's key appears in URLs and tables, so it is as short as the name of a job type. */
 export const SCHEDULE_KEY_LENGTH_MAX = 64;
-/** Digits of 2^53-1. */
+/** The longest tolerance is 2^53-1, which has 16 digits. */
 const TOLERANCE_LENGTH_MAX = 16;
 
 // ---- Texts and numbers ----------------------------------------------------------------------------------------------
@@ -133,7 +134,7 @@ export function text(lengthMin: number, lengthMax: number): Shape<string> {
 export const id = text(1, ID_LENGTH_MAX);
 export const typeName = text(1, NAME_LENGTH_MAX);
 export const errorText = text(0, ERROR_TEXT_MAX);
-/** The text loses its passwords, and is cut to its limit, when it is encoded. */
+/** An error text. Encoding removes passwords from it, and truncates it to ERROR_TEXT_MAX. */
 export const clippedErrorText = mapped<string, string>(errorText, {
   store: (value) => clipText(withoutPasswords(value), ERROR_TEXT_MAX),
   load: (value) => value,
@@ -146,7 +147,7 @@ export const bit = mapped<boolean, number>(integer(0, 1), {
 
 // ---- Namespaces -----------------------------------------------------------------------------------------------------
 
-/** The empty text stands for `default`, since most jobs are there. */
+/** The namespace `default` is stored as an empty string to save space, since most jobs are in it. */
 export const namespaceName = mapped<string, string>(text(0, NAMESPACE_LENGTH_MAX), {
   store: (value) => (value === DEFAULT_NAMESPACE ? '' : value),
   load(stored) {
@@ -162,7 +163,9 @@ export const quotas: Fields<Quotas> = {
   datasetBytes: nullable(natural),
 };
 
-/** A name as the state knows it, with its namespace, which older versions lack. */
+/**
+ * Extends the shape of a name to names that are qualified with a namespace. Older protocol versions get the plain name.
+ */
 function inNamespace(plain: Shape<string>): Shape<string> {
   return {
     newest: SINCE.namespaces,
@@ -175,7 +178,7 @@ function inNamespace(plain: Shape<string>): Shape<string> {
   };
 }
 
-/** The id of a worker that joins: a runner has its namespace in it. */
+/** The id of a joining worker. A runner's id contains its namespace, which is omitted for older protocol versions. */
 export const joiningWorker: Shape<string> = {
   newest: SINCE.namespaces,
   encode: (value, version) =>
@@ -255,7 +258,7 @@ export const datasetName = inNamespace(
     return isDatasetName(value) ? null : `${name} is not the name of a dataset`;
   }),
 );
-/** How far a time was moved. */
+/** A clock correction in milliseconds, which may be negative. */
 export const movedMs = integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
 export const ttlMs = integer(1, DATASET_TTL_MS_MAX);
 
@@ -276,7 +279,7 @@ const labels = mapped<Annotations['labels'], readonly Label[]>(list(label, LABEL
   load: (stored) => labelsOf(stored.map(({ key, value }) => [key, value])),
 });
 
-/** Null stands for none, since most jobs have none. */
+/** Empty annotations are stored as null to save space, since most jobs have none. */
 export const annotations = mapped<Annotations, Annotations | null>(
   nullable(struct<Annotations>({ title: nullable(title), labels })),
   {
@@ -289,7 +292,7 @@ interface LabelChange {
   readonly key: string;
   readonly value: string | null;
 }
-/** Null removes a label. */
+/** Changes to labels, in which a null value removes the label. */
 export const labelChanges = mapped<{ readonly [key: string]: string | null }, readonly LabelChange[]>(
   list(
     checked(struct<LabelChange>({ key: labelKey, value: nullable(labelValue) }), ({ key, value }) => {
@@ -313,7 +316,7 @@ function numberOption(name: keyof typeof NUMBER_OPTIONS): Shape<number> {
   return integer(NUMBER_OPTIONS[name].min, NUMBER_OPTIONS[name].max);
 }
 
-/** Points or a percentage, as text. */
+/** A tolerance is stored as text, because it is either a number of points or a percentage. */
 const toleranceText = mapped<Tolerance, string>(text(1, TOLERANCE_LENGTH_MAX), {
   store: String,
   load(stored) {
@@ -383,12 +386,15 @@ export const settings: Fields<Settings> = {
   commitIntervalMs: numberOption('commitIntervalMs'),
 };
 
-/** Grants, leases and orders have a width. */
+/** The number of concurrent calls of a task (model/width.ts). */
 export const width = since(SINCE.widths, optional(numberOption('parallel')), undefined);
 export const sharesSlot = since(SINCE.widths, optional(bit), undefined);
 export const isClaiming = since(SINCE.movingWindows, optional(bit), undefined);
 
-/** Messages between nodes have another encoding of `tolerate` than the log. */
+/**
+ * Returns the shape of a job's options. `tolerate` is a parameter, because messages between nodes encode it differently
+ * from the log.
+ */
 export function jobOptions(tolerate: Shape<Tolerance> = toleranceText): Struct<JobOptions> {
   return struct<JobOptions>({
     delivery: oneOf(...DELIVERIES),
@@ -433,7 +439,7 @@ export const deferral = since(
 export const partitionCount = since(SINCE.partitions, optional(integer(1, PARTITIONS_MAX)), undefined);
 export const keepsOutputs = since(SINCE.keptOutputs, optional(oneOf(true)), undefined);
 export const routing = since(SINCE.routing, optional(text(ROUTING_LENGTH, ROUTING_LENGTH)), undefined);
-/** An order to a worker names the namespace of its job. */
+/** The namespace of a job, in the message that assigns a task to a worker. */
 export const jobNamespace = since(SINCE.secrets, optional(namespaceName), undefined);
 
 const sha256 = checked(anyText(64, 64), (value, name) => {
@@ -467,7 +473,9 @@ export const stampedCode = since(
   undefined,
 );
 export const codeVersion = since(SINCE.code, optional(sha256), undefined);
-/** Lowest stamp of the copies of the code in a specification. Absent: there is no code, or its blob is held already. */
+/**
+ * The lowest stamp of the copies of sent code. It is absent if there is no code, or if its blob is already referenced.
+ */
 export const codeStamp = since(SINCE.code, optional(natural), undefined);
 
 const confirms = since(SINCE.sinks, optional(bit), undefined);
@@ -476,7 +484,7 @@ export const metadata = checked(text(1, METADATA_BYTES_MAX), (value) => {
   return utf8Length(value) <= METADATA_BYTES_MAX ? null : `metadata has more than ${METADATA_BYTES_MAX} bytes`;
 });
 
-/** What jobs and schedules say about the start of a job. */
+/** The fields that restrict when and where a job starts. Jobs and schedules both have them. */
 const starting: Fields<Pick<JobSpec, 'awaits' | 'workerProtocol' | 'isOwnType'>> = {
   awaits: since(SINCE.specChanges, optional(oneOf('preflight', 'plan')), undefined),
   workerProtocol: since(SINCE.specChanges, optional(natural), undefined),
@@ -492,7 +500,7 @@ const work: Fields<Omit<ScheduledSpec, 'partitions' | 'routing' | 'confirms' | '
   exposure: oneOf('window', 'task'),
   overseen: bit,
   input: nullable(handle),
-  // The empty text stands for none.
+  // Null is stored as an empty string.
   inputName: mapped<string | null, string>(text(0, DATASET_NAME_LENGTH_MAX), {
     store: (value) => value ?? '',
     load(stored) {
@@ -507,7 +515,7 @@ const work: Fields<Omit<ScheduledSpec, 'partitions' | 'routing' | 'confirms' | '
 const traceparent = checked(anyText(TRACEPARENT_LENGTH, TRACEPARENT_LENGTH), (value, name) => {
   return readTraceparent(value) === value ? null : `${name} is not that of a W3C trace`;
 });
-/** The points get a buffer of their own, since the job outlives the log entry. */
+/** Decoding copies the bytes, so that the job does not keep the buffer of the whole log entry alive. */
 export const points = mapped<Uint8Array, Uint8Array>(
   checked(binary, (bytes) => {
     return bytes.length <= POINTS_BYTES_MAX && decodeRuns(bytes) !== null ? null : 'points are malformed';
@@ -614,7 +622,7 @@ export const scheduleSpec = checked(
     spec: checked(
       struct<ScheduledSpec>({ ...work, partitions: partitionCount, confirms, ...starting, routing, code }),
       (spec, name, version) => {
-        // Each run plans its own input.
+        // A schedule cannot have a fixed input, because each of its jobs plans its own.
         return spec.input === null && spec.inputName === null
           ? workComplaint(spec, name, version)
           : 'the job of a schedule cannot have an input';
@@ -674,7 +682,7 @@ export const token: Fields<TokenSpec> = {
   requestsPerSecond: since(SINCE.tokenRates, nullable(integer(1, REQUESTS_PER_SECOND_MAX)), null),
 };
 
-/** The longest IPv6 address with the name of an interface. */
+/** Maximum length of a client address: enough for an IPv6 address with an interface name. */
 const FROM_LENGTH_MAX = 64;
 export const requester: Fields<Requester> = {
   token: nullable(struct({ id, name: text(1, NAME_LENGTH_MAX) })),
@@ -691,11 +699,11 @@ export const limits: Fields<ClusterLimits> = {
 
 // ---- Bytes ----------------------------------------------------------------------------------------------------------
 
-// Without records, whose definitions would make the bytes of a value depend on what was packed before it.
+// The record extension of msgpackr is disabled, because it would make a value's bytes depend on what was packed before.
 const packr = new Packr({ useRecords: false });
 const unpackr = new Unpackr({ useRecords: false });
 
-/** Equal values give equal bytes, in a buffer of their own. */
+/** Encodes a value as MessagePack into a new buffer. Equal values give equal bytes. */
 export function pack(value: unknown): Uint8Array {
   return new Uint8Array(packr.pack(value));
 }
@@ -703,14 +711,18 @@ export function pack(value: unknown): Uint8Array {
 /** @throws PolarisError LOG_DAMAGED */
 export function unpack(bytes: Uint8Array, what: string): unknown {
   try {
-    // msgpackr attaches a DataView to the array that it reads; the caller's array may be retained for long.
+    // Pass a temporary view, because msgpackr attaches a DataView to its argument, and the caller's array may be
+    // long-lived.
     return unpackr.unpack(bytes.subarray());
   } catch (cause) {
     throw new PolarisError('LOG_DAMAGED', `${what} cannot be unpacked: ${errorTextOf(cause)}`, { cause });
   }
 }
 
-/** Values that stand one behind the other. @throws PolarisError LOG_DAMAGED */
+/**
+ * Decodes a sequence of concatenated values.
+ * @throws PolarisError LOG_DAMAGED
+ */
 export function unpackAll(bytes: Uint8Array, what: string): readonly unknown[] {
   const values: unknown[] = [];
   if (bytes.length === 0) return values;
@@ -732,7 +744,7 @@ export function decodeLog<T>(shape: Shape<T>, raw: unknown, what: string, versio
   }
 }
 
-/** What is stored was written under a protocol version that this build does not know. */
+/** Returns the error for data that was written with a newer protocol version than this build knows. */
 export function protocolTooNew(what: string, version: number, protocolMax: number): PolarisError {
   return new PolarisError(
     'PROTOCOL_MISMATCH',

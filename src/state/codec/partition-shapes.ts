@@ -18,7 +18,7 @@ import {
 import { clipText } from '../model/text.ts';
 import { bit, handle, range, text } from './log-shapes.ts';
 
-/** Of an error as UTF-8: with a failure and skipped rows of each partition, a step still fits into one append. */
+/** Maximum UTF-8 size of an error. With two such errors for every partition, a step still fits into one Raft append. */
 const ERROR_BYTES_MAX = 384;
 const utf8 = new TextEncoder();
 
@@ -27,7 +27,7 @@ export const partitionNumbers = list(partition, PARTITIONS_MAX);
 export const rowRange: Fields<Range> = { start: natural, end: natural };
 
 export const partitionFailure: Fields<PartitionFailure> = { ...range, error: text(0, PARTITION_ERROR_MAX) };
-/** Without passwords, and cut to its limits, when it is encoded. */
+/** A failure in a step. Encoding removes passwords from its error, and truncates it. */
 const reportedFailure: Fields<PartitionFailure> = {
   ...range,
   error: mapped<string, string>(partitionFailure.error, { store: clipError, load: (value) => value }),

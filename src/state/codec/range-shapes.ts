@@ -1,8 +1,8 @@
 /**
- * The bytes of covered and failed ranges, in memory and in snapshots.
+ * Encodes lists of covered and failed ranges, both for memory and for snapshots.
  *
- * A block has columns of differences. An error is stored as the words in which it differs from the last one with as many words, so
- * "no customer 4711" takes a few bytes and no text is lost.
+ * A block is stored as delta-encoded columns. An error is stored as the words in which it differs from the previous
+ * error with the same word count. "no customer 4711" then takes a few bytes, and no text is lost.
  */
 import { SINCE } from '../../base/protocol.ts';
 import {
@@ -22,15 +22,18 @@ import { type Packing, RangeList } from '../model/range-list.ts';
 import type { FailedRange } from '../model/views.ts';
 import { errorText, id, pack, range, unpack } from './log-shapes.ts';
 
-/** Longer lists are stored as their blocks. */
+/** Lists up to this length are stored range by range. Longer lists are stored as packed blocks. */
 const PLAIN_RANGES_MAX = 1_000;
 
 const WHAT = 'a block of ranges';
 const WORD_BORDER = /\b/;
 
-/** The text itself, or the number of its words followed by the place and the text of each that differs. */
+/**
+ * Either the full text, or its word count followed by the index and text of each word that differs from the previous
+ * error.
+ */
 type StoredError = string | readonly (number | string)[];
-/** One row for each range. Worker and time refer to the row before: null is the same worker. */
+/** The details of one failed range. `at` is relative to the previous range, and `worker` is null if it is unchanged. */
 type StoredFailure = readonly [error: StoredError, attempts: number, worker: string | null, at: number, skipped?: 1];
 
 const PLAIN: Packing<Range> = { pack: (ranges) => pack([stepsOf(ranges)]), unpack: spansIn, spans: spansIn };
@@ -70,11 +73,11 @@ const FAILED: Packing<FailedRange> = {
 export const rangeList = (ranges: readonly Range[]): RangeList => RangeList.of(PLAIN, ranges);
 export const failureList = (ranges: readonly FailedRange[]): RangeList<FailedRange> => RangeList.of(FAILED, ranges);
 
-/** Shared by all jobs that have none. */
+/** All jobs share these two empty lists, to save memory. */
 export const NO_RANGES = rangeList([]);
 export const NO_FAILURES = failureList([]);
 
-/** In one merge, which takes some seconds to read them. */
+/** Maximum number of late outputs in one merge. Reading this many takes a few seconds. */
 export const LATE_OUTPUTS_MAX = 1_024;
 /** The first points of late outputs (job/outputs.ts). */
 export const late = since(SINCE.manyFailures, optional(list(point, LATE_OUTPUTS_MAX)), undefined);
@@ -112,7 +115,7 @@ function listShape<T extends Range>(
         const ranges = plain.decode(raw, name, version);
         return ranges.length === 0 ? empty : RangeList.of(packing, ranges);
       }
-      // Copies, or each block would keep the whole snapshot in memory.
+      // Copy each block, because a view would keep the whole snapshot in memory.
       const packed = blocks.decode(raw, name, version).map((bytes) => new Uint8Array(bytes));
       const ranges = RangeList.ofPacked(packing, packed);
       if (ranges === null || ranges.count > countMax) throw new ShapeError(`${name} is not a list of ranges`);
@@ -121,7 +124,7 @@ function listShape<T extends Range>(
   };
 }
 
-/** The distance of each border from the one before. */
+/** Delta-encodes ranges: returns the distance of each boundary from the previous one. */
 function stepsOf(ranges: readonly Range[]): readonly number[] {
   return ranges.flatMap(({ start, end }, place) => [start - (ranges[place - 1]?.end ?? 0), end - start]);
 }
@@ -141,7 +144,7 @@ function spansIn(bytes: Uint8Array): readonly Range[] {
   return spans;
 }
 
-/** @param known the words of the last error, by their number */
+/** @param known maps each word count to the words of the last error with that count */
 function storeError(error: string, known: Map<number, readonly string[]>): StoredError {
   const words = error.split(WORD_BORDER);
   const former = known.get(words.length);

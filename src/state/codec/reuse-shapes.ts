@@ -1,5 +1,5 @@
 /**
- * Shapes of the rows that a job reuses of an earlier one.
+ * Shapes of the rows that a job reuses from a previous job.
  */
 import { HASH_LENGTH_MAX } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';

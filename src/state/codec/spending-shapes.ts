@@ -43,7 +43,7 @@ const amount: Shape<number> = {
   },
 };
 
-/** As a list of pairs in name order. */
+/** Returns the shape of a record by unit, which is stored as a list of pairs sorted by unit. */
 function perUnit<T>(value: Shape<T>, countMax: number): Shape<Readonly<Record<string, T>>> {
   return mapped(list(struct<{ readonly unit: string; readonly value: T }>({ unit, value }), countMax), {
     store: (values) => Object.entries(byUnit(Object.entries(values))).map(([unit, value]) => ({ unit, value })),
@@ -56,7 +56,7 @@ export function unitsUpTo(countMax: number): Shape<Units> {
 }
 
 export const units = unitsUpTo(UNITS_MAX);
-/** Of a report, a cursor, an ending or a lease. */
+/** What a task has spent, as stored in its reports and in its lease. */
 export const spent = since(SINCE.namedLimits, optional(units), undefined);
 
 const per = oneOf(...PERIODS);
@@ -65,7 +65,7 @@ const positive = (value: Rate, name: string) =>
 const rate = checked(struct<Rate>({ amount, per }), positive);
 const jobRate = struct<JobRate>({ amount, per, unit: since(SINCE.sqlRows, optional(oneOf('rows')), undefined) });
 
-/** The control `rate`, which is kept as its text. */
+/** The control `rate`. It is a text in memory, and is stored in parsed form. */
 export const pointRate = mapped<string, JobRate>(checked(jobRate, positive), {
   store: (value) => parseJobRate(value) ?? { amount: 0, per: 's' },
   load: rateText,

@@ -30,9 +30,12 @@ import {
 } from '../model/stream-types.ts';
 import { bit, datasetName, handle, id, range, schemaHash, text } from './log-shapes.ts';
 
-/** Appends that one node joins: with the longest names of producers, 80 KB. */
+/** Maximum number of appends that a node batches into one group. With the longest producer names, they take 80 KB. */
 export const APPENDS_PER_GROUP_MAX = 1_024;
-/** Appends of one entry, so that entries of jobs wait for some ms only: 300 KB. */
+/**
+ * Maximum number of appends in one log entry. They take 300 KB, which delays the entries of jobs by only a few
+ * milliseconds.
+ */
 export const APPENDS_PER_ENTRY_MAX = 4 * APPENDS_PER_GROUP_MAX;
 
 export const retention: Fields<Retention> = { maxAgeMs: nullable(natural), maxBytes: nullable(natural) };

@@ -14,7 +14,7 @@ import {
 import { range, text } from './log-shapes.ts';
 
 interface StoredRange extends Range {
-  /** Places in `names`. */
+  /** Indexes into `StoredVersions.names`. */
   readonly versions: readonly number[];
 }
 

@@ -10,20 +10,22 @@ import type { Quotas } from '../model/quotas.ts';
 import type { Requester } from '../model/requester.ts';
 import { at, by, clientCommand, command, withChanges } from './row.ts';
 
-/** Jobs in one entry that shrinks the state. */
+/** Maximum number of jobs in one `shrink-state` command. */
 export const SHRUNK_JOBS_MAX = 1_000;
 
 export const CLUSTER_COMMANDS = {
-  /** All members know this protocol version, and it takes effect for entries and snapshots. It never decreases. */
+  /**
+   * Raises the protocol version of log entries and snapshots, once all members support it. The version never decreases.
+   */
   'set-protocol': command({ number: 27, since: SINCE.versions, fields: { protocol: natural } }),
   /**
-   * The time of the cluster was wrong by `byMs`, and `at` is the right one. What is to last for a certain time lasts as long as
-   * before. With 0, the entry only records the time, so that a restart of all nodes finds it.
+   * Corrects the cluster time by `byMs` to `at`, without changing remaining lifetimes. If `byMs` is 0, the entry only
+   * records the time, so that it survives a restart of all nodes.
    */
   'correct-clock': command({ number: 28, since: SINCE.clusterTime, fields: { at, byMs: movedMs } }),
   /**
-   * A step of the leader to keep the state within its budget: it cuts the errors of these jobs to `length` characters, evicts or
-   * pauses these jobs, or begins or ceases to refuse new ones.
+   * Keeps the state within its size budget. Depending on `action`, it truncates the errors of these jobs to `length`
+   * characters, evicts or pauses them, or starts or stops refusing new jobs.
    */
   'shrink-state': command({
     number: 97,
@@ -35,7 +37,7 @@ export const CLUSTER_COMMANDS = {
       length: optional(integer(1, ERROR_TEXT_MAX)),
     },
   }),
-  /** A change that has no command of its own. It only enters the audit log. */
+  /** Adds an audit record for a change that has no command of its own. */
   'record-change': command({
     number: 35,
     since: SINCE.audit,
@@ -65,7 +67,7 @@ export const CLUSTER_COMMANDS = {
     scope: 'cluster',
     audit: ({ name }) => ['namespace set', name],
   }),
-  /** Removes its quotas. What is in it stays. */
+  /** Removes the quotas of a namespace. Its jobs and data are kept. */
   'drop-namespace': clientCommand({
     number: 41,
     since: SINCE.namespaces,

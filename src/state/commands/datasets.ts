@@ -10,7 +10,10 @@ import { at, by, clientCommand } from './row.ts';
 const expected = nullable(natural);
 
 export const DATASET_COMMANDS = {
-  /** Creates or replaces a dataset, with the index of this entry as its version. `stamp` is the lowest of the copies of its blob. */
+  /**
+   * Creates or replaces a dataset, with the index of this entry as its version. `stamp` is the lowest stamp of the
+   * blob's copies (model/blob-references.ts).
+   */
   'put-dataset': clientCommand({
     number: 18,
     fields: { at, name, handle, stamp: natural, expected, ttlMs: nullable(ttlMs), pinned: bit, by },
@@ -37,7 +40,9 @@ export const DATASET_COMMANDS = {
     scope: { name: 'name' },
     audit: null,
   }),
-  /** Copies of unreferenced blobs with a stamp below the index of this entry can be deleted. */
+  /**
+   * Marks unreferenced blobs for deletion. Nodes may then delete copies whose stamp is below the index of this entry.
+   */
   condemn: clientCommand({
     number: 21,
     fields: { hashes: list(blobHash, CONDEMNED_PER_ENTRY_MAX) },

@@ -40,13 +40,16 @@ import type { AnnotationChanges } from '../model/annotations.ts';
 import { CONTROLS, SETTINGS } from '../model/job-types.ts';
 import { at, by, changed, clientCommand, command, type Values, withChanges } from './row.ts';
 
-/** A job has at most four keys and two series, and leaves a few marks for each. */
+/**
+ * Maximum number of `marks` in a `delete-job` command. A rerun can find a job under at most six identities, and each
+ * needs a few marks.
+ */
 export const DELETION_MARKS_MAX = 32;
 
 const storedRetry = { at, id, start: nullable(point), end: nullable(point), uncertain: bit, by, code: stampedCode };
 type StoredRetry = Values<typeof storedRetry>;
 
-/** Without a range, start and end are null. */
+/** The optional range of a retry is stored as two fields, which are both null if there is no range. */
 const retry = mapped<Omit<StoredRetry, 'start' | 'end'> & { readonly range: Range | null }, StoredRetry>(
   struct<StoredRetry>(storedRetry),
   {
@@ -59,7 +62,7 @@ const retry = mapped<Omit<StoredRetry, 'start' | 'end'> & { readonly range: Rang
   },
 );
 
-/** Absent labels are stored as no changes. */
+/** If `labels` is absent, it is stored as an empty list of changes. */
 const labels = mapped<AnnotationChanges['labels'], NonNullable<AnnotationChanges['labels']>>(labelChanges, {
   store: (value) => value ?? {},
   load: (stored) => stored,
@@ -75,7 +78,7 @@ const firstControls = {
 const laterControls = {
   parallel: since(SINCE.widths, changed(controls.parallel), undefined),
   pauseAfter: since(SINCE.trials, changed(controls.pauseAfter), undefined),
-  /** Where the Master has placed the new `pauseAfter`. */
+  /** The point into which the Master has translated the new `pauseAfter`. */
   placedPause,
   rate: since(SINCE.namedLimits, changed(controls.rate), undefined),
   limits: since(SINCE.namedLimits, changed(controls.limits), undefined),
@@ -100,20 +103,26 @@ export const JOB_COMMANDS = {
     fields: {
       at,
       spec: jobSpec,
-      /** Lowest stamp of the copies of its input; null without an input, or if its blob is already held. */
+      /**
+       * The lowest stamp of the copies of the input. It is null if there is no input, or if its blob is already
+       * referenced.
+       */
       stamp: nullable(natural),
       by,
-      /** Ignored if the job exists. */
+      /** The title and labels. They are ignored if the job already exists. */
       annotations: since(SINCE.annotations, optional(annotations), undefined),
       /** The job waits for approval with an access token other than that of `by`. */
       needsApproval: since(SINCE.approvals, optional(bit), undefined),
       codeStamp,
-      /** Present exactly if the specification has `reuses`. */
+      /** The rows taken over from a previous job. They are present if and only if `spec.reuses` is. */
       reused: reusedRows,
     },
     audit: ({ spec }) => [spec.options.dryRun ? 'job submit --dry-run' : 'job submit', spec.id],
   }),
-  /** A job of another cluster will reuse the rows of this one, as between the runs of a folder. */
+  /**
+   * Cancels a job because the job `to` in another cluster takes over its rows. That happens between local runs in the
+   * same folder.
+   */
   'hand-over-job': clientCommand({
     number: 91,
     since: SINCE.reuse,
@@ -128,7 +137,7 @@ export const JOB_COMMANDS = {
     scope: { job: 'id' },
     audit: ({ id }) => ['job approve', id],
   }),
-  /** `code` counts only for a resume: the job continues with it. */
+  /** Pauses, resumes or cancels a job. A resume may replace the job's code with `code`. */
   'control-job': clientCommand({
     number: 1,
     fields: { at, id, action: oneOf('pause', 'resume', 'cancel'), by, code: stampedCode },
@@ -138,14 +147,17 @@ export const JOB_COMMANDS = {
       id,
     ],
   }),
-  /** Makes failed points (and with `uncertain`, uncertain ones) of the range, or of the job, pending again. With `code`, the job continues with that. */
+  /**
+   * Runs the failed points of a job or of a range again, and with `uncertain` also the uncertain ones. `code` replaces
+   * the job's code.
+   */
   'retry-job': clientCommand({
     number: 11,
     fields: retry,
     scope: { job: 'id' },
     audit: ({ id, code }) => [code === undefined ? 'job retry' : 'job retry --code', id],
   }),
-  /** The job, or its partitions, go on without the failed rows of the range, or without all failed rows. */
+  /** Lets a job continue without its failed rows: those within `range`, or all if it is null. */
   'skip-rows': clientCommand({
     number: 58,
     since: SINCE.partitions,
@@ -160,7 +172,7 @@ export const JOB_COMMANDS = {
     scope: { job: 'id' },
     audit: ({ id }) => ['job set', id],
   }),
-  /** Changes title and labels of a job, also of a finished one. */
+  /** Changes the title and labels of a job, even a finished one. */
   'annotate-job': clientCommand({
     number: 46,
     since: SINCE.annotations,
@@ -168,7 +180,7 @@ export const JOB_COMMANDS = {
     scope: { job: 'id' },
     audit: ({ id }) => ['job label', id],
   }),
-  /** Replaces the acknowledgement of a job, also of a finished one. */
+  /** Records that an operator has seen the problems of a job, even a finished one. */
   'acknowledge-job': clientCommand({
     number: 85,
     since: SINCE.acknowledgements,
@@ -177,8 +189,8 @@ export const JOB_COMMANDS = {
     audit: ({ id }) => ['job acknowledge', id],
   }),
   /**
-   * Evicts a finished job ahead of its time. The state remembers `marks` like the ids of evicted jobs, so that the command of the job
-   * learns of the deletion. The audit log needs `namespace` when the job is gone.
+   * Evicts a finished job on request. `marks` are remembered like the ids of evicted jobs, so that a rerun of the job's
+   * command can detect the deletion. `namespace` is for the audit record, which is written after the job is gone.
    */
   'delete-job': clientCommand({
     number: 93,
@@ -195,7 +207,7 @@ export const JOB_COMMANDS = {
 
 /** Commands that replace the specification of a job. */
 export const SPEC_COMMANDS = {
-  /** The Master has done what the job awaits. `plan` is null if that was only its preflight. */
+  /** Lets a job start after its Master's preflight and plan. `plan` is null if the job needed only the preflight. */
   'start-job': command({
     number: 63,
     since: SINCE.specChanges,
@@ -203,14 +215,17 @@ export const SPEC_COMMANDS = {
       at,
       id,
       plan: nullable(startPlan),
-      /** The amount that the Master was asked to place, and where it did. */
+      /** The `pauseAfter` that the Master was asked to translate. `placedPause` is the resulting point. */
       pauseAfter: since(SINCE.trials, changed(controls.pauseAfter), undefined),
       placedPause,
     },
   }),
-  /** The job pauses, with the error of its preflight or plan as the reason, and still awaits both. */
+  /** Pauses a job with the error of its preflight or plan. They run again when the job is resumed. */
   'start-failed': command({ number: 64, since: SINCE.specChanges, fields: { at, id, error: clippedErrorText } }),
-  /** Merges `fields`, JSON text of an object, into the metadata of a job with points left. They may need newer workers. */
+  /**
+   * Merges `fields`, the JSON text of an object, into the metadata of a job that has points left. `workerProtocol` is
+   * set if the new fields need newer workers.
+   */
   'set-metadata': clientCommand({
     number: 65,
     since: SINCE.specChanges,
@@ -226,7 +241,7 @@ export const SPEC_COMMANDS = {
     scope: { job: 'id' },
     audit: ({ id }) => ['job set', id],
   }),
-  /** Several of `set-metadata`, `set-settings`, `set-job` and `annotate-job`, which take effect together or not at all. */
+  /** Combines several of `set-metadata`, `set-settings`, `set-job` and `annotate-job` into one atomic change. */
   'change-job': clientCommand({
     number: 98,
     since: SINCE.wholeChanges,

@@ -46,7 +46,7 @@ import type { Ending, Grant, Headway, Reservation, TaskEnding } from '../model/l
 import { at, command } from './row.ts';
 import { session } from './workers.ts';
 
-/** With the most units, such an entry has some 400 KB. */
+/** Maximum number of reservations in one log entry, which then has at most about 400 KB. */
 export const RESERVATIONS_PER_ENTRY_MAX = 1_024;
 
 const ending: Fields<Ending> = { epoch: natural, cursor: point, begun: point, outputs: stampedOutputs };
@@ -78,11 +78,14 @@ interface GrantRow extends Pick<Grant, 'size' | 'retry' | 'overGaps' | 'width' |
 interface StoredGrants {
   readonly jobs: readonly string[];
   readonly workers: readonly Pick<Grant, 'worker' | 'incarnation'>[];
-  /** `job` and `worker` are places in the two lists. */
+  /** In each row, `job` and `worker` are indexes into the two lists above. */
   readonly rows: readonly GrantRow[];
 }
 
-/** Most grants of an entry are for the same few jobs and workers, which are named once, in the order of their first grants. */
+/**
+ * Most grants of an entry are for the same few jobs and workers, so the encoding lists each of them once and refers to
+ * it by index.
+ */
 const grants = mapped<readonly Grant[], StoredGrants>(
   struct<StoredGrants>({
     jobs: list(id, EPOCHS_PER_ENTRY),
@@ -152,7 +155,7 @@ const endings = checked(
 
 export const LEASE_COMMANDS = {
   grant: command({ number: 6, fields: { at, ...grant } }),
-  /** The grants apply as if they followed each other, each with an epoch of its own. */
+  /** Applies several grants in order. Each gets its own epoch. */
   grants: command({ number: 31, since: SINCE.batches, fields: { at, grants } }),
   progress: command({ number: 7, fields: { at, cursors: list(headway, CURSORS_PER_ENTRY_MAX) } }),
   /** A live lease without covered points stores a checkpoint. The next task of the same range resumes after it. */
@@ -160,27 +163,34 @@ export const LEASE_COMMANDS = {
     number: 22,
     fields: { at, epoch: natural, checkpoint: struct<StageCheckpoint>(checkpoint), stamp: natural },
   }),
-  /** The task ends at `end`, because its worker runs no point from there on. The points behind are returned, and so is its width beyond `width`. */
+  /**
+   * Shortens a task to `end`, after its worker has promised not to start later points. `width` optionally lowers its
+   * number of concurrent calls.
+   */
   shrink: command({ number: 17, fields: { at, epoch: natural, end: point, width } }),
-  /** The code of a live lease pauses its job. */
+  /** Pauses a job at the request of the job code in one of its live tasks. */
   'task-paused': command({
     number: 66,
     since: SINCE.taskPauses,
     fields: { at, epoch: natural, reason: clippedErrorText },
   }),
-  /** The worker fails where others succeed. The first attempts of these ranges have failed there, and are given back. */
+  /**
+   * Sets aside a worker that fails where others succeed, and refunds the first attempts that these ranges lost on it.
+   */
   'set-worker-aside': command({
     number: 95,
     since: SINCE.asideWorkers,
     fields: { job: id, worker: id, error: clippedErrorText, ranges: list(struct<Range>(range), EXCUSED_RANGES_MAX) },
   }),
-  /** The worker is no longer set aside. Unless it was at fault, the job no longer names it. */
+  /**
+   * Lets a worker that was set aside run the job again. Unless it was at fault, it is removed from the job's record.
+   */
   'reinstate-worker': command({
     number: 96,
     since: SINCE.asideWorkers,
     fields: { job: id, worker: id, wasAtFault: bit },
   }),
-  /** Live leases may spend so much, and are charged that if they are lost. */
+  /** Reserves parts of a budget for live leases. A lease that is lost is charged its whole reservation. */
   reserve: command({
     number: 89,
     since: SINCE.namedLimits,
@@ -193,6 +203,6 @@ export const LEASE_COMMANDS = {
   complete: command({ number: 8, fields: { at, ...ending } }),
   fail: command({ number: 9, fields: { at, ...ending, error: clippedErrorText } }),
   release: command({ number: 10, fields: { at, ...ending } }),
-  /** The endings apply as if they followed each other: one that is refused does not affect the others. */
+  /** Applies several endings in order. If one is refused, the others still apply. */
   endings: command({ number: 32, since: SINCE.batches, fields: { at, endings } }),
 };

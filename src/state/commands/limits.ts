@@ -9,7 +9,7 @@ import type { LimitSpec } from '../model/named-limits.ts';
 import { at, by, clientCommand, command } from './row.ts';
 
 export const LIMIT_COMMANDS = {
-  /** Replaces a limit with the same name. */
+  /** Creates a limit, or replaces the one with the same name. */
   'put-limit': clientCommand({
     number: 87,
     since: SINCE.namedLimits,
@@ -17,7 +17,7 @@ export const LIMIT_COMMANDS = {
     scope: { name: 'name' },
     audit: ({ name }) => ['limit set', name],
   }),
-  /** Refused while an unfinished job names it. */
+  /** Removes a limit. It is refused while an unfinished job or a schedule uses the limit. */
   'drop-limit': clientCommand({
     number: 88,
     since: SINCE.namedLimits,
@@ -25,6 +25,6 @@ export const LIMIT_COMMANDS = {
     scope: { name: 'name' },
     audit: ({ name }) => ['limit rm', name],
   }),
-  /** Replaces the debt of a limit, for the next leader. */
+  /** Records how far a limit is overdrawn, so that the next leader knows it. */
   'limit-debt': command({ number: 90, since: SINCE.namedLimits, fields: { at, name, owed: units } }),
 };

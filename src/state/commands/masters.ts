@@ -9,10 +9,10 @@ import { clippedErrorText as error, handle, id as job, keepsOutputs, sinkAnswer 
 import { sinkDetails } from '../codec/sink-details.ts';
 import { at, by, command } from './row.ts';
 
-/** Outputs that a Master folds by one entry. */
+/** Maximum number of outputs in one `fold` command. */
 export const OUTPUTS_PER_FOLD_MAX = 1 * KIB;
 
-/** `epoch` is that of the Master. */
+/** The fields that identify a Master. `epoch` fences off the Masters of previous leaders. */
 const master = { at, job, epoch: natural };
 
 export const MASTER_COMMANDS = {
@@ -23,7 +23,10 @@ export const MASTER_COMMANDS = {
     number: 24,
     fields: { ...master, outputs: list(point, OUTPUTS_PER_FOLD_MAX), state: nullable(handle), stamp: natural },
   }),
-  /** All points are covered and all outputs are collected: the job is done. `keptRows` are those that it has collected of kept outputs. */
+  /**
+   * Finishes a job with its Master's result. If the job keeps its outputs, `keptRows` is the number of rows that the
+   * Master has collected.
+   */
   'finish-master': command({
     number: 25,
     fields: {
@@ -35,14 +38,17 @@ export const MASTER_COMMANDS = {
   }),
   /** The job pauses, with the error of its Master as the reason. */
   'master-failed': command({ number: 26, fields: { ...master, error } }),
-  /** Confirms a job whose points are all worked, or returns what its sink has lost. In a finished job, that fails instead. */
+  /**
+   * Applies the inspection of a sink. It confirms the job, or makes the lost points run again. In a finished job, lost
+   * points become failed instead.
+   */
   'sink-answered': command({
     number: 60,
     since: SINCE.sinks,
     fields: { at, job, answer: sinkAnswer, by },
     audit: ({ job }) => ['job verify --sink', job],
   }),
-  /** The rows that a job has changed so far. */
+  /** Records how many rows a job has changed in its sink so far. */
   'sink-counted': command({
     number: 61,
     since: SINCE.sinks,

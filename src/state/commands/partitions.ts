@@ -1,5 +1,5 @@
 /**
- * Commands of partitions, and merges of the blobs with the rows of a job.
+ * Commands of partitions, and commands that merge the outputs of a job.
  */
 import { SINCE } from '../../base/protocol.ts';
 import { natural, nullable, oneOf, struct } from '../../base/shapes.ts';
@@ -12,7 +12,9 @@ import { session } from './workers.ts';
 const since = SINCE.partitions;
 
 export const PARTITION_COMMANDS = {
-  /** The index of this entry becomes the epoch of these partitions. Without an owner, they wait for one. */
+  /**
+   * Assigns partitions to a worker, or unassigns them if `owner` is null. The index of this entry becomes their epoch.
+   */
   'assign-partitions': command({
     number: 54,
     since,
@@ -31,8 +33,8 @@ export const PARTITION_COMMANDS = {
     audit: null,
   }),
   /**
-   * One blob replaces the outputs from the one that starts at `start` to the one that ends at `end`; or the one
-   * with this range, and its late outputs that begin at the points of `late`.
+   * Replaces the outputs within `[start, end)` with one merged blob. If `late` is set, it replaces the output with
+   * exactly this range and the late outputs that begin at those points.
    */
   'merge-outputs': clientCommand({
     number: 59,

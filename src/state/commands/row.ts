@@ -1,6 +1,6 @@
 /**
- * A row describes one command of the log: its number, the protocol version that brought it, its fields, and how it is audited.
- * Its type, its bytes and its place in a namespace follow from that.
+ * Each log command is declared as one row of a table: its number, the protocol version that introduced it, its fields
+ * and its audit record. Its TypeScript type, its encoding and its namespace check are derived from that row.
  */
 import { type AuditAction, SINCE } from '../../base/protocol.ts';
 import { mapped, natural, nullable, optional, type Shape, type Struct, since, struct } from '../../base/shapes.ts';
@@ -9,7 +9,10 @@ import type { Requester } from '../model/requester.ts';
 
 /** The time of the cluster in epoch ms (leader/leader-clock.ts). */
 export const at = natural;
-/** Who asked for the change, for the audit log. Absent: the cluster itself, or an old member would not understand it. */
+/**
+ * The requester of a change, for the audit log. It is absent if the cluster made the change itself, or if an older
+ * member could not decode it.
+ */
 export const by = since(SINCE.audit, optional(struct<Requester>(requester)), undefined);
 
 type Shapes = { readonly [name: string]: Shape<unknown> };
@@ -18,7 +21,7 @@ type Layout = Shapes | Struct<object>;
 
 type ValueOf<S> = S extends Shape<infer T> ? T : never;
 type Absent<F> = { [N in keyof F]: undefined extends ValueOf<F[N]> ? N : never }[keyof F];
-/** What a command with this layout has besides its kind. A field may be absent if its shape is `optional`. */
+/** The type of a command with this layout, without `kind`. A field is optional if its shape is. */
 export type Values<F> =
   F extends Struct<infer T>
     ? T
@@ -26,25 +29,25 @@ export type Values<F> =
         readonly [N in keyof F as Extract<N, Absent<F>>]?: Exclude<ValueOf<F[N]>, undefined>;
       };
 
-/** The action and the object of the audit record. */
+/** Returns the action and the object for the audit record of a command. */
 type Audit<T> = (command: T) => readonly [AuditAction, string];
 type TextField<T> = { [N in keyof T]-?: T[N] extends string ? N : never }[keyof T];
 
 /**
- * What a client of a namespace changes: the job whose id is in this field, which the namespace must have; what has the name
- * in this field, within the namespace; or the cluster.
+ * How a command is confined to the client's namespace. `job` names a field with a job id, which must belong to the
+ * namespace. `name` names a field whose value is qualified with the namespace. 'cluster' commands are not confined.
  */
 export type Scope<N = string> = { readonly job: N } | { readonly name: N } | 'cluster';
 
 export interface Row<F> {
-  /** In the log. It is never used again. */
+  /** The number that identifies the command in the log. Numbers are never reused. */
   readonly number: number;
-  /** Absent: 1. */
+  /** The protocol version that introduced the command. The default is 1. */
   readonly since?: number;
   readonly fields: F;
 }
 
-/** A command with the field `by` is audited, and no other. */
+/** A command must have `audit` if and only if it has the field `by`. */
 type Audited<T> = 'by' extends keyof T ? { readonly audit: Audit<T> } : { readonly audit?: never };
 
 /** A command that the leader proposes itself. */
@@ -54,21 +57,21 @@ export function command<F extends Layout>(row: Row<F> & Audited<Values<F>>): Row
 
 export interface ClientRow<F> extends Row<F> {
   readonly scope: Scope<TextField<Values<F>>>;
-  /** Null: not recorded. */
+  /** `audit` is null for a command that leaves no audit record. */
   readonly audit: 'by' extends keyof Values<F> ? Audit<Values<F>> : null;
 }
 
-/** A command that routes, or the housekeeping of blobs, propose through `NodeApi.change`. */
+/** Declares a command that HTTP routes or the background maintenance of blobs propose through `NodeApi.change`. */
 export function clientCommand<F extends Layout>(row: ClientRow<F>): ClientRow<F> {
   return row;
 }
 
-/** By kind, the commands of a table of rows. */
+/** Maps each kind in a table of rows to the type of its command. */
 export type CommandsOf<Rows> = {
   readonly [K in keyof Rows]: Rows[K] extends Row<infer F> ? { readonly kind: K } & Values<F> : never;
 };
 
-/** A new value, which may be null; absent: the value stays. */
+/** The shape of an optional change. Undefined means "unchanged", and is distinct from a new value of null. */
 export function changed<T>(shape: Shape<T>): Shape<T | undefined> {
   return mapped<T | undefined, { readonly value: T } | null>(
     nullable(struct<{ readonly value: T }>({ value: shape })),
@@ -81,7 +84,9 @@ export function changed<T>(shape: Shape<T>): Shape<T | undefined> {
 
 type WithChanges<T, N extends keyof T> = Omit<T, N> & { readonly changes: Pick<T, N> };
 
-/** The named fields are stored among the others, and the command has those that are present in its field `changes`. */
+/**
+ * Returns a shape that stores all fields flat, but groups the fields in `names` under `changes` in the decoded command.
+ */
 export function withChanges<F extends Shapes, N extends keyof Values<F> & string>(
   names: readonly N[],
   fields: F,
@@ -93,7 +98,7 @@ export function withChanges<F extends Shapes, N extends keyof Values<F> & string
       const present = Object.entries(stored).filter(([, value]) => value !== undefined);
       const part = (isChange: boolean): Flat =>
         Object.fromEntries(present.filter(([name]) => names.some((one) => one === name) === isChange));
-      // The compiler cannot follow a split by names.
+      // The cast is needed because the compiler cannot infer the types of fields that are split by name.
       return { ...part(false), changes: part(true) } as WithChanges<Values<F>, N>;
     },
   });

@@ -9,13 +9,13 @@ import { at, by, clientCommand, command } from './row.ts';
 const nextAt = nullable(natural);
 
 export const SCHEDULE_COMMANDS = {
-  /** Replaces a schedule with the same key. */
+  /** Creates a schedule, or replaces the one with the same key. */
   'put-schedule': command({
     number: 14,
     fields: { at, schedule: scheduleSpec, nextAt, by, codeStamp },
     audit: ({ schedule }) => ['schedule put', schedule.key],
   }),
-  /** Jobs that the schedule has submitted remain. */
+  /** Removes a schedule. The jobs that it has submitted are kept. */
   'drop-schedule': clientCommand({
     number: 15,
     fields: { at, key, by },
@@ -24,6 +24,9 @@ export const SCHEDULE_COMMANDS = {
   }),
   /** Changes the next time of a schedule, unless it is no longer `from`. */
   'retime-schedule': command({ number: 29, since: SINCE.retimedSchedules, fields: { at, key, from: natural, nextAt } }),
-  /** Submits the job of a schedule as `id`, unless its last job is unfinished. `missed` earlier times were skipped. */
+  /**
+   * Submits the job of a schedule as `id`, unless its last job is unfinished. `missed` counts the earlier due times
+   * that were skipped.
+   */
   'fire-schedule': command({ number: 16, fields: { at, key, due: natural, next: nextAt, missed: natural, id } }),
 };

@@ -10,9 +10,14 @@ import { at, by, changed, clientCommand, command, withChanges } from './row.ts';
 const since = SINCE.streams;
 
 export const STREAM_COMMANDS = {
-  /** Adds rows to streams, in this order. The first append to a name creates its stream, with the columns of its blob. */
+  /**
+   * Adds rows to streams, in this order. The first append to a name creates its stream, with the columns of its blob.
+   */
   'append-rows': command({ number: 48, since, fields: { at, groups } }),
-  /** Changes the retention and the columns. A sealed stream gets no more rows, and stays sealed. With `create`, there may be none yet. */
+  /**
+   * Changes the retention and the columns of a stream. `seal` closes it permanently, and `create` creates it if it does
+   * not exist.
+   */
   'set-stream': clientCommand({
     number: 49,
     since,
@@ -29,7 +34,7 @@ export const STREAM_COMMANDS = {
     scope: { name: 'name' },
     audit: ({ name, seal }) => [seal ? 'stream seal' : 'stream set', name],
   }),
-  /** Refused while an open job works the stream. */
+  /** Removes a stream. It is refused while an open job processes the stream. */
   'drop-stream': clientCommand({
     number: 50,
     since,
@@ -39,7 +44,7 @@ export const STREAM_COMMANDS = {
   }),
   /** Drops whole chunks below this row that no open job and no reader needs. */
   'trim-stream': command({ number: 51, since, fields: { at, name, before: natural } }),
-  /** A named reader needs the rows from `position` on. Null removes it. */
+  /** Records that a named reader needs the rows from `position` on. A null position removes the reader. */
   'set-reader': clientCommand({
     number: 52,
     since,
@@ -47,7 +52,10 @@ export const STREAM_COMMANDS = {
     scope: { name: 'name' },
     audit: null,
   }),
-  /** One blob replaces those of the chunks that have exactly the rows `[start, end)`. `stream` is the id of the stream. */
+  /**
+   * Replaces the chunks that hold exactly the rows `[start, end)` with one merged blob. `stream` is the id of the
+   * stream.
+   */
   'merge-chunks': clientCommand({
     number: 53,
     since,

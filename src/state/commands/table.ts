@@ -1,11 +1,14 @@
 /**
  * The table of all commands of the log, and what follows from it: their types, their bytes and their audit records.
  *
- * The leader encodes a command once, and every replica, the leader included, applies what it decodes from those bytes. A
- * command that encodes but does not decode would stop all replicas at the same entry, so encoding decodes its own result and
- * refuses the command at the proposer instead.
+ * The leader encodes a command once, and every replica, the leader included, applies what it decodes from those bytes.
+ * A command that encodes but does not decode would stop all replicas at the same entry, so encoding decodes its own
+ * result and refuses the command at the proposer instead.
  *
- * Invariants: equal commands give equal bytes · what was encoded decodes · numbers of kinds are never reused.
+ * Invariants:
+ * - equal commands give equal bytes;
+ * - what was encoded decodes;
+ * - numbers of kinds are never reused.
  */
 
 import { PolarisError } from '../../base/errors.ts';
@@ -52,12 +55,12 @@ type Audits = {
 };
 const AUDITS: Audits = COMMANDS;
 
-/** The action and the object of its audit record; undefined for a command that is not audited. */
+/** Returns the action and the object for a command's audit record, or undefined if the command is not audited. */
 export function auditOf<K extends Kind>(kind: K, command: CommandOf<K>): readonly [AuditAction, string] | undefined {
   return AUDITS[kind].audit?.(command);
 }
 
-// `Command` is derived from these shapes, and the compiler cannot derive them back from it.
+// The cast is safe because `Command` is derived from these very shapes. The compiler cannot verify that direction.
 const shapes = union<Command, 'kind'>('kind', COMMANDS as unknown as Variants<Command, 'kind'>);
 
 /**
@@ -79,7 +82,10 @@ export function encodeCommand(value: Command, version = PROTOCOL): Uint8Array {
   return pack(encoded);
 }
 
-/** @param version the highest that this node knows. @throws PolarisError LOG_DAMAGED */
+/**
+ * @param version the highest protocol version that this node knows.
+ * @throws PolarisError LOG_DAMAGED
+ */
 export function decodeCommand(bytes: Uint8Array, version = PROTOCOL): Command {
   return decodeLog(shapes, unpack(bytes, 'a command'), 'a command', version);
 }

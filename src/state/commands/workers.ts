@@ -1,5 +1,5 @@
 /**
- * Commands of the sessions of workers, and of what they offer.
+ * Commands that manage worker sessions and the job types that workers offer.
  */
 import { ADDRESS_LENGTH_MAX, EXTENDED_TTL_MS_MAX, SLOTS_MAX } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
@@ -23,18 +23,21 @@ export const WORKER_COMMANDS = {
       labels: since(SINCE.workerLabels, optional(workerLabels), undefined),
     },
   }),
-  /** The session ended: no message for a complete TTL, or proof that the process is dead. */
+  /** Ends a session, because the worker was silent for a whole TTL or its process is known to be dead. */
   'worker-expire': command({ number: 3, fields: { at, ...session, reason: clippedErrorText } }),
-  /** Another quarter of the TTL without a message. */
+  /**
+   * Records for how many quarters of the TTL a worker has been silent, so that a new leader need not restart the
+   * timeout.
+   */
   'worker-suspect': command({ number: 4, fields: { ...session, quarters: natural } }),
   'worker-heard': command({ number: 5, fields: session }),
-  /** Sets the TTL that every leader must allow all sessions. With 0, the configured one applies. */
+  /** Sets a longer session TTL that all future leaders must honour. If it is 0, the configured TTL applies. */
   'extend-sessions': command({
     number: 99,
     since: SINCE.extendedSessions,
     fields: { ttlMs: integer(0, EXTENDED_TTL_MS_MAX) },
   }),
-  /** Forgets what nodes have declared of a job type, but for what those with a session offer. */
+  /** Forgets what nodes have declared about a job type, except for what live nodes still offer. */
   'forget-type': clientCommand({
     number: 84,
     since: SINCE.declaredTypes,

@@ -5,8 +5,10 @@
  * It covers all points of the range up to some stage, so the range is not split or merged until the first of its points
  * is covered.
  *
- * Invariants: only ranges without covered points have a checkpoint · stages only grow while the code stays the same ·
- * each checkpoint refers to its blob.
+ * Invariants:
+ * - only ranges without covered points have a checkpoint;
+ * - stages only grow while the code stays the same;
+ * - each checkpoint refers to its blob.
  */
 import type { Handle } from '../../base/handle.ts';
 import type { Point } from '../../base/types.ts';
@@ -16,7 +18,7 @@ import type { JobView } from '../model/views.ts';
 import type { FailedLeaseSplit } from './failed-lease.ts';
 import type { Lease } from './lease.ts';
 
-/** Whether a checkpoint replaces that of the lease. A checkpoint of other code always does. */
+/** Returns true if `next` should replace the lease's checkpoint: it is at a later stage, or different code wrote it. */
 export function goesFurther(next: StageCheckpoint, { checkpoint: known }: Pick<Lease, 'checkpoint'>): boolean {
   return known === null || known.fingerprint !== next.fingerprint || next.stage > known.stage;
 }
@@ -44,7 +46,7 @@ export function* handlesOfSpec({ input, files, code, named }: JobSpec): Generato
 
 type Collected = Pick<JobView, 'outputs' | 'tasks' | 'returned' | 'master' | 'result' | 'partitions'>;
 
-/** Without those of the specification. */
+/** Yields the blobs that running the job has added to it. The blobs of its specification are not included. */
 export function* handlesOfWork({ outputs, tasks, returned, master, result, partitions }: Collected): Generator<Handle> {
   for (const handle of [master?.state ?? null, result]) if (handle !== null) yield handle;
   for (const { handle } of outputs) yield handle;

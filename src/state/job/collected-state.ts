@@ -6,7 +6,10 @@
  * that folds it runs again. A new leader first takes the job over with an entry of its own; later entries of the
  * previous Master are rejected by epoch.
  *
- * Invariants: epochs only grow · state and result refer to their blobs · a result is kept until the next retry.
+ * Invariants:
+ * - epochs only grow;
+ * - state and result refer to their blobs;
+ * - a result is kept until the next retry.
  */
 import { assert, must } from '../../base/assert.ts';
 import type { Handle } from '../../base/handle.ts';
@@ -23,14 +26,16 @@ export class CollectedState {
     this.#blobs = blobs;
   }
 
-  /** @param keepsOutputs has no effect once an output was folded. */
+  /**
+   * Registers a new Master with this epoch. `keepsOutputs` is ignored once an output has been folded into the state.
+   */
   take(epoch: LogIndex, keepsOutputs: boolean): void {
     assert(epoch > (this.master?.epoch ?? 0), 'the epochs of a Master only grow');
     const { state = null, folded = 0 } = this.master ?? {};
     this.master = Object.freeze({ epoch, state, folded, ...(keepsOutputs && folded === 0 && { keepsOutputs }) });
   }
 
-  /** Whether this is the epoch of the current Master. */
+  /** Returns true if this is the epoch of the current Master. */
   isMaster(epoch: LogIndex): boolean {
     return this.master?.epoch === epoch;
   }

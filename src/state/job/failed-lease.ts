@@ -1,13 +1,13 @@
 /**
- * What to do with the points of a failed lease.
+ * Decides what happens to the points of a failed lease.
  *
  * Only points that were started and not acknowledged can have caused the failure; the others are returned untouched.
  * The suspects are retried together until their attempts are used up, then halved, with one more attempt for each half.
  * A single bad point among a million is isolated after twenty halvings, and all others are covered. If the task failed
  * before it started a point, halving would not help.
  *
- * If no further attempt can succeed, the suspects are halved at once until the bad point is alone, and then fail. That costs the
- * good points among them no attempt.
+ * If no further attempt can succeed, the suspects are halved at once until the bad point is alone, and then fail. That
+ * costs the good points among them no attempt.
  */
 import type { Point } from '../../base/types.ts';
 import type { JobPoints } from '../model/selection.ts';
@@ -23,9 +23,10 @@ export interface FailedLeaseSplit {
 }
 
 /**
- * @param points those of the job
- * @param begun first point after all that the lease had started.
- * @param maySplit false if the job has as many open ranges as it may have.
+ * Divides the unfinished points of a failed lease into ranges to retry and a range that has failed permanently.
+ * @param points the points of the job
+ * @param begun the first point that the lease had not started
+ * @param maySplit false if the job has reached its limit of open ranges
  */
 export function splitFailedLease(
   points: JobPoints,
@@ -44,7 +45,8 @@ export function splitFailedLease(
   const suspects = { start: cursor, end: suspectEnd, touched: begun, attempts, error, checkpoint: null };
   const isOne = points.count(cursor, suspectEnd) === 1 || beganNothing;
   if (nonRetryable && !isOne && maySplit && maxAttempts > 1) {
-    // Only a range with an attempt counts as one that failed.
+    // Keep at least one attempt on each half, because a range without attempts would be treated as if it had never
+    // failed.
     return { back: [...halves(points, suspects, Math.max(attempts - 1, 1)), ...untouched], failed: null };
   }
   if (attempts < maxAttempts && !(nonRetryable && isOne)) return { back: [suspects, ...untouched], failed: null };

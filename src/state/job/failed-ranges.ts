@@ -1,7 +1,8 @@
 /**
- * The list of failed ranges of a job: how a range is added, and how long the list may become.
+ * Adds ranges to a job's list of failed ranges, and defines the limits of that list.
  *
- * A short list is always allowed. From protocol version 7 on it may become long, and then counts by its bytes.
+ * A list is "short" up to FAILED_RANGES_MAX ranges, which are always allowed. Since protocol version 7 a list may be
+ * "long". Long lists are limited by their size in bytes.
  */
 import { assert } from '../../base/assert.ts';
 import { FAILED_RANGES_MAX } from '../../base/limits.ts';
@@ -9,21 +10,28 @@ import { MIB } from '../../base/units.ts';
 import type { RangeList } from '../model/range-list.ts';
 import type { FailedRange } from '../model/views.ts';
 
-/** Of a long list, with those that wait for their retry. A change then copies some 8,000 references to blocks. */
+/**
+ * Maximum number of ranges in a long list, including those queued for a retry. At this size, one change copies about
+ * 8,000 block references.
+ */
 export const MANY_FAILED_RANGES_MAX = 2_000_000;
-/** Of the long lists of all open jobs together. A million errors that differ by a number take 20 MB, by a UUID 55 MB. */
+/**
+ * Maximum total size of the long lists of all open jobs. A million errors take 20 MB if they differ by a number, and 55
+ * MB if they differ by a UUID.
+ */
 export const OPEN_FAILURE_BYTES_MAX = 60 * MIB;
 /**
- * Of those of a namespace's finished jobs: more than one job can have, so that none is evicted as it ends. All namespaces have at
- * most twice as much, which leaves a quarter of STATE_BYTES_MAX.
+ * Maximum total size of the long lists of a namespace's finished jobs. It exceeds the limit for open jobs, so that no
+ * job is evicted as soon as it ends. All namespaces together may use twice as much, which leaves a quarter of
+ * STATE_BYTES_MAX free.
  */
 export const FINISHED_FAILURE_BYTES_MAX = 64 * MIB;
-/** Bytes are counted at every so many ranges, since that packs the blocks that have changed. */
+/** The size of a list is checked only once per this many ranges, because measuring it packs all changed blocks. */
 export const FAILURE_BYTES_STEP = 250;
 
 type Failures = RangeList<FailedRange>;
 
-/** With a range, which becomes one with adjacent ones that have the same error. */
+/** Returns the list with `range` added. Adjacent ranges with the same error are merged. */
 export function withFailed(list: Failures, range: FailedRange): Failures {
   assert(list.overlapping(range).next().done === true, 'failed ranges do not overlap');
   const before = list.find(range.start - 1);
@@ -34,7 +42,10 @@ export function withFailed(list: Failures, range: FailedRange): Failures {
   return list.replace(merged, [merged]);
 }
 
-/** Makes a list short again after one range was added, by merging the first two that are adjacent. Null if there are none. */
+/**
+ * Brings a list that is one range too long back to FAILED_RANGES_MAX by merging the first two adjacent ranges. Returns
+ * null if no ranges are adjacent.
+ */
 export function shortened(list: Failures): Failures | null {
   if (list.count <= FAILED_RANGES_MAX) return list;
   let left: FailedRange | undefined;
@@ -46,7 +57,7 @@ export function shortened(list: Failures): Failures | null {
   return null;
 }
 
-/** Merges two adjacent ranges: the error of the later failure, and the higher number of attempts. */
+/** Merges two adjacent ranges, keeping the error of the later failure and the higher number of attempts. */
 function mergeFailed(left: FailedRange, right: FailedRange): FailedRange {
   const later = left.at > right.at ? left : right;
   return { ...later, start: left.start, end: right.end, attempts: Math.max(left.attempts, right.attempts) };

@@ -1,11 +1,13 @@
 /**
- * The streak of a job: tells a failure that all rows share from those of single rows.
+ * Detects failures that affect every row, such as an expired API key, as opposed to failures of single bad rows.
  *
- * A job whose calls keep failing with the same error pauses, and the rows of that streak get their attempts back. A retry is no
- * evidence, since those of scattered bad rows follow each other too. The halves of a chunk are, since a good one lies beside a bad one.
+ * A streak is a series of consecutive calls that fail with the same error. A long streak pauses the job, and its rows
+ * get their attempts back. Retries do not count, because the retries of scattered bad rows are consecutive too. The
+ * halves of a failed chunk do count, because with a single bad row one half would succeed.
  *
- * Many bad rows in a row look the same, and so does a resume before the repair. So each resume doubles the calls that a streak needs,
- * until one succeeds: a few resumes pass the bad rows, and none floods a service that still refuses the account.
+ * Many adjacent bad rows also form a streak. Each resume therefore doubles the streak length that pauses the job, until
+ * a call succeeds. A few resumes get past the bad rows, while a premature resume does not flood a service that still
+ * refuses every call.
  */
 import { gistOf, isSuspicious, withFailure } from '../../base/shared-failures.ts';
 import type { Range } from '../../base/types.ts';
@@ -18,9 +20,9 @@ import { hasBadRows } from '../model/width.ts';
 type Watched = Pick<JobView, 'spec' | 'controls' | 'retriedEnd'>;
 
 /**
- * Whether the failures of these points are evidence. A user who has set `tolerate` expects failures.
- *
- * @param isFinal the points get no further attempt as they are
+ * Returns true if a failure of this task counts towards the streak. It never does if the user has set `tolerate`, which
+ * means that failures are expected.
+ * @param isFinal true if the range will not be retried as a whole
  */
 export function isWatched(job: Watched, task: Pick<Task, 'cursor' | 'attempts'>, isFinal = true): boolean {
   const { spec, controls, retriedEnd } = job;
@@ -30,7 +32,10 @@ export function isWatched(job: Watched, task: Pick<Task, 'cursor' | 'attempts'>,
   return !hasFailedBefore && hasBadRows(spec);
 }
 
-/** Whether the next task is to have a single point, whose call shows whether chunks or batches fail for one of their rows. */
+/**
+ * Returns true if the next task should be a probe of a single point. Its result shows whether whole chunks fail only
+ * because they contain a bad row.
+ */
 export function needsProbe({ spec, controls, streak }: Pick<JobView, 'spec' | 'controls' | 'streak'>): boolean {
   if (!isSuspicious(streak) || controls.tolerate !== TOLERATE_DEFAULT) return false;
   return hasChunks(spec) || traitsOf(spec).isBackfill;
@@ -44,12 +49,12 @@ export function hasChunks(spec: JobSpec): boolean {
   return chunkOf(spec) > 1;
 }
 
-/** A backfill begins each error with its keys, as in `users.id = 6: ` or `users.id from 1 to 9: `. */
+/** Matches the keys with which a backfill begins each error, such as `users.id = 6: ` or `users.id from 1 to 9: `. */
 const KEYS = /^.*? (?:=|from) .*?: /s;
-/** The DETAIL of PostgreSQL has the values of the row. */
+/** Matches the DETAIL part of a PostgreSQL error, which quotes the values of the row. */
 const DETAIL = /; DETAIL: .*?(?=;? HINT: |$)/s;
 
-/** The error without the rows that it is reported for. */
+/** Removes the row-specific parts of an error, so that the errors of different rows can be compared. */
 export function causeOf(spec: JobSpec, error: string): string {
   return traitsOf(spec).isBackfill ? error.replace(KEYS, '').replace(DETAIL, '') : error;
 }

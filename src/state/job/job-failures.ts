@@ -5,10 +5,12 @@
  * covered and run again only on request. When the operator resumes or retries a job, its failures so far are forgiven:
  * only new ones count towards the tolerance.
  *
- * A retry of many ranges moves them to a queue, from which they become returned ranges one by one: there is room for few of those.
+ * A retry of many ranges moves them to a queue, from which they become returned ranges one by one, because the number
+ * of returned ranges is tightly limited.
  *
- * Invariants: the sums match the lists · each list is sorted, disjoint, bounded, and never changed after it was
- * returned.
+ * Invariants:
+ * - the sums match the lists;
+ * - each list is sorted, disjoint, bounded, and never changed after it was returned.
  */
 import { assert } from '../../base/assert.ts';
 import { FAILED_RANGES_MAX, UNCERTAIN_RANGES_MAX } from '../../base/limits.ts';
@@ -37,15 +39,21 @@ import { SKIPPED_RANGES_MAX } from './skipped-rows.ts';
 /** A job pauses when this many tasks fail in a row before any progress: its code or its metadata is wrong. */
 export const FIRST_FAILURES_MAX = 20;
 
-/** What a snapshot contains of it. */
+/** The failures of a job as a snapshot stores them. */
 export interface JobFailuresImage extends Pick<JobView, 'failures' | 'queued' | 'uncertain' | 'reexecuted'> {
-  /** The repetitions that `reexecuted` has only because its ranges were merged. */
+  /** The number of repetitions that `reexecuted` overcounts because its ranges were merged. */
   readonly overstated: number;
-  /** None of the failed and queued points had an effect in its last attempt. */
+  /** True if the last attempt of every failed and queued point is known to have had no effect. */
   readonly wereRefused: boolean;
-  /** Failed and uncertain points at the last start, resume or retry. */
+  /**
+   * The number of failed and uncertain points at the last start, resume or retry. These do not count towards the
+   * tolerance.
+   */
   readonly forgiven: number;
-  /** Consecutive failed tasks since then; null after any progress. */
+  /**
+   * The number of tasks that have failed since the last start, resume or retry. It becomes null once a task makes
+   * progress.
+   */
   readonly firstFailures: number | null;
 }
 
@@ -64,16 +72,19 @@ export interface FailureLimits {
   hasRoomForFailures(): boolean;
 }
 
-/** Shared by all jobs without failures. */
+/** All jobs without failures share this empty list, to save memory. */
 const NONE: readonly never[] = Object.freeze([]);
 
 export class JobFailures {
   readonly #jobPoints: JobPoints;
   readonly #limits: FailureLimits;
-  /** Without the skipped ones, which have a bound of their own, since no retry removes them. */
+  /**
+   * The failed ranges that are not skipped. Skipped ranges have their own list and limit, because no retry removes
+   * them.
+   */
   #failed = NO_FAILURES;
   skipped = NO_FAILURES;
-  /** Both together; null after a change. */
+  /** Caches the union of the failed and skipped ranges. A change resets it to null. */
   #all: RangeList<FailedRange> | null = NO_FAILURES;
   failedPoints = 0;
   queued = NO_FAILURES;
@@ -101,12 +112,12 @@ export class JobFailures {
     return this.#failed.first;
   }
 
-  /** Those that count towards the limits of long lists. */
+  /** The number of ranges that count towards MANY_FAILED_RANGES_MAX. */
   get count(): number {
     return this.#failed.count + this.queued.count;
   }
 
-  /** Of a long list; 0 for a short one. */
+  /** The size that counts towards the byte limits of failure lists. Up to FAILED_RANGES_MAX ranges count as 0 bytes. */
   get bytes(): number {
     return this.count <= FAILED_RANGES_MAX ? 0 : this.#failed.byteLength + this.queued.byteLength;
   }
@@ -115,7 +126,7 @@ export class JobFailures {
     return this.#reexecutedPoints - this.overstated;
   }
 
-  /** @param maySkip only a job over a stream has skipped ranges, and others need not unpack theirs. */
+  /** @param maySkip true for a job over a stream. Other jobs have no skipped ranges, so their list can stay packed. */
   restore(
     { failures, queued, uncertain, reexecuted, overstated, wereRefused, forgiven, firstFailures }: JobFailuresImage,
     maySkip: boolean,
@@ -135,7 +146,10 @@ export class JobFailures {
     this.firstFailures = firstFailures;
   }
 
-  /** Points that may have run before were granted to this worker. The range may have further ones, which are not counted. */
+  /**
+   * Records that points which may have run before were granted to this worker.
+   * @param points the number of repeated points, if that is less than the whole range
+   */
   addReexecuted(range: Range, worker: NodeId, points = this.#jobPoints.count(range.start, range.end)): void {
     const exact = this.#reexecutedPoints + points;
     this.reexecuted = addReexecuted(this.reexecuted, range, worker);
@@ -143,7 +157,7 @@ export class JobFailures {
     if (this.#limits.protocol >= SINCE.lateOutcomes) this.overstated += Math.max(this.#reexecutedPoints - exact, 0);
   }
 
-  /** False if there is no room for it. */
+  /** Adds a failed range. Returns false if the list is full. */
   addFailed(range: FailedRange, wasRefused = false): boolean {
     this.wereRefused = wasRefused && (this.wereRefused || this.count === 0);
     const longer = withFailed(this.#failed, range);
@@ -151,7 +165,10 @@ export class JobFailures {
     return this.#add(range, longer.count <= this.#failed.count || this.#hasRoom ? longer : null);
   }
 
-  /** For a finished job, whose `bytes` must not change: only as long as its list is short. */
+  /**
+   * Adds a failed range only if the list stays within FAILED_RANGES_MAX. Finished jobs use this, because their `bytes`
+   * must not change.
+   */
   addToShort(range: FailedRange): boolean {
     if (this.count > FAILED_RANGES_MAX) return false;
     this.wereRefused = false;
@@ -166,7 +183,7 @@ export class JobFailures {
     return true;
   }
 
-  /** Why a job pauses when `addFailed` fails. */
+  /** The reason with which the job pauses when `addFailed` returns false. */
   get fullReason(): string {
     if (this.#limits.protocol < SINCE.manyFailures)
       return `it has ${FAILED_RANGES_MAX} failed ranges that cannot be merged`;
@@ -174,14 +191,20 @@ export class JobFailures {
     return `the errors of open jobs take ${OPEN_FAILURE_BYTES_MAX / MIB} MiB: retry their failed points, or let one of them end`;
   }
 
-  /** A list without room stays at a count that is checked. */
+  /**
+   * The byte limit is checked only at multiples of FAILURE_BYTES_STEP. A full list stops growing at such a multiple, so
+   * every further range is checked.
+   */
   get #hasRoom(): boolean {
     const { count } = this;
     if (count < FAILED_RANGES_MAX) return true;
     return count < MANY_FAILED_RANGES_MAX && (count % FAILURE_BYTES_STEP !== 0 || this.#limits.hasRoomForFailures());
   }
 
-  /** Leaves a long list alone, whose bytes are counted and would take seconds to rewrite. */
+  /**
+   * Truncates the stored errors to `length` characters. A long list is left unchanged, because rewriting it would take
+   * seconds and its size is limited separately.
+   */
   shortenErrors(length: number): void {
     const cut = (ranges: RangeList<FailedRange>) =>
       failureList([...ranges].map((range) => ({ ...range, error: clipApplied(range.error, length) })));
@@ -206,7 +229,7 @@ export class JobFailures {
     return { failed: failed.inside, uncertain: uncertain.inside, rest };
   }
 
-  /** Removes the selected ranges. False, without a change, if splitting has left too many. */
+  /** Removes the selected ranges. Returns false and changes nothing if the remaining pieces would exceed the limit. */
   remove({ failed, rest }: RetrySelection): boolean {
     if (!this.#fits(rest.failed)) return false;
     this.#setFailed(rest.failed);
@@ -215,7 +238,7 @@ export class JobFailures {
     return true;
   }
 
-  /** Marks the selected failed ranges as skipped. False, without a change, if there would be too many. */
+  /** Marks the selected failed ranges as skipped. Returns false and changes nothing if that would exceed a limit. */
   skip({ failed, rest }: RetrySelection): boolean {
     if (this.skipped.count + failed.count > SKIPPED_RANGES_MAX || !this.#fits(rest.failed)) return false;
     this.skipped = this.skipped.merge(failureList([...failed].map((range) => ({ ...range, skipped: true }))));
@@ -228,7 +251,7 @@ export class JobFailures {
     return count + this.queued.count <= countMax;
   }
 
-  /** Ranges that were removed wait for their retry. */
+  /** Queues ranges for a retry. They must not be in the list of failed ranges any more. */
   enqueue(ranges: RangeList<FailedRange>): void {
     this.queued = this.queued.merge(ranges);
     this.queuedPoints += countIn(this.#jobPoints, ranges);
@@ -240,7 +263,7 @@ export class JobFailures {
     this.queued = this.queued.replace(range, []);
   }
 
-  /** A task made progress. */
+  /** Records that a task made progress, which ends the count of initial failures. */
   acknowledged(): void {
     this.firstFailures = null;
   }
@@ -249,20 +272,20 @@ export class JobFailures {
     if (this.firstFailures !== null) this.firstFailures += 1;
   }
 
-  /** The operator has acknowledged the failures so far. */
+  /** Stops counting the failures so far towards the tolerance, because the operator has seen them. */
   forgive(): void {
     this.forgiven = this.failedPoints + this.uncertainPoints;
     this.firstFailures = 0;
   }
 
   /**
-   * Why the job must pause; null if it need not.
-   *
-   * @param last describes the latest failure
-   * @param mayBeLocal another worker may still succeed, so failures in a row are no reason yet
+   * Returns why the job must pause, or null if it may continue.
+   * @param last a description of the latest failure
+   * @param mayBeLocal true if another worker may still succeed, in which case consecutive failures do not pause the job
    */
   pauseReason({ tolerate, parallel }: Controls, total: number, last: string, mayBeLocal = false): string | null {
-    // As for `grep` over files of which few match. Only protocol version 7 has `parallel`, so older replicas never see this case.
+    // Such a job may begin with many failures, like `grep` over files of which few match. Requiring `parallel`, which
+    // came with protocol version 7, keeps older replicas from ever applying this case.
     const expectsFailures = tolerate === '100%' && parallel !== null;
     if (!expectsFailures && !mayBeLocal && (this.firstFailures ?? 0) >= FIRST_FAILURES_MAX) {
       return reasonFor('firstFailures', FIRST_FAILURES_MAX, ` in a row, the last on ${last}`);

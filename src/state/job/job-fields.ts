@@ -1,5 +1,5 @@
 /**
- * The fields of a job view by name. A view reads the current values through getters, which a spread does not copy.
+ * Copies a job view. Many of its fields are getters, which a spread would not copy, so they are listed here by name.
  */
 import type { JobView } from '../model/views.ts';
 
@@ -61,7 +61,7 @@ const FIELDS: { readonly [K in keyof JobView]: true } = {
 };
 const NAMES = Object.keys(FIELDS) as (keyof JobView)[];
 
-/** The current values of a job, in an object of their own. */
+/** Returns a plain object with the current values of a job. Later changes of the job do not affect it. */
 export function copyOfJob(job: JobView): JobView {
   return Object.fromEntries(NAMES.map((name) => [name, job[name]])) as unknown as JobView;
 }

@@ -1,7 +1,11 @@
 /**
- * JobLifecycle: the state of a job from submission to the end of its last run, and its undelivered completion notices.
+ * JobLifecycle: the base class of Job. It tracks the state of a job from submission to the end of its last run, and its
+ * undelivered completion notices.
  *
- * Invariants: a finished job changes only by its next run · only finished jobs have `finishedAt` · one notice per run.
+ * Invariants:
+ * - a finished job changes only by its next run;
+ * - only finished jobs have `finishedAt`;
+ * - one notice per run.
  */
 import { assert } from '../../base/assert.ts';
 import { SINCE } from '../../base/protocol.ts';
@@ -28,7 +32,7 @@ export type JobLifecycleImage = Pick<
   | 'acknowledgement'
 >;
 
-/** A shortened reason keeps the words by which its cause is known (model/reasons.ts). */
+/** A shortened reason keeps this many characters, which is enough to recognize its cause (model/reasons.ts). */
 export const REASON_LENGTH_KEPT = 160;
 
 const NONE: readonly RunEnd[] = Object.freeze([]);
@@ -64,7 +68,7 @@ export abstract class JobLifecycle implements JobLifecycleImage {
     if (image.untold.length > 0) this.untold = image.untold;
   }
 
-  /** The job is being worked. Called for every grant; the first one starts the job. */
+  /** Marks the job as running. Every grant calls this, and the first one sets the start time. */
   started(at: number): void {
     this.startedAt ??= at;
     this.transition('running', null);
@@ -115,8 +119,8 @@ export abstract class JobLifecycle implements JobLifecycleImage {
   }
 
   /**
-   * Pauses until the operator resumes the job.
-   * @param always also if it is paused until something else happens, which then no longer resumes it.
+   * Pauses the job until the operator resumes it.
+   * @param always true to also replace a pause that would end automatically
    */
   pauseByRequest(always: boolean): void {
     const { state, reason } = this;
@@ -129,12 +133,14 @@ export abstract class JobLifecycle implements JobLifecycleImage {
     if (reason !== null) this.reason = clipApplied(reason, REASON_LENGTH_KEPT);
   }
 
-  /** Replaces the reason of a job that is paused already. */
+  /** Pauses the job. Unlike `transition`, this replaces the reason if the job is already paused. */
   forcePause(reason: string): void {
     this.#enter('paused', reason);
   }
 
-  /** The job that this one waits for has ended: it may start, or pauses for this reason. */
+  /**
+   * Handles the end of the job that this one waits for. If `reason` is null, this job may start. Otherwise it pauses.
+   */
   dependencyEnded(reason: string | null): void {
     if (this.waitsFor === null || this.finished) return;
     if (reason !== null) return this.transition('paused', reason);
@@ -142,17 +148,20 @@ export abstract class JobLifecycle implements JobLifecycleImage {
     this.announce();
   }
 
-  /** The state stays the same, but the event announces that the job can be granted now. */
+  /** Emits a state event without changing the state, so that the leader and other listeners reexamine the job. */
   announce(): void {
     this.#enter(this.state, this.reason);
   }
 
-  /** The job that this one waits for was retried. If that had paused this one, it waits again. */
+  /**
+   * Handles a retry of the job that this one waits for. If its failure had paused this job, this job becomes pending
+   * again.
+   */
   dependencyRetried(): void {
     if (this.#isForDependency) this.#enter('pending', null);
   }
 
-  /** The completion notice of a run was delivered. False if that was known. */
+  /** Records that the completion notice of a run was delivered. Returns false if that was already recorded. */
   noticeDelivered(run: number): boolean {
     const { untold } = this;
     const left = untold.filter((end) => end.run !== run);
@@ -161,14 +170,14 @@ export abstract class JobLifecycle implements JobLifecycleImage {
     return true;
   }
 
-  /** The pause that has just begun needs a notice. */
+  /** Counts an automatic pause if the job's webhook must be notified of it. */
   countPause(): void {
     if (!wantsPauseNotices(this.spec.options)) return;
     const { count, delivered } = this.pauseNotices;
     this.pauseNotices = { count: count + 1, delivered };
   }
 
-  /** The notice of a pause was delivered. False if that was known. */
+  /** Records that the notice of a pause was delivered. Returns false if that was already recorded. */
   pauseNoticeDelivered(pause: number): boolean {
     const { count, delivered } = this.pauseNotices;
     if (pause <= delivered || pause > count) return false;
@@ -191,8 +200,8 @@ export abstract class JobLifecycle implements JobLifecycleImage {
 }
 
 /**
- * Why a job pauses when the one that it waits for has ended; null if that one is done.
- * @param protocol the version in effect, since the text is part of the state.
+ * Returns the reason with which a job pauses after its dependency has ended, or null if the dependency is done.
+ * @param protocol the version in effect. The text is replicated state, so it must be the same on all replicas.
  */
 export function dependencyReason(id: JobId, how: JobState, protocol: number): string | null {
   if (how === 'done') return null;

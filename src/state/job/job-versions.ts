@@ -1,9 +1,10 @@
 /**
  * JobVersions: which version of the code has covered which points of a job.
  *
- * The lease that covers a point is not always the one whose effect lasts. With exactly-once delivery, the sink may have taken
- * the point from an earlier lease whose report was lost, and a point that a sink has lost keeps its first outputs. Such points
- * get the versions of both. A version is that of the task, not of the Master or partition that took its rows.
+ * The lease that covers a point is not always the one whose effect lasts. With exactly-once delivery, the sink may have
+ * taken the point from an earlier lease whose report was lost, and a point that a sink has lost keeps its first
+ * outputs. Such points get the versions of both. A version is that of the task, not of the Master or partition that
+ * took its rows.
  *
  * Invariant: the versions of a covered point include that of the code whose effect lasts, or the unknown one.
  */
@@ -23,7 +24,7 @@ export class JobVersions {
     this.#earlier = new VersionMap(earlier, false);
   }
 
-  /** For a job that may have run without a record of its versions. */
+  /** Starts to record the versions of a job. Points that were granted before now get the unknown version. */
   static begin({ spec, frontier, coverage }: Pick<JobView, 'spec' | 'frontier' | 'coverage'>): JobVersions {
     if (frontier === spec.start) return new JobVersions({ covered: [], earlier: [] });
     const versions = new JobVersions({
@@ -47,18 +48,21 @@ export class JobVersions {
     }
   }
 
-  /** The points are not covered, and this version may have had a lasting effect on them. */
+  /** Records that this version may have had a lasting effect on points that are not covered. */
   touch({ start, end }: Range, version: Version): void {
     this.#earlier.add({ start, end, versions: [version] });
   }
 
-  /** The points are no longer covered, and their outputs stay. */
+  /** Remembers the versions of points that lose their coverage but keep their outputs. */
   keepOutputs(range: Range): void {
     for (const part of this.#covered.within(range)) this.#earlier.add(part);
   }
 }
 
-/** For each recorded range with a covered point: from its first one to its last. At most VERSION_RANGES_MAX, however many holes. */
+/**
+ * Returns the recorded ranges, each trimmed to its first and last covered point. The result has at most
+ * VERSION_RANGES_MAX ranges, however fragmented the coverage is.
+ */
 export function versionSpans({
   spec,
   coverage,

@@ -1,19 +1,29 @@
 /**
- * Job: the state of one job in the replicated state machine.
+ * Job: the record of one job in the replicated state machine. This class holds the data and keeps the ranges
+ * consistent. The functions in state/transitions/ and state/apply/ change it, and all other code reads it through
+ * `JobView`.
  *
- * Points below the frontier are covered, leased, returned (a lease ended without them), failed or queued for a retry; points from the
- * frontier on were never granted. The job is finished when all points are covered or failed, and its sink, if it has
- * one, has confirmed the covered ones. A retry of failed points starts its next run. A job without points gets no grant: it is finished as soon as nothing holds it. A job that awaits
- * the preflight or plan of its Master gets no grant either, and ends only by a cancel.
+ * Points from the frontier on have never been granted. Each point below the frontier is in one of these states:
+ * - covered: it is acknowledged, or it is uncertain in an at-most-once job;
+ * - leased: a live task holds it;
+ * - returned: its lease ended without it, and it waits for another lease;
+ * - failed: it has used up its attempts;
+ * - queued: it is part of a large retry, and will become a returned range.
  *
- * Reasons and errors are stored in the state, so their texts must not differ between versions that run side by side.
+ * A job finishes when all points are covered or failed, and its sink, if any, has confirmed the covered ones. A retry
+ * of failed points starts its next run.
  *
- * A job may have only some points of its range. All numbers of points are those of the job, and gaps count as covered once the
- * points around them are. Leased and returned ranges may also span done gaps, whose points are not theirs (model/done-gaps.ts).
+ * A job may have only some points of its range (model/selection.ts). The gaps count as covered once the points around
+ * them are. Leased and returned ranges may also span covered points, which do not belong to them (model/done-gaps.ts).
  *
- * Invariants: covered, leased, returned, failed and queued ranges and [frontier, end) tile [start, end) · coverage grows only
- * by [old cursor, reported cursor) of a live lease, for at-most-once jobs by uncertain points, by gaps, and at the submit by reused rows; it shrinks
- * by what a sink has lost · a finished job has no lease and changes only by a retry or such a loss · outputs are added in the same step as the coverage of their points.
+ * Reasons and errors are replicated state, so their texts must not differ between versions that run side by side.
+ *
+ * Invariants:
+ * - the five kinds of ranges and [frontier, end) tile [start, end);
+ * - coverage grows only by the progress of a live lease, and by uncertain points, skipped points, gaps and reused rows;
+ * - coverage shrinks only when a sink loses points or uncertain points are retried;
+ * - a finished job has no lease;
+ * - outputs are added in the same step that covers their points.
  */
 import { assert } from '../../base/assert.ts';
 import { OPEN_RANGES_MAX, REEXECUTED_RANGES_MAX } from '../../base/limits.ts';
@@ -79,7 +89,7 @@ export interface JobImage extends Pick<JobView, StoredField>, JobFailuresImage, 
   readonly tasks: readonly Lease[];
 }
 
-/** The rows that a job works as they come. */
+/** The parts of a stream that a job over that stream needs. */
 export type RowSource = Pick<Stream, 'start' | 'end' | 'isSealed' | 'endOfChunks' | 'columnChanges'>;
 
 /** The parts of the state machine that a job uses. */
@@ -91,10 +101,13 @@ export interface JobContext extends FailureLimits {
 export class Job extends JobLifecycle implements JobView, JobImage {
   spec: JobSpec;
   readonly createdAt: number;
-  /** Where the registry has the job in the order of submission. */
+  /** The job's index in the registry's list of jobs, which is in order of submission. */
   place = 0;
   readonly blobs: BlobReferences;
-  /** Null: its points are fixed, or it has ended and its stream was removed. */
+  /**
+   * The stream that the job processes. It is null if the job has a fixed range, or if the stream was removed after the
+   * job ended.
+   */
   readonly source: RowSource | null;
   readonly emit: Emit;
   frontier: Point;
@@ -110,9 +123,9 @@ export class Job extends JobLifecycle implements JobView, JobImage {
   readonly failureRecord: JobFailures;
   readonly outputSet: Outputs;
   readonly collectedState: CollectedState;
-  /** Null without keyed state. */
+  /** The partitions, or null if the job has no keyed state. */
   partitionTable: PartitionTable | null = null;
-  /** Null unless its sink confirms it. */
+  /** The confirmations and losses of the sink, or null if the job needs no confirmation. */
   readonly sinkRecord: SinkRecord | null;
   versionRecord: JobVersions | null = null;
   trial: TrialClock | null = null;
@@ -128,7 +141,7 @@ export class Job extends JobLifecycle implements JobView, JobImage {
   /** True while a cancel ends the leases, so that none of them finishes the job. */
   isCancelling = false;
 
-  /** The job refers to its input and its code until it is evicted. */
+  /** Adds references to the job's input and code, which `evicted` releases. */
   constructor(
     spec: JobSpec,
     annotations: Annotations,
@@ -192,7 +205,10 @@ export class Job extends JobLifecycle implements JobView, JobImage {
     return job;
   }
 
-  /** Returns true if the protocol version in effect has this feature. Replicas of all versions must apply a command alike. */
+  /**
+   * Returns true if the protocol version in effect has this feature. Replicas of all versions must apply a command
+   * alike.
+   */
   supports(feature: keyof typeof SINCE): boolean {
     return this.#context.protocol >= SINCE[feature];
   }
@@ -211,22 +227,22 @@ export class Job extends JobLifecycle implements JobView, JobImage {
     return this.leases.get(epoch);
   }
 
-  /** With what its partitions store. */
+  /** The number of outputs, plus the size of the partitions counted in outputs. */
   get outputCount(): number {
     return this.outputSet.count + (this.partitionTable?.weight ?? 0);
   }
 
-  /** Of a long list of failed ranges; 0 for a short one. */
+  /** The size that counts towards the byte limits of failure lists (failed-ranges.ts). */
   get failureBytes(): number {
     return this.failureRecord.bytes;
   }
 
-  /** Pauses a job that added outputs while open jobs together have too many. */
+  /** Pauses the job because all open jobs together have too many outputs. */
   pauseForOutputs(): void {
     if (!this.finished && !this.isCancelling) this.transition('paused', REASONS.allOutputs);
   }
 
-  /** Cuts the errors of failed and returned ranges to so many characters. Also when the job is finished. */
+  /** Truncates the stored errors to `length` characters, even if the job is finished. */
   shortenErrors(length: number): void {
     this.failureRecord.shortenErrors(length);
     for (const range of this.returnedRanges.takeAll())
@@ -234,7 +250,7 @@ export class Job extends JobLifecycle implements JobView, JobImage {
     this.shortenReason();
   }
 
-  /** The job is removed from the state machine: releases its blobs. */
+  /** Releases the job's blobs when it is removed from the state machine. */
   evicted(): void {
     for (const { hash } of handlesOf(this)) this.blobs.release(hash);
   }
@@ -243,7 +259,7 @@ export class Job extends JobLifecycle implements JobView, JobImage {
 
   get end(): JobView['end'] {
     if (this.spec.stream === undefined) return this.spec.end;
-    // A job ends with its last row, also when its stream is removed later.
+    // A finished job uses its frontier, because its stream may grow or be removed later.
     return this.finished ? this.frontier : (this.source?.end ?? this.frontier);
   }
 
@@ -374,7 +390,7 @@ export class Job extends JobLifecycle implements JobView, JobImage {
 
   // ---- Changes -----------------------------------------------------------------------------------------------------
 
-  /** The task will have no more calls in progress than this, so other tasks may have the rest of its width. */
+  /** Lowers the number of concurrent calls that a lease may make, which frees the rest for other leases. */
   narrow(epoch: Epoch, width: number): void {
     const lease = this.leases.get(epoch);
     if (lease?.width !== undefined && width < lease.width) this.leases.set({ ...lease, width });
@@ -386,12 +402,14 @@ export class Job extends JobLifecycle implements JobView, JobImage {
     if (lease !== undefined) this.leases.set({ ...lease, ...amounts });
   }
 
-  /** Null without partitions, before the Master has started the job, and after its end. */
+  /**
+   * The partitions, if they can run now. It is null before the Master has started the job, and after the job has ended.
+   */
   get openPartitions(): PartitionTable | null {
     return this.finished || this.spec.awaits !== undefined ? null : this.partitionTable;
   }
 
-  /** The session of a worker, or of all workers, has ended: its partitions have no owner. */
+  /** Unassigns the partitions of one worker, or of all workers if none is given. */
   disown(worker?: NodeId): void {
     this.partitionTable?.disown(worker);
   }
@@ -403,12 +421,12 @@ export class Job extends JobLifecycle implements JobView, JobImage {
     if (this.controls.pauseAfter === null) this.trial = null;
   }
 
-  /** Comes before `set` of another `pauseAfter`. */
+  /** Stores the pause point that the Master chose for a new `pauseAfter`. Call it before `set`. */
   placePause(pauseAfter: Controls['pauseAfter'], placedPause: JobSpec['placedPause']): void {
     this.spec = withPlacedPause(this.spec, pauseAfter === null ? undefined : placedPause);
   }
 
-  /** The points of `spec` may differ only for a job that awaits its plan. */
+  /** Replaces the specification. The range and the input may change only if the job was awaiting its plan. */
   replaceSpec(spec: JobSpec): void {
     const isPlanned = this.spec.awaits === 'plan' && spec.awaits === undefined;
     this.spec = spec;
@@ -432,7 +450,10 @@ export class Job extends JobLifecycle implements JobView, JobImage {
     this.returnedRanges.countBy(this.openPoints);
   }
 
-  /** Holes that do not fit into the list are named by the range around them, and still counted exactly. */
+  /**
+   * Records that the open points of a range run again. If their pieces do not fit into the list, the enclosing range is
+   * recorded instead. The count is exact in both cases.
+   */
   addReexecuted(range: Range, worker: NodeId): void {
     const holes = [...holesIn(this.doneGaps, range)];
     const fits = this.reexecuted.length + holes.length <= REEXECUTED_RANGES_MAX;
@@ -441,12 +462,15 @@ export class Job extends JobLifecycle implements JobView, JobImage {
     }
   }
 
-  /** Unless these points were refused, they may have had their effect, so the next lease counts them as re-executed. */
+  /**
+   * Makes retried points available for a lease. They will count as re-executed, unless their last attempt was refused
+   * and so had no effect.
+   */
   giveBackRetried(range: Range, wasRefused: boolean): void {
     for (const part of this.splitAtLosses(range)) this.giveBack(untried(part, wasRefused ? part.start : part.end));
   }
 
-  /** Returns how many integers were not covered before, gaps included. */
+  /** Adds a range to the coverage. Returns how many integers were newly covered, including gaps. */
   cover(start: Point, end: Point): number {
     if (start === end) return 0;
     const { width } = this.coverage;
@@ -455,7 +479,7 @@ export class Job extends JobLifecycle implements JobView, JobImage {
     return this.coverage.width - width;
   }
 
-  /** Returns how many points are no longer covered. */
+  /** Removes a range from the coverage, and returns its number of points. */
   uncover(range: Range): number {
     const points = this.points.count(range.start, range.end);
     this.coverage = this.coverage.split(range).outside;
@@ -463,7 +487,7 @@ export class Job extends JobLifecycle implements JobView, JobImage {
     return points;
   }
 
-  /** A range is waiting for a lease again, unless it is only a gap. */
+  /** Makes a range available for another lease. A range that contains no point is covered instead. */
   giveBack(range: Returned): void {
     if (this.openPoints.count(range.start, range.end) === 0) this.cover(range.start, range.end);
     else this.returnedRanges.add(range);
@@ -487,17 +511,20 @@ export class Job extends JobLifecycle implements JobView, JobImage {
     return this.spec.options.delivery === 'at-most-once';
   }
 
-  /** Whether the job has room for two halves of a lease and its untouched rest. */
+  /** True if the job has room to split a lease into three ranges: two halves of the started points, and the rest. */
   get maySplitInThree(): boolean {
     return this.hasRoomFor(3);
   }
 
-  /** Every point is covered or has failed. */
+  /** True if every point is covered or has failed. */
   get isWorked(): boolean {
     return !this.isOpenEnded && this.coveredPoints + this.failedPoints === this.totalPoints;
   }
 
-  /** Whether a job that is worked still lacks the confirmation of its sink, its Master's result, or the order of its rows. */
+  /**
+   * True if the job cannot finish yet even with all points run: it needs a merge of late outputs, its sink's
+   * confirmation or its Master's result.
+   */
   get isAwaited(): boolean {
     if (firstWithLate(this.outputs) >= 0) return true;
     return this.isUnconfirmed || (this.spec.collects && this.failedPoints === skippedPoints(this));
@@ -507,12 +534,15 @@ export class Job extends JobLifecycle implements JobView, JobImage {
     return this.sinkRecord?.view.confirmedAt === null;
   }
 
-  /** Of its range, as far as its end is known. */
+  /** The number of points in the job. For a stream, it counts the rows that have arrived so far. */
   get totalPoints(): number {
     return this.points.count(this.spec.start, this.end);
   }
 
-  /** Checks the sums of the tiling invariant after every change. state/state-invariants.ts checks the ranges. */
+  /**
+   * Asserts that the point counts add up, which is cheap enough for every change. state/state-invariants.ts checks the
+   * ranges themselves.
+   */
   checkPointCount(): void {
     const ahead = this.points.count(this.frontier, this.spec.end);
     const apart = this.leases.points + this.returnedRanges.points + this.failedPoints + this.failureRecord.queuedPoints;

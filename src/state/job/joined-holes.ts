@@ -1,5 +1,6 @@
 /**
- * Which queued ranges of a job become one returned range, across the done gaps between them (model/done-gaps.ts).
+ * Joins the queued ranges of a job ("holes" in its coverage) into one returned range, so that one task can run many of
+ * them. The range spans the covered points between the holes (model/done-gaps.ts).
  */
 import { keysWithin } from '../../base/kept-keys.ts';
 import { firstFrom } from '../../base/search.ts';
@@ -10,12 +11,15 @@ import { LEASE_RUNS_MAX } from '../model/selection.ts';
 import type { FailedRange, JobView } from '../model/views.ts';
 import { chunkOf } from './failure-streak.ts';
 
-/** The thread of a task lists its points. Replicas apply it, so it never changes. */
+/**
+ * Maximum number of points in a joined range, because a task's thread lists them in memory. The value affects the
+ * replicated state, so it must never change.
+ */
 const JOINED_POINTS = 2 ** 20;
 
 type Queuing = Pick<JobView, 'spec' | 'queued' | 'doneGaps' | 'outputs'>;
 
-/** From the first queued range to the last one that joins it. */
+/** Returns the range from the first queued hole to the last hole that can be joined with it. */
 export function joinedHoles(job: Queuing, first: FailedRange): Range {
   const { spec, queued, doneGaps } = job;
   if (doneGaps.count === 0 || keepsChunks(job, first)) return first;
@@ -36,8 +40,11 @@ export function joinedHoles(job: Queuing, first: FailedRange): Range {
 }
 
 /**
- * The edges of a chunk are part of its idempotency key, so rows that fill one, or have the key of an earlier job, stay apart. So do the
- * points of a job without an input, whose function may work all that lies between the first one and the last.
+ * Returns true if a hole must not be joined with others, because that would change its chunks.
+ *
+ * The bounds of a chunk are part of its idempotency key. This matters for a hole that fills a whole chunk or has the
+ * keys of a previous job. In a job without input, the function may also process every point between the bounds,
+ * including covered ones.
  */
 export function keepsChunks({ spec }: Pick<JobView, 'spec'>, hole: Range): boolean {
   const chunk = chunkOf(spec);
@@ -45,7 +52,10 @@ export function keepsChunks({ spec }: Pick<JobView, 'spec'>, hole: Range): boole
   return spec.input === null || hole.end - hole.start >= chunk || keysWithin(spec.reuses?.keys, hole).length > 0;
 }
 
-/** Where the next output begins, or the one around this open point ends. */
+/**
+ * Returns the nearest output boundary after an open point: the start of the next output, or the end of one that spans
+ * the point.
+ */
 function nextOutputEdge(outputs: readonly Output[], point: Point): Point {
   const place = firstFrom(outputs, point);
   let edge = outputs[place]?.start ?? Number.POSITIVE_INFINITY;

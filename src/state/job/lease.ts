@@ -3,8 +3,8 @@
  *
  * A worker runs ahead of the committed cursor. When it ends a lease itself, it reports how far it got. When it is lost,
  * every point that it was allowed to start counts as touched and may run twice. To bound these, job code gets at most
- * `commitEvery` points that are not committed: those beyond the cursor, and overtaken ones. A lease that claims its points
- * gets only those, which are fewer unless points are cheap.
+ * `commitEvery` points that are not committed: those beyond the cursor, and overtaken ones. A claiming lease is
+ * stricter: it may start only the points that it has first claimed in the log.
  */
 import { assert, unreachable } from '../../base/assert.ts';
 import type { Epoch, Point } from '../../base/types.ts';
@@ -25,22 +25,22 @@ export type Emit = (event: StateEvent) => void;
 /** The end of a lease. */
 export interface LeaseEnd {
   readonly how: EventOf<'task-ended'>['how'];
-  /** First point after all that may have run. */
+  /** Points below this one may have run. */
   readonly touched: Point;
-  /** Error of a failure or deferral, else empty. */
+  /** The error of a failure or deferral. It is empty otherwise. */
   readonly error: string;
-  /** A failure that no further attempt can change. */
+  /** True if no further attempt can succeed. */
   readonly nonRetryable?: boolean;
-  /** A service has refused the points that were started. */
+  /** Set if an external service has refused the points that were started. */
   readonly deferral?: Deferral | undefined;
   /** The points that were started had no effect, so their next attempt repeats nothing. */
   readonly hadNoEffect?: boolean | undefined;
   readonly at: number;
 }
 
-/** How points that were set aside end, as a task of their own. */
+/** Describes a range that a task has set aside as the end of a lease, so that the same code handles both. */
 export function endOfSetAside({ start, end: touched, how, error, hadNoEffect }: SetAside, at: number): LeaseEnd {
-  // No service is named, and none is held: the deferral only says that the outcome is certain.
+  // This placeholder deferral names no service and delays nothing. It only marks the failure as certain.
   const deferral = { service: 0, refusals: 1, mark: 0, waitMs: 0 };
   switch (how) {
     case 'retry':
@@ -56,7 +56,10 @@ export function endOfSetAside({ start, end: touched, how, error, hadNoEffect }: 
   }
 }
 
-/** Whether the end counts against the job. Failures of its former code do not. */
+/**
+ * Returns true if the end of the lease counts as a failed attempt. Failures of code that has since been replaced do not
+ * count.
+ */
 export function isAttempt({ formerCode }: Lease, { how }: LeaseEnd): boolean {
   return how === 'failed' && formerCode === undefined;
 }
@@ -65,8 +68,8 @@ export function isAttempt({ formerCode }: Lease, { how }: LeaseEnd): boolean {
 export type Windowed = Pick<Task, 'cursor' | 'claimed' | 'end' | 'isClaiming'>;
 
 /**
- * First point that the worker may not pass to job code yet. A lease that claims may start claimed points only, others up
- * to `commitEvery` points beyond the committed cursor.
+ * Returns the first point that the worker may not pass to job code yet. A claiming lease may start only claimed points.
+ * Other leases may run `commitEvery` points beyond the committed cursor.
  */
 export function windowEnd(
   { cursor, claimed, end, isClaiming }: Windowed,
@@ -76,7 +79,7 @@ export function windowEnd(
   return isClaiming || options.delivery === 'at-most-once' ? claimed : points.cut(cursor, end, options.commitEvery);
 }
 
-/** First point after all that a lost worker may have started. */
+/** Returns the end of the points that a lost worker may have started. */
 export function exposedEnd(lease: Lease, spec: JobSpec, points = pointsOf(spec)): Point {
   if (lease.isClaiming || spec.options.delivery === 'at-most-once') return lease.claimed;
   switch (spec.exposure) {
@@ -91,17 +94,20 @@ export function exposedEnd(lease: Lease, spec: JobSpec, points = pointsOf(spec))
   }
 }
 
-/** The lowest end to which a task can be shortened. Its worker may give up claimed points, unless they would be uncertain. */
+/**
+ * Returns the lowest end to which a task can be shortened. An at-most-once task must keep its claimed points, while an
+ * at-least-once task may give them up.
+ */
 export function lowestEnd({ cursor, claimed, isClaiming }: Windowed): Point {
   return isClaiming ? cursor : claimed;
 }
 
-/** First point after all that the worker reports as started, limited to its lease. */
+/** Returns the first point that the worker reports as not started, clamped to the lease. */
 export function begunEnd(lease: Lease, ending: Ending): Point {
   return Math.min(Math.max(ending.begun, lease.cursor), lease.end);
 }
 
-/** `start + size`, but at most `end`. */
+/** Returns `start + size`, but at most `end`. */
 export function forward(start: Point, size: number, end: Point): Point {
   return ALL_POINTS.cut(start, end, size);
 }
@@ -111,7 +117,7 @@ const NONE: readonly Lease[] = Object.freeze([]);
 /** The live leases of a job, in order of their epochs. */
 export class Leases {
   #jobPoints: JobPoints;
-  /** Insertion order is the order of epochs. The map is null without a lease, as for most jobs at most times. */
+  /** The leases in order of their epochs. Most jobs have no lease, so the map is then null to save memory. */
   #byEpoch: Map<Epoch, Lease> | null = null;
   #points = 0;
   #overtakenCount = 0;
@@ -130,17 +136,19 @@ export class Leases {
     return this.#byEpoch?.size ?? 0;
   }
 
-  /** Each lease and each of its overtaken ranges may become a returned range. */
+  /**
+   * The number of open ranges: one per lease, plus one per overtaken range. Each of them may become a returned range.
+   */
   get rangeCount(): number {
     return this.count + this.#overtakenCount;
   }
 
-  /** The points of all leases that are not settled. */
+  /** The number of leased points that have no outcome yet. */
   get points(): number {
     return this.#points;
   }
 
-  /** The list is never changed after it was returned. */
+  /** The returned array is immutable. */
   get list(): readonly Lease[] {
     this.#list ??= Object.freeze([...(this.#byEpoch?.values() ?? [])]);
     return this.#list;

@@ -1,15 +1,16 @@
 /**
- * What to do with the points of a lease whose worker lost its session.
+ * Decides what happens to the points of a lease whose worker has lost its session.
  *
- * A point that crashes or blocks its worker cannot report a failure, and looks like any other crash or partition. So a lost
- * session costs no attempt at first. Points that lose several sessions in a row without progress become suspects: they are granted
- * only to an idle worker, which gets no other task meanwhile. Each further loss halves them, and once a single point is left, each
- * costs it an attempt. Any progress clears the count.
+ * A point that crashes or blocks its worker cannot report a failure, and looks like any other crash or network
+ * partition. So a lost session costs no attempt at first. Points that lose several sessions in a row become suspects:
+ * they are granted only to an idle worker, which gets no other task meanwhile. Each further loss halves the suspect
+ * range. Once a single point is left, each loss costs it an attempt. Any progress resets the count.
  *
- * That blames a point because others work. Until one has, nodes that are killed before their job hosts have started look the same,
- * and are more likely, since job code runs in another process. So those losses are doubtful, and cost an attempt much later.
+ * Blaming a point is justified only if other points succeed. Until one has, it is more likely that the nodes are being
+ * killed, because job code runs in a separate process. Such losses are "doubtful", and cost an attempt only after
+ * DOUBTFUL_SESSIONS_MAX of them.
  *
- * Invariant: a lost session is an attempt only for a lease that was alone on its worker.
+ * Invariant: a lost session counts as an attempt only if the lease was the only one on its worker.
  */
 import type { Point } from '../../base/types.ts';
 import type { JobPoints } from '../model/selection.ts';
@@ -20,14 +21,20 @@ import { type FailedLeaseSplit, halves } from './failed-lease.ts';
 import type { Lease } from './lease.ts';
 import { untried } from './returned-ranges.ts';
 
-/** Doubtful losses in a row that cost a point no attempt. Code that crashes its node at every point must still fail. */
+/**
+ * The number of consecutive doubtful losses that cost no attempt. It is finite so that code which always crashes its
+ * node eventually fails.
+ */
 export const DOUBTFUL_SESSIONS_MAX = 30;
 
 export interface Loss {
-  /** The first point after all that the lease may have started. */
+  /** Points below this one may have been started. */
   readonly touched: Point;
   readonly error: string;
-  /** The worker was a node, and the job has several points, of which none has succeeded yet. */
+  /**
+   * True if the point is unlikely to be the cause: the worker was a node, and none of the job's several points has
+   * succeeded yet.
+   */
   readonly isDoubtful: boolean;
 }
 
@@ -35,7 +42,7 @@ export interface LostLeaseSplit extends FailedLeaseSplit {
   readonly isAttempt: boolean;
 }
 
-/** @param maySplit false if the job has as many open ranges as it may have. */
+/** @param maySplit false if the job has reached its limit of open ranges */
 export function splitLostLease(
   points: JobPoints,
   lease: Lease,
@@ -50,7 +57,7 @@ export function splitLostLease(
   const uncounted = (...back: readonly Returned[]): LostLeaseSplit => ({ back, failed: null, isAttempt: false });
   if (!isSuspect(rest) && deferral !== undefined && cursor === start)
     return uncounted({ ...rest, error: lease.error, deferral });
-  // A lease that has used up its claim has no point in progress to blame.
+  // Do not blame a claiming lease that has finished all of its claimed points, since no point was in progress.
   if (!isSuspect(rest) || !maySplit || (lease.isClaiming && touched === cursor)) return uncounted(rest);
   const isExcused = !isSuspect(lease) || (isDoubtful && lostSessions <= DOUBTFUL_SESSIONS_MAX);
   if (checkpoint !== null) {
@@ -67,7 +74,7 @@ export function splitLostLease(
   return { back: untouched, failed: tried, isAttempt: true };
 }
 
-/** The error of an attempt that ended with the session of its worker. */
+/** Returns the error for an attempt that ended because its worker lost its session. */
 export function lostSessionError(reason: string, namesKills: boolean): string {
   const cause = `${namesKills ? 'the worker was killed, or ' : ''}the code crashes or blocks its process`;
   return `its worker lost its session (${reason}) while it ran nothing else: ${cause}`;

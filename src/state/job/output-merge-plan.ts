@@ -1,9 +1,10 @@
 /**
- * Which outputs of a job become one. A job gets an output for each commit, and unless a Master or partitions take them, they are
- * its result.
+ * Chooses which outputs of a job to merge. Each commit adds an output, and the number of outputs is limited, so a job
+ * that keeps them as its result needs merges.
  *
- * Each failure ends an output. So a job with many merges across them, and the late outputs of their retry (outputs.ts) into the
- * result, before it ends.
+ * Each failed range ends an output and leaves a hole. A job with many failures therefore merges across the holes.
+ * Retrying a hole then produces a "late" output inside the merged one (outputs.ts), and the two are merged before the
+ * job ends.
  */
 import { FAILED_RANGES_MAX, INLINE_BYTES_MAX, OUTPUTS_PER_JOB_MAX, OUTPUTS_TOTAL_MAX } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
@@ -20,52 +21,62 @@ import { neighboursToMerge } from '../streams/merge-plan.ts';
 import { keepsChunks } from './joined-holes.ts';
 import { firstWithLate } from './outputs.ts';
 
-/** Fewer outputs stay as they are, since the result of a range of points consists of whole outputs. */
+/**
+ * A job over a stream starts merging at this many outputs. Merging earlier would coarsen reads by range, which return
+ * whole outputs.
+ */
 export const MERGE_OUTPUTS_MIN = OUTPUTS_PER_JOB_MAX / 4;
-/** The same for a job with an end, which may never reach the limit. The last quarter is room for the time that merges take. */
+/**
+ * A job with a fixed range starts merging later, because it may end before it reaches the limit. The last quarter
+ * leaves time for the merges.
+ */
 export const MERGE_RANGE_OUTPUTS_MIN = 3 * MERGE_OUTPUTS_MIN;
 
 /**
- * A moving window cuts the output of `commitEvery` points into many small fragments. These are joined when their job has so many
- * outputs, or earlier if the outputs of all jobs approach the limit that evicts finished ones.
+ * Frequent commits cut the output of `commitEvery` points into many small fragments. They are joined once the job has
+ * this many outputs, or earlier if all jobs together have CROWDED_OUTPUTS_MIN.
  */
 export const JOIN_OUTPUTS_MIN = 1_024;
 export const CROWDED_OUTPUTS_MIN = OUTPUTS_TOTAL_MAX / 4;
-/** A merge costs about as much as so many commits, so fewer fragments stay. */
+/** Minimum number of fragments to join, because a merge costs about as much as this many commits. */
 const FRAGMENTS_MIN = 4;
-/** So many fragments take a part of a second to read. */
+/** Maximum number of fragments in one merge. Reading this many takes less than a second. */
 const FRAGMENTS_MAX = 512;
 
-/** A hole counts as so many bytes of its output. A merged one then has at most 65,536, and its origins have room for each. */
+/**
+ * When a merge is sized, each hole counts as this many bytes. That limits a merged output to 65,536 holes, which its
+ * row origins can still describe.
+ */
 const HOLE_BYTES = KIB;
 
-/** A retry waits for each merge around its holes, so that copies at most so much. */
+/** Maximum size of a merge around the holes of a retry. It is kept small because the retry waits for the merge. */
 const AROUND_HOLES_BYTES = 32 * MIB;
 const AROUND_HOLES_OUTPUTS = 1_024;
 
-/** Whether the job keeps its outputs, and all members know how to merge them. */
+/** Returns true if the job keeps its outputs, and all members know how to merge them. */
 export function mergesOutputs({ spec, master, finishedAt, reason }: JobView, protocol: number): boolean {
   if ((spec.collects && master?.keepsOutputs !== true) || spec.partitions !== undefined || finishedAt !== null)
     return false;
-  // A failed merge is not repeated during its pause.
+  // Do not repeat a failed merge while the job is paused because of it.
   if (hasCause(reason, 'mergeFailed')) return false;
   return protocol >= (spec.stream === undefined ? SINCE.rangeMerges : SINCE.partitions);
 }
 
 /**
- * Whether the outputs of these points may become one.
- * @param acrossHoles false: only if no retry can add another one between them
+ * Returns true if the outputs within this range may be merged.
+ * @param acrossHoles true if the range may contain points that are not covered, whose retry would add a late output
  */
 export function mayMergeOutputs({ spec, coverage, uncertain }: JobView, range: Range, acrossHoles: boolean): boolean {
   const { start, end } = range;
-  // A Master that collects in order must get the rows of a retried point before those of later points.
+  // Never merge across holes for a Master, which may need the rows of a retried point before those of later points.
   const isWhole = (acrossHoles && !spec.collects) || contains(coverage, range);
   return isWhole && !uncertain.some((one) => one.start < end && start < one.end);
 }
 
 /**
- * The next outputs to merge, of a job that `mergesOutputs`: neighbours, or one with late ones that lie in it. Null if there are none.
- * @param holesMin with fewer failed ranges, no merge crosses one
+ * Returns the next outputs to merge, or null if there are none. They are either neighbours, or one output with the late
+ * outputs inside it. `mergesOutputs` must be true for the job.
+ * @param holesMin the number of failed ranges from which merges may cross them
  */
 export function nextOutputMerge(
   job: JobView,
@@ -80,7 +91,7 @@ export function nextOutputMerge(
   const leased = job.tasks.flatMap(unsettledOf);
   const sizes = outputs.map(({ start, end, handle }, at) => {
     const range = { start: outputs[at - 1]?.end ?? start, end };
-    // All outputs of a running task would be late.
+    // Do not merge across a running task, because all of its future outputs would be late.
     const isFree = !acrossHoles || !leased.some((one) => one.start < end && range.start < one.end);
     if (!isFree || !mayMergeOutputs(job, range, acrossHoles)) return Number.POSITIVE_INFINITY;
     const holes = contains(coverage, { start, end }) ? 0 : coverage.extentIn({ start, end }).count;
@@ -91,8 +102,8 @@ export function nextOutputMerge(
 }
 
 /**
- * The outputs between the next holes of a retry. Each failure has ended one, and a lease can span only holes that lie within the
- * same output. Null if that would join none.
+ * Returns the outputs between the next holes of a retry, or null if merging them would not help. They are merged
+ * because a lease can span only holes that lie within the same output.
  */
 export function mergeAroundHoles(job: JobView): readonly Output[] | null {
   const { outputs, coverage, queued, doneGaps } = job;
@@ -114,8 +125,9 @@ export function mergeAroundHoles(job: JobView): readonly Output[] | null {
 }
 
 /**
- * The next fragments to join; null if there are none. They span at most `commitEvery` points and no multiple of `taskSize`, because
- * a reader of ranges may rely on these borders. A Master may still have to read the outputs that its job keeps, so those stay.
+ * Returns the next fragments to join, or null if there are none. They span at most `commitEvery` points and cross no
+ * multiple of `taskSize`, because readers may rely on these boundaries. Outputs for a Master are never joined, since it
+ * may still have to read them.
  */
 export function nextFragments(job: JobView): readonly Output[] | null {
   const { outputs, spec, coverage } = job;
@@ -142,14 +154,17 @@ export function mergeBacklogShare({ outputCount }: JobView): number {
   return Math.max(0, outputCount - MERGE_RANGE_OUTPUTS_MIN) / (OUTPUTS_PER_JOB_MAX - MERGE_RANGE_OUTPUTS_MIN);
 }
 
-/** What the command says of the outputs that it replaces. */
+/** Returns the fields by which a `merge-outputs` command identifies these outputs. */
 export function mergeOf(outputs: readonly Output[]): Range & { readonly late?: readonly Point[] } {
   const { start, end } = outputs[0]!;
   if (firstWithLate(outputs) !== 0) return { start, end: outputs.at(-1)!.end };
   return { start, end, late: outputs.slice(1).map((output) => output.start) };
 }
 
-/** Each merge copies the large output, so it waits for the other late ones while there is room. */
+/**
+ * Returns an output with the late outputs inside it. Each merge copies the large output, so this waits until all of its
+ * holes have an outcome, unless the job has too many outputs.
+ */
 function nextLateMerge({ outputs, coverage, failures }: JobView, isCrowded: boolean): readonly Output[] | null {
   const place = firstWithLate(outputs);
   const host = outputs[place];
@@ -160,7 +175,7 @@ function nextLateMerge({ outputs, coverage, failures }: JobView, isCrowded: bool
 }
 
 function countToMerge({ spec, reason }: JobView): number {
-  // The job resumes only at half the limit.
+  // A job that is paused for its outputs merges at any count, because it resumes only at half the limit.
   if (hasCause(reason, ...FOR_OUTPUTS)) return 0;
   return spec.stream === undefined ? MERGE_RANGE_OUTPUTS_MIN : MERGE_OUTPUTS_MIN;
 }

@@ -4,11 +4,16 @@
  * Outputs are added by the entry that advances the cursor over their points. A lost worker therefore leaves none, and a
  * range that runs again adds none twice. They are kept until a Master folds them or the job is evicted.
  *
- * A job with many failures merges outputs across them. What their retry emits is a late output: it lies within the merged one, until
- * it is merged into that. A late output may span points whose rows are in the merged one (model/done-gaps.ts).
+ * A job with many failures merges outputs across them. What their retry emits is a late output: it lies within the
+ * merged one, until it is merged into that. A late output may span points whose rows are in the merged one
+ * (model/done-gaps.ts).
  *
- * Invariants: sorted by start, and disjoint but for late outputs · their rows are of covered points · all have the schema of the first one · each refers to
- * its blob · at most OUTPUTS_HELD_MAX.
+ * Invariants:
+ * - sorted by start, and disjoint but for late outputs;
+ * - their rows are of covered points;
+ * - all have the schema of the first one;
+ * - each refers to its blob;
+ * - at most OUTPUTS_HELD_MAX.
  */
 import { assert } from '../../base/assert.ts';
 import { OUTPUTS_HELD_MAX } from '../../base/limits.ts';
@@ -19,8 +24,8 @@ import type { Output, OutputSchema, StampedOutput } from '../model/job-types.ts'
 import type { Task } from '../model/views.ts';
 
 /**
- * The outputs that are new in a report up to `cursor`. Null if the report is invalid: unsorted, beyond its cursor, or
- * with an output that extends across the committed cursor.
+ * Returns the outputs of a report that are not committed yet. Returns null if the report is invalid: its outputs are
+ * unsorted, lie beyond `cursor`, or straddle the committed cursor.
  */
 export function freshOutputs(
   outputs: readonly StampedOutput[],
@@ -36,7 +41,7 @@ export function freshOutputs(
   return outputs.filter(({ start }) => start >= committed.cursor);
 }
 
-/** Index of the first output that late ones lie in; these follow it. -1 if there is none. */
+/** Returns the index of the first output that contains late outputs, or -1. The late outputs follow it in the list. */
 export function firstWithLate(outputs: readonly Output[]): number {
   return outputs.findIndex(({ end }, at) => (outputs[at + 1]?.start ?? end) < end);
 }
@@ -67,7 +72,7 @@ export class Outputs {
     return this.#schema;
   }
 
-  /** Why copies of these blobs may be gone; null if they are safe. */
+  /** Returns an error message if one of these blobs may have been garbage-collected, and null otherwise. */
   lost(outputs: readonly StampedOutput[]): string | null {
     for (const { handle, stamp, content } of outputs) {
       const refusal = content === undefined ? this.#blobs.refusal(handle.hash, stamp) : null;
@@ -76,7 +81,7 @@ export class Outputs {
     return null;
   }
 
-  /** Describes a schema conflict with earlier outputs or among these; null if there is none. */
+  /** Describes a schema conflict with earlier outputs or among these, or null if there is none. */
   conflict(outputs: readonly StampedOutput[]): string | null {
     const [first] = outputs;
     if (first === undefined) return null;
@@ -108,7 +113,9 @@ export class Outputs {
     for (const { handle } of added) this.#blobs.hold(handle.hash);
   }
 
-  /** Removes the outputs that begin at these points. False, without a change, if one of them does not exist. */
+  /**
+   * Removes the outputs that begin at these points. Returns false and changes nothing if one of them does not exist.
+   */
   fold(starts: readonly Point[]): boolean {
     const folded = new Set(starts);
     const gone = this.#sorted.filter(({ start }) => folded.has(start));
@@ -119,7 +126,10 @@ export class Outputs {
     return true;
   }
 
-  /** Replaces neighbours by one output with their rows. Returns how many fewer there are; 0 if it does not fit them. */
+  /**
+   * Replaces adjacent outputs with one merged output. Returns by how much the count shrank, or 0 if the merged output
+   * does not match them.
+   */
   merge({ start, end, handle }: Output): number {
     const place = firstFrom(this.#sorted, start);
     const replaced = this.#sorted.slice(place, firstFrom(this.#sorted, end));
@@ -134,7 +144,7 @@ export class Outputs {
     return replaced.length - 1;
   }
 
-  /** Replaces an output and the late ones that begin at these points by one with their rows. Returns as `merge`. */
+  /** Like `merge`, but replaces one output and the late outputs inside it that begin at `starts`. */
   mergeLate({ start, end, handle }: Output, starts: readonly Point[]): number {
     const place = firstFrom(this.#sorted, start);
     const [host, ...inside] = this.#sorted.slice(place, firstFrom(this.#sorted, end));
@@ -166,7 +176,10 @@ export class Outputs {
   }
 }
 
-/** This cannot be `rangeText`: each replica writes this into its state, which must have the same hash on older nodes. */
+/**
+ * Formats a range for a stored error. It must not use `rangeText`, because the text must be identical on older
+ * replicas.
+ */
 function shown({ start, end }: Range): string {
   return `[${start}, ${end})`;
 }

@@ -4,8 +4,10 @@
  * Each lease on points that an earlier lease may have started adds one to their count. When the list is full, the two
  * adjacent ranges whose merge overstates the count least are merged, so the bound stays valid.
  *
- * Invariants: sorted, disjoint, times >= 1 · adjacent ranges differ in `times` or `workers` · at most
- * REEXECUTED_RANGES_MAX.
+ * Invariants:
+ * - sorted, disjoint, times >= 1;
+ * - adjacent ranges differ in `times` or `workers`;
+ * - at most REEXECUTED_RANGES_MAX.
  */
 import { REEXECUTED_RANGES_MAX, REEXECUTED_WORKERS_MAX } from '../../base/limits.ts';
 import type { NodeId, Range } from '../../base/types.ts';
@@ -20,7 +22,7 @@ export function addReexecuted(
 ): readonly Reexecuted[] {
   const alone: readonly NodeId[] = [worker];
   const result: Reexecuted[] = [];
-  // Everything in the new range before this point is done.
+  // The part of the new range below `from` has already been added to `result`.
   let from = start;
   for (const old of list) {
     const low = Math.max(old.start, start);
@@ -43,7 +45,7 @@ export function addReexecuted(
   return Object.freeze(result);
 }
 
-/** Sum of points times repetitions, at most 2^53 - 1, since it is only displayed. */
+/** Returns the total number of repetitions. The sum is only displayed, so it is capped at 2^53 - 1. */
 export function reexecutedPoints(
   list: readonly Pick<Reexecuted, 'start' | 'end' | 'times'>[],
   points = ALL_POINTS,
@@ -52,7 +54,7 @@ export function reexecutedPoints(
   return Math.min(sum, Number.MAX_SAFE_INTEGER);
 }
 
-/** Workers of both lists without duplicates, up to the limit. */
+/** Returns the workers of both lists without duplicates, up to the limit. */
 function mergedWorkers(left: readonly NodeId[], right: readonly NodeId[]): readonly NodeId[] {
   const all = [...left];
   for (const worker of right) if (!all.includes(worker) && all.length < REEXECUTED_WORKERS_MAX) all.push(worker);
@@ -93,7 +95,7 @@ function mergeCheapest(result: Reexecuted[]): void {
   const merged = span(result[cheapest]!, result[cheapest + 1]!);
   const after = result[cheapest + 2];
   const before = result[cheapest - 1];
-  // The merged range may now be equal to an adjacent one.
+  // The merged range may now have the same count and workers as a neighbour. If so, join them too.
   const tail = after !== undefined && after.start === merged.end && alike(after, merged);
   const head = before !== undefined && before.end === merged.start && alike(before, merged);
   const whole = { ...merged, start: head ? before.start : merged.start, end: tail ? after.end : merged.end };

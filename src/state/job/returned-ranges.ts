@@ -2,14 +2,18 @@
  * ReturnedRanges: ranges that leases left behind, waiting for the next lease.
  *
  * Fresh ranges, whose worker was lost or released them, can be granted at once and in parts, and adjacent ones are
- * merged. Tried ranges have failed or are deferred: each keeps its attempts and its error, and is granted as a whole when the leader's
- * back-off has elapsed. Suspects (lost-lease.ts) are granted like fresh ranges, but only to an idle worker, and never merged.
+ * merged. Tried ranges have failed or are deferred: each keeps its attempts and its error, and is granted as a whole
+ * when the leader's back-off has elapsed. Suspects (lost-lease.ts) are granted like fresh ranges, but only to an idle
+ * worker, and never merged.
  *
  * Points of [start, touched) may have run. Adjacent ranges are merged only if one such number still describes the
  * result exactly; otherwise the next grant would count points as re-executed that never ran.
  *
- * Invariants: each range has a point of the job · all lists are sorted · start <= touched <= end · fresh ranges have no
- * attempts, no deferral and no excuse, tried ones have one of them.
+ * Invariants:
+ * - each range has a point of the job;
+ * - all lists are sorted;
+ * - start <= touched <= end;
+ * - fresh ranges have no attempts, no deferral and no excuse, tried ones have one of them.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -29,19 +33,19 @@ export class ReturnedRanges {
   readonly #tried: Returned[] = [];
   readonly #suspects: Returned[] = [];
   #points = 0;
-  /** Of the fresh ranges and the suspects. */
+  /** The number of points in the fresh ranges and the suspects together. */
   #freshPoints = 0;
   #suspectPoints = 0;
   #list: readonly Returned[] | null = NONE;
   #triedList: readonly Returned[] | null = NONE;
 
-  /** @param isBorder where adjacent ranges stay apart. */
+  /** @param isBorder returns true for a point at which adjacent ranges must not be merged */
   constructor(points = ALL_POINTS, isBorder: (point: Point) => boolean = NO_BORDER) {
     this.#jobPoints = points;
     this.#isBorder = isBorder;
   }
 
-  /** The ranges must have as many of these points as of the former ones. */
+  /** Changes how points are counted. Every stored range must have the same number of points as before. */
   countBy(points: JobPoints): void {
     this.#jobPoints = points;
   }
@@ -62,7 +66,7 @@ export class ReturnedRanges {
     return this.#fresh.length + this.#tried.length + this.#suspects.length;
   }
 
-  /** Of the range that `takeFresh` would take from; null without one. */
+  /** Returns the start of the range that `takeFresh` would take from, or null if there is none. */
   freshStart(taking: Taking): Point | null {
     return this.#freshList(taking)[0]?.start ?? null;
   }
@@ -71,13 +75,13 @@ export class ReturnedRanges {
     return isAlone && this.#suspects.length > 0 ? this.#suspects : this.#fresh;
   }
 
-  /** Sorted. The list is never changed after it was returned, and is the same until a tried range is added or taken. */
+  /** The tried ranges, sorted. The same immutable array is returned until a tried range is added or taken. */
   get tried(): readonly Returned[] {
     this.#triedList ??= Object.freeze([...this.#tried]);
     return this.#triedList;
   }
 
-  /** All ranges, sorted. The list is never changed after it was returned. */
+  /** All ranges, sorted. The returned array is immutable. */
   get list(): readonly Returned[] {
     this.#list ??= Object.freeze(
       [...this.#fresh, ...this.#tried, ...this.#suspects].sort((left, right) => left.start - right.start),
@@ -126,8 +130,8 @@ export class ReturnedRanges {
   }
 
   /**
-   * Takes up to `size` points from the first fresh range, or all of it if it has a checkpoint. Null also if it would be divided
-   * and must not be.
+   * Takes up to `size` points from the first fresh range, or the whole range if it has a checkpoint. Returns null if
+   * there is no range, or if it would have to be split and `maySplit` is false.
    */
   takeFresh(size: number, taking: Taking): Returned | null {
     const { overGaps, maySplit } = taking;
@@ -135,7 +139,7 @@ export class ReturnedRanges {
     const first = list[0];
     if (first === undefined) return null;
     const isWhole = first.checkpoint !== null || (overGaps && !maySplit);
-    // A chunk that may have had its effect keeps its points, and with them its idempotency key.
+    // Never cut a probe out of a chunk that may have run, because that would change the chunk's idempotency key.
     const wanted = taking.isProbe && first.touched === first.start ? 1 : size;
     const [taken, rest] = isWhole ? [first, null] : this.#divided(first, wanted, overGaps);
     if (rest !== null && !maySplit) return null;
@@ -147,9 +151,9 @@ export class ReturnedRanges {
   }
 
   /**
-   * Takes the tried range that begins at `start`, completely or up to its first gap.
-   *
-   * @param chunk above 1, a probe takes the first point of a chunk that was refused, or of a half, whose key has changed anyway
+   * Takes the tried range that begins at `start`, either whole or up to its first gap.
+   * @param chunk the chunk size if a probe is wanted. Only one point is then taken, provided that the range's
+   *   idempotency key no longer matters: it had no effect, or it has been halved.
    */
   takeTried(start: Point, { overGaps, maySplit }: Taking, chunk = 1): Returned | null {
     const place = firstFrom(this.#tried, start);
@@ -164,12 +168,15 @@ export class ReturnedRanges {
     return taken;
   }
 
-  /** The first `size` points of a range, at most up to a gap if it may have none, and the others; null if there are none. */
+  /**
+   * Splits a range after `size` points, or at its first gap unless `overGaps` is set. The second part is null if
+   * nothing remains.
+   */
   #divided(range: Returned, size: number, overGaps: boolean): readonly [Returned, Returned | null] {
     const { start, end, touched } = range;
     const cut = overGaps ? this.#jobPoints.cut(start, end, size) : this.#jobPoints.cutAtGap(start, end, size);
     if (cut === end) return [range, null];
-    // Points that cannot have run have ended no session.
+    // Reset the count of lost sessions for the rest if none of its points can have run.
     const rest = touched > cut || isSuspect(range) ? range : withoutLosses(range);
     return [
       { ...range, end: cut, touched: Math.min(touched, cut) },
@@ -182,8 +189,8 @@ export class ReturnedRanges {
   }
 
   /**
-   * For a job that grants no more leases: merges all adjacent ranges and drops errors, attempts and checkpoints.
-   * `touched` may then be too high. The memory of a cancelled job depends only on its gaps.
+   * Shrinks the record of a cancelled job: merges all adjacent ranges, and drops their errors, attempts and
+   * checkpoints. `touched` may be too high afterwards.
    */
   compact(): void {
     const merged: Returned[] = [];
@@ -219,17 +226,20 @@ export class ReturnedRanges {
   }
 }
 
-/** How a range is taken: whether it may have gaps between points, and whether the rest may stay behind. */
+/**
+ * Options for taking a range. With `overGaps` it may span gaps between points, and with `maySplit` a part of it may be
+ * left behind.
+ */
 export interface Taking {
   readonly overGaps: boolean;
   readonly maySplit: boolean;
-  /** The worker has no other lease, so it gets suspects first. Absent: it has. */
+  /** True if the worker has no other lease. Such a worker gets suspects first. */
   readonly isAlone?: boolean;
-  /** A single point is wanted, if the range has not run (failure-streak.ts). Absent: false. */
+  /** True to take only a single point, provided that the range has not run (failure-streak.ts). */
   readonly isProbe?: boolean;
 }
 
-/** Progress clears the count of lost sessions. */
+/** Returns the range with its count of lost sessions reset. */
 export function withoutLosses<T extends Pick<Returned, 'lostSessions'>>(range: T): T {
   return range.lostSessions === undefined ? range : { ...range, lostSessions: undefined };
 }
@@ -242,12 +252,15 @@ export function isTried({
   return attempts > 0 || deferral !== undefined || isExcused === true;
 }
 
-/** The range has its attempt back. It stays a tried one, so that the leader can choose its worker and its points stay together. */
+/**
+ * Returns the range with its failed attempt refunded. It still counts as tried, so that it is granted whole and the
+ * leader can choose its worker.
+ */
 export function excused(range: Returned): Returned {
   return { ...withoutLosses(range), attempts: 0, error: '', isExcused: true };
 }
 
-/** A range without a failure, of which points of [start, touched) may have run. */
+/** Returns a range without failed attempts, of which the points in [start, touched) may have run. */
 export function untried({ start, end }: Range, touched: Point): Returned {
   return { start, end, touched, attempts: 0, error: '', checkpoint: null };
 }

@@ -1,10 +1,13 @@
 /**
  * SinkRecord: whether the sink of an exactly-once job has confirmed its points, and which it has lost.
  *
- * A sink can lose commits that it acknowledged, by a crash or a failover. Such points run again. Their outputs were committed with
- * the first acknowledgement and stay, so those of the repetition are dropped. For that, no lease crosses a border of the lost ranges.
+ * A sink can lose commits that it acknowledged, by a crash or a failover. Such points run again. Their outputs were
+ * committed with the first acknowledgement and stay, so those of the repetition are dropped. For that, no lease crosses
+ * a border of the lost ranges.
  *
- * Invariants: lost ranges only grow, up to LOST_RANGES_MAX · a confirmation ends when points are leased again.
+ * Invariants:
+ * - lost ranges only grow, up to LOST_RANGES_MAX;
+ * - a confirmation ends when points are leased again.
  */
 import { ERROR_TEXT_MAX } from '../../base/limits.ts';
 import type { Point, Range } from '../../base/types.ts';
@@ -15,7 +18,10 @@ import { LOST_RANGES_MAX, type SinkView } from '../model/sink-types.ts';
 import { clipApplied } from '../model/text.ts';
 import type { JobView } from '../model/views.ts';
 
-/** A job pauses after so many losses, and again after as many more: its sink keeps nothing, or its Master misreads it. */
+/**
+ * A job pauses each time its sink has lost points this many times. Such a sink probably stores nothing, or the Master
+ * misreads it.
+ */
 export const LOSSES_MAX = 10;
 
 const NEW: SinkView = Object.freeze({
@@ -57,13 +63,13 @@ export class SinkRecord {
     return this.wasLost(point - 1) !== this.wasLost(point);
   }
 
-  /** The parts of a range between the borders. */
+  /** Splits a range into the parts that the sink has lost and the parts that it has not. */
   split({ start, end }: Range): readonly Range[] {
     return [...this.#lost.within(start, end), ...this.#lost.gaps(start, end)];
   }
 }
 
-/** Whether a job has nothing left to do before its sink is asked. */
+/** Returns true if a job has run all its points and only needs its sink's confirmation. */
 export function awaitsSink(job: JobView): boolean {
   if (job.sink === null || job.sink.confirmedAt !== null || job.finishedAt !== null || job.startedAt === null)
     return false;
@@ -71,7 +77,7 @@ export function awaitsSink(job: JobView): boolean {
   return job.taskCount === 0 && !job.isOpenEnded && job.coveredPoints + job.failedPoints === total;
 }
 
-/** Why a job is paused until the operator has looked at its sink. */
+/** Returns the reason with which a job pauses after an error of its sink. */
 export function sinkFailureReason(error: string): string {
   return clipApplied(reasonFor('sink', `: ${error}`), ERROR_TEXT_MAX);
 }

@@ -1,18 +1,21 @@
 /**
  * Skipped rows of a job over a stream, without partitions: failed ranges that the operator has given up.
  *
- * They stay failed, so the job never ends as done. But no retry runs them again, and therefore nothing waits for them: the stream
- * drops them, and followers and Masters go on behind them.
+ * They stay failed, so the job never ends as done. But no retry runs them again, and therefore nothing waits for them:
+ * the stream drops them, and Masters and readers of the result continue past them.
  */
 
 import type { Point } from '../../base/types.ts';
 import { gapsOf } from '../model/range-list.ts';
 import type { JobView } from '../model/views.ts';
 
-/** No retry removes them, and each change of the failed ranges merges both lists anew for readers. */
+/**
+ * Maximum number of skipped ranges per job. They are never removed, and each change of the failed ranges merges both
+ * lists again.
+ */
 export const SKIPPED_RANGES_MAX = 10_000;
 
-/** The first point from `from` on that is neither covered nor skipped. */
+/** Returns the first point from `from` on that is neither covered nor skipped. */
 export function passedEnd({ coverage, skipped }: Pick<JobView, 'coverage' | 'skipped'>, from: Point): Point {
   const coveredEnd = coverage.find(from)?.end ?? from;
   if (skipped.count === 0) return coveredEnd;
@@ -20,7 +23,7 @@ export function passedEnd({ coverage, skipped }: Pick<JobView, 'coverage' | 'ski
   return gapsOf([coverage, skipped], rest).next().value?.start ?? rest.end;
 }
 
-/** A job over a stream has no gaps. */
+/** The total width of the ranges equals their number of points, because a job over a stream has no gaps. */
 export function skippedPoints({ skipped }: Pick<JobView, 'skipped'>): number {
   return skipped.width;
 }

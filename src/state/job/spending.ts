@@ -1,14 +1,14 @@
 /**
- * What a job has spent, as its leases report it.
+ * Adds up what a job has spent of its budget, from the reports of its leases.
  *
- * A lease that ends without a final report is charged what was reserved for it, since it may have spent all of that. So the
- * spending of a job with a budget is never less than the truth, but for calls that cost more than their estimate and were lost.
+ * A lease that ends without a final report is charged its whole reservation, since it may have spent all of it. The
+ * recorded spending is therefore an upper bound, unless a lost call cost more than its estimate.
  */
 import { addUnits, byUnit, maxUnits, NO_UNITS, SPENT_UNITS_MAX, type Units } from '../../base/spending.ts';
 import type { Controls } from '../model/job-types.ts';
 import type { Task } from '../model/views.ts';
 
-/** What a lease may have spent. */
+/** Returns the most that a lease may have spent. */
 export function chargeOf({ spent = NO_UNITS, reserved }: Pick<Task, 'spent' | 'reserved'>): Units {
   return reserved === undefined ? spent : maxUnits(spent, reserved);
 }

@@ -1,16 +1,18 @@
 /**
  * VersionMap: versions of code by range, in bounded space.
  *
- * With too many ranges, pairs of neighbours become one range that has the versions of both. So the map loses precision, and never the
- * version of a point.
+ * With too many ranges, pairs of neighbours become one range that has the versions of both. The map then loses
+ * precision, but the true version of a point is always among those listed.
  *
- * Invariants: ranges are ascending and disjoint · at most VERSION_RANGES_MAX.
+ * Invariants:
+ * - ranges are ascending and disjoint;
+ * - at most VERSION_RANGES_MAX.
  */
 import { firstAfter } from '../../base/search.ts';
 import type { Point, Range } from '../../base/types.ts';
 import { sameVersions, unionOf, VERSION_RANGES_MAX, type VersionRange } from '../model/code-versions.ts';
 
-/** At a time, so that workers with different versions do not cause a search with each report. */
+/** The number of pairs to join when the map is full. Joining many at once avoids a search on every progress report. */
 const JOINED_PAIRS = VERSION_RANGES_MAX / 8;
 
 export class VersionMap {
@@ -24,20 +26,20 @@ export class VersionMap {
     this.#joinsOverHoles = joinsOverHoles;
   }
 
-  /** The list is never changed after it was returned. */
+  /** The returned array is immutable. */
   get list(): readonly VersionRange[] {
     this.#list ??= Object.freeze([...this.#ranges]);
     return this.#list;
   }
 
-  /** The parts of the map in a range. */
+  /** Returns the parts of the map in a range. */
   within({ start, end }: Range): VersionRange[] {
     return this.#ranges
       .slice(...this.#overlapping(start, end))
       .map((range) => ({ ...range, start: Math.max(start, range.start), end: Math.min(end, range.end) }));
   }
 
-  /** The range has these versions, and none that it had. */
+  /** Sets the versions of a range, replacing the previous ones. */
   set(range: VersionRange): void {
     const around = this.#ranges[firstAfter(this.#ranges, range.start)];
     const isWithin = around !== undefined && around.start <= range.start && range.end <= around.end;
@@ -49,14 +51,14 @@ export class VersionMap {
     this.#keepBound();
   }
 
-  /** The range has these versions besides those that it had. */
+  /** Adds versions to those that a range already has. */
   add(range: VersionRange): void {
     const former = this.within(range);
     this.set(range);
     for (const part of former) this.set({ ...part, versions: unionOf(part.versions, range.versions) });
   }
 
-  /** Removes a range, and returns what it had. */
+  /** Removes a range from the map, and returns the removed parts. */
   take(range: Range): VersionRange[] {
     const taken = this.within(range);
     if (taken.length === 0) return taken;
@@ -65,7 +67,7 @@ export class VersionMap {
     return taken;
   }
 
-  /** Returns the place of the hole. */
+  /** Removes a range, and returns the array index at which it was. */
   #cutOut({ start, end }: Range): number {
     const [from, to] = this.#overlapping(start, end);
     const overlapping = this.#ranges.slice(from, to);
@@ -89,7 +91,7 @@ export class VersionMap {
     this.#ranges.splice(at, 2, { start: left.start, end: right.end, versions: unionOf(left.versions, right.versions) });
   }
 
-  /** Joins the pairs of neighbours of which the fewest points get further versions. */
+  /** Enforces VERSION_RANGES_MAX by joining the neighbours whose union loses the least precision. */
   #keepBound(): void {
     const ranges = this.#ranges;
     if (ranges.length <= VERSION_RANGES_MAX) return;
@@ -105,7 +107,7 @@ export class VersionMap {
     for (let at = ranges.length - 2; at >= 0; at--) this.#joinIfEqual(at);
   }
 
-  /** From the place of the first range that overlaps `[start, end)` to that after the last. */
+  /** Returns the index of the first range that overlaps `[start, end)`, and the index after the last one. */
   #overlapping(start: Point, end: Point): [number, number] {
     const from = firstAfter(this.#ranges, start);
     let to = from;
@@ -114,7 +116,7 @@ export class VersionMap {
   }
 }
 
-/** How many points of a range get further versions if it is joined with another. */
+/** Returns how many points of a range get further versions if it is joined with another. */
 function blurredPoints({ start, end, versions }: VersionRange, other: VersionRange): number {
   return other.versions.every((version) => versions.includes(version)) ? 0 : end - start;
 }

@@ -1,12 +1,13 @@
 /**
- * An operator has seen what is wrong with a job, so it is no finding until something else goes wrong (protocol/api/findings.ts).
+ * An acknowledgement records that an operator has seen the problems of a job. They are no longer reported as findings
+ * (protocol/api/findings.ts) until something else goes wrong.
  */
 
-/** Its state, its failed points, its failed partitions and a notice that is not delivered. */
+/** A job has at most four kinds of problems: its state, failed points, failed partitions and an undelivered notice. */
 export const TROUBLES_MAX = 4;
 
 export interface Acknowledgement {
   readonly at: number;
-  /** Hashes of what was wrong. Only the leader knows some of it, and a text could quote a secret. */
+  /** Hashes of the acknowledged problems. The texts are not stored, because they could quote a secret. */
   readonly troubles: readonly number[];
 }

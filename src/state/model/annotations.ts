@@ -1,8 +1,9 @@
 /**
  * Annotations: the title and the labels by which people find a job.
  *
- * They can change at any time, even after the end of the job, and are no part of its specification: a repeated submit with other
- * ones is the same job. All replicas must accept the same ones, so the rules use no Unicode property that a later version of Node.js may change.
+ * They can change at any time, even after the end of the job, and are no part of its specification: a repeated submit
+ * with other ones is the same job. All replicas must accept the same ones, so the rules use no Unicode property that a
+ * later version of Node.js may change.
  *
  * Invariant: labels are in the order of their keys, so that equal ones have equal bytes.
  */
@@ -16,35 +17,35 @@ export interface Annotations {
   readonly labels: Labels;
 }
 
-/** What is absent stays as it is; null removes the title or a label. */
+/** Changes to annotations. An absent field stays unchanged, and null removes the title or a label. */
 export interface AnnotationChanges {
   readonly title?: string | null;
   readonly labels?: { readonly [key: string]: string | null };
 }
 
-/** A line in a terminal, a page or a chat message. */
+/** A title must fit on one line of a terminal, a web page or a chat message. */
 export const TITLE_LENGTH_MAX = 128;
-/** Searches compare them with each job. What describes the work belongs into the metadata. */
+/** Maximum number of labels per job. It is small because searches compare the labels of each job. */
 export const LABELS_MAX = 16;
-/** Of one command: removes all labels of a job and adds as many. */
+/** Maximum number of label changes in one command: enough to remove all labels of a job and add as many. */
 export const LABEL_CHANGES_MAX = 2 * LABELS_MAX;
 export const LABEL_KEY_LENGTH_MAX = 64;
-/** A branch, a ticket or an address. */
+/** A label value must be long enough for a branch name, a ticket or an address. */
 export const LABEL_VALUE_LENGTH_MAX = 128;
 
 export const NO_ANNOTATIONS: Annotations = Object.freeze({ title: null, labels: Object.freeze({}) });
 
-/** Also for arguments such as `team=growth` and `team-`, so a key has no `=` and does not end with `-`. */
+/** A key contains no `=` and does not end with `-`, so that the arguments `team=growth` and `team-` are unambiguous. */
 const KEY = /^[A-Za-z0-9](?:[A-Za-z0-9._/-]*[A-Za-z0-9])?$/;
 
-/** What is wrong with a title; null if nothing is. */
+/** Returns an error message if the title is invalid, and null otherwise. */
 export function titleComplaint(title: string): string | null {
   if (title.length === 0 || title.length > TITLE_LENGTH_MAX)
     return `title must have 1 to ${TITLE_LENGTH_MAX} characters`;
   return isLine(title) ? null : 'title must be one line without control characters';
 }
 
-/** What is wrong with a label; null if nothing is. */
+/** Returns an error message if the label is invalid, and null otherwise. */
 export function labelComplaint(key: string, value: string): string | null {
   if (key.length > LABEL_KEY_LENGTH_MAX || !KEY.test(key)) {
     const shown = JSON.stringify(headOf(key, LABEL_KEY_LENGTH_MAX));
@@ -60,7 +61,7 @@ export function countComplaint(count: number): string | null {
   return count <= LABELS_MAX ? null : `a job may have ${LABELS_MAX} labels, not ${count}`;
 }
 
-/** A job has one value for each key. */
+/** Returns an error message if a key occurs twice, and null otherwise. */
 export function repetitionComplaint(entries: readonly (readonly [string, unknown])[]): string | null {
   const keys = new Set<string>();
   for (const [key] of entries) {
@@ -70,7 +71,7 @@ export function repetitionComplaint(entries: readonly (readonly [string, unknown
   return null;
 }
 
-/** In the order of their keys, and never changed. */
+/** Returns frozen labels, sorted by key. */
 export function labelsOf(entries: Iterable<readonly [string, string]>): Labels {
   return Object.freeze(Object.fromEntries([...entries].sort(([left], [right]) => (left < right ? -1 : 1))));
 }
@@ -91,7 +92,7 @@ export function withChanges(
   return Object.freeze({ title, labels: labelsOf(after) });
 }
 
-/** Controls and line separators would break a table or move the cursor of a terminal. */
+/** Rejects control characters and line separators, which would break a table or move the cursor of a terminal. */
 function isLine(text: string): boolean {
   return !/[\p{Cc}\p{Zl}\p{Zp}]/u.test(text) && isWellFormed(text);
 }

@@ -1,37 +1,49 @@
 /**
- * Workers that a job has set aside, because they fail where others succeed.
+ * Workers that a job has set aside (quarantined), because tasks fail on them and succeed elsewhere.
  *
- * The leader judges (leader/dispatch/worker-health.ts). The state keeps the verdict, so that it outlasts the leader and the job, and so
- * that a later failure on such a worker is excused in the entry that reports it: the points run again without having lost an attempt.
+ * The leader makes that decision (leader/dispatch/worker-health.ts), and the state stores it, so that it survives
+ * leader changes. A later failure on such a worker is "excused" by the log entry that reports it: the points run again
+ * without losing an attempt.
  *
- * Invariants: only a first attempt is excused, and the next one is not · nothing is excused unless `mayExcuse` holds.
+ * Invariants:
+ * - only the first attempt of a range is excused;
+ * - nothing is excused unless `mayExcuse` holds.
  */
 import type { Incarnation, NodeId } from '../../base/types.ts';
 import type { Annotations } from './annotations.ts';
 import type { JobSpec } from './job-types.ts';
 
-/** Workers that one job names. If more of them fail, the cause is hardly that of single machines. */
+/** Maximum number of workers that one job lists. If more workers fail, the cause is unlikely to be single machines. */
 export const ASIDE_WORKERS_MAX = 16;
-/** Failures of one worker that the leader remembers, and that one entry excuses. A worker with 64 slots has so many before it is held. */
+/**
+ * Maximum number of failed ranges that the leader remembers per worker, and that one log entry excuses. A worker with
+ * 64 slots can fail this many before the leader stops granting it tasks.
+ */
 export const EXCUSED_RANGES_MAX = 256;
 
-/** `polaris run` gives a job this label if its `maxAttempts` of 1 is only the default for programs. */
+/**
+ * `polaris run` gives a job this label if its `maxAttempts` of 1 is the default for programs, and not the user's
+ * choice.
+ */
 export const DEFAULT_ATTEMPTS_LABEL = 'polaris-attempts';
 
 export interface AsideWorker {
   readonly worker: NodeId;
-  /** The session in which it was last set aside. */
+  /** The session in which the worker was last set aside. */
   readonly incarnation: Incarnation;
   readonly error: string;
-  /** So many points have got back an attempt that they lost there. */
+  /** The number of points whose failed attempt on this worker was refunded. */
   readonly excusedPoints: number;
-  /** False once it has recovered. */
+  /** False once the worker has recovered. */
   readonly isAside: boolean;
 }
 
 export const NO_WORKERS: readonly never[] = Object.freeze([]);
 
-/** Whether a point that may have had its effect may run again because of its worker. A user who asks for one attempt forbids that. */
+/**
+ * Returns true if a point that failed on a faulty worker may run again, although it may have had an effect. A user
+ * forbids that by asking for at-most-once delivery or a single attempt.
+ */
 export function mayExcuse({
   spec,
   annotations,
@@ -48,7 +60,7 @@ export function isAside(list: readonly AsideWorker[], worker: NodeId): boolean {
   return list.some((one) => one.worker === worker && one.isAside);
 }
 
-/** A full list forgets the worker that was set aside first. */
+/** Returns the list with the worker set aside. If the list is full, its oldest entry is dropped. */
 export function withAside(
   list: readonly AsideWorker[],
   verdict: Pick<AsideWorker, 'worker' | 'incarnation' | 'error'>,
@@ -61,7 +73,7 @@ export function withAside(
   return [...list, entry].slice(-ASIDE_WORKERS_MAX);
 }
 
-/** A worker stays in the list only to explain why points ran again. */
+/** Returns the list with the worker reinstated. Its entry is kept only if it explains why points ran again. */
 export function withoutAside(
   list: readonly AsideWorker[],
   worker: NodeId,

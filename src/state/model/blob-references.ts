@@ -1,13 +1,15 @@
 /**
  * BlobReferences: garbage collection of blobs, without a lock between the log and the disks.
  *
- * A copy of a blob carries a stamp: the applied index of its node when it was stored. An entry of the log condemns a blob,
- * but only while nothing refers to it; a node that applies the entry at index c deletes copies stamped below c. A later entry
- * that would refer to the blob with a stamp below c is refused, because those copies may be deleted; the client stores the
- * blob again.
+ * A copy of a blob carries a stamp: the applied index of its node when it was stored. An entry of the log condemns a
+ * blob, but only while nothing refers to it; a node that applies the entry at index c deletes copies stamped below c. A
+ * later entry that would refer to the blob with a stamp below c is refused, because those copies may be deleted; the
+ * client stores the blob again.
  *
- * Invariants: a referenced blob is never condemned · the list of condemned blobs is bounded, and those dropped from it were
- * condemned at or below the floor · the list is in order of index.
+ * Invariants:
+ * - a referenced blob is never condemned;
+ * - the list of condemned blobs is bounded, and those dropped from it were condemned at or below the floor;
+ * - the list is in order of index.
  */
 import { assert } from '../../base/assert.ts';
 import type { BlobHash, Handle } from '../../base/handle.ts';
@@ -16,13 +18,13 @@ import type { LogIndex } from '../../base/types.ts';
 
 export interface Condemned {
   readonly hash: BlobHash;
-  /** Index of the entry that condemned it last. */
+  /** The index of the last log entry that condemned the blob. */
   readonly index: LogIndex;
 }
 
 export class BlobReferences {
   readonly #references = new Map<BlobHash, number>();
-  /** Oldest first. */
+  /** The index at which each blob was condemned, oldest first. */
   readonly #condemned = new Map<BlobHash, LogIndex>();
   #floor: LogIndex = 0;
 
@@ -39,26 +41,29 @@ export class BlobReferences {
     return this.#references.get(hash) ?? 0;
   }
 
-  /** In no particular order. */
+  /** Returns the referenced blobs, in no particular order. */
   held(): Iterable<BlobHash> {
     return this.#references.keys();
   }
 
-  /** Why copies with this stamp may be deleted already; null when they are safe. */
+  /** Returns an error message if copies with this stamp may already be deleted, and null if they are safe. */
   refusal(hash: BlobHash, stamp: LogIndex): string | null {
     const condemned = this.#condemned.get(hash) ?? this.#floor;
     if (stamp >= condemned || this.isHeld(hash)) return null;
     return `blob ${hash} was stored at index ${stamp} and may have been deleted since ${condemned}; store it again`;
   }
 
-  /** Why the input of a job may be lost; null if it is available. Without a stamp, something must refer to it. */
+  /**
+   * Like `refusal`, for the input of a job. An input without a stamp is accepted only if its blob is already
+   * referenced.
+   */
   refusalOfInput(input: Handle | null, stamp: LogIndex | null): string | null {
     if (input === null || this.isHeld(input.hash)) return null;
     if (stamp !== null) return this.refusal(input.hash, stamp);
     return `nothing refers to blob ${input.hash} any more; store it again`;
   }
 
-  /** Whether a copy with this stamp can be deleted: nothing refers to it, and no later entry can. */
+  /** Returns true if a copy with this stamp can be deleted: nothing refers to it, and no later entry can. */
   mayDelete(hash: BlobHash, stamp: LogIndex): boolean {
     return !this.isHeld(hash) && stamp < (this.#condemned.get(hash) ?? this.#floor);
   }
@@ -74,10 +79,10 @@ export class BlobReferences {
     else this.#references.delete(hash);
   }
 
-  /** False when something refers to it. */
+  /** Marks a blob for deletion. Returns false if it is still referenced. */
   condemn(hash: BlobHash, index: LogIndex): boolean {
     if (this.isHeld(hash)) return false;
-    // Moves it to the end: the map is in order of index.
+    // Delete and reinsert the blob, so that the map stays in order of index.
     this.#condemned.delete(hash);
     this.#condemned.set(hash, index);
     for (const [longest, at] of this.#condemned) {
@@ -88,7 +93,7 @@ export class BlobReferences {
     return true;
   }
 
-  /** Oldest first. */
+  /** Returns the condemned blobs, oldest first. */
   condemned(): Condemned[] {
     return [...this.#condemned].map(([hash, index]) => ({ hash, index }));
   }

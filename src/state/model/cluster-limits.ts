@@ -4,17 +4,17 @@
 import { FINISHED_DAYS_MAX, FINISHED_JOBS_MAX, OPEN_JOBS_MAX } from '../../base/limits.ts';
 
 export interface ClusterLimits {
-  /** Jobs that are neither done, failed nor cancelled. Beyond it a submit is refused. */
+  /** Maximum number of jobs that are not done, failed or cancelled. Further submits are refused. */
   readonly openJobs: number;
   /** Finished jobs of a namespace that are kept for `show` and `verify`; the oldest are deleted first. */
   readonly finishedJobs: number;
-  /** Days for which they are kept. */
+  /** The number of days for which finished jobs are kept. */
   readonly finishedDays: number;
 }
 
 export const DEFAULT_LIMITS: ClusterLimits = { openJobs: OPEN_JOBS_MAX, finishedJobs: 1_000, finishedDays: 30 };
 
-/** The largest values. The smallest is 1. */
+/** The largest allowed value of each limit. The smallest is always 1. */
 export const LIMITS_MAX: ClusterLimits = {
   openJobs: OPEN_JOBS_MAX,
   finishedJobs: FINISHED_JOBS_MAX,

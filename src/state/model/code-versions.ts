@@ -1,19 +1,23 @@
 /**
- * Which version of the code has covered which points: that of sent code, or the hash in the offer of the worker.
+ * Records which version of a job's code has covered which points. A version is the hash of the code that was sent with
+ * the job, or the hash that the worker offers for an installed job type.
  */
 import type { Range } from '../../base/types.ts';
 
-/** Null: a version that is not known, as of points that were covered before protocol version 7. */
+/** Null stands for an unknown version, for example of points that were covered before protocol version 7. */
 export type Version = string | null;
 
-/** Of each list of a job: 500 scattered points that a retry has repaired, in some 15 KB of a snapshot. */
+/**
+ * Maximum number of ranges in each list of a `VersionsView`. That is enough for 500 scattered retried points, and takes
+ * about 15 KB of a snapshot.
+ */
 export const VERSION_RANGES_MAX = 1_024;
-/** Of one range. Further ones count as unknown. */
+/** Maximum number of versions per range. Further versions are recorded as unknown. */
 export const RANGE_VERSIONS_MAX = 8;
 
 /**
- * Each point was covered by one of these versions, which are sorted, with null last. There are several if the job had too many
- * ranges to keep them apart, or if the effect of an earlier attempt with other code may have lasted.
+ * Each point was covered by one of these versions, which are sorted, with null last. There are several if the job had
+ * too many ranges to keep them apart, or if the effect of an earlier attempt with other code may have lasted.
  */
 export interface VersionRange extends Range {
   readonly versions: readonly Version[];
@@ -21,9 +25,12 @@ export interface VersionRange extends Range {
 
 /** Both lists are ascending and disjoint. */
 export interface VersionsView {
-  /** Contains all covered points, and says nothing about the others in it. Read it with `coveredByVersion`. */
+  /**
+   * The versions of all covered points. The ranges may also span points that are not covered, so intersect them with
+   * the coverage.
+   */
   readonly covered: readonly VersionRange[];
-  /** Points that are not covered, and whose rows in a sink, or whose outputs, may be of these versions. */
+  /** Points that are not covered, but for which these versions may already have written outputs or rows in a sink. */
   readonly earlier: readonly VersionRange[];
 }
 

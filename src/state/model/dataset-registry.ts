@@ -1,9 +1,11 @@
 /**
- * DatasetRegistry: names of datasets and the blobs that they stand for. The last put wins; a change that names an expected
- * version is a compare-and-set.
+ * DatasetRegistry: names of datasets and the blobs that they stand for. The last put wins; a change that names an
+ * expected version is a compare-and-set.
  *
- * Invariants: every dataset holds a reference to its blob · a version is the index of its entry, so it is
- * never used twice, even if the name is dropped and put again · iterated in name order.
+ * Invariants:
+ * - every dataset holds a reference to its blob;
+ * - a version is the index of its entry, so it is never used twice, even if the name is dropped and put again;
+ * - iteration is in name order.
  */
 import { assert } from '../../base/assert.ts';
 import type { Handle } from '../../base/handle.ts';
@@ -15,28 +17,31 @@ import type { BlobReferences } from './blob-references.ts';
 export interface Dataset {
   readonly name: string;
   readonly handle: Handle;
-  /** Index of the entry that put it. */
+  /** The index of the log entry that stored the dataset. */
   readonly version: LogIndex;
-  /** Epoch ms, by the leader's clock. */
+  /** When the dataset was stored, in epoch milliseconds by the leader's clock. */
   readonly putAt: number;
-  /** Lifetime after `putAt`, unless the dataset is pinned; null: no limit. */
+  /** Lifetime after `putAt`, unless the dataset is pinned, or null for no limit. */
   readonly ttlMs: number | null;
   readonly pinned: boolean;
-  /** Sum of the corrections of the clock since it was put. */
+  /** The sum of all clock corrections since `putAt`. */
   readonly movedMs: number;
 }
 
-/** A version; 0: no dataset of this name; null: anything. */
+/** The condition of a compare-and-set. It is 0 if the dataset must not exist, and null if there is no condition. */
 export type ExpectedVersion = LogIndex | null;
 
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]*$/;
 
-/** 1 to 128 of `A-Z a-z 0-9 . _ -`, starting with a letter or a digit: safe in a path, a URL and a shell. */
+/**
+ * A name has 1 to 128 characters of `A-Z a-z 0-9 . _ -` and starts with a letter or digit, so it is safe in a path, a
+ * URL and a shell.
+ */
 export function isDatasetName(text: string): boolean {
   return text.length <= DATASET_NAME_LENGTH_MAX && NAME.test(text);
 }
 
-/** When the dataset expires; null: never. */
+/** Returns when the dataset expires, or null if it never does. */
 export function expiresAt({ putAt, ttlMs, pinned, movedMs }: Dataset): number | null {
   return pinned || ttlMs === null ? null : putAt + ttlMs + movedMs;
 }
@@ -57,7 +62,7 @@ export class DatasetRegistry {
     return [...this.#byName.values()].sort((left, right) => (left.name < right.name ? -1 : 1));
   }
 
-  /** How the name differs from what was expected; null when it does not. */
+  /** Returns an error message if the dataset does not have the expected version, and null otherwise. */
   conflict(name: string, expected: ExpectedVersion): string | null {
     const version = this.#byName.get(name)?.version ?? 0;
     if (expected === null || expected === version) return null;
@@ -68,7 +73,7 @@ export class DatasetRegistry {
 
   put(dataset: Dataset): void {
     const former = this.#byName.get(dataset.name);
-    // In this order, because both may be the same blob.
+    // Add the new reference before releasing the old one, because both may be the same blob.
     this.#blobs.hold(dataset.handle.hash);
     if (former !== undefined) this.#blobs.release(former.handle.hash);
     this.#byName.set(dataset.name, dataset);
@@ -88,7 +93,7 @@ export class DatasetRegistry {
     return former;
   }
 
-  /** The clock was corrected: each dataset lasts as long as before. */
+  /** Shifts all expiry times by a clock correction, so that the remaining lifetimes do not change. */
   clockCorrected(byMs: number): void {
     for (const [name, dataset] of this.#byName) {
       this.#byName.set(name, { ...dataset, movedMs: dataset.movedMs + byMs });

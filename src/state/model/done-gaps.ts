@@ -1,12 +1,16 @@
 /**
- * Done gaps: the covered ranges that a lease may span, so that one task and one chunk get many of the holes between them.
+ * Done gaps are covered ranges that a lease may span. The ranges between them, which still have to run, are called
+ * holes. Spanning lets one task process many small holes.
  *
- * A job that reuses or retries scattered rows keeps its coverage of that moment as `doneGaps`. Its leases and returned ranges then
- * treat those points like the gaps of a selection (selection.ts), so code that counts or cuts them asks `openPointsOf` the job.
- * Failed and queued ranges never span a done gap.
+ * A job that reuses or retries scattered rows keeps its coverage of that moment as `doneGaps`. Its leases and returned
+ * ranges then treat those points like the gaps of a selection (selection.ts), so code that counts or cuts them must use
+ * `openPointsOf`. Failed and queued ranges never span a done gap.
  *
- * Invariants: done gaps are covered · they change only while the job has no lease · no output begins or ends within an open range,
- * so the rows of a lease lie within one output or within none (job/outputs.ts).
+ * Invariants:
+ * - done gaps are covered;
+ * - they change only while the job has no lease;
+ * - no output begins or ends within an open range, so the rows of a lease lie within one output or within none
+ *   (job/outputs.ts).
  */
 import type { Point, Range } from '../../base/types.ts';
 import { complementOf } from './interval-set.ts';
@@ -16,14 +20,17 @@ import type { RangeList } from './range-list.ts';
 import { type JobPoints, pointsOf } from './selection.ts';
 import type { JobView, Task } from './views.ts';
 
-/** Up to so many holes get a task each, whose rows can be read as they arrive. Replicas apply it, so it never changes. */
+/**
+ * With up to this many holes, each hole gets its own task, so its rows can be read as they arrive. The value affects
+ * the replicated state, so it must never change.
+ */
 export const SEPARATE_HOLES = 32;
 
 type Gapped = Pick<JobView, 'spec' | 'doneGaps'>;
 
 /**
- * Whether the job makes calls for independent rows, and a covered point stays covered. With at-most-once it does not: uncertain points
- * count as covered until their retry.
+ * Returns true if the job's leases may span done gaps. Its rows must be independent, and covered points must stay
+ * covered. That excludes at-most-once jobs, where a retry uncovers uncertain points.
  */
 export function maySpanHoles(spec: JobSpec): boolean {
   const { points, options, collects, confirms, partitions, stream } = spec;
@@ -31,22 +38,22 @@ export function maySpanHoles(spec: JobSpec): boolean {
   return isPlain && options.delivery === 'at-least-once' && !options.dryRun && traitsOf(spec).spansHoles;
 }
 
-/** The points that the leases and returned ranges of a job consist of. */
+/** Returns the points of a job without its done gaps. Leases and returned ranges consist of these points. */
 export function openPointsOf({ spec, doneGaps }: Gapped): JobPoints {
   return doneGaps.count === 0 ? pointsOf(spec) : new PointsBetween(doneGaps);
 }
 
-/** The parts of a range that lie between the gaps. */
+/** Returns the parts of a range that lie between the gaps. */
 export function holesIn(gaps: RangeList, range: Range): Generator<Range, undefined> {
   return complementOf(gaps.spans(range), range);
 }
 
-/** Where a point is among the open points of a job. For a job with all points of its range, that is the point itself. */
+/** Returns the position of a point among the job's open points. In a job without gaps, that is the point itself. */
 export function placeOf(job: Gapped, point: Point): number {
   return hasGaps(job) ? openPointsOf(job).count(job.spec.start, point) : point;
 }
 
-/** A task with places instead of points, for code that calculates with their number. */
+/** Converts the points of a task to positions (see `placeOf`), so that callers can count points by subtraction. */
 export function inPlaces(job: Gapped, task: Task): Task {
   if (!hasGaps(job)) return task;
   const start = placeOf(job, task.start);
@@ -58,7 +65,7 @@ function hasGaps({ spec, doneGaps }: Gapped): boolean {
   return spec.points !== undefined || doneGaps.count > 0;
 }
 
-/** All points but those of the gaps, which do not touch each other. */
+/** The set of all points outside the given gaps. The gaps must not be adjacent to each other. */
 class PointsBetween implements JobPoints {
   readonly #gaps: RangeList;
 
@@ -100,7 +107,7 @@ class PointsBetween implements JobPoints {
     return this.cutAtGap(start, end, size);
   }
 
-  /** A gap alone is not cut off. */
+  /** Returns `end` instead of `cut` if the remainder would contain no point. */
   #unlessLast(cut: Point, end: Point): Point {
     return this.next(cut, end) === end ? end : cut;
   }

@@ -1,22 +1,25 @@
 /**
  * Epochs: the fencing tokens of leases, derived from the log.
  *
- * Since protocol version 2 one entry grants many leases, so each entry has a block of EPOCHS_PER_ENTRY epochs. Before, the epoch
- * was the index of the entry. Nothing is counted or stored: epochs are unique because indexes are, also after a restore.
+ * Since protocol version 2 one entry grants many leases, so each entry has a block of EPOCHS_PER_ENTRY epochs. Before,
+ * the epoch was the index of the entry. Nothing is counted or stored: epochs are unique because indexes are, also after
+ * a restore.
  *
- * Invariants: an epoch is granted once · later entries grant larger epochs, whatever the version of either.
+ * Invariants:
+ * - an epoch is granted once;
+ * - later entries grant larger epochs, whatever the version of either.
  */
 
 import { EPOCHS_PER_ENTRY } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { Epoch, LogIndex } from '../../base/types.ts';
 
-/** @param place of the grant in its entry, from 0. */
+/** @param place the zero-based position of the grant within its log entry */
 export function epochOf(index: LogIndex, place: number, protocol: number): Epoch {
   return protocol < SINCE.batches ? Number(index) : index * EPOCHS_PER_ENTRY + place;
 }
 
-/** The largest epoch that entries up to this index can have granted. */
+/** Returns the largest epoch that entries up to this index can have granted. */
 export function epochMaxAt(index: LogIndex, protocol: number): Epoch {
   return epochOf(index, EPOCHS_PER_ENTRY - 1, protocol);
 }

@@ -20,9 +20,9 @@ interface JobEvents {
   /** This is emitted once per run of a job. */
   'job-finished': { run: number; state: JobState };
   'job-set': { controls: Controls };
-  /** The live tasks of the job have outdated metadata or settings. */
+  /** The job's metadata or settings have changed, so its live tasks are outdated. */
   'metadata-set': object;
-  /** New leases of the job run other code than its live ones. */
+  /** The job's code has changed. Live leases keep running the previous code. */
   'code-set': object;
   'job-annotated': object;
   'job-evicted': { state: RunEnd['state'] };
@@ -34,7 +34,7 @@ interface JobEvents {
     worker: NodeId;
     from: Point;
     to: Point;
-    /** The points were overtaken, so the cursor has not moved. Absent: `to` is the new cursor. */
+    /** True if the cursor had already passed these points (overtaken.ts). Otherwise `to` is the new cursor. */
     isLate?: true;
   };
   'task-checkpointed': { epoch: Epoch; worker: NodeId; stage: number };
@@ -50,9 +50,9 @@ interface JobEvents {
   'points-set-aside': {
     epoch: Epoch;
     range: Range;
-    /** The lease keeps them. Absent: they have left it. */
+    /** True if the points are still running and stay with the lease. Otherwise they have left the lease. */
     isOvertaken?: true;
-    /** The points were overtaken before, so the cursor has not moved. Absent: false. */
+    /** True if the cursor had already passed these points (overtaken.ts), so it has not moved. */
     isLate?: true;
   };
   'task-shrunk': { epoch: Epoch; worker: NodeId; end: Point };
@@ -60,7 +60,7 @@ interface JobEvents {
     epoch: Epoch;
     worker: NodeId;
     how: 'completed' | 'failed' | 'released' | 'expired' | 'cancelled';
-    /** Points of [cursor, end) that were returned or failed; null when there are none. */
+    /** Points of [cursor, end) that were returned or failed, or null when there are none. */
     rest: Range | null;
   };
   /** These points have failed, and their worker may be the cause. */
@@ -68,12 +68,12 @@ interface JobEvents {
     worker: NodeId;
     range: Range;
     error: string;
-    /** Their lease was no retry. */
+    /** True if this was the first attempt at these points. */
     isFirst: boolean;
     /** The worker is set aside, and the failure has cost no attempt. */
     isExcused: boolean;
   };
-  /** A worker was set aside or reinstated, and failed points may wait again. */
+  /** A worker was set aside or reinstated. Points that had failed on it may be ready to run again. */
   'workers-judged': object;
   'sink-confirmed': object;
   /** Covered points that the sink has lost are no longer covered. */

@@ -1,8 +1,9 @@
 /**
- * Who may read what a hook has answered.
+ * Decides who may read the response of a job's webhook or throttle.
  *
- * Every token that submits may give a job a URL to call, and the leader calls it from its own network. Its status, its body and
- * even the way in which a connection fails are only for a reader who could have made the call in another way.
+ * Any token that can submit may give a job a URL, which the leader calls from its own network. To keep that network
+ * from being probed, the status, the body and even connection errors are shown only to tokens that could make the same
+ * request with a job.
  */
 
 import { THROTTLE_COMMAND, type TokenSpec } from '../access/token.ts';
@@ -10,7 +11,7 @@ import type { Throttle } from './job-types.ts';
 
 export const HTTP = 'http';
 
-/** What a token must name among its job types. */
+/** The job type that a token must list in order to read the response of a hook. */
 export type HookRight = typeof HTTP | typeof THROTTLE_COMMAND;
 
 const ALL: readonly HookRight[] = [HTTP, THROTTLE_COMMAND];
@@ -24,7 +25,7 @@ export function rightOf({ kind }: Throttle): HookRight {
   return kind === 'command' ? THROTTLE_COMMAND : HTTP;
 }
 
-/** What the other readers get. */
+/** Returns the text that replaces the response for a reader without the right. */
 export function hiddenCause(right: HookRight): string {
   return `the cause is shown to administrators, and to access tokens that name ${right}`;
 }

@@ -1,6 +1,6 @@
 /**
- * Validation of a job's hooks: throttles that the leader asks, and URLs that it calls. Requests, the log and other nodes are all
- * checked here.
+ * Validation of a job's hooks: throttles that the leader asks, and URLs that it calls. Requests, the log and other
+ * nodes are all checked here.
  */
 
 import { z } from 'zod';
@@ -10,7 +10,7 @@ import { secretNames, withSecrets } from '../../base/secrets/placeholders.ts';
 import type { JobOptions, Throttle } from './job-types.ts';
 import { isWellFormed } from './text.ts';
 
-/** Arguments, variables or headers of a throttle, and characters of one of them. */
+/** Maximum number of arguments, environment variables or headers of a throttle. */
 export const HOOK_WORDS_MAX = 64;
 export const HOOK_WORD_LENGTH_MAX = 4_096;
 export const THROTTLE_INTERVAL_MS_MIN = 100;
@@ -19,9 +19,10 @@ export const THROTTLE_INTERVAL_MS_MAX = 3_600_000;
 export const THROTTLE_INTERVAL_MS_DEFAULT = 5_000;
 
 const text = (lengthMax: number) => z.string().min(1).max(lengthMax).refine(isWellFormed, 'is not well-formed Unicode');
-// Only a pattern: URL parsing can change between Node versions, and all replicas must accept the same log.
+// The URL is checked with a pattern instead of a parser, because all replicas must accept the same log, and URL parsing
+// can differ between versions of Node.js.
 const hookUrl = text(HOOK_URL_LENGTH_MAX).regex(/^https?:\/\/.|^\{secret\./, 'must be an http or https URL');
-/** Sorted by name, so that equal throttles have equal JSON. */
+/** The schema of environment variables or headers. It sorts them by name, so that equal throttles have equal JSON. */
 const fields = (name: z.ZodString, value: z.ZodString) =>
   z
     .record(name, value)
@@ -31,7 +32,7 @@ const fields = (name: z.ZodString, value: z.ZodString) =>
 const word = text(HOOK_WORD_LENGTH_MAX).regex(/^[^\r\n\0]*$/, 'must be one line');
 const env = fields(text(HOOK_WORD_LENGTH_MAX).regex(/^[A-Za-z_]\w*$/), word);
 const headers = fields(text(HOOK_WORD_LENGTH_MAX).regex(/^[A-Za-z][\w-]*$/), word);
-/** They would lead the request elsewhere, or change where it ends. */
+/** These headers are forbidden, because they could redirect the request or change its framing. */
 const RESERVED_HEADER = /^(host|connection|content-length|transfer-encoding|upgrade|expect|proxy-.*)$/i;
 const intervalMs = z
   .int()
@@ -57,7 +58,10 @@ export const throttleSchema = z.discriminatedUnion('kind', [
   }),
 ]);
 
-/** The throttle with a fixed order of fields and the default interval filled in, or the reason why it is invalid. */
+/**
+ * Returns the throttle with a fixed order of fields and the default interval filled in, or the reason why it is
+ * invalid.
+ */
 export function readThrottle(value: unknown): { readonly throttle: Throttle } | { readonly complaint: string } {
   const result = throttleSchema.safeParse(value);
   if (result.success) return { throttle: result.data };
@@ -66,30 +70,35 @@ export function readThrottle(value: unknown): { readonly throttle: Throttle } | 
 }
 
 /**
- * A secret, or an absolute HTTP URL with secrets at most as its password and in its path and query. Logs would show any other
- * password. For requests only, because replicas need not agree on it.
+ * Returns true for a secret placeholder, or for an absolute HTTP URL with placeholders only in its password, path or
+ * query. A literal password is refused, because logs would show it. Use this only to validate requests: its result may
+ * differ between replicas.
  */
 export function isHookUrl(value: string): boolean {
   if (value.length > HOOK_URL_LENGTH_MAX) return false;
   if (SECRET_URL.exec(value)?.[0] === value) return true;
-  // No scheme, host or port may have this character.
+  // Replace placeholders with '<', which makes parsing fail if one is in the scheme, host or port.
   const plain = withSecrets(value.replace(SECRET_PASSWORD, '$1'), () => '<');
   if (!URL.canParse(plain)) return false;
   const { protocol, username, password } = new URL(plain);
   return (protocol === 'http:' || protocol === 'https:') && username === '' && password === '';
 }
 
-/** Null if the headers of a throttle are acceptable. For requests only. */
+/**
+ * Returns an error message if the headers of a throttle are not allowed, and null otherwise. Only requests are checked
+ * with this, not log entries.
+ */
 export function complaintAboutHeaders(throttle: Throttle): string | null {
   if (throttle.kind === 'command' || throttle.headers === undefined) return null;
   const reserved = Object.keys(throttle.headers).find((name) => RESERVED_HEADER.test(name));
   if (reserved !== undefined) return `throttle.headers must not have ${reserved}`;
-  // Any token may submit a throttle, and services trust headers such as X-Forwarded-User. A secret limits it to the operator's origins.
+  // Custom headers require a secret, which restricts the request to origins that the operator allows. Otherwise any
+  // token could forge a trusted header such as X-Forwarded-User.
   const isBound = [throttle.url, ...Object.values(throttle.headers)].some(hasSecret);
   return isBound ? null : 'throttle.headers are only for a throttle with a {secret.NAME} in its URL or headers';
 }
 
-/** Whether only a leader with `SINCE.hookSecrets` calls the hooks of a job correctly. */
+/** Returns true if the job's hooks use features that a leader older than `SINCE.hookSecrets` lacks. */
 export function needsHookSecrets({ onDone, throttle }: Pick<JobOptions, 'onDone' | 'throttle'>): boolean {
   if (onDone !== null && hasSecret(onDone)) return true;
   if (throttle === null) return false;
@@ -97,7 +106,10 @@ export function needsHookSecrets({ onDone, throttle }: Pick<JobOptions, 'onDone'
   return throttle.headers !== undefined || hasSecret(throttle.url);
 }
 
-/** As nodes before `SINCE.hookSecrets` can read it. Workers get the options of a job, and never call its throttle. */
+/**
+ * Strips a throttle of what nodes older than `SINCE.hookSecrets` cannot decode. That is safe for workers, which receive
+ * a job's options but never call its throttle.
+ */
 export function olderThrottle(throttle: Throttle): Throttle {
   if (throttle.kind === 'command') return { ...throttle, env: undefined };
   return { ...throttle, url: throttle.url.replace(SECRET_URL, 'http://secret.invalid'), headers: undefined };

@@ -1,11 +1,14 @@
 /**
  * IntervalSet: a set of integers, stored as disjoint, ascending ranges that do not touch.
  *
- * The boundaries of the ranges are one flat sorted array (start, end, start, end, …). A point is in the set if the number of
- * boundaries at or below it is odd, and every operation is two binary searches and one splice. Memory grows with the number
- * of ranges, not of points.
+ * The boundaries of the ranges are one flat sorted array (start, end, start, end, …). A point is in the set if the
+ * number of boundaries at or below it is odd, and every operation is two binary searches and one splice. Memory grows
+ * with the number of ranges, not of points.
  *
- * Invariants: marks ascend strictly · their count is even · `points` is the total size of the ranges and a safe integer.
+ * Invariants:
+ * - marks ascend strictly;
+ * - their count is even;
+ * - `points` is the total size of the ranges and a safe integer.
  */
 import { assert } from '../../base/assert.ts';
 import { firstIndex } from '../../base/search.ts';
@@ -80,7 +83,7 @@ export class IntervalSet {
     return this.#countUpTo(point) % 2 === 1;
   }
 
-  /** How many points of `[start, end)` are in the set. */
+  /** Returns how many points of `[start, end)` are in the set. */
   pointsWithin(start: Point, end: Point): number {
     let points = 0;
     for (const range of this.within(start, end)) points += range.end - range.start;
@@ -102,9 +105,9 @@ export class IntervalSet {
   }
 
   /**
-   * Puts all of `[start, end)` into the set (`outside` 0) or takes it out (1). Marks from `start` to `end`, both included, are
-   * removed, so that touching neighbours merge; a new mark is added at either end unless the points beyond it already
-   * have the new state.
+   * Puts all of `[start, end)` into the set (`outside` 0) or takes it out (1). Marks from `start` to `end`, both
+   * included, are removed, so that touching neighbours merge; a new mark is added at either end unless the points
+   * beyond it already have the new state.
    */
   #replace(start: Point, end: Point, outside: 0 | 1): void {
     const from = this.#countBelow(start);
@@ -115,12 +118,12 @@ export class IntervalSet {
     this.#marks.splice(from, to - from, ...marks);
   }
 
-  /** How many marks are less than `point`. */
+  /** Returns how many marks are less than `point`. */
   #countBelow(point: Point): number {
     return firstIndex(this.#marks.length, (at) => this.#marks[at]! >= point);
   }
 
-  /** How many marks are at most `point`. */
+  /** Returns how many marks are at most `point`. */
   #countUpTo(point: Point): number {
     const count = this.#countBelow(point);
     return this.#marks[count] === point ? count + 1 : count;

@@ -1,16 +1,24 @@
 /**
- * Sent code: the code that a job holds as a blob, as it holds its input.
+ * Sent code is code that a client uploads with a job, as opposed to a job type that is installed on the nodes. It is
+ * stored as a blob.
  *
- * The state never reads the blob. What the leader must know of the code is beside the handle.
+ * The state machine never reads the blob, so everything that the leader must know about the code is stored next to its
+ * handle.
  */
 import type { Handle } from '../../base/handle.ts';
 import type { LogIndex } from '../../base/types.ts';
 
-/** The order is that of their numbers in the log. `files` are the working directory of an installed type; the others are job types. */
+/**
+ * `files` is the working directory for an installed job type. The other kinds are job types themselves. The log stores
+ * the index, so the order must not change.
+ */
 export const CODE_KINDS = ['function', 'python', 'type', 'files'] as const;
 export type CodeKind = (typeof CODE_KINDS)[number];
 
-/** What nodes need of a job type to schedule its tasks and call its Master, as in `JobTypeInfo`. */
+/**
+ * The properties of a job type that nodes need to schedule its tasks and call its Master. `JobTypeInfo` describes each
+ * field.
+ */
 export interface CodeTraits {
   readonly exposure: 'window' | 'task';
   readonly overseen: boolean;
@@ -34,29 +42,32 @@ export interface JobCode {
   readonly kind: CodeKind;
   /** The label is for display, as in `score.py:score`. */
   readonly label: string;
-  /** A folder was sent beside the entry. */
+  /** True if a folder was sent in addition to the entry file. */
   readonly hasFolder?: true | undefined;
   /** With `files`, the traits are those of the installed type, which each node takes from its own copy. */
   readonly traits: CodeTraits;
 }
 
 export interface StampedCode extends JobCode {
-  /** Lowest stamp of the copies of its blob (blob-references.ts); null if something refers to the blob already. */
+  /** Lowest stamp of the copies of its blob (blob-references.ts), or null if something refers to the blob already. */
   readonly stamp: LogIndex | null;
 }
 
-/** No installed type and no runner can have a name with this prefix. */
+/** The prefix of the names of sent job types. No installed type and no runner can use it. */
 const SENT = './';
 
-/** A node that runs sent code makes this offer, which is not a job type. Without it, a leader calls no sent Master, and the job waits. */
+/**
+ * A node lists this pseudo job type among its offers if it accepts sent code. A leader without it does not run a sent
+ * Master, so the job waits.
+ */
 export const CODE_OFFER = { name: SENT, hash: 'code' } as const;
 
-/** Whether jobs of this name bring their job type with them. Also true for the name of CODE_OFFER. */
+/** Returns true if the name denotes a job type that is sent with its job, or is the name of CODE_OFFER. */
 export function isSentType(name: string): boolean {
   return name.startsWith(SENT);
 }
 
-/** The job type of a job with a function or a sent type. */
+/** Returns the job type name under which a sent function or sent job type runs. */
 export function sentTypeName(label: string): string {
   return `${SENT}${label}`;
 }
@@ -65,7 +76,7 @@ export function isFunction(code: Pick<JobCode, 'kind'> | undefined): boolean {
   return code?.kind === 'function' || code?.kind === 'python';
 }
 
-/** @param type a `JobTypeInfo` or a description with its exposure. */
+/** Extracts the traits from the description of a job type, and fills in the defaults. */
 export function codeTraitsOf(type: Pick<CodeTraits, 'exposure' | 'overseen'> & Partial<CodeTraits>): CodeTraits {
   const { exposure, overseen, inspectsSink = false, plans = false, collects = null, approval = false } = type;
   const { dryRun = false, isPipeline = false, partitions = null, routing, keyHash, isStateless } = type;
@@ -85,13 +96,13 @@ export function codeTraitsOf(type: Pick<CodeTraits, 'exposure' | 'overseen'> & P
   };
 }
 
-/** A job or an order, as far as it names what runs. */
+/** The fields of a job or task that identify its code. */
 export interface Coded {
   readonly name: string;
   readonly code?: JobCode | undefined;
 }
 
-/** The names that a worker must offer to run the job. */
+/** Returns the names that a worker must offer to run the job. */
 export function neededOffers({ name, code }: Coded): readonly string[] {
   if (code === undefined) return [name];
   return code.kind === 'files' ? [name, CODE_OFFER.name] : [CODE_OFFER.name];

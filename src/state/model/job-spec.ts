@@ -1,9 +1,9 @@
 /**
  * Equality of job specifications, for idempotent submits.
  *
- * A client that got no response submits again with the same id. Whether that is the same job must not depend on the order of
- * keys or on 1.0 instead of 1, so metadata is stored as canonical JSON (RFC 8785), and defaults are filled in before options
- * are compared.
+ * A client that got no response submits again with the same id. Whether that is the same job must not depend on the
+ * order of keys or on 1.0 instead of 1, so metadata is stored as canonical JSON (RFC 8785), and defaults are filled in
+ * before options are compared.
  */
 
 import canonicalize from 'canonicalize';
@@ -14,7 +14,10 @@ import type { Json } from '../../base/types.ts';
 import type { JobSpec } from './job-types.ts';
 import { sameOptions, submittedOptions } from './options.ts';
 
-/** @throws PolarisError BAD_METADATA when there is no canonical form: NaN, half a surrogate pair, a cycle, too much depth. */
+/**
+ * @throws PolarisError BAD_METADATA when there is no canonical form: NaN, half a surrogate pair, a cycle, too much
+ *   depth.
+ */
 export function canonicalJson(value: Json): string {
   let text: string | undefined;
   try {
@@ -26,7 +29,7 @@ export function canonicalJson(value: Json): string {
   return text;
 }
 
-/** Compares by value, and the submitted metadata byte by byte. */
+/** Returns true if both specifications describe the same submit. Later changes to metadata and settings are ignored. */
 export function sameSpec(left: JobSpec, right: JobSpec): boolean {
   return (
     left.id === right.id &&
@@ -48,7 +51,7 @@ export function sameSpec(left: JobSpec, right: JobSpec): boolean {
   );
 }
 
-/** A job whose code was changed is that of its submit, and also that of a submit with its present code. */
+/** After a job's code was changed, a repeated submit matches with either the original or the current version. */
 function sameCode(left: JobSpec, right: JobSpec): boolean {
   const versionsOf = ({ code, submittedVersion = code?.version }: JobSpec) => [code?.version, submittedVersion];
   return versionsOf(left).some((version) => versionsOf(right).includes(version));
@@ -59,7 +62,7 @@ function samePoints(left: Uint8Array | undefined, right: Uint8Array | undefined)
   return left.length === right.length && left.every((byte, at) => byte === right[at]);
 }
 
-/** The oldest protocol version with which a worker can run this job; 0 for any. */
+/** Returns the oldest protocol version with which a worker can run this job, or 0 if any version can. */
 export function protocolFor({ workerProtocol = 0, partitions, stream, options }: JobSpec): number {
   return Math.max(
     workerProtocol,

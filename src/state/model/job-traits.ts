@@ -1,15 +1,20 @@
 /**
- * Traits: how the engine treats the jobs of each bundled type. Other code asks for a trait, and never for a type's name.
+ * Traits: how the engine treats the jobs of each bundled type. Other code asks for a trait, and never for a type's
+ * name.
  *
- * Replicas apply traits, so they follow from the stored specification alone, and a changed answer needs a protocol version. A user's
- * type under a bundled name has the traits of that name unless a row says otherwise. It ignores a width, and so stays below it.
+ * Traits affect the replicated state, so they depend only on the stored specification, and changing one needs a new
+ * protocol version. A user's own type with the name of a bundled one gets the same traits, except where `isOwnType` is
+ * checked. Such a type ignores the concurrency that it is granted, so it cannot exceed it.
  */
 import { isFunction } from './job-code.ts';
 import type { JobSpec } from './job-types.ts';
 
 /** The traits that do not depend on the metadata. */
 interface NameTraits {
-  /** When an access token must name the type, because it runs programs or uses the files, passwords or network of a node. */
+  /**
+   * When an access token must list the type explicitly. That is required for types that run programs, or use a node's
+   * files, passwords or network.
+   */
   readonly naming: 'never' | 'if-bundled' | 'always';
   /** The job runs programs, which get rows as text and have no idempotency keys. */
   readonly runsPrograms: boolean;
@@ -20,27 +25,33 @@ interface NameTraits {
 }
 
 export interface JobTraits extends NameTraits {
-  /** The points of one call, if a task can have several calls in progress; otherwise null. */
+  /** The number of points per call. It is null unless a task can have several calls in progress. */
   readonly callPoints: number | null;
-  /** The width of a task that was given none. */
+  /** The number of concurrent calls of a task whose lease has no width (width.ts). */
   readonly ownWidth: number;
-  /** The rows that fill the calls of a batch once, in a backfill with `select`; otherwise null. */
+  /** For a backfill with `select`, the number of rows in one round of concurrent calls. It is null for other jobs. */
   readonly roundRows: number | null;
   /** The job is a backfill that passes its rows to a function, a program or a service. */
   readonly hasStep: boolean;
-  /** Leases may share a slot to reach `parallel`. Other jobs get only the slots that the operator has given them. */
+  /** True if several leases may share one worker slot, so that the job can reach its `parallel` option. */
   readonly sharesSlots: boolean;
-  /** The job starts one program per point, which `taskTimeoutMs` limits in place of the task. */
+  /** True if the job starts one program per point. `taskTimeoutMs` then applies to each program instead of the task. */
   readonly runsPerPoint: boolean;
-  /** The job's calls are independent, and one task may make those of scattered rows (done-gaps.ts). */
+  /** True if the job's calls are independent, so that one task may process scattered rows (done-gaps.ts). */
   readonly spansHoles: boolean;
-  /** A stop leaves the calls in progress time to end, since a call that is cut off may have had its effect. */
+  /**
+   * True if a stopping task gets time to finish its calls in progress, because an interrupted call may already have had
+   * its effect.
+   */
   readonly finishesCalls: boolean;
-  /** Its requests count against budgets and limits without a call of `task.take()`. */
+  /** True if the job's requests count against budgets and limits without a call of `task.take()`. */
   readonly metersRequests: boolean;
-  /** The columns of the result that hold points. What functions return and programs print is data, whatever its name. */
+  /**
+   * The result columns that hold point numbers. A column that user code produces is never one of them, whatever its
+   * name.
+   */
   readonly pointColumns: readonly string[];
-  /** The columns of the result that say nothing beside the input. */
+  /** The result columns that are omitted when the result is shown next to the input. */
   readonly hiddenColumns: readonly string[];
 }
 
@@ -73,7 +84,8 @@ const EXEC: Row = ({ perPoint, stdout }, isOwnType) => {
 };
 
 const HTTP: Row = ({ chunk, concurrency, each, result }, isOwnType) => {
-  // The idempotency key of a chunk names its edges. Across done rows they would depend on the task, and change after a crash.
+  // Chunks must not span done rows. Their idempotency keys contain their bounds, which would then depend on the task
+  // and change after a crash.
   const spansHoles = countIn(chunk) === 1;
   const pointColumns = chunk !== undefined && each === undefined ? ['start', 'end'] : ['point'];
   const hiddenColumns = typeof result === 'object' ? [...pointColumns, 'status'] : pointColumns;
@@ -107,7 +119,10 @@ const FUNCTION: Row = ({ chunk, map }) => {
 
 const USES_FILES: Row = () => ({ naming: 'always' });
 
-/** The type of a loop in a user's script. Only the private node of that script offers it, and no installed type can have this name. */
+/**
+ * The type of a loop in a user's script. Only the private node of that script offers it, and no installed type can have
+ * this name.
+ */
 export const LOOP_TYPE = 'polaris:loop';
 
 const TABLE: ReadonlyMap<string, Row> = new Map([
@@ -115,7 +130,10 @@ const TABLE: ReadonlyMap<string, Row> = new Map([
   [LOOP_TYPE, () => ({ callPoints: 1 })],
 ]);
 
-/** The folders of `jobs/`. A runner that offers one of these names gets the tasks that were meant for the nodes. */
+/**
+ * The names of the job types in `jobs/`. A runner that offers one of these names would receive tasks meant for the
+ * nodes.
+ */
 export const BUNDLED_TYPES: readonly string[] = [
   'append',
   'csv-clean',
@@ -133,7 +151,7 @@ export const BUNDLED_TYPES: readonly string[] = [
 
 export type Typed = Pick<JobSpec, 'name' | 'metadata' | 'code' | 'isOwnType'>;
 
-/** Each grant asks for traits, and metadata may be long. */
+/** Caches the traits, because every grant needs them and parsing long metadata is slow. */
 const known = new WeakMap<Typed, JobTraits>();
 
 export function traitsOf(spec: Typed): JobTraits {

@@ -11,48 +11,48 @@ export interface JobTypeInfo {
   readonly name: string;
   readonly hash: string;
   readonly exposure: 'window' | 'task';
-  /** Whether it has a Master that is told of its jobs. */
+  /** True if the type has a Master that is notified about its jobs. */
   readonly overseen: boolean;
-  /** The Master of the type reads the sinks of exactly-once jobs. Absent: no. */
+  /** True if the Master of the type reads the sinks of exactly-once jobs. */
   readonly inspectsSink?: boolean;
   /** The Master of the type plans jobs that are submitted without a range. */
   readonly plans?: boolean;
-  /** The Master of the type checks jobs before their first effect. Absent: no. */
+  /** True if the Master of the type checks jobs before their first effect. */
   readonly preflights?: boolean;
-  /** Fields of the metadata that may change while a job is open. Absent: none. */
+  /** Fields of the metadata that may change while a job is open. */
   readonly settable?: readonly string[];
   /** How its Master collects outputs; null or absent when it does not. */
   readonly collects?: CollectMode | null;
-  /** The Master of the job type collects without `state` and `restore`. Absent: no. */
+  /** True if the Master collects outputs but implements neither `state` nor `restore`. */
   readonly isStateless?: true | undefined;
-  /** Deliveries that its jobs can have. */
+  /** The delivery guarantees that jobs of this type may use. */
   readonly deliveries: readonly Delivery[];
   /** These further deliveries apply to jobs whose metadata matches a schema. */
   readonly deliveriesWhen?: DeliveriesWhen;
   /** JSON Schema of the metadata; null accepts any object. */
   readonly metadataSchema: JsonSchema | null;
-  /** Default of the option `commitEvery` for its jobs; null or absent: that of all jobs. */
+  /** The type's default for the option `commitEvery`. If it is null or absent, the global default applies. */
   readonly commitEvery?: number | null;
-  /** Whether it is part of Polaris. Absent: no. */
+  /** True if the type ships with Polaris. */
   readonly isBundled?: boolean;
-  /** Whether another person must approve its jobs, where the cluster has access tokens. Absent: no. */
+  /** True if another person must approve its jobs, where the cluster has access tokens. */
   readonly approval?: boolean;
-  /** Whether it supports dry runs. Absent: no. */
+  /** True if the type supports dry runs. */
   readonly dryRun?: boolean;
   /** Number of partitions of its keyed state; null or absent when it has none. */
   readonly partitions?: number | null;
-  /** Fingerprint of its `partitionOf`; absent without keyed state. */
+  /** A fingerprint of the type's `partitionOf` function. It is absent without keyed state. */
   readonly routing?: string | undefined;
-  /** SHA-256 of its `static key`. */
+  /** The SHA-256 of the type's `static key`, which names the column that assigns rows to partitions. */
   readonly keyHash?: string | undefined;
-  /** Whether its tasks are worked as a unit, with checkpoints. Absent: no. */
+  /** True if each task processes its whole range in stages, with checkpoints between them. */
   readonly isPipeline?: boolean;
 }
 
-/** What installed types and sent ones have in common. */
+/** The properties that installed and sent job types have in common. */
 export type TypeTraits = Pick<JobTypeInfo, keyof CodeTraits>;
 
-/** The type that a job brings, or the installed one of its name; undefined if there is none. */
+/** Returns the type that was sent with a job, or else the installed type of that name, if there is one. */
 export function typeOf({ name, code }: Coded, installed: readonly JobTypeInfo[]): TypeTraits | undefined {
   return isSentType(name) ? code?.traits : installed.find((type) => type.name === name);
 }
@@ -88,7 +88,10 @@ export interface JobReport {
   };
 }
 
-/** A job has the exposure of its type, but programs per point keep to the window as job code does. */
+/**
+ * Returns how many points of a lost task may have run (`JobSpec.exposure`). The job type decides, except that a job
+ * with one program per point always stays within the commit window.
+ */
 export function exposureOf(type: TypeTraits, job: Typed): JobTypeInfo['exposure'] {
   return type.isPipeline !== true && traitsOf(job).runsPerPoint ? 'window' : type.exposure;
 }

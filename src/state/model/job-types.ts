@@ -1,7 +1,7 @@
 /**
- * What a job is: its specification, options and schedule, and what its points produce.
+ * Types that describe a job: its specification, options, schedule and outputs.
  *
- * Job threads load this module, so it imports types only.
+ * Every job thread loads this module, so it imports only types.
  */
 import type { Handle, SchemaHash } from '../../base/handle.ts';
 import type { KeptKeys } from '../../base/kept-keys.ts';
@@ -25,30 +25,30 @@ export const DELIVERIES = ['at-least-once', 'at-most-once', 'exactly-once'] as c
 /** A number of points, or a share of all points. */
 export type Tolerance = number | `${number}%`;
 
-/** Where a pipeline writes checkpoints; a number n stands for after every n-th stage. */
+/** Where a pipeline writes checkpoints. A number n means after every n-th stage. */
 export type Checkpoints = 'every-stage' | 'none' | number;
 
-/** What can be changed while a job is open. The options hold the initial values. */
+/** The options that can be changed while a job is open. `JobSpec.options` keeps their initial values. */
 export interface Controls {
   /** Jobs with a higher priority get all free slots first. */
   readonly priority: number;
   /** Share of the slots among jobs of the same priority. */
   readonly weight: number;
-  /** Maximum of live tasks; null: no limit. */
+  /** Maximum of live tasks, or null for no limit. */
   readonly maxConcurrency: number | null;
-  /** Calls, programs or other tasks in progress in the whole job; null: as many as there are slots. */
+  /** Maximum number of concurrent calls in the whole job. If it is null, only the workers' slots limit them. */
   readonly parallel: number | null;
-  /** This rate holds for the whole cluster; null means no limit. */
+  /** Maximum number of points per second across the whole cluster, or null for no limit. */
   readonly pointsPerSecond: number | null;
-  /** Points per period, such as `20/min`, for the whole cluster; null: no limit. */
+  /** Points per period, such as `20/min`, for the whole cluster, or null for no limit. */
   readonly rate: string | null;
-  /** Named limits of its namespace, in name order. */
+  /** The names of the shared limits that apply to the job, sorted (named-limits.ts). */
   readonly limits: readonly string[];
   /** The job pauses before a call would take its spending beyond one of these amounts. */
   readonly budget: Units | null;
-  /** The job pauses when it has more failed and uncertain points. */
+  /** The job pauses when its failed and uncertain points exceed this amount. */
   readonly tolerate: Tolerance;
-  /** The job pauses when it has worked its first points (trial.ts); null: it does not. */
+  /** The job pauses after this many of its first points (trial.ts). If it is null, the job runs to its end. */
   readonly pauseAfter: Tolerance | null;
 }
 
@@ -65,7 +65,9 @@ export const CONTROLS = [
   'pauseAfter',
 ] as const satisfies readonly (keyof Controls)[];
 
-/** The options that decide how a task runs, and not what it yields. They can change as long as the job has points to run. */
+/**
+ * The options that affect how a task runs but not its result. They can be changed as long as the job has points to run.
+ */
 export const SETTINGS = [
   'taskTimeoutMs',
   'memoryMb',
@@ -105,8 +107,8 @@ export type Throttle = { readonly intervalMs: number } & (
 );
 
 /**
- * The body of the request to `onDone`: a report as JSON, a message for a chat, or plain text for services such as ntfy. In the order
- * of their numbers in the log: new ones are added at the end.
+ * The body of the request to `onDone`: a report as JSON, a message for a chat, or plain text for services such as ntfy.
+ * The log stores the index, so add new formats at the end.
  */
 export const NOTICE_FORMATS = ['json', 'slack', 'mattermost', 'discord', 'teams', 'text'] as const;
 export type NoticeFormat = (typeof NOTICE_FORMATS)[number];
@@ -114,51 +116,60 @@ export type NoticeFormat = (typeof NOTICE_FORMATS)[number];
 /** All options of a job, with defaults filled in. */
 export interface JobOptions extends Controls {
   readonly delivery: Delivery;
-  /** Points that may run beyond the committed cursor: at most as many are repeated when a slot is lost. */
+  /**
+   * Maximum number of points that a task may run beyond its committed cursor. A crash repeats at most this many per
+   * task.
+   */
   readonly commitEvery: number;
   readonly commitIntervalMs: number;
-  /** Points per task; null: chosen by the leader. */
+  /** Points per task, or null to let the leader choose. */
   readonly taskSize: number | null;
-  /** A longer attempt fails; null: no limit. */
+  /** An attempt fails if it takes longer than this. Null means no limit. */
   readonly taskTimeoutMs: number | null;
-  /** Heap of a job thread; null: THREAD_HEAP_MB. */
+  /** The heap limit of a job thread. If it is null, THREAD_HEAP_MB applies. */
   readonly memoryMb: number | null;
   /** Attempts at a point before it counts as failed. */
   readonly maxAttempts: number;
   readonly throttle: Throttle | null;
   /** URL that is called at the end of each run. */
   readonly onDone: string | null;
-  /** What it receives. */
+  /** The format of the request body that is sent to `onDone`. */
   readonly onDoneFormat: NoticeFormat;
-  /** Whether `onDone` is also called when the job pauses itself. Null: with every format but `json`. */
+  /**
+   * Whether `onDone` is also called when the job pauses itself. If null, it is called for every format except `json`.
+   */
   readonly notifyPauses: boolean | null;
-  /** The job starts when this one is done. */
+  /** The id of a job that must be done before this job starts. */
   readonly after: JobId | null;
-  /** Epoch ms before which no task is granted. */
+  /** The time in epoch milliseconds before which no task is granted. */
   readonly at: number | null;
   /** A dry run: one task with the whole range logs what the job would do, without effects. */
   readonly dryRun: boolean;
-  /** Labels that a worker must have to get its tasks. */
+  /** The labels that a worker must have to get tasks of this job. */
   readonly requires: readonly string[];
-  /** With partitions, rows that fail are left out and listed, up to `tolerate`. Otherwise they stop their partitions. */
+  /**
+   * With partitions, rows that fail are left out and listed, up to `tolerate`. Otherwise they stop their partitions.
+   */
   readonly skipFailed: boolean;
-  /** With partitions, rows of the result are kept at least so long; with null, as long as the job. */
+  /** In a job with partitions, result rows are kept at least this long. Null keeps them as long as the job. */
   readonly resultMaxAgeMs: number | null;
-  /** With partitions, at least so many bytes of the newest rows of the result are kept; with null, all. */
+  /** In a job with partitions, at least this many bytes of the newest result rows are kept. Null keeps all rows. */
   readonly resultMaxBytes: number | null;
-  /** This replaces the policy of the class of a pipeline; null keeps that policy. */
+  /** Overrides the checkpoint policy that a pipeline's class declares, unless it is null. */
   readonly checkpoints: Checkpoints | null;
-  /** Delay before the first retry of a point, doubled for each further one; null: 500. */
+  /** The delay before the first retry of a point. It doubles with each further retry. Null means 500 ms. */
   readonly backoffMs: number | null;
-  /** The longest such delay; null: 60 times the first, and at most a day. */
+  /** The longest delay before a retry. Null means 60 times the first delay, but at most a day. */
   readonly backoffMaxMs: number | null;
 }
 
-/** Where a job pauses whose `pauseAfter` counts something else than points, such as the rows of a table. */
+/**
+ * The point at which a job pauses if its `pauseAfter` counts something other than points, such as the rows of a table.
+ */
 export interface PlacedPause {
   /** The first point that is not worked before the pause. */
   readonly point: Point;
-  /** About how many of these things the whole job has. */
+  /** The approximate size of the whole job, in the unit that `pauseAfter` counts. */
   readonly total: number;
 }
 
@@ -166,12 +177,12 @@ export interface PlacedPause {
 export type StartStep = 'preflight' | 'plan';
 
 /**
- * A job as it was submitted. A second submit with the same id must have an equal spec. A plan at the start of the job and a change
- * of its metadata, its settings or its code replace the spec (spec-changes.ts).
+ * A job as it was submitted. A second submit with the same id must have an equal spec. A plan at the start of the job
+ * and a change of its metadata, its settings or its code replace the spec (spec-changes.ts).
  */
 export interface JobSpec {
   readonly id: JobId;
-  /** Job type. */
+  /** The name of the job type. */
   readonly name: string;
   readonly start: Point;
   readonly end: Point;
@@ -179,97 +190,130 @@ export interface JobSpec {
   readonly metadata: string;
   readonly options: JobOptions;
   /**
-   * Points of a lost task that may have run beyond its cursor: up to `commitEvery` ('window'), or all, for job types that start
-   * the complete task at once ('task', such as exec).
+   * How many points beyond its cursor a lost task may have run. With 'window' it is at most `commitEvery`. With 'task'
+   * it is all of them, because the job type starts its whole range at once.
    */
   readonly exposure: 'window' | 'task';
-  /** Whether its type has a Master, which is notified at the end of each run. */
+  /** True if the job's type has a Master, which is notified at the end of each run. */
   readonly overseen: boolean;
-  /** Point p works on row p; null: no input. The blob is held while the job exists. */
+  /**
+   * The input table, or null without one. Point p processes row p. The blob is referenced as long as the job exists.
+   */
   readonly input: Handle | null;
-  /** The dataset of the input, if the submit named one. Submits with the same name are equal even if the dataset has changed. */
+  /**
+   * The dataset of the input, if the submit named one. Submits with the same name are equal even if the dataset has
+   * changed.
+   */
   readonly inputName: string | null;
   /** Whether its Master collects the outputs; the job then ends with the Master's `finish`. */
   readonly collects: boolean;
-  /** Where it belongs: no request in another namespace finds it. */
+  /** The namespace of the job. Requests in other namespaces cannot see it. */
   readonly namespace: string;
   /**
-   * The job works the rows of the stream `inputName` as they come: this is the id of that stream, `input` is null, and `end` is
-   * OPEN_END (stream-types.ts). Absent: its points are fixed.
+   * If the job processes the stream `inputName`, this is the id of that stream. `input` is then null, and `end` is
+   * OPEN_END (stream-types.ts).
    */
   readonly stream?: LogIndex;
-  /** How many changes the columns of that stream had at the submit (streams/column-rules.ts). Absent: none. */
+  /** The number of column changes that the stream had when the job was submitted (streams/column-rules.ts). */
   readonly columnChangeCount?: number;
-  /** Which points of the range it has (selection.ts). Absent: all. */
+  /** The encoded list of the job's points (selection.ts). It is absent if the job has every point of its range. */
   readonly points?: Uint8Array;
-  /** The W3C trace of the submit. Absent: none. Submits that differ only in it are equal. */
+  /** The W3C trace context of the submit, if any. It is ignored when submits are compared. */
   readonly traceparent?: string;
-  /** Number of partitions that apply its outputs to keyed state (partition-types.ts). Absent: it has no such state. */
+  /** The number of partitions of the job's keyed state, if it has any (partition-types.ts). */
   readonly partitions?: number;
-  /** Fingerprint of the `partitionOf` of its submit. Absent: unknown. Submits that differ only in it are equal. */
+  /** The fingerprint of `partitionOf` at the submit, if known. It is ignored when submits are compared. */
   readonly routing?: string;
-  /** No task is granted before that step is committed. Until its plan, a job has the range [0, 0). Absent: none is left. */
+  /**
+   * The step that the Master must complete before any task is granted. A job that awaits its plan has the range [0, 0).
+   */
   readonly awaits?: StartStep;
   /** Minimum protocol version of a worker that may run its tasks. If absent, any worker may. */
   readonly workerProtocol?: number;
-  /** The job type is the user's own `sql` or `http`, which its token need not name: bundled code never gets it. Absent: no. */
+  /**
+   * True if the job was submitted for the user's own type named `sql` or `http`. It must never run on the bundled type,
+   * which needs more permissions.
+   */
   readonly isOwnType?: boolean;
-  /** No node had declared its type at the submit: code that asks for approvals never gets it. Absent: no. */
+  /**
+   * True if no node had declared the job's type at the submit. The job must then never run on code that requires an
+   * approval.
+   */
   readonly isUndeclared?: boolean;
-  /** The metadata of the submit, by which a second submit is compared. Absent: `metadata` has not changed. */
+  /** The original metadata, kept to recognize a repeated submit. It is absent until `metadata` changes. */
   readonly submittedMetadata?: string;
-  /** The settings of the submit, by which a second submit is compared. Absent: `options` has not changed. */
+  /** The original settings, kept to recognize a repeated submit. They are absent until `options` changes. */
   readonly submittedSettings?: Settings;
-  /** Leases up to this epoch were granted before the last change of its metadata, its settings or its code. Absent: there was none. */
+  /** Leases up to this epoch were granted before the last change of the job's metadata, settings or code. */
   readonly setAtEpoch?: Epoch;
-  /** The job ends only when its sink has confirmed its points (sink-types.ts). Absent: no. */
+  /** True if the job ends only when its sink has confirmed its points (sink-types.ts). */
   readonly confirms?: boolean;
-  /** The code that new leases run. The blob is held while the job exists. Absent: that of the installed type. */
+  /**
+   * The sent code that new leases run. It is absent for an installed job type. The blob is referenced as long as the
+   * job exists.
+   */
   readonly code?: JobCode;
-  /** The version of the code of the submit, by which a second submit is compared. Absent: `code` has not changed. */
+  /** The original code version, kept to recognize a repeated submit. It is absent until `code` changes. */
   readonly submittedVersion?: string;
-  /** Where its Master has placed the present `pauseAfter`. Absent: that counts points. Submits that differ only in it are equal. */
+  /**
+   * The point into which the Master has translated `pauseAfter`, if that does not count points. It is ignored when
+   * submits are compared.
+   */
   readonly placedPause?: PlacedPause;
-  /** The job has started with rows of an earlier one (reuse.ts). Absent: no. Submits that differ only in it are equal. */
+  /**
+   * Set if the job started with the finished rows of a previous job (reuse.ts). It is ignored when submits are
+   * compared.
+   */
   readonly reuses?: Reuse;
-  /** Row p stands for the content of the files that row p of the input names. The blob is held while the job exists. Absent: none. */
+  /**
+   * A table whose row p identifies the contents of the files that input row p names. The blob is referenced as long as
+   * the job exists.
+   */
   readonly files?: Handle;
-  /** The job to which this one was handed over. Absent: none. */
+  /** The job that has taken over the unfinished rows of this one, if any. */
   readonly continuedBy?: JobId;
-  /** The named run to which the job belongs. The blobs of its absent rows are held while the job exists. Absent: none. */
+  /** The named run to which the job belongs, if any (named-run.ts). */
   readonly named?: NamedRun;
-  /** A restore has affected the job, or the job whose rows it reuses. Absent: no. */
+  /** Set if a restore from a backup has affected this job, or the job whose rows it reuses. */
   readonly restored?: RestoreMark;
 }
 
-/** What a restore from a backup means for a job. It is no label, since a user may remove those or leave no room for another. */
+/**
+ * Records how a restore from a backup has affected a job. A label would not do, because users can remove labels or use
+ * them all up.
+ */
 export interface RestoreMark {
   /** Up to this many points may have run in the former cluster without a record in the backup. */
   readonly points: number;
   /** The restore did not find all the code, input and outputs that the job refers to. */
   readonly lacksData: boolean;
-  /** The job itself was not in the backup. */
+  /** True if the mark comes from a job whose rows this job reuses. */
   readonly isInherited: boolean;
 }
 
-/** What a job keeps of the earlier one whose rows it reuses. */
+/** What a job records about the previous job whose rows it reuses. */
 export interface Reuse {
   readonly job: JobId;
-  /** Points that were done at the submit. */
+  /** The number of points that were already done at the submit. */
   readonly points: number;
-  /** How often rows were repeated before, or will be because the earlier job had begun them. */
+  /**
+   * The number of repetitions in previous jobs, plus the rows that will be repeated because the previous job had
+   * started them.
+   */
   readonly reexecuted: number;
   readonly keys: readonly KeptKeys[];
 }
 
 export interface NamedRun {
   readonly name: string;
-  /** A UUID that stands for the name in its namespace. It is recorded among the ended jobs if the newest job is evicted. */
+  /**
+   * A UUID that stands for the name in its namespace. It is recorded among the ended jobs if the newest job is evicted.
+   */
   readonly key: string;
   /** The client's digest of the input or range. */
   readonly rows: string;
   readonly previous: JobId | null;
-  /** The job may start a run whose rows were evicted. */
+  /** True if the job may restart the run from scratch after the run's record was evicted. */
   readonly isAgain: boolean;
   readonly isNewest: boolean;
   readonly absent: AbsentRows | null;
@@ -277,18 +321,21 @@ export interface NamedRun {
 
 export interface RowTable {
   readonly input: Handle;
-  /** This has the same meaning as in a `JobSpec`. */
+  /** Identifies the contents of the files that the rows name, like `JobSpec.files`. */
   readonly files: Handle | null;
 }
 
-/** The rows of all tables are numbered consecutively. A row is done unless it is listed as uncertain or begun. */
+/**
+ * Rows that a named run has processed, but that are not in the input of its newest job. The rows of all tables are
+ * numbered consecutively. A row is done unless it is listed as uncertain or begun.
+ */
 export interface AbsentRows {
   readonly tables: readonly RowTable[];
   readonly outputs: readonly Output[];
   readonly uncertain: readonly Uncertain[];
   readonly begun: readonly Range[];
   readonly keys: readonly KeptKeys[];
-  /** The lowest stamp of the copies of its blobs. */
+  /** The lowest stamp of the copies of these blobs (blob-references.ts). */
   readonly stamp: LogIndex;
 }
 
@@ -299,7 +346,9 @@ export interface Uncertain extends Range {
   readonly at: number;
 }
 
-/** The job of a schedule: each run gets its own id. */
+/**
+ * The template of the jobs that a schedule submits. It lacks the id and the other fields that belong to a single job.
+ */
 export type ScheduledSpec = Omit<
   JobSpec,
   | 'id'
@@ -322,19 +371,22 @@ export type ScheduledSpec = Omit<
 
 /** What a Master has planned at the start of its job. */
 export interface StartPlan extends Pick<JobSpec, 'start' | 'end' | 'input' | 'inputName'> {
-  /** Lowest stamp of the copies of its input; null without an input, or for the blob of a dataset. */
+  /**
+   * The lowest stamp of the copies of the input (blob-references.ts). It is null if there is no input, or if the input
+   * is a dataset.
+   */
   readonly stamp: LogIndex | null;
   /** Fields to merge into the metadata, as JSON text of an object. */
   readonly metadata: string;
 }
 
-/** Only the leader interprets `cron`; the state machine compares timestamps. */
+/** A recurring job. Only the leader interprets `cron`; the state machine just compares timestamps. */
 export interface ScheduleSpec {
   readonly key: string;
   readonly cron: string;
   readonly timeZone: string;
   readonly spec: ScheduledSpec;
-  /** Each job that the schedule submits gets these annotations. Absent: none. */
+  /** Each job that the schedule submits gets these annotations. */
   readonly annotations?: Annotations;
 }
 
@@ -346,11 +398,16 @@ export interface Output extends Range {
 /** An output that is not committed yet. `stamp` is the lowest stamp of its copies (see blob-references.ts). */
 export interface StampedOutput extends Output {
   readonly stamp: LogIndex;
-  /** The bytes of an inline output (inline-outputs.ts), which has no copies yet, and the stamp 0. */
+  /**
+   * The bytes of an inline output (inline-outputs.ts). Such an output is not stored as a blob yet, and its stamp is 0.
+   */
   readonly content?: Uint8Array;
 }
 
-/** Intermediate result of a pipeline for the complete range of a task, after stage `stage` (from 0), by code with this fingerprint. */
+/**
+ * The intermediate result of a pipeline for a task's whole range, after the zero-based `stage`. `fingerprint`
+ * identifies the code that wrote it.
+ */
 export interface StageCheckpoint {
   readonly stage: number;
   readonly fingerprint: string;
@@ -367,7 +424,7 @@ export type JobState = 'pending' | 'running' | 'paused' | 'done' | 'failed' | 'c
 export interface Offer {
   readonly name: string;
   readonly hash: string;
-  /** The runner works each task as a unit, with checkpoints. Absent: no. */
+  /** True if a runner implements this type as a pipeline, which processes a whole task in stages with checkpoints. */
   readonly pipeline?: boolean;
 }
 

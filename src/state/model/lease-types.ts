@@ -1,5 +1,5 @@
 /**
- * What the leader proposes for a lease, as values: its grant, its progress and its end.
+ * The values in the log commands of a lease: its grant, its progress and its end.
  */
 import type { Units } from '../../base/spending.ts';
 import type { Epoch, Incarnation, JobId, NodeId, Point } from '../../base/types.ts';
@@ -8,7 +8,9 @@ import type { LateOutcome } from './overtaken.ts';
 import type { SetAside } from './set-aside.ts';
 import type { Deferral } from './views.ts';
 
-/** The end of a task, reported by its worker. `begun` is the first point that was not started: `cursor <= begun <= end`. */
+/**
+ * The end of a task, reported by its worker. `begun` is the first point that was not started: `cursor <= begun <= end`.
+ */
 export interface Ending {
   readonly epoch: Epoch;
   readonly cursor: Point;
@@ -21,30 +23,33 @@ export interface Ending {
 export interface Headway {
   readonly epoch: Epoch;
   readonly cursor: Point;
-  /** With at-most-once delivery, this is the first point that may not be started; otherwise the cursor or more. */
+  /** The end of the points that the task claims. An at-most-once or claiming lease may start only points below it. */
   readonly claimed: Point;
   /**
    * Outputs of points below the cursor, ascending and disjoint. Outputs that end at or below the committed cursor are
-   * repetitions; one that extends beyond it makes the report stale.
+   * ignored as duplicates. An output that straddles the committed cursor makes the report stale.
    */
   readonly outputs: readonly StampedOutput[];
-  /** Points below the cursor that are not done, with the same rules as outputs. Absent: none. */
+  /** Ranges below the cursor that are not done (set-aside.ts). Like outputs, they must be ascending and disjoint. */
   readonly setAside?: readonly SetAside[];
-  /** Late outcomes apply after the cursor has moved. One for points that are not overtaken is a repetition. Absent: none. */
+  /**
+   * Outcomes of points that the cursor passed while they were running (overtaken.ts). Outcomes of other points are
+   * ignored as duplicates.
+   */
   readonly late?: readonly LateOutcome[];
-  /** All calls of the task have spent this so far. Absent: as before. */
+  /** The total that the task has spent so far. It is absent if it has not changed. */
   readonly spent?: Units;
 }
 
-/** The most that a task may spend in all, of each unit of its job's budget. */
+/** The maximum that a task may spend in total, for each unit of its job's budget. */
 export interface Reservation {
   readonly epoch: Epoch;
   readonly reserved: Units;
 }
 
 /**
- * A task for a worker. Applying it selects the range: the first returned range without a failure, else one from the frontier.
- * `retry` selects a range that failed before, by its start.
+ * A task for a worker. Applying it selects the range: the first returned range without a failure, else one from the
+ * frontier. `retry` selects a range that failed before, by its start.
  */
 export interface Grant {
   readonly job: JobId;
@@ -52,26 +57,34 @@ export interface Grant {
   readonly incarnation: Incarnation;
   readonly size: number;
   readonly retry: Point | null;
-  /** Whether the lease may have gaps between its points, because its worker keeps to `points` of an order. Absent: false. */
+  /** True if the lease may span gaps, because its worker can run an explicit list of points. */
   readonly overGaps?: boolean;
-  /** The lease gets this width, or less if its range has fewer calls (width.ts). Absent: none. */
+  /**
+   * The number of concurrent calls that the lease may make (width.ts). It is reduced if the range needs fewer calls.
+   */
   readonly width?: number;
-  /** The lease takes no slot (width.ts). Absent: false. */
+  /** True if the lease shares a worker slot with another lease (width.ts). */
   readonly sharesSlot?: boolean;
-  /** An at-least-once lease has claimed so many points, and begins only those that it claims. Absent: it has `commitEvery`. */
+  /**
+   * The number of points that an at-least-once lease claims initially. If it is absent, the lease makes no claims, and
+   * `commitEvery` limits it instead.
+   */
   readonly claim?: number;
 }
 
-/** One of many ends of tasks. `error` is empty unless the task failed or has a deferral. */
+/** The end of a task with its outcome. `error` is empty unless the task failed or was deferred. */
 export interface TaskEnding extends Ending, Pick<Headway, 'setAside' | 'late'> {
   readonly how: 'complete' | 'fail' | 'release';
   readonly error: string;
-  /** No further attempt at the points that failed can succeed. Absent: false. */
+  /** True if no further attempt at the points that failed can succeed. */
   readonly nonRetryable?: boolean;
-  /** A service has refused the begun points: a release defers them, a failure gives them up. With at-most-once they had no effect. */
+  /**
+   * Set if an external service has refused the started points. A release then defers them, and a failure is final. With
+   * at-most-once delivery, refused points count as having had no effect.
+   */
   readonly deferral?: Deferral;
-  /** All calls of the task have spent this. If that is unknown, the task is charged what it may have spent. */
+  /** The total that the task has spent. If it is absent, the task is charged its whole reservation. */
   readonly spent?: Units;
-  /** The begun points had no effect, as when their service refused them. Absent: they may have had one. */
+  /** True if the started points are known to have had no effect, for example because a service refused them. */
   readonly hadNoEffect?: boolean;
 }

@@ -1,5 +1,5 @@
 /**
- * What follows for a job from its controls `limits`, `budget` and `rate`.
+ * Interprets the controls `limits`, `budget` and `rate`, which meter the calls of a job.
  */
 
 import { SINCE } from '../../base/protocol.ts';
@@ -8,34 +8,33 @@ import { traitsOf } from './job-traits.ts';
 import type { Controls } from './job-types.ts';
 import type { JobView, StateView } from './views.ts';
 
-/** Whether the calls of its tasks wait for the leader. */
+/** Returns true if the job's tasks need the leader's permission for their calls. */
 export function isMetered({ limits, budget, rate }: Pick<Controls, 'limits' | 'budget' | 'rate'>): boolean {
   return limits.length > 0 || budget !== null || rowRateOf({ rate }) !== null;
 }
 
-/** The protocol version that a worker needs to keep to these controls; 0 if any will do. */
+/** Returns the protocol version that a worker needs to enforce these controls, or 0 if any version will do. */
 export function meteringVersion(controls: Controls): number {
   if (rowRateOf(controls) !== null) return SINCE.sqlRows;
   return isMetered(controls) ? SINCE.namedLimits : 0;
 }
 
-/** Null unless `rate` counts rows. */
+/** Returns the job's `rate` if it counts rows, and null otherwise. */
 export function rowRateOf({ rate }: { readonly rate?: string | null | undefined }): Rate | null {
   const parsed = rate == null ? null : parseJobRate(rate);
   return parsed?.unit === 'rows' ? parsed : null;
 }
 
-/** Points per second: the lower of `pointsPerSecond` and `rate`; null without both. */
+/** Returns the lower of `pointsPerSecond` and `rate` in points per second, or null if neither is set. */
 export function pointRateOf({ pointsPerSecond, rate }: Pick<Controls, 'pointsPerSecond' | 'rate'>): number | null {
   const parsed = rate === null ? null : parseRate(rate);
   return parsed === null ? pointsPerSecond : Math.min(perSecond(parsed), pointsPerSecond ?? Number.POSITIVE_INFINITY);
 }
 
 /**
- * Names a budget or a limit that has had no effect, because the job has worked points and spent nothing of it. That is no
- * failure: the points so far may have needed no call.
- *
- * @param table as the namespace of the job sees it
+ * Returns a warning if the job has completed points without using one of its budgets or limits. It is not an error,
+ * because those points may have needed no call.
+ * @param table the state as the job's namespace sees it
  */
 export function limitWarning(job: JobView, table: Pick<StateView, 'namedLimit'>): string | null {
   const { spec, controls, coveredPoints } = job;

@@ -1,8 +1,9 @@
 /**
- * Named limits: rates and a number of tasks that the jobs of a namespace share, and the options by which a job names them, gets
- * a budget, or a rate of its own.
+ * Named limits are rate and concurrency limits that the jobs of a namespace share. This module validates them, and the
+ * job options `limits`, `budget` and `rate`.
  *
- * The state has the definitions and long debts. What is left of a rate is in the leader's memory (leader/dispatch/limit-meter.ts).
+ * The state stores only the definitions and large debts. The current balance of each rate is in the leader's memory
+ * (leader/dispatch/limit-meter.ts).
  */
 import { PolarisError } from '../../base/errors.ts';
 import {
@@ -21,28 +22,28 @@ import {
 } from '../../base/spending.ts';
 import { isDatasetName } from './dataset-registry.ts';
 
-/** Of one namespace (base/pool.ts). Each snapshot has them all. */
+/** Maximum number of named limits per namespace (base/pool.ts). Every snapshot contains all of them. */
 export const NAMED_LIMITS_MAX = 1_000;
-/** Each call of a job is checked against all of them. */
+/** Maximum number of limits per job. It is small because each call is checked against all of them. */
 export const LIMITS_PER_JOB_MAX = 8;
-/** More than the slots of the largest cluster. */
+/** The largest task limit that can be set. It exceeds the number of slots in the largest cluster. */
 export const LIMIT_TASKS_MAX = 10_000_000;
 
 export interface LimitSpec {
-  /** By unit, in name order. */
+  /** The allowed rate of each unit, sorted by unit name. */
   readonly rates: Readonly<Record<string, Rate>>;
-  /** Live tasks of all its jobs together. */
+  /** Maximum number of live tasks across all jobs that use the limit. */
   readonly tasks: number | null;
 }
 
-/** What the calls of a limit had taken ahead of its rates, at a time of the cluster. */
+/** The amounts by which calls had overdrawn the rates of a limit at the cluster time `at`. */
 export interface Debt {
   readonly at: number;
   readonly owed: Units;
 }
 
 export interface NamedLimit extends LimitSpec {
-  /** With its namespace (namespaces/namespace.ts). */
+  /** The name, qualified with its namespace (namespaces/namespace.ts). */
   readonly name: string;
   readonly debt?: Debt;
 }
@@ -57,7 +58,10 @@ export function missingLimitText(name: string): string {
   return `there is no limit "${name}"; create it with: polaris limit set ${name} requests=100/min`;
 }
 
-/** From `{ requests: '5000/min', tasks: 4 }`. What is null is left out. @throws PolarisError BAD_REQUEST */
+/**
+ * Parses a limit such as `{ requests: '5000/min', tasks: 4 }`. Null values are ignored.
+ * @throws PolarisError BAD_REQUEST
+ */
 export function readLimit(fields: Readonly<Record<string, unknown>>): LimitSpec {
   const bad = (detail: string) => new PolarisError('BAD_REQUEST', detail);
   const { tasks: given = null, ...others } = fields;
@@ -82,10 +86,13 @@ function isTaskCount(value: unknown): value is number {
   return typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= LIMIT_TASKS_MAX;
 }
 
-/** From `'a,b'` or a list; in name order. @throws PolarisError BAD_OPTION */
+/**
+ * Parses the names of limits from an array or a text such as `'a,b'`, and sorts them.
+ * @throws PolarisError BAD_OPTION
+ */
 export function checkLimits(value: unknown): readonly string[] {
   if (value === null || value === '') return NO_LIMITS;
-  // A command line reads a name of digits as a number.
+  // Accept a number too, because the command line parses an all-digit name as one.
   const text = typeof value === 'number' ? String(value) : value;
   const names: unknown = typeof text === 'string' ? text.split(',').map((name) => name.trim()) : text;
   if (!Array.isArray(names) || !names.every((name) => typeof name === 'string' && isLimitName(name))) {
@@ -96,7 +103,10 @@ export function checkLimits(value: unknown): readonly string[] {
   return distinct;
 }
 
-/** From `'tokens:50e6,requests:1000'` or amounts by unit. @throws PolarisError BAD_OPTION */
+/**
+ * Parses a budget from an object or a text such as `'tokens:50e6,requests:1000'`.
+ * @throws PolarisError BAD_OPTION
+ */
 export function checkBudget(value: unknown): Units | null {
   if (value === null) return null;
   const read = readUnits(typeof value === 'string' ? amountsIn(value) : value);
@@ -114,7 +124,10 @@ function amountsIn(text: string): Readonly<Record<string, number | null>> | null
   return amounts.size === pairs.length && pairs.every(({ length }) => length === 2) ? byUnit(amounts) : null;
 }
 
-/** Points or rows per period, in one spelling. @throws PolarisError BAD_OPTION */
+/**
+ * Validates a rate of points or rows, and returns its canonical spelling.
+ * @throws PolarisError BAD_OPTION
+ */
 export function checkRate(value: unknown): string | null {
   if (value === null) return null;
   const rate = typeof value === 'string' ? parseJobRate(value) : null;

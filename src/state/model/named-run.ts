@@ -1,15 +1,21 @@
 /**
- * A named run is a sequence of jobs, of which the newest has all that the run has done. The rows that its input lacks are stored
- * with it as absent rows, so a later job needs no older one.
+ * A named run is a sequence of jobs, whose newest job holds all results of the run. Rows that earlier jobs processed
+ * but that are missing from its input are stored with it as "absent rows". The next job therefore needs only the newest
+ * one.
  *
- * Invariants: a run has at most one newest job · a job is accepted only as the successor of that one · a row that the run has begun is
- * either in the input of the newest job or among its absent rows, and never in both.
+ * Invariants:
+ * - a run has at most one newest job;
+ * - a job is accepted only as the successor of that one;
+ * - a row that the run has begun is either in the input of the newest job or among its absent rows, and never in both.
  */
 
 import type { Handle } from '../../base/handle.ts';
 import type { NamedRun } from './job-types.ts';
 
-/** Absent rows with equal columns share a table. A submit reads its input at least once for each table. */
+/**
+ * Maximum number of tables of absent rows, one per distinct set of columns. It is limited because a submit reads its
+ * input at least once per table.
+ */
 export const ABSENT_TABLES_MAX = 64;
 
 export function* absentHandles(named: NamedRun | undefined): Generator<Handle> {

@@ -1,8 +1,9 @@
 /**
- * Job types that an access token must name, since `*` does not stand for them.
+ * Decides which job types an access token must list explicitly, because the wildcard `*` does not cover them.
  *
- * Users may have job types of their own named `sql` or `http`, which `*` may submit. The code of the node that checks the request
- * tells them apart, never an offer. Another node may have the bundled one, so the job is marked (`JobSpec.isOwnType`).
+ * The bundled `sql` and `http` must be listed, but a user's own types with these names need not be. The node that
+ * checks the request tells them apart by its own code, and never trusts a worker's offer. Another node may still have
+ * the bundled type, so the job is marked with `JobSpec.isOwnType`.
  */
 
 import { SINCE } from '../../base/protocol.ts';
@@ -12,24 +13,30 @@ import type { BrokenType, JobTypeInfo } from './job-type.ts';
 /** The job types of one node. */
 export interface NodeTypes {
   readonly types: readonly Pick<JobTypeInfo, 'name' | 'isBundled'>[];
-  /** The node cannot load these types of the user. They replace bundled ones, too. */
+  /** The user's types that the node failed to load. They still shadow bundled types of the same name. */
   readonly brokenTypes: readonly BrokenType[];
 }
 
-/** Whether the node has the user's code in place of the bundled `sql` or `http`. */
+/** Returns true if the node has the user's code in place of the bundled `sql` or `http`. */
 export function isOwnType(name: string, { types, brokenTypes }: NodeTypes): boolean {
   if (traitsOfName(name).naming !== 'if-bundled') return false;
   const type = types.find((one) => one.name === name);
   return type === undefined ? brokenTypes.some((one) => one.name === name) : type.isBundled !== true;
 }
 
-/** Whether a token must name the type to submit its jobs. @param isOwn whether bundled code cannot get the job. */
+/**
+ * Returns true if a token must list the type explicitly to submit its jobs.
+ * @param isOwn true if the job can run only on the user's own type
+ */
 export function mustBeNamed(name: string, isOwn: boolean): boolean {
   const { naming } = traitsOfName(name);
   return naming === 'always' || (naming === 'if-bundled' && !isOwn);
 }
 
-/** Whether a worker may run the job type for a leader of this protocol version. */
+/**
+ * Returns true if a leader of this protocol version checks the permissions that the job type needs. Only then may a
+ * worker run it.
+ */
 export function isGuarded({ name, isBundled = false }: JobTypeInfo, protocol: number): boolean {
   return protocol >= SINCE.namedTypes || !isBundled || traitsOfName(name).naming !== 'if-bundled';
 }

@@ -1,6 +1,6 @@
 /**
- * Job options: their names, bounds and defaults. Defaults are filled in at submit, so that two submits can be compared, and so
- * that a later build with other defaults changes no existing job.
+ * Job options: their names, bounds and defaults. Defaults are filled in at submit, so that two submits can be compared,
+ * and so that a later build with other defaults changes no existing job.
  */
 import { COMMIT_EVERY_MAX, PARALLEL_MAX, STAGES_MAX, TASK_SIZE_MAX } from '../../base/limits.ts';
 import type { JobId } from '../../base/types.ts';
@@ -11,20 +11,20 @@ import { badOption, checkBudget, checkLimits, checkRate } from './named-limits.t
 import { isCheckpoints } from './pipelines.ts';
 import { readWorkerLabels } from './worker-labels.ts';
 
-/** Priorities go from minus this to this. */
+/** Priorities range from -PRIORITY_MAX to PRIORITY_MAX. */
 export const PRIORITY_MAX = 100;
-/** Weight of a job among jobs of the same priority. */
+/** The largest weight. Jobs of the same priority share the slots in proportion to their weights. */
 export const WEIGHT_MAX = 1_000;
-/** Limit of a job's live tasks: more than the slots of the largest cluster. */
+/** The largest value of `maxConcurrency`. It exceeds the number of slots in the largest cluster. */
 export const CONCURRENCY_MAX = 10_000_000;
 export const POINTS_PER_SECOND_MAX = 1_000_000_000;
-/** From a tenth of a second to a week. */
+/** A task timeout ranges from a tenth of a second to a week. */
 export const TASK_TIMEOUT_MS_MIN = 100;
 export const TASK_TIMEOUT_MS_MAX = 7 * 24 * 3_600_000;
-/** Heap of one job thread, for jobs that set it. */
+/** The bounds of the option `memoryMb`, which limits the heap of one job thread. */
 export const TASK_MEMORY_MB_MIN = 16;
 export const TASK_MEMORY_MB_MAX = 65_536;
-/** Failed and uncertain points above which a job pauses. */
+/** By default, a job pauses when it has more than this many failed and uncertain points. */
 export const TOLERATE_DEFAULT = 1_000;
 export const COMMIT_EVERY_DEFAULT = 100;
 export const COMMIT_INTERVAL_MS_DEFAULT = 200;
@@ -32,7 +32,10 @@ export const COMMIT_INTERVAL_MS_MIN = 10;
 export const COMMIT_INTERVAL_MS_MAX = 60_000;
 export const MAX_ATTEMPTS_DEFAULT = 3;
 export const MAX_ATTEMPTS_MAX = 100;
-/** Retries without a pause would write log entries in a tight loop. A point that waits for more than a day is better failed. */
+/**
+ * The bounds of the retry delay. Without a minimum, retries would write log entries in a tight loop. A point should
+ * fail rather than wait more than a day.
+ */
 export const BACKOFF_MS_MIN = 10;
 export const BACKOFF_MS_MAX = 24 * 3_600_000;
 
@@ -88,7 +91,7 @@ export const OPTION_NAMES = [
 ] as const satisfies readonly (keyof JobOptions)[];
 const HOOK_URL_RULE =
   'must be an http or https URL without a password ({secret.NAME} may be the URL, its password, or in its path or query)';
-/** With at most two decimals. */
+/** Matches a percentage with at most two decimals. */
 const PERCENT = /^(?:100|\d{1,2}(?:\.\d{1,2})?)%$/;
 export const UUID_V4 = /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
 
@@ -152,7 +155,7 @@ export function fillOptions(partial: Readonly<Record<string, unknown>>): JobOpti
   };
 }
 
-/** The initial controls of a job. */
+/** Returns the initial controls of a job. */
 export function controlsOf(options: JobOptions): Controls {
   const { priority, weight, maxConcurrency, parallel, pointsPerSecond, tolerate, pauseAfter, rate, limits, budget } =
     options;
@@ -170,7 +173,7 @@ export function submittedOptions({ options, submittedSettings }: JobSpec): JobOp
   return { ...options, ...submittedSettings };
 }
 
-/** A tolerance in points, for a job of `total` points. */
+/** Converts a tolerance to a number of points, for a job of `total` points. */
 export function toleratedPoints(tolerate: Tolerance, total: number): number {
   if (typeof tolerate === 'number') return tolerate;
   return Math.floor((total / 100) * Number.parseFloat(tolerate));

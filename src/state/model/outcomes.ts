@@ -9,23 +9,23 @@ export type Outcome =
   | { readonly kind: 'exists'; readonly id: JobId }
   | { readonly kind: 'joined'; readonly incarnation: Incarnation }
   | { readonly kind: 'granted'; readonly epoch: Epoch }
-  /** For each of the grants; null for those without an effect. */
+  /** Lists the epoch of each grant, or null for a grant that had no effect. */
   | { readonly kind: 'granted-many'; readonly epochs: readonly (Epoch | null)[] }
-  /** For each of the endings. */
+  /** Lists the outcome of each ending in the command. */
   | { readonly kind: 'ended-many'; readonly outcomes: readonly Outcome[] }
-  /** No effect, for example a grant of a job that was paused in the meantime. */
+  /** The command had no effect, like a grant for a job that was paused in the meantime. */
   | { readonly kind: 'nothing' }
   | { readonly kind: 'ok' }
-  /** The changed dataset; a dropped one as it was before. */
+  /** Contains the dataset after the change, or its last value if it was dropped. */
   | { readonly kind: 'put' | 'pinned' | 'dropped'; readonly dataset: Dataset }
   | { readonly kind: 'taken'; readonly epoch: LogIndex }
-  /** The partitions for which the step counts. */
+  /** Lists the partitions for which the step was accepted. */
   | { readonly kind: 'stepped'; readonly partitions: readonly number[] }
-  /** For each append of each group. */
+  /** Lists the outcome of each append, group by group. */
   | { readonly kind: 'appended-many'; readonly groups: readonly (readonly AppendOutcome[])[] }
   /**
-   * For progress: `stale` are the epochs whose reports had no effect. Most leases have ended. Those in `refused` (absent: none)
-   * are live, and their tasks must stop, because their outputs cannot be stored.
+   * `stale` lists the epochs whose progress reports had no effect, usually because the lease has ended. Those that are
+   * also in `refused` are still live, but must stop because their outputs cannot be stored.
    */
   | { readonly kind: 'progressed'; readonly stale: readonly Epoch[]; readonly refused?: readonly Epoch[] }
   | {
@@ -37,7 +37,7 @@ export type Outcome =
         | 'METADATA_TOO_LARGE'
         | 'JOB_NOT_FOUND'
         | 'WRONG_STATE'
-        /** An approval without an access token, or with the one that submitted the job. */
+        /** The approval came without an access token, or with the token that submitted the job. */
         | 'FORBIDDEN'
         | 'TOO_MANY_JOBS'
         | 'STALE_EPOCH'
@@ -51,19 +51,22 @@ export type Outcome =
         /** An output has another schema than earlier ones. */
         | 'SCHEMA_CONFLICT'
         | 'INSTANCE_MISMATCH'
-        /** A dataset has the name of a stream, or a stream that of a dataset. */
+        /** The name is already used by a stream or a dataset, which share one name space. */
         | 'NAME_TAKEN'
         | 'STREAM_SEALED'
         | 'STREAM_FULL'
         | 'ROWS_DROPPED'
         | 'BAD_SEQUENCE'
-        /** A join beyond WORKERS_MAX, a schedule beyond SCHEDULES_MAX, a name beyond DATASETS_MAX, a token beyond TOKENS_MAX. */
+        /** The command would exceed a fixed limit, such as WORKERS_MAX, SCHEDULES_MAX, DATASETS_MAX or TOKENS_MAX. */
         | 'OVERLOADED';
       readonly detail: string;
     };
 
 export type AppendOutcome =
-  /** `start` is the number of the first row; null for a repetition of an append before the last one of its producer. */
+  /**
+   * `start` is the number of the first appended row. It is null for a duplicate of an older append, since only a
+   * producer's last append is remembered.
+   */
   | { readonly kind: 'appended'; readonly start: Point | null; readonly rows: number; readonly isRepeated: boolean }
   | Refusal;
 

@@ -1,36 +1,44 @@
 /**
  * Overtaken points: the cursor of their lease has passed them while their calls are still in progress.
  *
- * A cursor covers all points below it, so calls that have finished would wait behind a slow one, and a crash would repeat them. The
- * task therefore sets the slow call aside as overtaken (set-aside.ts). Its points stay with the lease until a late outcome settles
- * them, and count against the window of the lease meanwhile.
+ * A cursor covers all points below it, so calls that have finished would wait behind a slow one, and a crash would
+ * repeat them. The task therefore sets the slow call aside as overtaken (set-aside.ts). Its points stay with the lease
+ * until a late outcome settles them, and count against the window of the lease meanwhile.
  *
- * Invariants: the overtaken ranges of a lease ascend, and lie below its cursor · only a late outcome covers such a point · when the
- * lease ends, they are handled as points that may have run.
+ * Invariants:
+ * - the overtaken ranges of a lease ascend, and lie below its cursor;
+ * - only a late outcome covers such a point;
+ * - when the lease ends, they are handled as points that may have run.
  */
 import type { Range } from '../../base/types.ts';
 import type { StampedOutput } from './job-types.ts';
 import { SET_ASIDE_HOWS, type SetAside } from './set-aside.ts';
 import type { Task } from './views.ts';
 
-/** A task has at most so many separate ranges, which each answer to its reports lists. Beyond that, finished calls wait. */
+/**
+ * Maximum number of overtaken ranges per task, because every reply to its reports lists them. At the limit, finished
+ * calls wait behind the slow ones.
+ */
 export const OVERTAKEN_RANGES_MAX = 256;
-/** The leader allows more, since an outcome may divide a range, and the outcomes of a task may wait for its next report. */
+/**
+ * The state allows more overtaken ranges than a task keeps, because an outcome can split a range, and outcomes may not
+ * be reported yet.
+ */
 export const STORED_OVERTAKEN_MAX = 16 * OVERTAKEN_RANGES_MAX;
 
-/** The list is in the order of their numbers in the log. */
+/** The log stores the index of each value, so the order must not change. */
 export const LATE_HOWS = [...SET_ASIDE_HOWS, 'done'] as const;
 
-/** How some overtaken points have ended. */
+/** The outcome of a range of overtaken points. */
 export interface LateOutcome extends Omit<SetAside, 'how' | 'isOvertaken'> {
   readonly how: (typeof LATE_HOWS)[number];
-  /** The call was sent more than once, and may have had its effect each time. Absent: false. */
+  /** True if the call was sent more than once, and may have had its effect each time. */
   readonly isRepeated?: boolean;
-  /** What done points have emitted. Absent: nothing. */
+  /** The rows that the points emitted, if they are done and emitted any. */
   readonly output?: StampedOutput;
 }
 
-/** The parts of a task that are not settled, in ascending order. */
+/** Returns the ranges of a task that have no outcome yet, in ascending order. */
 export function unsettledOf({
   overtaken = [],
   cursor,
@@ -39,12 +47,15 @@ export function unsettledOf({
   return cursor < end ? [...overtaken, { start: cursor, end }] : overtaken;
 }
 
-/** Returns undefined for points that were settled before, as by an earlier copy of the same report. */
+/**
+ * Returns the overtaken range that contains these points. Returns undefined if they already have an outcome, for
+ * example from a duplicate report.
+ */
 export function rangeWith(overtaken: readonly Range[] | undefined, { start, end }: Range): Range | undefined {
   return overtaken?.find((range) => range.start <= start && end <= range.end);
 }
 
-/** Whether the outcomes are disjoint, and each output lies within done points. */
+/** Returns true if the outcomes are disjoint, and each output lies within done points. */
 export function areValid(late: readonly LateOutcome[]): boolean {
   const sorted = late.toSorted((one, other) => one.start - other.start);
   return sorted.every(({ start, end, how, output }, at) => {
@@ -53,7 +64,7 @@ export function areValid(late: readonly LateOutcome[]): boolean {
   });
 }
 
-/** @param settled lies within one of the ranges @returns undefined instead of an empty list */
+/** Removes `settled` from the overtaken range that contains it. Returns undefined if no range remains. */
 export function withoutRange(overtaken: readonly Range[], settled: Range): readonly Range[] | undefined {
   const rest = overtaken.flatMap((range) => {
     if (range.end <= settled.start || settled.end <= range.start) return [range];

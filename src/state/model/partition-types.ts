@@ -1,18 +1,25 @@
 /**
- * Partitions as values: the keyed state of a job, split into a fixed number of shares with one owner each.
+ * Types for partitions. The keyed state of a job is split into a fixed number of shares with one owner each.
  *
- * Tasks emit rows as outputs. The owner of a partition applies its share of them in range order, and commits a step: the new
- * position, the changed keys and the result rows together. Both kinds of rows are in blobs, numbered per partition.
+ * Tasks emit rows as outputs. The owner of a partition applies its share of them in range order, and commits a step:
+ * the new position, the changed keys and the result rows together. Both kinds of rows are in blobs, numbered per
+ * partition.
  */
 import type { Handle, SchemaHash } from '../../base/handle.ts';
 import type { LogIndex, NodeId, Point, Range } from '../../base/types.ts';
 
-/** Characters of such a fingerprint. */
+/**
+ * The length of a routing fingerprint, which records the partitions that `partitionOf` returns for a fixed set of
+ * sample keys.
+ */
 export const ROUTING_LENGTH = 128;
-/** In a fingerprint, for a key that the function refuses. Each answer has as many characters. */
+/** Marks a sample key for which `partitionOf` throws. Every entry of a fingerprint has this length. */
 export const REFUSED_KEY = '--';
 
-/** Keys that either function refuses do not count, so one that throws for some rows can be corrected. */
+/**
+ * Returns true if two fingerprints agree. Keys for which either function throws are ignored, so that a user can fix a
+ * function that throws for some rows.
+ */
 export function routesAlike(one: string, other: string): boolean {
   for (let at = 0; at < ROUTING_LENGTH; at += REFUSED_KEY.length) {
     const answers = [one, other].map((fingerprint) => fingerprint.slice(at, at + REFUSED_KEY.length));
@@ -21,12 +28,12 @@ export function routesAlike(one: string, other: string): boolean {
   return true;
 }
 
-/** Of one job. A step lists each partition of its owner, with some 20 bytes. */
+/** Maximum number of partitions per job. A step takes about 20 bytes for each partition of its owner. */
 export const PARTITIONS_MAX = 1_024;
-/** Characters of an error in a step, which may have two for each partition. */
+/** Maximum length of an error in a step. It is short because a step may carry two errors per partition. */
 export const PARTITION_ERROR_MAX = 256;
 
-/** Rows `[start, end)` of one partition, which are in the blob of their chunk from row `offset` on. */
+/** The rows `[start, end)` of one partition. They begin at row `offset` of their chunk's blob. */
 export interface Run extends Range {
   readonly partition: number;
   readonly offset: number;
@@ -34,22 +41,22 @@ export interface Run extends Range {
 
 /** One blob with rows of several partitions. */
 export interface LogChunk {
-  /** Ascending within a log. A merged chunk has the id of the last one that it replaced. */
+  /** Ids ascend within a log. A merged chunk takes the id of the last chunk that it replaces. */
   readonly id: number;
   readonly handle: Handle;
-  /** How long the cluster had run (`ClockView.elapsedMs`). */
+  /** When the chunk was added, measured in the cluster's running time (`ClockView.elapsedMs`). */
   readonly addedAt: number;
-  /** In partition order, at most one of each, and none empty. */
+  /** At most one non-empty run per partition, in partition order. */
   readonly runs: readonly Run[];
 }
 
-/** Rows 0, 1, 2, … for each partition. The lists are never changed after they were returned. */
+/** An immutable view of a log in which each partition numbers its rows from 0. */
 export interface PartitionLogView {
-  /** Null before the first row. */
+  /** The schema of the rows, or null before the first row. */
   readonly schema: SchemaHash | null;
-  /** By partition: the rows that are left. */
+  /** For each partition, the range of rows that have not been dropped. */
   readonly rows: readonly Range[];
-  /** In the order of their commits, which is the row order of each partition. */
+  /** The chunks in commit order, which is also the row order within each partition. */
   readonly chunks: readonly LogChunk[];
   readonly nextId: number;
 }
@@ -62,14 +69,20 @@ export interface PartitionFailure extends Range {
   readonly error: string;
 }
 
-/** Rows that are left out of the state for good. */
+/** Rows that are permanently left out of the keyed state. */
 export interface Skipped extends PartitionFailure {
-  /** Null: the points failed in `work`, and emitted nothing. Otherwise only the rows for which `apply` threw are left out. */
+  /**
+   * The partition whose `apply` threw for these rows. It is null if the points already failed in `work` and emitted
+   * nothing.
+   */
   readonly partition: number | null;
   readonly rows: number;
 }
 
-/** The changelog has all keys again from row `below` on, for reads at `position` or later. */
+/**
+ * From row `below` on, the changelog contains every key again. Reads at `position` or later do not need the rows before
+ * that.
+ */
 export interface Compaction {
   readonly below: number;
   readonly position: Point;
@@ -77,45 +90,48 @@ export interface Compaction {
 
 export interface PartitionView {
   readonly owner: NodeId | null;
-  /** Index of the entry that assigned it last. Steps with another epoch are refused. */
+  /** The index of the log entry that last assigned the partition. Steps with any other epoch are refused. */
   readonly epoch: LogIndex;
-  /** The outputs of all points below it are in the state. */
+  /** The partition has applied the outputs of all points below this one. */
   readonly position: Point;
-  /** `Step.id` of its last step; 0 before the first. */
+  /** The id of the partition's last committed step, or 0 before the first. */
   readonly lastStep: number;
   readonly keys: number;
-  /** Waits until all partitions have reached its position, since the state is read at the smallest one. */
+  /**
+   * A pending compaction. It waits until all partitions have reached its position, because the state is read at the
+   * smallest position.
+   */
   readonly compaction: Compaction | null;
-  /** It takes no step until the operator retries or skips. */
+  /** While this is set, the partition is stopped until the operator retries or skips the rows. */
   readonly failure: PartitionFailure | null;
-  /** Rows of points below it for which `apply` throws are skipped. */
+  /** If `apply` throws for a row of a point below this one, the row is skipped. */
   readonly skipsBelow: Point;
   /** The input has ended, and the rows of `finish` are committed. */
   readonly isFinished: boolean;
 }
 
-/** The partitions of a job. Nothing in it is changed after it was returned. */
+/** An immutable view of the partitions of a job. */
 export interface PartitionsView {
   readonly list: readonly PartitionView[];
-  /** Columns `key`, `value` and `position` (data/keyed/changelog.ts). */
+  /** The changelog of the keyed state, with the columns `key`, `value` and `position` (data/keyed/changelog.ts). */
   readonly changes: PartitionLogView;
   readonly results: PartitionLogView;
-  /** In the order in which they were skipped. In a full list, the last one stands for all later ones. */
+  /** The skipped rows, oldest first. Once the list is full, further rows are merged into its last entry. */
   readonly skipped: readonly Skipped[];
   /** Rows skipped since the last start, resume, retry or skip by the operator. They count towards `tolerate`. */
   readonly newlySkipped: number;
 }
 
-/** What applying rows did to one partition. */
+/** The effect of a step on one partition. */
 export interface PartitionOutcome {
   readonly partition: number;
-  /** Its numbers of rows in the two blobs of the step. */
+  /** `changes` and `results` count this partition's rows in the two blobs of the step. */
   readonly changes: number;
   readonly results: number;
   readonly keys: number;
-  /** With this step, the changelog has all keys again from this row on; null if that is no news. */
+  /** If this step completes a compaction, the changelog row from which all keys are present again. Otherwise null. */
   readonly compactedFrom: number | null;
-  /** The partition stopped at the start of this range. */
+  /** If this is set, the partition stopped at the start of the failed range. */
   readonly failure: PartitionFailure | null;
   readonly skipped: Omit<Skipped, 'partition'> | null;
 }
@@ -125,26 +141,29 @@ export interface StepPart extends PartitionOutcome {
   readonly from: Point;
 }
 
-/** The rows of a step, partition after partition in the order of its parts. Null: none. */
+/** The blobs of a step, with the rows grouped by partition in the order of `parts`. A blob without rows is null. */
 export interface StepBlobs {
   readonly changes: Handle | null;
   readonly results: Handle | null;
-  /** Lowest stamp of the copies of both. */
+  /** The lowest stamp of the copies of both blobs (blob-references.ts). */
   readonly stamp: LogIndex;
 }
 
 /** What one owner applied since its last commit. */
 export interface Step extends StepBlobs {
-  /** Random. The owner learns by `PartitionView.lastStep` whether this step was committed, whichever leader tells it. */
+  /**
+   * A random id. The owner compares it with `PartitionView.lastStep` to learn whether the step was committed, even
+   * across leader changes.
+   */
   readonly id: number;
   readonly to: Point;
-  /** It ran `finish` instead of applying rows. */
+  /** True if the step ran `finish` instead of applying rows. */
   readonly isLast: boolean;
-  /** In partition order. */
+  /** One part per partition, in partition order. */
   readonly parts: readonly StepPart[];
 }
 
-/** One blob in place of the chunks with the ids `first` to `last`. */
+/** Describes a blob that replaces the chunks with the ids `first` to `last`. */
 export interface LogMerge {
   readonly first: number;
   readonly last: number;

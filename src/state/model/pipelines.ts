@@ -1,5 +1,5 @@
 /**
- * What the cluster knows of pipelines: the option `checkpoints`, and which runners offer one.
+ * Checks for pipelines: validates the option `checkpoints`, and decides which runners can run a job.
  */
 import { PolarisError } from '../../base/errors.ts';
 import { STAGES_MAX } from '../../base/limits.ts';
@@ -19,7 +19,10 @@ export function offersPipeline(runner: WorkerView | undefined, name: string): bo
   return runner?.offers.some((offer) => offer.name === name && offer.pipeline === true) ?? false;
 }
 
-/** A function would ignore the option `checkpoints`. A pipeline begins all points of its task at once, and repeats them. */
+/**
+ * Returns true if the runner's implementation fits the job. A plain function cannot honour `checkpoints`. A pipeline
+ * starts all points of a task at once and may repeat them, so the job must allow both.
+ */
 export function suitsRunner({ name, exposure, options }: JobSpec, runner: WorkerView | undefined): boolean {
   if (!offersPipeline(runner, name)) return options.checkpoints === null;
   return exposure === 'task' && options.delivery === 'at-least-once';

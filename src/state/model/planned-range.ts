@@ -1,12 +1,12 @@
 /**
- * The range of a job, from the bounds that its Master planned and the rows of its input.
+ * Computes the range of a job from the bounds that its Master planned and the size of its input.
  */
 
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
 import type { Point, Range } from '../../base/types.ts';
 
-/** Null for what the plan leaves out. */
+/** A bound is null if the plan does not specify it. */
 interface PlannedBounds {
   readonly start: Point | null;
   readonly end: Point | null;
@@ -23,7 +23,10 @@ export function plannedRange({ start, end }: PlannedBounds, input: InputRows | n
   return rangeWithin(input, checkedRange(start ?? 0, end ?? input.rows));
 }
 
-/** @param wanted null for all rows. @throws PolarisError BAD_RANGE */
+/**
+ * Returns `wanted` after checking that the input has these rows, or all rows if it is null.
+ * @throws PolarisError BAD_RANGE
+ */
 export function rangeWithin({ name, rows }: InputRows, wanted: Range | null): Range {
   const { start, end } = wanted ?? { start: 0, end: rows };
   if (start >= 0 && end <= rows) return { start, end };

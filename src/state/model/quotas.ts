@@ -1,18 +1,18 @@
 /**
- * Quotas of namespaces as values. state/namespaces/namespace-registry.ts counts what is used.
+ * Types for the quotas of namespaces. state/namespaces/namespace-registry.ts counts the usage.
  */
 
-/** Of everything that a quota may limit. */
+/** One value for each resource that a quota can limit. */
 export interface Amounts<T> {
   /** Jobs that have not ended. */
   readonly openJobs: T;
   /** Tasks that workers hold. */
   readonly slots: T;
-  /** Of all datasets together, as they are stored. */
+  /** The total stored size of all datasets. */
   readonly datasetBytes: T;
 }
 
-/** Null: no limit. */
+/** A quota of null means no limit. */
 export type Quotas = Amounts<number | null>;
 
 export interface Namespace {

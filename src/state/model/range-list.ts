@@ -1,26 +1,27 @@
 /**
- * RangeList: ascending, disjoint ranges, possibly millions, in a few bytes each. A list never changes; a change gives another one
- * that shares all but a few blocks with it, so a reader can keep a list while it sends it.
+ * RangeList: an immutable list of ascending, disjoint ranges. It can hold millions of ranges in a few bytes each. A
+ * change returns a new list that shares most of its blocks with the old one, so a reader can keep using the old list.
  *
- * Only the blocks that were used last are objects, the others are packed. A block begins at each range whose start has a certain
- * hash. So equal lists have equal blocks however they were made, and a snapshot takes the bytes as they are.
+ * Only recently used blocks are kept as objects; the others are packed into bytes. Block boundaries are
+ * content-defined: a block begins at each range whose start has a certain hash. Equal lists therefore have equal blocks
+ * however they were built, and a snapshot can copy the packed bytes.
  *
- * Invariant: a range is the first of its block exactly if it is the first of all, or its start `isBorder`.
+ * Invariant: a range begins a block if and only if it is the first range or `isBorder` is true for its start.
  */
 import { assert, must } from '../../base/assert.ts';
 import { firstAfter } from '../../base/search.ts';
 import type { Point, Range } from '../../base/types.ts';
 import { complementOf } from './interval-set.ts';
 
-/** The bytes of a block. Equal ranges must give equal bytes. */
+/** Converts a block to bytes and back. Equal ranges must give equal bytes. */
 export interface Packing<T extends Range> {
   pack(ranges: readonly T[]): Uint8Array;
   unpack(bytes: Uint8Array): readonly T[];
-  /** Faster than `unpack`. */
+  /** Decodes only the bounds of the ranges, which is faster than `unpack`. */
   spans(bytes: Uint8Array): readonly Range[];
 }
 
-/** Number of ranges, and of the integers in them. */
+/** `count` is a number of ranges, and `width` is the number of integers in them. */
 export interface Extent {
   readonly count: number;
   readonly width: number;
@@ -28,14 +29,17 @@ export interface Extent {
 
 export const EVERYWHERE: Range = { start: Number.NEGATIVE_INFINITY, end: Number.POSITIVE_INFINITY };
 
-/** On average. A change copies one block and the list of all blocks. */
+/** The average number of ranges per block. A change copies one block and the array of all blocks. */
 const BLOCK_RANGES = 256;
-/** A block with fewer ranges is not worth packing: most jobs have one or two. */
+/** Blocks with fewer ranges are not worth packing. Most jobs have only one or two ranges. */
 const PACKED_RANGES_MIN = 16;
-/** Unpacked blocks of all lists, some 30 KB each: enough for the tasks that change them at a time. */
+/**
+ * Maximum number of unpacked blocks across all lists, at about 30 KB each. That is enough for the blocks that
+ * concurrent tasks change.
+ */
 const UNPACKED_BLOCKS = 128;
 
-/** The one that was used longest ago first. No result depends on it. */
+/** The unpacked blocks, oldest first. This is only a cache, so it does not affect determinism. */
 const unpacked = new Set<{ pack(): void }>();
 
 class Block<T extends Range> implements Range, Extent {
@@ -95,7 +99,7 @@ export class RangeList<T extends Range = Range> implements Iterable<T>, Extent {
   readonly width: number;
   readonly #packing: Packing<T>;
   readonly #blocks: readonly Block<T>[];
-  /** By block: the extent of all earlier ones. */
+  /** For each block, the total extent of all blocks before it. It is computed on first use. */
   #before: readonly Extent[] | null = null;
 
   private constructor(packing: Packing<T>, blocks: readonly Block<T>[], { count, width } = extentOf(blocks)) {
@@ -109,7 +113,7 @@ export class RangeList<T extends Range = Range> implements Iterable<T>, Extent {
     return new RangeList(packing, blocksOf(packing, ranges));
   }
 
-  /** Null unless they are the `packed` blocks of a list. */
+  /** Rebuilds a list from its `packed` blocks. Returns null if they are not valid. */
   static ofPacked<T extends Range>(packing: Packing<T>, packed: readonly Uint8Array[]): RangeList<T> | null {
     const blocks: Block<T>[] = [];
     let reached = Number.NEGATIVE_INFINITY;
@@ -142,14 +146,14 @@ export class RangeList<T extends Range = Range> implements Iterable<T>, Extent {
     return this.overlapping(EVERYWHERE);
   }
 
-  /** The range that contains the point. */
+  /** Returns the range that contains the point. */
   find(point: Point): T | undefined {
     const ranges = this.#blocks[firstAfter(this.#blocks, point)]?.ranges ?? [];
     const found = ranges[firstAfter(ranges, point)];
     return found !== undefined && found.start <= point ? found : undefined;
   }
 
-  /** The whole ranges that have a part in this one. */
+  /** Yields the ranges that overlap the given range, without clipping them. */
   *overlapping({ start, end }: Range): Generator<T, undefined> {
     const blocks = this.#blocks;
     for (let number = firstAfter(blocks, start); (blocks[number]?.start ?? end) < end; number++) {
@@ -158,7 +162,7 @@ export class RangeList<T extends Range = Range> implements Iterable<T>, Extent {
     }
   }
 
-  /** Their parts in this range, without further fields. */
+  /** Yields the bounds of the ranges, clipped to the given range. */
   *spans({ start, end }: Range = EVERYWHERE): Generator<Range, undefined> {
     const blocks = this.#blocks;
     for (let number = firstAfter(blocks, start); start < end && (blocks[number]?.start ?? end) < end; number++) {
@@ -170,7 +174,7 @@ export class RangeList<T extends Range = Range> implements Iterable<T>, Extent {
     }
   }
 
-  /** The same, the last one first. */
+  /** Like `spans`, but in descending order. */
   *spansBackwards({ start, end }: Range): Generator<Range, undefined> {
     const blocks = this.#blocks;
     for (
@@ -183,7 +187,7 @@ export class RangeList<T extends Range = Range> implements Iterable<T>, Extent {
     }
   }
 
-  /** Of `spans`, in a time that does not grow with their number. */
+  /** Returns the count and width of the ranges that `spans` would yield, without iterating over all of them. */
   extentIn({ start, end }: Range): Extent {
     if (start >= end) return { count: 0, width: 0 };
     const below = this.#below(start);
@@ -191,14 +195,14 @@ export class RangeList<T extends Range = Range> implements Iterable<T>, Extent {
     return { count: upTo.count - below.count + (below.isCut ? 1 : 0), width: upTo.width - below.width };
   }
 
-  /** Without the whole ranges that overlap `range`, and with these in their place. */
+  /** Returns a list in which `ranges` replace all ranges that overlap `range`. */
   replace(range: Range, ranges: readonly T[]): RangeList<T> {
     const blocks = this.#blocks;
     const from = Math.max(0, firstAfter(blocks, range.start) - 1);
     const near = blocks.slice(from, firstAfter(blocks, range.end) + 2);
     const { before, after } = divide(near, range);
     const changed = blocksOf(this.#packing, [...before, ...ranges, ...after]);
-    // Otherwise each change would pack a block that no list has any more.
+    // Remove replaced blocks from the cache, which would otherwise pack them needlessly.
     for (const block of near) if (!changed.includes(block)) unpacked.delete(block);
     const gone = extentOf(near);
     const added = extentOf(changed);
@@ -206,7 +210,7 @@ export class RangeList<T extends Range = Range> implements Iterable<T>, Extent {
     return new RangeList(this.#packing, blocks.toSpliced(from, near.length, ...changed), extent);
   }
 
-  /** The parts inside and outside of a range. */
+  /** Returns the parts inside and outside of a range. */
   split(range: Range): { readonly inside: RangeList<T>; readonly outside: RangeList<T> } {
     const { start, end } = range;
     if (start >= end) return { inside: this.#of([]), outside: this };
@@ -220,11 +224,11 @@ export class RangeList<T extends Range = Range> implements Iterable<T>, Extent {
     return { inside: this.#of(inside), outside: this.#of(before.concat(after)) };
   }
 
-  /** With the ranges of another list, which overlap none of these. */
+  /** Returns the union with another list. The two lists must not overlap. */
   merge(other: RangeList<T>): RangeList<T> {
     if (other.count === 0) return this;
     if (this.count === 0) return other;
-    // As stacks, with the first piece on top.
+    // Reverse both lists, so that they can be used as stacks with the first piece on top.
     const left: Piece<T>[] = this.#blocks.toReversed();
     const right: Piece<T>[] = other.#blocks.toReversed();
     const merged: Piece<T>[] = [];
@@ -244,7 +248,7 @@ export class RangeList<T extends Range = Range> implements Iterable<T>, Extent {
     return new RangeList(this.#packing, blocksOf(this.#packing, pieces));
   }
 
-  /** `isCut`: the last of them continues at the point. */
+  /** Returns the extent of everything below `point`. `isCut` is true if a range straddles the point. */
   #below(point: Point): Extent & { readonly isCut: boolean } {
     const number = firstAfter(this.#blocks, point);
     const block = this.#blocks[number];
@@ -262,20 +266,20 @@ export class RangeList<T extends Range = Range> implements Iterable<T>, Extent {
   }
 }
 
-/** With this range, which becomes one with those that it overlaps or touches. */
+/** Returns the list with a range added. Ranges that it overlaps or touches are merged with it. */
 export function joined(list: RangeList, { start, end }: Range): RangeList {
   const whole = { start: list.find(start - 1)?.start ?? start, end: list.find(end)?.end ?? end };
   return list.replace(whole, [whole]);
 }
 
-/** Whether one range of the list contains all of this one. */
+/** Returns true if one range of the list contains all of this one. */
 export function contains(list: RangeList, { start, end }: Range): boolean {
   return end <= (list.find(start)?.end ?? start);
 }
 
 /**
- * The parts of `range` that are in none of the lists, which must not overlap each other. Bisection skips what has no gap, so the
- * time grows with the gaps that are read, not with the ranges.
+ * Yields the parts of `range` that are in none of the lists, which must not overlap each other. Bisection skips
+ * stretches without a gap, so the cost depends on the number of gaps read, not on the number of ranges.
  */
 export function* gapsOf(lists: readonly RangeList[], range: Range): Generator<Range, undefined> {
   let gap: Range | undefined;
@@ -299,14 +303,17 @@ function* gapParts(lists: readonly RangeList[], range: Range): Generator<Range> 
   yield* complementOf(spans, range);
 }
 
-/** The first `count` of them. */
+/** Returns the first `count` items. */
 export function firstOf<T>(items: Iterable<T>, count: number): T[] {
   const first: T[] = [];
   if (count > 0) for (const item of items) if (first.push(item) >= count) break;
   return first;
 }
 
-/** The finalizer of MurmurHash3, so that failures at regular distances give blocks of the usual size. */
+/**
+ * Returns true if a range with this start begins a block. The hash is the finalizer of MurmurHash3, so that evenly
+ * spaced ranges still give blocks of the usual size.
+ */
 function isBorder(start: Point): boolean {
   let hash = (start | 0) ^ Math.floor(start / 2 ** 32);
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
@@ -314,7 +321,7 @@ function isBorder(start: Point): boolean {
   return ((hash ^ (hash >>> 16)) >>> 0) % BLOCK_RANGES === 0;
 }
 
-/** Keeps the blocks among the pieces that are still whole. */
+/** Groups ranges and existing blocks into blocks. An existing block is reused if its boundaries have not changed. */
 function blocksOf<T extends Range>(packing: Packing<T>, pieces: readonly Piece<T>[]): Block<T>[] {
   const blocks: Block<T>[] = [];
   let ranges: T[] = [];
@@ -332,7 +339,10 @@ function blocksOf<T extends Range>(packing: Packing<T>, pieces: readonly Piece<T
   return blocks;
 }
 
-/** Unpacks only the blocks that reach across an end of the range. */
+/**
+ * Sorts the contents of blocks into those before, overlapping and after a range. Only blocks that straddle an end of
+ * the range are unpacked.
+ */
 function divide<T extends Range>(blocks: readonly Block<T>[], { start, end }: Range) {
   const before: Piece<T>[] = [];
   const overlapping: Piece<T>[] = [];

@@ -1,7 +1,9 @@
 /**
- * Reasons: the sentences that say why a job is paused or waits, as far as code acts on them. No other file reads their text.
+ * The texts that explain why a job is paused or waiting, for all causes that code needs to recognize. No other file
+ * parses them.
  *
- * The state and the API have only the text, and replicas and clients of other builds recognize it. So a text never changes.
+ * The state and the API carry only the text, and replicas and clients of other versions match on it. A text must
+ * therefore never change.
  */
 import { OUTPUTS_PER_JOB_MAX, OUTPUTS_TOTAL_MAX } from '../../base/limits.ts';
 
@@ -22,7 +24,8 @@ export const REASONS = {
   stateFull:
     'the replicated state is full, and this job has a large part of it: retry its uncertain points, or cancel other jobs',
   mergeFailed: 'its outputs cannot be merged*',
-  // The remaining reasons are shown, but never stored. The first replaces `outputs` while the leader can merge some.
+  // The reasons from here on are only displayed, never stored. `merge` is shown instead of `outputs` while the leader
+  // can still merge outputs.
   merge: 'until its outputs are merged',
   outage: 'held on * since *: *',
   rows: 'waits for rows',
@@ -39,7 +42,9 @@ export const FOR_OUTPUTS: readonly Cause[] = ['outputs', 'allOutputs'];
 /** An open job that waits for these causes needs no operator. */
 export const ORDINARY_WAITS: readonly Cause[] = ['rows', 'plan', 'check'];
 
-/** No text has another character with a meaning in a regular expression. */
+/**
+ * A regular expression for each cause. The texts need no escaping, because they contain no other special characters.
+ */
 const PATTERNS = new Map(
   Object.entries(REASONS).map(([cause, text]) => {
     return [cause, new RegExp(`^${text.replaceAll('*', '(.*?)').replaceAll('#', '(\\d+)')}$`, 's')];
@@ -64,17 +69,22 @@ export function isPausedFor({ state, reason }: Standing, ...causes: readonly Cau
   return state === 'paused' && hasCause(reason, ...causes);
 }
 
-/** Whether a job is paused although no user has asked for that. */
+/** Returns true if a job is paused although no user has asked for that. */
 export function hasPausedItself({ state, reason }: Standing): boolean {
   return state === 'paused' && !hasCause(reason, 'request', 'approval');
 }
 
-/** Whether a reason or an error quotes a 401 or 403, as the job type `http` reports it, also inside a backfill. */
+/**
+ * Returns true if the text reports an HTTP status 401 or 403, in the wording of the job type `http` or of a backfill.
+ */
 export function quotesRefusedToken(text: string | null): boolean {
   return /\banswered 40[13]\b/.test(text ?? '');
 }
 
-/** Corrects a count of one in a reason or a finding, which always use the plural. An error that follows stays as it is. */
+/**
+ * Fixes the grammar of a reason for display, as in "1 points failed". Stored reasons always use the plural. A quoted
+ * error is left unchanged.
+ */
 export function reasonText(reason: string): string {
   return reason
     .replace(/^(\w+\. )?1 points have failed/, (_, state = '') => `${state}1 point has failed`)

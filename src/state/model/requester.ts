@@ -1,24 +1,27 @@
 /**
- * Who asked for a change, and which change: what log entries have for the audit log.
+ * Types for the audit log: who requested a change, and what was changed.
  */
 import type { AuditAction } from '../../base/protocol.ts';
 
 export interface Requester {
-  /** The access token of the request; null without one. */
+  /** The access token of the request, or null without one. */
   readonly token: { readonly id: string; readonly name: string } | null;
-  /** IP address of the client, as the node saw it that got the request. */
+  /** The IP address of the client, as seen by the node that received the request. */
   readonly from: string;
 }
 
 /** One change that took effect. */
 export interface AuditRecord extends Requester {
-  /** Of the log entry that made the change. */
+  /** The index of the log entry that made the change. */
   readonly index: number;
-  /** Epoch ms. */
+  /** The time of the change, in epoch milliseconds. */
   readonly at: number;
   readonly action: AuditAction;
-  /** Id of a job, token, worker or member, or name of a dataset, schedule or namespace; empty for a backup and for limits. */
+  /**
+   * Id of a job, token, worker or member, or name of a dataset, schedule or namespace; empty for a backup and for
+   * limits.
+   */
   readonly object: string;
-  /** Of the code that was sent with the change. Absent: none was. */
+  /** The version of the code that was sent with the change, if any. */
   readonly codeVersion?: string;
 }

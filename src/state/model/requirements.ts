@@ -1,10 +1,12 @@
 /**
- * What the code of a job type requires of a submit: an approval, or, for bundled code, a token that names it.
+ * The requirements that a job type places on a submit: an approval, or, for a bundled type, a token that lists it
+ * explicitly.
  *
- * Nodes declare both in their offers, as prefixes of the hash, which all builds pass on. The hash of a runner is any text that
- * its token chose, and declares nothing.
+ * A node declares them as prefixes of the hash in its offer, because older versions pass the hash on unchanged. A
+ * runner's hash is arbitrary untrusted text, so it declares nothing.
  *
- * Invariant: code does not get a job that was admitted without a requirement which the cluster could not know at the submit.
+ * Invariant: a job never runs on code with a requirement that was unknown, and so unchecked, when the job was
+ * submitted.
  */
 
 import { isRunner } from '../../base/runner-id.ts';
@@ -20,25 +22,25 @@ const APPROVED = 'approved:';
 export type Requirements = Pick<JobTypeInfo, 'isBundled' | 'approval'>;
 type Admitted = Pick<JobSpec, 'name' | 'isOwnType' | 'isUndeclared'>;
 
-/** The offer of a node that has this job type. */
+/** Returns the offer with which a node announces this job type. */
 export function offerOf({ name, hash, isBundled, approval }: Pick<JobTypeInfo, 'name' | 'hash'> & Requirements): Offer {
   return { name, hash: `${isBundled === true ? BUNDLED : ''}${approval === true ? APPROVED : ''}${hash}` };
 }
 
-/** What the offer of a node declares. */
+/** Returns the requirements that a node's offer declares. */
 export function requirementsIn({ hash }: Offer): Required<Requirements> {
   const isBundled = hash.startsWith(BUNDLED);
   return { isBundled, approval: hash.startsWith(APPROVED, isBundled ? BUNDLED.length : 0) };
 }
 
-/** The version of the code in an offer; null if a runner has named none. */
+/** Returns the version of the code in an offer, or null if a runner has named none. */
 export function versionIn({ id }: Pick<WorkerView, 'id'>, offer: Offer): string | null {
   if (isRunner(id)) return offer.hash === '' ? null : offer.hash;
   const { isBundled, approval } = requirementsIn(offer);
   return offer.hash.slice((isBundled ? BUNDLED.length : 0) + (approval ? APPROVED.length : 0)) || null;
 }
 
-/** The version of the code with which this worker runs new tasks of the job; null if it is unknown. */
+/** Returns the version of the code with which this worker runs new tasks of the job, or null if it is unknown. */
 export function versionOn(
   worker: Pick<WorkerView, 'id' | 'offers'>,
   spec: Pick<JobSpec, 'name' | 'code'>,
@@ -48,15 +50,19 @@ export function versionOn(
   return offer === undefined ? null : versionIn(worker, offer);
 }
 
-/** None for a runner, and for a worker without the job type. */
+/**
+ * Returns the requirements that a worker declares for a job type. They are empty for a runner, and for a worker without
+ * that type.
+ */
 export function requirementsOf({ id, offers }: Pick<WorkerView, 'id' | 'offers'>, name: string): Requirements {
   const offer = isRunner(id) ? undefined : offers.find((one) => one.name === name);
   return offer === undefined ? {} : requirementsIn(offer);
 }
 
 /**
- * Whether another person must approve jobs of this type. Without access tokens, clients cannot be told apart.
- * @param types those of the leader, which count even if no worker has joined.
+ * Returns true if a second person must approve jobs of this type. That requires access tokens, without which clients
+ * cannot be told apart.
+ * @param types the leader's own job types, which count even if no worker has joined
  */
 export function mustBeApproved(
   name: string,
@@ -67,7 +73,7 @@ export function mustBeApproved(
   return types.some((type) => type.name === name && type.approval === true) || table.asksForApproval(name);
 }
 
-/** As `mustBeApproved`, also for a job that brings its type. */
+/** Like `mustBeApproved`, but also handles a job type that is sent with the job. */
 export function needsApproval(
   { name, code }: Coded,
   types: readonly Pick<JobTypeInfo, 'name' | 'approval'>[],
@@ -76,7 +82,7 @@ export function needsApproval(
   return isSentType(name) ? table.tokenCount > 0 && code?.traits.approval === true : mustBeApproved(name, types, table);
 }
 
-/** Why code with these requirements must not get the job; null if it may. */
+/** Returns why code with these requirements must not get the job, or null if it may. */
 export function exclusionOf({ name, isOwnType, isUndeclared }: Admitted, code: Requirements): string | null {
   if (isOwnType === true && code.isBundled === true) {
     return `the job was submitted for your own job type "${name}", not for the bundled one`;
@@ -87,14 +93,14 @@ export function exclusionOf({ name, isOwnType, isUndeclared }: Admitted, code: R
   return null;
 }
 
-/** Why this worker must not get the job; null if it may. */
+/** Returns why this worker must not get the job, or null if it may. */
 export function exclusionFrom(worker: Pick<WorkerView, 'id' | 'offers'>, spec: Admitted): string | null {
-  // Asked for each grant, and most jobs have neither mark.
+  // Return early for the common case, because every grant calls this.
   if (spec.isOwnType !== true && spec.isUndeclared !== true) return null;
   return exclusionOf(spec, requirementsOf(worker, spec.name));
 }
 
-/** Why a job type cannot be forgotten yet. */
+/** Returns the error message for an attempt to forget a job type for which a node still requires approvals. */
 export function approvalRemains(node: NodeId, name: string): string {
   return `the job type "${name}" of ${node} asks for approvals; restart all nodes with the new code first`;
 }

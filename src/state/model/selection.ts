@@ -1,11 +1,13 @@
 /**
  * Selection: the points of a job that does not have all points of its range.
  *
- * It is a list of runs, such as 1, the range 5 to 8, or each tenth point from 9 on. All other ranges of the job, such as those of its
- * leases and failures, may have gaps between the runs. So code that counts or cuts points asks `pointsOf` the job, and never computes
- * `end - start`.
+ * It is a list of runs, such as 1, the range 5 to 8, or each tenth point from 9 on. All other ranges of the job, such
+ * as those of its leases and failures, may have gaps between the runs. So code that counts or cuts points must use
+ * `pointsOf`, and never compute `end - start`.
  *
- * Invariants: runs are sorted and do not overlap · the first one begins with the range of the job, and the last one ends it.
+ * Invariants:
+ * - runs are sorted and do not overlap;
+ * - the first one begins with the range of the job, and the last one ends it.
  */
 import { firstIndex } from '../../base/search.ts';
 import type { Point, Range } from '../../base/types.ts';
@@ -14,40 +16,51 @@ import type { JobSpec } from './job-types.ts';
 import { EVERYWHERE, type RangeList } from './range-list.ts';
 import type { JobView } from './views.ts';
 
-/** The points start, start + step, … below end, which is the last of them plus one. */
+/** The points start, start + step, and so on. `end` is the last point plus one. */
 export interface Run extends Range {
   readonly step: number;
 }
 
-/** Enough for a list of points to repair. Longer lists are datasets. */
+/**
+ * Maximum number of runs in a selection. That is enough for a list of points to repair; a longer list should be a
+ * dataset.
+ */
 export const POINT_RUNS_MAX = 100_000;
-/** Encoded. Together with the largest metadata, they fit into one log entry. */
+/** Maximum size of an encoded selection, so that it fits into one log entry together with the largest metadata. */
 export const POINTS_BYTES_MAX = 768 * KIB;
-/** Points of overlapping runs with steps, which are expanded to single points. */
+/** Overlapping runs with a step are expanded into single points. This limits the number of such points. */
 const EXPANDED_POINTS_MAX = 1_000_000;
-/** Of one lease, whose order contains them: some 40 KB, while heartbeats wait behind it. Replicas apply it, so it never changes. */
+/**
+ * Maximum number of runs in one lease. The message to the worker lists them in about 40 KB, and heartbeats queue behind
+ * it. The value affects the replicated state, so it must never change.
+ */
 export const LEASE_RUNS_MAX = 10_000;
 
 /** Counts and cuts the points of a job within a part of its range. */
 export interface JobPoints {
-  /** How many points are in `[start, end)`. */
+  /** Returns how many points are in `[start, end)`. */
   count(start: Point, end: Point): number;
-  /** The first point in `[start, end)`; `end` if there is none. */
+  /** Returns the first point in `[start, end)`, or `end` if there is none. */
   next(start: Point, end: Point): Point;
-  /** From the first point in `[start, end)` to the last. There must be one. */
+  /** Shrinks `[start, end)` to its first and last point. It must contain a point. */
   trim(start: Point, end: Point): Range;
-  /** With the gaps on both sides. What remains of a range without it has no gap alone. */
+  /**
+   * Extends `[start, end)` over the gaps on both sides, so that removing it from a range leaves no piece without
+   * points.
+   */
   widen(start: Point, end: Point): Range;
-  /** After the first `size` points of `[start, end)`; `end` if no others follow. */
+  /** Returns the position after the first `size` points of `[start, end)`, or `end` if no further points follow. */
   cut(start: Point, end: Point, size: number): Point;
-  /** As `cut`, or earlier where there is a gap after a point. */
+  /** Like `cut`, but stops at the first gap. */
   cutAtGap(start: Point, end: Point, size: number): Point;
-  /** As `cutAtGap`, or earlier between runs that touch: members of protocol version 4 grant new points like this. */
+  /**
+   * Like `cutAtGap`, but also stops between adjacent runs, because replicas of protocol version 4 cut new grants there.
+   */
   cutAtRun(start: Point, end: Point, size: number): Point;
 }
 
 const cutAfter = (start: Point, end: Point, size: number): Point => (end - start <= size ? end : start + size);
-/** Of a job that has all points of its range. */
+/** The points of a job that has no gaps in its range. */
 export const ALL_POINTS: JobPoints = {
   count: (start, end) => end - start,
   next: (start) => start,
@@ -60,7 +73,7 @@ export const ALL_POINTS: JobPoints = {
 
 export class Selection implements JobPoints {
   readonly runs: readonly Run[];
-  /** By run: how many points all earlier ones have. */
+  /** For each run, the number of points in all runs before it. */
   readonly #before: Float64Array;
   /** Number of selected points. */
   readonly points: number;
@@ -76,7 +89,7 @@ export class Selection implements JobPoints {
     this.points = points;
   }
 
-  /** How many selected points are in `[start, end)`. */
+  /** Returns how many selected points are in `[start, end)`. */
   count(start: Point, end: Point): number {
     return this.#below(end) - this.#below(start);
   }
@@ -107,7 +120,7 @@ export class Selection implements JobPoints {
   cutAtGap(start: Point, end: Point, size: number): Point {
     const first = this.next(start, end);
     let reached = first;
-    // At most three runs touch: one that ends a run with a step, or begins one, is between them.
+    // This loop runs at most three times, because adjacent runs are already merged unless one of them has a step.
     for (let run = this.advance(reached, size); run?.start === reached && reached - first < size; ) {
       reached = run.end;
       run = this.advance(reached, size);
@@ -119,19 +132,19 @@ export class Selection implements JobPoints {
     return this.#unlessLast(this.advance(start, size)?.end ?? end, end);
   }
 
-  /** A gap alone is not cut off. */
+  /** Returns `end` instead of `cut` if the remainder would contain no point. */
   #unlessLast(cut: Point, end: Point): Point {
     return cut >= end || this.count(cut, end) === 0 ? end : cut;
   }
 
-  /** The selected point with this place among them, from 0. */
+  /** Returns the selected point at this zero-based position. */
   at(place: number): Point {
     const index = firstIndex(this.runs.length - 1, (at) => this.#before[at + 1]! > place);
     const run = this.runs[index]!;
     return run.start + (place - this.#before[index]!) * run.step;
   }
 
-  /** The runs within `[start, end)`. */
+  /** Returns the runs within `[start, end)`. */
   within(start: Point, end: Point): readonly Run[] {
     const runs: Run[] = [];
     for (let at = Math.max(0, this.#lastFrom(start)); at < this.runs.length; at++) {
@@ -144,7 +157,10 @@ export class Selection implements JobPoints {
     return runs;
   }
 
-  /** The first selected points from `from` on that follow each other, at most `size`. Null after the last one. */
+  /**
+   * Returns the first consecutive selected points at or after `from`, at most `size` of them. Returns null after the
+   * last point.
+   */
   advance(from: Point, size: number): Range | null {
     const at = this.#lastFrom(from);
     const here = this.runs[at];
@@ -164,7 +180,7 @@ export class Selection implements JobPoints {
     return (this.#before[at] ?? 0) + within;
   }
 
-  /** Index of the last run that begins at or before the point; -1 if there is none. */
+  /** Returns the index of the last run that begins at or before the point, or -1 if there is none. */
   #lastFrom(point: Point): number {
     return firstIndex(this.runs.length, (at) => this.runs[at]!.start > point) - 1;
   }
@@ -174,7 +190,7 @@ function lengthOf({ start, end, step }: Run): number {
   return Math.ceil((end - start) / step);
 }
 
-/** Sorted, without repetitions, and as few as possible of those that touch; null if there are too many. */
+/** Sorts runs, removes duplicate points and merges adjacent runs. Returns null if the result would be too large. */
 export function normalRuns(given: readonly Run[]): readonly Run[] | null {
   const sorted = given.map(tight).sort((left, right) => left.start - right.start || left.end - right.end);
   const runs: Run[] = [];
@@ -191,13 +207,13 @@ export function normalRuns(given: readonly Run[]): readonly Run[] | null {
   return runs;
 }
 
-/** Ends with its last point. */
+/** Normalizes a run, so that `end` is its last point plus one. */
 function tight({ start, end, step }: Run): Run {
   const last = start + (Math.ceil((end - start) / step) - 1) * step;
   return { start, end: last + 1, step: last === start ? 1 : step };
 }
 
-/** Of runs that overlap. */
+/** Merges overlapping runs. Returns null if too many points would have to be expanded. */
 function union(runs: readonly Run[]): readonly Run[] | null {
   const steps = runs.filter(({ step }) => step > 1);
   if (steps.reduce((sum, run) => sum + lengthOf(run), 0) > EXPANDED_POINTS_MAX) return null;
@@ -220,7 +236,10 @@ function addTo(runs: Run[], run: Run): void {
 
 // ---- Bytes ----------------------------------------------------------------------------------------------------------
 
-/** Each run as its distance from the last one, its number of points and, if it has several, its step. */
+/**
+ * Encodes each run as varints: its distance from the previous run, its number of points and, if it has several, its
+ * step.
+ */
 export function encodeRuns(runs: readonly Run[]): Uint8Array {
   const bytes: number[] = [];
   const write = (value: number): void => {
@@ -240,7 +259,7 @@ export function encodeRuns(runs: readonly Run[]): Uint8Array {
   return Uint8Array.from(bytes);
 }
 
-/** Null when the bytes are no selection. */
+/** Decodes the result of `encodeRuns`. Returns null if the bytes are malformed. */
 export function decodeRuns(bytes: Uint8Array): Selection | null {
   const runs: Run[] = [];
   let at = 0;
@@ -267,10 +286,10 @@ export function decodeRuns(bytes: Uint8Array): Selection | null {
   return runs.length === 0 ? null : new Selection(runs);
 }
 
-/** By the bytes in the specification of a job, which never change. */
+/** Caches decoded selections by their encoded bytes, which never change. */
 const decoded = new WeakMap<Uint8Array, Selection>();
 
-/** Null for a job that has all points of its range. */
+/** Returns the job's selection, or null if the job has every point of its range. */
 export function selectionOf({ points }: { readonly points?: Uint8Array | undefined }): Selection | null {
   if (points === undefined) return null;
   const known = decoded.get(points) ?? decodeRuns(points);
@@ -278,12 +297,12 @@ export function selectionOf({ points }: { readonly points?: Uint8Array | undefin
   return known;
 }
 
-/** The points of a job, to count and cut them. */
+/** Returns the object that counts and cuts the points of a job. */
 export function pointsOf(spec: Pick<JobSpec, 'points'>): JobPoints {
   return selectionOf(spec) ?? ALL_POINTS;
 }
 
-/** How many of these points are in the ranges, as far as those lie in `within`. */
+/** Returns the number of points that lie both in `ranges` and in `within`. */
 export function countIn(points: JobPoints, ranges: RangeList, within = EVERYWHERE): number {
   if (points === ALL_POINTS) return ranges.extentIn(within).width;
   let count = 0;
@@ -300,7 +319,7 @@ type Counted = Pick<JobView, 'end' | 'frontier' | 'coveredPoints' | 'failedPoint
   readonly spec: Pick<JobSpec, 'start' | 'points'>;
 };
 
-/** Points of a job: all, covered, not finished yet, and never granted. */
+/** Counts the points of a job: in total, covered, unfinished (`open`) and never granted (`ahead`). */
 export function countPoints({ spec, end, frontier, coveredPoints, failedPoints }: Counted) {
   const points = pointsOf(spec);
   const total = points.count(spec.start, end);

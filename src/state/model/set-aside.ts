@@ -1,36 +1,47 @@
 /**
  * Points that a task sets aside: its cursor passes them, and they are not covered.
  *
- * A task with several calls in progress has finished some behind the one that fails. If it ended there, they would run again. So it
- * reports the failed points with the cursor that passes them, and they are handled as a task of their own that ended that way.
+ * When one of a task's concurrent calls fails, calls for later points may already have succeeded. Ending the task at
+ * the failure would repeat them. Instead, the task moves its cursor on and reports the failed points separately. The
+ * state machine treats them like a task of their own that has ended.
  *
  * Invariant: a cursor is committed only together with all that was set aside below it.
  */
 import type { Point, Range } from '../../base/types.ts';
 
 /**
- * In the order of their numbers in the log. With at-most-once the first three leave the points uncertain.
- * - `retry`: a failed attempt.
- * - `fail`: the same, and no further attempt can succeed.
- * - `release`: they may have run, and run again without an attempt.
- * - `unsent`: they had no effect, and run again.
- * - `reject`: they have failed for certain, and are not halved.
+ * The outcomes of points that are set aside. With at-most-once delivery, the first three make the points uncertain. The
+ * log stores the index, so the order must not change.
+ * - `retry`: the attempt failed.
+ * - `fail`: the attempt failed, and no further attempt can succeed.
+ * - `release`: the points may have run. They run again without losing an attempt.
+ * - `unsent`: the points had no effect, and run again.
+ * - `reject`: the points have definitely failed, and their range is not halved.
  */
 export const SET_ASIDE_HOWS = ['retry', 'fail', 'release', 'unsent', 'reject'] as const;
 
 export interface SetAside extends Range {
   readonly how: (typeof SET_ASIDE_HOWS)[number];
   readonly error: string;
-  /** The points had no effect, so their next attempt repeats nothing. Absent: they may have had one, unless they are `unsent`. */
+  /**
+   * True if the points are known to have had no effect, so that their next attempt is not a repetition. `unsent`
+   * implies this.
+   */
   readonly hadNoEffect?: boolean;
-  /** With `release`, the calls of these points go on, and the lease keeps them (overtaken.ts). Absent: false. */
+  /**
+   * True if the calls of these points are still running, so the lease keeps them (overtaken.ts). `how` is then
+   * `release`.
+   */
   readonly isOvertaken?: boolean;
 }
 
-/** An output takes about as many bytes as so many characters of an error can. */
+/** This many characters of an error can take about as many bytes as one output reference. */
 const CHARACTERS_PER_OUTPUT = 40;
 
-/** What outputs, ranges that are set aside and late outcomes take in a report or an entry, in outputs. All share the limits of outputs. */
+/**
+ * Returns the size of a report in units of one output. Set-aside ranges and late outcomes count towards the same limits
+ * as outputs.
+ */
 export function loadOf(carried: {
   readonly outputs: readonly unknown[];
   readonly setAside?: readonly SetAside[] | undefined;
@@ -46,8 +57,8 @@ export function weightOf({ error }: Pick<SetAside, 'error'>): number {
 }
 
 /**
- * Those that are not committed yet. Null unless they ascend, end by the new cursor, and overlap neither each other, the committed
- * cursor nor an output.
+ * Returns the set-aside ranges that are not committed yet. Returns null if the ranges are invalid: unsorted, beyond the
+ * new cursor, or overlapping each other, an output or the committed cursor.
  */
 export function freshSetAside(
   ranges: readonly SetAside[],

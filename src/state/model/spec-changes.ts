@@ -1,10 +1,13 @@
 /**
- * Changes of a job's specification after its submit: the plan of a job that starts later, its settings, and fields of its metadata.
+ * Changes of a job's specification after its submit: the plan of a job that starts later, its settings, and fields of
+ * its metadata.
  *
- * The specification always has the values in effect, so tasks, Masters and views need no overlay of their own. It also keeps the
- * values of the submit, because a repeated submit must still be the same job.
+ * The specification always has the values in effect, so tasks, Masters and views need no overlay of their own. It also
+ * keeps the values of the submit, because a repeated submit must still be the same job.
  *
- * Invariants: the range changes only while the job awaits its plan · the submitted values never change once they are set.
+ * Invariants:
+ * - the range changes only while the job awaits its plan;
+ * - the submitted values never change once they are set.
  */
 import { PolarisError } from '../../base/errors.ts';
 import { METADATA_BYTES_MAX } from '../../base/limits.ts';
@@ -15,7 +18,7 @@ import { settingsOf } from './options.ts';
 import { utf8Length } from './text.ts';
 import type { JobView } from './views.ts';
 
-/** The points of a job that awaits its plan. */
+/** The empty range and input of a job that still awaits its plan. */
 export const UNPLANNED = { start: 0, end: 0, input: null, inputName: null } as const;
 
 export type MetadataFields = { readonly [field: string]: Json };
@@ -43,7 +46,10 @@ export function withSettings(spec: JobSpec, changes: Partial<Settings>): JobSpec
   return { ...spec, options: { ...options, ...changes }, submittedSettings };
 }
 
-/** The spec once its last step before the start is done. @throws PolarisError as `withFields` */
+/**
+ * Returns the specification after the Master's preflight or plan has completed.
+ * @throws PolarisError BAD_METADATA, METADATA_TOO_LARGE
+ */
 export function startedSpec({ awaits: _, ...spec }: JobSpec, plan: StartPlan | null): JobSpec {
   if (plan === null) return spec;
   const { start, end, input, inputName, metadata } = plan;
@@ -54,12 +60,12 @@ export function withPlacedPause({ placedPause: _, ...spec }: JobSpec, placedPaus
   return placedPause === undefined ? spec : { ...spec, placedPause };
 }
 
-/** Whether only its Master and its start time keep a job from starting. */
+/** Returns true if the job waits only for its Master's preflight or plan, and possibly for its start time. */
 export function awaitsStart({ spec, state, waitsFor }: Pick<JobView, 'spec' | 'state' | 'waitsFor'>): boolean {
   return spec.awaits !== undefined && state === 'pending' && waitsFor === null;
 }
 
-/** Whether a lease was granted with other metadata, settings or code than its job has now. */
+/** Returns true if a lease was granted with other metadata, settings or code than its job has now. */
 export function isOutdated({ setAtEpoch = 0 }: Pick<JobSpec, 'setAtEpoch'>, epoch: Epoch): boolean {
   return epoch <= setAtEpoch;
 }
@@ -69,7 +75,8 @@ function objectIn(text: string): MetadataFields {
     const value: unknown = JSON.parse(text);
     if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as MetadataFields;
   } catch {
-    // The text of the parser differs between versions of Node, and all replicas must refuse alike.
+    // Discard the parser's message. It differs between versions of Node.js, and all replicas must produce the same
+    // refusal.
   }
   throw new PolarisError('BAD_METADATA', 'the metadata is not a JSON object');
 }

@@ -1,22 +1,22 @@
 /**
- * Streams as values: rows 0, 1, 2, … under a name, which grow until the stream is sealed.
+ * Types for streams. A stream is a named table whose rows are numbered from 0, and which grows until it is sealed.
  *
- * The rows are in blobs. The log has their handles, and applying an append gives its rows their numbers, so two appends never
- * get the same ones, whichever nodes took them.
+ * The rows are in blobs. The log has their handles, and applying an append gives its rows their numbers, so two appends
+ * never get the same ones, whichever nodes took them.
  */
 import type { Handle, SchemaHash } from '../../base/handle.ts';
 import type { JobId, LogIndex, Point, Range } from '../../base/types.ts';
 
-/** The end in the specification of a job that works a stream: it has a point for each row that may ever come. */
+/** The `end` in the specification of a job over a stream. It leaves a point for every row that may ever arrive. */
 export const OPEN_END: Point = Number.MAX_SAFE_INTEGER;
 
 /** Rows that a client sent in one request. */
 export interface Append {
-  /** Null: without one, a repeated append adds its rows again. */
+  /** The name by which duplicate appends are detected. If it is null, a repeated append adds its rows again. */
   readonly producer: string | null;
-  /** 1 for the first append of a producer, then one more each time. 0 without a producer. */
+  /** Numbers the appends of a producer, starting at 1. It is 0 without a producer. */
   readonly sequence: number;
-  /** They follow those of the append before it in the blob of the group. */
+  /** The number of rows. In the group's blob, they follow the rows of the previous append. */
   readonly rows: number;
 }
 
@@ -24,7 +24,7 @@ export interface Append {
 export interface AppendGroup {
   readonly stream: string;
   readonly handle: Handle;
-  /** Lowest stamp of the copies of the blob. */
+  /** The lowest stamp of the copies of the blob (blob-references.ts). */
   readonly stamp: LogIndex;
   readonly appends: readonly Append[];
 }
@@ -37,31 +37,39 @@ export interface Slice extends Range {
 
 /** Rows that were appended by one group. */
 export interface Chunk extends Slice {
-  /** How long the cluster had run (`ClockView.elapsedMs`), so that no correction of the clock drops rows early. */
+  /**
+   * When the chunk was added. It is measured in the cluster's running time (`ClockView.elapsedMs`), so that a clock
+   * correction cannot expire rows early.
+   */
   readonly addedAt: number;
 }
 
-/** How long rows are kept. What an open job or a named reader needs is kept in any case. Null: no limit. */
+/**
+ * Limits on the rows that a stream keeps, where null means no limit. Rows that an open job or a named reader needs are
+ * always kept.
+ */
 export interface Retention {
   readonly maxAgeMs: number | null;
-  /** As they are stored. At twice as many bytes, appends are refused. */
+  /** The stored size above which old rows are dropped. At twice this size, appends are refused. */
   readonly maxBytes: number | null;
 }
 
 /** A client that commits how far it has read. */
 export interface StreamReader {
   readonly name: string;
-  /** It needs the rows from here on. */
+  /** The first row that the reader still needs. */
   readonly position: Point;
-  /** Of its last commit, as `Chunk.addedAt`. */
+  /** When the reader last committed its position, in the cluster's running time (`ClockView.elapsedMs`). */
   readonly seenAt: number;
 }
 
-/** The types that a column can be given: those of text cells. */
+/** The types to which a column can be set. They are the types that can be parsed from text. */
 export const COLUMN_TYPES = ['int64', 'float64', 'bool', 'utf8'] as const;
 export type ColumnType = (typeof COLUMN_TYPES)[number];
 
-/** Of one stream. Each order of a task lists them: 20 KB with the longest names. */
+/**
+ * Maximum number of column changes per stream. Each task message lists them, which takes 20 KB with the longest names.
+ */
 export const COLUMN_CHANGES_MAX = 128;
 export const COLUMN_NAME_BYTES_MAX = 128;
 
@@ -80,13 +88,16 @@ export interface SchemaChange {
 }
 
 export interface AppliedColumnChange extends ColumnChange {
-  /** The end of the stream at that time. */
+  /** The end of the stream when the change was applied. */
   readonly row: Point;
-  /** The columns before the entry with this change. */
+  /** The schema before the log entry that made this change. */
   readonly from: SchemaHash;
 }
 
-/** How a reader gets a column, whatever a blob has: with this type, or with null not at all. */
+/**
+ * Tells a reader to convert a column to this type, whatever type the blob has. If the type is null, the column is
+ * omitted.
+ */
 export interface ColumnRule {
   readonly name: string;
   readonly type: ColumnType | null;
@@ -94,35 +105,41 @@ export interface ColumnRule {
 
 export interface StreamView extends Retention {
   readonly name: string;
-  /** Index of the entry that created it: a later stream of the same name has another one. Streams of other names may share it. */
+  /**
+   * The index of the log entry that created the stream. It distinguishes streams that had the same name at different
+   * times. It is not unique across names.
+   */
   readonly id: LogIndex;
-  /** Epoch ms. */
+  /** The creation time, in epoch milliseconds. */
   readonly createdAt: number;
-  /** The present columns; null before the first append. */
+  /** The present columns, or null before the first append. */
   readonly schema: SchemaHash | null;
-  /** Oldest first. Blobs keep the columns that they were stored with; with these changes, any of them has the present ones. */
+  /**
+   * The column changes, oldest first. Blobs are never rewritten for a change; readers apply the changes to get the
+   * current columns.
+   */
   readonly columnChanges: readonly AppliedColumnChange[];
-  /** The first row that is left. */
+  /** The first row that has not been dropped. */
   readonly start: Point;
   /** The number of the next row. */
   readonly end: Point;
   readonly isSealed: boolean;
-  /** Bytes of the rows that are left, as they are stored. */
+  /** The stored size of the remaining rows. */
   readonly bytes: number;
   /**
-   * In order, without a gap, from `start` to `end`. The last one stays, since its blob has the columns; it may have no rows.
-   * This list changes, so copy what is needed in the turn of the read (`slicesOf`).
+   * The chunks that hold the rows from `start` to `end`, in order. The last chunk is always kept, even if it is empty,
+   * because its blob has the schema. This array is mutable, so copy what you need synchronously (`slicesOf`).
    */
   readonly chunks: readonly Chunk[];
-  /** In name order. */
+  /** The named readers, sorted by name. */
   readonly readers: readonly StreamReader[];
-  /** Open jobs that work it. */
+  /** The open jobs that process the stream. */
   readonly jobs: Iterable<JobId>;
-  /** The job or reader that needs the earliest row, which is `from`; null if there is none. */
+  /** The job or reader that needs the earliest row, or null if there is none. */
   readonly neededBy: Need | null;
   /**
-   * The row up to which its limits allow to drop chunks, if that drops any that no job and no reader needs; otherwise null.
-   * @param elapsedMs for how long the cluster has run
+   * Returns the row below which the retention limits allow dropping chunks, or null if no chunk can be dropped now.
+   * @param elapsedMs the cluster's running time
    */
   excess(elapsedMs: number): Point | null;
 }

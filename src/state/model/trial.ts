@@ -1,11 +1,13 @@
 /**
  * Trials: a job with `pauseAfter` works its first points, and then pauses.
  *
- * The amount becomes a point, at which grants stop. So nothing is counted while the job runs, and neither a failure, a lost worker
- * nor a new leader can change which points begin. Where points are not what the user counts, such as the rows of a table, the
- * Master has named that point (`placedPause`).
+ * The amount is converted into a pause point, at which grants stop. So nothing is counted while the job runs, and
+ * neither a failure, a lost worker nor a new leader can change which points begin. Where points are not what the user
+ * counts, such as the rows of a table, the Master chooses the pause point (`placedPause`).
  *
- * Invariants: no point from the pause point on is granted for the first time · a running job has work before that point, or a lease.
+ * Invariants:
+ * - no point from the pause point on is granted for the first time;
+ * - a running job has work before that point, or a lease.
  */
 
 import type { Point } from '../../base/types.ts';
@@ -17,15 +19,15 @@ import type { JobView, Returned } from './views.ts';
 type Controlled = Pick<JobView, 'spec' | 'controls'>;
 type Granted = Controlled & Pick<JobView, 'frontier' | 'returned' | 'freshPoints' | 'doneGaps'>;
 
-/** How many of `total` an amount stands for: at least one. */
+/** Converts `pauseAfter` to a count. A percentage of `total` is rounded up, to at least 1. */
 export function trialSize(pauseAfter: Tolerance, total: number): number {
   if (typeof pauseAfter === 'number') return pauseAfter;
-  // In hundredths of a percent, since 0.07 * 100 is more than 7.
+  // Calculate in whole hundredths of a percent, because in floating point 0.07 * 100 is more than 7.
   const parts = BigInt(Math.round(Number.parseFloat(pauseAfter) * 100));
   return Math.max(1, Number((BigInt(total) * parts + 9_999n) / 10_000n));
 }
 
-/** Whether a Master can be asked where the pause lies. */
+/** Returns true if the job will run a fixed, non-empty range. Only then can its Master choose the pause point. */
 export function hasFixedPoints({
   start,
   end,
@@ -35,7 +37,7 @@ export function hasFixedPoints({
   return start < end && stream === undefined && !options.dryRun;
 }
 
-/** Where grants stop; null if the job has no points there. */
+/** Returns the point at which grants stop, or null if the job does not pause before its end. */
 export function pausePointOf({ spec, controls: { pauseAfter } }: Controlled): Point | null {
   if (pauseAfter === null || spec.options.dryRun) return null;
   const { start, end } = spec;
@@ -44,28 +46,31 @@ export function pausePointOf({ spec, controls: { pauseAfter } }: Controlled): Po
   return point < end ? point : null;
 }
 
-/** Open points of the job in `[from, to)`, also if `to` comes first. */
+/** Returns the number of open points in `[from, to)`, or 0 if `to` is not after `from`. */
 export function countBetween(job: Pick<JobView, 'spec' | 'doneGaps'>, from: Point, to: Point): number {
   return from < to ? openPointsOf(job).count(from, to) : 0;
 }
 
-/** Points before the pause that need no back-off; infinite without a pause. Of a stream, also rows that are yet to come. */
+/**
+ * Returns how many points before the pause can be granted without a back-off, or Infinity without a pause. For a
+ * stream, this includes rows that have not arrived yet.
+ */
 export function freshBeforePause(job: Granted): number {
   const point = pausePointOf(job);
   if (point === null) return Number.POSITIVE_INFINITY;
   if (job.frontier <= point) return job.freshPoints + countBetween(job, job.frontier, point);
-  // The pause was set after later points had been granted.
+  // The frontier is already past the pause point, so only returned ranges can lie before it.
   const isFresh = ({ attempts, deferral }: Returned) => attempts === 0 && deferral === undefined;
   const before = ({ start, end }: Returned) => countBetween(job, start, Math.min(end, point));
   return job.returned.filter(isFresh).reduce((sum, range) => sum + before(range), 0);
 }
 
-/** Points that could be granted now, without a back-off. */
+/** Returns how many points could be granted now, without a back-off. */
 export function pointsToGrant(job: JobView): number {
   return Math.min(countPoints(job).ahead + job.freshPoints, freshBeforePause(job));
 }
 
-/** Whether every point before the pause is covered or has failed. */
+/** Returns true if every point before the pause is covered or has failed. */
 export function hasReachedPause(job: Granted & Pick<JobView, 'tried' | 'tasks'>): boolean {
   const point = pausePointOf(job);
   if (point === null || freshBeforePause(job) > 0) return false;

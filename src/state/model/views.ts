@@ -1,11 +1,12 @@
 /**
  * The replicated state as its readers see it.
  *
- * A job is one record however long its range is: covered points, the frontier of points that were never granted, returned
- * ranges and live tasks. Memory grows with open tasks and holes, never with points.
+ * A job is one record however long its range is: covered points, the frontier of points that were never granted,
+ * returned ranges and live tasks. Memory grows with open tasks and holes, never with points.
  *
- * Invariants: tasks of a job never overlap · covered points, open parts of tasks, returned, queued and failed ranges and
- * [frontier, end) tile [start, end).
+ * Invariants:
+ * - tasks of a job never overlap;
+ * - covered points, open parts of tasks, returned, queued and failed ranges and [frontier, end) tile [start, end).
  */
 import type { BlobHash, Handle } from '../../base/handle.ts';
 import type { ServiceId } from '../../base/services.ts';
@@ -52,28 +53,28 @@ import type { SinkView } from './sink-types.ts';
 import type { StreamView } from './stream-types.ts';
 
 export interface Schedule extends ScheduleSpec {
-  /** Epoch ms; null when it is not due again unless it is replaced. */
+  /** The next due time in epoch milliseconds. It is null if the schedule will not fire again until it is replaced. */
   readonly nextAt: number | null;
   readonly lastJob: JobId | null;
-  /** Times at which no job was submitted, because the last one was unfinished or there was no leader. */
+  /** How many due times were skipped, because the previous job was unfinished or there was no leader. */
   readonly skipped: number;
 }
 
 /**
- * The time of the cluster is the sum of both numbers. Corrections of the clock change only `shiftMs`, and lifetimes are
- * measured by `elapsedMs`, which counts the time in which the cluster ran.
+ * The cluster time is `shiftMs + elapsedMs`. Clock corrections change only `shiftMs`. Lifetimes are measured in
+ * `elapsedMs`, the cluster's running time, so corrections do not affect them.
  */
 export interface ClockView {
   readonly shiftMs: number;
-  /** At the last command with a time; 0 before protocol version 2. */
+  /** The running time as of the last command with a timestamp. It is 0 before protocol version 2. */
   readonly elapsedMs: number;
 }
 
 /** The Master that collects the outputs of a job. */
 export interface MasterView {
-  /** Index of the entry by which it took the job. Commands with an older epoch are refused. */
+  /** The index of the log entry with which this Master took over the job. Commands with an older epoch are refused. */
   readonly epoch: LogIndex;
-  /** The state that it made of the collected outputs. */
+  /** The Master's saved state, which contains the outputs collected so far. */
   readonly state: Handle | null;
   /** Number of collected outputs. */
   readonly folded: number;
@@ -88,63 +89,74 @@ export interface Task {
   readonly start: Point;
   readonly end: Point;
   readonly cursor: Point;
-  /** With at-most-once delivery or `isClaiming`, the first point that must not be started; otherwise the cursor. */
+  /**
+   * With at-most-once delivery or `isClaiming`, the task may start only points below this one. Otherwise it equals the
+   * cursor.
+   */
   readonly claimed: Point;
-  /** The lease begins only claimed points, although its delivery is at-least-once. Absent: false. */
+  /** True if the lease starts only points that it has claimed, although its delivery is at-least-once. */
   readonly isClaiming?: boolean;
   readonly worker: NodeId;
   readonly incarnation: Incarnation;
   /** Failed attempts at this range. */
   readonly attempts: number;
-  /** As of the range that it was granted, until it makes progress. */
+  /** The count of lost sessions, inherited from the granted range. Progress resets it. */
   readonly lostSessions?: number | undefined;
-  /** For the complete range; null once a point of it is covered. */
+  /** A pipeline's checkpoint for the whole range. It is dropped as soon as a point is covered. */
   readonly checkpoint: StageCheckpoint | null;
-  /** Of the range when it was granted. Absent: it was not deferred. */
+  /** Set if the range had been deferred before this grant. */
   readonly deferral?: Deferral;
-  /** As of the range that it was granted. */
+  /** True if the previous attempt at this range was excused (aside-workers.ts). */
   readonly isExcused?: boolean | undefined;
-  /** Its share of the job's `parallel` (width.ts). Absent: it was given none. */
+  /**
+   * The number of concurrent calls that the task may make, if it was given a share of the job's `parallel` (width.ts).
+   */
   readonly width?: number;
-  /** It takes no slot of its own (width.ts). Absent: false. */
+  /** True if the task shares a worker slot with another task (width.ts). */
   readonly sharesSlot?: boolean;
-  /** Of the code that runs it (code-versions.ts). Absent: unknown. */
+  /** The version of the code that runs the task, if known (code-versions.ts). */
   readonly version?: string;
-  /** The code with which it was granted, if its job has other code by now. Absent: that of the job. */
+  /** The code that the task runs, if the job's code has changed since the grant. */
   readonly formerCode?: JobCode;
-  /** As last reported. Absent: nothing. */
+  /** What the task had spent as of its last report. */
   readonly spent?: Units;
-  /** The most that it may spend of its job's budget (job/spending.ts). Absent: it is not metered. */
+  /**
+   * The part of the job's budget that is reserved for the task (job/spending.ts). It is absent if the job is not
+   * metered.
+   */
   readonly reserved?: Units;
-  /** Points below the cursor whose calls are in progress (overtaken.ts). Absent: none. */
+  /** Points below the cursor whose calls are in progress (overtaken.ts). */
   readonly overtaken?: readonly Range[] | undefined;
 }
 
-/** Points wait for a service, without losing an attempt (leader/dispatch/service-refusals.ts). */
+/**
+ * Marks points that wait for a busy or unavailable service, without losing an attempt
+ * (leader/dispatch/service-refusals.ts).
+ */
 export interface Deferral {
   readonly service: ServiceId;
-  /** Its first refusal of these points, and the later ones that count against them; 0 if it was not called for them. */
+  /** How many refusals by the service count against these points. It is 0 if the service was not called for them. */
   readonly refusals: number;
-  /** Tasks up to this epoch were granted before the last of those refusals. */
+  /** Tasks up to this epoch were granted before the last counted refusal. */
   readonly mark: Epoch;
-  /** Each leader waits so long before it grants them. */
+  /** How long the leader waits before it grants the points again. A new leader restarts the wait. */
   readonly waitMs: number;
 }
 
 /** A range of an ended task that is not covered. Points of [start, touched) may have run. */
 export interface Returned extends Range {
   readonly touched: Point;
-  /** Failed attempts. */
+  /** The number of failed attempts. */
   readonly attempts: number;
-  /** Of the last failure or refusal; empty without one. */
+  /** The error of the last failure or refusal. It is empty if there was none. */
   readonly error: string;
-  /** Sessions that ended in a row while a lease of these points made no progress. Absent: none. */
+  /** How many workers in a row lost their session while they held these points without making progress. */
   readonly lostSessions?: number | undefined;
-  /** For the complete range, which is then granted as one task. */
+  /** A pipeline's checkpoint for the whole range. A range with a checkpoint is granted as one task. */
   readonly checkpoint: StageCheckpoint | null;
-  /** Absent: it is not deferred. */
+  /** Set if the range waits for a service that has refused it. */
   readonly deferral?: Deferral;
-  /** The first attempt failed on a worker that is set aside, and was given back (aside-workers.ts). Absent: false. */
+  /** True if the first attempt failed on a faulty worker and was refunded (aside-workers.ts). */
   readonly isExcused?: boolean | undefined;
 }
 
@@ -157,7 +169,10 @@ export interface FailedRange extends Range {
   readonly skipped?: true | undefined;
 }
 
-/** Points that may have run again, at most `times` times. `workers` are the first REEXECUTED_WORKERS_MAX. */
+/**
+ * Points that may have been repeated up to `times` times. `workers` lists at most REEXECUTED_WORKERS_MAX of the workers
+ * that repeated them.
+ */
 export interface Reexecuted extends Range {
   readonly times: number;
   readonly workers: readonly NodeId[];
@@ -166,29 +181,29 @@ export interface Reexecuted extends Range {
 /** How long a job has worked under `pauseAfter`, without its pauses (trial.ts). */
 export interface TrialClock {
   readonly ms: number;
-  /** Epoch ms up to which `ms` counts. */
+  /** The time up to which `ms` has been counted, in epoch milliseconds. */
   readonly at: number;
   /** Covered and failed points when the clock started. */
   readonly pointsBefore: number;
 }
 
-/** The range of a streak spans the points of its calls (job/failure-streak.ts). */
+/** A streak of identical failures, with the range that spans its failed points (job/failure-streak.ts). */
 export interface JobStreak extends Streak, Range {}
 
 /** Read-only view of a job. */
 export interface JobView {
-  /** The streak is null after a success. */
+  /** The current streak of identical failures. A success resets it to null. */
   readonly streak: JobStreak | null;
-  /** A streak of so many calls pauses the job. */
+  /** The job pauses when its streak reaches this many calls. */
   readonly sharedCalls: number;
-  /** Points below this one may have failed before a retry; null without a retry. */
+  /** The end of the highest range that was retried, or null if none was. Points below it may have failed before. */
   readonly retriedEnd: Point | null;
   readonly asideWorkers: readonly AsideWorker[];
-  /** First attempts have failed on these workers since the last success. */
+  /** The workers on which a first attempt has failed since the job's last success. */
   readonly failingWorkers: readonly NodeId[];
-  /** Another object after a plan at the start of the job, and after each change of its metadata or its code. */
+  /** The specification is immutable. A plan, or a change of the metadata or code, replaces the object. */
   readonly spec: JobSpec;
-  /** Another object after each change. */
+  /** The annotations are immutable. Each change replaces the object. */
   readonly annotations: Annotations;
   readonly controls: Controls;
   readonly state: JobState;
@@ -196,17 +211,19 @@ export interface JobView {
   readonly waitsFor: JobId | null;
   /** Id of the access token that submitted the job, while the job waits for approval; null otherwise. */
   readonly submitter: string | null;
-  /** Ends of runs that its Master or completion hook has not acknowledged, oldest first. */
+  /** The finished runs whose completion notice the Master or webhook has not acknowledged yet, oldest first. */
   readonly untold: readonly RunEnd[];
   readonly pauseNotices: PauseNotices;
-  /** Null without one, and once the job has been retried, has failed or has paused itself after it. */
+  /**
+   * The operator's acknowledgement of the job's problems. It is reset when the job is retried, fails or pauses itself.
+   */
   readonly acknowledgement: Acknowledgement | null;
   /** Why the job is paused or failed; null otherwise. */
   readonly reason: string | null;
   readonly createdAt: number;
   readonly startedAt: number | null;
   readonly finishedAt: number | null;
-  /** The end of its points, as far as it is known: that of the specification, or for a stream that of its rows. */
+  /** The end of the job's range. For a job over a stream, it is the current end of the stream. */
   readonly end: Point;
   /** Whether `end` can still grow: the job works a stream that is not sealed. */
   readonly isOpenEnded: boolean;
@@ -214,48 +231,55 @@ export interface JobView {
   readonly frontier: Point;
   /** Acknowledged points, as disjoint, ascending ranges that do not touch. */
   readonly coverage: RangeList;
-  /** The same as an array, which is made at each call and may have millions: for tests. */
+  /** `coverage` as an array, for tests. Each access copies the list, which may have millions of ranges. */
   readonly covered: readonly Range[];
   readonly coveredPoints: number;
   readonly returned: readonly Returned[];
   readonly tasks: readonly Task[];
-  /** Number of tasks, without making the list. */
+  /** The number of live tasks. It is cheaper than `tasks.length`. */
   readonly taskCount: number;
-  /** Points of the returned ranges that need no back-off: those without a failure, and suspects. */
+  /** The number of returned and queued points that can be granted without a back-off, including suspects. */
   readonly freshPoints: number;
-  /** Those of them that only an idle worker gets (suspects.ts). */
+  /** How many of the `freshPoints` are suspects, which only an idle worker gets (suspects.ts). */
   readonly suspectPoints: number;
-  /** Returned ranges with a failure, sorted. The same list until one is added or taken. */
+  /**
+   * The returned ranges that have failed or were deferred, sorted. The array keeps its identity until one is added or
+   * taken.
+   */
   readonly tried: readonly Returned[];
   readonly failures: RangeList<FailedRange>;
-  /** The same as an array, like `covered`. */
+  /** `failures` as an array, for tests. Each access copies the list. */
   readonly failed: readonly FailedRange[];
-  /** Those of them that are `skipped`, and the first of the others. */
+  /** The failed ranges that the operator has skipped. `firstFailed` ignores them. */
   readonly skipped: RangeList<FailedRange>;
   readonly firstFailed: FailedRange | undefined;
-  /** Ranges of a large retry that are not returned ones yet. They have not failed since, and count as fresh. */
+  /** The ranges of a large retry that wait to become returned ranges. They count as fresh, not as failed. */
   readonly queued: RangeList<FailedRange>;
   /** Covered ranges that leases and returned ranges may span (done-gaps.ts). */
   readonly doneGaps: RangeList;
   /**
-   * A chunk ends at a done gap if its function takes a context, since it may derive positions from `context.point`. Gaps from before
-   * version 10 keep their chunks, whose edges are part of idempotency keys.
+   * True if chunks end at done gaps when the function takes a context, because it may derive positions from
+   * `context.point`. It is false for gaps from before protocol version 10, whose chunks must keep their idempotency
+   * keys.
    */
   readonly hasConsecutiveChunks: boolean;
   readonly failedPoints: number;
-  /** Part of what is covered. */
+  /** The ranges that may or may not have run in an at-most-once job. They count as covered. */
   readonly uncertain: readonly Uncertain[];
   readonly uncertainPoints: number;
-  /** From 1; each retry of a finished job starts another run. */
+  /** The number of the current run, starting at 1. Each retry of a finished job starts another run. */
   readonly run: number;
   readonly reexecuted: readonly Reexecuted[];
-  /** The repetitions of all points together. A full list of ranges has more, since it merges them. */
+  /** The total number of repetitions. `reexecuted` may add up to more, because it merges ranges when it is full. */
   readonly reexecutedPoints: number;
-  /** Outputs that no Master has collected and not all partitions have applied: in range order, and disjoint but for late ones (job/outputs.ts). */
+  /**
+   * The outputs that a Master or the partitions have not consumed yet, in range order. They are disjoint, except for
+   * late outputs (job/outputs.ts).
+   */
   readonly outputs: readonly Output[];
-  /** Counts the outputs, and the chunks of partitions, without the copy that reading `outputs` makes after each change. */
+  /** The number of outputs, plus the size of the partitions counted in outputs. Unlike `outputs`, it copies no list. */
   readonly outputCount: number;
-  /** Set by the first output. */
+  /** The schema of the outputs, which the first output determines. */
   readonly schema: OutputSchema | null;
   /** Null until a Master takes the job. */
   readonly master: MasterView | null;
@@ -265,13 +289,13 @@ export interface JobView {
   readonly partitions: PartitionsView | null;
   /** Null for a job that no sink confirms. */
   readonly sink: SinkView | null;
-  /** Null until its first grant under protocol version 7. */
+  /** The code versions that covered the points. It is null until the first grant under protocol version 7 or later. */
   readonly versions: VersionsView | null;
-  /** By the calls of all its runs, as far as they are reported. */
+  /** What the job has spent in all its runs, as far as tasks have reported it. */
   readonly spent: Units;
-  /** The same without its live tasks. */
+  /** The part of `spent` that comes from tasks that have ended. */
   readonly spentByEnded: Units;
-  /** Null without `pauseAfter`, and until its first grant with that. */
+  /** The running time of the trial. It is null until the first grant with `pauseAfter` set. */
   readonly trial: TrialClock | null;
 }
 
@@ -283,94 +307,102 @@ export interface WorkerView {
   readonly slots: number;
   readonly offers: readonly Offer[];
   readonly labels: readonly string[];
-  /** Quarters of the TTL without a message, as far as they were logged: 0 to 3. */
+  /** For how many quarters of the session TTL the worker has been silent, according to the log (0 to 3). */
   readonly suspectQuarters: number;
   /** Epochs of its live tasks, ascending. */
   readonly epochs: readonly Epoch[];
   /** Number of its live tasks. */
   readonly leaseCount: number;
-  /** Those of them that share a slot. */
+  /** How many of the live tasks share a slot with another task. */
   readonly sharingCount: number;
 }
 
-/** What a job must have. What is absent or empty does not matter. */
+/** A filter for jobs. A field that is absent or empty matches every job. */
 export interface JobQuery {
   readonly namespace?: string | undefined;
-  /** Job type. */
+  /** The name of the job type. */
   readonly name?: string | undefined;
-  /** One of them. */
+  /** A job must be in one of these states. */
   readonly states?: readonly JobState[] | undefined;
-  /** All of them. */
+  /** A job must have all of these labels. */
   readonly labels?: Labels | undefined;
 }
 
-/** The replicated state, to read it. */
+/** A read-only view of the replicated state. */
 export interface StateView {
   readonly appliedIndex: LogIndex;
-  /** No applied entry granted a larger epoch, and every later one grants larger epochs only. */
+  /** An upper bound of all epochs granted so far. Later log entries grant only larger epochs. */
   readonly epochMax: Epoch;
-  /** Protocol version in effect: newer rules of `apply` depend on it. */
+  /** The protocol version in effect, which determines the rules by which commands are applied. */
   readonly protocol: number;
   readonly clock: ClockView;
-  /** Workers may rely on this TTL of their sessions (leader/fleet-pace.ts). With 0, the configured one applies. */
+  /**
+   * The extended session TTL on which workers may rely (leader/fleet-pace.ts). If it is 0, the configured TTL applies.
+   */
   readonly extendedTtlMs: number;
   job(id: JobId): JobView | undefined;
   readonly jobCount: number;
-  /** In order of submission. */
+  /** Returns the jobs in order of submission. */
   jobs(): Iterable<JobView>;
-  /** The newest first, beginning with the job that was submitted right before this one; null begins with the newest. */
+  /** Returns the matching jobs, newest first. If `before` is set, only jobs submitted before that job are returned. */
   newestJobs(before: JobId | null, query?: JobQuery): Iterable<JobView>;
-  /** How a job ended whose record was evicted; null if there is such a record, or if the job is unknown. */
+  /** Returns the final state of an evicted job, or null if the job is unknown or has not been evicted. */
   endOfEvicted(id: JobId, namespace?: string): RunEnd['state'] | null;
-  /** At most `limit` ids with this prefix. */
+  /** Returns at most `limit` ids with this prefix. */
   jobIdsWith(prefix: string, limit: number): readonly JobId[];
   task(epoch: Epoch): Task | undefined;
   worker(id: NodeId): WorkerView | undefined;
-  /** In id order. */
+  /** Returns the workers, sorted by id. */
   workers(): Iterable<WorkerView>;
-  /** In key order. */
+  /** Returns the schedules, sorted by key. */
   schedules(): Iterable<Schedule>;
   schedule(key: string): Schedule | undefined;
   namedLimit(name: string): NamedLimit | undefined;
-  /** In name order. */
+  /** Returns the named limits, sorted by name. */
   namedLimits(): Iterable<NamedLimit>;
   dataset(name: string): Dataset | undefined;
-  /** In name order. */
+  /** Returns the datasets, sorted by name. */
   datasets(): Iterable<Dataset>;
-  /** Code of this version that a job or a schedule of the namespace holds. Default: the namespace of the view. */
+  /**
+   * Returns the sent code with this version, if a job or schedule in the namespace has it. The namespace defaults to
+   * that of the view.
+   */
   code(version: string, namespace?: string): JobCode | undefined;
   stream(name: string): StreamView | undefined;
-  /** In name order. */
+  /** Returns the streams, sorted by name. */
   streams(): Iterable<StreamView>;
   readonly limits: ClusterLimits;
-  /** The state is above its budget, and takes no new jobs. */
+  /** True if the state exceeds its size budget, so that new jobs are refused. */
   readonly isFull: boolean;
-  /** The bytes of a job in a snapshot; 0 for an unknown one. */
+  /** Returns the size of a job in a snapshot, or 0 if the job is unknown. */
   jobBytes(id: JobId): number;
-  /** 0: the cluster requires no tokens. */
+  /** The number of access tokens. While it is 0, requests need no token. */
   readonly tokenCount: number;
-  /** Also a revoked one. */
+  /** Returns the token with this id, even if it is revoked. */
   token(id: string): Token | undefined;
-  /** In id order, with the revoked ones. */
+  /** Returns all tokens sorted by id, including revoked ones. */
   tokens(): Iterable<Token>;
-  /** Changes on request, the newest first. */
+  /** Returns the records of the audit log, newest first. */
   auditRecords(): Iterable<AuditRecord>;
-  /** Also one without quotas that uses nothing. */
+  /** Returns the quotas and usage of a namespace. Any name is valid, since namespaces need not be created. */
   namespace(name: string): Namespace;
-  /** In name order: those that have quotas or use something, and `default`. */
+  /** Returns `default` and all namespaces that have quotas or use resources, sorted by name. */
   namespaces(): Iterable<Namespace>;
-  /** In name order: those with quotas. */
+  /** Returns the namespaces that have quotas, sorted by name. */
   limitedNamespaces(): Iterable<Namespace>;
-  /** All referenced blobs, in no particular order. */
+  /** Returns all referenced blobs, in no particular order. */
   heldBlobs(): Iterable<BlobHash>;
-  /** Number of references to a blob. */
+  /** Returns the number of references to a blob. */
   referencesTo(hash: BlobHash): number;
   isHeld(hash: BlobHash): boolean;
-  /** Whether a copy with this stamp can be deleted. */
+  /** Returns true if a copy with this stamp can be deleted. */
   mayDeleteBlob(hash: BlobHash, stamp: LogIndex): boolean;
-  /** Whether a node or a runner of the namespace, past or present, offered this job type. Default: the namespace of the view. */
+  /**
+   * Returns true if a node or a runner of the namespace, past or present, offered this job type. Default: the namespace
+   * of the view.
+   */
   everOffered(name: string, namespace?: string): boolean;
-  /** Whether a node, past or present, has declared that jobs of this type need approvals. */
+  /** Returns true if a node, past or present, has declared that jobs of this type need approvals. */
   asksForApproval(name: string): boolean;
 }
 

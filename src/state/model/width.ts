@@ -1,6 +1,6 @@
 /**
- * Width: how many calls a task may have in progress at once. A call is what the control `parallel` counts: a request of `http`,
- * a program of `exec`, a call of a function, and the whole task of any other job type.
+ * Width: how many calls a task may have in progress at once. A call is what the control `parallel` counts: a request of
+ * `http`, a program of `exec`, a call of a function, and the whole task of any other job type.
  *
  * Where a call is a task, a job reaches its `parallel` with leases that share the slot of another of its leases.
  *

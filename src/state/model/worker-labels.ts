@@ -35,7 +35,7 @@ export function isWorkerLabel(value: unknown): value is string {
   return typeof value === 'string' && value.length <= WORKER_LABEL_LENGTH_MAX && LABEL.test(value);
 }
 
-/** Whether a worker has all labels that a job requires. `gpu` also stands for `gpu=a100`. */
+/** Returns true if a worker has all labels that a job requires. `gpu` also stands for `gpu=a100`. */
 export function hasLabels(worker: readonly string[], required: readonly string[]): boolean {
   return required.every((label) => worker.includes(label) || worker.some((other) => keyOf(other) === label));
 }

@@ -1,6 +1,6 @@
 /**
- * Which job types the token of a runner may work. A task shows the metadata and the input of its job, and its report decides
- * whether points are done.
+ * Which job types the token of a runner may work. A task shows the metadata and the input of its job, and its report
+ * decides whether points are done.
  */
 
 import { PolarisError } from '../../base/errors.ts';

@@ -1,10 +1,13 @@
 /**
  * NamespaceRegistry: the quotas of namespaces, and what each namespace uses of them.
  *
- * A namespace needs no record of its own: the registry knows those that have a quota or use something. The use follows from the
- * jobs and datasets, so a snapshot has only the quotas.
+ * A namespace needs no record of its own: the registry knows those that have a quota or use something. The use follows
+ * from the jobs and datasets, so a snapshot has only the quotas.
  *
- * Invariants: at most NAMESPACES_MAX have a quota · a quota below the use ends nothing, and refuses more · iterated in name order.
+ * Invariants:
+ * - at most NAMESPACES_MAX have a quota;
+ * - lowering a quota below the usage removes nothing, and only refuses growth;
+ * - iteration is in name order.
  */
 import { assert } from '../../base/assert.ts';
 import { NAMESPACES_MAX } from '../../base/limits.ts';
@@ -22,7 +25,7 @@ const NOTHING: Amounts<number> = { openJobs: 0, slots: 0, datasetBytes: 0 };
 
 export class NamespaceRegistry {
   readonly #quotas = new Map<string, Quotas>();
-  /** Without those that use nothing. */
+  /** The usage of each namespace. Namespaces that use nothing have no entry. */
   readonly #used = new Map<string, Amounts<number>>();
 
   get(name: string): Namespace {
@@ -34,19 +37,19 @@ export class NamespaceRegistry {
     return [...names].sort().map((name) => this.get(name));
   }
 
-  /** Those with a quota. */
+  /** Returns the namespaces that have quotas, sorted by name. */
   limited(): Namespace[] {
     return [...this.#quotas.keys()].sort().map((name) => this.get(name));
   }
 
-  /** False if too many have a quota already. */
+  /** Sets the quotas of a namespace. Returns false if too many namespaces have quotas. */
   put(name: string, quotas: Quotas): boolean {
     if (!this.#quotas.has(name) && this.#quotas.size >= NAMESPACES_MAX) return false;
     this.#quotas.set(name, quotas);
     return true;
   }
 
-  /** False if the namespace has no quotas. */
+  /** Removes the quotas of a namespace. Returns false if it has none. */
   drop(name: string): boolean {
     return this.#quotas.delete(name);
   }
@@ -59,7 +62,7 @@ export class NamespaceRegistry {
     else this.#used.delete(name);
   }
 
-  /** Why the namespace cannot use so much more; null if it can. */
+  /** Returns an error message if using `more` of a resource would exceed the quota, and null otherwise. */
   refusal(name: string, resource: keyof Quotas, more: number): string | null {
     const quota = this.#quotas.get(name)?.[resource] ?? null;
     const used = this.#used.get(name)?.[resource] ?? 0;

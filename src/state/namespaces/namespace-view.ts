@@ -1,8 +1,8 @@
 /**
  * NamespaceView: the replicated state as a client of one namespace sees it. What belongs to another one is absent.
  *
- * Nodes, their job types and blobs are shared by all namespaces. Access tokens and the audit log are shown as they are, since only
- * administrators may read them.
+ * Nodes, their job types and blobs are shared by all namespaces. Access tokens and the audit log are shown as they are,
+ * since only administrators may read them.
  */
 import type { BlobHash } from '../../base/handle.ts';
 import type { Epoch, JobId, LogIndex, NodeId } from '../../base/types.ts';
@@ -27,7 +27,7 @@ export class NamespaceView implements StateView {
     this.#namespace = namespace;
   }
 
-  // ---- of the namespace -------------------------------------------------------------------------------------------
+  // ---- Filtered by namespace --------------------------------------------------------------------------------------
 
   job(id: JobId): JobView | undefined {
     const job = this.#all.job(id);
@@ -134,7 +134,7 @@ export class NamespaceView implements StateView {
     return spec.namespace === this.#namespace;
   }
 
-  // ---- of the cluster ---------------------------------------------------------------------------------------------
+  // ---- Shared by all namespaces -----------------------------------------------------------------------------------
 
   get appliedIndex(): LogIndex {
     return this.#all.appliedIndex;
@@ -217,7 +217,7 @@ export class NamespaceView implements StateView {
   }
 }
 
-/** A stream under the name that its namespace uses. Its fields are getters, which a spread does not copy. */
+/** Copies a stream under its unqualified name. The fields are listed because a spread would not copy getters. */
 function named(stream: StreamView, name: string): StreamView {
   const { id, createdAt, schema, start, end, isSealed, bytes, maxAgeMs, maxBytes, chunks, readers, jobs, neededBy } =
     stream;

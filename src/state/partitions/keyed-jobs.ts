@@ -4,21 +4,25 @@
 import type { JobId } from '../../base/types.ts';
 import type { JobSpec } from '../model/job-types.ts';
 
-/** Each has a process on every worker that owns one of its partitions. */
+/**
+ * Maximum number of open jobs with partitions. Each needs a process on every worker that owns one of its partitions.
+ */
 export const KEYED_JOBS_MAX = 64;
-/** Of all open jobs together: the leader looks at each when a worker comes or goes. */
+/**
+ * Maximum number of partitions across all open jobs. The leader examines each of them when a worker joins or leaves.
+ */
 export const PARTITIONS_TOTAL_MAX = 16_384;
 
 export class KeyedJobs {
-  /** Numbers of partitions. */
+  /** The number of partitions of each job. */
   readonly #counts = new Map<JobId, number>();
 
-  /** In order of submission. */
+  /** Returns the ids of the jobs, in order of submission. */
   ids(): Iterable<JobId> {
     return this.#counts.keys();
   }
 
-  /** Why the job is not accepted; null if it is. */
+  /** Returns why the job is not accepted, or null if it is. */
   refusal({ partitions }: JobSpec): string | null {
     if (partitions === undefined) return null;
     if (this.#counts.size >= KEYED_JOBS_MAX) return `${KEYED_JOBS_MAX} jobs with partitions are not finished`;

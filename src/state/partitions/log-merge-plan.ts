@@ -1,6 +1,7 @@
 /**
- * Which chunks of a partition log become one: neighbours of similar size as in a stream, and single chunks of which most rows
- * were dropped, since one quiet partition would keep the blob of all others.
+ * Chooses which chunks of a partition log to merge. As in a stream, neighbours of similar size are merged. A single
+ * chunk is also rewritten if most of its rows were dropped, because one quiet partition would otherwise keep the whole
+ * blob alive.
  */
 import { MIB } from '../../base/units.ts';
 import type { LogChunk, LogMerge, PartitionLogView } from '../model/partition-types.ts';
@@ -9,14 +10,14 @@ import { fullnessOf, joinedRuns } from './partition-log.ts';
 
 /** A chunk is written again when that frees this much, and at least half of its blob. */
 const FREED_BYTES_MIN = 1 * MIB;
-/** Beyond this part of its limits, a log merges all neighbours that fit into one chunk. */
+/** Once a log has used this share of its limits, it merges any two neighbours that fit into one chunk. */
 const CROWDED = 0.5;
 
 export interface PlannedMerge extends LogMerge {
   readonly chunks: readonly LogChunk[];
 }
 
-/** Null if there is nothing to merge. */
+/** Returns the next merge, or null if there is nothing to merge. */
 export function nextLogMerge(log: PartitionLogView): PlannedMerge | null {
   const sizes = log.chunks.map(liveBytesOf);
   const sparse = log.chunks.findIndex(({ handle }, at) => {

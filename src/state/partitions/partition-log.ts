@@ -3,7 +3,9 @@
  *
  * A step adds one blob however many partitions it has, so the cost of a commit does not depend on their number.
  *
- * Invariants: the runs of a partition tile its rows, in the order of the chunks · each chunk has a run, and refers to its blob.
+ * Invariants:
+ * - the runs of a partition tile its rows, in the order of the chunks;
+ * - each chunk has a run, and refers to its blob.
  */
 import { must } from '../../base/assert.ts';
 import type { Handle } from '../../base/handle.ts';
@@ -13,12 +15,12 @@ import type { BlobReferences } from '../model/blob-references.ts';
 import type { LogChunk, LogMerge, PartitionLogView, Run } from '../model/partition-types.ts';
 import type { Retention, Slice } from '../model/stream-types.ts';
 
-/** Of one log: 1 MB of a snapshot. Merged chunks have up to 64 MiB. */
+/** Maximum number of chunks per log, which take 1 MB of a snapshot. A merged chunk holds up to 64 MiB. */
 export const LOG_CHUNKS_MAX = 8 * KIB;
-/** Of one log: 4 MB of a snapshot. */
+/** Maximum number of runs per log, which take 4 MB of a snapshot. */
 export const LOG_RUNS_MAX = 256 * KIB;
 
-/** `rows` more rows of a partition, from row `offset` of a blob on. */
+/** New rows for one partition. They begin at row `offset` of a blob. */
 export interface Addition extends Pick<Run, 'partition' | 'offset'> {
   readonly rows: number;
 }
@@ -41,7 +43,10 @@ export class PartitionLog {
     return this.#view;
   }
 
-  /** @param additions in partition order. Other rows of the blob do not count. */
+  /**
+   * Appends rows of a blob to their partitions. `additions` must be in partition order. Rows that it does not mention
+   * are ignored.
+   */
   append(handle: Handle, additions: readonly Addition[], addedAt: number): void {
     const { chunks, nextId } = this.#view;
     const rows = [...this.#view.rows];
@@ -58,7 +63,7 @@ export class PartitionLog {
     this.#view = { schema: handle.schema, rows, chunks: [...chunks, chunk], nextId: nextId + 1 };
   }
 
-  /** Drops the rows of partitions below the given ones. */
+  /** Drops old rows. `starts` maps a partition to the first row that it keeps. */
   trim(starts: ReadonlyMap<number, number>): void {
     if (starts.size === 0) return;
     const rows = this.#view.rows.map(({ start, end }, at) => ({ start: Math.max(start, starts.get(at) ?? 0), end }));
@@ -71,7 +76,10 @@ export class PartitionLog {
     this.#view = { ...this.#view, rows, chunks };
   }
 
-  /** Drops the chunks that are too old, and those without which `maxBytes` are left. The last one stays: it has the columns. */
+  /**
+   * Drops the oldest chunks while they are too old, or while at least `maxBytes` would remain. The last chunk is always
+   * kept, because its blob has the schema.
+   */
   retain({ maxAgeMs, maxBytes }: Retention, now: number): void {
     if (maxAgeMs === null && maxBytes === null) return;
     const starts = new Map<number, number>();
@@ -85,7 +93,10 @@ export class PartitionLog {
     this.trim(starts);
   }
 
-  /** False, without a change, unless the blob has exactly the rows that are left of these chunks, and maybe dropped ones. */
+  /**
+   * Replaces chunks with a merged blob. Returns false and changes nothing unless the blob has exactly their remaining
+   * rows. It may also contain rows that were dropped in the meantime.
+   */
   merge({ first, last, runs: given }: LogMerge, handle: Handle): boolean {
     const { chunks, rows, schema } = this.#view;
     const replaced = chunks.filter(({ id }) => first <= id && id <= last);
@@ -97,7 +108,7 @@ export class PartitionLog {
     const runs = clipped(given, rows);
     const expected = joinedRuns(replaced);
     if (runs.length !== expected.length || !runs.every((run, at) => hasSameRows(run, expected[at]!))) return false;
-    // In this order, because both may be the same blob.
+    // Add the new reference before releasing the old ones, because they may be the same blob.
     this.#blobs.hold(handle.hash);
     for (const chunk of replaced) this.#blobs.release(chunk.handle.hash);
     const at = chunks.indexOf(newest) + 1 - replaced.length;
@@ -106,7 +117,7 @@ export class PartitionLog {
   }
 }
 
-/** Without dropped rows; the same list if it has none. */
+/** Returns the runs without their dropped rows. If none were dropped, it returns the same array. */
 function clipped(runs: readonly Run[], rows: readonly Range[]): readonly Run[] {
   if (runs.every(({ partition, start }) => start >= rows[partition]!.start)) return runs;
   return runs.flatMap((run) => {
@@ -119,7 +130,7 @@ function hasSameRows(one: Run, other: Run): boolean {
   return one.partition === other.partition && one.start === other.start && one.end === other.end;
 }
 
-/** The runs of one blob that has the rows of these neighbours, partition after partition. */
+/** Returns the layout of a blob that merges these adjacent chunks, with the rows grouped by partition. */
 export function joinedRuns(chunks: readonly LogChunk[]): Run[] {
   const ranges = new Map<number, Range>();
   for (const { partition, start, end } of chunks.flatMap(({ runs }) => runs)) {
@@ -134,10 +145,10 @@ export function joinedRuns(chunks: readonly LogChunk[]): Run[] {
   return runs;
 }
 
-/** Where the rows of a partition are, from row `from` on or from the first that is left. */
+/** Returns the blob slices that hold a partition's remaining rows, starting at row `from`. */
 export function slicesOfPartition({ chunks }: PartitionLogView, partition: number, from = 0): Slice[] {
   const slices: Slice[] = [];
-  // Backwards, since most readers lack only the last rows.
+  // Search backwards, because most readers need only the newest rows.
   for (let at = chunks.length - 1; at >= 0; at--) {
     const { handle, runs } = chunks[at]!;
     const run = runs.find((one) => one.partition === partition);
@@ -149,7 +160,7 @@ export function slicesOfPartition({ chunks }: PartitionLogView, partition: numbe
   return slices.reverse();
 }
 
-/** As they are stored. */
+/** Returns the total size of the log's blobs. */
 export function bytesOfLog({ chunks }: PartitionLogView): number {
   return chunks.reduce((sum, { handle }) => sum + handle.bytes, 0);
 }
@@ -158,7 +169,7 @@ export function runCountOf({ chunks }: PartitionLogView): number {
   return chunks.reduce((sum, { runs }) => sum + runs.length, 0);
 }
 
-/** The part of its limits that a log has used. From 1 on it takes no step. */
+/** Returns the share of its limits that a log has used. At 1 or more, further steps are refused. */
 export function fullnessOf(log: PartitionLogView): number {
   return Math.max(log.chunks.length / LOG_CHUNKS_MAX, runCountOf(log) / LOG_RUNS_MAX);
 }

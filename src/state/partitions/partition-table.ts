@@ -1,11 +1,15 @@
 /**
  * PartitionTable: owner, position, changelog and result of each partition of one job.
  *
- * A step is judged for each partition by itself, so a partition moves to another owner by one entry while the old owner goes on
- * with its others. The old owner need not know: its next step is refused for that partition alone.
+ * A step (one commit by an owner) is accepted or refused for each partition separately. One log entry can therefore
+ * move a partition, while its old owner continues with the others. The old owner need not know: its next step is
+ * refused for that partition alone.
  *
- * Invariants: only the current epoch changes a partition · position, changed keys and result rows change together · positions
- * only grow, never pass an uncovered point, and never divide an output · the state can be read at the smallest position.
+ * Invariants:
+ * - only the current epoch changes a partition;
+ * - position, changed keys and result rows change together;
+ * - positions only grow, never pass an uncovered point, and never divide an output;
+ * - the state can be read at the smallest position.
  */
 import type { LogIndex, NodeId, Point, Range } from '../../base/types.ts';
 import type { CommandOf } from '../commands/table.ts';
@@ -25,9 +29,9 @@ import type { JobView } from '../model/views.ts';
 import { type Addition, emptyLog, fullnessOf, PartitionLog, runCountOf } from './partition-log.ts';
 import { coveredEnd, hasAllOutputs, smallestPosition } from './positions.ts';
 
-/** Records of skipped rows of one job: as many as of failed ranges. */
+/** Maximum number of records of skipped rows per job. It equals FAILED_RANGES_MAX. */
 export const SKIPPED_MAX = 1_000;
-/** So many runs, or partitions, take as much of a snapshot as one output. */
+/** This many runs take as much space in a snapshot as one output. */
 const RUNS_PER_OUTPUT = 8;
 
 const LOGS: readonly LogName[] = ['changes', 'results'];
@@ -75,7 +79,9 @@ export class PartitionTable {
     };
   }
 
-  /** Its size in a snapshot, as a number of outputs: it counts towards their limit for all jobs. */
+  /**
+   * The size of the partitions in a snapshot, in units of one output. It counts towards the cluster's limit of outputs.
+   */
   get weight(): number {
     const { changes, results, list } = this.view;
     const runs = runCountOf(changes) + runCountOf(results) + 2 * list.length;
@@ -87,14 +93,14 @@ export class PartitionTable {
     this.#list = this.#list.map((known, at) => (assigned.has(at) ? { ...known, owner, epoch } : known));
   }
 
-  /** The partitions of a worker, or of all workers, have no owner any more. */
+  /** Unassigns the partitions of one worker, or of all workers if none is given. */
   disown(worker?: NodeId): void {
     this.#list = this.#list.map((known) => {
       return worker === undefined || known.owner === worker ? { ...known, owner: null } : known;
     });
   }
 
-  /** @param now for how long the cluster has run */
+  /** Applies a step to each partition for which it is valid. `now` is the cluster's running time. */
   step(step: Step, job: JobView, now: number): Outcome {
     const refusal = this.#refusalOf(step);
     if (refusal !== null) return refusal;
@@ -122,12 +128,12 @@ export class PartitionTable {
     return this.#logs[log].merge(merge, handle) ? OK : refused('WRONG_STATE', 'these rows are other chunks now');
   }
 
-  /** Partitions that failed within the range, or anywhere, try again. False if there is none. */
+  /** Restarts the partitions that failed within the range (null for all). Returns false if there are none. */
   retry(range: Range | null): boolean {
     return this.#resolve(range, (known) => known);
   }
 
-  /** As `retry`, and the rows that fail there again are left out. */
+  /** Like `retry`, but rows of the failed range are skipped if they fail again. */
   skip(range: Range | null, job: JobView): boolean {
     return this.#resolve(range, (known, failure, partition) => {
       if (failure.start < failure.end) return { ...known, skipsBelow: failure.end };
@@ -136,17 +142,17 @@ export class PartitionTable {
     });
   }
 
-  /** Points that failed in `work` are left out. */
+  /** Records that points which failed in the job's `work` method are skipped. */
   skipPoints({ start, end, error }: Range & { readonly error: string }, rows: number, job: JobView): void {
     this.#addSkipped({ start, end, error: clipApplied(error, PARTITION_ERROR_MAX), partition: null, rows }, job);
   }
 
-  /** The operator has acknowledged what was skipped so far. */
+  /** Stops counting the rows skipped so far towards the tolerance, because the operator has seen them. */
   forgive(): void {
     this.#newlySkipped = 0;
   }
 
-  /** Why no partition of the step counts; null if each is judged by itself. */
+  /** Returns why the whole step is refused, or null if its partitions can be checked one by one. */
   #refusalOf(step: Step): Refusal | null {
     for (const name of LOGS) {
       const handle = step[name];
@@ -162,7 +168,7 @@ export class PartitionTable {
     return null;
   }
 
-  /** Whether the part is by the owner, and continues where the partition is. */
+  /** Returns true if the part comes from the partition's current owner, and continues at its current position. */
   #isNext(part: StepPart, step: Step): boolean {
     const known = this.#list[part.partition];
     if (known === undefined || known.owner === null || known.epoch !== part.epoch) return false;
@@ -171,7 +177,7 @@ export class PartitionTable {
     if ((part.compactedFrom ?? 0) > end + part.changes) return false;
     const to = reached(part, step);
     if (step.isLast && part.failure === null) return to === part.from && part.changes === 0;
-    // A step that moves nothing could count twice.
+    // Require progress or a failure, because a step that changes neither could be applied twice.
     return to > part.from || (to === part.from && part.failure !== null && part.changes + part.results === 0);
   }
 
@@ -194,7 +200,7 @@ export class PartitionTable {
     const before = this.#list;
     this.#list = before.map((known, partition) => {
       const { failure } = known;
-      // A failure of `finish` has an empty range, and goes with the last point.
+      // A failure in `finish` has an empty range, so it is attributed to the last point.
       const isMeant =
         failure !== null &&
         (range === null || (range.start < failure.end && Math.min(failure.start, failure.end - 1) < range.end));
@@ -219,7 +225,7 @@ function reached({ failure }: StepPart, { to }: Step): Point {
   return failure?.start ?? to;
 }
 
-/** Whether a partition of this step may be at a position. */
+/** Returns a predicate for the positions at which a partition may stop in this step. */
 function validPositions(job: JobView, { to, isLast }: Step): (position: Point) => boolean {
   const end = coveredEnd(job);
   if (isLast) return (position) => position === end && hasAllOutputs(job);
@@ -241,7 +247,8 @@ function additionsOf({ parts }: Step, log: LogName, accepted: ReadonlySet<StepPa
 function afterStep(known: PartitionView, part: StepPart, step: Step): PartitionView {
   const { keys, failure, compactedFrom } = part;
   const position = reached(part, step);
-  // An earlier one that still waits goes first, or a partition that is always ahead would never drop a row.
+  // Keep a pending compaction instead of replacing it. Otherwise a partition that is always ahead of the others would
+  // never drop a row.
   const compaction = known.compaction ?? (compactedFrom === null ? null : { below: compactedFrom, position });
   const { owner, epoch, skipsBelow } = known;
   const isFinished = step.isLast && failure === null;

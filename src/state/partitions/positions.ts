@@ -1,5 +1,5 @@
 /**
- * How far the partitions of a job are, how far they may go, and what stops them.
+ * Computes how far the partitions of a job have advanced, how far they may advance, and what blocks them.
  */
 import type { Point } from '../../base/types.ts';
 import { KIB } from '../../base/units.ts';
@@ -7,27 +7,27 @@ import type { PartitionsView } from '../model/partition-types.ts';
 import { pointsOf } from '../model/selection.ts';
 import type { JobView } from '../model/views.ts';
 
-/** With so many outputs that some partition has not applied, no new points of the job are granted. */
+/** Backpressure: a job gets no grants for new points while this many outputs wait to be applied by a partition. */
 export const PARTITION_BACKLOG_MAX = 1 * KIB;
 
-/** All points below it are covered, so their outputs are known and can be applied in range order. */
+/** Returns the first point that is not covered. All outputs below it are known, so they can be applied in order. */
 export function coveredEnd({ spec, coverage: { first } }: Pick<JobView, 'spec' | 'coverage'>): Point {
   return first?.start === spec.start ? first.end : spec.start;
 }
 
-/** Whether no further output can come. */
+/** Returns true if no further output can come. */
 export function hasAllOutputs({ spec, end, isOpenEnded, coveredPoints }: JobView): boolean {
   return !isOpenEnded && coveredPoints === pointsOf(spec).count(spec.start, end);
 }
 
-/** The outputs below it are in the state of all partitions. The keys are read at this point. */
+/** Returns the position of the slowest partition. The keyed state is read as of this point. */
 export function smallestPosition({ list }: Pick<PartitionsView, 'list'>): Point {
   return list.reduce((least, { position }) => Math.min(least, position), Number.POSITIVE_INFINITY);
 }
 
 /**
- * Describes the first failure that a partition waits at; null if there is none. It can become part of the state, which must have the
- * same hash on older nodes, so it does not use `rangeText`.
+ * Describes the first failure that blocks a partition, or returns null. The text may be stored and must be identical on
+ * older replicas, so it does not use `rangeText`.
  */
 export function failureText(job: JobView, { list }: PartitionsView): string | null {
   const number = list.findIndex(({ failure }) => failure !== null);
@@ -41,7 +41,7 @@ export function failureText(job: JobView, { list }: PartitionsView): string | nu
   return `all partitions wait for the failed rows [${failed.start}, ${failed.end}); retry or skip: ${failed.error}`;
 }
 
-/** Whether no partition can take another step unless the operator retries or skips what has failed. */
+/** Returns true if no partition can take another step unless the operator retries or skips what has failed. */
 export function isStuck(job: JobView, { list }: PartitionsView): boolean {
   const working = list.filter(({ failure, isFinished }) => failure === null && !isFinished);
   const hasFailed = list.some(({ failure }) => failure !== null);

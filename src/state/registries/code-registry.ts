@@ -1,8 +1,9 @@
 /**
- * CodeRegistry: the sent code that the jobs and schedules of each namespace have. It follows from them, and is in no snapshot.
+ * CodeRegistry: the sent code that the jobs and schedules of each namespace have. It is derived from them, so snapshots
+ * do not store it.
  *
- * Code counts against the quota of dataset bytes once per namespace, while an open job or a schedule has it. Finished jobs do not
- * count, since a user cannot remove them.
+ * Code counts against the quota of dataset bytes once per namespace, while an open job or a schedule has it. Finished
+ * jobs do not count, since a user cannot remove them.
  */
 import { assert } from '../../base/assert.ts';
 import { sameHandle } from '../../base/handle.ts';
@@ -17,14 +18,17 @@ type Holder = Pick<JobSpec, 'namespace' | 'code'>;
 interface Held {
   readonly code: JobCode;
   holders: number;
-  /** Those of them that are open jobs or schedules. */
+  /** How many of the holders are open jobs or schedules. Only these count towards the quota. */
   users: number;
 }
 
 export class CodeRegistry {
   readonly #blobs: BlobReferences;
   readonly #namespaces: NamespaceRegistry;
-  /** By namespace and version. Clients may have packed one version into different bytes. */
+  /**
+   * The code by namespace and version. Each value is a list, because clients may pack the same version into different
+   * blobs.
+   */
   readonly #held = new Map<string, Held[]>();
 
   constructor(blobs: BlobReferences, namespaces: NamespaceRegistry) {
@@ -37,8 +41,8 @@ export class CodeRegistry {
   }
 
   /**
-   * Why the namespace cannot use the code; null if it can.
-   * @param replaced the code that an open job or a schedule gives up for it.
+   * Returns why the namespace cannot use the code, or null if it can.
+   * @param replaced the code that the new code replaces, whose quota may be freed
    */
   refusal(namespace: string, code: StampedCode, replaced?: JobCode): Refusal | null {
     const lost = this.#blobs.refusalOfInput(code.handle, code.stamp);
@@ -49,12 +53,12 @@ export class CodeRegistry {
     return excess === null ? null : refused('QUOTA_EXCEEDED', `${excess}, which includes the code of open jobs`);
   }
 
-  /** An open job or a schedule has its code from now on. */
+  /** Registers the code of an open job or a schedule. */
   add(holder: Holder): void {
     this.#count(holder, 1, 1);
   }
 
-  /** An open job or a schedule has it no longer. */
+  /** Unregisters the code of an open job or a schedule. */
   remove(holder: Holder): void {
     this.#count(holder, -1, -1);
   }

@@ -1,26 +1,29 @@
 /**
- * EncodedJobs: the bytes of all jobs in a snapshot, kept from one snapshot to the next.
+ * EncodedJobs: a cache of the encoded jobs, kept from one snapshot to the next.
  *
- * A snapshot of 100,000 jobs would otherwise stop the node for half a second. Only jobs that have changed are encoded again,
- * most of them before the snapshot is taken. The others are copied in blocks, because a copy for each job takes longer than its
- * bytes.
+ * Encoding 100,000 jobs would block the node for half a second. With the cache, only changed jobs are encoded again,
+ * mostly before the snapshot is taken. The others are copied in blocks, because one copy per job has too much overhead.
+ * A job's "place" is its index in the registry's list.
  *
- * Invariant: the bytes are those of the current states, so each change of a job is announced by `changed`.
+ * Invariant: the cache is never out of date, provided that `changed` is called for every change of a job.
  */
 import { must } from '../../base/assert.ts';
 import { costOfValues, type Steps } from '../../base/steps.ts';
 
-/** Jobs in one block, some 80 KB. */
+/** The number of jobs per block, which then has about 80 KB. */
 const BLOCK_JOBS = 256;
-/** Changed jobs of a block after which it is encoded again: half a millisecond of work. */
+/** A block is encoded again once this many of its jobs have changed. That takes about half a millisecond. */
 const STALE_JOBS_MAX = 64;
 const NOTHING = new Uint8Array(0);
 
 interface Block {
   readonly bytes: Uint8Array;
-  /** Where the bytes of each job end. */
+  /** The end offset of each job in `bytes`. */
   readonly ends: readonly number[];
-  /** Jobs that have changed since, by their place in the block, with their present bytes if these are known. */
+  /**
+   * The jobs that have changed since the block was encoded, by index in the block. The value is the new encoding, or
+   * null if there is none yet.
+   */
   readonly stale: Map<number, Uint8Array | null>;
 }
 
@@ -34,7 +37,7 @@ export class EncodedJobs<J> {
     this.#encode = encode;
   }
 
-  /** The job at this place was added or evicted, or is about to change. */
+  /** Invalidates the job at this place, because it was added or evicted, or is about to change. */
   changed(place: number): void {
     const number = Math.floor(place / BLOCK_JOBS);
     const block = this.#blocks[number] ?? blockOf([]);
@@ -43,19 +46,25 @@ export class EncodedJobs<J> {
     if (block.stale.size >= STALE_JOBS_MAX) this.#crowded.add(number);
   }
 
-  /** The jobs at all these places are encoded differently from now on. */
+  /** Invalidates all `count` jobs, for example because the encoding has changed. */
   clear(count: number): void {
     this.#blocks = [];
     this.#crowded.clear();
     for (let place = 0; place < count; place++) this.changed(place);
   }
 
-  /** Does a part of the work of the next snapshot. Must not be called while a job changes. */
+  /**
+   * Encodes one block with many changed jobs ahead of the next snapshot. It must not be called while a job is being
+   * changed.
+   */
   prepare(order: readonly (J | null)[]): void {
     for (const number of this.#crowded) return this.#renew(number, [...this.#rows(number, order)]);
   }
 
-  /** The bytes of all jobs in the order of their places. Null stands for an evicted job. No job may change between the steps. */
+  /**
+   * Returns the encoded blocks of all jobs. Null entries in `order` are evicted jobs. No job may change between the
+   * steps.
+   */
   *blocks(order: readonly (J | null)[]): Steps<readonly Uint8Array[]> {
     for (let number = 0; number * BLOCK_JOBS < order.length; number++) {
       const known = this.#blocks[number];
@@ -64,7 +73,10 @@ export class EncodedJobs<J> {
     return this.#blocks.map(({ bytes }) => bytes);
   }
 
-  /** The length of all blocks. Only a job that has changed since the last call is encoded. No job may change between the steps. */
+  /**
+   * Returns the total size of the encoded jobs, and encodes only those that have changed. No job may change between the
+   * steps.
+   */
   *measure(order: readonly (J | null)[]): Steps<number> {
     let bytes = 0;
     for (let number = 0; number * BLOCK_JOBS < order.length; number++) {
@@ -81,7 +93,7 @@ export class EncodedJobs<J> {
     return bytes;
   }
 
-  /** The bytes of the job at this place. They are kept until it changes. */
+  /** Returns the encoding of one job, and caches it until the job changes. */
   row(place: number, job: J): Uint8Array {
     const row = this.#row(place) ?? this.#encode(job);
     const stale = this.#blocks[Math.floor(place / BLOCK_JOBS)]?.stale;
@@ -110,7 +122,7 @@ export class EncodedJobs<J> {
     this.#crowded.delete(number);
   }
 
-  /** The jobs at these places, in ascending order, move together. */
+  /** Compacts the cache after evictions: the jobs at these ascending places move to the places 0, 1, 2 and so on. */
   closeGaps(places: readonly number[]): void {
     const blocks: Block[] = [];
     this.#crowded.clear();
@@ -126,7 +138,7 @@ export class EncodedJobs<J> {
     this.#blocks = blocks;
   }
 
-  /** The bytes of a job; null if they are not known or out of date. */
+  /** Returns the cached encoding of a job, or null if it is missing or out of date. */
   #row(place: number): Uint8Array | null {
     const block = this.#blocks[Math.floor(place / BLOCK_JOBS)];
     const within = place % BLOCK_JOBS;

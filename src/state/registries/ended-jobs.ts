@@ -1,15 +1,18 @@
 /**
- * EndedJobs: the ids and end states of jobs whose records were evicted, so that a submit that is repeated much later does
- * not run the job again.
+ * EndedJobs: the ids and end states of jobs whose records were evicted, so that a submit that is repeated much later
+ * does not run the job again.
  *
- * They are records of 17 bytes in a few buffers, which are also their encoding in a snapshot: 1.7 MB for 100,000, instead of
- * some 15 MB for as many strings in a Map. A lookup scans 32-bit hashes of the ids, some 20 µs for as many. In a namespace
- * other than `default`, an id is mixed with the name of its namespace, so that no other one finds the job.
+ * They are records of 17 bytes in a few buffers, which are also their encoding in a snapshot: 1.7 MB for 100,000,
+ * instead of some 15 MB for as many strings in a Map. A lookup scans 32-bit hashes of the ids, some 20 µs for as many.
+ * In a namespace other than `default`, an id is mixed with the name of its namespace, so that no other one finds the
+ * job.
  *
- * Each namespace has a queue, so that it forgets only its own jobs. That of `default` also has the records of older protocol
- * versions, and those of namespaces that had to give up their queues.
+ * Each namespace has a queue, so that it forgets only its own jobs. That of `default` also has the records of older
+ * protocol versions, and those of namespaces that had to give up their queues.
  *
- * Invariants: a queue has at most its share of ENDED_JOBS_MAX, the latest ones · at most NAMESPACES_MAX further queues.
+ * Invariants:
+ * - a queue has at most its share of ENDED_JOBS_MAX, the latest ones;
+ * - at most NAMESPACES_MAX further queues.
  */
 import { must } from '../../base/assert.ts';
 import { ENDED_JOBS_MAX, NAMESPACES_MAX } from '../../base/limits.ts';
@@ -21,9 +24,9 @@ import { DEFAULT_NAMESPACE } from '../namespaces/namespace.ts';
 export type EndState = RunEnd['state'];
 
 const ID_BYTES = 16;
-/** The id and the state. */
+/** A record consists of the id and one byte for the final state. */
 export const ENDED_JOB_BYTES = ID_BYTES + 1;
-/** By their number in a record: new ones are added at the end. */
+/** A record stores the index of its state in this list, so add new states at the end. */
 export const END_STATES: readonly EndState[] = ['done', 'failed', 'cancelled'];
 const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
 const DASH = 0x2d;
@@ -31,23 +34,23 @@ const DIGIT_0 = 0x30;
 const LETTER_A = 0x61;
 const FNV_BASIS = 0x811c9dc5;
 const FNV_PRIME = 0x01000193;
-/** Records in the smallest buffer. */
+/** The capacity of the smallest buffer, in records. */
 const CAPACITY_MIN = 64;
 
 /** The queue of a namespace other than `default`. */
 export interface EndedJobsOf {
   readonly namespace: string;
-  /** The oldest first. */
+  /** The concatenated records, oldest first. */
   readonly records: Uint8Array;
 }
 
 export class EndedJobs {
   readonly #common = new RecordQueue();
-  /** The one that got a record longest ago first. None is empty. */
+  /** The non-empty queues of namespaces other than `default`, least recently used first. */
   readonly #apart = new Map<string, RecordQueue>();
   readonly #pool = new EvictingPool(ENDED_JOBS_MAX);
 
-  /** From `encoded` and `apart`. */
+  /** Restores an instance from the values of its getters `encoded` and `apart`. */
   static from(encoded: Uint8Array, apart: readonly EndedJobsOf[] = []): EndedJobs {
     const jobs = new EndedJobs();
     jobs.#append(DEFAULT_NAMESPACE, encoded);
@@ -64,7 +67,10 @@ export class EndedJobs {
     return [...this.#apart].map(([namespace, { records }]) => ({ namespace, records: records.slice() }));
   }
 
-  /** Ids that are no UUIDs are ignored; HTTP accepts none. @param account the namespace whose queue gets the record */
+  /**
+   * Remembers how a job ended. Ids other than UUIDs are ignored, since the HTTP API does not accept them.
+   * @param account the namespace whose queue gets the record
+   */
   add(id: JobId, state: EndState, namespace = DEFAULT_NAMESPACE, account = namespace): void {
     const bytes = bytesOf(id, namespace);
     if (bytes === null) return;
@@ -80,7 +86,7 @@ export class EndedJobs {
     this.#pool.trim((largest) => this.#forget(largest, 1));
   }
 
-  /** How the job ended; null if it is not among the latest. */
+  /** Returns how the job ended, or null if it is not remembered. */
   stateOf(id: JobId, namespace = DEFAULT_NAMESPACE): EndState | null {
     const bytes = bytesOf(id, namespace);
     if (bytes === null) return null;
@@ -98,7 +104,8 @@ export class EndedJobs {
     this.#apart.delete(account);
     if (queue !== this.#common) this.#apart.set(account, queue);
     this.#pool.add(account, records.length / ENDED_JOB_BYTES);
-    // Records have no time, and a queue that must lose one has hundreds: names decide among equally long queues.
+    // Records have no timestamp, so all queues get the same age. The pool then breaks ties between equally long queues
+    // by name.
     this.#pool.setOldest(account, 0);
   }
 
@@ -115,7 +122,7 @@ export class EndedJobs {
 /** Records in the order of their arrival, in a buffer of at most four times their size. */
 class RecordQueue {
   #buffer = new Uint8Array(0);
-  /** Of the ids, in the places of their records. */
+  /** The hash of each record's id, at the same index as the record. */
   #hashes = new Uint32Array(0);
   #start = 0;
   #end = 0;
@@ -124,7 +131,7 @@ class RecordQueue {
     return this.#end - this.#start;
   }
 
-  /** Valid until the next change. */
+  /** A view into the buffer, which is valid only until the next change. */
   get records(): Uint8Array {
     return this.#buffer.subarray(this.#start * ENDED_JOB_BYTES, this.#end * ENDED_JOB_BYTES);
   }
@@ -159,7 +166,7 @@ class RecordQueue {
     return this.#buffer.subarray(at, at + ID_BYTES);
   }
 
-  /** Moves the records to the start of a buffer for twice as many as are needed. */
+  /** Moves the records to the start of a new buffer with twice the needed capacity. */
   #resize(needed: number): void {
     const hashes = new Uint32Array(Math.max(CAPACITY_MIN, 2 * needed));
     hashes.set(this.#hashes.subarray(this.#start, this.#end));
@@ -172,7 +179,7 @@ class RecordQueue {
   }
 }
 
-/** For errors of requests that need the record of the job. */
+/** Returns the error message for a request that needs the record of an evicted job. */
 export function evictedText(id: JobId, state: EndState): string {
   return `job ${id} is ${state}, and its record was deleted`;
 }
@@ -192,7 +199,7 @@ function bytesOf(id: JobId, namespace: string): Uint8Array | null {
   return bytes;
 }
 
-/** Changes the bytes in a way that depends on the namespace. */
+/** Scrambles an id with the name of its namespace, so that a lookup in another namespace does not find it. */
 function mix(bytes: Uint8Array, namespace: string): void {
   let hash = FNV_BASIS;
   for (let at = 0; at < namespace.length; at++) hash = Math.imul(hash ^ namespace.charCodeAt(at), FNV_PRIME);
@@ -202,7 +209,7 @@ function mix(bytes: Uint8Array, namespace: string): void {
   }
 }
 
-/** FNV-1a, which also separates ids that differ in one digit. */
+/** Hashes an id with FNV-1a, which separates even ids that differ in a single digit. */
 function hashOf(bytes: Uint8Array): number {
   let hash = FNV_BASIS;
   for (const byte of bytes) hash = Math.imul(hash ^ byte, FNV_PRIME);

@@ -1,10 +1,11 @@
 /**
- * JobIndex: the jobs with a state, a job type, a label or a namespace, so that a search among 100,000 jobs looks only at those
- * that it may find.
+ * JobIndex: an inverted index of the jobs by state, job type, label and namespace, so that a search need not scan
+ * 100,000 jobs.
  *
- * It follows from the jobs, and no snapshot has it. An entry takes some 40 bytes, and a label that only one job has some 200.
+ * It is derived from the jobs, so snapshots do not store it. An entry takes about 40 bytes, or 200 for a label that
+ * only one job has.
  *
- * Invariant: a job is in the sets of its terms, and in no others.
+ * Invariant: a job is in exactly the sets of its terms.
  */
 import type { Labels } from '../model/annotations.ts';
 import type { JobState } from '../model/job-types.ts';
@@ -25,19 +26,19 @@ export class JobIndex<J extends IndexedJob> {
     for (const term of termsOf(job)) this.#drop(term, job);
   }
 
-  /** Its state has changed. */
+  /** Updates the index after the job's state has changed. */
   moved(job: J): void {
     for (const state of STATES) if (state !== job.state) this.#drop(stateTerm(state), job);
     this.#put(stateTerm(job.state), job);
   }
 
-  /** Its labels have changed from these. */
+  /** Updates the index after the job's labels have changed. */
   relabelled(job: J, before: Labels): void {
     for (const term of labelTerms(before)) this.#drop(term, job);
     for (const term of labelTerms(job.annotations.labels)) this.#put(term, job);
   }
 
-  /** Sets of which the jobs of the query are in all: each is a list, and a job must be in one of its sets. The smallest comes first. */
+  /** Returns one selection per condition of the query, smallest first. A job matches if it is in all of them. */
   select({ namespace, name, states = [], labels = {} }: JobQuery): readonly Selection<J>[] {
     const terms = [
       ...(namespace === undefined ? [] : [[namespaceTerm(namespace)]]),
@@ -61,7 +62,7 @@ export class JobIndex<J extends IndexedJob> {
   }
 }
 
-/** The jobs in any of some sets that have none in common. */
+/** The union of several disjoint sets of jobs. */
 export class Selection<J> {
   readonly size: number;
   readonly #sets: readonly ReadonlySet<J>[];

@@ -27,9 +27,12 @@ import { JobIndex } from './job-index.ts';
 import { JobRetention } from './job-retention.ts';
 import { encodeJob } from './state-snapshot.ts';
 
-/** Texts in the specifications and labels of a namespace's jobs: 100,000 jobs with 200 bytes each, and half as much again. */
+/**
+ * Maximum total size of the specifications and labels of a namespace's jobs. It allows 100,000 jobs of 200 bytes each,
+ * with 50 % to spare.
+ */
 export const SPEC_BYTES_TOTAL_MAX = 32 * MIB;
-/** Before protocol version 2: metadata of all jobs together, and the number of open jobs. */
+/** These two limits apply before protocol version 2: the total size of all metadata, and the number of open jobs. */
 export const METADATA_TOTAL_BYTES_MAX = 20 * MIB;
 export const OPEN_JOBS_MAX_BEFORE = 1_000;
 const DAY_MS = 24 * 3_600_000;
@@ -37,27 +40,34 @@ const DAY_MS = 24 * 3_600_000;
 const FULL = 'the replicated state is full of unfinished jobs: let some of them end, or cancel them';
 
 const CHECKED_JOBS_MAX = 10_000;
-/** Gaps that are left however few jobs there are, so that few evictions close them. */
+/**
+ * The list of jobs may always have this many gaps from evictions, so that a short list is not compacted all the time.
+ */
 const GAPS_MIN = 1_000;
 
-/** A search looks at the jobs that it may find one by one, unless they are so large a part of all that a sorted list costs more. */
+/**
+ * A search sorts the candidates from the index if they are at most this share of all jobs. Otherwise scanning all jobs
+ * is cheaper.
+ */
 const SELECTED_PART_MAX = 1 / 8;
 
-/** A job for readers. Only `change` gives one that can be changed, so that no snapshot has an older state of it. */
+/** A read-only job. Use `change` to get a mutable one, because that also invalidates its cached encoding. */
 export type KnownJob = JobView & Pick<Job, 'finished'>;
 type Sized = Pick<Job, 'spec' | 'annotations'>;
 
 export class JobRegistry {
   readonly #byId = new Map<JobId, Job>();
-  /** In order of submission, with gaps where jobs were evicted. */
+  /** The jobs in order of submission. An evicted job leaves a null. */
   #order: (Job | null)[] = [];
   readonly #encoded = new EncodedJobs<Job>((job) => encodeJob(job, this.#protocol));
   readonly #index = new JobIndex<Job>();
-  /** In the order in which they finished, with the sum of the corrections of the clock since then. */
+  /**
+   * The finished jobs in the order in which they finished. Each value is the sum of the clock corrections since then.
+   */
   readonly #finished = new Map<JobId, number>();
   /** The newest job of each named run, by the key of the run. */
   readonly #newestOfRuns = new Map<string, Job>();
-  /** The state is above its budget, and nothing can be freed (leader/state-budget.ts). */
+  /** True if the state exceeds its size budget and nothing can be freed (leader/state-budget.ts). */
   isFull = false;
   #protocol = 1;
   #limits = DEFAULT_LIMITS;
@@ -80,19 +90,19 @@ export class JobRegistry {
     return this.#retention.outputCount;
   }
 
-  /** Negative if the namespace of the job holds more than its share of outputs. */
+  /** Returns how many more outputs the job's namespace may hold. The result is negative if it exceeds its share. */
   roomForOutputs(job: KnownJob): number {
     return this.#retention.roomForOutputs(job);
   }
 
-  /** Asked once in some hundred failures, so the sum is not kept. */
+  /** The sum is computed on demand, because it is needed only once per FAILURE_BYTES_STEP failures. */
   hasRoomForFailures(): boolean {
     let bytes = 0;
     for (const job of this.#byId.values()) if (!job.finished) bytes += job.failureBytes;
     return bytes < OPEN_FAILURE_BYTES_MAX;
   }
 
-  /** A newer protocol version takes effect: it has other limits. */
+  /** Switches to a newer protocol version, which changes the encoding of jobs and their limits. */
   setProtocol(protocol: number): void {
     this.#protocol = protocol;
     this.#encoded.clear(this.#order.length);
@@ -113,7 +123,10 @@ export class JobRegistry {
     return retention;
   }
 
-  /** Compares the running counter with the actual number of outputs, while that takes little time. */
+  /**
+   * Asserts that the running count of outputs is right. The check is skipped if there are too many jobs to do it
+   * quickly.
+   */
   check(): void {
     if (this.#byId.size > CHECKED_JOBS_MAX) return;
     let outputs = 0;
@@ -121,7 +134,7 @@ export class JobRegistry {
     assert(outputs === this.outputCount, 'the number of outputs matches the jobs');
   }
 
-  /** Adds to the number of outputs; negative if some were folded. */
+  /** Adjusts the running count of outputs. `difference` is negative if outputs were folded or merged. */
   countOutputs(id: JobId, difference: number): void {
     this.#retention.countOutputs(this.registered(id), difference);
   }
@@ -134,45 +147,45 @@ export class JobRegistry {
     return this.#newestOfRuns.get(key)?.spec.id ?? null;
   }
 
-  /** The job, to change it. */
+  /** Returns a job for modification, and invalidates its cached encoding. */
   change(id: JobId): Job | undefined {
     const job = this.#byId.get(id);
     return job === undefined ? undefined : this.changing(job);
   }
 
-  /** To be called before each change of a job that `change` did not return. */
+  /** Invalidates the cached encoding of a job. Call it before modifying a job that did not come from `change`. */
   changing(job: Job): Job {
     this.#encoded.changed(job.place);
     return job;
   }
 
-  /** Called after each command, so that the next snapshot takes less time. */
+  /** Encodes some changed jobs after each command, so that the next snapshot takes less time. */
   prepareSnapshot(): void {
     this.#encoded.prepare(this.#order);
   }
 
-  /** The bytes of all jobs in a snapshot, in order of submission. */
+  /** Returns the bytes of all jobs in a snapshot, in order of submission. */
   encoded(): Steps<readonly Uint8Array[]> {
     return this.#encoded.blocks(this.#order);
   }
 
-  /** The length of `encoded`, without a copy. */
+  /** Returns the total size of `encoded`, without copying the bytes. */
   measured(): Steps<number> {
     return this.#encoded.measure(this.#order);
   }
 
-  /** The bytes of a job in a snapshot; 0 for an unknown one. */
+  /** Returns the size of a job in a snapshot, or 0 if the job is unknown. */
   bytesOf(id: JobId): number {
     const job = this.#byId.get(id);
     return job === undefined ? 0 : this.#encoded.row(job.place, job).length;
   }
 
-  /** In order of submission. */
+  /** Returns the jobs in order of submission. */
   values(): IterableIterator<KnownJob> {
     return this.#byId.values();
   }
 
-  /** Newest first, from the job that was submitted right before this one; from the newest with null. */
+  /** Yields the matching jobs, newest first. If `before` is set, only jobs submitted before that job are yielded. */
   *newest(before: JobId | null, query: JobQuery = {}): Generator<KnownJob> {
     const from = before === null ? this.#order.length : (this.#byId.get(before)?.place ?? 0);
     const [smallest, ...others] = this.#index.select(query).filter(({ size }) => size < this.#byId.size);
@@ -188,12 +201,12 @@ export class JobRegistry {
     }
   }
 
-  /** The state of a job has changed. */
+  /** Updates the search index after the state of a job has changed. */
   moved(id: JobId): void {
     this.#index.moved(this.registered(id));
   }
 
-  /** Indexes of the finished jobs among all jobs, in the order in which they finished. */
+  /** Returns the indexes of the finished jobs among all jobs, in the order in which they finished. */
   finishedPlaces(): number[] {
     const places = [...this.#finished.keys()].map((id) => this.registered(id).place);
     const sorted = [...places].sort((left, right) => left - right);
@@ -206,12 +219,12 @@ export class JobRegistry {
     return places.map((place) => must(indexes.get(place), 'a finished job is registered'));
   }
 
-  /** Of each finished job, the sum of the corrections of the clock since then. */
+  /** Returns, for each finished job, the sum of the clock corrections since it finished. */
   finishedMovedMs(): number[] {
     return [...this.#finished.values()];
   }
 
-  /** The clock was corrected: finished jobs are kept as long as before. */
+  /** Records a clock correction, so that it does not change how long finished jobs are kept. */
   clockCorrected(byMs: number): void {
     for (const [id, movedMs] of this.#finished) this.#finished.set(id, movedMs + byMs);
   }
@@ -225,7 +238,7 @@ export class JobRegistry {
     return ids;
   }
 
-  /** Why no more jobs are accepted; null if they are. */
+  /** Returns why this job cannot be opened, or null if there is room for it. */
   refusal(job: Sized): string | null {
     const countMax = this.#protocol < SINCE.clusterLimits ? OPEN_JOBS_MAX_BEFORE : this.#limits.openJobs;
     if (this.#byId.size - this.#finished.size >= countMax) return `${countMax} jobs are not finished`;
@@ -236,7 +249,7 @@ export class JobRegistry {
     return this.isFull ? FULL : this.#retention.refusal(job, bytes);
   }
 
-  /** The texts whose length has only a high limit for each job. */
+  /** Returns the size of the parts of a job that can be large. They count towards SPEC_BYTES_TOTAL_MAX. */
   #sizeOf({ spec: { metadata, submittedMetadata = '', options, points, reuses, named }, annotations }: Sized): number {
     const lists = (points?.length ?? 0) + (reuses?.keys.length ?? 0) * KEPT_KEYS_BYTES + sizeOfNamedRun(named);
     const bytes = utf8Length(metadata) + utf8Length(submittedMetadata) + lists;
@@ -245,7 +258,10 @@ export class JobRegistry {
     return bytes + throttle + (options.onDone?.length ?? 0) + sizeOfAnnotations(annotations);
   }
 
-  /** @param otherBytes the job may grow by these before. */
+  /**
+   * Returns why there is no room for these annotations, or null if there is.
+   * @param otherBytes how much the same command may add to the job in other ways
+   */
   refusalOfAnnotations(job: Job, annotations: Annotations, otherBytes = 0): string | null {
     const more = sizeOfAnnotations(annotations) - sizeOfAnnotations(job.annotations);
     return more > 0 && !this.#finished.has(job.spec.id) ? this.#refusalOfBytes(job, more + otherBytes) : null;
@@ -261,7 +277,7 @@ export class JobRegistry {
     this.#retention.countBytes(job, more);
   }
 
-  /** Replaces the specification of a job. The reason if that is refused, else null. */
+  /** Replaces the specification of a job. Returns null on success, or else why there is no room for it. */
   replaceSpec(job: Job, spec: JobSpec): string | null {
     const more = this.#sizeOf({ spec, annotations: job.annotations }) - this.#sizeOf(job);
     const excess = more > 0 ? this.#refusalOfBytes(job, more) : null;
@@ -300,7 +316,7 @@ export class JobRegistry {
     return job;
   }
 
-  /** A finished job starts its next run. */
+  /** Counts a finished job as open again, because it starts its next run. */
   reopen(id: JobId): void {
     const job = this.registered(id);
     assert(this.#finished.delete(id), 'only a finished job is reopened');
@@ -318,7 +334,7 @@ export class JobRegistry {
     this.#retention.evict((job) => this.#drop(job, emit));
   }
 
-  /** Evicts a finished job ahead of its time. */
+  /** Evicts a finished job before its retention period has passed. */
   evictJob(id: JobId, emit: Emit): void {
     if (this.#finished.has(id)) this.#drop(this.registered(id), emit);
   }
@@ -354,7 +370,7 @@ export class JobRegistry {
   }
 }
 
-/** Each item of a list counts like a range of kept keys. */
+/** Estimates the size of a named run. Each list item is counted as KEPT_KEYS_BYTES. */
 function sizeOfNamedRun(named: JobSpec['named']): number {
   if (named === undefined) return 0;
   const { tables = [], outputs = [], uncertain = [], begun = [], keys = [] } = named.absent ?? {};

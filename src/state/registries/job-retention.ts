@@ -1,11 +1,11 @@
 /**
- * JobRetention: what the jobs of each namespace hold of records, metadata, outputs and errors, and which finished job goes next.
+ * JobRetention: decides which finished job is evicted next.
  *
- * A namespace loses jobs only while it holds more than its share of one of the four (base/pool.ts). Its job that finished
- * first goes first, but jobs with undelivered completion notices and the newest jobs of named runs go after the others.
- * Open jobs count, and are never evicted.
+ * It counts four resources per namespace: job records, metadata, outputs and errors. A namespace loses jobs only while
+ * it exceeds its share of one of them (base/pool.ts). The job that finished first is evicted first, except that
+ * "needed" jobs come last (see `isNeeded`). Open jobs count towards the shares, but are never evicted.
  *
- * All of it follows from the jobs and the order in which they finished, so no snapshot has it.
+ * All of this is derived from the jobs and the order in which they finished, so snapshots do not store it.
  */
 
 import { must } from '../../base/assert.ts';
@@ -15,12 +15,13 @@ import { FINISHED_FAILURE_BYTES_MAX } from '../job/failed-ranges.ts';
 import type { Job } from '../job/job.ts';
 import { accountOf } from '../namespaces/namespace.ts';
 
-/** The part of a namespace's finished jobs that may be kept longer because they are needed, to leave space for others. */
+/** At most this share of a namespace's finished jobs is protected as needed, so that room is left for the others. */
 const NEEDED_SHARE = 0.5;
 
 /**
- * The part of the limit of metadata that a namespace keeps in finished jobs when others shrink its share. Its open jobs may
- * exceed the new share alone, and to evict this little would cost all its results and free almost nothing.
+ * A namespace keeps finished jobs up to this share of the metadata limit, even if other namespaces shrink its share.
+ * Its open jobs alone may exceed the new share, and evicting this little would delete all its results while freeing
+ * almost nothing.
  */
 const FINISHED_FLOOR_SHARE = 1 / 32;
 
@@ -29,15 +30,21 @@ type Placed = Pick<Job, 'spec'>;
 export class JobRetention {
   readonly #protocol: number;
   readonly #records: EvictingPool;
-  /** Texts in the specifications and labels. */
+  /** The size of the specifications and labels of all jobs. */
   readonly #specBytes: EvictingPool;
-  /** The part that belongs to open jobs. */
+  /** The part of `#specBytes` that belongs to open jobs. */
   readonly #openSpecBytes: Pool;
   readonly #outputs = new EvictingPool(OUTPUTS_TOTAL_MAX);
-  /** Of finished jobs only. A job that starts its next run has lost its failures by then, so each is remembered. */
+  /**
+   * The size of the failure lists of finished jobs. Each job's amount is remembered below, because a retry removes its
+   * failures before `reopen` subtracts them.
+   */
   readonly #failureBytes = new EvictingPool(FINISHED_FAILURE_BYTES_MAX);
   readonly #failureBytesOf = new Map<Job, number>();
-  /** Of each namespace, in the order in which they finished, with their places in that order among all namespaces. */
+  /**
+   * The finished jobs of each namespace, oldest first. Each value is the job's rank in the finishing order of all
+   * namespaces.
+   */
   readonly #finished = new Map<string, Map<Job, number>>();
   #finishedCount = 0;
 
@@ -52,12 +59,12 @@ export class JobRetention {
     return this.#outputs.total;
   }
 
-  /** Negative if the namespace of the job holds more than its share. */
+  /** Returns how many more outputs the job's namespace may hold. The result is negative if it exceeds its share. */
   roomForOutputs(job: Placed): number {
     return this.#outputs.roomOf(this.#accountOf(job));
   }
 
-  /** Why the open jobs of this job's namespace cannot have so many bytes more; null if they can. */
+  /** Returns why the open jobs of this job's namespace cannot grow by `bytes`, or null if they can. */
   refusal(job: Placed, bytes: number): string | null {
     const account = this.#accountOf(job);
     if (bytes <= this.#openSpecBytes.roomOf(account)) return null;
@@ -74,7 +81,7 @@ export class JobRetention {
     this.#outputs.add(this.#accountOf(job), difference);
   }
 
-  /** @param bytes those that are counted for the job */
+  /** Counts a job as finished. `bytes` is the total that `countBytes` has counted for it. */
   finish(job: Job, bytes: number): void {
     const account = this.#accountOf(job);
     const jobs = this.#finished.get(account) ?? new Map<Job, number>();
@@ -100,14 +107,14 @@ export class JobRetention {
     this.#setOldest(account, jobs);
   }
 
-  /** A finished job is evicted. */
+  /** Stops counting a finished job, because it is evicted. */
   remove(job: Job, bytes: number): void {
     this.reopen(job, bytes);
     this.countBytes(job, -bytes);
     this.countOutputs(job, -job.outputCount);
   }
 
-  /** Calls `drop`, which must `remove` the job, until no namespace can get closer to its shares. */
+  /** Evicts jobs until every namespace is within its shares or has nothing left to evict. `drop` must call `remove`. */
   evict(drop: (job: Job) => void): void {
     this.#evictFrom(this.#records, drop, anyJob);
     this.#evictFrom(this.#specBytes, drop, anyJob, (account) => this.#isAtFloor(account));
@@ -115,7 +122,10 @@ export class JobRetention {
     this.#evictFrom(this.#failureBytes, drop, (job) => this.#failureBytesOf.has(job));
   }
 
-  /** The floor yields to the limit of one namespace and to that of all. */
+  /**
+   * Returns true if FINISHED_FLOOR_SHARE protects the namespace's finished jobs. It does not if the namespace or the
+   * cluster exceeds its hard limit.
+   */
   #isAtFloor(account: string): boolean {
     const { limit, total } = this.#specBytes;
     const held = this.#specBytes.heldBy(account);
@@ -144,10 +154,13 @@ export class JobRetention {
     for (let job = next(); job !== undefined; job = next()) drop(job);
   }
 
-  /** Oldest first, but the needed ones last, up to a half of the share. Each is dropped before the next is asked for. */
+  /**
+   * Yields a namespace's finished jobs, oldest first, but needed jobs last (up to NEEDED_SHARE). The caller must evict
+   * each job before it takes the next.
+   */
   *#inEvictionOrder(account: string, helps: (job: Job) => boolean): Generator<Job, undefined> {
     const jobs = must(this.#finished.get(account), 'a namespace that can lose a job has one');
-    // Mostly the oldest job is the one to evict, which needs no list of all.
+    // Usually the oldest job can be evicted, so try that before building a list of all jobs.
     for (const job of jobs.keys()) {
       if (isNeeded(job)) break;
       if (helps(job)) yield job;

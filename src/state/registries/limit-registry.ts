@@ -1,7 +1,9 @@
 /**
  * LimitRegistry: the named limits of all namespaces.
  *
- * Invariants: a namespace grows only within its share of NAMED_LIMITS_MAX · iterated in name order.
+ * Invariants:
+ * - a namespace grows only within its share of NAMED_LIMITS_MAX;
+ * - iteration is in name order.
  */
 import { Pool } from '../../base/pool.ts';
 import { NAMED_LIMITS_MAX, type NamedLimit } from '../model/named-limits.ts';
@@ -19,7 +21,7 @@ export class LimitRegistry {
     return [...this.#limits.values()].sort((one, other) => (one.name < other.name ? -1 : 1));
   }
 
-  /** Why there is no room for a limit of this name; null if there is. */
+  /** Returns why there is no room for a limit of this name, or null if there is. */
   refusal(name: string): string | null {
     return this.#limits.has(name) ? null : this.#names.refusal(partsOf(name).namespace, 'limits');
   }

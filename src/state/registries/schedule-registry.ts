@@ -2,8 +2,11 @@
  * ScheduleRegistry: recurring jobs. The leader evaluates the cron expressions and proposes when to submit; this
  * registry stores the schedules, their next time and their last job.
  *
- * Invariants: a schedule is added within its namespace's share of SCHEDULES_MAX · iterated in key order · `skipped` only grows while a schedule exists ·
- * a schedule refers to the blob of its code.
+ * Invariants:
+ * - a schedule is added within its namespace's share of SCHEDULES_MAX;
+ * - iteration is in key order;
+ * - `skipped` only grows while a schedule exists;
+ * - a schedule refers to the blob of its code.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -36,8 +39,8 @@ export class ScheduleRegistry {
   }
 
   /**
-   * The reason if there are too many, else null. A replaced schedule keeps its last job, so that the next one does not
-   * overlap with it.
+   * Creates or replaces a schedule. Returns an error message if there are too many, and null otherwise. A replaced
+   * schedule remembers its last job, so that the next job does not overlap with it.
    */
   put(spec: ScheduleSpec, nextAt: number | null, protocol: number): string | null {
     const former = this.#byKey.get(spec.key);
@@ -69,7 +72,7 @@ export class ScheduleRegistry {
     return true;
   }
 
-  /** False if the next time is no longer `from`. */
+  /** Changes the next due time. Returns false if that is no longer `from`. */
   retime(key: string, from: number, nextAt: number | null): boolean {
     const schedule = this.#byKey.get(key);
     if (schedule === undefined || schedule.nextAt !== from) return false;
@@ -77,7 +80,7 @@ export class ScheduleRegistry {
     return true;
   }
 
-  /** A time has passed, either with a job or skipped. */
+  /** Records that a due time has passed. `job` is the submitted job, or null if the time was skipped. */
   passed(key: string, next: number | null, skipped: number, job: JobId | null): void {
     const schedule = this.#byKey.get(key);
     assert(schedule !== undefined, 'a schedule that was due exists');

@@ -1,9 +1,9 @@
 /**
  * Snapshot: the complete replicated state as canonical bytes.
  *
- * Replicas compare hashes of these bytes, so equal states must give equal bytes however each replica reached them: positional
- * arrays in an order that is itself part of the state (jobs by submission, workers by id), and nothing that can be derived
- * from the rest. Decoding is as strict as for commands, because a snapshot may come from a peer.
+ * Replicas compare hashes of these bytes, so equal states must give equal bytes however each replica reached them:
+ * positional arrays in an order that is itself part of the state (jobs by submission, workers by id), and nothing that
+ * can be derived from the rest. Decoding is as strict as for commands, because a snapshot may come from a peer.
  */
 
 import { PolarisError } from '../../base/errors.ts';
@@ -132,38 +132,38 @@ import type { DeclaredType, RunnerType, TypesImage } from './type-registry.ts';
 import type { WorkerRecordImage } from './worker-registry.ts';
 
 export interface StateImage extends TypesImage {
-  /** Protocol version in effect, which is also that of the encoding. */
+  /** The protocol version in effect. The snapshot is encoded in this version. */
   readonly protocol: number;
-  /** In order of submission. */
+  /** The jobs, in order of submission. */
   readonly jobs: readonly JobImage[];
   /** Positions in `jobs` of the finished ones, in the order in which they finished. */
   readonly finished: readonly number[];
-  /** In id order. */
+  /** The workers, sorted by id. */
   readonly workers: readonly WorkerRecordImage[];
-  /** In key order. */
+  /** The schedules, sorted by key. */
   readonly schedules: readonly Schedule[];
-  /** In name order. */
+  /** The datasets, sorted by name. */
   readonly datasets: readonly Dataset[];
-  /** The longest condemned first. */
+  /** The blobs that are marked for deletion, oldest first. */
   readonly condemned: readonly Condemned[];
   readonly condemnedFloor: LogIndex;
-  /** Encoded by `EndedJobs`. */
+  /** The final states of evicted jobs, as `EndedJobs` encodes them. */
   readonly endedJobs: Uint8Array;
   readonly clock: ClockView;
   readonly extendedTtlMs: number;
-  /** For each of `finished`, the sum of the corrections of the clock since it finished. */
+  /** For each job in `finished`, the sum of the clock corrections since it finished. */
   readonly finishedMovedMs: readonly number[];
-  /** In id order. */
+  /** The access tokens, sorted by id. */
   readonly tokens: readonly Token[];
-  /** Encoded by `AuditLog`. */
+  /** The audit records, as `AuditLog` encodes them. */
   readonly audit: Uint8Array;
-  /** In name order. */
+  /** The quotas, sorted by namespace. */
   readonly quotas: readonly NamedQuotas[];
   readonly limits: ClusterLimits;
   readonly streams: StreamsImage;
-  /** The namespace that had a job evicted longest ago first. */
+  /** The evicted jobs of namespaces other than `default`. The namespace with the least recent eviction comes first. */
   readonly endedJobsApart: readonly EndedJobsOf[];
-  /** In name order. */
+  /** The named limits, sorted by name. */
   readonly namedLimits: readonly NamedLimit[];
   readonly isFull: boolean;
 }
@@ -228,9 +228,9 @@ const partitions = struct<PartitionsView>({
   newlySkipped: natural,
 });
 
-/** A retry cuts at most two ranges. */
+/** Maximum number of stored failed ranges. The extra two allow for the ranges that a retry splits at its two ends. */
 const FAILURES_MAX = MANY_FAILED_RANGES_MAX + SKIPPED_RANGES_MAX + 2;
-/** One range for every hole, and holes are made by open, failed and queued ranges. */
+/** Covered ranges are separated by open, failed or queued ranges, so the limits of those bound their number. */
 const COVERED_RANGES_MAX = OPEN_RANGES_MAX + 2 * FAILURES_MAX;
 
 const JOB_RECORDS_MAX = OPEN_JOBS_MAX + totalOf(FINISHED_JOBS_MAX);
@@ -259,7 +259,7 @@ const returned = struct<Returned>({
   isExcused,
 });
 
-/** The id of its job is that of the job around it. */
+/** A lease is stored inside its job, so the job id is omitted. */
 const lease = struct<Omit<Lease, 'job'>>({
   epoch: natural,
   ...range,
@@ -300,7 +300,7 @@ const storedJob = struct<StoredJob>({
   returned: list(returned, OPEN_RANGES_MAX),
   tasks: list(lease, OPEN_RANGES_MAX),
   failures: failedRanges(FAILURES_MAX),
-  // Tasks that were leased when the job paused may still add uncertain ranges.
+  // The list may exceed UNCERTAIN_RANGES_MAX, because tasks that were live when the job paused can still add ranges.
   uncertain: list(uncertainRange, UNCERTAIN_RANGES_MAX + OPEN_RANGES_MAX),
   reexecuted: list(
     struct<Reexecuted>({ ...range, times: positive, workers: list(id, REEXECUTED_WORKERS_MAX) }),
@@ -363,7 +363,7 @@ const schedule = mapped<Schedule, StoredSchedule>(
   },
 );
 
-/** New fields stand at the end, also behind those that only a snapshot has. */
+/** `requestsPerSecond` was added later, so it must be encoded last, even after the fields that only snapshots have. */
 const { requestsPerSecond, ...firstFields } = token;
 const storedToken = struct<Token>({
   ...firstFields,
@@ -447,18 +447,18 @@ export function encodeState(image: StateImage): Uint8Array {
   return atOnce(joinState(image, { count: jobs.length, pieces: jobs }, new Uint8Array(0)));
 }
 
-/** The part of a snapshot that describes one job. */
+/** Returns the part of a snapshot that describes one job. */
 export function encodeJob(image: JobImage, protocol: number): Uint8Array {
   return pack(job.encode(image, protocol));
 }
 
-/** Jobs that are encoded already, in pieces of one or more. */
+/** Jobs that are already encoded. Each piece holds one or more of them. */
 export interface EncodedList {
   readonly count: number;
   readonly pieces: readonly Uint8Array[];
 }
 
-/** As `encodeState`, in one buffer with what is to stand in front of it. */
+/** Like `encodeState`, but takes jobs that are already encoded, and puts `head` at the start of the buffer. */
 export function* joinState(image: Omit<StateImage, 'jobs'>, jobs: EncodedList, head: Uint8Array): Steps<Uint8Array> {
   const [protocol, , ...others] = table.encode({ ...image, jobs: [] }, image.protocol) as unknown[];
   const parts = [head, listHead(others.length + 2), pack(protocol), listHead(jobs.count)].concat(jobs.pieces);
@@ -478,7 +478,7 @@ export function decodeState(bytes: Uint8Array, protocolMax = PROTOCOL): StateIma
   return atOnce(decodingState(bytes, protocolMax));
 }
 
-/** As `decodeState`, one job in each step. */
+/** Like `decodeState`, but yields after each job, so that it does not block the event loop. */
 export function* decodingState(bytes: Uint8Array, protocolMax: number): Steps<StateImage> {
   const what = 'a snapshot';
   const reader = new ListReader(bytes, what);

@@ -1,8 +1,10 @@
 /**
- * State: the registries of the replicated state, and the indexes over all jobs (by epoch, by worker, by the job that others wait
- * for). Handlers change the registries, and the indexes follow from the events that jobs emit meanwhile.
+ * State: the registries of the replicated state, and the indexes over all jobs (by epoch, by worker, by the job that
+ * others wait for). Handlers change the registries, and the indexes follow from the events that jobs emit meanwhile.
  *
- * Invariants: an epoch belongs to one job · the worker of a lease exists with the lease's incarnation.
+ * Invariants:
+ * - an epoch belongs to one job;
+ * - the worker of a lease exists with the lease's incarnation.
  */
 import { assert, must } from '../../base/assert.ts';
 import { DATASETS_MAX, OUTPUTS_PER_ENTRY_MAX, OUTPUTS_TOTAL_MAX } from '../../base/limits.ts';
@@ -64,7 +66,7 @@ export class State implements JobContext {
   readonly #jobOfEpoch = new Map<Epoch, Job>();
   /** Jobs that wait for another job, by the id of that job, in order of submission. */
   readonly #waiting = new Map<JobId, Set<JobId>>();
-  /** Jobs that ended in the current command, and whose dependents are being informed. */
+  /** A queue of the jobs that ended in the current command and whose dependents must be notified. */
   readonly #ended: JobId[] = [];
   /** Events of the current command. */
   #events: StateEvent[] = [];
@@ -73,7 +75,7 @@ export class State implements JobContext {
     this.protocolMax = protocolMax;
   }
 
-  /** No earlier entry granted a larger epoch, and later ones grant larger epochs only. */
+  /** An upper bound of all epochs granted so far. Later log entries grant only larger epochs. */
   get epochMax(): Epoch {
     return epochMaxAt(this.appliedIndex, this.protocol);
   }
@@ -86,7 +88,7 @@ export class State implements JobContext {
     return this.#jobOfEpoch.get(epoch)?.lease(epoch);
   }
 
-  /** The job of a live lease, to change it. */
+  /** Returns the job of a live lease for modification. */
   leased(epoch: Epoch): Job | undefined {
     const job = this.#jobOfEpoch.get(epoch);
     return job === undefined ? undefined : this.jobs.changing(job);
@@ -97,14 +99,14 @@ export class State implements JobContext {
     return refused('JOB_NOT_FOUND', end === null ? `there is no job ${id}` : evictedText(id, end));
   }
 
-  /** Returns null if the namespace has no such job. */
+  /** Returns the state of a job, even an evicted one, or null if the namespace has no such job. */
   stateOf(id: JobId, namespace: string): JobState | null {
     const job = this.jobs.get(id);
     if (job === undefined || job.spec.namespace !== namespace) return this.endedJobs.stateOf(id, namespace);
     return job.state;
   }
 
-  /** The stream that the job works; null if there is none, or if it was removed. */
+  /** Returns the stream that the job processes, or null if it has none or the stream was removed. */
   streamOf({ stream, inputName, namespace }: JobSpec): Stream | null {
     if (stream === undefined || inputName === null) return null;
     return this.streams.find(qualified(namespace, inputName), stream) ?? null;
@@ -112,12 +114,12 @@ export class State implements JobContext {
 
   addWaiting(job: JobId, id: JobId): void {
     const waiting = this.#waiting.get(id) ?? new Set();
-    // The evicted record of a job with the same id may have waited too.
+    // Delete the id first, so that it moves to the end. An evicted job with the same id may still be in the set.
     waiting.delete(job);
     this.#waiting.set(id, waiting.add(job));
   }
 
-  /** The jobs that still wait for this one, to change them. */
+  /** Yields the jobs that still wait for the given job, for modification. */
   *waitingFor(id: JobId): Generator<Job> {
     for (const waiting of this.#waiting.get(id) ?? []) {
       if (this.jobs.get(waiting)?.waitsFor === id) yield must(this.jobs.change(waiting), 'it is registered');
@@ -134,12 +136,12 @@ export class State implements JobContext {
     const { at } = command;
     if (command.kind === 'correct-clock') this.#correctClock(command.byMs);
     const { shiftMs, elapsedMs } = this.clock;
-    // Older builds do not record the time.
+    // Advance the clock only if all replicas do, since older versions do not record the time.
     if (this.protocol >= SINCE.clusterTime) this.clock = { shiftMs, elapsedMs: Math.max(elapsedMs, at - shiftMs) };
     this.jobs.evict(at, this.emit);
   }
 
-  /** Ends the entry with this index, and returns its events. */
+  /** Completes the application of the log entry at `index`, and returns its events. */
   applied(index: LogIndex): readonly StateEvent[] {
     if (this.jobs.outputCount > OUTPUTS_TOTAL_MAX + OUTPUTS_PER_ENTRY_MAX) this.#pauseForOutputs();
     const events = this.#events;
@@ -149,14 +151,14 @@ export class State implements JobContext {
     return events;
   }
 
-  /** No command may be applied between the steps. */
+  /** Encodes the state in steps. No command may be applied between them. */
   *snapshot(head: Uint8Array): Steps<Uint8Array> {
     this.jobs.check();
     const pieces = yield* this.jobs.encoded();
     return yield* joinState(this.#image, { count: this.jobs.count, pieces }, head);
   }
 
-  /** The length of a snapshot. No command may be applied between the steps. */
+  /** Computes the size of a snapshot in steps. No command may be applied between them. */
   *measure(): Steps<number> {
     const rest = yield* joinState(this.#image, { count: this.jobs.count, pieces: [] }, new Uint8Array(0));
     return rest.length + (yield* this.jobs.measured());
@@ -187,7 +189,7 @@ export class State implements JobContext {
     };
   }
 
-  /** Fills an empty state. */
+  /** Loads a snapshot into this state, which must be empty. */
   *load(index: LogIndex, image: StateImage): Steps {
     this.protocol = image.protocol;
     this.jobs.setProtocol(image.protocol);
@@ -234,11 +236,11 @@ export class State implements JobContext {
     });
     const finished = image.jobs.filter((job) => isFinished(job.state));
     assert(finished.length === image.finished.length, 'the list of finished jobs is complete');
-    // Otherwise each of the next commands would encode a block of jobs.
+    // Fill the cache of encoded jobs now. Otherwise each of the next commands would encode a block of them.
     yield* this.jobs.encoded();
   }
 
-  /** What is to last for a certain time lasts as long as before. */
+  /** Shifts the cluster time, without changing the remaining lifetimes of datasets and finished jobs. */
   #correctClock(byMs: number): void {
     if (byMs === 0) return;
     this.clock = { ...this.clock, shiftMs: this.clock.shiftMs + byMs };
@@ -247,7 +249,10 @@ export class State implements JobContext {
     this.emit({ kind: 'clock-corrected', byMs });
   }
 
-  /** Finished jobs were evicted already, so the outputs belong to open jobs: pauses those that just added some beyond their share. */
+  /**
+   * Pauses the jobs that have just added outputs beyond their namespace's share. Eviction has already run, so the
+   * excess belongs to open jobs.
+   */
   #pauseForOutputs(): void {
     for (const event of [...this.#events]) {
       const job = event.kind === 'outputs-added' ? this.jobs.change(event.job) : undefined;
@@ -308,8 +313,8 @@ export class State implements JobContext {
   }
 
   /**
-   * Informs the jobs that wait for one that has ended, in order of submission. Those without points end at once, so a
-   * chain of them is handled in one loop: a recursion could overflow the stack.
+   * Notifies the jobs that wait for a job that has ended, in order of submission. A job without points ends immediately
+   * and notifies its own dependents. Such chains use a queue, because recursion could overflow the stack.
    */
   #startDependents(ended: JobId): void {
     this.#ended.push(ended);
@@ -322,13 +327,14 @@ export class State implements JobContext {
       for (const job of this.waitingFor(id)) {
         if (reason === null || !this.isHeldByRestore(job)) dependencyEnded(job, reason, at);
       }
-      // If it was not done, the waiting jobs are paused and stay linked to it: a retry may still complete it.
+      // Keep the links to a job that failed or was cancelled. Its dependents are paused, and a retry may still complete
+      // it.
       if (state === 'done') this.#waiting.delete(id);
     }
     this.#ended.length = 0;
   }
 
-  /** Whether only the operator's resume may end the job's pause. */
+  /** Returns true if a restore has paused the job, in which case only the operator may resume it. */
   isHeldByRestore(job: Job): boolean {
     return this.protocol >= SINCE.restoredWaits && isPausedFor(job, 'restored');
   }

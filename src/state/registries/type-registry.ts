@@ -1,10 +1,13 @@
 /**
- * TypeRegistry: what the cluster remembers of job types, so that a submit gets the same answer while their workers are away.
+ * TypeRegistry: what the cluster remembers of job types, so that a submit gets the same answer while their workers are
+ * away.
  *
- * Nodes serve all namespaces and declare whether a type needs approvals. A runner only makes a name known in its own namespace.
+ * Nodes serve all namespaces and declare whether a type needs approvals. A runner only makes a name known in its own
+ * namespace.
  *
- * Invariants: once a type needs approvals, no offer takes that back · runners cannot displace what nodes declared, nor the names
- * of a namespace that has fewer than theirs.
+ * Invariants:
+ * - once a type needs approvals, no offer takes that back;
+ * - a runner's offer never evicts a node's declaration, or a name from a namespace with fewer names than its own.
  */
 import { must } from '../../base/assert.ts';
 import { OFFERED_NAMES_MAX } from '../../base/limits.ts';
@@ -25,18 +28,18 @@ export interface RunnerType {
 
 /** Each list has at most OFFERED_NAMES_MAX entries, the least recently offered first. */
 export interface TypesImage {
-  /** Offered before `SINCE.declaredTypes`, by any worker. */
+  /** The names that any worker offered before the protocol version `SINCE.declaredTypes`. */
   readonly offeredNames: readonly string[];
   readonly declaredTypes: readonly DeclaredType[];
-  /** Grouped by namespace, in name order. */
+  /** The types that runners offered, sorted by namespace. */
   readonly runnerTypes: readonly RunnerType[];
 }
 
 export class TypeRegistry {
   readonly #early = new Set<string>();
-  /** By name: whether its jobs need approvals. */
+  /** Maps each type that a node has declared to whether its jobs need approval. */
   readonly #declared = new Map<string, boolean>();
-  /** By namespace. No set is empty. */
+  /** The names that runners have offered, by namespace. Empty sets are removed. */
   readonly #ofRunners = new Map<string, Set<string>>();
   #runnerTypeCount = 0;
 
@@ -57,7 +60,7 @@ export class TypeRegistry {
     if (this.#declared.size > OFFERED_NAMES_MAX) deleteOldest(this.#declared);
   }
 
-  /** Removes what nodes declared. False if there is nothing. */
+  /** Removes the declaration of a type. Returns false if there is none. */
   forget(name: string): boolean {
     return this.#declared.delete(name);
   }
@@ -84,7 +87,7 @@ export class TypeRegistry {
     };
   }
 
-  /** Fills an empty registry. */
+  /** Loads a snapshot into this registry, which must be empty. */
   restore({ offeredNames, declaredTypes, runnerTypes }: TypesImage): void {
     for (const name of offeredNames) this.#addEarly(name);
     for (const type of declaredTypes) this.declare(type);
@@ -104,7 +107,10 @@ export class TypeRegistry {
     if (this.#runnerTypeCount > OFFERED_NAMES_MAX) this.#shrinkLargest();
   }
 
-  /** Of equally large ones the first by name, since the order of the map differs after a restore. */
+  /**
+   * Evicts the oldest name of the namespace with the most names. Ties are broken by namespace name, because the map's
+   * order differs after a restore.
+   */
   #shrinkLargest(): void {
     const [namespace, names] = [...this.#ofRunners].reduce((largest, other) => {
       const difference = other[1].size - largest[1].size;

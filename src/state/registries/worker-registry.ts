@@ -2,10 +2,12 @@
  * WorkerRegistry: the workers with a session, their incarnations, job types and leases.
  *
  * A worker that joins again gets a new incarnation: its earlier leases end, and requests with the old incarnation are
- * rejected. The leader times the sessions in memory. The state contains only their ends, and the quarters of silence
- * that a new leader must know.
+ * rejected. The leader times the sessions in memory. The state contains only their ends, and how long each worker has
+ * been silent (in quarters of the TTL), which a new leader must know.
  *
- * Invariants: a worker has one incarnation at a time · `epochs` are exactly its live leases, sorted.
+ * Invariants:
+ * - a worker has one incarnation at a time;
+ * - `epochs` are exactly its live leases, sorted.
  */
 import { assert, must } from '../../base/assert.ts';
 import { SUSPECT_QUARTERS_MAX } from '../../base/limits.ts';
@@ -23,7 +25,7 @@ export class WorkerRecord {
   readonly #names: ReadonlySet<string>;
   readonly #epochs = new Set<Epoch>();
   readonly #sharing = new Set<Epoch>();
-  /** The list for readers, until the leases change. */
+  /** Caches `#epochs` as an array until the leases change. */
   #list: readonly Epoch[] | null = null;
   #suspectQuarters: number;
 
@@ -67,7 +69,7 @@ export class WorkerRecord {
     this.#suspectQuarters = 0;
   }
 
-  /** Called after a restore, which adds leases job by job. */
+  /** Sorts the epochs after a restore, which adds leases job by job instead of in epoch order. */
   sortEpochs(): void {
     const epochs = [...this.#epochs].sort((left, right) => left - right);
     this.#epochs.clear();
@@ -101,7 +103,7 @@ export class WorkerRegistry {
     return this.#byId.get(id);
   }
 
-  /** The worker, if this is its current incarnation. */
+  /** Returns the worker, if this is its current incarnation. */
   current(id: NodeId, incarnation: Incarnation): WorkerRecord | undefined {
     const worker = this.#byId.get(id);
     return worker?.view.incarnation === incarnation ? worker : undefined;
@@ -122,7 +124,7 @@ export class WorkerRegistry {
     this.#sorted = this.#sorted?.toSpliced(positionOf(id, this.#sorted), 1) ?? null;
   }
 
-  /** Sorted by id in code unit order, which is the same on all machines. */
+  /** Returns the workers sorted by id. The comparison uses code units, so it is the same on all machines. */
   inOrder(): readonly WorkerRecord[] {
     this.#sorted ??= [...this.#byId.values()].sort((left, right) => (left.view.id < right.view.id ? -1 : 1));
     return this.#sorted;
@@ -132,7 +134,7 @@ export class WorkerRegistry {
     return this.inOrder().some((worker) => worker.offersType(name) && servesNamespace(worker.view.id, namespace));
   }
 
-  /** A node whose code of this job type asks for approvals. */
+  /** Returns a node whose version of this job type requires approvals, if there is one. */
   askingForApproval(name: string): WorkerView | undefined {
     return this.inOrder().find((worker) => worker.offersType(name) && requirementsOf(worker.view, name).approval)?.view;
   }

@@ -1,14 +1,17 @@
 /**
- * Which columns the readers and the jobs of a stream get, after columns were added or widened.
+ * Determines which columns the readers and jobs of a stream see after columns were added or widened.
  *
- * A job keeps the columns of its submit, since all its outputs must have the same ones. Only a widened column changes for it,
- * with the first row that may not fit the former type.
+ * A job keeps the columns that the stream had at its submit, because all its outputs must have the same schema. The
+ * exception is a widened column, whose type changes at the first row that may not fit the old type.
  */
 import type { SchemaHash } from '../../base/handle.ts';
 import type { Point } from '../../base/types.ts';
 import type { AppliedColumnChange, ColumnRule, StreamView } from '../model/stream-types.ts';
 
-/** The rules for a task whose rows end at `end`, of a job that was submitted after the first `known` changes. */
+/**
+ * Returns the column rules for a task whose rows end at `end`. `known` is the number of changes that preceded the job's
+ * submit.
+ */
 export function rulesOfTask(changes: readonly AppliedColumnChange[], known: number, end: Point): ColumnRule[] {
   const types = new Map<string, ColumnRule['type']>();
   for (const [at, { name, type, isNew, row }] of changes.entries()) {
@@ -19,14 +22,15 @@ export function rulesOfTask(changes: readonly AppliedColumnChange[], known: numb
   return Array.from(types, ([name, type]) => ({ name, type }));
 }
 
-/** The first row after `from` at which a column was widened; Infinity if there is none. */
+/** Returns the first row after `from` at which a column was widened, or Infinity if there is none. */
 export function nextWidening(changes: readonly AppliedColumnChange[], from: Point): Point {
   return changes.find(({ isNew, row }) => !isNew && row > from)?.row ?? Number.POSITIVE_INFINITY;
 }
 
 /**
- * Whether rows with these columns can be appended. Those under way while a column is added only lack it. Those that were parsed
- * for a narrower type may have lost something, such as the zeros of `007`.
+ * Returns true if rows with this schema can be appended. An older schema is accepted if columns were only added since.
+ * After a widening it is refused, because parsing with the narrower type may have lost data, such as the zeros of
+ * `007`.
  */
 export function takesSchema(
   { schema, columnChanges }: Pick<StreamView, 'schema' | 'columnChanges'>,

@@ -1,34 +1,33 @@
 /**
- * Which chunks of a stream become one. A producer that appends often makes many small ones, and each costs memory in every replica
- * and a request to read.
+ * Chooses which chunks of a stream to merge. Frequent appends create many small chunks, and each costs memory on every
+ * replica and one request to read.
  *
- * Chunks are merged with neighbours of their size or smaller, so each row is copied once for each power of MERGED_MIN in the size
- * of the stream, and never when its chunk is large.
+ * Merging is size-tiered: a chunk is merged only with neighbours of its tier or below. Each row is therefore copied a
+ * logarithmic number of times, and large chunks are never copied.
  */
 import type { Range } from '../../base/types.ts';
 import { KIB, MIB } from '../../base/units.ts';
 import type { Chunk } from '../model/stream-types.ts';
 import { bytesOf } from './stream.ts';
 
-/** Fewer neighbours are left for later. */
+/** Minimum number of chunks in one merge. It is also the size factor between tiers. */
 export const MERGED_MIN = 16;
-/** So many take some seconds to read. */
+/** Maximum number of chunks in one merge. Reading this many takes a few seconds. */
 const MERGED_MAX = 1_024;
-/** Of a merged chunk. It can be dropped only as a whole. */
+/** Maximum size of a merged chunk. It is limited because retention can drop only whole chunks. */
 export const MERGED_BYTES_MAX = 64 * MIB;
-/** Chunks up to this size count as equal: a blob with one row has some 400 bytes. */
+/** All chunks up to this size form the lowest tier. Even a blob with one row has about 400 bytes. */
 const SMALL_BYTES = 16 * KIB;
 
 /**
- * The rows of the next chunks to merge; null if there are none.
- *
- * @param from the first row that may be part of them
- * @param leased rows of live tasks, whose orders name the chunks that they have now
+ * Returns the row range of the next chunks to merge, or null if there are none.
+ * @param from the first row that may be merged
+ * @param leased the rows of live tasks, which must not be merged because the tasks refer to their current blobs
  */
 export function nextMerge(chunks: readonly Chunk[], from: number, leased: readonly Range[]): Range | null {
   const isFree = ({ start, end }: Chunk) =>
     start >= from && !leased.some((range) => range.start < end && range.end > start);
-  // A merge keeps the columns as they were stored: a job that is behind needs those from before a widening.
+  // Merge only chunks with the same schema, because a lagging job needs the column types from before a widening.
   for (const schema of new Set(chunks.map(({ handle }) => handle.schema))) {
     const sizeOf = (chunk: Chunk) =>
       chunk.handle.schema === schema && isFree(chunk) ? bytesOf(chunk) : Number.POSITIVE_INFINITY;
@@ -38,7 +37,7 @@ export function nextMerge(chunks: readonly Chunk[], from: number, leased: readon
   return null;
 }
 
-/** The places of the next chunks to merge, by their bytes; null if there are none. */
+/** Given the sizes of all chunks, returns the index range of the next ones to merge, or null if there are none. */
 export function neighboursToMerge(sizes: readonly number[]): Range | null {
   for (let limit = SMALL_BYTES; limit * MERGED_MIN <= MERGED_BYTES_MAX; limit *= MERGED_MIN) {
     let start = 0;

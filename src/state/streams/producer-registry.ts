@@ -1,7 +1,8 @@
 /**
- * ProducerRegistry: which append of each producer was the last one, so that a repeated append adds no rows.
+ * ProducerRegistry: remembers the last append of each producer, so that a repeated append adds no rows.
  *
- * A producer sends its next append when the last one is answered, so one number for each is enough.
+ * A producer sends its next append only after the previous one was answered, so one sequence number per producer is
+ * enough.
  *
  * Invariant: a producer is added within its namespace's share of PRODUCERS_MAX.
  */
@@ -11,30 +12,33 @@ import { SINCE } from '../../base/protocol.ts';
 import type { Point } from '../../base/types.ts';
 import { partsOf } from '../namespaces/namespace.ts';
 
-/** Of all streams of a namespace: 1.5 MB of a snapshot, with names of usual length. */
+/** Maximum number of producers per namespace. With typical names, they take 1.5 MB of a snapshot. */
 export const PRODUCERS_MAX = 16_384;
-/** A producer that is silent for so long is forgotten: no client repeats an append after days. */
+/** A producer is forgotten after this much silence, since no client retries an append after days. */
 const FORGET_MS = 7 * 24 * 3_600_000;
-/** After this silence, another producer can have its place: far longer than a client tries to repeat an append. */
+/**
+ * After this much silence, a producer may be evicted to make room for a new one. Clients stop retrying an append much
+ * sooner.
+ */
 const EVICTABLE_AFTER_MS = 10 * 60_000;
 
 /** The last append of a producer. */
 export interface Producer {
-  /** Name of the stream. Its id is that of an entry, which may create several. */
+  /** The name of the stream. Its id would be ambiguous, because one log entry can create several streams. */
   readonly stream: string;
   readonly name: string;
   readonly sequence: number;
-  /** Number of its first row. */
+  /** The number of the append's first row. */
   readonly start: Point;
   readonly rows: number;
-  /** When it was seen last, in ms for which the cluster had run. */
+  /** When the producer last appended, in the cluster's running time (`ClockView.elapsedMs`). */
   readonly seenAt: number;
 }
 
 export class ProducerRegistry {
-  /** The one that was not seen for the longest time is first. */
+  /** All producers, least recently seen first. */
   readonly #known = new Map<string, Producer>();
-  /** Those of each namespace, in the same order. */
+  /** The producers of each namespace, least recently seen first. */
   readonly #byNamespace = new Map<string, Set<Producer>>();
   readonly #pool = new EvictingPool(PRODUCERS_MAX);
 
@@ -42,7 +46,7 @@ export class ProducerRegistry {
     return this.#known.get(keyOf(stream, name));
   }
 
-  /** Whether the namespace has a place for a new producer; makes one if possible. */
+  /** Evicts silent producers until the namespace has room for a new one. Returns false if that is not possible. */
   makeRoom(namespace: string, now: number, protocol: number): boolean {
     for (const producer of this.#known.values()) {
       if (now - producer.seenAt < FORGET_MS) break;
@@ -59,7 +63,7 @@ export class ProducerRegistry {
   set(producer: Producer): void {
     const key = keyOf(producer.stream, producer.name);
     const former = this.#known.get(key);
-    // The last one of the map is the one that was seen last.
+    // Remove the old entry first, so that the producer moves to the end of the map.
     if (former !== undefined) this.#forget(former);
     this.#known.set(key, producer);
     const { namespace } = partsOf(producer.stream);
@@ -72,12 +76,15 @@ export class ProducerRegistry {
     for (const producer of this.#known.values()) if (producer.stream === stream) this.#forget(producer);
   }
 
-  /** The one that was not seen for the longest time first. */
+  /** Returns all producers, least recently seen first. */
   inOrder(): readonly Producer[] {
     return [...this.#known.values()];
   }
 
-  /** Producers that may give way to a new one: the longest silent of the namespace that has most, then that of its own. */
+  /**
+   * Returns the candidates for eviction: the least recently seen producer of the largest namespace, and then that of
+   * the given namespace.
+   */
   #candidates(namespace: string, protocol: number): Producer[] {
     const lists =
       protocol < SINCE.shares

@@ -1,11 +1,11 @@
 /**
- * Which blobs have certain rows of a stream.
+ * Finds the blobs that hold a range of a stream's rows.
  */
 import { firstAfter } from '../../base/search.ts';
 import type { Range } from '../../base/types.ts';
 import type { Slice } from '../model/stream-types.ts';
 
-/** The slices with the rows `[start, end)`, in order: less at both ends if the stream has fewer rows. */
+/** Returns the slices that hold the rows `[start, end)`, in order. Rows that the stream does not have are omitted. */
 export function slicesOf(chunks: readonly Slice[], { start, end }: Range): Slice[] {
   const slices: Slice[] = [];
   for (let at = firstAfter(chunks, start); at < chunks.length; at++) {

@@ -29,7 +29,10 @@ export function checkStreams(table: StateView): void {
   }
 }
 
-/** Only the open parts of a job need rows. Failed rows may have been dropped while the job was finished, or before its sink lost them. */
+/**
+ * Returns the first row that a job still has to run. Failed rows are ignored, because they may have been dropped while
+ * the job was finished or before its sink lost them.
+ */
 function firstNeeded({ frontier, tasks, returned }: JobView): Point {
   const starts = [...tasks.flatMap(unsettledOf), ...returned].map(({ start }) => start);
   return starts.reduce((first, start) => Math.min(first, start), frontier);

@@ -1,11 +1,13 @@
 /**
  * StreamRegistry: all streams, and what appending to them does.
  *
- * An append that is refused does not affect the others of its entry. Repetitions are answered also when the stream is full or
- * sealed, because the producer only lost the answer.
+ * An append that is refused does not affect the others of its entry. A duplicate append succeeds even if the stream is
+ * now full or sealed, because its producer merely lost the first response.
  *
- * Invariants: streams and chunks are added within their namespace's shares of STREAMS_MAX and CHUNKS_MAX · a stream and a dataset
- * never have the same name · each append has its rows once, and rows have no gap between them.
+ * Invariants:
+ * - streams and chunks are added within their namespace's shares of STREAMS_MAX and CHUNKS_MAX;
+ * - a stream and a dataset never have the same name;
+ * - each append has its rows once, and rows have no gap between them.
  */
 import { assert } from '../../base/assert.ts';
 import { Pool } from '../../base/pool.ts';
@@ -24,27 +26,30 @@ import { takesSchema } from './column-rules.ts';
 import { type Producer, ProducerRegistry } from './producer-registry.ts';
 import { Stream, type StreamImage, type StreamSize } from './stream.ts';
 
-/** Each has a name and at least one blob, as a dataset does. There are fewer, since the leader looks at all of them each second. */
+/**
+ * Maximum number of streams per namespace. It is lower than the limit for datasets, because the leader polls every
+ * stream once per second.
+ */
 export const STREAMS_MAX = 1_000;
-/** Of all streams of a namespace: 8 MB of a snapshot. */
+/** Maximum number of chunks across a namespace's streams. They take 8 MB of a snapshot. */
 export const CHUNKS_MAX = 65_536;
 const NO_SIZE: StreamSize = { chunks: 0, bytes: 0 };
 
-/** What an entry has in common for all that it changes. */
+/** The index, time and protocol version of the log entry that is being applied. */
 export interface Moment {
   readonly index: LogIndex;
-  /** Epoch ms. */
+  /** The cluster time, in epoch milliseconds. */
   readonly at: number;
-  /** For how long the cluster had run (`ClockView.elapsedMs`). */
+  /** The cluster's running time (`ClockView.elapsedMs`). */
   readonly elapsedMs: number;
-  /** The version in effect. */
+  /** The protocol version in effect. */
   readonly protocol: number;
 }
 
 export interface StreamsImage {
-  /** In name order. */
+  /** The streams, sorted by name. */
   readonly streams: readonly StreamImage[];
-  /** The one that was not seen for the longest time first. */
+  /** The producers, least recently seen first. */
   readonly producers: readonly Producer[];
 }
 
@@ -67,7 +72,10 @@ export class StreamRegistry {
     return this.#byName.get(name);
   }
 
-  /** The stream that a job works; undefined when it was removed, even if another one has its name. */
+  /**
+   * Returns the stream with this name and id. It returns undefined if that stream was removed, even if a new one has
+   * the same name.
+   */
   find(name: string, id: LogIndex): Stream | undefined {
     const stream = this.#byName.get(name);
     return stream?.id === id ? stream : undefined;
@@ -94,7 +102,7 @@ export class StreamRegistry {
 
   // ---- Appends ----------------------------------------------------------------------------------------------------
 
-  /** One outcome for each append of the group. */
+  /** Applies a group of appends, and returns one outcome for each. */
   append(group: AppendGroup, moment: Moment, emit: Emit): AppendOutcome[] {
     const { stream } = group;
     const from = this.#byName.get(stream)?.end ?? 0;
@@ -110,7 +118,7 @@ export class StreamRegistry {
     return outcomes;
   }
 
-  /** The answer to an append that is known, or whose number is wrong; null for a new one. */
+  /** Returns the outcome for a duplicate or out-of-sequence append, or null for a new append. */
   #repeated(name: string, { producer, sequence, rows }: Append): AppendOutcome | null {
     if (producer === null) return null;
     const last = this.#producers.get(name, producer);
@@ -124,7 +132,7 @@ export class StreamRegistry {
     return { kind: 'appended', start: isLast ? last.start : null, rows: isLast ? last.rows : rows, isRepeated: true };
   }
 
-  /** Why the stream takes no new rows of this group; null if it does. */
+  /** Returns why the stream takes no new rows of this group, or null if it does. */
   #refusal({ stream: name, handle, stamp }: AppendGroup, moment: Moment): Refusal | null {
     const stream = this.#byName.get(name);
     if (stream === undefined) {
@@ -167,7 +175,7 @@ export class StreamRegistry {
 
   // ---- Other changes ----------------------------------------------------------------------------------------------
 
-  /** An empty stream, unless there is one of this name. */
+  /** Creates an empty stream, unless one with this name exists. */
   create(name: string, moment: Moment): Refusal | null {
     if (this.#byName.has(name)) return null;
     const refusal = this.#nameRefusal(name, moment);
@@ -182,7 +190,10 @@ export class StreamRegistry {
     return isTrimmed ? OK : NOTHING;
   }
 
-  /** The order of a live task names the blobs with its rows, so these stay until it has ended. */
+  /**
+   * Replaces chunks with a merged blob. It is refused while a live task has some of the rows, because the task refers
+   * to their current blobs.
+   */
   merge(stream: Stream, { stream: id, start, end, handle, stamp }: CommandOf<'merge-chunks'>): Outcome {
     const { size } = stream;
     if (stream.id !== id || !stream.hasBorders({ start, end }) || stream.isLeased({ start, end })) {
@@ -218,7 +229,7 @@ export class StreamRegistry {
     return OK;
   }
 
-  /** Why there can be no new stream of this name; null if there can. */
+  /** Returns why there can be no new stream of this name, or null if there can. */
   #nameRefusal(name: string, { protocol }: Moment): Refusal | null {
     if (this.#datasets.get(name) !== undefined) return refused('NAME_TAKEN', `"${name}" is a dataset`);
     const full = this.#names.refusal(partsOf(name).namespace, 'streams', protocol);
@@ -232,7 +243,7 @@ export class StreamRegistry {
     return stream;
   }
 
-  /** Counts what the stream has more, or less, than before. */
+  /** Updates the namespace's usage after the size of a stream has changed. */
   #count({ name, size }: Stream, before: StreamSize): void {
     const { namespace } = partsOf(name);
     this.#chunks.add(namespace, size.chunks - before.chunks);
@@ -255,7 +266,7 @@ function newStream(name: string, { index, at }: Moment): StreamImage {
   };
 }
 
-/** Refused when the stream no longer has the rows from this one on, or was removed. */
+/** Returns a refusal if the stream was removed or has already dropped the row `from`, and null otherwise. */
 export function droppedRefusal(stream: Stream | null, from: Point): Refusal | null {
   if (stream === null) return refused('ROWS_DROPPED', 'the stream was removed');
   if (from >= stream.start) return null;

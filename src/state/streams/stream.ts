@@ -1,8 +1,11 @@
 /**
  * Stream: the rows of one stream, as a list of chunks, and who needs them.
  *
- * Invariants: chunks have no gap · each chunk refers to its blob · the last chunk is never dropped · a row that an open job or a
- * reader needs is never dropped.
+ * Invariants:
+ * - chunks have no gap;
+ * - each chunk refers to its blob;
+ * - the last chunk is never dropped;
+ * - a row that an open job or a reader needs is never dropped.
  */
 import { assert, must } from '../../base/assert.ts';
 import type { Handle, SchemaHash } from '../../base/handle.ts';
@@ -21,17 +24,20 @@ import type {
 import type { Task } from '../model/views.ts';
 import { nextWidening } from './column-rules.ts';
 
-/** Named readers of one stream: each has its own copy of the rows elsewhere, such as a service or a file. */
+/**
+ * Maximum number of named readers per stream. Few are needed, since each stands for a whole destination, such as a
+ * service or a file.
+ */
 export const READERS_MAX = 64;
-/** A reader that commits nothing for so long holds no rows any more. */
+/** A reader that has not committed for this long no longer keeps rows from being dropped. */
 const READER_SILENCE_MS = 7 * 24 * 3_600_000;
 
-/** A stream takes so many times its `maxBytes` while jobs or readers are behind. */
+/** While jobs or readers lag behind, a stream may grow to this multiple of `maxBytes` before it refuses appends. */
 const FULL_FACTOR = 2;
-/** Chunks with the rows of one task, whose order lists them: 30 KB. */
+/** Maximum number of chunks in one task. The message to the worker lists them, which takes 30 KB. */
 const TASK_CHUNKS_MAX = 256;
 
-/** What a snapshot has of a stream. */
+/** The fields of a stream that a snapshot stores. */
 export type StreamImage = Pick<
   StreamView,
   'name' | 'id' | 'createdAt' | 'schema' | 'maxAgeMs' | 'maxBytes' | 'isSealed' | 'chunks' | 'readers' | 'columnChanges'
@@ -45,7 +51,7 @@ export interface StreamSize {
 /** An open job that works the stream. */
 export interface StreamJob {
   readonly spec: { readonly id: JobId };
-  /** The first row that it has not finished. */
+  /** The first row that the job has not finished. */
   readonly firstOpen: Point;
   readonly tasks: readonly Pick<Task, 'overtaken' | 'cursor' | 'end'>[];
 }
@@ -87,7 +93,10 @@ export class Stream implements StreamView {
     return this.#chunks.at(-1)?.end ?? 0;
   }
 
-  /** The last chunk does not count: it can be dropped as soon as another one follows. */
+  /**
+   * True if the stream must refuse appends. The last chunk is not counted, because only a further append allows
+   * dropping it.
+   */
   get isFull(): boolean {
     const last = this.#chunks.at(-1);
     const { maxBytes } = this;
@@ -114,7 +123,7 @@ export class Stream implements StreamView {
     return this.#needAt(0);
   }
 
-  /** The need leaves out readers that were silent for too long. */
+  /** Returns the job or reader that needs the earliest row. Readers that have been silent for too long are ignored. */
   #needAt(now: number): Need | null {
     let first: Need | null = null;
     for (const { spec, firstOpen } of this.#jobs.values()) {
@@ -127,7 +136,7 @@ export class Stream implements StreamView {
     return first;
   }
 
-  /** Returns how far a task that begins with this row can go. */
+  /** Returns the highest allowed end of a task that begins at row `from`. */
   endOfChunks(from: Point): Point {
     const last = Math.min(firstAfter(this.#chunks, from) + TASK_CHUNKS_MAX, this.#chunks.length) - 1;
     return Math.min(this.#chunks[last]?.end ?? from, nextWidening(this.columnChanges, from));
@@ -141,12 +150,13 @@ export class Stream implements StreamView {
     if (rows === 0 && last !== undefined) return start;
     const isNext = last !== undefined && follows(added, last);
     this.#push(isNext ? { ...last, end: start + rows } : { ...added, start, end: start + rows });
-    // After the push, because both may be the same blob: the chunk that is extended, or one without rows that had the columns.
+    // Remove the previous chunk if it was extended or empty. This must follow the push, because both chunks may refer
+    // to the same blob.
     if (last !== undefined && (isNext || last.start === last.end)) this.#remove(this.#chunks.length - 2, 1);
     return start;
   }
 
-  /** Drops the chunks below the row that no job and no reader needs. False if there are none. */
+  /** Drops the chunks below the row `before` that no job or reader needs. Returns false if there are none. */
   trim(before: Point, now: number): boolean {
     const count = this.#droppable(before, now);
     for (const { name, seenAt, position } of this.readers) {
@@ -157,30 +167,30 @@ export class Stream implements StreamView {
     return count > 0;
   }
 
-  /** Whether a chunk begins with the first of these rows, and one ends with the last. */
+  /** Returns true if the range begins and ends at chunk boundaries. */
   hasBorders({ start, end }: Range): boolean {
     const last = this.#chunks[firstAfter(this.#chunks, end - 1)];
     return start < end && this.#chunks[firstAfter(this.#chunks, start)]?.start === start && last?.end === end;
   }
 
-  /** Whether all these rows are stored with these columns. */
+  /** Returns true if all these rows are stored with these columns. */
   isStoredAs({ start, end }: Range, schema: SchemaHash): boolean {
     const chunks = this.#chunks.slice(firstAfter(this.#chunks, start), firstAfter(this.#chunks, end - 1) + 1);
     return chunks.every(({ handle }) => handle.schema === schema);
   }
 
-  /** Whether live tasks work some of these rows. */
+  /** Returns true if live tasks work some of these rows. */
   isLeased({ start, end }: Range): boolean {
     const leased = [...this.#jobs.values()].flatMap(({ tasks }) => tasks.flatMap(unsettledOf));
     return leased.some((range) => range.start < end && start < range.end);
   }
 
-  /** One blob has all these rows now. They count as old as the newest of them. */
+  /** Replaces the chunks of this range with one blob, which gets the timestamp of the newest of them. */
   merge({ start, end }: Range, handle: Handle): void {
     const first = firstAfter(this.#chunks, start);
     const last = firstAfter(this.#chunks, end - 1);
     const { addedAt } = must(this.#chunks[last], 'a chunk has the last row');
-    // In this order, because both may be the same blob.
+    // Add the new reference before releasing the old ones, because they may be the same blob.
     const merged = this.#counted({ start, end, handle, offset: 0, addedAt });
     this.#remove(first, last + 1 - first);
     this.#chunks.splice(first, 0, merged);
@@ -200,7 +210,7 @@ export class Stream implements StreamView {
     return this.#droppable(before, now) > 0 ? before : null;
   }
 
-  /** Number of chunks below the row that no job and no reader needs. */
+  /** Returns the number of chunks below the row that no job and no reader needs. */
   #droppable(before: Point, now: number): number {
     const limit = Math.min(before, this.#needAt(now)?.from ?? before);
     return Math.max(0, Math.min(firstAfter(this.#chunks, limit), this.#chunks.length - 1));
@@ -235,7 +245,7 @@ export class Stream implements StreamView {
     this.#jobs.delete(id);
   }
 
-  /** The stream is removed: releases its blobs. */
+  /** Releases the stream's blobs when it is removed. */
   dropped(): void {
     assert(this.#jobs.size === 0, 'no open job works a stream that is removed');
     this.#remove(0, this.#chunks.length);
@@ -259,12 +269,12 @@ export class Stream implements StreamView {
   }
 }
 
-/** Whether the rows are those behind a chunk in its blob, and came with it. */
+/** Returns true if the new rows directly follow the last chunk in the same blob, and were added at the same time. */
 function follows({ handle, offset, addedAt }: Pick<Chunk, 'handle' | 'offset' | 'addedAt'>, last: Chunk): boolean {
   return last.handle.hash === handle.hash && last.addedAt === addedAt && last.offset + last.end - last.start === offset;
 }
 
-/** The share of its blob that a chunk has. */
+/** Estimates the size of a chunk from its share of the rows in its blob. */
 export function bytesOf({ start, end, handle }: Chunk): number {
   return handle.rows === 0 ? handle.bytes : Math.ceil((handle.bytes * (end - start)) / handle.rows);
 }

@@ -12,8 +12,8 @@ import { hasReachedPause } from '../model/trial.ts';
 import { failureText, isStuck } from '../partitions/positions.ts';
 
 /**
- * Starts a job that will get no grant, unless something holds it: it has no points, or has reused all of them or all of its trial.
- * It is then done or paused, or waits only for its Master's result.
+ * Starts a job that will never get a grant, because it has no points, or has reused all of them or all of its trial.
+ * The job then finishes, pauses or waits for its Master's result. Does nothing if the job may not start yet.
  */
 export function startIfEmpty(job: Job, at: number): void {
   const { state, waitsFor } = job;
@@ -25,13 +25,13 @@ export function startIfEmpty(job: Job, at: number): void {
   checkTrial(job);
 }
 
-/** The job that this one waits for has ended: it may start, or pauses for this reason. */
+/** Handles the end of the job that this one waits for. If `reason` is null, this job may start. Otherwise it pauses. */
 export function dependencyEnded(job: Job, reason: string | null, at: number): void {
   job.dependencyEnded(reason);
   startIfEmpty(job, at);
 }
 
-/** The stream of the job was sealed: it has no more points than now. */
+/** Finishes a job whose stream was just sealed, if it has already processed all rows. */
 export function streamSealed(job: Job, at: number): void {
   if (job.startedAt === null) startIfEmpty(job, at);
   else finishIfComplete(job, at);
@@ -51,7 +51,9 @@ export function finishRun(job: Job, at: number): void {
   else job.finish('failed', reasonFor('failures', failedPoints), at);
 }
 
-/** A job with partitions never ends as failed: later rows depend on the failed ones, so it pauses in front of them. */
+/**
+ * A job with partitions never ends as failed. Later rows depend on the failed ones, so it pauses when it reaches them.
+ */
 function finishOrPausePartitions(job: Job, partitions: PartitionsView, at: number): void {
   if (job.isCancelling) return;
   const { list, newlySkipped } = partitions;
@@ -72,7 +74,7 @@ export function checkTrial(job: Job): void {
   if (hasReachedPause(job)) job.transition('paused', REASONS.trial);
 }
 
-/** The time since its last lease was a pause. */
+/** Restarts the trial's clock, so that the idle time since the last lease is not counted. */
 export function continueTrial(job: Job, at: number): void {
   if (job.trial !== null && job.taskCount === 0) job.trial = { ...job.trial, at };
 }

@@ -10,7 +10,7 @@ import { excused, isTried, untried } from '../job/returned-ranges.ts';
 import { ASIDE_WORKERS_MAX, type AsideWorker, isAside, mayExcuse, withAside } from '../model/aside-workers.ts';
 import { countIn } from '../model/selection.ts';
 
-/** Gives back the first attempts of these ranges, and excuses the later failures of the worker. The job must be open. */
+/** Sets a worker aside, and refunds the first attempts that these ranges lost on it. The job must be open. */
 export function setWorkerAside(
   job: Job,
   verdict: Pick<AsideWorker, 'worker' | 'incarnation' | 'error'>,
@@ -23,7 +23,7 @@ export function setWorkerAside(
   job.emit({ kind: 'workers-judged', job: job.spec.id });
 }
 
-/** Returns the number of points that get their attempt back, as does the next method. */
+/** Refunds the first attempt of a range that waits for its retry. Returns the number of refunded points. */
 function excuseTried(job: Job, { start }: Range): number {
   const range = job.tried[firstFrom(job.tried, start)];
   if (range?.start !== start || range.attempts !== 1 || range.deferral !== undefined) return 0;
@@ -32,7 +32,10 @@ function excuseTried(job: Job, { start }: Range): number {
   return job.openPoints.count(start, range.end);
 }
 
-/** With further attempts, a failed range has failed again since. Partitions stop at one until the operator resumes them. */
+/**
+ * Makes failed points available again, and returns their number. This applies only if `maxAttempts` is 1, since
+ * otherwise they have failed more than once. With partitions, the operator must retry them.
+ */
 function excuseFailed(job: Job, range: Range): number {
   if (range.start >= range.end || job.spec.options.maxAttempts > 1 || job.partitionTable !== null) return 0;
   const cut = job.failureRecord.select(job.points.widen(range.start, range.end), false);
@@ -64,7 +67,7 @@ export function noteFailure(job: Job, lease: Lease, closing: LeaseEnd): void {
   job.emit({ kind: 'attempt-failed', job: job.spec.id, worker, range, error: closing.error, isFirst, isExcused });
 }
 
-/** The points are returned as after a first failure, but keep all their attempts. */
+/** Returns the points of an excused failure to the job without counting an attempt. */
 export function handleExcused(job: Job, lease: Lease, { touched, error, hadNoEffect }: LeaseEnd): void {
   const { cursor: start, checkpoint, worker, incarnation } = lease;
   const end = touched > start && checkpoint === null && job.maySplitInThree ? touched : lease.end;

@@ -1,5 +1,6 @@
 /**
- * Grants leases and shortens them. The range of a lease is chosen when its log entry is applied, so leases never overlap.
+ * Grants leases and shortens them. The range of a lease is chosen when its log entry is applied, so leases never
+ * overlap.
  */
 import { assert } from '../../base/assert.ts';
 import { RETURNED_RANGES_MAX } from '../../base/limits.ts';
@@ -27,7 +28,7 @@ interface GrantRequest extends Omit<Grant, 'job'> {
   readonly at: number;
 }
 
-/** Grants a lease on a range chosen here. Null if no range is available. */
+/** Chooses a range and grants a lease on it. Returns null if the job cannot run or has no range available. */
 export function grantLease(job: Job, request: GrantRequest): Lease | null {
   const { state, waitsFor } = job;
   if ((state !== 'pending' && state !== 'running') || waitsFor !== null) return null;
@@ -75,8 +76,8 @@ export function grantLease(job: Job, request: GrantRequest): Lease | null {
 }
 
 /**
- * The worker will not start any point from `end` on, so these are returned untouched. False if the epoch has ended.
- * True without a change if nothing can be cut off, the job has too many open ranges, or the range has a checkpoint.
+ * Shortens a lease to `end`, and returns the rest to the job as not started. Nothing changes if the range cannot be
+ * split or the job has too many open ranges. The result is false only if the lease has ended.
  */
 export function shrinkLease(job: Job, epoch: Epoch, end: Point): boolean {
   const lease = job.leases.get(epoch);
@@ -91,16 +92,19 @@ export function shrinkLease(job: Job, epoch: Epoch, end: Point): boolean {
   return true;
 }
 
-/** The next range to grant: one that failed, if that is asked for, else a returned one, else one from the frontier. */
+/**
+ * Takes the next range to grant: the failed range that `retry` names, or else a returned range, or else new points at
+ * the frontier.
+ */
 function pickRange(job: Job, { size, retry, overGaps = false, isAlone }: GrantRequest): Returned | null {
   assert(size >= 1, 'a grant has at least one point');
   if (retry === null) dequeueRetry(job);
   const crowded = !job.hasRoomFor(1);
   const isProbe = !crowded && needsProbe(job);
-  // Splitting a range adds one, so a job with too many grants only whole ranges.
+  // A job at its limit of open ranges grants only whole ranges, because a split would add one.
   const asked = { overGaps, maySplit: !crowded, isAlone, isProbe };
   if (retry !== null) return job.returnedRanges.takeTried(retry, asked, isProbe ? chunkOf(job.spec) : 1);
-  // Suspects behind the pause must not hide the ranges before it.
+  // An idle worker gets suspects first. If those lie beyond the pause point, fall back to the other returned ranges.
   const taking = sizeFrom(job, job.returnedRanges.freshStart(asked), size) > 0 ? asked : { ...asked, isAlone: false };
   const backSize = sizeFrom(job, job.returnedRanges.freshStart(taking), size);
   const back = backSize > 0 ? job.returnedRanges.takeFresh(crowded ? Number.MAX_SAFE_INTEGER : backSize, taking) : null;
@@ -114,7 +118,10 @@ function pickRange(job: Job, { size, retry, overGaps = false, isAlone }: GrantRe
   return untried({ start: from, end: job.frontier }, from);
 }
 
-/** A task ends at the pause, and the rows of one task of a stream are in a limited number of blobs. */
+/**
+ * Limits the size of a task that begins at `start`. It must end at the pause point, and may span only a limited number
+ * of stream chunks.
+ */
 function sizeFrom(job: Job, start: Point | null, size: number): number {
   if (start === null) return size;
   const pause = pausePointOf(job);

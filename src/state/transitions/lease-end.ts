@@ -1,5 +1,6 @@
 /**
- * Ends a lease: on the final report of its worker, when the session of its worker expires, or when its job is cancelled.
+ * Ends a lease: on the final report of its worker, when the session of its worker expires, or when its job is
+ * cancelled.
  */
 import { assert } from '../../base/assert.ts';
 import { ERROR_TEXT_MAX } from '../../base/limits.ts';
@@ -19,8 +20,8 @@ import { handleRemaining } from './remaining-points.ts';
 import { checkTolerance, countFailedTask, extendStreak, refundStreak } from './tolerance.ts';
 
 /**
- * Applies the final report of a task and ends its lease. If the outputs cannot be stored, the progress is ignored, and the
- * range is returned or fails.
+ * Applies the final report of a task and ends its lease. If the outputs cannot be stored, the progress is ignored, and
+ * the range is returned or fails.
  */
 export function endLease(job: Job, ending: TaskEnding, at: number): Outcome {
   const lease = job.leases.get(ending.epoch);
@@ -39,24 +40,27 @@ export function endLease(job: Job, ending: TaskEnding, at: number): Outcome {
 }
 
 /**
- * The worker is lost without a report, so all points that it was allowed to start may have run.
- *
- * @param reason why its session ended; null if the lost session does not count against the points.
+ * Ends the lease of a lost worker. There is no report, so every point that it was allowed to start may have run.
+ * @param reason why the session ended, or null if the loss must not count against the points
  */
 export function expireLease(job: Job, epoch: Epoch, reason: string | null, at: number): void {
   const lease = job.leases.get(epoch);
   assert(lease !== undefined, 'a worker holds only live leases');
-  // A dry run works no points, so none of them can be the cause.
+  // A dry run processes no points, so the lost session does not count against them.
   const isCounted = reason !== null && !job.spec.options.dryRun;
   const error = isCounted ? clipApplied(lostSessionError(reason, job.supports('killedWorkers')), ERROR_TEXT_MAX) : '';
   closeLease(job, lease, { how: 'expired', touched: exposedEnd(lease, job.spec, job.openPoints), error, at });
 }
 
-/** Ends all leases at once. If all points were worked and only the reports were missing, the job finishes instead. */
+/**
+ * Cancels the job and ends all its leases. If only the final reports were missing, the job finishes normally instead.
+ * Returns false if it was already done or failed.
+ */
 export function cancelJob(job: Job, at: number): boolean {
   if (job.state === 'cancelled') return true;
   if (job.finished) return false;
-  // Uncertain points count as covered, but must not make a cancelled job done.
+  // Ending the leases can make points uncertain, which counts as covered. This flag keeps that from finishing the job
+  // as done.
   job.isCancelling = job.leases.points > 0 || !job.isWorked || job.isAwaited || job.partitionTable !== null;
   for (const lease of job.leases.list) {
     closeLease(job, lease, { how: 'cancelled', touched: exposedEnd(lease, job.spec, job.openPoints), error: '', at });
@@ -78,7 +82,10 @@ function outcomeOf({ how }: TaskEnding, lease: Lease): LeaseEnd['how'] {
   return how === 'complete' && unsettledOf(lease).length === 0 ? 'completed' : 'released';
 }
 
-/** A schema conflict counts as a failure of the task; lost blob copies do not. */
+/**
+ * Ends a lease whose outputs were refused. Only a schema conflict costs an attempt, because other refusals are not the
+ * task's fault.
+ */
 function closeRefused(job: Job, lease: Lease, ending: Ending, { code, detail }: Refusal, at: number): void {
   const isConflict = code === 'SCHEMA_CONFLICT';
   const error = isConflict ? clipApplied(detail, ERROR_TEXT_MAX) : '';
@@ -87,7 +94,7 @@ function closeRefused(job: Job, lease: Lease, ending: Ending, { code, detail }: 
 
 function closeLease(job: Job, lease: Lease, closing: LeaseEnd): void {
   const { epoch, worker, cursor, end, overtaken = [] } = lease;
-  // Each leaves the lease in its turn, so that the bound on open ranges counts the others.
+  // Remove the overtaken ranges one at a time, so that the remaining ones still count towards the limit of open ranges.
   for (const [at, range] of overtaken.entries()) {
     job.leases.set({ ...lease, overtaken: overtaken.slice(at + 1) });
     job.emit({ kind: 'points-set-aside', job: job.spec.id, epoch, range, isLate: true });
@@ -102,7 +109,7 @@ function closeLease(job: Job, lease: Lease, closing: LeaseEnd): void {
   if (rest !== null) handleRemaining(job, lease, closing);
   const isExcused = isExcusedFailure(job, lease, closing);
   if (closing.deferral === undefined && !isExcused) extendStreak(job, lease, closing);
-  // A retry that was granted before the pause brings its attempts back, also if it is only released.
+  // Refund the streak again, because a lease that was granted before the pause returns its range with the old attempts.
   if (job.isPausedForStreak) refundStreak(job);
   job.checkPointCount();
   if (isAttempt(lease, closing) && !isExcused) countFailedTask(job, cursor);

@@ -28,14 +28,15 @@ import { handleRemaining } from './remaining-points.ts';
 import { checkTolerance, countFailedTask, extendStreak, refundStreak } from './tolerance.ts';
 
 /**
- * 'stale' if the epoch has ended, or if cursor or claim are beyond its end. 'refused' if the outputs cannot be
- * stored: the lease must end, but only after its worker was told to stop, because its code is still running. A cursor
- * or claim below the known one changes nothing.
+ * Applies a progress report. A cursor or claim below the committed one changes nothing.
+ *
+ * Returns 'stale' if the lease has ended or the report goes beyond it. Returns 'refused' if the outputs cannot be
+ * stored. The lease then stays live until its worker has been told to stop, because its code is still running.
  */
 export function applyProgress(job: Job, headway: Headway, at: number): 'live' | 'stale' | 'refused' {
   const lease = job.leases.get(headway.epoch);
   if (lease === undefined) return 'stale';
-  // The task may have been shortened after the claim was gathered.
+  // Clamp the claim, because the lease may have been shortened since the report was sent.
   const claimed = lease.isClaiming ? Math.min(headway.claimed, lease.end) : headway.claimed;
   if (claimed > lease.end) return 'stale';
   const moved = advanceLease(job, lease, headway, at);
@@ -59,12 +60,12 @@ export function storeCheckpoint(job: Job, { epoch, checkpoint, stamp }: CommandO
 }
 
 /**
- * Advances the cursor of a live lease and adds the outputs of its points. Only this extends the coverage. If an
- * output cannot be stored, nothing changes.
+ * Advances the cursor of a live lease, and adds the outputs of its points. If an output cannot be stored, nothing
+ * changes.
  */
 export function advanceLease(job: Job, lease: Lease, report: Omit<Headway, 'claimed'>, at: number): Lease | Refusal {
   const { epoch, outputs } = report;
-  // Points that a sink has lost keep the outputs of their first acknowledgement.
+  // Drop the new outputs of points that a sink had lost, because the outputs of their first run are still stored.
   const wasLost = job.sinkRecord?.wasLost(lease.start) === true;
   const emitted = wasLost ? [] : outputs;
   const fresh = report.cursor > lease.end ? null : freshOutputs(emitted, lease, report.cursor);
@@ -79,7 +80,8 @@ export function advanceLease(job: Job, lease: Lease, report: Omit<Headway, 'clai
   const unsettled: readonly LateOutcome[] = wasLost ? open.map(({ output: _, ...outcome }) => outcome) : open;
   const refusal = refusalOfOutputs(job, [...fresh, ...unsettled.flatMap(({ output }) => output ?? [])]);
   if (refusal !== null) return refusal;
-  // Each may come back in two halves, and a late outcome may also divide its overtaken range.
+  // Reserve open ranges for the worst case: each range is returned in two halves, and a late outcome also splits its
+  // overtaken range.
   const added = 2 * setAside.length + 3 * unsettled.length;
   const isCrowded = (lease.overtaken?.length ?? 0) + asideCount > STORED_OVERTAKEN_MAX;
   if (added > 0 && (!job.hasRoomFor(added) || isCrowded)) {
@@ -99,7 +101,10 @@ export function advanceLease(job: Job, lease: Lease, report: Omit<Headway, 'clai
   return moved;
 }
 
-/** Takes the range at the cursor out of a lease, and ends it as if it were a lease of its own. */
+/**
+ * Moves the cursor past a range without covering it. An overtaken range stays with the lease, and any other range
+ * leaves it.
+ */
 function setRangeAside(job: Job, lease: Lease, range: SetAside, at: number): Lease {
   const { epoch, cursor: start } = lease;
   const end = job.openPoints.next(range.end, lease.end);
@@ -122,7 +127,8 @@ function setRangeAside(job: Job, lease: Lease, range: SetAside, at: number): Lea
 function endPart(job: Job, lease: Lease, part: SetAside, at: number): void {
   const closing = endOfSetAside({ ...part, error: clipApplied(part.error, ERROR_TEXT_MAX) }, at);
   handleRemaining(job, { ...lease, cursor: part.start, end: part.end, checkpoint: null }, closing);
-  // A chunk that was answered wrongly has not failed for what its single rows would show.
+  // A chunk that got an invalid response does not extend the streak, because that says nothing about how its single
+  // rows would fare.
   const isChunk = hasChunks(job.spec) && job.openPoints.count(part.start, part.end) > 1;
   const isAnswered = isChunk && part.how === 'reject' && !part.hadNoEffect;
   const isExcused = isExcusedFailure(job, lease, closing);
@@ -173,7 +179,7 @@ function coverFor(job: Job, { epoch, worker, version }: Lease, range: Range): Ev
   for (const hole of holesIn(job.doneGaps, range)) job.versionRecord?.cover(hole, version ?? null);
   job.failureRecord.acknowledged();
   job.failingWorkers = NO_WORKERS;
-  // The calls that were in progress at the pause still belong to its streak.
+  // A success ends the streak, unless the streak has already paused the job and this call was merely still in progress.
   if (!job.isPausedForStreak) {
     job.streak = null;
     job.sharedCalls = SHARED_CALLS;
@@ -190,11 +196,11 @@ function coverFor(job: Job, { epoch, worker, version }: Lease, range: Range): Ev
   };
 }
 
-/** Why the outputs cannot be stored; null if they can. */
+/** Returns why the outputs cannot be stored, or null if they can. */
 function refusalOfOutputs(job: Job, outputs: readonly StampedOutput[]): Refusal | null {
   const lost = job.outputSet.lost(outputs);
   if (lost !== null) return refused('BLOB_CONDEMNED', lost);
-  // Partitions apply each output by itself, so the type of a widened column may differ between them.
+  // Allow different schemas after a stream column was widened, because partitions apply each output separately.
   const mayDiffer = job.partitionTable !== null && job.source?.columnChanges.some(({ isNew }) => !isNew) === true;
   const conflict = mayDiffer ? null : job.outputSet.conflict(outputs);
   if (conflict !== null) return refused('SCHEMA_CONFLICT', conflict);

@@ -1,5 +1,6 @@
 /**
- * Decides what happens to the points that a lease has not completed: they are returned for another lease, fail, or become uncertain.
+ * Decides what happens to the points that a lease has not completed: they are returned for another lease, fail, or
+ * become uncertain.
  */
 import { isRunner } from '../../base/runner-id.ts';
 import type { Range } from '../../base/types.ts';
@@ -51,7 +52,10 @@ function handleLost(job: Job, lease: Lease, closing: LeaseEnd): void {
   applySplit(job, lease, split, closing);
 }
 
-/** Points that a service has refused are deferred, or fail as a whole. The rest is returned. */
+/**
+ * Handles points that an external service has refused: they are deferred, or fail together. Points that were not
+ * started are returned.
+ */
 function handleRefused(job: Job, lease: Lease, closing: LeaseEnd, deferral: Deferral): void {
   const { how, touched: begun, error, hadNoEffect, at } = closing;
   const { cursor: start } = lease;
@@ -83,12 +87,12 @@ function handleClaimed(job: Job, lease: Lease, { touched, at }: LeaseEnd): void 
   if (touched < end) job.giveBack(untried({ start: touched, end }, touched));
 }
 
-/** Returns the points of a failed lease, complete or in halves, or records them as failed. */
+/** Schedules the points of a failed lease for another attempt, whole or in halves, or records them as failed. */
 function handleFailed(job: Job, lease: Lease, closing: LeaseEnd): void {
   const { touched, error, nonRetryable = false } = closing;
   const { maxAttempts, dryRun } = job.spec.options;
   const isWhole = lease.checkpoint !== null;
-  // A dry run works no points, so none of them can be the cause.
+  // A dry run processes no points, so treat it as having started none. Its range is then not halved.
   const begun = dryRun ? lease.cursor : touched;
   const split = isWhole
     ? retryWhole(lease, touched, error, nonRetryable ? 1 : maxAttempts)
@@ -120,21 +124,24 @@ function recordFailed(
       job.emit({ kind: 'range-failed', job: job.spec.id, range, error });
       continue;
     }
-    // The list of failed ranges is full, so the operator must decide.
+    // The list of failed ranges is full, so pause the job and keep the points as a returned range.
     job.transition('paused', job.failureRecord.fullReason);
     const begun = Math.max(range.start, Math.min(touched, end));
     return job.returnedRanges.add({ start: range.start, end, touched: begun, attempts, error, checkpoint: null });
   }
 }
 
-/** They count as covered, so that the partitions pass them. */
+/** Skips failed points in a job with partitions. They count as covered, so that the partitions can move past them. */
 export function skipPoints(job: Job, table: PartitionTable, failed: PartitionFailure, version: Version): void {
   job.cover(failed.start, failed.end);
   job.versionRecord?.cover(failed, version);
   table.skipPoints(failed, job.points.count(failed.start, failed.end), job);
 }
 
-/** Without the attempts, lost sessions and checkpoint of the former code. A refusal by a service stays. */
+/**
+ * Clears the attempts, lost sessions and checkpoint of a range, because they belong to the previous code. A deferral by
+ * a service is kept.
+ */
 export function resetForNewCode(job: Job, range: Returned): Returned {
   const { checkpoint, deferral, error } = range;
   if (checkpoint !== null) job.blobs.release(checkpoint.handle.hash);

@@ -12,9 +12,9 @@ import { skipPoints } from './remaining-points.ts';
 import { forgiveFailures } from './tolerance.ts';
 
 /**
- * False unless it `isResumable`. After a trial the job goes on to its end, unless it has got a later `pauseAfter`.
- *
- * @param keepsWaiting whether the job still waits for the one that it runs after
+ * Resumes the job, or returns false if it is not resumable. After a trial, the job runs to its end unless `pauseAfter`
+ * was raised.
+ * @param keepsWaiting true if the job must still wait for its dependency
  */
 export function resumeJob(job: Job, at: number, keepsWaiting = false): boolean {
   if (!job.isResumable) return false;
@@ -26,12 +26,15 @@ export function resumeJob(job: Job, at: number, keepsWaiting = false): boolean {
   return true;
 }
 
-/** Leaves failed rows within `range` (null for all) out of the keyed state, and resumes. The reason if there are none. */
+/**
+ * Leaves the failed rows within `range` (null for all) out of the keyed state, and resumes the job. Returns null on
+ * success, or else why nothing was skipped.
+ */
 export function skipInPartitions(job: Job, range: Range | null, at: number): string | null {
   const table = job.partitionTable;
   if (table === null) return 'it has no partitions, so failed points stop nothing';
   if (job.finished) return `it is ${job.state}`;
-  // A gap that stayed failed would stop the partitions, though all points are covered.
+  // Include the adjacent gaps, because a gap that stayed marked as failed would block the partitions.
   const cut = job.failureRecord.select(range && job.points.widen(range.start, range.end), false);
   const hasPoints = countIn(job.points, cut.failed) > 0;
   if (hasPoints && !job.failureRecord.remove(cut)) return 'there are too many: choose a larger range';
@@ -43,7 +46,10 @@ export function skipInPartitions(job: Job, range: Range | null, at: number): str
   return null;
 }
 
-/** Without partitions: gives up failed rows of its stream within `range` (null for all), and resumes. The reason if there are none. */
+/**
+ * Like `skipInPartitions`, for a job over a stream that has no partitions. The skipped rows stay failed, but nothing
+ * waits for them.
+ */
 export function skipInStream(job: Job, range: Range | null, at: number): string | null {
   if (job.finished) return `it is ${job.state}`;
   const cut = job.failureRecord.select(range, false);
@@ -52,7 +58,8 @@ export function skipInStream(job: Job, range: Range | null, at: number): string 
     return `a job keeps ${SKIPPED_RANGES_MAX} skipped ranges; cancel it, and submit one that starts behind them`;
   }
   forgiveFailures(job);
-  // Its state may stay the same, and its followers and its Master must look again.
+  // Emit an event even if the state does not change, so that the Master and readers of the result continue past the
+  // rows.
   if (job.state === 'paused') proceed(job, at);
   else job.announce();
   return null;

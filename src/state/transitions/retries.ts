@@ -18,7 +18,7 @@ import { forgiveFailures, noteRetried } from './tolerance.ts';
 
 /**
  * Makes failed points within `range` (null for all) pending again, and uncertain ones if requested. A finished job
- * starts its next run, a paused one resumes. Returns the reason if nothing is retried, else null.
+ * starts its next run, a paused one resumes. Returns null on success, or else why nothing was retried.
  */
 export function retryPoints(job: Job, range: Range | null, withUncertain: boolean, at: number): string | null {
   const { state, untold } = job;
@@ -27,7 +27,7 @@ export function retryPoints(job: Job, range: Range | null, withUncertain: boolea
   if (withUncertain && job.partitionTable !== null) return 'its partitions have passed the uncertain points';
   if (untold.length >= UNTOLD_RUNS_MAX) return `${UNTOLD_RUNS_MAX} completion notices are undelivered`;
   const cut = job.failureRecord.select(range && job.points.widen(range.start, range.end), withUncertain);
-  // A trial does not count queued points.
+  // Do not join holes during a trial: joined holes are queued, and a trial does not count queued points.
   const joins = shouldJoinHoles(job, cut.failed.count) && job.controls.pauseAfter === null;
   const isQueued = joins || cut.failed.count > FAILED_RANGES_MAX;
   const back = [...(isQueued ? [] : cut.failed), ...cut.uncertain];
@@ -58,14 +58,17 @@ export function retryPoints(job: Job, range: Range | null, withUncertain: boolea
   return null;
 }
 
-/** The first point that `retry` would make pending again; null if there is none. */
+/** Returns the first point that `retryPoints` would run again, or null if there is none. */
 export function firstToRetry(job: Job, range: Range | null, withUncertain: boolean): Point | null {
   const { failed, uncertain } = job.failureRecord.select(range, withUncertain);
   const first = Math.min(failed.first?.start ?? Infinity, uncertain[0]?.start ?? Infinity);
   return first === Infinity ? null : first;
 }
 
-/** Covers the rows of an earlier job, before this one is registered. The ranges between them wait as those of a retry do. */
+/**
+ * Covers the rows that a previous job has finished, and queues the ranges between them. Call it before the job is
+ * registered.
+ */
 export function reuseRows(job: Job, { coverage, uncertain, outputs, versions, spent }: ReusedRows): void {
   const { start, end } = job.spec;
   job.spentByEnded = spent;
@@ -88,7 +91,7 @@ export function reuseRows(job: Job, { coverage, uncertain, outputs, versions, sp
   job.checkPointCount();
 }
 
-/** Makes the next range of a large retry a returned one, once the others are granted. */
+/** Moves the next queued range to the returned ranges, once the fresh ones there have all been granted. */
 export function dequeueRetry(job: Job): void {
   const returned = job.returnedRanges;
   while (returned.freshPoints === returned.suspectPoints && returned.count < RETURNED_RANGES_MAX) {
@@ -107,12 +110,15 @@ function returnQueued(job: Job, first: FailedRange): void {
   else job.giveBack(untried(range, range.start));
 }
 
-/** Whether so many holes are to share their leases. */
+/** Returns true if there are enough separate ranges to run that one lease should span several of them. */
 function shouldJoinHoles(job: Job, holeCount: number): boolean {
   return holeCount > SEPARATE_HOLES && job.supports('doneGaps') && maySpanHoles(job.spec) && job.taskCount === 0;
 }
 
-/** Lets leases span what is covered now. The edges of chunks change with the gaps, so this is when their rule may change. */
+/**
+ * Lets future leases span the points that are covered now. That moves the bounds of chunks anyway, so it is also the
+ * safe moment to adopt a newer rule for cutting them.
+ */
 function spanCoverage(job: Job): void {
   job.setDoneGaps(job.coverage);
   job.hasConsecutiveChunks = job.supports('consecutiveChunks') && chunkOf(job.spec) > 1;

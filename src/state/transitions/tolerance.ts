@@ -1,5 +1,6 @@
 /**
- * Counts the failures of a job, and pauses the job when they exceed its tolerance or form a streak (job/failure-streak.ts).
+ * Counts the failures of a job, and pauses the job when they exceed its tolerance or form a streak
+ * (job/failure-streak.ts).
  */
 import { ERROR_TEXT_MAX } from '../../base/limits.ts';
 import {
@@ -19,12 +20,12 @@ import { hasCause, isPausedFor, reasonFor } from '../model/reasons.ts';
 import { clipApplied } from '../model/text.ts';
 import { hasBadRows } from '../model/width.ts';
 
-/** Pauses the job if it has more failures than it tolerates, or one that all rows share. */
+/** Pauses the job if it has more failures than it tolerates, or if all calls fail with the same error. */
 export function checkTolerance(job: Job, worker: NodeId, error: string): void {
   if (job.finished || job.isCancelling || job.state === 'paused') return;
   const streak = job.streak;
   const mayBeLocal = mayFailLocally(job, worker, error);
-  // A pause would spare no call if every row has ended.
+  // A streak does not pause a job that has run all its points, because no calls are left to save.
   if (streak !== null && isShared(streak, job.sharedCalls) && !job.isWorked && !mayBeLocal) {
     const cause = causeOf(job.spec, error);
     const shown = gistOf(cause) === streak.gist ? cause : streak.gist;
@@ -35,8 +36,9 @@ export function checkTolerance(job: Job, worker: NodeId, error: string): void {
 }
 
 /**
- * Whether only some workers fail, as far as is known. A broken worker fails many calls before another has finished its first one.
- * The leader holds it back meanwhile, so the pause can wait for the others.
+ * Returns true if the failures may be confined to some workers. A broken worker can fail many calls before a healthy
+ * one finishes its first. The leader holds the failing worker back, so the pause can wait for the results of the
+ * others.
  */
 function mayFailLocally(job: Job, reporter: NodeId, error: string): boolean {
   const failing = job.failingWorkers;
@@ -45,20 +47,26 @@ function mayFailLocally(job: Job, reporter: NodeId, error: string): boolean {
   return job.tasks.some(({ worker }) => worker !== reporter && !failing.includes(worker));
 }
 
-/** The job, its Master or its code has found something that the operator must look at. */
+/** Pauses the job because of a problem that needs the operator. */
 export function pauseFor(job: Job, reason: string): void {
   job.transition('paused', reason);
-  // The step of a backfill finds a shared failure by itself, when its earlier batches have failed already.
+  // Job code, such as a backfill, can report a streak too, so the refund happens here for all callers.
   if (job.isPausedForStreak) refundStreak(job);
 }
 
-/** A task commits its failures before it ends with their cause, so they may have paused the job already. */
+/**
+ * Replaces a pause reason that only counts failures with the cause that a task reports. A task commits its failures
+ * first, so they may already have paused the job.
+ */
 export function explainPause(job: Job, reason: string): void {
   const isCounted = isPausedFor(job, 'failures', 'firstFailures');
   if (isCounted && !hasCause(reason, 'sharedFailure')) job.forcePause(reason);
 }
 
-/** A retry begins with the rows that have failed. If the job has done others, these say nothing about the rows behind them. */
+/**
+ * Counts a failed task towards FIRST_FAILURES_MAX. Retried rows are exempt if other rows have succeeded, because a
+ * retry begins with the known bad rows.
+ */
 export function countFailedTask(job: Job, point: Point): void {
   const isRetried = point < (job.retriedEnd ?? point) && job.coveredPoints > 0;
   if (!(isRetried && job.supports('badRows') && hasBadRows(job.spec))) job.failureRecord.taskFailed();
@@ -70,17 +78,22 @@ export function extendStreak(job: Job, lease: Lease, closing: LeaseEnd): void {
   if (!isAttempt(lease, closing) || end <= start || !job.supports('sharedFailures')) return;
   if (job.supports('filters') && isFilteredOut(closing.error)) return;
   const cause = causeOf(job.spec, closing.error);
-  // The calls that were in progress at the pause cannot begin another streak.
+  // While the job is paused for a streak, calls that were still in progress may extend that streak but not start a new
+  // one.
   const isHeld = job.isPausedForStreak && job.streak !== null;
   const isFinal = closing.nonRetryable === true || closing.deferral !== undefined;
   if ((!isHeld || gistOf(cause) === job.streak?.gist) && isWatched(job, lease, isFinal)) {
     job.streak = extendedStreak(job.streak, { start, end, cause, points: job.openPoints.count(start, end) });
   }
-  // After a resume, the pause for the first failures would come before that of the longer streak.
+  // After a resume has raised the streak threshold, stop counting initial failures. They would otherwise pause the job
+  // before the streak does.
   if (job.sharedCalls > SHARED_CALLS && isSuspicious(job.streak)) job.failureRecord.acknowledged();
 }
 
-/** The rows of the streak wait again as if they had never failed. With at-most-once, they do only if all failed rows were refused. */
+/**
+ * Refunds the attempts of the streak's rows, so that they run again as if they had never failed. An at-most-once job
+ * does this only if none of its failed rows had an effect.
+ */
 export function refundStreak(job: Job): void {
   const { streak, spec, wereRefused } = job;
   if (streak === null || (job.isAtMostOnce && !wereRefused)) return;
@@ -88,7 +101,7 @@ export function refundStreak(job: Job): void {
     if (range.deferral !== undefined || !(isExcused || belongsTo(streak, spec, range))) continue;
     job.returnedRanges.takeTried(range.start, { overGaps: true, maySplit: false });
     const refunded = { ...range, attempts: 0, error: '' };
-    // The idempotency key of a chunk names its points, so a call that may have had its effect is not merged with its neighbours.
+    // Do not merge a chunk that may have run with its neighbours, because that would change its idempotency key.
     if (hasChunks(spec) && range.touched > range.start) job.returnedRanges.restore(refunded);
     else job.returnedRanges.add(refunded);
   }
