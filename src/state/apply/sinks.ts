@@ -66,8 +66,10 @@ function answerOpenJob(job: Job, answer: SinkAnswer, at: number): Outcome {
 function answerFinishedJob(job: Job, { lost, changed, unwritten, details }: SinkAnswer, at: number): void {
   const sink = must(job.sinkRecord, 'an answer that is not refused is of a sink');
   const isNewRun = lost.length > 0 && job.state !== 'cancelled';
-  if (isNewRun) job.collectedState.setResult(null);
-  if (isNewRun) job.restart();
+  if (isNewRun) {
+    job.collectedState.setResult(null);
+    job.restart();
+  }
   const failed = failLost(job, lost, LOST_BY_SINK, at);
   // Leave the job unconfirmed if some lost ranges did not fit into the failure list. The inspection after the next
   // retry finds them again.

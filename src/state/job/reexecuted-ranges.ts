@@ -93,13 +93,9 @@ function mergeCheapest(result: Reexecuted[]): void {
     }
   }
   const merged = span(result[cheapest]!, result[cheapest + 1]!);
-  const after = result[cheapest + 2];
-  const before = result[cheapest - 1];
-  // The merged range may now have the same count and workers as a neighbour. If so, join them too.
-  const tail = after !== undefined && after.start === merged.end && alike(after, merged);
-  const head = before !== undefined && before.end === merged.start && alike(before, merged);
-  const whole = { ...merged, start: head ? before.start : merged.start, end: tail ? after.end : merged.end };
-  result.splice(head ? cheapest - 1 : cheapest, 2 + (head ? 1 : 0) + (tail ? 1 : 0), whole);
+  // Push the merged range and its successors again, so that it joins neighbours with the same count and workers.
+  const following = result.splice(cheapest).slice(2);
+  for (const range of [merged, ...following]) push(result, range);
 }
 
 function span(left: Reexecuted, right: Reexecuted): Reexecuted {

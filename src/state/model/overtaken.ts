@@ -59,8 +59,9 @@ export function rangeWith(overtaken: readonly Range[] | undefined, { start, end 
 export function areValid(late: readonly LateOutcome[]): boolean {
   const sorted = late.toSorted((one, other) => one.start - other.start);
   return sorted.every(({ start, end, how, output }, at) => {
-    const hasOutput = output === undefined || (how === 'done' && start <= output.start && output.start < output.end);
-    return start < end && (sorted[at - 1]?.end ?? start) <= start && hasOutput && (output?.end ?? end) <= end;
+    if (start >= end || start < (sorted[at - 1]?.end ?? start)) return false;
+    if (output === undefined) return true;
+    return how === 'done' && start <= output.start && output.start < output.end && output.end <= end;
   });
 }
 

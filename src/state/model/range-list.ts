@@ -122,7 +122,9 @@ export class RangeList<T extends Range = Range> implements Iterable<T>, Extent {
       if (spans.length === 0) return null;
       for (let at = 0; at < spans.length; at++) {
         const { start, end } = spans[at]!;
-        if (start < reached || end <= start || (number + at > 0 && isBorder(start) !== (at === 0))) return null;
+        if (start < reached || end <= start) return null;
+        const isFirstOfList = number === 0 && at === 0;
+        if (!isFirstOfList && isBorder(start) !== (at === 0)) return null;
         reached = end;
       }
       blocks.push(new Block(packing, bytes, spans));
@@ -351,7 +353,8 @@ function divide<T extends Range>(blocks: readonly Block<T>[], { start, end }: Ra
     const isAcross = (block.start < start && start < block.end) || (block.start < end && end < block.end);
     for (const piece of isAcross ? block.ranges : [block]) {
       if (piece.end <= start) before.push(piece);
-      else (piece.start < end ? overlapping : after).push(piece);
+      else if (piece.start < end) overlapping.push(piece);
+      else after.push(piece);
     }
   }
   return { before, overlapping, after };

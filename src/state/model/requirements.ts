@@ -8,7 +8,6 @@
  * Invariant: a job never runs on code with a requirement that was unknown, and so unchecked, when the job was
  * submitted.
  */
-
 import { isRunner } from '../../base/runner-id.ts';
 import type { NodeId } from '../../base/types.ts';
 import { type Coded, isSentType } from './job-code.ts';
@@ -20,6 +19,7 @@ const BUNDLED = 'bundled:';
 const APPROVED = 'approved:';
 
 export type Requirements = Pick<JobTypeInfo, 'isBundled' | 'approval'>;
+type OfferingWorker = Pick<WorkerView, 'id' | 'offers'>;
 type Admitted = Pick<JobSpec, 'name' | 'isOwnType' | 'isUndeclared'>;
 
 /** Returns the offer with which a node announces this job type. */
@@ -41,10 +41,7 @@ export function versionIn({ id }: Pick<WorkerView, 'id'>, offer: Offer): string 
 }
 
 /** Returns the version of the code with which this worker runs new tasks of the job, or null if it is unknown. */
-export function versionOn(
-  worker: Pick<WorkerView, 'id' | 'offers'>,
-  spec: Pick<JobSpec, 'name' | 'code'>,
-): string | null {
+export function versionOn(worker: OfferingWorker, spec: Pick<JobSpec, 'name' | 'code'>): string | null {
   if (spec.code !== undefined) return spec.code.version;
   const offer = worker.offers.find(({ name }) => name === spec.name);
   return offer === undefined ? null : versionIn(worker, offer);
@@ -54,7 +51,7 @@ export function versionOn(
  * Returns the requirements that a worker declares for a job type. They are empty for a runner, and for a worker without
  * that type.
  */
-export function requirementsOf({ id, offers }: Pick<WorkerView, 'id' | 'offers'>, name: string): Requirements {
+export function requirementsOf({ id, offers }: OfferingWorker, name: string): Requirements {
   const offer = isRunner(id) ? undefined : offers.find((one) => one.name === name);
   return offer === undefined ? {} : requirementsIn(offer);
 }
@@ -94,7 +91,7 @@ export function exclusionOf({ name, isOwnType, isUndeclared }: Admitted, code: R
 }
 
 /** Returns why this worker must not get the job, or null if it may. */
-export function exclusionFrom(worker: Pick<WorkerView, 'id' | 'offers'>, spec: Admitted): string | null {
+export function exclusionFrom(worker: OfferingWorker, spec: Admitted): string | null {
   // Return early for the common case, because every grant calls this.
   if (spec.isOwnType !== true && spec.isUndeclared !== true) return null;
   return exclusionOf(spec, requirementsOf(worker, spec.name));

@@ -9,7 +9,6 @@
  * - no point from the pause point on is granted for the first time;
  * - a running job has work before that point, or a lease.
  */
-
 import type { Point } from '../../base/types.ts';
 import { openPointsOf } from './done-gaps.ts';
 import type { JobSpec, Tolerance } from './job-types.ts';
@@ -74,8 +73,6 @@ export function pointsToGrant(job: JobView): number {
 export function hasReachedPause(job: Granted & Pick<JobView, 'tried' | 'tasks'>): boolean {
   const point = pausePointOf(job);
   if (point === null || freshBeforePause(job) > 0) return false;
-  return (
-    (job.tried[0]?.start ?? point) >= point &&
-    job.tasks.every(({ overtaken, cursor }) => (overtaken?.[0]?.start ?? cursor) >= point)
-  );
+  if ((job.tried[0]?.start ?? point) < point) return false;
+  return job.tasks.every(({ overtaken, cursor }) => (overtaken?.[0]?.start ?? cursor) >= point);
 }

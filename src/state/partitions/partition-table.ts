@@ -18,6 +18,7 @@ import { OK, type Outcome, type Refusal, refused } from '../model/outcomes.ts';
 import {
   type LogName,
   PARTITION_ERROR_MAX,
+  type PartitionFailure,
   type PartitionsView,
   type PartitionView,
   type Skipped,
@@ -143,7 +144,7 @@ export class PartitionTable {
   }
 
   /** Records that points which failed in the job's `work` method are skipped. */
-  skipPoints({ start, end, error }: Range & { readonly error: string }, rows: number, job: JobView): void {
+  skipPoints({ start, end, error }: PartitionFailure, rows: number, job: JobView): void {
     this.#addSkipped({ start, end, error: clipApplied(error, PARTITION_ERROR_MAX), partition: null, rows }, job);
   }
 
@@ -195,16 +196,16 @@ export class PartitionTable {
 
   #resolve(
     range: Range | null,
-    change: (known: PartitionView, failure: NonNullable<PartitionView['failure']>, partition: number) => PartitionView,
+    change: (known: PartitionView, failure: PartitionFailure, partition: number) => PartitionView,
   ): boolean {
     const before = this.#list;
     this.#list = before.map((known, partition) => {
       const { failure } = known;
       // A failure in `finish` has an empty range, so it is attributed to the last point.
-      const isMeant =
+      const isSelected =
         failure !== null &&
         (range === null || (range.start < failure.end && Math.min(failure.start, failure.end - 1) < range.end));
-      return isMeant ? { ...change(known, failure, partition), failure: null } : known;
+      return isSelected ? { ...change(known, failure, partition), failure: null } : known;
     });
     return this.#list.some((known, at) => known !== before[at]);
   }

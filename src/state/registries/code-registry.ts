@@ -83,7 +83,8 @@ export class CodeRegistry {
     held.holders += holders;
     held.users += users;
     assert(held.users >= 0 && held.users <= held.holders, 'code is used only by those that hold it');
-    if (wasUsed !== held.users > 0) this.#namespaces.count(namespace, 'datasetBytes', users * held.code.handle.bytes);
+    const isUsed = held.users > 0;
+    if (wasUsed !== isUsed) this.#namespaces.count(namespace, 'datasetBytes', users * held.code.handle.bytes);
     const others = this.#held.get(key)?.filter((other) => other !== held) ?? [];
     if (held.holders > 0) this.#held.set(key, [...others, held]);
     else if (others.length > 0) this.#held.set(key, others);

@@ -58,7 +58,8 @@ export class EncodedJobs<J> {
    * changed.
    */
   prepare(order: readonly (J | null)[]): void {
-    for (const number of this.#crowded) return this.#renew(number, [...this.#rows(number, order)]);
+    const [number] = this.#crowded;
+    if (number !== undefined) this.#renew(number, [...this.#rows(number, order)]);
   }
 
   /**
@@ -86,7 +87,8 @@ export class EncodedJobs<J> {
         const place = number * BLOCK_JOBS + within;
         const job = order[place] ?? null;
         const { length } = job === null ? NOTHING : this.row(place, job);
-        bytes += length - (within < ends.length ? ends[within]! - (ends[within - 1] ?? 0) : 0);
+        const formerLength = within < ends.length ? ends[within]! - (ends[within - 1] ?? 0) : 0;
+        bytes += length - formerLength;
         if (known === null) yield costOfValues(length);
       }
     }

@@ -7,7 +7,6 @@
  *
  * All of this is derived from the jobs and the order in which they finished, so snapshots do not store it.
  */
-
 import { must } from '../../base/assert.ts';
 import { OUTPUTS_TOTAL_MAX } from '../../base/limits.ts';
 import { EvictingPool, Pool, totalOf } from '../../base/pool.ts';
@@ -169,7 +168,11 @@ export class JobRetention {
     let surplus = rest.filter(isNeeded).length - NEEDED_SHARE * this.#records.shareOf(account);
     const first: Job[] = [];
     const last: Job[] = [];
-    for (const job of rest) (isNeeded(job) && surplus-- <= 0 ? last : first).push(job);
+    for (const job of rest) {
+      if (isNeeded(job) && surplus <= 0) last.push(job);
+      else first.push(job);
+      if (isNeeded(job)) surplus--;
+    }
     yield* [...first, ...last].filter(helps);
   }
 

@@ -10,7 +10,7 @@ import { chunkOf, needsProbe } from '../job/failure-streak.ts';
 import type { Job } from '../job/job.ts';
 import { JobVersions } from '../job/job-versions.ts';
 import { type Lease, lowestEnd } from '../job/lease.ts';
-import { untried } from '../job/returned-ranges.ts';
+import { type Taking, untried } from '../job/returned-ranges.ts';
 import type { Version } from '../model/code-versions.ts';
 import type { Grant } from '../model/lease-types.ts';
 import { isMetered } from '../model/metering.ts';
@@ -99,19 +99,27 @@ export function shrinkLease(job: Job, epoch: Epoch, end: Point): boolean {
 function pickRange(job: Job, { size, retry, overGaps = false, isAlone }: GrantRequest): Returned | null {
   assert(size >= 1, 'a grant has at least one point');
   if (retry === null) dequeueRetry(job);
-  const crowded = !job.hasRoomFor(1);
-  const isProbe = !crowded && needsProbe(job);
+
   // A job at its limit of open ranges grants only whole ranges, because a split would add one.
-  const asked = { overGaps, maySplit: !crowded, isAlone, isProbe };
+  const maySplit = job.hasRoomFor(1);
+  const isProbe = maySplit && needsProbe(job);
+  const asked = { overGaps, maySplit, isAlone, isProbe };
   if (retry !== null) return job.returnedRanges.takeTried(retry, asked, isProbe ? chunkOf(job.spec) : 1);
   // An idle worker gets suspects first. If those lie beyond the pause point, fall back to the other returned ranges.
-  const taking = sizeFrom(job, job.returnedRanges.freshStart(asked), size) > 0 ? asked : { ...asked, isAlone: false };
-  const backSize = sizeFrom(job, job.returnedRanges.freshStart(taking), size);
-  const back = backSize > 0 ? job.returnedRanges.takeFresh(crowded ? Number.MAX_SAFE_INTEGER : backSize, taking) : null;
-  if (back !== null) return back;
-  const { end } = job;
-  const from = job.frontier;
-  if (from === end || crowded || job.returnedRanges.count >= RETURNED_RANGES_MAX) return null;
+  const isBeforePause = sizeFrom(job, job.returnedRanges.freshStart(asked), size) > 0;
+  const taking = { ...asked, isAlone: isAlone && isBeforePause };
+  return takeReturned(job, size, taking) ?? takeAtFrontier(job, size, taking);
+}
+
+function takeReturned(job: Job, size: number, taking: Taking): Returned | null {
+  const allowed = sizeFrom(job, job.returnedRanges.freshStart(taking), size);
+  if (allowed <= 0) return null;
+  return job.returnedRanges.takeFresh(taking.maySplit ? allowed : Number.MAX_SAFE_INTEGER, taking);
+}
+
+function takeAtFrontier(job: Job, size: number, { overGaps, maySplit, isProbe }: Taking): Returned | null {
+  const { frontier: from, end } = job;
+  if (from === end || !maySplit || job.returnedRanges.count >= RETURNED_RANGES_MAX) return null;
   const ahead = sizeFrom(job, from, isProbe ? 1 : size);
   if (ahead === 0) return null;
   job.frontier = overGaps ? job.points.cut(from, end, ahead) : job.points.cutAtRun(from, end, ahead);

@@ -95,24 +95,27 @@ function closeRefused(job: Job, lease: Lease, ending: Ending, { code, detail }: 
 function closeLease(job: Job, lease: Lease, closing: LeaseEnd): void {
   const { epoch, worker, cursor, end, overtaken = [] } = lease;
   // Remove the overtaken ranges one at a time, so that the remaining ones still count towards the limit of open ranges.
-  for (const [at, range] of overtaken.entries()) {
-    job.leases.set({ ...lease, overtaken: overtaken.slice(at + 1) });
+  for (const [index, range] of overtaken.entries()) {
+    job.leases.set({ ...lease, overtaken: overtaken.slice(index + 1) });
     job.emit({ kind: 'points-set-aside', job: job.spec.id, epoch, range, isLate: true });
     const part = { ...lease, cursor: range.start, end: range.end };
     handleRemaining(job, part, { how: closing.how, touched: range.end, error: closing.error, at: closing.at });
   }
+
   job.leases.remove(epoch);
   job.spentByEnded = addSpent(job.spentByEnded, chargeOf(lease), job.controls);
   if (lease.formerCode !== undefined) job.blobs.release(lease.formerCode.handle.hash);
   const rest = cursor < end ? { start: cursor, end } : null;
   job.emit({ kind: 'task-ended', job: job.spec.id, epoch, worker, how: closing.how, rest });
   if (rest !== null) handleRemaining(job, lease, closing);
+
   const isExcused = isExcusedFailure(job, lease, closing);
   if (closing.deferral === undefined && !isExcused) extendStreak(job, lease, closing);
   // Refund the streak again, because a lease that was granted before the pause returns its range with the old attempts.
   if (job.isPausedForStreak) refundStreak(job);
   job.checkPointCount();
   if (isAttempt(lease, closing) && !isExcused) countFailedTask(job, cursor);
+
   finishIfComplete(job, closing.at);
   checkTolerance(job, lease.worker, closing.error);
   const trial = job.trial;

@@ -73,9 +73,11 @@ export function advanceLease(job: Job, lease: Lease, report: Omit<Headway, 'clai
   const late = report.late ?? [];
   const asideCount = (setAside?.length ?? 0) + late.length;
   const isAllowed = job.supports('badRows') ? hasBadRows(job.spec) : maySetAside(job.spec);
-  if (fresh === null || setAside === null || (asideCount > 0 && !(isAllowed && areValid(late)))) {
+  const isAsideValid = asideCount === 0 || (isAllowed && areValid(late));
+  if (fresh === null || setAside === null || !isAsideValid) {
     return refused('STALE_EPOCH', `epoch ${epoch} ends before ${report.cursor}, or its outputs are invalid`);
   }
+
   const open = late.filter((one) => one.end > lease.cursor || rangeWith(lease.overtaken, one) !== undefined);
   const unsettled: readonly LateOutcome[] = wasLost ? open.map(({ output: _, ...outcome }) => outcome) : open;
   const refusal = refusalOfOutputs(job, [...fresh, ...unsettled.flatMap(({ output }) => output ?? [])]);
@@ -87,16 +89,16 @@ export function advanceLease(job: Job, lease: Lease, report: Omit<Headway, 'clai
   if (added > 0 && (!job.hasRoomFor(added) || isCrowded)) {
     return refused('OVERLOADED', `the job has ${OPEN_RANGES_MAX} open ranges`);
   }
+
   let moved = lease;
   for (const range of setAside) moved = setRangeAside(job, coverUpTo(job, moved, range.start), range, at);
   moved = coverUpTo(job, moved, report.cursor);
   addOutputs(job, fresh);
   for (const outcome of unsettled) moved = settleLate(job, moved, outcome, at);
-  const left = [
-    ...setAside.filter(({ isOvertaken }) => !isOvertaken),
-    ...unsettled.filter(({ how }) => how !== 'done'),
-  ];
-  const lastFailure = left.findLast(({ error }) => error !== '') ?? left.at(-1);
+
+  const ended = setAside.filter(({ isOvertaken }) => !isOvertaken);
+  const failures = [...ended, ...unsettled.filter(({ how }) => how !== 'done')];
+  const lastFailure = failures.findLast(({ error }) => error !== '') ?? failures.at(-1);
   if (lastFailure !== undefined) checkTolerance(job, lease.worker, clipApplied(lastFailure.error, ERROR_TEXT_MAX));
   return moved;
 }

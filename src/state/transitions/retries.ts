@@ -26,6 +26,7 @@ export function retryPoints(job: Job, range: Range | null, withUncertain: boolea
   if (state === 'cancelled') return 'it was cancelled';
   if (withUncertain && job.partitionTable !== null) return 'its partitions have passed the uncertain points';
   if (untold.length >= UNTOLD_RUNS_MAX) return `${UNTOLD_RUNS_MAX} completion notices are undelivered`;
+
   const cut = job.failureRecord.select(range && job.points.widen(range.start, range.end), withUncertain);
   // Do not join holes during a trial: joined holes are queued, and a trial does not count queued points.
   const joins = shouldJoinHoles(job, cut.failed.count) && job.controls.pauseAfter === null;
@@ -38,6 +39,7 @@ export function retryPoints(job: Job, range: Range | null, withUncertain: boolea
   }
   if (!job.hasRoomFor(parts.length) || !job.failureRecord.remove(cut))
     return 'there are too many: choose a smaller range';
+
   for (const range of cut.uncertain) job.uncover(range);
   for (const range of back) job.giveBackRetried(range, job.wereRefused && !cut.uncertain.includes(range));
   if (isQueued) job.failureRecord.enqueue(cut.failed);
@@ -45,6 +47,7 @@ export function retryPoints(job: Job, range: Range | null, withUncertain: boolea
   const [last] = cut.failed.spansBackwards(EVERYWHERE);
   if (last !== undefined) noteRetried(job, last.end);
   job.checkPointCount();
+
   forgiveFailures(job);
   if (job.partitionTable !== null) {
     job.partitionTable.retry(range);
