@@ -22,7 +22,6 @@ import { SINCE } from '../base/protocol.ts';
 import { firstAfter } from '../base/search.ts';
 import { atOnce, type Steps } from '../base/steps.ts';
 import type { Range } from '../base/types.ts';
-import { isLastingAdmin } from './access/token-registry.ts';
 import { handlesOf } from './job/checkpoints.ts';
 import { MANY_FAILED_RANGES_MAX } from './job/failed-ranges.ts';
 import { isFinished } from './job/job-lifecycle.ts';
@@ -39,6 +38,7 @@ import type { JobView, Reexecuted, StateView } from './model/views.ts';
 import { hasBadRows } from './model/width.ts';
 import { partsOf } from './namespaces/namespace.ts';
 import { checkPartitions } from './partitions/partition-invariants.ts';
+import { isLastingAdmin } from './registries/token-registry.ts';
 import { checkStreams } from './streams/stream-invariants.ts';
 import { CHUNKS_MAX, STREAMS_MAX } from './streams/stream-registry.ts';
 

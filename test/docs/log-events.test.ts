@@ -29,8 +29,7 @@ function eventsIn(text: string): string[] {
 /** The changes of the replicated state are logged by their kind. */
 function stateEvents(): string[] {
   const events = readFileSync(join(ROOT, 'src/state/model/events.ts'), 'utf8');
-  const union = events.slice(events.indexOf('export type StateEvent'));
-  return [...union.slice(0, union.search(/;\n\n|;\n$/)).matchAll(/kind: '([^']+)'/g)].map(([, kind = '']) => kind);
+  return [...events.matchAll(/^ {2}'([^']+)':/gm)].map(([, kind = '']) => kind);
 }
 
 test('every event, and no other', () => {

@@ -11,12 +11,12 @@ import { assert } from '../../base/assert.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { JobId } from '../../base/types.ts';
 import type { Acknowledgement } from '../model/acknowledgement.ts';
+import type { Emit } from '../model/events.ts';
 import type { JobSpec, JobState, RunEnd } from '../model/job-types.ts';
 import { NO_PAUSE_NOTICES, wantsPauseNotices } from '../model/pause-notices.ts';
 import { FOR_OUTPUTS, hasCause, partsOfReason, REASONS, reasonFor } from '../model/reasons.ts';
 import { clipApplied } from '../model/text.ts';
 import type { JobView } from '../model/views.ts';
-import type { Emit } from './lease.ts';
 
 export type JobLifecycleImage = Pick<
   JobView,

@@ -8,7 +8,7 @@
  */
 import { assert, unreachable } from '../../base/assert.ts';
 import type { Epoch, Point } from '../../base/types.ts';
-import type { EventOf, StateEvent } from '../model/events.ts';
+import type { EventOf } from '../model/events.ts';
 import type { JobOptions, JobSpec } from '../model/job-types.ts';
 import type { Ending } from '../model/lease-types.ts';
 import { ALL_POINTS, countOf, type JobPoints, pointsOf } from '../model/selection.ts';
@@ -19,8 +19,6 @@ import type { Deferral, Task } from '../model/views.ts';
 export interface Lease extends Task {
   readonly error: string;
 }
-
-export type Emit = (event: StateEvent) => void;
 
 /** The end of a lease. */
 export interface LeaseEnd {

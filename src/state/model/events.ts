@@ -6,6 +6,8 @@ import type { Epoch, Incarnation, JobId, LogIndex, NodeId, Point, Range } from '
 import type { Role } from '../access/token.ts';
 import type { Controls, JobState, RunEnd } from './job-types.ts';
 
+export type Emit = (event: StateEvent) => void;
+
 export type EventOf<Kind extends StateEvent['kind']> = Extract<StateEvent, { readonly kind: Kind }>;
 
 export type StateEvent = UnionOf<JobEvents, { job: JobId }> | UnionOf<ClusterEvents, object>;

@@ -12,7 +12,6 @@ import { Pool } from '../../base/pool.ts';
 import { SINCE } from '../../base/protocol.ts';
 import { costOfValues, type Steps } from '../../base/steps.ts';
 import type { Epoch, JobId, LogIndex } from '../../base/types.ts';
-import { TokenRegistry } from '../access/token-registry.ts';
 import { AuditLog } from '../audit/audit-log.ts';
 import type { Command } from '../commands/table.ts';
 import { Job, type JobContext } from '../job/job.ts';
@@ -37,6 +36,7 @@ import { JobRegistry } from './job-registry.ts';
 import { LimitRegistry } from './limit-registry.ts';
 import { ScheduleRegistry } from './schedule-registry.ts';
 import { joinState, type StateImage } from './state-snapshot.ts';
+import { TokenRegistry } from './token-registry.ts';
 import { TypeRegistry } from './type-registry.ts';
 import { WorkerRegistry } from './worker-registry.ts';
 

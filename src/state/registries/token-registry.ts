@@ -12,8 +12,8 @@
  */
 import { assert } from '../../base/assert.ts';
 import { TOKENS_MAX } from '../../base/limits.ts';
+import { type Token, type TokenSpec, tokenId } from '../access/token.ts';
 import { type Refusal, refused } from '../model/outcomes.ts';
-import { type Token, type TokenSpec, tokenId } from './token.ts';
 
 export class TokenRegistry {
   readonly #byId = new Map<string, Token>();
