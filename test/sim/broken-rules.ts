@@ -4,7 +4,6 @@
  * Each rule replaces one method of the daemon, or changes the model around it; `install` returns the function that
  * undoes this.
  */
-import { vi } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import { Pool } from '../../src/base/pool.ts';
@@ -44,7 +43,6 @@ import { CodeRegistry } from '../../src/state/registries/code-registry.ts';
 import { EndedJobs } from '../../src/state/registries/ended-jobs.ts';
 import { ScheduleRegistry } from '../../src/state/registries/schedule-registry.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
-import * as leaseEnd from '../../src/state/transitions/lease-end.ts';
 import { LeaseHolder } from '../../src/worker/core/lease-holder.ts';
 import { PendingOutputs } from '../../src/worker/core/pending-outputs.ts';
 import { KeyStore } from '../../src/worker/jobhost/partitions/key-store.ts';
@@ -126,15 +124,22 @@ function rewriteCommands(rewrite: (command: Command, table: StateMachine) => Com
   });
 }
 
-/** Calls `act` each time that a worker has reported a task as complete. */
-function afterCompletion(act: (job: Job) => void): () => void {
-  const { endLease } = leaseEnd;
-  const spy = vi.spyOn(leaseEnd, 'endLease').mockImplementation((job, ending, at) => {
-    const outcome = endLease(job, ending, at);
-    if (ending.how === 'complete') act(job);
-    return outcome;
+/** Drops the claims of a worker's at-most-once leases, so that their end returns the points as not started. */
+function forgetClaims(table: StateMachine, worker: string): void {
+  for (const job of table.jobs()) {
+    if (!(job instanceof Job) || !job.isAtMostOnce) continue;
+    for (const lease of job.tasks) if (lease.worker === worker) job.leases.set({ ...lease, claimed: lease.cursor });
+  }
+}
+
+/** Calls `act` each time that a job has finished. */
+function afterFinish(act: (job: Job) => void): () => void {
+  return replaceMethod(Job.prototype, 'finish', (original) => {
+    return function patched(this: Job, state, reason, at) {
+      original.call(this, state, reason, at);
+      act(this);
+    };
   });
-  return () => spy.mockRestore();
 }
 
 /** The grant planner sees other controls than those that were set. */
@@ -422,15 +427,11 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     name: 'points that a lost worker had claimed are granted again',
     seedsMax: 60,
     firstSeed: 28,
-    install: () => {
-      const { expireLease, endLease } = leaseEnd;
-      const spy = vi.spyOn(leaseEnd, 'expireLease').mockImplementation((job, epoch, reason, at) => {
-        const cursor = job.lease(epoch)?.cursor ?? 0;
-        if (!job.isAtMostOnce) expireLease(job, epoch, reason, at);
-        else endLease(job, { how: 'release', error: '', epoch, cursor, begun: cursor, outputs: [] }, at);
-      });
-      return () => spy.mockRestore();
-    },
+    install: () =>
+      rewriteCommands((command, table) => {
+        if (command.kind === 'worker-expire' || command.kind === 'worker-join') forgetClaims(table, command.worker);
+        return command;
+      }),
   },
   {
     name: 'a retry includes uncertain points without being asked',
@@ -647,15 +648,15 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     seedsMax: 20,
     firstSeed: 14,
     install: () =>
-      afterCompletion((job) => {
-        if (job.finished) job.emit({ kind: 'job-finished', job: job.spec.id, run: job.run, state: job.state });
+      afterFinish((job) => {
+        job.emit({ kind: 'job-finished', job: job.spec.id, run: job.run, state: job.state });
       }),
   },
   {
     name: 'the table forgets undelivered notices',
     seedsMax: 20,
     firstSeed: 5,
-    install: () => afterCompletion((job) => job.noticeDelivered(job.run)),
+    install: () => afterFinish((job) => job.noticeDelivered(job.run)),
   },
   {
     name: 'a notice names another run than the one that ended',

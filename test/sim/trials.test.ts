@@ -1,8 +1,10 @@
 /** The control `pauseAfter`, in virtual time. The auditor checks each grant, and each end of a trial. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { must } from '../../src/base/assert.ts';
+import { decodeCommand } from '../../src/state/commands/table.ts';
+import { Job } from '../../src/state/job/job.ts';
 import { REASONS } from '../../src/state/model/reasons.ts';
-import * as grants from '../../src/state/transitions/grants.ts';
+import { StateMachine } from '../../src/state/state-machine.ts';
 import { Scenario } from './scenario.ts';
 
 const POINTS = 4_000;
@@ -65,13 +67,20 @@ it('tasks that reach beyond a pause that is set later stop, and the points befor
 });
 
 it('a grant that is not cut at the pause is found', () => {
-  const { grantLease } = grants;
-  const spy = vi.spyOn(grants, 'grantLease').mockImplementation((job, request) => {
+  const { apply } = StateMachine.prototype;
+  const spy = vi.spyOn(StateMachine.prototype, 'apply').mockImplementation(function (
+    this: StateMachine,
+    index,
+    payload,
+  ) {
+    const [job] = this.jobs();
+    const isGrant = payload.length > 0 && decodeCommand(payload).kind.startsWith('grant');
+    if (!isGrant || !(job instanceof Job)) return apply.call(this, index, payload);
     const { controls } = job;
     job.controls = { ...controls, pauseAfter: null };
-    const lease = grantLease(job, request);
+    const applied = apply.call(this, index, payload);
     job.controls = controls;
-    return lease;
+    return applied;
   });
   onTestFinished(() => spy.mockRestore());
   expect(() => {
