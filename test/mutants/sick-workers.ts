@@ -27,14 +27,14 @@ type Rule = readonly [name: string, why: string, file: string, find: string, rep
 
 // biome-ignore format: one rule per line
 const RULES: readonly Rule[] = [
-  ['a failing worker is not paused', FAILS, PLANNER, 'Math.max(retryAt, this.health.eligibleAt(job, worker))', 'retryAt', PROBES],
+  ['a failing worker is not paused', FAILS, PLANNER, 'Math.max(retryAt, health.eligibleAt(worker))', 'retryAt', PROBES],
   ['a probe is a whole task', FAILS, PLANNER, ' ?? probeSize', '', PROBES],
   ['a refund follows the success that may end the job', FAILS, 'src/leader/dispatch/task-dispatcher.ts', '    }\n    this.#proposeVerdicts();', '    }', PROBES],
   ['a retry goes to the worker that failed it', FAILS, HEALTH, 'prefersOther ? eligibleAt + OTHER_WORKER_WAIT_MS : NOW', 'NOW', ofLeader('gives a retry to the worker that failed it only after a wait for the other one')],
   ['a retry waits for ever for a better worker', STALLS, HEALTH, ' + BETTER_WORKER_WAIT_MS', ' + Number.POSITIVE_INFINITY', ofLeader('lets a retry wait for a better worker as long as that works on the job, and otherwise for a bounded time')],
-  ['all workers can be held', STALLS, HEALTH, ' && this.#hasOther(job, health, worker, rankOf(health, worker) - 1)', '', ofLeader('never holds all workers, nor the last one')],
+  ['all workers can be held', STALLS, HEALTH, ' && this.#hasOther(worker, this.#rankOf(worker) - 1)', '', ofLeader('never holds all workers, nor the last one')],
   ['bad points keep a worker aside', STALLS, HEALTH, 'if (isInnocent) this', 'if (false) this', ACQUITS],
-  ['false alarms do not become rarer', REPEATS, HEALTH, 'health.doubtedScore *= 2', 'health.doubtedScore *= 1', ACQUITS],
+  ['false alarms do not become rarer', REPEATS, HEALTH, 'this.#doubtedScore *= 2', 'this.#doubtedScore *= 1', ACQUITS],
   ['successes between failures reinstate a worker', FAILS, HEALTH, "{ probe: 'due', calls: 0 }", "{ probe: 'due' }", ofLeader('keeps a worker aside until it has many successes in a row')],
   ['a false alarm refunds all failures', REPEATS, HEALTH, "(status === 'old' && isAtFault(doubt))", "status === 'old'", ofLeader('gives back older failures only once the points of the worker have succeeded elsewhere')],
   ['probes that lose their points are frequent', FAILS, HEALTH, 'OUTAGE_PAUSE_MS_MAX : COSTLY_PAUSE_MS', 'OUTAGE_PAUSE_MS_MAX : OUTAGE_PAUSE_MS_MAX', ofLeader('probes ever more rarely where a failed probe loses its point')],

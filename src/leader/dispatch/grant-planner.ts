@@ -19,8 +19,8 @@
 import { IndexedHeap } from '../../base/indexed-heap.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import { RETURNED_RANGES_MAX, SLOTS_MAX } from '../../base/limits.ts';
+import { addCount } from '../../base/maps.ts';
 import type { Prng } from '../../base/prng.ts';
-import type { RetryAfter } from '../../base/retry-after.ts';
 import type { JobId, NodeId } from '../../base/types.ts';
 import type { Command } from '../../state/commands/table.ts';
 import { chunkOf } from '../../state/job/failure-streak.ts';
@@ -38,21 +38,20 @@ import { countCalls, mayShareSlots, widthOf } from '../../state/model/width.ts';
 import { qualified } from '../../state/namespaces/namespace.ts';
 import { firstClaim } from './first-claim.ts';
 import type { FreeSlots } from './free-slots.ts';
-import { HoleTracker, PROBE_POINTS } from './hole-tracker.ts';
-import { JobHolds } from './job-holds.ts';
+import { GrantsInFlight } from './grants-in-flight.ts';
+import { HoldTable } from './hold-table.ts';
+import { PROBE_POINTS } from './hole-tracker.ts';
 import { JobRateLimiter } from './job-rate-limiter.ts';
-import { OUTAGE_PAUSE_MS_MAX, OutageTracker } from './outage-tracker.ts';
+import { OUTAGE_PAUSE_MS_MAX } from './outage-tracker.ts';
 import type { PointBudgets } from './point-budgets.ts';
 import type { RateEstimator } from './rate-estimator.ts';
 import { type Bounded, type Candidate, ReadyJobs } from './ready-jobs.ts';
-import { RETRY_MS_MAX, RetryBackoff, type RetryRange } from './retry-backoff.ts';
-import { ServiceRefusals } from './service-refusals.ts';
+import { RETRY_MS_MAX, type RetryRange } from './retry-backoff.ts';
 import type { SharedLimits } from './shared-limits.ts';
 import { SlotSharer } from './slot-sharer.ts';
 import { pointsOfNextRange } from './waiting-ranges.ts';
 import { type Deal, endsTogether, isWide, UNDEALT, WidthDealer, wideTaskSize } from './width-dealer.ts';
-import { WorkerHealth } from './worker-health.ts';
-import { boundedMs, type WorkerQueues } from './worker-queues.ts';
+import type { WorkerQueues } from './worker-queues.ts';
 
 /** Grants proposed and not yet applied: enough for one synced batch. */
 export const GRANTS_IN_FLIGHT_MAX = 512;
@@ -67,15 +66,6 @@ const MERGE_WAIT_MS = 10_000;
 export const JOBS_EXAMINED_MAX = 5_000;
 
 export type GrantCommand = Extract<Command, { kind: 'grant' }>;
-
-/** Grants of a job that are proposed and not yet applied. */
-interface InFlight {
-  slots: number;
-  /** Points that they are expected to get, without those of retries. */
-  points: number;
-  /** Points that were taken from the rate limit. */
-  charged: number;
-}
 
 /** What a grant asks for, and how many points it takes from the rate limit of its job. */
 interface Piece extends Pick<GrantCommand, 'size' | 'retry'> {
@@ -100,8 +90,7 @@ export interface GrantPlannerOptions extends GrantFacts {
   readonly prng: Prng;
   readonly freeSlots: Pick<FreeSlots, 'free' | 'freeFor' | 'withRoom' | 'isFull' | 'slots' | 'slotsFor'>;
   readonly queues: Pick<WorkerQueues, 'hasRoom' | 'waitingMs'>;
-  /** Returns the wait that stops all grants of the job. If its end is infinite, `jobChanged` is called when it is over. */
-  readonly waitOf: (job: JobView, now: number) => { readonly until: number } | null;
+  readonly isThrottled: (job: JobId) => boolean;
 }
 
 /** The leader answers these questions about jobs and workers. */
@@ -129,34 +118,11 @@ export interface GrantFacts {
 }
 
 export class GrantPlanner {
-  /** Workers on which jobs wait for a service. */
-  readonly outages: OutageTracker;
-  /** Jobs that a service asked to wait. */
-  readonly holds = new JobHolds();
-  /** Points that a service has refused, and the services that are held for it. */
-  readonly refusals: ServiceRefusals;
-  /** Workers that fail where others succeed. */
-  readonly health: WorkerHealth;
-  readonly holes = new HoleTracker();
+  readonly holds: HoldTable;
+  readonly inFlight = new GrantsInFlight();
   readonly #options: GrantPlannerOptions;
-  /** Grants in flight that are probes. */
-  readonly #probes = new Set<GrantCommand>();
-  readonly #inFlightOfWorker = new Map<NodeId, { count: number; ms: number }>();
-  readonly #inFlightOfJob = new Map<JobId, InFlight>();
-  #inFlight = 0;
-  /** Points that grants in flight are expected to get. */
-  readonly #expectedPoints = new Map<GrantCommand, number>();
-  /** Points that grants in flight took from rate limits. */
-  readonly #charges = new Map<GrantCommand, number>();
-  readonly #backoff: RetryBackoff;
   readonly #widths: WidthDealer;
   readonly #sharer: SlotSharer;
-  /** Jobs whose last grant was empty, and until when they are skipped, so that a wrong plan is not repeated at once. */
-  readonly #heldUntil = new Map<JobId, number>();
-  /** Jobs that wait for a merge around their holes, and until when. */
-  readonly #mergeDueAt = new Map<JobId, number>();
-  /** Rate limiters, for jobs with a rate. */
-  readonly #rateLimiters = new Map<JobId, JobRateLimiter>();
   /** Open jobs that were examined. */
   readonly #candidates = new Map<JobId, Candidate>();
   /** These jobs can be granted now. */
@@ -168,7 +134,7 @@ export class GrantPlanner {
   /** Jobs that have changed since they were examined. */
   readonly #changed = new Set<JobId>();
   /** Tasks that each namespace with a quota may get in this plan. */
-  #room = new Map<string, number>();
+  readonly #room = new Map<string, number>();
   /** The grants in flight are counted for each named limit. */
   readonly #inFlightOfLimit = new Map<string, number>();
   #places = 0;
@@ -176,24 +142,19 @@ export class GrantPlanner {
 
   constructor(options: GrantPlannerOptions) {
     this.#options = options;
-    this.#backoff = new RetryBackoff(options.prng, (job, service) => this.refusals.heldUntil(job, service));
-    this.refusals = new ServiceRefusals(options.prng, (job, service) => {
-      this.#backoff.holdShortened(job, service);
-      this.jobChanged(job);
+    this.holds = new HoldTable({
+      prng: options.prng,
+      workersOf: (job) => this.#workersOf(job),
+      changed: (job) => this.jobChanged(job),
     });
-    this.outages = new OutageTracker(options.prng);
-    this.health = new WorkerHealth(options.prng, (job) => this.#workersOf(job));
     this.#widths = new WidthDealer({
+      inFlight: this.inFlight,
       slots: () => options.freeSlots.slots,
       freeSlots: (worker) => this.freeSlots(worker),
       keepsWidth: options.keepsWidth,
       roomInLimits: ({ spec, controls }) => this.#roomInLimits({ ...spec, limits: controls.limits }),
     });
-    this.#sharer = new SlotSharer({
-      table: options.table,
-      inFlightOfJob: (job) => this.#widths.inFlightOf(job),
-      inFlightOf: (worker) => this.inFlightOf(worker),
-    });
+    this.#sharer = new SlotSharer(options.table, this.inFlight);
   }
 
   /** Monotonic time at which another plan is useful without any event; infinite if there is none. */
@@ -210,14 +171,12 @@ export class GrantPlanner {
   /** The grants to propose now. */
   plan(moment: Moment): GrantCommand[] {
     this.#nextPlanAt = Number.POSITIVE_INFINITY;
-    if (this.#inFlight >= GRANTS_IN_FLIGHT_MAX) return [];
+    if (this.inFlight.size >= GRANTS_IN_FLIGHT_MAX) return [];
     const { freeSlots } = this.#options;
     // Without a free slot, time alone is no reason for another plan.
     if (freeSlots.isFull && this.#sharer.jobs.size === 0) return [];
     this.#examineChanged(moment);
-    this.#room = this.#roomOfNamespaces();
-    this.#inFlightOfLimit.clear();
-    for (const [id, { slots }] of this.#inFlightOfJob) this.#countInLimits(id, slots);
+    this.#resetQuotas();
     const planned = this.#fill(freeSlots.free(), (worker) => this.freeSlots(worker) > 0, moment);
     const waiting = this.#fill(freeSlots.withRoom(), (worker) => this.hasRoom(worker, moment.now), moment);
     planned.push(...waiting, ...this.#share(moment));
@@ -236,7 +195,7 @@ export class GrantPlanner {
     for (let open = workers; ; ) {
       const again: WorkerView[] = [];
       for (const worker of open) {
-        if (this.#ready.isEmpty || this.#inFlight >= GRANTS_IN_FLIGHT_MAX) return planned;
+        if (this.#ready.isEmpty || this.inFlight.size >= GRANTS_IN_FLIGHT_MAX) return planned;
         const grant = this.#pick(worker, moment);
         if (grant === null) continue;
         planned.push(grant);
@@ -254,7 +213,7 @@ export class GrantPlanner {
       if (candidate === undefined) continue;
       const { job } = candidate;
       while (this.#ready.has(candidate) && !this.#isFull({ ...job.spec, limits: candidate.limits })) {
-        const worker = this.#inFlight < GRANTS_IN_FLIGHT_MAX ? this.sharingWorker(job, moment.now) : null;
+        const worker = this.inFlight.size < GRANTS_IN_FLIGHT_MAX ? this.sharingWorker(job, moment.now) : null;
         if (worker === null) break;
         const piece = this.#pieceFor(candidate, worker.id, UNDEALT, moment.now);
         yield this.#grant(candidate, worker, piece, { sharesSlot: true }, moment);
@@ -269,26 +228,22 @@ export class GrantPlanner {
     return this.#sharer.workerFor(job, mayRun);
   }
 
-  /** A namespace that holds all slots of its quota gets none, and the others go on. */
-  #roomOfNamespaces(): Map<string, number> {
-    const { table } = this.#options;
-    const room = new Map<string, number>();
-    for (const { name, quotas, used } of table.limitedNamespaces()) {
-      if (quotas.slots !== null) room.set(name, quotas.slots - used.slots);
+  /** Recomputes what the grants in flight leave of the namespaces' slot quotas and of the named limits. */
+  #resetQuotas(): void {
+    this.#room.clear();
+    this.#inFlightOfLimit.clear();
+    for (const { name, quotas, used } of this.#options.table.limitedNamespaces()) {
+      if (quotas.slots !== null) this.#room.set(name, quotas.slots - used.slots);
     }
-    if (room.size === 0) return room;
-    for (const [id, { slots }] of this.#inFlightOfJob) {
-      const namespace = table.job(id)?.spec.namespace ?? '';
-      const left = room.get(namespace);
-      if (left !== undefined) room.set(namespace, left - slots);
-    }
-    return room;
+    for (const [job, { grants }] of this.inFlight.byJob) this.#countInQuotas(job, grants.size);
   }
 
-  #countInLimits(job: JobId, grants: number): void {
-    for (const name of this.#options.limits.namesOf(job)) {
-      this.#inFlightOfLimit.set(name, (this.#inFlightOfLimit.get(name) ?? 0) + grants);
-    }
+  #countInQuotas(job: JobId, grants: number): void {
+    const { table, limits } = this.#options;
+    const namespace = table.job(job)?.spec.namespace ?? '';
+    const left = this.#room.get(namespace);
+    if (left !== undefined) this.#room.set(namespace, left - grants);
+    for (const name of limits.namesOf(job)) addCount(this.#inFlightOfLimit, name, grants);
   }
 
   #roomInLimits({ namespace, limits }: Bounded): number {
@@ -302,19 +257,16 @@ export class GrantPlanner {
 
   /** A grant was applied and returned this task; null if it was empty or its proposal failed. */
   settled(grant: GrantCommand, task: Pick<Task, 'epoch' | 'start' | 'end'> | null, now: number): void {
-    this.#widths.settled(grant);
-    this.#count(grant, -1);
-    this.#expectedPoints.delete(grant);
+    const { charge, isProbe } = this.inFlight.remove(grant);
+    const { holes, retries, outages } = this.holds.get(grant.job);
     this.jobChanged(grant.job);
-    if (this.#probes.delete(grant)) this.holes.granted(grant.job, task?.epoch ?? null);
+    if (isProbe) holes?.granted(task?.epoch ?? null);
     if (task === null) {
-      this.#heldUntil.set(grant.job, now + HOLD_MS);
-      if (grant.retry !== null) this.#backoff.notGranted(grant.job, grant.retry);
-      this.outages.notGranted(grant.job, grant.worker);
+      this.holds.set(grant.job, 'skippedUntil', now + HOLD_MS);
+      if (grant.retry !== null) retries?.notGranted(grant.retry);
+      outages?.notGranted(grant.worker);
     }
-    const charge = this.#charges.get(grant);
-    if (charge === undefined) return;
-    this.#charges.delete(grant);
+    if (charge === null) return;
     const points = task === null ? 0 : task.end - task.start;
     // A returned range with a checkpoint is granted as a whole, and may have more points than were asked for.
     const charged = grant.size > charge ? Math.min(charge, points) : points;
@@ -324,7 +276,7 @@ export class GrantPlanner {
 
   /** Points that were taken from the rate limit of a job and are not worked. */
   refund(job: JobId, points: number, now: number): void {
-    const limiter = this.#rateLimiters.get(job);
+    const limiter = this.holds.get(job).rateLimiter;
     if (limiter === undefined || points === 0) return;
     limiter.refund(points, now);
     this.jobChanged(job);
@@ -332,82 +284,44 @@ export class GrantPlanner {
 
   /** How many points a task may work, as a probe or because of the rate limit of its job; null for all. */
   pointsMax({ epoch, job, cursor, end }: Task): number | null {
-    if (this.holes.isProbe(job, epoch)) return PROBE_POINTS;
-    const limiter = this.#rateLimiters.get(job);
+    const { holes, rateLimiter: limiter } = this.holds.get(job);
+    if (holes?.isProbe(epoch)) return PROBE_POINTS;
     if (limiter === undefined) return null;
     const points = this.#options.budgets.of(epoch) ?? Math.ceil(limiter.capacity);
     return points < end - cursor ? points : null;
   }
 
-  /** Grants to a worker that are proposed and not yet applied. */
-  inFlightOf(worker: NodeId): number {
-    return this.#inFlightOfWorker.get(worker)?.count ?? 0;
-  }
-
-  /** Whether the job has grants that are proposed and not yet applied. */
-  isGranting(job: JobId): boolean {
-    return this.#inFlightOfJob.has(job);
-  }
-
   freeSlots(worker: WorkerView): number {
-    const sharing = worker.sharingCount + this.#sharer.inFlightOf(worker.id);
-    const leasesMax = Math.min(SLOTS_MAX, this.#options.leasesMax(worker) + sharing);
-    return leasesMax - worker.leaseCount - this.inFlightOf(worker.id);
+    const { count, sharing } = this.inFlight.ofWorker(worker.id);
+    const leasesMax = Math.min(SLOTS_MAX, this.#options.leasesMax(worker) + worker.sharingCount + sharing);
+    return leasesMax - worker.leaseCount - count;
   }
 
   /** Whether a worker without a free slot may get a task that waits for one. */
   hasRoom(worker: WorkerView, now: number): boolean {
     const { keepsQueue, queues } = this.#options;
-    const planned = this.#inFlightOfWorker.get(worker.id) ?? { count: 0, ms: 0 };
-    return keepsQueue(worker) && queues.hasRoom(worker, planned, now);
-  }
-
-  /** A service asks the job to wait. The rate limiter saves up nothing meanwhile, or a burst would follow. */
-  hold(job: JobId, retryAfter: RetryAfter, now: number, wallNow: number): void {
-    this.outages.forget(job);
-    this.holds.add(job, retryAfter, now, wallNow);
-    this.#rateLimiters.get(job)?.emptyUntil(this.holds.until(job));
-    this.jobChanged(job);
+    return keepsQueue(worker) && queues.hasRoom(worker, this.inFlight.ofWorker(worker.id), now);
   }
 
   /** Why a job without tasks waits with points that were tried; null if that is over within the default back-off. */
   retryReason({ spec, taskCount, tried }: JobView, { now, at }: Moment): string | null {
-    const first = taskCount > 0 || tried.length === 0 ? null : this.#backoff.first(spec.id);
-    if (first === null || first.eligibleAt <= now + (first.service === null ? RETRY_MS_MAX : 0)) return null;
+    const first = this.holds.get(spec.id).retries?.first;
+    if (first === undefined || taskCount > 0) return null;
+    if (first.eligibleAt <= now + (first.service === null ? RETRY_MS_MAX : 0)) return null;
     // Ranges whose service was not called for them do not have its answer.
     const error = tried.find(({ deferral }) => deferral?.service === first.service && deferral.refusals > 0)?.error;
     return `next retry at ${isoTime(at + first.eligibleAt - now)}: ${error ?? first.error}`;
   }
 
-  /** The job tries its services and its failed points again at once. */
-  liftHolds(job: JobId, now: number): void {
-    // The rate limiter of the job would stay empty until the end of the hold. A new one is empty now.
-    if (this.holds.until(job) > now) this.#rateLimiters.delete(job);
-    this.outages.forget(job);
-    this.holds.forget(job);
-    this.refusals.lift(job);
-    this.health.lift(job);
-    const view = this.#options.table.job(job);
-    if (view !== undefined) this.#backoff.lift(view, now);
-  }
-
   /** Updates the rate of a job. True if it was reduced. */
   updateRate(job: JobView, now: number): boolean {
-    const before = this.#rateLimiters.get(job.spec.id)?.rate ?? Number.POSITIVE_INFINITY;
+    const before = this.holds.get(job.spec.id).rateLimiter?.rate ?? Number.POSITIVE_INFINITY;
     const limiter = this.#rateLimiterOf(job, now);
     return limiter !== null && limiter.rate < before;
   }
 
   forgetJob(job: JobId): void {
-    this.#backoff.forget(job);
-    this.outages.forget(job);
-    this.holds.forget(job);
-    this.refusals.forget(job);
-    this.health.forget(job);
-    this.holes.forgetJob(job);
-    this.#heldUntil.delete(job);
-    this.#mergeDueAt.delete(job);
-    this.#rateLimiters.delete(job);
+    this.holds.forgetJob(job);
     this.#changed.delete(job);
     const candidate = this.#candidates.get(job);
     if (candidate === undefined) return;
@@ -417,38 +331,10 @@ export class GrantPlanner {
     this.#starting.delete(candidate);
   }
 
-  #count(grant: GrantCommand, by: 1 | -1, expectedMs = 0): void {
-    const { worker, job, retry } = grant;
-    this.#inFlight += by;
-    this.#sharer.count(grant, by);
-    const ofWorker = this.#inFlightOfWorker.get(worker) ?? { count: 0, ms: 0 };
-    ofWorker.count += by;
-    // Too high at times, until nothing is in flight.
-    ofWorker.ms += boundedMs(expectedMs);
-    if (ofWorker.count === 0) this.#inFlightOfWorker.delete(worker);
-    else this.#inFlightOfWorker.set(worker, ofWorker);
-    const ofJob = this.#inFlightOfJob.get(job) ?? { slots: 0, points: 0, charged: 0 };
-    ofJob.slots += by;
-    if (retry === null) ofJob.points += by * (this.#expectedPoints.get(grant) ?? 0);
-    ofJob.charged += by * (this.#charges.get(grant) ?? 0);
-    if (ofJob.slots === 0) this.#inFlightOfJob.delete(job);
-    else this.#inFlightOfJob.set(job, ofJob);
-  }
-
   /** Examines the jobs that have changed, and those whose time has come. */
   #examineChanged(moment: Moment): void {
-    for (let next = this.#later.first; next !== undefined && next.nextLookAt <= moment.now; next = this.#later.first) {
-      this.#later.delete(next);
-      this.#changed.add(next.job.spec.id);
-    }
-    for (
-      let next = this.#starting.first;
-      next !== undefined && startOf(next) <= moment.at;
-      next = this.#starting.first
-    ) {
-      this.#starting.delete(next);
-      this.#changed.add(next.job.spec.id);
-    }
+    this.#markDue(this.#later, ({ nextLookAt }) => nextLookAt <= moment.now);
+    this.#markDue(this.#starting, (candidate) => startOf(candidate) <= moment.at);
     let count = 0;
     for (const id of this.#changed) {
       if (++count > JOBS_EXAMINED_MAX) return;
@@ -456,6 +342,13 @@ export class GrantPlanner {
       const job = this.#options.table.job(id);
       if (job === undefined || job.finishedAt !== null) this.forgetJob(id);
       else this.#examine(this.#candidateOf(job), moment);
+    }
+  }
+
+  #markDue(heap: IndexedHeap<Candidate>, isDue: (candidate: Candidate) => boolean): void {
+    while (heap.first !== undefined && isDue(heap.first)) {
+      this.#changed.add(heap.first.job.spec.id);
+      heap.delete(heap.first);
     }
   }
 
@@ -476,7 +369,7 @@ export class GrantPlanner {
     if (this.#isReady(candidate, moment)) {
       const { priority, weight } = job.controls;
       candidate.priority = priority;
-      candidate.share = (this.#slotsOf(job) - this.#sharer.countOf(job)) / weight;
+      candidate.share = (this.inFlight.leaseCountOf(job) - this.#sharer.countOf(job)) / weight;
       this.#ready.set(candidate);
     } else this.#ready.delete(candidate);
     if (candidate.nextLookAt === Number.POSITIVE_INFINITY) this.#later.delete(candidate);
@@ -490,7 +383,7 @@ export class GrantPlanner {
     if (this.#mustWait(candidate, moment)) return false;
     const ahead = this.#mayGrantNew(job) ? countPoints(job).ahead + this.#options.expectedRows(job) : 0;
     const fresh = Math.min(ahead + job.freshPoints, freshBeforePause(job));
-    candidate.fresh = fresh - (this.#inFlightOfJob.get(job.spec.id)?.points ?? 0);
+    candidate.fresh = fresh - this.inFlight.ofJob(job.spec.id).points;
     const retry = this.#nextRetry(candidate, moment.now);
     const isLater = retry !== null && retry.eligibleAt > moment.now;
     if (isLater) lookAgainAt(candidate, retry.eligibleAt);
@@ -499,30 +392,22 @@ export class GrantPlanner {
 
   /** Returns the tried range that is next, or null if there is none or it waits for the untried points. */
   #nextRetry({ job, fresh }: Candidate, now: number): RetryRange | null {
-    const retry = this.#backoff.next(job, now);
+    const retry = this.holds.nextRetry(job, now);
     if (retry === null || !followsUntriedPoints(job, retry)) return retry;
-    const isGranting = fresh > 0 || (this.#inFlightOfJob.get(job.spec.id)?.points ?? 0) > 0;
+    const isGranting = fresh > 0 || this.inFlight.ofJob(job.spec.id).points > 0;
     return isGranting || job.tasks.some(({ attempts }) => attempts === 0) ? null : retry;
-  }
-
-  #slotsOf({ spec, taskCount }: JobView): number {
-    return taskCount + (this.#inFlightOfJob.get(spec.id)?.slots ?? 0);
   }
 
   /** Whether the job waits for its start time, another job, its Master, a throttle, a service, a merge, or after an empty grant. */
   #mustWait(candidate: Candidate, { now, at }: Moment): boolean {
     const { spec, waitsFor } = candidate.job;
-    const waitsUntil = this.#options.waitOf(candidate.job, now)?.until ?? now;
-    if (waitsFor !== null || spec.awaits !== undefined || waitsUntil === Number.POSITIVE_INFINITY) return true;
+    if (waitsFor !== null || spec.awaits !== undefined || this.#options.isThrottled(spec.id)) return true;
     if (startOf(candidate) > at) {
       this.#starting.set(candidate);
       return true;
     }
-    const until = Math.max(
-      this.#heldUntil.get(spec.id) ?? now,
-      waitsUntil,
-      this.#mergeAwaitedUntil(candidate.job, now),
-    );
+    const { skippedUntil = now, retryAfter } = this.holds.get(spec.id);
+    const until = Math.max(skippedUntil, retryAfter?.until ?? now, this.#mergeAwaitedUntil(candidate.job, now));
     if (until <= now) return false;
     lookAgainAt(candidate, until);
     return true;
@@ -531,34 +416,32 @@ export class GrantPlanner {
   /** Without the merge, each hole would become a task, whose output would in turn void the merge. */
   #mergeAwaitedUntil(job: JobView, now: number): number {
     const { id } = job.spec;
-    const dueAt = this.#mergeDueAt.get(id) ?? now + MERGE_WAIT_MS;
+    const dueAt = this.holds.get(id).mergeDueAt ?? now + MERGE_WAIT_MS;
     if (dueAt <= now) return now;
-    const isAwaited = mergeAroundHoles(job) !== null;
-    if (isAwaited) this.#mergeDueAt.set(id, dueAt);
-    else this.#mergeDueAt.delete(id);
-    return isAwaited ? dueAt : now;
+    if (mergeAroundHoles(job) !== null) return this.holds.set(id, 'mergeDueAt', dueAt);
+    this.holds.clear(id, 'mergeDueAt');
+    return now;
   }
 
   #rateLimiterOf({ spec, controls, startedAt }: JobView, now: number): JobRateLimiter | null {
     const rate = spec.options.dryRun ? null : pointRateOf(controls);
     if (rate === null) {
-      this.#rateLimiters.delete(spec.id);
+      this.holds.clear(spec.id, 'rateLimiter');
       return null;
     }
-    const known = this.#rateLimiters.get(spec.id);
-    const limiter = known ?? new JobRateLimiter(rate, now);
+    const known = this.holds.get(spec.id).rateLimiter;
+    const limiter = known ?? this.holds.set(spec.id, 'rateLimiter', new JobRateLimiter(rate, now));
     // Or a job with one point per hour would wait an hour for its first.
     if (known === undefined && startedAt === null && rate < 1) limiter.refund(1, now);
     limiter.setRate(rate, now);
-    limiter.setAhead((this.#inFlightOfJob.get(spec.id)?.charged ?? 0) + this.#options.budgets.aheadOf(spec.id), now);
-    this.#rateLimiters.set(spec.id, limiter);
+    limiter.setAhead(this.inFlight.ofJob(spec.id).charged + this.#options.budgets.aheadOf(spec.id), now);
     return limiter;
   }
 
   /** Whether the job has points to grant and is below its concurrency and rate limits. */
   #canGive(candidate: Candidate, retry: RetryRange | null, limiter: JobRateLimiter | null, now: number): boolean {
     const { job, fresh } = candidate;
-    if (this.#slotsOf(job) >= (job.controls.maxConcurrency ?? Number.POSITIVE_INFINITY)) return false;
+    if (this.inFlight.leaseCountOf(job) >= (job.controls.maxConcurrency ?? Number.POSITIVE_INFINITY)) return false;
     if ((retry === null && fresh <= 0) || this.#widths.left(job) <= 0) return false;
     if (limiter === null) return true;
     if (retry !== null && limiter.offersWhole(retry.points, now)) return true;
@@ -603,11 +486,10 @@ export class GrantPlanner {
     moment: Moment,
   ): GrantCommand {
     const { now, at } = moment;
-    const { id: job, namespace } = best.job.spec;
-    const limiter = this.#rateLimiters.get(job) ?? null;
+    const { spec } = best.job;
+    const job = spec.id;
     const { id, incarnation } = worker;
     const overGaps = this.#options.skipsGaps(worker, best.job) && { overGaps: true };
-    const { spec } = best.job;
     const expectedMs = this.#options.rates.expectedMs(spec, id, points);
     // A claim ahead of an at-most-once task would make points uncertain that never ran.
     const isClaiming =
@@ -625,54 +507,49 @@ export class GrantPlanner {
       ...calls,
       ...(claim !== null && { claim }),
     };
-    this.#widths.planned(grant);
-    this.outages.planned(job, id, now);
-    this.health.planned(best.job, id, now);
-    if (isProbe) {
-      this.holes.planned(job);
-      this.#probes.add(grant);
-    }
-    const left = this.#room.get(namespace);
-    if (left !== undefined) this.#room.set(namespace, left - 1);
-    this.#countInLimits(job, 1);
-    if (limiter !== null) {
-      limiter.take(charge, now);
-      this.#charges.set(grant, charge);
-    }
-    this.refusals.planned(best.job, retry === null ? null : this.#backoff.first(job), now);
-    if (retry !== null) this.#backoff.planned(job, retry);
-    this.#expectedPoints.set(grant, points);
-    this.#count(grant, 1, expectedMs);
+    const { outages, health, holes, rateLimiter, refusals, retries } = this.holds.get(job);
+    outages?.planned(id, now);
+    health?.planned(id, now);
+    if (isProbe) holes?.planned();
+    rateLimiter?.take(charge, now);
+    refusals?.planned(best.job, retry === null ? undefined : retries?.first, now);
+    if (retry !== null) retries?.planned(retry);
+    this.inFlight.add(grant, { points, charge: rateLimiter === undefined ? null : charge, isProbe }, expectedMs);
+    this.#countInQuotas(job, 1);
+    this.#sharer.jobChanged(job);
     this.#examine(best, moment);
     return grant;
   }
 
   #mayRun(worker: WorkerView, job: JobView, now: number): boolean {
     if (!this.#options.understands(worker, job)) return false;
-    const eligibleAt = Math.max(this.outages.eligibleAt(job.spec.id, worker.id), this.#healthyAt(worker.id, job, now));
+    const outageEnd = this.holds.get(job.spec.id).outages?.on(worker.id)?.until ?? now;
+    const eligibleAt = Math.max(outageEnd, this.#healthyAt(worker.id, job.spec.id, now));
     if (eligibleAt > now) this.#planAgainAt(eligibleAt);
     return eligibleAt <= now;
   }
 
   /** When the failures of the worker let it have what the job offers. No event says that the better workers drain, so it is soon. */
-  #healthyAt(worker: NodeId, job: JobView, now: number): number {
-    const { id } = job.spec;
-    const retry = this.#backoff.first(id);
-    const retryAt = retry === null || this.#offersFresh(id, now) ? now : this.health.retryAt(job, worker, retry);
-    return Math.min(Math.max(retryAt, this.health.eligibleAt(job, worker)), now + OUTAGE_PAUSE_MS_MAX);
+  #healthyAt(worker: NodeId, job: JobId, now: number): number {
+    const { health, retries } = this.holds.get(job);
+    if (health === undefined) return now;
+    const retry = retries?.first;
+    const retryAt = retry === undefined || this.#offersFresh(job, now) ? now : health.retryAt(worker, retry);
+    return Math.min(Math.max(retryAt, health.eligibleAt(worker)), now + OUTAGE_PAUSE_MS_MAX);
   }
 
   #offersFresh(job: JobId, now: number): boolean {
     const candidate = this.#candidates.get(job);
     if (candidate === undefined || candidate.fresh <= 0) return false;
-    return (this.#rateLimiters.get(job)?.offer(wanted(candidate), now) ?? 1) > 0;
+    return (this.holds.get(job).rateLimiter?.offer(wanted(candidate), now) ?? 1) > 0;
   }
 
   /** The workers that a job can count on. One that is silent still counts, since it answers or loses its session within seconds. */
   *#workersOf(job: JobView): Generator<NodeId> {
     const { table, isCandidate, isAvailable, understands } = this.#options;
+    const { outages } = this.holds.get(job.spec.id);
     for (const worker of table.workers()) {
-      if (worker.slots === 0 || !isCandidate(worker, job) || this.outages.holds(job.spec.id, worker.id)) continue;
+      if (worker.slots === 0 || !isCandidate(worker, job) || outages?.on(worker.id)) continue;
       if (!isAvailable(worker) || understands(worker, job)) yield worker.id;
     }
   }
@@ -685,9 +562,10 @@ export class GrantPlanner {
   /** Whether a task of the job may wait for a slot: it is short, may start at any time, and holds no width meanwhile. */
   #mayWait(job: JobView, worker: WorkerView, points: number): boolean {
     const { spec, controls } = job;
-    if (isWide({ spec, controls }) || mayShareSlots({ spec, controls })) return false;
-    if (controls.limits.length > 0 || this.health.isHeld(job, worker.id)) return false;
-    if (pointRateOf(controls) !== null || spec.options.throttle !== null || this.outages.has(spec.id)) return false;
+    const { health, outages } = this.holds.get(spec.id);
+    if (isWide(job) || mayShareSlots(job)) return false;
+    if (controls.limits.length > 0 || health?.isHeld(worker.id)) return false;
+    if (pointRateOf(controls) !== null || spec.options.throttle !== null || outages?.isActive) return false;
     return this.#options.rates.expectedMs(spec, worker.id, points) < this.#options.queues.waitingMs;
   }
 
@@ -696,32 +574,31 @@ export class GrantPlanner {
     const { job } = candidate;
     const asked = this.#askedFor(candidate, worker, deal, now);
     if (asked.retry !== null) return { ...asked, points: asked.size };
-    const taken = this.#inFlightOfJob.get(job.spec.id)?.points ?? 0;
+    const taken = this.inFlight.ofJob(job.spec.id).points;
     // The size stays as it is, so that a wrong prediction cuts no range.
     return { ...asked, points: Math.min(asked.size, pointsOfNextRange(job, taken)) };
   }
 
   #askedFor(candidate: Candidate, worker: NodeId, deal: Deal, now: number): Omit<Piece, 'points'> {
     const { job, fresh } = candidate;
-    const { budgets } = this.#options;
     const { id, options, start, end } = job.spec;
     if (options.dryRun) return { size: end - start, retry: null, charge: 0 };
-    const limiter = this.#rateLimiters.get(id) ?? null;
-    const keepsBudget = budgets.keeps(id, worker);
+    const { rateLimiter: limiter = null, budgetedWorkers, health, refusals, holes } = this.holds.get(id);
+    const keepsBudget = budgetedWorkers?.has(worker);
     const next = this.#nextRetry(candidate, now);
     const mayGrantFresh = this.#offersFresh(id, now);
     // In the last slot, a retry of a few calls would leave the rest of the width unused.
     const wastesWidth = next !== null && deal.isLast && countCalls(job.spec, next.points) < (deal.width ?? 1);
-    const isForOthers = next !== null && this.health.retryAt(job, worker, next) > now;
-    const prefersFresh = () => wastesWidth || isForOthers || this.refusals.prefersFresh(id);
-    const isDue = next !== null && next.eligibleAt <= now && !(mayGrantFresh && prefersFresh());
+    const isForOthers = next !== null && health !== undefined && health.retryAt(worker, next) > now;
+    const prefersFresh = mayGrantFresh && (wastesWidth || isForOthers || refusals?.prefersFresh);
+    const isDue = next !== null && next.eligibleAt <= now && !prefersFresh;
     if (isDue && (limiter === null || limiter.offersWhole(next.points, now))) {
       const { points, start } = next;
       const charge = limiter !== null && keepsBudget ? Math.min(points, Math.ceil(limiter.capacity)) : points;
       return { size: points, retry: start, charge };
     }
-    if (this.holes.wantsProbe(job, worker)) return { size: fresh, retry: null, charge: PROBE_POINTS, isProbe: true };
-    const probeSize = this.health.probes(job, worker) ? chunkOf(job.spec) : null;
+    if (holes?.wantsProbe(job, worker)) return { size: fresh, retry: null, charge: PROBE_POINTS, isProbe: true };
+    const probeSize = health?.probes(worker) ? chunkOf(job.spec) : null;
     const size = this.#toChunkEdge(
       job,
       options.taskSize ?? probeSize ?? this.#adaptedSize(candidate, worker, deal, now),
@@ -735,7 +612,7 @@ export class GrantPlanner {
     const { sendsRequests, callPoints } = traitsOf(spec);
     const chunk = sendsRequests && spec.points === undefined ? (callPoints ?? 1) : 1;
     // Returned points are granted first.
-    const beyond = (this.#inFlightOfJob.get(spec.id)?.points ?? 0) - freshPoints;
+    const beyond = this.inFlight.ofJob(spec.id).points - freshPoints;
     if (beyond < 0 || size % chunk !== 0) return size;
     return size - ((((frontier + beyond) % chunk) + chunk) % chunk);
   }
@@ -753,13 +630,13 @@ export class GrantPlanner {
       return inWholeChunks(job, sizeAmong(freeSlots.slotsFor(job.spec.namespace), freeSlots.slots));
     const tasks = mayShareSlots(job) ? parallel : Math.min(parallel, freeSlots.slots);
     // Few points are spread too, also where the last job of the type was so fast that one task would do.
-    const share = Math.ceil(fresh / Math.max(1, tasks - this.#slotsOf(job)));
+    const share = Math.ceil(fresh / Math.max(1, tasks - this.inFlight.leaseCountOf(job)));
     return inWholeChunks(job, Math.min(share, sizeAmong(tasks)));
   }
 
   /** What the tasks and the grants in flight of a job have left, as estimated for a grant to this worker. */
   #pointsAtWork(job: JobView, worker: NodeId, now: number): number {
-    let points = this.#inFlightOfJob.get(job.spec.id)?.points ?? 0;
+    let points = this.inFlight.ofJob(job.spec.id).points;
     for (const task of job.tasks) points += this.#options.rates.pointsLeft(inPlaces(job, task), worker, now);
     return points;
   }

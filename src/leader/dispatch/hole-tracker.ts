@@ -11,7 +11,7 @@
  * Everything is in the leader's memory. A probe whose order a new leader sends has no budget, and is split like any slow task.
  */
 
-import type { Epoch, JobId, NodeId } from '../../base/types.ts';
+import type { Epoch, NodeId } from '../../base/types.ts';
 import { isTried } from '../../state/job/returned-ranges.ts';
 import { placeOf } from '../../state/model/done-gaps.ts';
 import type { JobView, Task } from '../../state/model/views.ts';
@@ -31,105 +31,81 @@ interface Yield {
   readonly worked: number;
 }
 
-interface Holes {
-  /** Workers whose code skipped points. Only builds that keep to a budget report that. */
-  readonly skipping: Set<NodeId>;
-  /** The last task that was not empty. */
-  usual: Yield | null;
-  /** The empty task that asked for the next or the present probe. */
-  empty: Yield | null;
-  probe: 'none' | 'wanted' | 'planned' | 'live';
-  /** Of the last probe. Older tasks show nothing about the points behind it. */
-  epoch: Epoch;
-  probesInARow: number;
-}
-
 /** A task with an input would read all its rows. */
 export function mayProbe({ spec: { options, input, stream } }: JobView): boolean {
   return options.taskSize === null && input === null && stream === undefined;
 }
 
 export class HoleTracker {
-  /** Jobs whose code has skipped points. */
-  readonly #jobs = new Map<JobId, Holes>();
-  /** Of tasks whose end is reported and not committed. */
+  /** Workers whose code has skipped points. Only they get probes, because an older build would ignore the budget. */
+  readonly #skipping = new Set<NodeId>();
+  /** The yields of tasks whose end is reported but not yet committed. */
   readonly #reported = new Map<Epoch, Yield>();
+  /** The last task that was not empty. */
+  #usual: Yield | null = null;
+  /** The empty task that triggered the next or the current probe. */
+  #empty: Yield | null = null;
+  #probe: 'none' | 'wanted' | 'planned' | 'live' = 'none';
+  /** The epoch of the last probe. Tasks with a lower epoch cannot trigger another probe. */
+  #probeEpoch: Epoch = 0;
+  #probesInARow = 0;
 
-  /** A worker reports the end of a task at `cursor`. Only for jobs that may have probes. */
-  reported({ epoch, job, worker, start }: Task, cursor: number, skipped: number): void {
-    const holes = this.#jobs.get(job) ?? (skipped > 0 ? this.#follow(job) : null);
-    if (holes === null) return;
-    if (skipped > 0) holes.skipping.add(worker);
+  /** Records a worker's report that a task has ended at `cursor`. */
+  reported({ epoch, worker, start }: Task, cursor: number, skipped: number): void {
+    if (skipped > 0) this.#skipping.add(worker);
     this.#reported.set(epoch, { end: cursor, size: cursor - start, worked: cursor - start - skipped });
   }
 
-  /** A task has ended. False if its time says nothing about the size of the next ones. */
-  ended(job: JobId, epoch: Epoch, completed: boolean): boolean {
+  /** Handles the committed end of a task. Returns false if its duration must not be used to size the next tasks. */
+  ended(epoch: Epoch, completed: boolean): boolean {
     const task = this.#reported.get(epoch);
     this.#reported.delete(epoch);
-    const holes = this.#jobs.get(job);
-    if (holes === undefined) return true;
-    if (this.isProbe(job, epoch)) {
-      holes.probe = 'none';
-      // There was no hole: the points have become sparser.
-      if (task !== undefined && holes.empty !== null && task.size < holes.empty.size) holes.usual = holes.empty;
+    if (this.isProbe(epoch)) {
+      this.#probe = 'none';
+      // A probe that soon finds a point shows that there was no hole: the points have only become sparser.
+      if (task !== undefined && this.#empty !== null && task.size < this.#empty.size) this.#usual = this.#empty;
       return false;
     }
     if (task === undefined || task.size === 0) return true;
-    const isNews = epoch > holes.epoch;
-    if (!completed || !isEmpty(task, holes.usual)) {
-      holes.usual = task;
-      if (isNews) holes.probesInARow = 0;
+    const followsProbe = epoch > this.#probeEpoch;
+    if (!completed || !isEmpty(task, this.#usual)) {
+      this.#usual = task;
+      if (followsProbe) this.#probesInARow = 0;
       return true;
     }
-    if (isNews && (holes.probe === 'none' || holes.probe === 'wanted')) {
-      holes.probe = 'wanted';
-      holes.empty = task;
+    if (followsProbe && (this.#probe === 'none' || this.#probe === 'wanted')) {
+      this.#probe = 'wanted';
+      this.#empty = task;
     }
-    return holes.probesInARow >= PROBES_IN_A_ROW;
+    return this.#probesInARow >= PROBES_IN_A_ROW;
   }
 
-  /** A grant takes the first points that are left. If they lie before the empty task, they are not in its hole. */
+  /** Whether the worker's next task should be a probe. It must start after the empty task, where the hole continues. */
   wantsProbe(job: JobView, worker: NodeId): boolean {
-    const holes = this.#jobs.get(job.spec.id);
-    if (holes?.probe !== 'wanted' || holes.empty === null || !holes.skipping.has(worker)) return false;
+    if (this.#probe !== 'wanted' || this.#empty === null || !this.#skipping.has(worker)) return false;
     const first = job.returned.find((range) => !isTried(range))?.start ?? job.frontier;
-    return placeOf(job, first) >= holes.empty.end;
+    return placeOf(job, first) >= this.#empty.end;
   }
 
-  /** The grant of a probe is planned. */
-  planned(job: JobId): void {
-    const holes = this.#jobs.get(job);
-    if (holes !== undefined) holes.probe = 'planned';
+  /** Records that the grant of a probe is in flight. */
+  planned(): void {
+    this.#probe = 'planned';
   }
 
-  /** That grant was applied; `epoch` is null if it gave no task. */
-  granted(job: JobId, epoch: Epoch | null): void {
-    const holes = this.#jobs.get(job);
-    if (holes === undefined) return;
-    holes.probe = epoch === null ? 'wanted' : 'live';
+  /** Records the result of the probe's grant. `epoch` is null if the grant created no task. */
+  granted(epoch: Epoch | null): void {
+    this.#probe = epoch === null ? 'wanted' : 'live';
     if (epoch === null) return;
-    holes.epoch = epoch;
-    holes.probesInARow += 1;
+    this.#probeEpoch = epoch;
+    this.#probesInARow += 1;
   }
 
-  isProbe(job: JobId, epoch: Epoch): boolean {
-    const holes = this.#jobs.get(job);
-    return holes?.probe === 'live' && holes.epoch === epoch;
+  isProbe(epoch: Epoch): boolean {
+    return this.#probe === 'live' && this.#probeEpoch === epoch;
   }
 
   forgetWorker(worker: NodeId): void {
-    for (const { skipping } of this.#jobs.values()) skipping.delete(worker);
-  }
-
-  forgetJob(job: JobId): void {
-    this.#jobs.delete(job);
-  }
-
-  #follow(job: JobId): Holes {
-    const holes: Holes = { skipping: new Set(), usual: null, empty: null, probe: 'none', epoch: 0, probesInARow: 0 };
-    this.#jobs.set(job, holes);
-    return holes;
+    this.#skipping.delete(worker);
   }
 }
 

@@ -10,7 +10,7 @@
 
 import { isoTime } from '../../base/iso-time.ts';
 import type { Prng } from '../../base/prng.ts';
-import type { Epoch, JobId, NodeId } from '../../base/types.ts';
+import type { Epoch, NodeId } from '../../base/types.ts';
 import type { StateEvent } from '../../state/model/events.ts';
 import { reasonFor } from '../../state/model/reasons.ts';
 import type { Task } from '../../state/model/views.ts';
@@ -36,20 +36,20 @@ interface Outage {
 
 export class OutageTracker {
   readonly #prng: Prng;
-  readonly #byJob = new Map<JobId, Map<NodeId, Outage>>();
+  readonly #outages = new Map<NodeId, Outage>();
 
   constructor(prng: Prng) {
     this.#prng = prng;
   }
 
   /** Whether an outage holds the job on any worker. */
-  has(job: JobId): boolean {
-    return this.#byJob.has(job);
+  get isActive(): boolean {
+    return this.#outages.size > 0;
   }
 
   /** Why and since when a job is held; null if it is not. */
-  blockedReason(job: JobId): string | null {
-    const outages = [...(this.#byJob.get(job) ?? [])].sort(([, one], [, other]) => one.since - other.since);
+  blockedReason(): string | null {
+    const outages = [...this.#outages].sort(([, one], [, other]) => one.since - other.since);
     const [first] = outages;
     if (first === undefined) return null;
     const [worker, { since, reason }] = first;
@@ -57,41 +57,32 @@ export class OutageTracker {
     return reasonFor('outage', `${worker}${more}`, isoTime(since), reason);
   }
 
-  holds(job: JobId, worker: NodeId): boolean {
-    return this.#get(job, worker) !== undefined;
-  }
-
-  isLasting(job: JobId, worker: NodeId): boolean {
-    return this.#get(job, worker)?.isLasting === true;
-  }
-
-  /** Monotonic time from which the worker may get a task of the job. */
-  eligibleAt(job: JobId, worker: NodeId): number {
-    return this.#get(job, worker)?.until ?? Number.NEGATIVE_INFINITY;
+  /** Returns the outage that holds the job on this worker, if there is one. */
+  on(worker: NodeId): Outage | undefined {
+    return this.#outages.get(worker);
   }
 
   /** A task is given back for this reason. Times: monotonic, and epoch ms for display. */
   reported(
-    { job, worker, epoch, start, cursor }: Task,
+    { worker, epoch, start, cursor }: Task,
     reason: string,
     now: number,
     wallNow: number,
-    isLasting = false,
+    isLasting: boolean,
   ): void {
-    const known = this.#get(job, worker);
+    const known = this.on(worker);
     // Tasks that ran when the outage began report it, too, but say nothing about the length of the pause.
     if (known !== undefined && !known.probes.delete(epoch)) return;
     const isNew = known === undefined || cursor > start;
     const outage = isNew ? { since: wallNow, pauses: 0, isAsked: false, probes: new Set<Epoch>() } : known;
     const pauses = outage.pauses + 1;
     const until = now + backOffMs(this.#prng, pauses, OUTAGE_PAUSE_MS_MAX);
-    const outages = this.#byJob.get(job) ?? new Map<NodeId, Outage>();
-    this.#byJob.set(job, outages.set(worker, { ...outage, reason, isLasting, pauses, until }));
+    this.#outages.set(worker, { ...outage, reason, isLasting, pauses, until });
   }
 
   /** A grant is planned: it probes if an outage holds the job on this worker. */
-  planned(job: JobId, worker: NodeId, now: number): void {
-    const outage = this.#get(job, worker);
+  planned(worker: NodeId, now: number): void {
+    const outage = this.on(worker);
     if (outage === undefined) return;
     outage.isAsked = true;
     // The first point of the probe may take hours. If it reports no outage for so long, another task may begin.
@@ -99,8 +90,8 @@ export class OutageTracker {
   }
 
   /** A planned grant gave no task. */
-  notGranted(job: JobId, worker: NodeId): void {
-    const outage = this.#get(job, worker);
+  notGranted(worker: NodeId): void {
+    const outage = this.on(worker);
     if (outage?.isAsked !== true) return;
     outage.isAsked = false;
     outage.until = Number.NEGATIVE_INFINITY;
@@ -108,10 +99,9 @@ export class OutageTracker {
 
   /** Returns true if the event lets the job continue somewhere. */
   applied(event: StateEvent): boolean {
-    if (event.kind === 'worker-ended') for (const job of [...this.#byJob.keys()]) this.#end(job, event.worker);
     if (event.kind !== 'task-granted' && event.kind !== 'task-progressed' && event.kind !== 'task-ended') return false;
-    const { job, worker, epoch } = event;
-    const outage = this.#get(job, worker);
+    const { worker, epoch } = event;
+    const outage = this.on(worker);
     if (outage === undefined) return false;
     if (event.kind === 'task-granted') {
       if (outage.isAsked) outage.probes.add(epoch);
@@ -121,9 +111,9 @@ export class OutageTracker {
     if (!outage.probes.has(epoch)) return false;
     const isOver = event.kind === 'task-progressed' || event.how === 'completed' || event.how === 'failed';
     if (isOver) {
-      this.#end(job, worker);
+      this.#outages.delete(worker);
       // The service answers one worker, so the others need not wait for the end of their pauses.
-      for (const other of this.#byJob.get(job)?.values() ?? []) other.until = Number.NEGATIVE_INFINITY;
+      for (const other of this.#outages.values()) other.until = Number.NEGATIVE_INFINITY;
     } else {
       // The probe ended for another reason, such as a drained worker.
       outage.probes.delete(epoch);
@@ -132,17 +122,7 @@ export class OutageTracker {
     return true;
   }
 
-  forget(job: JobId): void {
-    this.#byJob.delete(job);
-  }
-
-  #get(job: JobId, worker: NodeId): Outage | undefined {
-    return this.#byJob.get(job)?.get(worker);
-  }
-
-  #end(job: JobId, worker: NodeId): void {
-    const outages = this.#byJob.get(job);
-    outages?.delete(worker);
-    if (outages?.size === 0) this.#byJob.delete(job);
+  forgetWorker(worker: NodeId): void {
+    this.#outages.delete(worker);
   }
 }

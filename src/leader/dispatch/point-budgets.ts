@@ -11,7 +11,9 @@
  * Granted points that have not begun can begin at any time, and all at once after a stalled service recovers. The rate limiter
  * subtracts them from its burst, so they are counted here.
  */
-import type { Epoch, JobId, NodeId, Point } from '../../base/types.ts';
+
+import { addCount } from '../../base/maps.ts';
+import type { Epoch, JobId, Point } from '../../base/types.ts';
 import type { TaskReport } from '../../protocol/wire/messages.ts';
 import type { Task } from '../../state/model/views.ts';
 
@@ -29,18 +31,11 @@ export class PointBudgets {
   readonly #budgets = new Map<Epoch, Budget>();
   /** By job, the sum of `ahead`. */
   readonly #ahead = new Map<JobId, number>();
-  /** Workers whose code skipped points, by job. Only builds that keep to a budget report that. */
-  readonly #skipping = new Map<JobId, Set<NodeId>>();
-
-  /** Whether a task of this job on this worker may have more points than it is charged for. */
-  keeps(job: JobId, worker: NodeId): boolean {
-    return this.#skipping.get(job)?.has(worker) === true;
-  }
 
   granted({ epoch, job, start }: Pick<Task, 'epoch' | 'job' | 'start'>, charged: number): void {
     this.forgetTask(epoch);
     this.#budgets.set(epoch, { job, start, charged, ahead: charged });
-    this.#add(job, charged);
+    addCount(this.#ahead, job, charged);
   }
 
   of(epoch: Epoch): number | undefined {
@@ -55,9 +50,10 @@ export class PointBudgets {
   /** A worker reports how far a task is. Returns its job if that has fewer points ahead now. */
   begun(epoch: Epoch, begun: Point): JobId | null {
     const budget = this.#budgets.get(epoch);
-    const ahead = budget === undefined ? 0 : Math.max(0, budget.charged - Math.max(0, begun - budget.start));
-    if (budget === undefined || ahead >= budget.ahead) return null;
-    this.#add(budget.job, ahead - budget.ahead);
+    if (budget === undefined) return null;
+    const ahead = Math.max(0, budget.charged - Math.max(0, begun - budget.start));
+    if (ahead >= budget.ahead) return null;
+    addCount(this.#ahead, budget.job, ahead - budget.ahead);
     budget.ahead = ahead;
     return budget.job;
   }
@@ -66,32 +62,18 @@ export class PointBudgets {
    * The worker reports the end of a task. Returns the charged points that it skipped; a repetition returns 0. Points that
    * it did not begin are charged again when they are granted again.
    */
-  skipped({ epoch, job, worker, start }: Task, { begun, skipped = 0 }: Pick<TaskReport, 'begun' | 'skipped'>): number {
+  skipped({ epoch, start }: Task, { begun, skipped = 0 }: Pick<TaskReport, 'begun' | 'skipped'>): number {
     const charged = this.of(epoch);
     if (charged === undefined) return 0;
     this.forgetTask(epoch);
-    if (skipped > 0) this.#skipping.set(job, (this.#skipping.get(job) ?? new Set()).add(worker));
-    return Math.min(skipped, Math.max(0, charged - Math.max(0, begun - start - skipped)));
+    const worked = Math.max(0, begun - start - skipped);
+    return Math.min(skipped, Math.max(0, charged - worked));
   }
 
   forgetTask(epoch: Epoch): void {
     const budget = this.#budgets.get(epoch);
     if (budget === undefined) return;
     this.#budgets.delete(epoch);
-    this.#add(budget.job, -budget.ahead);
-  }
-
-  forgetWorker(worker: NodeId): void {
-    for (const workers of this.#skipping.values()) workers.delete(worker);
-  }
-
-  forgetJob(job: JobId): void {
-    this.#skipping.delete(job);
-  }
-
-  #add(job: JobId, points: number): void {
-    const ahead = this.aheadOf(job) + points;
-    if (ahead === 0) this.#ahead.delete(job);
-    else this.#ahead.set(job, ahead);
+    addCount(this.#ahead, budget.job, -budget.ahead);
   }
 }

@@ -9,11 +9,10 @@
 import { IndexedHeap } from '../../base/indexed-heap.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { ServiceId } from '../../base/services.ts';
-import type { JobId, Point } from '../../base/types.ts';
+import type { Point } from '../../base/types.ts';
 import { openPointsOf } from '../../state/model/done-gaps.ts';
 import type { JobOptions } from '../../state/model/job-types.ts';
 import { BACKOFF_MS_MAX } from '../../state/model/options.ts';
-import type { JobPoints } from '../../state/model/selection.ts';
 import type { Deferral, JobView, Returned } from '../../state/model/views.ts';
 
 /** Delay before the next attempt of a failed range, doubled with each attempt, unless the job sets its own. */
@@ -21,8 +20,6 @@ export const RETRY_MS_MIN = 500;
 export const RETRY_MS_MAX = 30_000;
 
 type BackoffOptions = Pick<JobOptions, 'backoffMs' | 'backoffMaxMs'>;
-/** Monotonic time from which a service may be called. */
-type HeldUntil = (service: ServiceId) => number;
 
 /** A range that has failed or is deferred. It is granted as a whole. */
 export interface RetryRange {
@@ -41,65 +38,7 @@ export interface RetryRange {
 
 export class RetryBackoff {
   readonly #prng: Prng;
-  readonly #byJob = new Map<JobId, JobRetries>();
-  readonly #heldUntil: (job: JobId, service: ServiceId) => number;
-
-  constructor(prng: Prng, heldUntil: (job: JobId, service: ServiceId) => number) {
-    this.#prng = prng;
-    this.#heldUntil = heldUntil;
-  }
-
-  /**
-   * The failed range of a job whose back-off ends first, without those in flight. Starts the back-off of ranges that have
-   * failed since the last call.
-   */
-  next(job: JobView, now: number): RetryRange | null {
-    const { spec, tried } = job;
-    const known = this.#byJob.get(spec.id);
-    if (tried.length === 0) {
-      if (known !== undefined) this.#byJob.delete(spec.id);
-      return null;
-    }
-    const retries = known ?? new JobRetries(this.#prng, () => openPointsOf(job), spec.options);
-    if (known === undefined) this.#byJob.set(spec.id, retries);
-    retries.follow(tried, now);
-    return retries.next((service) => this.#heldUntil(spec.id, service));
-  }
-
-  /** As the last call of `next` has found it. Changes nothing, so it may be asked for a status. */
-  first(job: JobId): RetryRange | null {
-    return this.#byJob.get(job)?.first ?? null;
-  }
-
-  /** The hold of a service may end earlier than it was said. */
-  holdShortened(job: JobId, service: ServiceId): void {
-    this.#byJob.get(job)?.holdShortened(service);
-  }
-
-  /** All ranges of the job are due now. */
-  lift(job: JobView, now: number): void {
-    this.next(job, now);
-    this.#byJob.get(job.spec.id)?.lift(now);
-  }
-
-  /** A grant of the range is in flight. */
-  planned(job: JobId, start: Point): void {
-    this.#byJob.get(job)?.planned(start);
-  }
-
-  /** The grant of the range was empty. */
-  notGranted(job: JobId, start: Point): void {
-    this.#byJob.get(job)?.notGranted(start);
-  }
-
-  forget(job: JobId): void {
-    this.#byJob.delete(job);
-  }
-}
-
-class JobRetries {
-  readonly #prng: Prng;
-  readonly #points: () => JobPoints;
+  readonly #job: JobView;
   readonly #options: BackoffOptions;
   /** Such a list never changes, and its unchanged ranges are the same objects in the next list. */
   #ranges: readonly Returned[] = [];
@@ -109,22 +48,30 @@ class JobRetries {
   /** Those that a hold of their service has moved back. */
   readonly #held = new Map<ServiceId, Set<RetryRange>>();
 
-  constructor(prng: Prng, points: () => JobPoints, options: BackoffOptions) {
+  constructor(job: JobView, prng: Prng) {
+    this.#job = job;
     this.#prng = prng;
-    this.#points = points;
-    this.#options = options;
+    this.#options = job.spec.options;
   }
 
-  get first(): RetryRange | null {
-    return this.#queue.first ?? null;
+  /** The range that is eligible first, as of the last call of `next`. Reading it has no side effect. */
+  get first(): RetryRange | undefined {
+    return this.#queue.first;
   }
 
-  /** A range learns of a hold only when it is first, so a hold costs nothing for those that wait longer anyway. */
-  next(heldUntil: HeldUntil): RetryRange | null {
-    for (let range = this.first; range !== null; range = this.first) {
-      if (range.service === null || heldUntil(range.service) <= range.eligibleAt) return range;
-      this.#move(range, heldUntil(range.service));
-      this.#held.set(range.service, (this.#held.get(range.service) ?? new Set()).add(range));
+  /**
+   * Catches up with the job's failed ranges, and returns the one that is eligible first. The hold of a service is
+   * applied lazily, when one of its ranges reaches the front of the queue.
+   */
+  next(now: number, heldUntil: (service: ServiceId) => number | undefined): RetryRange | null {
+    this.#follow(this.#job.tried, now);
+    for (let range = this.first; range !== undefined; range = this.first) {
+      const { service } = range;
+      if (service === null) return range;
+      const until = heldUntil(service);
+      if (until === undefined || until <= range.eligibleAt) return range;
+      this.#move(range, until);
+      this.#held.set(service, (this.#held.get(service) ?? new Set()).add(range));
     }
     return null;
   }
@@ -147,7 +94,8 @@ class JobRetries {
     if (this.#queue.has(range)) this.#queue.set(range);
   }
 
-  follow(ranges: readonly Returned[], now: number): void {
+  /** Applies the difference between the previous list of ranges and this one, skipping their common head and tail. */
+  #follow(ranges: readonly Returned[], now: number): void {
     const before = this.#ranges;
     if (before === ranges) return;
     this.#ranges = ranges;
@@ -176,9 +124,11 @@ class JobRetries {
     if (range === undefined) return;
     this.#tried.delete(start);
     this.#queue.delete(range);
-    const held = range.service === null ? undefined : this.#held.get(range.service);
-    if (held?.delete(range) === true && held.size === 0 && range.service !== null) this.#held.delete(range.service);
     gone.set(start, range);
+    if (range.service === null) return;
+    const held = this.#held.get(range.service);
+    held?.delete(range);
+    if (held?.size === 0) this.#held.delete(range.service);
   }
 
   #add(
@@ -186,7 +136,7 @@ class JobRetries {
     gone: ReadonlyMap<Point, RetryRange>,
     now: number,
   ): void {
-    const points = this.#points().count(start, end);
+    const points = openPointsOf(this.#job).count(start, end);
     const before = gone.get(start);
     // It was granted again and came back without another failure, because its worker was lost or drained.
     const isSame =

@@ -15,22 +15,17 @@
 
 import { isoTime } from '../../base/iso-time.ts';
 import { RETURNED_RANGES_MAX } from '../../base/limits.ts';
+import { setBounded } from '../../base/maps.ts';
 import type { Prng } from '../../base/prng.ts';
 import { blamesBucket } from '../../base/retry-after.ts';
-import {
-  HELD_SERVICES_MAX,
-  type ServiceId,
-  type ServiceOrder,
-  type ServiceRefusal,
-  type ServiceReport,
-} from '../../base/services.ts';
-import type { Epoch, JobId, NodeId, Point } from '../../base/types.ts';
+import { HELD_SERVICES_MAX, type ServiceId, type ServiceRefusal, type ServiceReport } from '../../base/services.ts';
+import type { Epoch, NodeId, Point } from '../../base/types.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import { countPoints } from '../../state/model/selection.ts';
 import { pointsToGrant } from '../../state/model/trial.ts';
 import type { Deferral, JobView, Task } from '../../state/model/views.ts';
 import { OUTAGE_PAUSE_MS_MAX } from './outage-tracker.ts';
-import { retryDelayMs } from './retry-backoff.ts';
+import { type RetryRange, retryDelayMs } from './retry-backoff.ts';
 
 /** Refusals that count, after which points fail, unless `maxAttempts` is larger: one to two minutes by the default back-off. */
 export const REFUSALS_MAX = 10;
@@ -50,16 +45,6 @@ interface Hold {
   readonly refusals: number;
   /** Tasks up to this epoch were granted before the hold. */
   readonly mark: Epoch;
-}
-
-interface JobServices {
-  readonly holds: Map<ServiceId, Hold>;
-  /** Services that have accepted a request, with the last task in which they accepted one that they had refused; 0 without. */
-  readonly reached: Map<ServiceId, Epoch>;
-  /** The last task of each worker that made progress. */
-  readonly succeeded: Map<NodeId, Epoch>;
-  /** Points were refused again, so new points are next: without them no success could show that the others are bad. */
-  prefersFresh: boolean;
 }
 
 export interface Refused {
@@ -85,42 +70,42 @@ export interface Verdict {
 }
 
 export class ServiceRefusals {
+  /** Set when points are refused again. New points then go first, since only a success can show that the service is up. */
+  prefersFresh = false;
   readonly #prng: Prng;
-  readonly #shortened: (job: JobId, service: ServiceId) => void;
-  readonly #byJob = new Map<JobId, JobServices>();
+  readonly #shortened: (service: ServiceId) => void;
+  readonly #holds = new Map<ServiceId, Hold>();
+  /**
+   * The services that have accepted a request. The value is the last task in which the service accepted points that it
+   * had refused before, or 0.
+   */
+  readonly #reached = new Map<ServiceId, Epoch>();
+  /** For each worker, the last task that made progress. */
+  readonly #succeeded = new Map<NodeId, Epoch>();
 
-  /** @param shortened the hold of a service may end earlier than `heldUntil` has said */
-  constructor(prng: Prng, shortened: (job: JobId, service: ServiceId) => void) {
+  /** @param shortened is called when the hold of a service may end earlier than `heldUntil` has reported */
+  constructor(prng: Prng, shortened: (service: ServiceId) => void) {
     this.#prng = prng;
     this.#shortened = shortened;
   }
 
-  /** Monotonic time from which deferred points may call the service. */
-  heldUntil(job: JobId, service: ServiceId): number {
-    return this.#byJob.get(job)?.holds.get(service)?.until ?? Number.NEGATIVE_INFINITY;
+  /** Returns the monotonic time from which deferred points may call the service; undefined if it is not held. */
+  heldUntil(service: ServiceId): number | undefined {
+    return this.#holds.get(service)?.until;
   }
 
-  /** Whether the code of the job names its services. */
-  has(job: JobId): boolean {
-    return this.#byJob.has(job);
-  }
-
-  prefersFresh(job: JobId): boolean {
-    return this.#byJob.get(job)?.prefersFresh === true;
-  }
-
-  orderFor(job: JobView, { deferral }: Task, now: number): ServiceOrder {
-    const held = [...(this.#byJob.get(job.spec.id)?.holds ?? [])]
+  /** Returns the services that the task must not call. A deferred task may probe the service that it waits for. */
+  heldFor({ deferral }: Task, now: number): ServiceId[] {
+    return [...this.#holds]
       .filter(([service, hold]) => (service === deferral?.service ? hold.askedUntil : hold.until) > now)
       .sort(([, one], [, other]) => other.until - one.until)
       .slice(0, HELD_SERVICES_MAX)
       .map(([service]) => service);
-    return { held, isDeferred: deferral !== undefined, hasSucceeded: succeededPoints(job) > 0 };
   }
 
   /** The longest hold that a service has asked for; null without one. */
-  blockedReason(job: JobId, now: number): string | null {
-    const asked = [...(this.#byJob.get(job)?.holds.values() ?? [])].filter(({ askedUntil }) => askedUntil > now);
+  blockedReason(now: number): string | null {
+    const asked = [...this.#holds.values()].filter(({ askedUntil }) => askedUntil > now);
     const [last] = asked.sort((one, other) => other.askedUntil - one.askedUntil);
     if (last === undefined) return null;
     const hosts = asked.length === 1 ? 'a host is' : `${asked.length} hosts are`;
@@ -128,36 +113,36 @@ export class ServiceRefusals {
   }
 
   /** A grant is planned: of new points, or of a range that was tried, with the service that it waits for. */
-  planned(job: JobView, retry: { readonly service: ServiceId | null } | null, now: number): void {
-    const services = this.#byJob.get(job.spec.id);
-    if (services === undefined) return;
-    if (retry === null) services.prefersFresh = false;
-    const hold = retry === null || retry.service === null ? undefined : services.holds.get(retry.service);
+  planned(job: JobView, retry: RetryRange | undefined, now: number): void {
+    if (retry === undefined) this.prefersFresh = false;
+    const hold = retry === undefined || retry.service === null ? undefined : this.#holds.get(retry.service);
     // The first point of the probe may take hours. If it reports nothing for so long, another probe may begin.
     if (hold !== undefined && !isGivenUp(job, hold)) hold.until = now + OUTAGE_PAUSE_MS_MAX;
   }
 
   /** Any report of a task, before `refused` for its end; it may be repeated. True if deferred points may have become due. */
   reported(task: Task, report: { cursor: Point; ending: unknown; services?: ServiceReport }, now: number): boolean {
-    const { job, worker, epoch, deferral } = task;
-    const services = report.services === undefined ? this.#byJob.get(job) : this.#servicesOf(job);
-    if (services === undefined) return false;
-    const { holds, reached, succeeded } = services;
+    const { worker, epoch, deferral } = task;
     const hasProgress = report.cursor > task.start;
-    if (hasProgress) succeeded.set(worker, Math.max(epoch, succeeded.get(worker) ?? 0));
+    if (hasProgress) this.#succeeded.set(worker, Math.max(epoch, this.#succeeded.get(worker) ?? 0));
     for (const service of report.services?.reached ?? []) {
       const hasRecovered = deferral?.service === service && deferral.refusals > 0;
-      setBounded(reached, service, Math.max(hasRecovered ? epoch : 0, reached.get(service) ?? 0));
-      const hold = holds.get(service);
+      setBounded(
+        this.#reached,
+        service,
+        Math.max(hasRecovered ? epoch : 0, this.#reached.get(service) ?? 0),
+        SERVICES_MAX,
+      );
+      const hold = this.#holds.get(service);
       if (hold === undefined || epoch <= hold.mark || hold.askedUntil > now) continue;
-      holds.delete(service);
-      this.#shortened(job, service);
+      this.#holds.delete(service);
+      this.#shortened(service);
     }
-    const probed = deferral === undefined ? undefined : holds.get(deferral.service);
+    const probed = deferral === undefined ? undefined : this.#holds.get(deferral.service);
     if (deferral === undefined || probed === undefined || epoch <= probed.mark) return false;
     if (!hasProgress && report.ending === null) return false;
     probed.until = probed.askedUntil;
-    this.#shortened(job, deferral.service);
+    this.#shortened(deferral.service);
     return true;
   }
 
@@ -165,25 +150,24 @@ export class ServiceRefusals {
   refused(refused: Refused): Verdict {
     const { job, task, refusal, epochMax } = refused;
     const { service, isOnly, waitMs, outcome } = refusal;
-    const services = this.#servicesOf(task.job);
     const before = task.cursor === task.start && task.deferral?.service === service ? task.deferral : undefined;
     const same = { service, refusals: before?.refusals ?? 0, mark: before?.mark ?? epochMax };
     if (outcome === 'failed') return { kind: 'fail', deferral: { ...same, refusals: same.refusals + 1, waitMs: 0 } };
     if (outcome === 'held') {
       // The next leader does not know the hold.
-      const leftMs = (services.holds.get(service)?.askedUntil ?? 0) - refused.now;
+      const leftMs = (this.#holds.get(service)?.askedUntil ?? 0) - refused.now;
       return { kind: 'defer', deferral: { ...same, waitMs: Math.ceil(Math.max(0, leftMs)) } };
     }
-    if (before !== undefined) services.prefersFresh = true;
-    if (waitMs === null && services.succeeded.size > 0 && !services.succeeded.has(task.worker)) {
+    if (before !== undefined) this.prefersFresh = true;
+    if (waitMs === null && this.#succeeded.size > 0 && !this.#succeeded.has(task.worker)) {
       return { kind: 'avoid-worker', deferral: { ...same, refusals: Math.max(1, same.refusals), waitMs: 0 } };
     }
     // Points compete for what a bucket has refilled, so any of them may lose many times while others succeed.
     const mayCount = before !== undefined && !blamesBucket(refused.reason);
-    const counts = mayCount && countsAgainstPoints(services, refused, before);
-    const hasRecovered = (services.reached.get(service) ?? 0) > same.mark;
+    const counts = mayCount && this.#countsAgainstPoints(refused, before);
+    const hasRecovered = (this.#reached.get(service) ?? 0) > same.mark;
     const own = hasRecovered ? 1 : Math.max(1, same.refusals + (counts ? 1 : 0));
-    const hold = isOnly ? null : this.#hold(services, refused, counts);
+    const hold = isOnly ? null : this.#hold(refused, counts);
     const refusals = counts ? Math.max(own, hold?.refusals ?? 0) : own;
     const backOffMs = waitMs !== null && refusals === 1 ? 0 : retryDelayMs(this.#prng, job.spec.options, refusals);
     // With one service, the wait of the points begins when the hold of their job ends.
@@ -194,21 +178,17 @@ export class ServiceRefusals {
   }
 
   /** The job tries its services again at once. */
-  lift(job: JobId): void {
-    this.#byJob.get(job)?.holds.clear();
+  lift(): void {
+    this.#holds.clear();
   }
 
   forgetWorker(worker: NodeId): void {
-    for (const { succeeded } of this.#byJob.values()) succeeded.delete(worker);
+    this.#succeeded.delete(worker);
   }
 
-  forget(job: JobId): void {
-    this.#byJob.delete(job);
-  }
-
-  #hold({ holds }: JobServices, refused: Refused, counts: boolean): Hold {
+  #hold(refused: Refused, counts: boolean): Hold {
     const { job, task, refusal, reason, epochMax: mark, now, wallNow } = refused;
-    const known = holds.get(refusal.service);
+    const known = this.#holds.get(refusal.service);
     // Tasks that ran when the hold began are refused, too, but say nothing about its length.
     const isProbe = known === undefined || task.epoch > known.mark;
     const askedUntil = Math.max(now + (refusal.waitMs ?? 0), known?.askedUntil ?? now);
@@ -224,33 +204,26 @@ export class ServiceRefusals {
       const delayMs = retryDelayMs(this.#prng, job.spec.options, refusal.waitMs === null ? pauses : refusals);
       hold.until = Math.max(askedUntil, now + delayMs);
     }
-    setBounded(holds, refusal.service, hold);
-    this.#shortened(task.job, refusal.service);
+    setBounded(this.#holds, refusal.service, hold, SERVICES_MAX);
+    this.#shortened(refusal.service);
     return hold;
   }
 
-  #servicesOf(job: JobId): JobServices {
-    const known = this.#byJob.get(job);
-    const services = known ?? { holds: new Map(), reached: new Map(), succeeded: new Map(), prefersFresh: false };
-    this.#byJob.set(job, services);
-    return services;
+  /** Whether points that are refused again are the cause, and not an outage of their service or of the worker. */
+  #countsAgainstPoints(refused: Refused, before: Deferral): boolean {
+    const { job, task, refusal, isBehind } = refused;
+    if ((this.#succeeded.get(task.worker) ?? 0) > before.mark) return true;
+    const { ahead, open } = countPoints(job);
+    const mayGrantNew = ahead > 0 && !isBehind && job.tried.length < RETURNED_RANGES_MAX;
+    if ((mayGrantNew || job.freshPoints > 0) && !isAtLastPoints(job)) return false;
+    // No other point is left that could succeed. Each of these signs alone also occurs in an outage.
+    const signs = [
+      before.refusals > 1 || [...this.#succeeded.values()].some((epoch) => epoch > before.mark),
+      !refusal.isOnly && this.#reached.size > 0 && !this.#reached.has(refusal.service),
+      open - ahead <= succeededPoints(job),
+    ];
+    return signs.filter(Boolean).length >= 2;
   }
-}
-
-/** Whether points that are refused again are the cause, and not an outage of their service or of the worker. */
-function countsAgainstPoints({ succeeded, reached }: JobServices, refused: Refused, before: Deferral): boolean {
-  const { job, task, refusal, isBehind } = refused;
-  if ((succeeded.get(task.worker) ?? 0) > before.mark) return true;
-  const { ahead, open } = countPoints(job);
-  const mayGrantNew = ahead > 0 && !isBehind && job.tried.length < RETURNED_RANGES_MAX;
-  if ((mayGrantNew || job.freshPoints > 0) && !isAtLastPoints(job)) return false;
-  // No other point is left that could succeed. Each of these signs alone also occurs in an outage.
-  const signs = [
-    before.refusals > 1 || [...succeeded.values()].some((epoch) => epoch > before.mark),
-    !refusal.isOnly && reached.size > 0 && !reached.has(refusal.service),
-    open - ahead <= succeededPoints(job),
-  ];
-  return signs.filter(Boolean).length >= 2;
 }
 
 /** What the user can do about refused points that may be bad ones, if no other point is left to show that; else empty. */
@@ -274,13 +247,6 @@ function refusalsMax({ spec }: JobView): number {
   return Math.max(REFUSALS_MAX, spec.options.maxAttempts);
 }
 
-function succeededPoints({ coveredPoints, uncertainPoints }: JobView): number {
+export function succeededPoints({ coveredPoints, uncertainPoints }: JobView): number {
   return coveredPoints - uncertainPoints;
-}
-
-function setBounded<T>(map: Map<ServiceId, T>, service: ServiceId, value: T): void {
-  map.delete(service);
-  map.set(service, value);
-  const [oldest] = map.keys();
-  if (map.size > SERVICES_MAX && oldest !== undefined) map.delete(oldest);
 }

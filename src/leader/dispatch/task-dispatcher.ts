@@ -34,11 +34,13 @@ import type { JobView, StateView, Task, WorkerView } from '../../state/model/vie
 import { freeWidth, widthOf } from '../../state/model/width.ts';
 import { FreeSlots } from './free-slots.ts';
 import { type GrantCommand, type GrantFacts, GrantPlanner } from './grant-planner.ts';
-import { mayProbe, PROBE_UNSPLIT_MS } from './hole-tracker.ts';
+import type { HoldTable } from './hold-table.ts';
+import { HoleTracker, mayProbe, PROBE_UNSPLIT_MS } from './hole-tracker.ts';
+import { OutageTracker } from './outage-tracker.ts';
 import { PointBudgets } from './point-budgets.ts';
 import { RateEstimator, type Since } from './rate-estimator.ts';
 import { RowRates } from './row-rates.ts';
-import { adviceFor } from './service-refusals.ts';
+import { adviceFor, succeededPoints } from './service-refusals.ts';
 import type { SharedLimits } from './shared-limits.ts';
 import { TaskSplitter } from './task-splitter.ts';
 import { ThrottleMonitor } from './throttle-monitor.ts';
@@ -63,13 +65,6 @@ export interface TaskDispatcherOptions extends GrantFacts {
   readonly wake: () => void;
 }
 
-/** A job may wait for these causes. Its reason names the first one that applies. */
-const CAUSES = ['throttle', 'retry-after', 'outage', 'quota', 'limit', 'host', 'back-off', 'rows'] as const;
-type Cause = (typeof CAUSES)[number];
-/** These causes stop all grants of a job. An outage stops only those to some workers. */
-const STOPS: readonly Cause[] = ['throttle', 'retry-after'];
-const HOLDS: readonly Cause[] = [...STOPS, 'outage'];
-
 export class TaskDispatcher {
   readonly #options: TaskDispatcherOptions;
   readonly #rates = new RateEstimator();
@@ -78,6 +73,7 @@ export class TaskDispatcher {
   readonly #queues = new WorkerQueues();
   readonly #freeSlots: FreeSlots;
   readonly #grantPlanner: GrantPlanner;
+  readonly #holds: HoldTable;
   readonly #taskSplitter: TaskSplitter;
   readonly #throttleMonitor: ThrottleMonitor;
   /** Whether something happened that may allow a grant. */
@@ -89,17 +85,22 @@ export class TaskDispatcher {
     this.#options = options;
     const { env, table, isAvailable } = options;
     const { clock, prng, hooks } = env;
-    const freeSlots = new FreeSlots({
+    this.#freeSlots = new FreeSlots({
       table,
       freeSlots: (worker) => (isAvailable(worker) ? this.#grantPlanner.freeSlots(worker) : 0),
       hasRoom: (worker) => isAvailable(worker) && this.#grantPlanner.hasRoom(worker, clock.now()),
     });
-    const throttleMonitor = new ThrottleMonitor({ clock, prng, hooks, changed: (job) => this.#throttled(job) });
-    const waitOf = (job: JobView, now: number) => this.#waitOf(job, STOPS, now);
-    this.#freeSlots = freeSlots;
-    this.#throttleMonitor = throttleMonitor;
-    const measured = { rates: this.#rates, budgets: this.#budgets, queues: this.#queues };
-    this.#grantPlanner = new GrantPlanner({ ...options, ...measured, prng, freeSlots, waitOf });
+    this.#throttleMonitor = new ThrottleMonitor({ clock, prng, hooks, changed: (job) => this.#throttled(job) });
+    this.#grantPlanner = new GrantPlanner({
+      ...options,
+      prng,
+      rates: this.#rates,
+      budgets: this.#budgets,
+      queues: this.#queues,
+      freeSlots: this.#freeSlots,
+      isThrottled: (job) => this.#throttleMonitor.hold(job) !== null,
+    });
+    this.#holds = this.#grantPlanner.holds;
     this.#taskSplitter = new TaskSplitter({ table, rates: this.#rates, wantsMore: (job) => this.#wantsMore(job) });
     for (const worker of table.workers())
       for (const epoch of worker.epochs) this.#taskGranted(epoch, clock.now(), 'found');
@@ -113,62 +114,53 @@ export class TaskDispatcher {
   }
 
   jobPace(job: JobView): JobPace {
-    const rate = this.#rates.rate(job.spec.id, this.#options.env.clock.now());
+    const rate = this.#rates.rate(job.spec.id, this.#now());
     const left = countPoints(job).open;
-    const rowsPerSecond = this.#rowRates.rate(job.spec.id, this.#options.env.clock.now());
+    const rowsPerSecond = this.#rowRates.rate(job.spec.id, this.#now());
     const etaSeconds = rate > 0 && left > 0 ? left / rate : null;
     return { pointsPerSecond: rate, etaSeconds, ...(rowsPerSecond > 0 && { rowsPerSecond }) };
   }
 
   /** Whether the job waits for its throttle, a service or a limit, or with all its open points for a retry. */
   isHeld(job: JobView): boolean {
-    const causes: readonly Cause[] = pointsToGrant(job) === 0 ? [...HOLDS, 'host', 'back-off'] : HOLDS;
-    return this.#waitOf(job, causes) !== null || this.#options.limits.isFull(job.spec.id);
+    if (this.#holdReason(job) !== null || this.#options.limits.isFull(job.spec.id)) return true;
+    return pointsToGrant(job) === 0 && this.#retryReason(job) !== null;
   }
 
   /** Why an open job gets no tasks at the moment, if its state does not show it. */
   blockedReason(id: JobId, rights?: readonly HookRight[]): string | null {
-    const { env, table } = this.#options;
-    const job = table.job(id);
+    const job = this.#options.table.job(id);
     if (job === undefined) return null;
-    const wait = this.#waitOf(job, CAUSES, env.clock.now(), rights);
-    if (wait === null) return null;
-    return wait.cause === 'retry-after' || wait.cause === 'outage' ? wait.text + adviceFor(job) : wait.text;
+    const reason = this.#holdReason(job, rights) ?? this.#limitReason(job) ?? this.#retryReason(job);
+    const awaitsRows = job.isOpenEnded && job.state !== 'paused' && countPoints(job).open === 0;
+    return reason ?? (awaitsRows ? REASONS.rows : null);
   }
 
-  /** Returns the first of these waits that applies. `until` is its monotonic end, or infinite if the planner needs none. */
-  #waitOf(job: JobView, causes: readonly Cause[], now = this.#options.env.clock.now(), rights?: readonly HookRight[]) {
-    for (const cause of causes) {
-      const text = this.#waitText(job, cause, now, rights);
-      if (text === null) continue;
-      const until = cause === 'retry-after' ? this.#grantPlanner.holds.until(job.spec.id) : Number.POSITIVE_INFINITY;
-      return { cause, until, text };
-    }
-    return null;
+  /** Describes the throttle, `Retry-After` or outage that holds the job; null if there is none. */
+  #holdReason(job: JobView, rights?: readonly HookRight[]): string | null {
+    const { id } = job.spec;
+    const throttle = this.#throttleMonitor.hold(id, rights);
+    if (throttle !== null) return throttle;
+    const service = this.#holds.retryAfterReason(id, this.#now()) ?? this.#holds.get(id).outages?.blockedReason();
+    return service ? service + adviceFor(job) : null;
   }
 
-  #waitText(job: JobView, cause: Cause, now: number, rights?: readonly HookRight[]): string | null {
-    const { id, namespace } = job.spec;
-    switch (cause) {
-      case 'throttle':
-        return this.#throttleMonitor.hold(id, rights);
-      case 'retry-after':
-        return this.#grantPlanner.holds.blockedReason(id, now);
-      case 'outage':
-        return this.#grantPlanner.outages.blockedReason(id);
-      case 'quota':
-        return job.taskCount === 0 && this.#isAtQuota(job)
-          ? `the namespace ${namespace} holds all slots of its quota`
-          : null;
-      case 'limit':
-        return job.state === 'paused' ? null : this.#options.limits.blockedReason(job, now);
-      case 'host':
-        return job.tried.length === 0 ? null : this.#grantPlanner.refusals.blockedReason(id, now);
-      case 'back-off':
-        return job.tried.length === 0 ? null : this.#grantPlanner.retryReason(job, { now, at: this.#options.stamp() });
-      case 'rows':
-        return job.isOpenEnded && job.state !== 'paused' && countPoints(job).open === 0 ? REASONS.rows : null;
+  #limitReason(job: JobView): string | null {
+    if (job.taskCount === 0 && this.#isAtQuota(job)) {
+      return `the namespace ${job.spec.namespace} holds all slots of its quota`;
     }
+    return job.state === 'paused' ? null : this.#options.limits.blockedReason(job, this.#now());
+  }
+
+  #retryReason(job: JobView): string | null {
+    if (job.tried.length === 0) return null;
+    const now = this.#now();
+    const heldHosts = this.#holds.get(job.spec.id).refusals?.blockedReason(now);
+    return heldHosts ?? this.#grantPlanner.retryReason(job, { now, at: this.#options.stamp() });
+  }
+
+  #now(): number {
+    return this.#options.env.clock.now();
   }
 
   #isAtQuota({ spec }: JobView): boolean {
@@ -178,9 +170,12 @@ export class TaskDispatcher {
 
   /** What a task must know of the services of its job; null if its points cannot be deferred. */
   servicesFor(job: JobView, task: Task): ServiceOrder | null {
-    const { env, table } = this.#options;
-    if (table.protocol < SINCE.deferrals || job.spec.exposure !== 'window') return null;
-    return this.#grantPlanner.refusals.orderFor(job, task, env.clock.now());
+    if (this.#options.table.protocol < SINCE.deferrals || job.spec.exposure !== 'window') return null;
+    return {
+      held: this.#holds.get(task.job).refusals?.heldFor(task, this.#now()) ?? [],
+      isDeferred: task.deferral !== undefined,
+      hasSucceeded: succeededPoints(job) > 0,
+    };
   }
 
   /**
@@ -189,37 +184,36 @@ export class TaskDispatcher {
    * @returns null if the task is released like any other
    */
   serviceUnavailable(task: Task, reason: string, refusal: ServiceRefusal | null = null): DeferredEnd | null {
-    const { stamp, table } = this.#options;
+    const { table } = this.#options;
     const job = table.job(task.job);
     if (job === undefined) return null;
     if (refusal !== null && table.protocol >= SINCE.deferrals) return this.#refused(job, task, refusal, reason);
     // The code may have waited because of metadata that the job no longer has.
     if (isOutdated(job.spec, task.epoch)) return null;
     const pause = table.protocol >= SINCE.taskPauses ? readPause(reason) : null;
-    if (pause !== null) {
-      // If the proposal is lost, the next task of the job asks again.
-      this.#options.propose({ kind: 'task-paused', at: stamp(), epoch: task.epoch, reason: pause }, () => {});
-      return null;
-    }
     const retryAfter = readRetryAfter(reason);
-    if (retryAfter === null) this.#outage(task, reason);
-    else this.#hold(task.job, retryAfter);
+    if (pause !== null) this.#pause(task, pause);
+    else if (retryAfter === null) this.#outage(task, reason);
+    else this.#hold(job, retryAfter);
     return null;
   }
 
   /** A worker gives a task back, because it could not set up its code. The job pauses once no worker can. */
   setUpFailed(task: Task, cause: string, failure: SetUpFailure): void {
-    const { env, stamp, table, propose, isCandidate } = this.#options;
-    const { outages } = this.#grantPlanner;
+    const { env, table, isCandidate } = this.#options;
     const job = table.job(task.job);
     if (job === undefined || job.state === 'paused' || isOutdated(job.spec, task.epoch)) return;
     this.#outage(task, `its code cannot be set up: ${cause}`, failure === 'lasting');
     if (failure !== 'lasting' || table.protocol < SINCE.taskPauses) return;
-    const isHopeless = (worker: WorkerView) => outages.isLasting(task.job, worker.id) || !isCandidate(worker, job);
+    const { outages } = this.#holds.get(task.job);
+    const isHopeless = (worker: WorkerView) => outages?.on(worker.id)?.isLasting || !isCandidate(worker, job);
     if (env.expectsWorkers?.() === true || ![...table.workers()].every(isHopeless)) return;
-    const reason = `no worker can set up its code; ${task.worker}: ${cause}`;
-    // If the proposal is lost, the next task of the job asks again.
-    propose({ kind: 'task-paused', at: stamp(), epoch: task.epoch, reason }, () => {});
+    this.#pause(task, `no worker can set up its code; ${task.worker}: ${cause}`);
+  }
+
+  /** Proposes to pause the task's job. A lost proposal is not retried, because the job's next task asks again. */
+  #pause({ epoch }: Task, reason: string): void {
+    this.#options.propose({ kind: 'task-paused', at: this.#options.stamp(), epoch, reason }, () => {});
   }
 
   #refused(job: JobView, task: Task, refusal: ServiceRefusal, text: string): DeferredEnd | null {
@@ -232,38 +226,31 @@ export class TaskDispatcher {
       const deferral = { service, refusals: outcome === 'held' ? 0 : 1, mark: epochMax, waitMs: 0 };
       return isUncertain ? null : { how: 'release', error: reason, deferral };
     }
-    const moment = { epochMax, now: env.clock.now(), wallNow: stamp() };
-    const { kind, deferral, blamesPoints } = this.#grantPlanner.refusals.refused({
-      ...{ job, task, refusal, reason, isBehind: isBehind(job) },
-      ...moment,
-    });
-    if (isOnly && waitMs !== null) this.#hold(task.job, { ms: Math.max(waitMs, RETRY_AFTER_MS_MIN), reason });
+    const refused = {
+      job,
+      task,
+      refusal,
+      reason,
+      isBehind: isBehind(job),
+      epochMax,
+      now: env.clock.now(),
+      wallNow: stamp(),
+    };
+    const { kind, deferral, blamesPoints } = this.#holds.refusalsOf(task.job).refused(refused);
+    if (isOnly && waitMs !== null) this.#hold(job, { ms: Math.max(waitMs, RETRY_AFTER_MS_MIN), reason });
     else if (kind === 'avoid-worker' || (isOnly && kind === 'defer' && !blamesPoints)) this.#outage(task, reason);
     return isUncertain ? null : { how: kind === 'fail' ? 'fail' : 'release', error: reason, deferral };
   }
 
   #outage(task: Task, reason: string, isLasting = false): void {
     const { env, stamp } = this.#options;
-    this.#grantPlanner.outages.reported(task, reason, env.clock.now(), stamp(), isLasting);
+    const outages = this.#holds.ensure(task.job, 'outages', () => new OutageTracker(env.prng));
+    outages.reported(task, reason, env.clock.now(), stamp(), isLasting);
     this.#recallWaiting(task);
   }
 
-  #attemptFailed(event: EventOf<'attempt-failed'>, now: number): void {
-    const { health } = this.#grantPlanner;
-    const job = this.#options.table.job(event.job);
-    if (job === undefined) return;
-    health.failed(job, event, now);
-    if (health.isHeld(job, event.worker)) this.#recallWaiting(event);
-    this.#needsPlan = true;
-  }
-
-  #progressed(event: EventOf<'task-progressed'>, now: number): void {
-    const job = this.#options.table.job(event.job);
-    if (job !== undefined && this.#grantPlanner.health.progressed(job, event, now)) this.#needsPlan = true;
-  }
-
   #proposeVerdicts(): void {
-    for (const verdict of this.#grantPlanner.health.takeVerdicts()) this.#options.propose(verdict, () => {});
+    for (const verdict of this.#holds.verdicts.splice(0)) this.#options.propose(verdict, () => {});
   }
 
   /** The tasks of the job that wait on this worker would only find the same. */
@@ -276,25 +263,26 @@ export class TaskDispatcher {
   }
 
   /** Also recalls the other tasks of the job, which the service would ask to wait, too. */
-  #hold(id: JobId, retryAfter: RetryAfter): void {
+  #hold(job: JobView, retryAfter: RetryAfter): void {
+    const { id } = job.spec;
     const { env, stamp, limits } = this.#options;
     const now = env.clock.now();
-    this.#grantPlanner.hold(id, retryAfter, now, stamp());
+    this.#holds.hold(id, retryAfter, now, stamp());
     for (const meter of limits.namedMetersOf(id)) meter.hold(retryAfter.ms, now);
-    this.#recallHeld(id);
+    this.#recallHeld(job);
   }
 
-  #recallHeld(id: JobId): void {
-    const job = this.#options.table.job(id);
-    if (job === undefined || this.#waitOf(job, ['retry-after']) === null) return;
+  #recallHeld(job: JobView): void {
+    const { id, options } = job.spec;
+    if (this.#holds.retryAfterReason(id, this.#now()) === null) return;
     // A recall would make the requests that are under way uncertain. These tasks stop at their own refusal.
-    const isSelfStopping = job.spec.options.delivery === 'at-most-once' && this.#grantPlanner.refusals.has(id);
-    if (!isSelfStopping) this.#recall(job, job.tasks.length);
+    const isSelfStopping = options.delivery === 'at-most-once' && this.#holds.get(id).refusals !== undefined;
+    if (!isSelfStopping) this.#recall(job);
   }
 
   /** Describes the task that has made no progress for the longest time; null if there is none. */
   stalledTask(id: JobId): string | null {
-    const now = this.#options.env.clock.now();
+    const now = this.#now();
     const idleMs = ({ epoch }: Task) => this.#rates.idleMs(epoch, now);
     const tasks = this.#options.table.job(id)?.tasks.filter((task) => idleMs(task) >= TASK_STILL_MS) ?? [];
     const [longest] = [...tasks].sort((one, other) => idleMs(other) - idleMs(one));
@@ -306,7 +294,7 @@ export class TaskDispatcher {
   }
 
   inFlightOf(worker: NodeId): number {
-    return this.#grantPlanner.inFlightOf(worker);
+    return this.#grantPlanner.inFlight.ofWorker(worker).count;
   }
 
   /** A worker may have a free slot. `isNews`: it could not take a task before, so a plan is needed. */
@@ -339,35 +327,38 @@ export class TaskDispatcher {
 
   /** A worker reports on its tasks: how long they ran, and which points do not count for the rate limit of their job. */
   reported(worker: NodeId, reports: readonly TaskReport[]): void {
-    const { table, env } = this.#options;
+    const { table } = this.#options;
     for (const report of reports) {
-      const leased = table.task(report.epoch);
-      if (leased === undefined || leased.worker !== worker) continue;
-      const job = table.job(leased.job);
-      if (this.#grantPlanner.refusals.reported(leased, report, env.clock.now())) this.#needsPlan = true;
-      if (job !== undefined && hasSuccess(job, leased, report)) this.#grantPlanner.health.reportsSuccess(job, worker);
-      const task = this.#inPlaces(leased);
-      const begun = this.#placeOf(task.job, report.begun);
-      if (report.ending === null) {
-        const relieved = this.#budgets.begun(report.epoch, begun);
-        if (relieved === null) continue;
-        this.#grantPlanner.jobChanged(relieved);
-        this.#needsPlan = true;
-        continue;
-      }
-      const { workedUs, skipped = 0 } = report;
-      if (workedUs !== undefined) this.#rates.worked(task, workedUs / 1_000, skipped);
-      if (job !== undefined && mayProbe(job)) {
-        this.#grantPlanner.holes.reported(task, this.#placeOf(task.job, report.cursor), skipped);
-      }
-      // Points of a host that waits take nothing of the rate of the others.
-      const refusal = report.services?.refusal;
-      const unused =
-        refusal?.isOnly === false ? Math.max(0, (this.#budgets.of(task.epoch) ?? 0) - refusal.sentPoints) : 0;
-      const refund = Math.max(unused, this.#budgets.skipped(task, { ...report, begun }));
-      this.#grantPlanner.refund(task.job, refund, env.clock.now());
+      const task = table.task(report.epoch);
+      const job = task && table.job(task.job);
+      if (task?.worker !== worker || job === undefined) continue;
+      const holds = this.#holds.get(task.job);
+      const refusals = report.services === undefined ? holds.refusals : this.#holds.refusalsOf(task.job);
+      if (refusals?.reported(task, report, this.#now())) this.#needsPlan = true;
+      if (hasSuccess(job, task, report)) holds.health?.reportsSuccess(worker);
+      const begun = placeOf(job, report.begun);
+      if (report.ending !== null) this.#endReported(job, inPlaces(job, task), report, begun);
+      else if (this.#budgets.begun(task.epoch, begun) !== null) this.jobRetried(task.job);
     }
     this.#proposeVerdicts();
+  }
+
+  /** Records the duration of a task that has ended, and refunds its unused points to the job's rate limiter. */
+  #endReported(job: JobView, task: Task, report: TaskReport, begun: number): void {
+    const { workedUs, skipped = 0 } = report;
+    const charged = this.#budgets.of(task.epoch);
+    if (workedUs !== undefined) this.#rates.worked(task, workedUs / 1_000, skipped);
+    if (mayProbe(job)) {
+      if (skipped > 0) this.#holds.ensure(task.job, 'holes', () => new HoleTracker());
+      this.#holds.get(task.job).holes?.reported(task, placeOf(job, report.cursor), skipped);
+    }
+    if (charged === undefined) return;
+    if (skipped > 0) this.#holds.ensure(task.job, 'budgetedWorkers', () => new Set()).add(task.worker);
+    // Refund the points that were not sent because their host is held, so that other hosts get the full rate.
+    const refusal = report.services?.refusal;
+    const unsent = refusal?.isOnly === false ? charged - refusal.sentPoints : 0;
+    const refund = Math.max(unsent, this.#budgets.skipped(task, { begun, skipped }));
+    this.#grantPlanner.refund(task.job, refund, this.#now());
   }
 
   /** A worker offers new ends for tasks that are to be split. */
@@ -376,9 +367,13 @@ export class TaskDispatcher {
   }
 
   applied(event: StateEvent): void {
-    const now = this.#options.env.clock.now();
-    if (this.#grantPlanner.outages.applied(event)) this.#needsPlan = true;
-    if ('job' in event) this.#grantPlanner.jobChanged(event.job);
+    const now = this.#now();
+    // An event may name a job that the same entry has evicted.
+    const job = 'job' in event ? this.#options.table.job(event.job) : undefined;
+    if ('job' in event) {
+      if (this.#holds.get(event.job).outages?.applied(event)) this.#needsPlan = true;
+      this.#grantPlanner.jobChanged(event.job);
+    }
     switch (event.kind) {
       case 'worker-joined':
       case 'worker-ended':
@@ -388,16 +383,14 @@ export class TaskDispatcher {
       case 'task-granted':
         this.#taskGranted(event.epoch, now);
         // The grant was proposed before the job had to wait.
-        this.#recallHeld(event.job);
+        if (job !== undefined) this.#recallHeld(job);
         return this.#taskSplitter.granted(event.job);
-      case 'attempt-failed':
-        return this.#attemptFailed(event, now);
       case 'task-progressed':
-        this.#progressed(event, now);
+        if (job !== undefined && this.#holds.healthOf(job).progressed(event, now)) this.#needsPlan = true;
         this.#rates.progressed(event.epoch, now, event.isLate ? null : this.#placeOf(event.job, event.to));
-        this.#rowRates.progressed(this.#options.table.job(event.job), now);
+        this.#rowRates.progressed(job, now);
         // A hole says nothing about the speed behind it.
-        if (this.#grantPlanner.holes.isProbe(event.job, event.epoch)) return;
+        if (this.#holds.get(event.job).holes?.isProbe(event.epoch)) return;
         return this.#rates.moved(event.job, event.points, now);
       case 'task-checkpointed':
         return this.#rates.progressed(event.epoch, now);
@@ -407,10 +400,9 @@ export class TaskDispatcher {
         this.#needsPlan = true;
         return;
       case 'task-ended':
-        this.#measure(event, now);
-        this.#budgets.forgetTask(event.epoch);
-        this.#taskEnded(event.worker, event.epoch, now);
-        this.#forgetRateInPause(this.#options.table.job(event.job));
+        this.#taskEnded(event, now);
+        this.#rowRates.progressed(job, now);
+        this.#forgetRateInPause(job);
         return this.workerReady(event.worker, true);
       case 'outputs-added':
       case 'master-taken':
@@ -421,18 +413,6 @@ export class TaskDispatcher {
         // Too many outputs that were not collected may have held back the job, and a verdict may return failed points.
         this.#needsPlan = true;
         return;
-      case 'metadata-set':
-        this.#needsPlan = true;
-        return this.#grantPlanner.liftHolds(event.job, now);
-      case 'code-set':
-        this.#needsPlan = true;
-        return this.#codeSet(event.job, now);
-      case 'job-set':
-        this.#needsPlan = true;
-        this.#jobEvent(event.job);
-        for (const name of this.#options.limits.namesOf(event.job)) this.#recallBeyond(name);
-        this.#recallBeyondPause(event.job);
-        return this.#widen(event.job);
       case 'limit-changed':
         this.#needsPlan = true;
         return this.#recallBeyond(event.name);
@@ -440,17 +420,40 @@ export class TaskDispatcher {
         return this.#forgetJob(event.job);
       default:
         this.#needsPlan = true;
-        if ('job' in event) this.#jobEvent(event.job);
+        if (job !== undefined) this.#jobEvent(job, event, now);
+    }
+  }
+
+  #jobEvent(job: JobView, event: StateEvent, now: number): void {
+    switch (event.kind) {
+      case 'attempt-failed': {
+        const health = this.#holds.healthOf(job);
+        health.failed(event, now);
+        if (health.isHeld(event.worker)) this.#recallWaiting(event);
+        return;
+      }
+      case 'metadata-set':
+        return this.#holds.lift(job, now);
+      case 'code-set':
+        // The back-offs and speeds of the previous code do not apply to the new code.
+        this.#holds.lift(job, now);
+        this.#rates.forgetJob(event.job);
+        return this.#recall(job);
+      case 'job-set':
+        this.#jobChanged(job);
+        for (const name of this.#options.limits.namesOf(event.job)) this.#recallBeyond(name);
+        this.#recallBeyondPause(job);
+        return this.#widen(job);
+      default:
+        return this.#jobChanged(job);
     }
   }
 
   /** This runs only when the controls change: a retry may be granted across the pause, and would be recalled for ever. */
-  #recallBeyondPause(id: JobId): void {
-    const { table, leaseNotifier } = this.#options;
-    const job = table.job(id);
-    if (job === undefined || job.spec.exposure === 'task') return;
+  #recallBeyondPause(job: JobView): void {
+    if (job.spec.exposure === 'task') return;
     const pause = pausePointOf(job) ?? Number.POSITIVE_INFINITY;
-    for (const task of job.tasks) if (task.end > pause) leaseNotifier.recall(task);
+    for (const task of job.tasks) if (task.end > pause) this.#options.leaseNotifier.recall(task);
   }
 
   #taskGranted(epoch: Epoch, now: number, since: Since = 'granted'): void {
@@ -464,15 +467,12 @@ export class TaskDispatcher {
     if (task.sharesSlot || this.#queues.granted(worker, epoch, expectedMs, now)) this.#rates.granted(task, now, since);
   }
 
-  #measure({ job, worker, epoch, how }: Extract<StateEvent, { kind: 'task-ended' }>, now: number): void {
+  #taskEnded({ job, worker, epoch, how }: EventOf<'task-ended'>, now: number): void {
     const completed = how === 'completed';
-    const isTypical = this.#grantPlanner.holes.ended(job, epoch, completed);
+    const isTypical = this.#holds.get(job).holes?.ended(epoch, completed) ?? true;
     this.#rates.ended(job, worker, epoch, completed && isTypical, now);
-    this.#rowRates.progressed(this.#options.table.job(job), now);
-  }
-
-  /** The next waiting task starts in its slot. */
-  #taskEnded(worker: NodeId, epoch: Epoch, now: number): void {
+    this.#budgets.forgetTask(epoch);
+    // The worker starts its next queued task in the freed slot, so that task is timed from now.
     const next = this.#queues.ended(worker, epoch, now);
     const task = next === null ? undefined : this.#options.table.task(next);
     if (task !== undefined) this.#rates.granted(this.#inPlaces(task), now, 'last-end');
@@ -532,19 +532,6 @@ export class TaskDispatcher {
     });
   }
 
-  /** What the leader has learnt of the former code says nothing about the new one. */
-  #codeSet(id: JobId, now: number): void {
-    const job = this.#options.table.job(id);
-    this.#grantPlanner.liftHolds(id, now);
-    this.#rates.forgetJob(id);
-    if (job !== undefined) this.#recall(job, job.taskCount);
-  }
-
-  #jobEvent(id: JobId): void {
-    const job = this.#options.table.job(id);
-    if (job !== undefined) this.#jobChanged(job);
-  }
-
   /** The rate would fade during a pause, and give an estimate of years. */
   #forgetRateInPause(job: JobView | undefined): void {
     if (job?.state !== 'paused' || job.taskCount > 0) return;
@@ -559,21 +546,21 @@ export class TaskDispatcher {
       this.#rates.remember(job.spec, job.coveredPoints);
       return this.#forgetJob(job.spec.id);
     }
-    this.#grantPlanner.health.adopt(job);
-    if (isPausedFor(job, 'sharedFailure')) this.#grantPlanner.health.sharesFailure(job);
+    if (job.asideWorkers.length > 0) this.#holds.healthOf(job);
+    if (isPausedFor(job, 'sharedFailure')) this.#holds.healthOf(job).sharesFailure();
     // A job that is resumed tries its services again at once.
-    if (job.state === 'paused') this.#grantPlanner.liftHolds(job.spec.id, this.#options.env.clock.now());
+    if (job.state === 'paused') this.#holds.lift(job, this.#now());
     const { maxConcurrency } = job.controls;
     const pointsPerSecond = pointRateOf(job.controls);
     if (maxConcurrency !== null) this.#recall(job, job.tasks.length - maxConcurrency);
     this.#recall(job, tasksBeyondWidth(job));
-    if (this.#rowRates.updateAllowed(job)) this.#recall(job, job.taskCount);
-    const isSlower = this.#grantPlanner.updateRate(job, this.#options.env.clock.now());
+    if (this.#rowRates.updateAllowed(job)) this.#recall(job);
+    const isSlower = this.#grantPlanner.updateRate(job, this.#now());
     if (!isSlower || pointsPerSecond === null) return;
     // Large tasks granted at the old rate would run for too long, so they are granted again at the new one.
     const points = openPointsOf(job);
     const leased = job.tasks.reduce((sum, { cursor, end }) => sum + points.count(cursor, end), 0);
-    if (leased > (pointsPerSecond * BUCKET_BURST_MS) / 1_000) this.#recall(job, job.tasks.length);
+    if (leased > (pointsPerSecond * BUCKET_BURST_MS) / 1_000) this.#recall(job);
   }
 
   /** Recalls the newest tasks of a named limit, if it has more than it allows. */
@@ -587,24 +574,22 @@ export class TaskDispatcher {
   }
 
   /** After `parallel` was raised: without a free slot, the rest of it can only go to a task that replaces another. */
-  #widen(id: JobId): void {
-    const job = this.#options.table.job(id);
-    if (job === undefined || !isWide(job) || freeWidth(job) <= 0) return;
+  #widen(job: JobView): void {
+    if (!isWide(job) || freeWidth(job) <= 0) return;
     const isFull = job.taskCount >= (job.controls.maxConcurrency ?? Number.POSITIVE_INFINITY);
-    if (isFull || !this.#freeSlots.hasFor(job.spec)) this.#recall(job, job.taskCount);
+    if (isFull || !this.#freeSlots.hasFor(job.spec)) this.#recall(job);
   }
 
   #throttled(id: JobId): void {
     const { table, wake } = this.#options;
-    this.#needsPlan = true;
-    this.#grantPlanner.jobChanged(id);
+    this.jobRetried(id);
     const job = table.job(id);
-    if (job !== undefined && this.#waitOf(job, ['throttle']) !== null) this.#recall(job, job.tasks.length);
+    if (job !== undefined && this.#throttleMonitor.hold(id) !== null) this.#recall(job);
     wake();
   }
 
   /** Recalls the newest tasks of a job; of programs only those that wait for a slot. */
-  #recall({ spec, tasks }: JobView, count: number): void {
+  #recall({ spec, tasks }: JobView, count = tasks.length): void {
     if (count <= 0) return;
     const { leaseNotifier } = this.#options;
     for (const task of tasks.slice(-count)) {
@@ -616,31 +601,28 @@ export class TaskDispatcher {
   /** Whether a job without points to grant could use another slot, and one is free. */
   #wantsMore(job: JobView): boolean {
     const { spec, controls, tasks } = job;
-    if (spec.options.dryRun || this.#grantPlanner.isGranting(spec.id)) return false;
-    if (this.#waitOf(job, HOLDS) !== null) return false;
+    const { holes, health } = this.#holds.get(spec.id);
+    if (spec.options.dryRun || this.#grantPlanner.inFlight.byJob.has(spec.id)) return false;
+    if (this.#holdReason(job) !== null) return false;
     if (tasks.length >= (controls.maxConcurrency ?? Number.POSITIVE_INFINITY) || freeWidth(job) <= 0) return false;
     // The edges of a chunk are part of its idempotency key.
     if (isWide(job) && traitsOf(spec).callPoints !== 1) return false;
-    const probe = tasks.find(({ epoch }) => this.#grantPlanner.holes.isProbe(spec.id, epoch));
-    if (probe && this.#rates.idleMs(probe.epoch, this.#options.env.clock.now()) < PROBE_UNSPLIT_MS) return false;
+    const probe = tasks.find(({ epoch }) => holes?.isProbe(epoch));
+    if (probe && this.#rates.idleMs(probe.epoch, this.#now()) < PROBE_UNSPLIT_MS) return false;
     if (this.#isAtQuota(job) || this.#options.limits.isFull(spec.id)) return false;
-    for (const { id } of this.#freeSlots.freeFor(spec)) if (!this.#grantPlanner.health.isHeld(job, id)) return true;
-    return this.#grantPlanner.sharingWorker(job, this.#options.env.clock.now()) !== null;
+    for (const { id } of this.#freeSlots.freeFor(spec)) if (!health?.isHeld(id)) return true;
+    return this.#grantPlanner.sharingWorker(job, this.#now()) !== null;
   }
 
   #forgetWorker(worker: NodeId): void {
     this.#rates.forgetWorker(worker);
-    this.#budgets.forgetWorker(worker);
-    this.#grantPlanner.holes.forgetWorker(worker);
-    this.#grantPlanner.refusals.forgetWorker(worker);
-    this.#grantPlanner.health.forgetWorker(worker);
+    this.#holds.forgetWorker(worker);
     this.#queues.forget(worker);
   }
 
   #forgetJob(id: JobId): void {
     this.#rates.forgetJob(id);
     this.#rowRates.forget(id);
-    this.#budgets.forgetJob(id);
     this.#grantPlanner.forgetJob(id);
     this.#throttleMonitor.forget(id);
   }
@@ -649,7 +631,11 @@ export class TaskDispatcher {
 /** How many of the newest tasks must end so that the others keep to `parallel`. */
 function tasksBeyondWidth(job: JobView): number {
   let count = 0;
-  for (let left = freeWidth(job); left < 0; left += widthOf(job.spec, job.tasks.at(-count) ?? {})) count++;
+  let left = freeWidth(job);
+  while (left < 0) {
+    count++;
+    left += widthOf(job.spec, job.tasks.at(-count) ?? {});
+  }
   return count;
 }
 

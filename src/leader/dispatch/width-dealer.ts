@@ -6,13 +6,14 @@
  * its job takes all free slots before a task gets more than one call.
  */
 
-import type { JobId, NodeId } from '../../base/types.ts';
+import { addCount } from '../../base/maps.ts';
+import type { NodeId } from '../../base/types.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
-import type { Grant } from '../../state/model/lease-types.ts';
 import { pointRateOf } from '../../state/model/metering.ts';
 import type { JobView, WorkerView } from '../../state/model/views.ts';
 import { freeWidth, widthMax, widthOf } from '../../state/model/width.ts';
+import type { GrantsInFlight } from './grants-in-flight.ts';
 
 /**
  * Calls that a wide task makes for each that it has in progress, if so many are left. Its width is not used while its last calls
@@ -21,6 +22,7 @@ import { freeWidth, widthMax, widthOf } from '../../state/model/width.ts';
 const WIDE_TASK_ROUNDS = 32;
 
 export interface WidthDealerOptions {
+  readonly inFlight: GrantsInFlight;
   /** Counts the slots of all workers, free or not. */
   readonly slots: () => number;
   readonly freeSlots: (worker: WorkerView) => number;
@@ -41,31 +43,16 @@ export const UNDEALT: Deal = { isLast: false };
 
 export class WidthDealer {
   readonly #options: WidthDealerOptions;
-  /** Grants that are proposed and not yet applied. */
-  readonly #inFlight = new Map<JobId, Set<Grant>>();
 
   constructor(options: WidthDealerOptions) {
     this.#options = options;
-  }
-
-  planned(grant: Grant): void {
-    this.#inFlight.set(grant.job, (this.#inFlight.get(grant.job) ?? new Set<Grant>()).add(grant));
-  }
-
-  settled(grant: Grant): void {
-    const grants = this.#inFlight.get(grant.job);
-    if (grants?.delete(grant) === true && grants.size === 0) this.#inFlight.delete(grant.job);
-  }
-
-  inFlightOf(job: JobId): Iterable<Grant> {
-    return this.#inFlight.get(job) ?? [];
   }
 
   /** Infinite for a job without `parallel`. */
   left(job: JobView): number {
     let left = freeWidth(job);
     if (!Number.isFinite(left)) return left;
-    for (const grant of this.#inFlight.get(job.spec.id) ?? []) left -= widthOf(job.spec, grant);
+    for (const grant of this.#options.inFlight.ofJob(job.spec.id).grants.keys()) left -= widthOf(job.spec, grant);
     return left;
   }
 
@@ -76,13 +63,14 @@ export class WidthDealer {
    */
   deal(job: JobView, worker: WorkerView, takers: () => Iterable<WorkerView>): Deal | null {
     if (!isWide(job)) return UNDEALT;
-    const { freeSlots, keepsWidth, roomInLimits } = this.#options;
+    const { freeSlots, keepsWidth, roomInLimits, inFlight } = this.#options;
     const left = this.left(job);
     if (!keepsWidth(worker)) return traitsOf(job.spec).ownWidth <= left ? UNDEALT : null;
-    const held = this.#held(job);
+    const held = new Map<NodeId, number>();
+    for (const lease of inFlight.leasesOf(job)) addCount(held, lease.worker, widthOf(job.spec, lease));
     const lacks = (one: WorkerView) => this.#shareOf(job, one) - (held.get(one.id) ?? 0);
     const isServed = lacks(worker) <= 0;
-    const tasks = job.taskCount + (this.#inFlight.get(job.spec.id)?.size ?? 0);
+    const tasks = inFlight.leaseCountOf(job);
     const tasksMax = Math.min(
       left,
       roomInLimits(job),
@@ -105,14 +93,6 @@ export class WidthDealer {
 
   #shareOf({ controls }: JobView, { slots }: WorkerView): number {
     return Math.ceil(((controls.parallel ?? 0) * slots) / Math.max(1, this.#options.slots()));
-  }
-
-  #held({ spec, tasks }: JobView): ReadonlyMap<NodeId, number> {
-    const held = new Map<NodeId, number>();
-    for (const task of [...tasks, ...(this.#inFlight.get(spec.id) ?? [])]) {
-      held.set(task.worker, (held.get(task.worker) ?? 0) + widthOf(spec, task));
-    }
-    return held;
   }
 }
 

@@ -17,8 +17,9 @@
  * Time is an argument, in monotonic milliseconds. A new leader knows only the workers that are set aside.
  */
 
+import { setBounded } from '../../base/maps.ts';
 import type { Prng } from '../../base/prng.ts';
-import type { JobId, NodeId, Point, Range } from '../../base/types.ts';
+import type { NodeId, Point, Range } from '../../base/types.ts';
 import type { CommandOf } from '../../state/commands/table.ts';
 import { EXCUSED_RANGES_MAX, mayExcuse } from '../../state/model/aside-workers.ts';
 import type { EventOf } from '../../state/model/events.ts';
@@ -53,7 +54,7 @@ interface Failure extends Range {
   status: 'old' | 'recent' | 'settled';
 }
 
-interface Standing {
+interface Stats {
   calls: number;
   /** Failures before the first success or under doubt are left out, so that one sick worker does not hide another. */
   failedCalls: number;
@@ -77,254 +78,229 @@ interface Doubt {
   failedElsewhere: number;
 }
 
-interface JobHealth {
-  readonly standings: Map<NodeId, Standing>;
-  readonly doubts: Map<NodeId, Doubt>;
-  /** The worker on which a range has failed last, by the start of the range. */
-  readonly failedOn: Map<Point, NodeId>;
-  /** These are the sums of the standings, with those of workers that have left. */
-  calls: number;
-  failedCalls: number;
-  doubtedScore: number;
-  /** Monotonic time of the last success of a trusted worker. */
-  succeededAt: number;
-}
-
 export class WorkerHealth {
+  readonly #job: JobView;
   readonly #prng: Prng;
   readonly #takersOf: (job: JobView) => Iterable<NodeId>;
-  readonly #byJob = new Map<JobId, JobHealth>();
-  readonly #verdicts: Verdict[] = [];
+  readonly #verdicts: Verdict[];
+  readonly #stats = new Map<NodeId, Stats>();
+  readonly #doubts = new Map<NodeId, Doubt>();
+  /** The worker on which each range has failed last, keyed by the start of the range. */
+  readonly #failedOn = new Map<Point, NodeId>();
+  /** The sums over all workers, including those that have left. */
+  readonly #totals = { calls: 0, failedCalls: 0 };
+  #doubtedScore = DOUBTED_SCORE;
+  /** Monotonic time of the last success of a trusted worker. */
+  #succeededAt = NOW;
 
-  /** @param takersOf the workers that can take tasks of the job, now or once they have a free slot */
-  constructor(prng: Prng, takersOf: (job: JobView) => Iterable<NodeId>) {
+  /**
+   * @param takersOf returns the workers that can take tasks of the job, now or once they have a free slot
+   * @param verdicts receives the commands that the leader must propose
+   */
+  constructor(job: JobView, prng: Prng, takersOf: (job: JobView) => Iterable<NodeId>, verdicts: Verdict[]) {
+    this.#job = job;
     this.#prng = prng;
     this.#takersOf = takersOf;
-  }
-
-  /** Takes over the verdicts of an earlier leader or run. */
-  adopt(job: JobView): void {
-    if (job.asideWorkers.length > 0) this.#healthOf(job);
-  }
-
-  /** The commands to propose. If one is lost, its points keep their failure. */
-  takeVerdicts(): readonly Verdict[] {
-    return this.#verdicts.splice(0);
+    this.#verdicts = verdicts;
+    for (const { worker, error } of job.asideWorkers.filter(({ isAside }) => isAside)) {
+      Object.assign(this.#statsOf(worker), { error, score: DOUBTED_SCORE });
+      this.#doubts.set(worker, { ...newDoubt(), isAside: true });
+    }
   }
 
   /** Whether another worker is better for the job. */
-  isHeld(job: JobView, worker: NodeId): boolean {
-    const health = this.#byJob.get(job.spec.id);
-    return health?.doubts.has(worker) === true && this.#hasOther(job, health, worker, rankOf(health, worker) - 1);
+  isHeld(worker: NodeId): boolean {
+    return this.#doubts.has(worker) && this.#hasOther(worker, this.#rankOf(worker) - 1);
   }
 
   /** Monotonic time from which the worker may get a task of the job. */
-  eligibleAt(job: JobView, worker: NodeId): number {
-    const doubt = this.#byJob.get(job.spec.id)?.doubts.get(worker);
-    return doubt !== undefined && this.isHeld(job, worker) ? doubt.until : NOW;
+  eligibleAt(worker: NodeId): number {
+    const doubt = this.#doubts.get(worker);
+    return doubt !== undefined && this.isHeld(worker) ? doubt.until : NOW;
   }
 
   /** Monotonic time from which the worker may get this retry; infinite while a better one works on the job. */
-  retryAt(job: JobView, worker: NodeId, { start, eligibleAt }: Pick<RetryRange, 'start' | 'eligibleAt'>): number {
-    const health = this.#byJob.get(job.spec.id);
-    if (health === undefined) return NOW;
-    const rank = rankOf(health, worker);
-    if (this.isHeld(job, worker)) {
-      if (job.tasks.some((task) => rankOf(health, task.worker) < rank)) return Number.POSITIVE_INFINITY;
-      return Math.max(eligibleAt, health.succeededAt) + BETTER_WORKER_WAIT_MS;
+  retryAt(worker: NodeId, { start, eligibleAt }: Pick<RetryRange, 'start' | 'eligibleAt'>): number {
+    const rank = this.#rankOf(worker);
+    if (this.isHeld(worker)) {
+      if (this.#job.tasks.some((task) => this.#rankOf(task.worker) < rank)) return Number.POSITIVE_INFINITY;
+      return Math.max(eligibleAt, this.#succeededAt) + BETTER_WORKER_WAIT_MS;
     }
-    const prefersOther = health.failedOn.get(start) === worker && this.#hasOther(job, health, worker, rank);
+    const prefersOther = this.#failedOn.get(start) === worker && this.#hasOther(worker, rank);
     return prefersOther ? eligibleAt + OTHER_WORKER_WAIT_MS : NOW;
   }
 
   /** Whether the next task of the worker is a probe. */
-  probes(job: JobView, worker: NodeId): boolean {
-    return this.#byJob.get(job.spec.id)?.doubts.get(worker)?.probe !== 'passed' && this.isHeld(job, worker);
+  probes(worker: NodeId): boolean {
+    return this.#doubts.get(worker)?.probe !== 'passed' && this.isHeld(worker);
   }
 
-  planned(job: JobView, worker: NodeId, now: number): void {
-    const doubt = this.#byJob.get(job.spec.id)?.doubts.get(worker);
-    if (doubt === undefined || !this.probes(job, worker)) return;
+  planned(worker: NodeId, now: number): void {
+    const doubt = this.#doubts.get(worker);
+    if (doubt === undefined || !this.probes(worker)) return;
     doubt.probe = 'granted';
     // The probe may take hours. If it does not fail for so long, another one may begin.
     doubt.until = now + OUTAGE_PAUSE_MS_MAX;
   }
 
-  failed(job: JobView, event: EventOf<'attempt-failed'>, now: number): void {
+  failed(event: EventOf<'attempt-failed'>, now: number): void {
     const { worker, range, error, isFirst, isExcused } = event;
-    const health = this.#healthOf(job);
-    this.#failedAgain(job, health, worker, range.start);
+    this.#failedAgain(worker, range.start);
     if (!isFirst) return;
-    const standing = standingOf(health, worker);
-    const others = othersOf(health, standing);
+    const stats = this.#statsOf(worker);
+    const others = this.#othersOf(stats);
     const weight = others.calls === 0 ? 1 : others.calls / (others.calls + others.failedCalls);
     // The bound lets a worker that has failed for long be trusted as soon as any other.
-    standing.score = Math.min(standing.score + weight, 2 * health.doubtedScore);
-    standing.error = error;
-    standing.failures.push({ ...range, status: isExcused ? 'settled' : 'recent' });
-    if (standing.failures.length > EXCUSED_RANGES_MAX) standing.failures.shift();
-    if (standing.calls > 0 && !health.doubts.has(worker)) for (const sum of [standing, health]) sum.failedCalls++;
-    const doubt = health.doubts.get(worker) ?? (standing.score >= health.doubtedScore ? newDoubt() : null);
+    stats.score = Math.min(stats.score + weight, 2 * this.#doubtedScore);
+    stats.error = error;
+    stats.failures.push({ ...range, status: isExcused ? 'settled' : 'recent' });
+    if (stats.failures.length > EXCUSED_RANGES_MAX) stats.failures.shift();
+    if (stats.calls > 0 && !this.#doubts.has(worker)) {
+      stats.failedCalls++;
+      this.#totals.failedCalls++;
+    }
+    const doubt = this.#doubts.get(worker) ?? (stats.score >= this.#doubtedScore ? newDoubt() : null);
     if (doubt === null) return;
-    health.doubts.set(worker, doubt);
+    this.#doubts.set(worker, doubt);
     // Calls that were in progress at the last failure say nothing about the length of the pause.
     if (doubt.probe !== 'due') {
-      const pauseMsMax = mayExcuse(job) ? OUTAGE_PAUSE_MS_MAX : COSTLY_PAUSE_MS;
+      const pauseMsMax = mayExcuse(this.#job) ? OUTAGE_PAUSE_MS_MAX : COSTLY_PAUSE_MS;
       doubt.until = now + backOffMs(this.#prng, ++doubt.pauses, pauseMsMax);
     }
     Object.assign(doubt, { probe: 'due', calls: 0 });
-    if (doubt.isAside) this.#refund(job, health, worker, doubt);
+    if (doubt.isAside) this.#refund(worker, doubt);
   }
 
   /** Returns true if a worker may get more than before. */
-  progressed(job: JobView, { worker, from, to, points }: EventOf<'task-progressed'>, now: number): boolean {
-    const health = this.#healthOf(job);
-    if (!health.doubts.has(worker)) health.succeededAt = now;
-    const standing = standingOf(health, worker);
-    const calls = job.spec.exposure === 'task' ? 1 : points / (traitsOf(job.spec).callPoints ?? 1);
-    for (const sum of [standing, health]) sum.calls += calls;
-    if (standing.score > 0) {
-      const others = othersOf(health, standing);
-      lower(standing, (calls * TOLERATED_RATIO * (others.failedCalls + 1)) / (others.calls + 1));
+  progressed({ worker, from, to, points }: EventOf<'task-progressed'>, now: number): boolean {
+    const { spec } = this.#job;
+    if (!this.#doubts.has(worker)) this.#succeededAt = now;
+    const stats = this.#statsOf(worker);
+    const calls = spec.exposure === 'task' ? 1 : points / (traitsOf(spec).callPoints ?? 1);
+    stats.calls += calls;
+    this.#totals.calls += calls;
+    if (stats.score > 0) {
+      const others = this.#othersOf(stats);
+      lower(stats, (calls * TOLERATED_RATIO * (others.failedCalls + 1)) / (others.calls + 1));
     }
-    for (const [other, doubt] of health.doubts) {
+    for (const [other, doubt] of this.#doubts) {
       if (other === worker) continue;
-      doubt.doneElsewhere += forgetFailures(standingOf(health, other), { start: from, end: to });
-      if (doubt.isAside) this.#refund(job, health, other, doubt);
+      doubt.doneElsewhere += forgetFailures(this.#statsOf(other), { start: from, end: to });
+      if (doubt.isAside) this.#refund(other, doubt);
     }
-    const doubt = health.doubts.get(worker);
+    const doubt = this.#doubts.get(worker);
     if (doubt === undefined) return false;
     doubt.calls += calls;
     if (doubt.probe === 'granted') Object.assign(doubt, { until: NOW, probe: 'passed' });
-    const hasRecovered = doubt.calls >= RECOVERED_CALLS || (standing.score === 0 && !isAtFault(doubt));
-    if (hasRecovered) this.#trust(job, health, worker, doubt);
+    const hasRecovered = doubt.calls >= RECOVERED_CALLS || (stats.score === 0 && !isAtFault(doubt));
+    if (hasRecovered) this.#trust(worker, doubt);
     return true;
   }
 
   /** A worker reports a success, which is not proposed yet. It may be the last one, so a refund must precede it in the log. */
-  reportsSuccess(job: JobView, worker: NodeId): void {
-    const health = this.#byJob.get(job.spec.id);
-    if (health === undefined || health.doubts.has(worker)) return;
-    for (const [other, doubt] of health.doubts) if (!doubt.isAside) this.#refund(job, health, other, doubt);
+  reportsSuccess(worker: NodeId): void {
+    if (this.#doubts.has(worker)) return;
+    for (const [other, doubt] of this.#doubts) if (!doubt.isAside) this.#refund(other, doubt);
   }
 
   /** The next probes need not wait, since the cause may have been repaired. */
-  lift(job: JobId): void {
-    for (const doubt of this.#byJob.get(job)?.doubts.values() ?? []) Object.assign(doubt, { until: NOW, pauses: 0 });
+  lift(): void {
+    for (const doubt of this.#doubts.values()) Object.assign(doubt, { until: NOW, pauses: 0 });
   }
 
   /** All workers fail alike, so one that has only been the first to notice is not at fault. */
-  sharesFailure(job: JobView): void {
-    const health = this.#healthOf(job);
-    for (const [worker, doubt] of health.doubts) if (!isAtFault(doubt)) this.#trust(job, health, worker, doubt);
+  sharesFailure(): void {
+    for (const [worker, doubt] of this.#doubts) if (!isAtFault(doubt)) this.#trust(worker, doubt);
   }
 
   /** A worker that is set aside stays so after a restart, and is probed at once. */
   forgetWorker(worker: NodeId): void {
-    for (const { standings, doubts } of this.#byJob.values()) {
-      const doubt = doubts.get(worker);
-      if (doubt?.isAside) doubt.until = NOW;
-      else for (const known of [standings, doubts]) known.delete(worker);
+    const doubt = this.#doubts.get(worker);
+    if (doubt?.isAside) doubt.until = NOW;
+    else {
+      this.#stats.delete(worker);
+      this.#doubts.delete(worker);
     }
   }
 
-  forget(job: JobId): void {
-    this.#byJob.delete(job);
-  }
-
   /** Points that fail on a trusted worker too are no evidence against the first one. */
-  #failedAgain(job: JobView, health: JobHealth, worker: NodeId, start: Point): void {
-    const { failedOn, standings, doubts } = health;
-    const former = failedOn.get(start);
-    failedOn.delete(start);
-    failedOn.set(start, worker);
-    if (failedOn.size > REMEMBERED_RANGES) failedOn.delete(failedOn.keys().next().value ?? start);
-    const standing = former === undefined ? undefined : standings.get(former);
-    if (former === undefined || standing === undefined) return;
-    const count = forgetFailures(standing, { start, end: start + 1 });
-    if (count === 0 || former === worker || doubts.has(worker)) return;
-    lower(standing, count);
-    const doubt = doubts.get(former);
+  #failedAgain(worker: NodeId, start: Point): void {
+    const former = this.#failedOn.get(start);
+    setBounded(this.#failedOn, start, worker, REMEMBERED_RANGES);
+    const stats = former === undefined ? undefined : this.#stats.get(former);
+    if (former === undefined || stats === undefined) return;
+    const count = forgetFailures(stats, { start, end: start + 1 });
+    if (count === 0 || former === worker || this.#doubts.has(worker)) return;
+    lower(stats, count);
+    const doubt = this.#doubts.get(former);
     if (doubt === undefined) return;
     doubt.failedElsewhere += count;
     const isInnocent = doubt.failedElsewhere >= WITNESSES && doubt.failedElsewhere > doubt.doneElsewhere;
-    if (isInnocent) this.#trust(job, health, former, doubt);
+    if (isInnocent) this.#trust(former, doubt);
   }
 
   /** Sets the worker aside. Its older failures are refunded only once it is at fault, so that a false alarm repeats few points. */
-  #refund(job: JobView, health: JobHealth, worker: NodeId, doubt: Doubt): void {
-    const { failures, error } = standingOf(health, worker);
+  #refund(worker: NodeId, doubt: Doubt): void {
+    const { failures, error } = this.#statsOf(worker);
     const isOwed = ({ status }: Failure) => status === 'recent' || (status === 'old' && isAtFault(doubt));
-    const owed = mayExcuse(job) ? failures.filter(isOwed) : [];
+    const owed = mayExcuse(this.#job) ? failures.filter(isOwed) : [];
     if (doubt.isAside && owed.length === 0) return;
     doubt.isAside = true;
     for (const failure of owed) failure.status = 'settled';
     const ranges = owed.map(({ start, end }) => ({ start, end }));
-    this.#verdicts.push({ kind: 'set-worker-aside', job: job.spec.id, worker, error, ranges });
+    this.#verdicts.push({ kind: 'set-worker-aside', job: this.#job.spec.id, worker, error, ranges });
   }
 
-  #trust(job: JobView, health: JobHealth, worker: NodeId, doubt: Doubt): void {
-    health.doubts.delete(worker);
-    const standing = standingOf(health, worker);
-    lower(standing, standing.score);
+  #trust(worker: NodeId, doubt: Doubt): void {
+    this.#doubts.delete(worker);
+    const stats = this.#statsOf(worker);
+    lower(stats, stats.score);
     if (!doubt.isAside) return;
     const wasAtFault = isAtFault(doubt);
-    if (!wasAtFault) health.doubtedScore *= 2;
-    this.#verdicts.push({ kind: 'reinstate-worker', job: job.spec.id, worker, wasAtFault });
+    if (!wasAtFault) this.#doubtedScore *= 2;
+    this.#verdicts.push({ kind: 'reinstate-worker', job: this.#job.spec.id, worker, wasAtFault });
   }
 
-  #hasOther(job: JobView, health: JobHealth, worker: NodeId, rank: number): boolean {
-    for (const other of this.#takersOf(job)) if (other !== worker && rankOf(health, other) <= rank) return true;
+  #hasOther(worker: NodeId, rank: number): boolean {
+    for (const other of this.#takersOf(this.#job)) if (other !== worker && this.#rankOf(other) <= rank) return true;
     return false;
   }
 
-  #healthOf({ spec: { id }, asideWorkers }: JobView): JobHealth {
-    const known = this.#byJob.get(id);
-    if (known !== undefined) return known;
-    const counts = { calls: 0, failedCalls: 0, doubtedScore: DOUBTED_SCORE, succeededAt: NOW };
-    const health: JobHealth = { standings: new Map(), doubts: new Map(), failedOn: new Map(), ...counts };
-    for (const { worker, error } of asideWorkers.filter(({ isAside }) => isAside)) {
-      Object.assign(standingOf(health, worker), { error, score: DOUBTED_SCORE });
-      health.doubts.set(worker, { ...newDoubt(), isAside: true });
-    }
-    this.#byJob.set(id, health);
-    return health;
+  #statsOf(worker: NodeId): Stats {
+    const stats = this.#stats.get(worker) ?? { calls: 0, failedCalls: 0, score: 0, error: '', failures: [] };
+    this.#stats.set(worker, stats);
+    return stats;
   }
-}
 
-function standingOf({ standings }: JobHealth, worker: NodeId): Standing {
-  const standing = standings.get(worker) ?? { calls: 0, failedCalls: 0, score: 0, error: '', failures: [] };
-  standings.set(worker, standing);
-  return standing;
+  /** Returns 1 for a trusted worker, 2 for a doubted one, and 3 for one that is set aside. */
+  #rankOf(worker: NodeId): number {
+    const doubt = this.#doubts.get(worker);
+    if (doubt === undefined) return 1;
+    return doubt.isAside ? 3 : 2;
+  }
+
+  #othersOf(own: Stats): Pick<Stats, 'calls' | 'failedCalls'> {
+    return { calls: this.#totals.calls - own.calls, failedCalls: this.#totals.failedCalls - own.failedCalls };
+  }
 }
 
 function newDoubt(): Doubt {
   return { isAside: false, pauses: 0, until: NOW, probe: 'granted', calls: 0, doneElsewhere: 0, failedElsewhere: 0 };
 }
 
-/** The ranks are numbered as in the header. */
-function rankOf({ doubts }: JobHealth, worker: NodeId): number {
-  const doubt = doubts.get(worker);
-  return doubt === undefined ? 1 : doubt.isAside ? 3 : 2;
-}
-
-function othersOf(health: JobHealth, own: Standing): Pick<Standing, 'calls' | 'failedCalls'> {
-  return { calls: health.calls - own.calls, failedCalls: health.failedCalls - own.failedCalls };
-}
-
 function isAtFault({ doneElsewhere, failedElsewhere }: Doubt): boolean {
   return doneElsewhere >= WITNESSES && doneElsewhere > failedElsewhere;
 }
 
-function lower(standing: Standing, score: number): void {
-  standing.score = Math.max(0, standing.score - score);
-  if (standing.score > 0) return;
-  for (const failure of standing.failures) if (failure.status === 'recent') failure.status = 'old';
+function lower(stats: Stats, score: number): void {
+  stats.score = Math.max(0, stats.score - score);
+  if (stats.score > 0) return;
+  for (const failure of stats.failures) if (failure.status === 'recent') failure.status = 'old';
 }
 
 /** Removes the failures that begin in the range, and returns their number. */
-function forgetFailures(standing: Standing, { start, end }: Range): number {
-  const { failures } = standing;
-  standing.failures = failures.filter((one) => one.start < start || one.start >= end);
-  return failures.length - standing.failures.length;
+function forgetFailures(stats: Stats, { start, end }: Range): number {
+  const { failures } = stats;
+  stats.failures = failures.filter((one) => one.start < start || one.start >= end);
+  return failures.length - stats.failures.length;
 }

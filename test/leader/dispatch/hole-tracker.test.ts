@@ -14,7 +14,7 @@ function wishes(tasks: readonly (readonly [size: number, worked: number])[], wor
     const task = { epoch: at + 1, job: JOB, worker: 'w1', start: frontier } as Task;
     frontier += size;
     holes.reported(task, frontier, size - worked);
-    holes.ended(JOB, task.epoch, true);
+    holes.ended(task.epoch, true);
     return holes.wantsProbe(
       { spec: specOf(), returned: [], frontier, doneGaps: NO_RANGES } as unknown as JobView,
       worker,

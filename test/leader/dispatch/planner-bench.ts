@@ -32,7 +32,7 @@ export class PlannerBench {
     limits: new SharedLimits(this.pen.table, 0, () => 0),
     prng: createPrng(1),
     freeSlots: this.freeSlots,
-    waitOf: ({ spec }) => (this.held.has(spec.id) ? { until: Number.POSITIVE_INFINITY } : null),
+    isThrottled: (job) => this.held.has(job),
     expectedRows: () => 0,
     isBehind: ({ spec }) => this.behind.has(spec.id),
     leasesMax: ({ slots }) => slots,

@@ -10,6 +10,7 @@ import {
   DOUBTED_SCORE,
   OTHER_WORKER_WAIT_MS,
   RECOVERED_CALLS,
+  type Verdict,
   WorkerHealth,
 } from '../../../src/leader/dispatch/worker-health.ts';
 import { jobId, Pen, type SpecChanges } from '../../state/fixtures.ts';
@@ -22,19 +23,17 @@ function judge(options: SpecChanges['options'] = {}) {
   pen.submit({ end: 1e6, options });
   const job = pen.job();
   const workers = ['w1', 'w2'];
-  const health = new WorkerHealth(createPrng(1), () => workers);
+  const verdicts: Verdict[] = [];
+  const health = new WorkerHealth(job, createPrng(1), () => workers, verdicts);
+  const takeVerdicts = () => verdicts.splice(0);
   let next = 0;
   const failAt = (worker: string, start: number, isFirst = false) => {
     const failure = { worker, range: { start, end: start + 1 }, error: ERROR, isFirst, isExcused: false };
-    health.failed(job, { kind: 'attempt-failed', job: jobId(1), ...failure }, 0);
+    health.failed({ kind: 'attempt-failed', job: jobId(1), ...failure }, 0);
   };
   const succeedAt = (worker: string, from: number, points = 1) => {
-    health.reportsSuccess(job, worker);
-    health.progressed(
-      job,
-      { kind: 'task-progressed', job: jobId(1), epoch: 1, worker, from, to: from + points, points },
-      0,
-    );
+    health.reportsSuccess(worker);
+    health.progressed({ kind: 'task-progressed', job: jobId(1), epoch: 1, worker, from, to: from + points, points }, 0);
   };
   const fail = (worker: string, count = DOUBTED_SCORE) => {
     for (let left = count; left > 0; left--) failAt(worker, next++, true);
@@ -43,22 +42,20 @@ function judge(options: SpecChanges['options'] = {}) {
     succeedAt(worker, next, points);
     next += points;
   };
-  const held = () => workers.filter((worker) => health.isHeld(job, worker));
-  return { pen, job, health, workers, fail, failAt, succeed, succeedAt, held };
+  const held = () => workers.filter((worker) => health.isHeld(worker));
+  return { pen, health, takeVerdicts, workers, fail, failAt, succeed, succeedAt, held };
 }
 
 describe('the judgement', () => {
   test('holds a worker after a few failures, and sets it aside when another one succeeds', () => {
-    const { health, fail, succeed, held } = judge();
+    const { takeVerdicts, fail, succeed, held } = judge();
     fail('w1', DOUBTED_SCORE - 1);
     expect(held()).toEqual([]);
     fail('w1', 1);
-    expect([held(), health.takeVerdicts()]).toEqual([['w1'], []]);
+    expect([held(), takeVerdicts()]).toEqual([['w1'], []]);
     succeed('w2');
     const ranges = [0, 1, 2, 3].map((start) => ({ start, end: start + 1 }));
-    expect(health.takeVerdicts()).toEqual([
-      { kind: 'set-worker-aside', job: jobId(1), worker: 'w1', error: ERROR, ranges },
-    ]);
+    expect(takeVerdicts()).toEqual([{ kind: 'set-worker-aside', job: jobId(1), worker: 'w1', error: ERROR, ranges }]);
   });
 
   test('never holds all workers, nor the last one', () => {
@@ -75,11 +72,11 @@ describe('the judgement', () => {
   });
 
   test('reinstates a worker whose points fail elsewhere too, and needs twice the failures the next time', () => {
-    const { health, fail, failAt, succeed, held } = judge();
+    const { takeVerdicts, fail, failAt, succeed, held } = judge();
     fail('w1');
     succeed('w2');
     for (const point of [0, 1]) failAt('w2', point);
-    expect(health.takeVerdicts().at(-1)).toMatchObject({ kind: 'reinstate-worker', wasAtFault: false });
+    expect(takeVerdicts().at(-1)).toMatchObject({ kind: 'reinstate-worker', wasAtFault: false });
     fail('w1', 2 * DOUBTED_SCORE - 1);
     expect(held()).toEqual([]);
     fail('w1', 1);
@@ -87,7 +84,7 @@ describe('the judgement', () => {
   });
 
   test('keeps a worker aside until it has many successes in a row', () => {
-    const { health, fail, succeed, succeedAt, held } = judge();
+    const { takeVerdicts, fail, succeed, succeedAt, held } = judge();
     fail('w1');
     succeedAt('w2', 0, DOUBTED_SCORE);
     succeed('w1', RECOVERED_CALLS - 1);
@@ -95,13 +92,13 @@ describe('the judgement', () => {
     succeed('w1', RECOVERED_CALLS - 1);
     expect(held()).toEqual(['w1']);
     succeed('w1');
-    expect(health.takeVerdicts().at(-1)).toMatchObject({ kind: 'reinstate-worker', wasAtFault: true });
+    expect(takeVerdicts().at(-1)).toMatchObject({ kind: 'reinstate-worker', wasAtFault: true });
   });
 
   test('gives back older failures only once the points of the worker have succeeded elsewhere', () => {
-    const { health, fail, succeed, succeedAt } = judge();
+    const { takeVerdicts, fail, succeed, succeedAt } = judge();
     const refunded = () =>
-      health.takeVerdicts().flatMap((one) => ('ranges' in one ? one.ranges.map(({ start }) => start) : []));
+      takeVerdicts().flatMap((one) => ('ranges' in one ? one.ranges.map(({ start }) => start) : []));
     fail('w1', 1);
     succeed('w1');
     fail('w1');
@@ -112,35 +109,35 @@ describe('the judgement', () => {
   });
 
   test.each([0.01, 0.1, 0.5])('rarely sets a worker aside if a share of %f of all points is bad', (share) => {
-    const { health, workers, fail, succeed } = judge({ maxAttempts: 1 });
+    const { takeVerdicts, workers, fail, succeed } = judge({ maxAttempts: 1 });
     const prng = createPrng(7);
     for (let count = 0; count < 20_000; count++) {
       const worker = must(workers[count % 2], 'a worker');
       if (prng.chance(share)) fail(worker, 1);
       else succeed(worker);
     }
-    const kinds = health.takeVerdicts().map(({ kind }) => kind);
+    const kinds = takeVerdicts().map(({ kind }) => kind);
     expect(kinds.length).toBeLessThanOrEqual(4);
     expect(kinds.at(-1)).not.toBe('set-worker-aside');
   });
 
   test('probes ever more rarely where a failed probe loses its point', () => {
     const pauseWith = (maxAttempts: number) => {
-      const { job, health, fail } = judge({ maxAttempts });
+      const { health, fail } = judge({ maxAttempts });
       fail('w1');
       for (let probes = 0; probes < 10; probes++) {
-        health.planned(job, 'w1', 0);
+        health.planned('w1', 0);
         fail('w1', 1);
       }
-      return health.eligibleAt(job, 'w1');
+      return health.eligibleAt('w1');
     };
     expect(pauseWith(3)).toBeLessThanOrEqual(OUTAGE_PAUSE_MS_MAX);
     expect(pauseWith(1)).toBeGreaterThan(10 * OUTAGE_PAUSE_MS_MAX);
   });
 
   test('lets a retry wait for a better worker as long as that works on the job, and otherwise for a bounded time', () => {
-    const { pen, job, health, fail } = judge();
-    const retryAt = () => health.retryAt(job, 'w1', { start: 0, eligibleAt: 0 });
+    const { pen, health, fail } = judge();
+    const retryAt = () => health.retryAt('w1', { start: 0, eligibleAt: 0 });
     fail('w1', 1);
     expect(retryAt()).toBe(OTHER_WORKER_WAIT_MS);
     fail('w1');

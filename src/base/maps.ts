@@ -1,0 +1,18 @@
+/**
+ * Helpers for a Map that serves as a bounded cache or as a table of counters.
+ */
+
+/** Sets the entry and makes it the newest. If the map then has more than `sizeMax` entries, the oldest is evicted. */
+export function setBounded<K, V>(map: Map<K, V>, key: K, value: V, sizeMax: number): void {
+  map.delete(key);
+  map.set(key, value);
+  if (map.size > sizeMax) map.delete(map.keys().next().value!);
+}
+
+/** Adds to a counter and returns its new value. A counter that reaches 0 is removed. */
+export function addCount<K>(counts: Map<K, number>, key: K, amount: number): number {
+  const count = (counts.get(key) ?? 0) + amount;
+  if (count === 0) counts.delete(key);
+  else counts.set(key, count);
+  return count;
+}
