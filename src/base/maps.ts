@@ -1,5 +1,5 @@
 /**
- * Helpers for a Map that serves as a bounded cache or as a table of counters.
+ * Helpers for a Map that serves as a bounded cache, a table of counters or a multimap.
  */
 
 /** Sets the entry and makes it the newest. If the map then has more than `sizeMax` entries, the oldest is evicted. */
@@ -15,4 +15,11 @@ export function addCount<K>(counts: Map<K, number>, key: K, amount: number): num
   if (count === 0) counts.delete(key);
   else counts.set(key, count);
   return count;
+}
+
+/** Appends a value to the list under a key. */
+export function append<K, V>(lists: Map<K, V[]>, key: K, value: V): void {
+  const list = lists.get(key);
+  if (list === undefined) lists.set(key, [value]);
+  else list.push(value);
 }

@@ -5,10 +5,10 @@
  */
 
 import { PolarisError } from '../base/errors.ts';
+import type { LeaderContext } from '../protocol/interfaces/leader-context.ts';
 import type { Done } from '../protocol/interfaces/node-api.ts';
 import { APPENDS_PER_ENTRY_MAX } from '../state/codec/stream-shapes.ts';
-import type { Command } from '../state/commands/table.ts';
-import type { AppendOutcome, Outcome } from '../state/model/outcomes.ts';
+import type { AppendOutcome } from '../state/model/outcomes.ts';
 import type { AppendGroup } from '../state/model/stream-types.ts';
 
 /** Appends that wait for the entry in flight: those of the next 16 entries, 7 MB. */
@@ -19,17 +19,14 @@ interface Waiting {
   readonly done: Done<readonly AppendOutcome[]>;
 }
 
-export interface AppendBatcherOptions {
-  readonly stamp: () => number;
-  readonly propose: (command: Command, done: Done<Outcome>) => void;
-  readonly wake: () => void;
+export interface AppendBatcherOptions extends LeaderContext<'stamp' | 'propose' | 'wake'> {
   /** Rows of this stream are on their way into the log. */
   readonly proposed: (stream: string) => void;
 }
 
 export class AppendBatcher {
   readonly #options: AppendBatcherOptions;
-  #waiting: Waiting[] = [];
+  readonly #waiting: Waiting[] = [];
   /** Appends in `#waiting`. */
   #waitingCount = 0;
   /** Rows of the entry in flight, by stream; null without one. */
@@ -73,9 +70,7 @@ export class AppendBatcher {
 
   /** The leadership ends: nothing of what waits was proposed. */
   close(): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const { done } of waiting) done({ ok: false, error: new PolarisError('NO_LEADER') });
+    for (const { done } of this.#waiting.splice(0)) done({ ok: false, error: new PolarisError('NO_LEADER') });
   }
 
   #take(): readonly Waiting[] {

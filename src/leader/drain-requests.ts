@@ -31,7 +31,7 @@ export class DrainRequests {
       () => new PolarisError('WRONG_STATE', `a later request for worker ${session.worker} replaced this one`),
     );
     if (session.keepAliveReceived && session.draining === draining) return done({ ok: true, value: undefined });
-    this.#pending.push({ session, draining: draining, done, until: now + DRAIN_CONFIRM_MS });
+    this.#pending.push({ session, draining, done, until: now + DRAIN_CONFIRM_MS });
   }
 
   /** A keep-alive arrived. The first one tells a new leader whether the worker is draining. */
@@ -54,7 +54,6 @@ export class DrainRequests {
   }
 
   tick(now: number): void {
-    if (this.#pending.length === 0) return;
     this.#answer(
       ({ until }) => until <= now,
       ({ session: { worker } }) =>
@@ -69,8 +68,8 @@ export class DrainRequests {
     );
   }
 
-  #answer(isMeant: (one: PendingDrain) => boolean, error: (one: PendingDrain) => PolarisError | null): void {
-    const meant = this.#pending.filter(isMeant);
+  #answer(matches: (one: PendingDrain) => boolean, error: (one: PendingDrain) => PolarisError | null): void {
+    const meant = this.#pending.filter(matches);
     if (meant.length === 0) return;
     this.#pending = this.#pending.filter((one) => !meant.includes(one));
     for (const one of meant) {

@@ -33,7 +33,7 @@ export function withoutEffects(spec: JobSpec, types: readonly JobTypeInfo[]): Jo
   if (spec.stream !== undefined) {
     throw new PolarisError('BAD_OPTION', 'a dry run works a range at once, and the rows of a stream have no end yet');
   }
-  const { points: _, partitions: __, confirms: ___, routing: ____, ...all } = spec;
+  const { points: _points, partitions: _partitions, confirms: _confirms, routing: _routing, ...all } = spec;
   // Code describes one task, and the points of a selection that follow each other are a task of their own.
   const range = selectionOf(spec)?.advance(spec.start, Number.MAX_SAFE_INTEGER) ?? {};
   return {
@@ -43,8 +43,13 @@ export function withoutEffects(spec: JobSpec, types: readonly JobTypeInfo[]): Jo
     collects: false,
     options: {
       ...options,
-      ...{ delivery: 'at-least-once', maxAttempts: 1 },
-      ...{ throttle: null, after: null, at: null, onDone: null, onDoneFormat: 'json' },
+      delivery: 'at-least-once',
+      maxAttempts: 1,
+      throttle: null,
+      after: null,
+      at: null,
+      onDone: null,
+      onDoneFormat: 'json',
     },
   };
 }

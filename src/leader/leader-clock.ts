@@ -14,10 +14,7 @@
 
 import { SINCE } from '../base/protocol.ts';
 import type { Env } from '../protocol/interfaces/env.ts';
-import type { Done } from '../protocol/interfaces/node-api.ts';
-import type { Command } from '../state/commands/table.ts';
-import type { Outcome } from '../state/model/outcomes.ts';
-import type { StateView } from '../state/model/views.ts';
+import type { LeaderContext } from '../protocol/interfaces/leader-context.ts';
 
 /** More than clocks that are synchronized differ, and than a long garbage collection delays a reading. */
 export const CORRECTED_MS_MIN = 2_000;
@@ -28,10 +25,8 @@ export const RECORD_EVERY_MS = 600_000;
 /** Only for a warning, with protocol version 1. */
 const JUMP_MS_MAX = 60_000;
 
-export interface LeaderClockOptions {
+export interface LeaderClockOptions extends LeaderContext<'table' | 'propose'> {
   readonly env: Pick<Env, 'clock' | 'log'>;
-  readonly table: StateView;
-  readonly propose: (command: Command, done: Done<Outcome>) => void;
   /** `elapsedMs` according to the last leader; null if this node has not heard from one. */
   readonly elapsedMs: number | null;
   /** By how much a time is behind the clocks of the voters. */

@@ -18,7 +18,8 @@ import { SINCE } from '../base/protocol.ts';
 import { isRunner } from '../base/runner-id.ts';
 import type { Steps } from '../base/steps.ts';
 import type { Address, Incarnation, JobId, LogIndex, NodeId } from '../base/types.ts';
-import type { Env } from '../protocol/interfaces/env.ts';
+import type { Env, NodeConfig } from '../protocol/interfaces/env.ts';
+import type { LeaderContext } from '../protocol/interfaces/leader-context.ts';
 import type {
   Done,
   JobPace,
@@ -40,7 +41,7 @@ import type { Outcome } from '../state/model/outcomes.ts';
 import { suitsRunner } from '../state/model/pipelines.ts';
 import { exclusionFrom } from '../state/model/requirements.ts';
 import { countPoints } from '../state/model/selection.ts';
-import type { JobView, StateView, Task, WorkerView } from '../state/model/views.ts';
+import type { JobView, Task, WorkerView } from '../state/model/views.ts';
 import { hasLabels } from '../state/model/worker-labels.ts';
 import { offersCode, offersFor, qualified } from '../state/namespaces/namespace.ts';
 import { AppendBatcher } from './append-batcher.ts';
@@ -50,8 +51,7 @@ import { hasMovingWindow } from './dispatch/first-claim.ts';
 import { SharedLimits } from './dispatch/shared-limits.ts';
 import { TaskDispatcher } from './dispatch/task-dispatcher.ts';
 import { DrainRequests } from './drain-requests.ts';
-import type { GapOf } from './fleet-pace.ts';
-import { FleetPace } from './fleet-pace.ts';
+import { FleetPace, type GapOf } from './fleet-pace.ts';
 import { LeaderClock, type LeaderClockOptions } from './leader-clock.ts';
 import { LeaseNotifier } from './lease-notifier.ts';
 import { Collector } from './masters/collector.ts';
@@ -61,7 +61,7 @@ import { JobStarter } from './masters/job-starter.ts';
 import { ProgressNotifier } from './masters/progress-notifier.ts';
 import { SinkInspector } from './masters/sink-inspector.ts';
 import { PartitionScheduler } from './partitions/partition-scheduler.ts';
-import type { Standing } from './partitions/placement.ts';
+import type { Availability } from './partitions/placement.ts';
 import { ReportBatcher } from './report-batcher.ts';
 import { RunnerDemands } from './runner-demands.ts';
 import { RunnerGateway } from './runner-gateway.ts';
@@ -74,26 +74,20 @@ import { SuspectIsolator } from './suspect-isolator.ts';
 /** Adopting one job costs this much in the unit of base/steps.ts: some 3 µs. */
 const ADOPTION_COST = 0.3;
 
-export interface LeaderOptions {
+export interface LeaderOptions
+  extends LeaderContext<'table' | 'fresh' | 'wake'>,
+    Pick<NodeConfig, 'sessionTtlMs' | 'workersPerTtl' | 'warmUpPieceRows' | 'stateBytesMax'> {
   readonly env: Env;
-  readonly table: StateView;
-  readonly sessionTtlMs: number;
-  readonly workersPerTtl?: number | undefined;
-  /** Returns the TTL of a node that has another one. */
+  /** Returns the session TTL of a node if it differs from `sessionTtlMs`. */
   readonly ttlOf?: (node: NodeId) => number | undefined;
-  readonly warmUpPieceRows?: number | undefined;
-  readonly stateBytesMax?: number | undefined;
   readonly measure: StateBudgetOptions['measure'];
   readonly propose: (command: Command, done: Done<Outcome>) => LogIndex | null;
-  /** Whether a quorum answered heartbeats that were sent within the shortest election timeout. */
-  readonly fresh: () => boolean;
   readonly send: (to: NodeId, message: LeaderMessage | AdmittedMessage) => void;
   readonly isConnected: (node: NodeId) => boolean;
   /** The protocol version of a node; null when it is not connected. */
   readonly protocolOf: (node: NodeId) => number | null;
   /** Whether the node was ever reachable at this address of the leader's host. */
   readonly listened: (node: NodeId, address: Address) => boolean;
-  readonly wake: () => void;
   /** What the voters say about the time. */
   readonly voterClocks: Pick<LeaderClockOptions, 'elapsedMs' | 'errorMs'>;
 }
@@ -110,7 +104,8 @@ type Join = Extract<WorkerMessage, { type: 'join' }>;
 type KeepAlive = Extract<WorkerMessage, { type: 'keep-alive' }>;
 
 export class Leader {
-  readonly #options: LeaderOptions;
+  /** The options, extended by what the services share. Its `send` reaches runners as well as nodes. */
+  readonly #options: LeaderOptions & LeaderContext & { readonly gapOf: GapOf };
   readonly #sessions: SessionTable;
   readonly #pace: FleetPace;
   readonly #dispatcher: TaskDispatcher;
@@ -123,7 +118,6 @@ export class Leader {
   readonly #completionNotifier: CompletionNotifier;
   readonly #progressNotifier: ProgressNotifier;
   readonly #collector: Collector;
-  readonly #stepEnded = (job: JobId): void => this.#dispatcher.jobRetried(job);
   readonly #starter: JobStarter;
   /** Sinks of exactly-once jobs. */
   readonly sinks: SinkInspector;
@@ -145,47 +139,47 @@ export class Leader {
   #idleMs: number | undefined;
 
   constructor(options: LeaderOptions) {
-    const send: LeaderOptions['send'] = (to, message) =>
-      isRunner(to) ? this.#sendToRunner(to, message) : options.send(to, message);
-    this.#options = { ...options, send };
-    const { env, table, wake, propose } = options;
+    const { env, table } = options;
     const { clock, prng, hooks, log } = env;
-    const executor = guardMasters(env, table);
-    // First, because a correction must precede all commands with a time.
-    this.clock = new LeaderClock({ env, table, propose, ...options.voterClocks });
-    const stamp = () => this.clock.stamp();
+    this.#options = {
+      ...options,
+      clock,
+      prng,
+      log,
+      stamp: () => this.clock.stamp(),
+      send: (to, message) => (isRunner(to) ? this.#sendToRunner(to, message) : options.send(to, message)),
+      gapOf: (task) => this.#gapOf(task),
+    };
+    const context = this.#options;
+    const masters = { ...context, hooks, executor: guardMasters(env, table) };
+    // The clock is created first, because its correction must precede all timestamped commands in the log.
+    this.clock = new LeaderClock({ ...context, ...options.voterClocks });
     this.#sessions = new SessionTable(options.sessionTtlMs);
-    this.#pace = new FleetPace({ ...options, workerCount: () => this.#sessions.size }, clock.now());
+    this.#pace = new FleetPace({ ...context, workerCount: () => this.#sessions.size }, clock.now());
     this.runners = this.#makeRunners();
     this.#leaseNotifier = this.#makeLeaseNotifier();
     this.#reports = new ReportBatcher({
-      table,
-      stamp,
+      ...context,
       timers: env.timers,
-      wake,
-      propose,
-      send,
-      gapOf: (task) => this.#gapOf(task),
       unavailable: (task, reason, refusal) => this.#dispatcher.serviceUnavailable(task, reason, refusal),
       notSetUp: (task, cause, failure) => this.#dispatcher.setUpFailed(task, cause, failure),
     });
-    this.#completionNotifier = new CompletionNotifier({ table, clock, prng, hooks, executor, log, stamp, propose });
-    this.#progressNotifier = new ProgressNotifier({ table, clock, executor, log });
-    this.#collector = new Collector({ table, clock, prng, executor, log, stamp, propose, stepEnded: this.#stepEnded });
-    this.sinks = new SinkInspector({ table, clock, prng, executor, log, stamp, propose });
-    this.#starter = new JobStarter({ table, clock, prng, executor, log, stamp, propose });
+    this.#completionNotifier = new CompletionNotifier(masters);
+    this.#progressNotifier = new ProgressNotifier(masters);
+    this.#collector = new Collector({ ...masters, stepEnded: (job) => this.#dispatcher.replan(job) });
+    this.sinks = new SinkInspector(masters);
+    this.#starter = new JobStarter(masters);
     this.#schedules = new ScheduleTrigger({
       get types() {
-        return executor.types;
+        return env.executor.types;
       },
-      ...{ table, log, stamp, propose },
+      ...context,
       checkScheduled: env.checkScheduled,
       refusalOfJobs: env.refusalOfJobs,
     });
-    const proposed = (stream: string) => this.#streamChanged(stream);
-    this.appends = new AppendBatcher({ stamp, propose, wake, proposed });
-    this.#streamRetention = new StreamRetention({ table, stamp, propose });
-    this.#budget = new StateBudget({ ...options, clock, log, stamp, bytesMax: options.stateBytesMax });
+    this.appends = new AppendBatcher({ ...context, proposed: (stream) => this.#streamChanged(stream) });
+    this.#streamRetention = new StreamRetention(context);
+    this.#budget = new StateBudget({ ...context, bytesMax: options.stateBytesMax });
     this.#crashDetector = new CrashDetector(env, options.listened, (worker) => this.workerExited(worker, CRASHED));
     const now = clock.now();
     this.#beganAt = now;
@@ -194,18 +188,21 @@ export class Leader {
       if (!options.isConnected(worker.id)) this.#crashDetector.disconnected(worker.id, worker.address);
     }
     this.#partitions = new PartitionScheduler({
-      ...{ table, clock, prng, log, stamp, propose, send, wake },
-      warmUpPieceRows: options.warmUpPieceRows,
+      ...context,
       isStopping: (worker) => {
         const session = this.#sessions.get(worker);
         return session?.draining === true && !session.drainRequested;
       },
-      standingOf: (worker) => this.#standingOf(worker),
-      mayGrant: (job) => this.#dispatcher.jobRetried(job),
+      availabilityOf: (worker) => this.#availabilityOf(worker),
+      mayGrant: (job) => this.#dispatcher.replan(job),
     });
-    this.#limits = new SharedLimits(table, clock.now(), stamp);
-    this.#calls = new CallScheduler({ ...this.#options, limits: this.#limits, stamp });
-    this.demands = this.#makeRunnerDemands();
+    this.#limits = new SharedLimits(table, clock.now(), context.stamp);
+    this.#calls = new CallScheduler({ ...context, limits: this.#limits });
+    this.demands = new RunnerDemands({
+      ...context,
+      refusalOf: (request) => this.runners.refusalOf({ ...request, kind: 'demand' }),
+      demanded: (worker, demand) => this.#calls.demanded(worker, demand),
+    });
     this.#suspects = this.#makeSuspectIsolator();
     this.#dispatcher = this.#makeDispatcher();
   }
@@ -215,7 +212,7 @@ export class Leader {
     for (const job of this.#options.table.jobs()) {
       this.runners.jobChanged(job.spec.id);
       this.#updateMasters(job);
-      this.#limits.adopt(job);
+      this.#limits.follow(job.spec.id);
       this.#dispatcher.adopt(job);
       yield ADOPTION_COST;
     }
@@ -227,14 +224,10 @@ export class Leader {
   }
 
   #makeLeaseNotifier(): LeaseNotifier {
-    const { table, send, wake } = this.#options;
     return new LeaseNotifier({
-      table,
-      send,
-      wake,
+      ...this.#options,
       session: (worker) => this.#sessions.get(worker),
       pace: this.#pace,
-      gapOf: (task) => this.#gapOf(task),
       pointsMax: (task) => this.#dispatcher.pointsMax(task),
       services: (job, task) => this.#dispatcher.servicesFor(job, task),
     });
@@ -252,14 +245,8 @@ export class Leader {
   }
 
   #makeDispatcher(): TaskDispatcher {
-    const { env, table, wake, propose } = this.#options;
-    const stamp = () => this.clock.stamp();
     return new TaskDispatcher({
-      env,
-      table,
-      stamp,
-      propose,
-      wake,
+      ...this.#options,
       leaseNotifier: this.#leaseNotifier,
       limits: this.#limits,
       isAvailable: (worker) => this.#isAvailable(worker),
@@ -268,7 +255,7 @@ export class Leader {
       keepsQueue: ({ id }) => (this.#sessions.get(id)?.types ?? null) !== null,
       understands: (worker, job) => this.#mayRun(worker, job) && this.#suspects.admits(worker, job),
       isCandidate: (worker, job) => this.#isCandidate(worker, job),
-      keepsWidth: ({ id }) => !isRunner(id) && (this.#options.protocolOf(id) ?? 0) >= SINCE.widths,
+      keepsWidth: ({ id }) => !isRunner(id) && this.#speaks(id, SINCE.widths),
       skipsGaps: ({ id }, job) => this.#skipsGaps(id, job),
       movesWindow: ({ id }, job) => this.#movesWindow(id, job),
       isBehind: (job) => this.#isBehind(job),
@@ -277,17 +264,20 @@ export class Leader {
     });
   }
 
+  /** Whether the node is connected and knows this protocol version. */
+  #speaks(node: NodeId, version: number): boolean {
+    return (this.#options.protocolOf(node) ?? 0) >= version;
+  }
+
   #mayRun(worker: WorkerView, job: JobView): boolean {
     if (exclusionFrom(worker, job.spec) !== null) return false;
-    const isOld = !isRunner(worker.id) && (this.#options.protocolOf(worker.id) ?? 0) < meteringVersion(job.controls);
-    if (isOld) return false;
+    if (!isRunner(worker.id) && !this.#speaks(worker.id, meteringVersion(job.controls))) return false;
     return this.#understands(worker.id, job.spec) && !this.#partitions.isCold(worker.id, job);
   }
 
   /** Whether the worker could get tasks of the job, now or once it has a free slot or answers again. */
   #isCandidate(worker: WorkerView, { spec }: JobView): boolean {
-    const session = this.#sessions.get(worker.id);
-    if (session?.draining === true || session?.drainRequested === true) return false;
+    if (isDraining(this.#sessions.get(worker.id))) return false;
     return isFor(spec, worker) && exclusionFrom(worker, spec) === null;
   }
 
@@ -303,8 +293,8 @@ export class Leader {
   /** Whether the build of the worker knows what the job asks for. */
   #understands(worker: NodeId, spec: JobSpec): boolean {
     const { stream, options, partitions } = spec;
-    if (isRunner(worker) && !suitsRunner(spec, this.#options.table.worker(worker))) return false;
     if (isRunner(worker)) {
+      if (!suitsRunner(spec, this.#options.table.worker(worker))) return false;
       // Runners have functions without declarations, and read their input from any member.
       const isReadable = stream === undefined || this.#options.table.protocol >= SINCE.runnerStreams;
       return !options.dryRun && isReadable && partitions === undefined;
@@ -315,21 +305,20 @@ export class Leader {
 
   /** A program gets its range as a whole. */
   #skipsGaps(worker: NodeId, { spec, doneGaps, hasConsecutiveChunks }: JobView): boolean {
-    const { table, protocolOf } = this.#options;
+    const { table } = this.#options;
     const hasGaps = spec.points !== undefined || (doneGaps.count > 0 && maySpanHoles(spec));
     const sinceDoneGaps = hasConsecutiveChunks ? SINCE.consecutiveChunks : SINCE.doneGaps;
     const since = spec.points === undefined ? sinceDoneGaps : SINCE.gaps;
     if (!hasGaps || spec.exposure !== 'window' || table.protocol < since) return false;
-    return !isRunner(worker) && (protocolOf(worker) ?? 0) >= since;
+    return !isRunner(worker) && this.#speaks(worker, since);
   }
 
   /** The workers of a large fleet report too rarely for a window to follow their rate. */
   #movesWindow(worker: NodeId, { spec }: JobView): boolean {
-    const { table, protocolOf } = this.#options;
     const isAble = isRunner(worker)
       ? this.runners.movesWindow(worker, spec)
-      : (protocolOf(worker) ?? 0) >= SINCE.movingWindows;
-    if (!isAble || table.protocol < SINCE.movingWindows) return false;
+      : this.#speaks(worker, SINCE.movingWindows);
+    if (!isAble || this.#options.table.protocol < SINCE.movingWindows) return false;
     return hasMovingWindow(spec) && this.#pace.fields.paceMs === undefined;
   }
 
@@ -348,31 +337,16 @@ export class Leader {
   }
 
   #makeRunners(): RunnerGateway {
-    const { env, table, sessionTtlMs, fresh, wake } = this.#options;
+    const { env } = this.#options;
     return new RunnerGateway({
-      table,
-      clock: env.clock,
-      prng: env.prng,
-      sessionTtlMs,
+      ...this.#options,
       pace: this.#pace,
-      gapOf: (task) => this.#gapOf(task),
-      fresh,
-      wake,
       timers: env.timers,
       acceptedCount: () => env.load?.acceptedCount() ?? 0,
       arrived: (worker) => this.#sessions.arrived(worker, env.clock.now()),
       send: (from, message) => this.message(from, message),
       retryAnswer: (worker) => this.#answerLate(worker),
       available: (worker) => this.#dispatcher.workerReady(worker, true),
-    });
-  }
-
-  #makeRunnerDemands(): RunnerDemands {
-    return new RunnerDemands({
-      table: this.#options.table,
-      clock: this.#options.env.clock,
-      refusalOf: (request) => this.runners.refusalOf({ ...request, kind: 'demand' }),
-      demanded: (worker, demand) => this.#calls.demanded(worker, demand),
     });
   }
 
@@ -446,14 +420,13 @@ export class Leader {
     const owned = this.#partitions.countByOwner();
     return [...this.#options.table.workers()].map(({ id, address, slots, epochs }) => {
       const session = this.#sessions.get(id);
-      const draining = session?.drainRequested === true || session?.draining === true;
       const partitions = owned.get(id);
       return {
         id,
         address,
         slots,
         busy: Math.min(slots, epochs.length),
-        draining,
+        draining: isDraining(session),
         types: session?.types ?? null,
         ...(partitions !== undefined && { partitions }),
       };
@@ -462,18 +435,18 @@ export class Leader {
 
   /** Failed points of a job can be granted again. */
   jobRetried(job: JobId): void {
-    this.#dispatcher.jobRetried(job);
+    this.#dispatcher.replan(job);
   }
 
   /** Drains a worker or lets it take tasks again. Calls back once the worker has confirmed. */
-  drain(worker: NodeId, resting: boolean, done: Done<void>): void {
+  drain(worker: NodeId, draining: boolean, done: Done<void>): void {
     // A deposed leader does not know what the worker does now.
     if (!this.#options.fresh()) return done({ ok: false, error: new PolarisError('NO_LEADER') });
     const session = this.#sessions.get(worker);
     if (session === undefined || session.expiring) {
       return done({ ok: false, error: new PolarisError('NOT_FOUND', `there is no worker "${worker}"`) });
     }
-    this.#drainRequests.add(session, resting, this.#options.env.clock.now(), done);
+    this.#drainRequests.add(session, draining, this.#options.env.clock.now(), done);
     this.#leaseNotifier.notifyLater(worker);
     this.#dispatcher.workerReady(worker, true);
     this.#options.wake();
@@ -482,28 +455,23 @@ export class Leader {
   // ---- Messages of workers --------------------------------------------------------------------------------------
 
   message(from: NodeId, message: WorkerMessage): void {
+    if (message.type === 'join') return this.#join(from, message);
+    const session = this.#recordContact(from, message.incarnation);
+    if (session === null) return;
     switch (message.type) {
-      case 'join':
-        return this.#join(from, message);
       case 'keep-alive':
-        return this.#keepAlive(from, message);
-      case 'report': {
-        const session = this.#recordContact(from, message.incarnation);
-        if (session === null) return;
+        return this.#keepAlive(session, message);
+      case 'report':
         this.#dispatcher.reported(from, message.reports);
         return this.#reports.add(from, message.incarnation, message.sequence, message.reports);
-      }
       case 'keep':
-        if (this.#recordContact(from, message.incarnation) !== null) this.#dispatcher.endsOffered(from, message.offers);
-        return;
+        return this.#dispatcher.endsOffered(from, message.offers);
       case 'demand':
-        if (this.#recordContact(from, message.incarnation) === null) return;
         for (const demand of message.demands) this.#calls.demanded(from, demand);
         return;
       case 'partitions-held':
       case 'partitions-done':
-        if (this.#recordContact(from, message.incarnation) !== null) this.#partitions.message(from, message);
-        return;
+        return this.#partitions.message(from, message);
       default:
         return unreachable(message);
     }
@@ -579,11 +547,9 @@ export class Leader {
     return Math.max(this.#ttlOf(worker), this.#options.table.extendedTtlMs);
   }
 
-  #keepAlive(from: NodeId, message: KeepAlive): void {
-    const session = this.#recordContact(from, message.incarnation);
-    if (session === null) return;
-    const isNews = !session.keepAliveReceived || (session.draining && !message.draining);
-    if (isNews) this.#dispatcher.workerReady(from, true);
+  #keepAlive(session: Session, message: KeepAlive): void {
+    const needsPlan = !session.keepAliveReceived || (session.draining && !message.draining);
+    if (needsPlan) this.#dispatcher.workerReady(session.worker, true);
     this.#drainRequests.keepAlive(session, message.draining);
     session.unanswered = Math.max(session.unanswered, message.sequence);
     session.knownLeases = new Set(message.epochs);
@@ -604,9 +570,9 @@ export class Leader {
       return null;
     }
     if (session.expiring) return null;
-    const isNews = !session.contacted || this.#isSilent(session);
+    const needsPlan = !session.contacted || this.#isSilent(session);
     session.lastContactAt = env.clock.now();
-    this.#dispatcher.workerReady(from, isNews);
+    this.#dispatcher.workerReady(from, needsPlan);
     session.contacted = true;
     if (session.suspected > 0 && !session.heardProposed) this.#proposeHeard(session);
     return session;
@@ -691,7 +657,7 @@ export class Leader {
         return this.#collector.changed(event.job);
       case 'points-lost':
         this.sinks.changed(event.job);
-        return this.#dispatcher.jobRetried(event.job);
+        return this.#dispatcher.replan(event.job);
       case 'job-submitted':
       case 'job-state':
       case 'job-finished':
@@ -730,7 +696,7 @@ export class Leader {
   /** The jobs of the stream may have new rows soon, or know now that these were the last ones. */
   #streamChanged(name: string): void {
     for (const job of this.#options.table.stream(name)?.jobs ?? []) {
-      this.#dispatcher.jobRetried(job);
+      this.#dispatcher.replan(job);
       this.#collector.changed(job);
       this.sinks.changed(job);
     }
@@ -874,14 +840,14 @@ export class Leader {
     // slots ahead of the others, whatever their priority and weight.
     if (!isRunner(worker.id) && this.#options.protocolOf(worker.id) === null) return false;
     // A new leader learns from the first keep-alive whether the worker is draining; reports do not contain it.
-    if (!session.contacted || !session.keepAliveReceived || session.draining || session.drainRequested) return false;
+    if (!session.contacted || !session.keepAliveReceived || isDraining(session)) return false;
     return !session.expiring && session.suspected === 0 && !this.#isSilent(session);
   }
 
   /** Whether the worker can own partitions. */
-  #standingOf(worker: WorkerView): Standing {
+  #availabilityOf(worker: WorkerView): Availability {
     const session = this.#sessions.get(worker.id);
-    if (session === undefined || session.draining || session.drainRequested || isRunner(worker.id)) return 'leaving';
+    if (session === undefined || isDraining(session) || isRunner(worker.id)) return 'leaving';
     const protocol = this.#options.protocolOf(worker.id);
     if (protocol !== null && protocol < SINCE.partitions) return 'leaving';
     return this.#isAvailable(worker) ? 'ready' : 'silent';
@@ -897,6 +863,10 @@ export class Leader {
     const session = this.#sessions.get(worker);
     if (session?.draining) this.#answer(session);
   }
+}
+
+function isDraining(session: Session | undefined): boolean {
+  return session !== undefined && (session.draining || session.drainRequested);
 }
 
 /** Whether the worker offers what the job needs. Runners get no exactly-once jobs. */

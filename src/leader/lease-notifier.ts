@@ -120,7 +120,7 @@ export class LeaseNotifier {
     let isIncomplete = false;
     for (const epoch of epochs) {
       const task = table.task(epoch);
-      const job = task === undefined ? undefined : table.job(task.job);
+      const job = task && table.job(task.job);
       if (task === undefined || job === undefined) continue;
       const mustStop = job.state === 'paused' || this.#recalled.has(epoch);
       const isChanged = isOutdated(job.spec, epoch) || (task.reserved === undefined && isMetered(job.controls));
@@ -132,27 +132,11 @@ export class LeaseNotifier {
           isIncomplete = true;
           continue;
         }
-        const rows = streamRowsFor(table, job, task);
-        const services = this.#options.services(job, task);
-        const lateSince = maySetAside(job.spec) ? SINCE.lateOutcomes : SINCE.badRows;
-        const late = table.protocol >= lateSince && hasBadRows(job.spec) && { mayOvertake: true };
-        const watched = table.protocol >= SINCE.sharedFailures &&
-          isWatched(job, task) && { sharedCalls: job.sharedCalls };
-        const order = pace.paced(orderOf(job, task, this.#options.pointsMax(task)));
-        orders.push({
-          ...order,
-          ...rows,
-          ...(services && { services }),
-          ...late,
-          ...watched,
-          ...kindsIn(table),
-          ...this.#options.gapOf(task),
-        });
-        bytes += SLICE_BYTES * (rows?.slices?.length ?? 0) + COLUMN_NAME_BYTES_MAX * (rows?.columns?.length ?? 0);
-        bytes += SERVICE_BYTES * (services?.held.length ?? 0);
-        // Others have the metadata once for orders that follow each other.
+        const order = this.#orderFor(job, task);
+        orders.push(order);
+        bytes += taskBytes(order);
+        // Since protocol version 2, consecutive orders of one job share a single copy of its metadata.
         if (isOld || job !== last) bytes += orderBytes(job);
-        bytes += orders.at(-1)?.points?.length ?? 0;
         last = job;
       }
       known.add(epoch);
@@ -175,6 +159,23 @@ export class LeaseNotifier {
     });
   }
 
+  #orderFor(job: JobView, task: Task): TaskOrder {
+    const { table, pace, pointsMax, gapOf } = this.#options;
+    const services = this.#options.services(job, task);
+    const overtakesSince = maySetAside(job.spec) ? SINCE.lateOutcomes : SINCE.badRows;
+    const mayOvertake = table.protocol >= overtakesSince && hasBadRows(job.spec);
+    const watchesFailures = table.protocol >= SINCE.sharedFailures && isWatched(job, task);
+    return {
+      ...pace.paced(orderOf(job, task, pointsMax(task))),
+      ...streamRowsFor(table, job, task),
+      ...(services && { services }),
+      ...(mayOvertake && { mayOvertake }),
+      ...(watchesFailures && { sharedCalls: job.sharedCalls }),
+      ...kindsIn(table),
+      ...gapOf(task),
+    };
+  }
+
   /** Sends the remaining orders in the next turn, because a long message would delay heartbeats. */
   #continueNextTurn(worker: NodeId): void {
     this.#pending.add(worker);
@@ -194,6 +195,12 @@ function changedTask({ spec }: JobView, epoch: Epoch, mustStop: boolean): Change
   const finishesPoint = !isBackfill && spec.options.taskTimeoutMs !== null;
   const mayFinishCalls = !mustStop && spec.exposure === 'window' && (finishesCalls || finishesPoint);
   return { epoch, taskTimeoutMs: spec.options.taskTimeoutMs, mayFinishCalls };
+}
+
+/** Estimates the encoded size of the parts of an order that differ between the tasks of a job. */
+function taskBytes({ slices = [], columns = [], services, points }: TaskOrder): number {
+  const streamBytes = SLICE_BYTES * slices.length + COLUMN_NAME_BYTES_MAX * columns.length;
+  return streamBytes + SERVICE_BYTES * (services?.held.length ?? 0) + (points?.length ?? 0);
 }
 
 /** What the metadata and the kept keys of an order take at most. A character takes up to three bytes. */
@@ -247,7 +254,19 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
   const holes = hasDoneGaps ? Array.from(holesIn(job.doneGaps, task), (hole) => ({ ...hole, step: 1 })) : [];
   const hasGaps = selection !== null && selection.count(start, end) < end - start;
   return {
-    ...{ epoch, job: id, name, start, end, cursor, claimed, metadata, options, attempts, input, checkpoint, namespace },
+    epoch,
+    job: id,
+    name,
+    start,
+    end,
+    cursor,
+    claimed,
+    metadata,
+    options,
+    attempts,
+    input,
+    checkpoint,
+    namespace,
     ...(pointsMax !== null && { pointsMax }),
     ...(width !== undefined && { width }),
     ...(sharesSlot && { sharesSlot }),

@@ -18,6 +18,7 @@ import { isRunner } from '../base/runner-id.ts';
 import type { ServiceRefusal } from '../base/services.ts';
 import type { Epoch, Incarnation, LogIndex, NodeId, Point, Range } from '../base/types.ts';
 import type { Timers } from '../protocol/interfaces/env.ts';
+import type { LeaderContext } from '../protocol/interfaces/leader-context.ts';
 import type { Done } from '../protocol/interfaces/node-api.ts';
 import type { LeaderMessage, ReportResult, SetUpFailure, TaskReport } from '../protocol/wire/messages.ts';
 import type { Command } from '../state/commands/table.ts';
@@ -29,7 +30,7 @@ import type { Headway, TaskEnding } from '../state/model/lease-types.ts';
 import type { Outcome } from '../state/model/outcomes.ts';
 import { rangeWith } from '../state/model/overtaken.ts';
 import { freshSetAside, loadOf } from '../state/model/set-aside.ts';
-import type { StateView, Task } from '../state/model/views.ts';
+import type { Task } from '../state/model/views.ts';
 import type { DeferredEnd } from './dispatch/task-dispatcher.ts';
 import type { GapOf } from './fleet-pace.ts';
 
@@ -61,13 +62,9 @@ interface GatheredEnd {
 /** An entry that the log did not accept: its reports are answered at once, with the present state. */
 const NOT_PROPOSED: LogIndex = 1;
 
-export interface ReportBatcherOptions {
-  readonly table: StateView;
-  readonly stamp: () => number;
+export interface ReportBatcherOptions extends LeaderContext<'table' | 'stamp' | 'wake'> {
   readonly timers: Pick<Timers, 'after'>;
   readonly gapOf?: GapOf;
-  /** Requests a turn, and with it a flush. */
-  readonly wake: () => void;
   readonly propose: (command: Command, done: Done<Outcome>) => LogIndex | null;
   readonly send: (to: NodeId, message: LeaderMessage) => void;
   /** A task is released because its code cannot reach a service. Called before the release is proposed. */
@@ -294,12 +291,9 @@ export class ReportBatcher {
       const { incarnation, sequence } = must(due.at(-1), 'a report is due');
       const reports = new Map(due.flatMap((waiting) => waiting.reports.map((report) => [report.epoch, report])));
       const results = [...reports.values()].flatMap((report) => this.#result(worker, incarnation, report) ?? []);
-      if (due.length === open.length) this.forget(worker);
-      else
-        this.#keep(
-          worker,
-          open.filter((waiting) => !due.includes(waiting)),
-        );
+      const rest = open.filter((waiting) => !due.includes(waiting));
+      if (rest.length === 0) this.forget(worker);
+      else this.#keep(worker, rest);
       // Last, because a runner sends its next report at once.
       send(worker, { type: 'reported', incarnation, sequence, results });
     }
@@ -322,8 +316,8 @@ export class ReportBatcher {
 
   #checkpoint({ epoch, checkpoint: committed }: Task, { stamp, ...checkpoint }: StampedCheckpoint): LogIndex {
     const { stage } = checkpoint;
-    const underWay = this.#checkpoints.get(epoch);
-    if (underWay !== undefined && underWay.stage >= stage) return underWay.index;
+    const inFlight = this.#checkpoints.get(epoch);
+    if (inFlight !== undefined && inFlight.stage >= stage) return inFlight.index;
     if (!goesFurther(checkpoint, { checkpoint: committed })) return 0;
     const at = this.#options.stamp();
     const index = this.#options.propose({ kind: 'checkpoint', at, epoch, checkpoint, stamp }, (result) => {
@@ -340,8 +334,8 @@ export class ReportBatcher {
   /** Index of the entry with the end of the task; 0 if it is not proposed yet. */
   #end(task: Task, report: TaskReport, how: TaskEnding['how']): LogIndex {
     const { epoch, cursor, begun, error, outputs, setAside, late, setUp, spent } = report;
-    const underWay = this.#endings.get(epoch);
-    if (underWay !== undefined) return underWay;
+    const inFlight = this.#endings.get(epoch);
+    if (inFlight !== undefined) return inFlight;
     this.#gathered.delete(epoch);
     if (this.#gatheredEnds.has(epoch)) return 0;
     if (how === 'release' && setUp !== undefined) this.#options.notSetUp(task, error, setUp);
@@ -354,7 +348,12 @@ export class ReportBatcher {
     const isRefused = isUnavailable && refusal !== null && refusal.outcome !== 'unknown';
     const hadNoEffect = isRefused && this.#options.table.protocol >= SINCE.lateOutcomes;
     const ending: TaskEnding = {
-      ...{ how, epoch, cursor, begun, error: how === 'fail' ? error : '', outputs },
+      how,
+      epoch,
+      cursor,
+      begun,
+      error: how === 'fail' ? error : '',
+      outputs,
       ...(isFinal && { nonRetryable: true }),
       ...deferred,
       ...(setAside && { setAside }),
@@ -376,10 +375,10 @@ export class ReportBatcher {
     const settled = this.#endedCursors.get(worker)?.get(epoch);
     if (settled !== undefined) return endedResult(epoch, settled, 'ended');
     const { table } = this.#options;
-    if (table.task(epoch) === undefined) this.#refused.delete(epoch);
+    const task = table.task(epoch);
+    if (task === undefined) this.#refused.delete(epoch);
     // The state machine may not have applied the grant yet, so the lease has not ended.
     if (epoch > table.epochMax) return null;
-    const task = table.task(epoch);
     if (task === undefined || task.worker !== worker || task.incarnation !== incarnation) {
       return endedResult(epoch, report.cursor, 'stale');
     }
@@ -400,6 +399,6 @@ export class ReportBatcher {
 }
 
 /** The result for a lease that has ended. */
-function endedResult(epoch: Epoch, cursor: Point, state: 'ended' | 'stale'): ReportResult {
+export function endedResult(epoch: Epoch, cursor: Point, state: 'ended' | 'stale'): ReportResult {
   return { epoch, cursor, claimed: cursor, end: cursor, state, checkpoint: null };
 }

@@ -88,6 +88,6 @@ function nothingNew({ epoch, calls }: Demand): Result<Admission> {
   return { ok: true, value: { epoch, calls } };
 }
 
-function staleEpoch(epoch: Epoch): PolarisError {
+export function staleEpoch(epoch: Epoch): PolarisError {
   return new PolarisError('STALE_EPOCH', `the lease of epoch ${epoch} has ended: stop its task, and claim another`);
 }

@@ -16,23 +16,22 @@
 import { must, unreachable } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
 import { WORKERS_MAX } from '../base/limits.ts';
+import { setBounded } from '../base/maps.ts';
 import { Pool } from '../base/pool.ts';
-import type { Prng } from '../base/prng.ts';
 import { rangeText } from '../base/range-text.ts';
 import { isRunner } from '../base/runner-id.ts';
 import type { Epoch, Incarnation, InstanceId, JobId, LogIndex, NodeId, Range } from '../base/types.ts';
 import type { RunnerAnswer, RunnerClaim, RunnerJoin, RunnerReport, RunnerRequest } from '../protocol/api/runner-api.ts';
-import type { Clock, Timers } from '../protocol/interfaces/env.ts';
+import type { LeaderContext } from '../protocol/interfaces/leader-context.ts';
 import type { Done, Result, RunnerDemand } from '../protocol/interfaces/node-api.ts';
-import type { LeaderMessage, ReportResult, WorkerMessage } from '../protocol/wire/messages.ts';
+import type { LeaderMessage, ReportResult } from '../protocol/wire/messages.ts';
 import type { JobSpec } from '../state/model/job-types.ts';
 import { offersPipeline } from '../state/model/pipelines.ts';
-import type { StateView, WorkerView } from '../state/model/views.ts';
+import type { WorkerView } from '../state/model/views.ts';
 import { refusalOfWork } from '../state/model/worker-rights.ts';
 import { namespaceOfWorker } from '../state/namespaces/namespace.ts';
-import type { FleetPace, GapOf } from './fleet-pace.ts';
-import { RUNNERS_PER_TURN, RunnerQueue } from './runner-queue.ts';
-import { limitOf, RunnerSession } from './runner-session.ts';
+import { RUNNERS_PER_TURN, RunnerQueue, type RunnerQueueOptions } from './runner-queue.ts';
+import { limitOf, RunnerSession, type RunnerSessionOptions } from './runner-session.ts';
 import { WantedTypes } from './wanted-types.ts';
 
 /** Of one namespace: half of all workers. */
@@ -42,24 +41,12 @@ export const RUNNERS_TOTAL_MAX = WORKERS_MAX - 1_000;
 /** Ended epochs that a leader remembers, to answer a repeated ending in the same way. */
 export const ENDED_EPOCHS_REMEMBERED = 10_000;
 
-export interface RunnerGatewayOptions {
-  readonly table: StateView;
-  readonly clock: Clock;
-  readonly timers: Pick<Timers, 'soon'>;
-  /** The connections that the node has accepted so far. */
-  readonly acceptedCount: () => number;
-  readonly prng: Prng;
-  readonly sessionTtlMs: number;
-  readonly pace: FleetPace;
-  readonly gapOf: GapOf;
-  /** Whether no other node can be the leader now. */
-  readonly fresh: () => boolean;
-  /** Passes a message to the leader, as if it came from a worker node. */
-  readonly send: (from: NodeId, message: WorkerMessage) => void;
+export interface RunnerGatewayOptions
+  extends LeaderContext<'prng' | 'fresh' | 'wake'>,
+    Omit<RunnerSessionOptions, 'isWanted' | 'ended'>,
+    Pick<RunnerQueueOptions, 'timers' | 'acceptedCount'> {
   /** A valid request of the worker has arrived, which the leader may be unable to answer yet. */
   readonly arrived: (worker: NodeId) => void;
-  /** Requests another turn, and with it a flush. */
-  readonly wake: () => void;
   /** The last keep-alive of this worker could not be answered at the time: try again. */
   readonly retryAnswer: (worker: NodeId) => void;
   /** The worker may be granted a task from now on. */
@@ -150,17 +137,9 @@ export class RunnerGateway {
     const offers = request.kind === 'join' ? request.offers : (worker?.offers ?? []);
     const forbidden = refusalOfWork(request.token, offers, table.protocol);
     if (forbidden !== null) return forbidden;
-    switch (request.kind) {
-      case 'join':
-        return worker === undefined ? this.#lackOfRoom(request.worker) : null;
-      case 'claim':
-      case 'report':
-      case 'demand':
-        if (worker?.incarnation !== request.session) return sessionEnded(request.session);
-        return request.kind === 'report' ? this.#beyondWindow(request) : null;
-      default:
-        return unreachable(request);
-    }
+    if (request.kind === 'join') return worker === undefined ? this.#lackOfRoom(request.worker) : null;
+    if (worker?.incarnation !== request.session) return sessionEnded(request.session);
+    return request.kind === 'report' ? this.#beyondWindow(request) : null;
   }
 
   #otherInstance(worker: NodeId): PolarisError {
@@ -180,20 +159,11 @@ export class RunnerGateway {
   }
 
   /** Why a report breaks the rules of its lease; null when it does not, or when the lease belongs to another worker. */
-  #beyondWindow({
-    worker,
-    session,
-    epoch,
-    cursor,
-    begun,
-    claimed,
-    keep,
-    outputs,
-    checkpoint,
-  }: RunnerReport): PolarisError | null {
+  #beyondWindow(report: RunnerReport): PolarisError | null {
+    const { worker, session, epoch, cursor, begun, claimed, keep, outputs, checkpoint } = report;
     const { table } = this.#options;
     const task = table.task(epoch);
-    const job = task === undefined ? undefined : table.job(task.job);
+    const job = task && table.job(task.job);
     if (task === undefined || job === undefined || task.worker !== worker || task.incarnation !== session) return null;
     const { start, end } = task;
     const limit = limitOf(table, task, job);
@@ -204,7 +174,7 @@ export class RunnerGateway {
     }
     const reached = begun ?? cursor;
     if (reached < cursor) return bad(`begun ${reached} is before the cursor ${cursor}`);
-    if (Math.max(reached, cursor) > limit) {
+    if (reached > limit) {
       return bad(
         `points from ${limit} on may not be begun yet: report progress up to that point, and wait for the next limit`,
       );
@@ -383,20 +353,14 @@ export class RunnerGateway {
   }
 
   #openSession({ worker, session }: RunnerClaim | RunnerReport): RunnerSession {
-    const known = this.#session(worker, session);
-    if (known !== undefined) return known;
-    const { table, clock, sessionTtlMs, pace, send } = this.#options;
+    const known = this.#sessions.get(worker);
+    if (known?.session === session) return known;
     const runner = new RunnerSession(worker, session, {
-      table,
-      clock,
-      sessionTtlMs,
-      pace,
-      gapOf: this.#options.gapOf,
-      send,
+      ...this.#options,
       isWanted: (view) => this.#wantedTypes.concern(view),
       ended: (...end) => this.#remember(...end),
     });
-    this.#sessions.get(worker)?.close(sessionEnded(this.#sessions.get(worker)?.session ?? session));
+    known?.close(sessionEnded(known.session));
     this.#sessions.set(worker, runner);
     return runner;
   }
@@ -418,9 +382,7 @@ export class RunnerGateway {
   }
 
   #remember({ worker, session, epoch, ending, cursor }: RunnerReport, result: ReportResult): void {
-    this.#ended.set(epoch, { worker, session, ending, cursor, result });
-    const [oldest] = this.#ended.keys();
-    if (this.#ended.size > ENDED_EPOCHS_REMEMBERED && oldest !== undefined) this.#ended.delete(oldest);
+    setBounded(this.#ended, epoch, { worker, session, ending, cursor, result }, ENDED_EPOCHS_REMEMBERED);
   }
 }
 

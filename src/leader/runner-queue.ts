@@ -16,9 +16,11 @@
  */
 
 import { KEEP_ALIVES_PER_TTL } from '../base/limits.ts';
+import { append } from '../base/maps.ts';
 import type { NodeId } from '../base/types.ts';
 import type { RunnerAnswer, RunnerRequest } from '../protocol/api/runner-api.ts';
-import type { Clock, Timers } from '../protocol/interfaces/env.ts';
+import type { Timers } from '../protocol/interfaces/env.ts';
+import type { LeaderContext } from '../protocol/interfaces/leader-context.ts';
 import type { Done } from '../protocol/interfaces/node-api.ts';
 
 /** So many reports share a log entry, and take less than a heartbeat interval with a tenth of a core. */
@@ -37,13 +39,10 @@ export interface QueuedRequest {
   readonly arrivedAt: number;
 }
 
-export interface RunnerQueueOptions {
-  readonly clock: Clock;
+export interface RunnerQueueOptions extends LeaderContext<'clock' | 'fresh' | 'wake'> {
   readonly timers: Pick<Timers, 'soon'>;
   readonly ttlMs: () => number;
   readonly acceptedCount: () => number;
-  readonly fresh: () => boolean;
-  readonly wake: () => void;
   /** Returns a function that withdraws the request. */
   readonly serve: (request: RunnerRequest, done: Done<RunnerAnswer>) => () => void;
 }
@@ -86,7 +85,7 @@ export class RunnerQueue {
     }
     const entry: Entry = { request, done, arrivedAt: clock.now(), isWithdrawn: false, withdraw: null };
     if (idleWaitMs(request) > 0) this.#idle.push(entry);
-    else this.#addUrgent(entry);
+    else append(this.#urgent, request.worker, entry);
     return () => {
       entry.isWithdrawn = true;
       entry.withdraw?.();
@@ -143,12 +142,6 @@ export class RunnerQueue {
       for (const entry of entries) entry.withdraw = this.#options.serve(this.#afterWait(entry, now), entry.done);
       if (entries.length > 0) left--;
     }
-  }
-
-  #addUrgent(entry: Entry): void {
-    const entries = this.#urgent.get(entry.request.worker);
-    if (entries === undefined) this.#urgent.set(entry.request.worker, [entry]);
-    else entries.push(entry);
   }
 
   #takeNext(now: number): readonly Entry[] {

@@ -36,6 +36,8 @@ import { clipText } from '../state/model/text.ts';
 import type { JobView, StateView, Task, WorkerView } from '../state/model/views.ts';
 import type { FleetPace, GapOf } from './fleet-pace.ts';
 import { kindsIn, ORDER_BYTES_MAX, orderBytes, orderOf, streamRowsFor } from './lease-notifier.ts';
+import { endedResult } from './report-batcher.ts';
+import { staleEpoch } from './runner-demands.ts';
 import { SingleOrders } from './single-orders.ts';
 
 /** For how long a claim is granted tasks, in keep-alives: after that, a silent worker is granted nothing. */
@@ -64,13 +66,13 @@ interface OpenRequest {
   /** A claim is answered at this time, even without tasks. */
   dueAt: number;
   /** The leader has answered a keep-alive that was sent for this request or a later one. */
-  isProved: boolean;
+  isRenewed: boolean;
   /** Of the report. */
   result: ReportResult | null;
 }
 
 /** Of a report that no runner has sent. */
-const UNASKED: Done<RunnerAnswer> = () => {};
+const NO_REQUESTER: Done<RunnerAnswer> = () => {};
 
 /** The claim that waits for tasks. */
 interface WaitingClaim {
@@ -94,7 +96,7 @@ export class RunnerSession {
   readonly #open = new Set<OpenRequest>();
   #sequence = 0;
   /** The newest report for which no keep-alive was sent. */
-  #silent: RunnerReport | null = null;
+  #awaitsKeepAlive: RunnerReport | null = null;
   #reportSequence = 0;
   /** Reports that wait for the answer to the previous one. */
   #queue: OpenRequest[] = [];
@@ -122,7 +124,7 @@ export class RunnerSession {
   /** Leases that the runner may hold now: without a waiting claim no further one. */
   get leasesMax(): number {
     const waiting = this.#waiting;
-    return waiting === null || !waiting.entry.isProved || waiting.isDormant ? 0 : waiting.leasesMax;
+    return waiting === null || !waiting.entry.isRenewed || waiting.isDormant ? 0 : waiting.leasesMax;
   }
 
   get hasRequests(): boolean {
@@ -135,24 +137,24 @@ export class RunnerSession {
   ask(request: RunnerClaim | RunnerReport, settled: ReportResult | null, done: Done<RunnerAnswer>): () => void {
     const waitMs = request.kind === 'claim' ? Math.min(request.waitMs, this.#roundMs(request)) : 0;
     const dueAt = waitMs === 0 ? 0 : this.#options.clock.now() + waitMs;
-    const entry = { request, done, sequence: ++this.#sequence, dueAt, isProved: false, result: settled };
+    const entry = { request, done, sequence: ++this.#sequence, dueAt, isRenewed: false, result: settled };
     this.#open.add(entry);
     this.#revokeAbandoned(request);
     if (request.kind === 'claim') {
       if (request.tasksMax > 0) this.movesWindows = request.movingWindows === true;
       this.#awaitWork(entry, request);
-      this.#beat(request);
+      this.#sendKeepAlive(request);
     } else {
       if (settled === null) this.#queue.push(entry);
       if (request.keep !== null) this.#keep(request.epoch, request.keep);
-      this.#silent = request;
+      this.#awaitsKeepAlive = request;
     }
     return () => this.#forget(entry);
   }
 
   /** Passes on the reports of a turn, with one keep-alive for all. */
   flush(): void {
-    if (this.#silent !== null) this.#beat(this.#silent);
+    if (this.#awaitsKeepAlive !== null) this.#sendKeepAlive(this.#awaitsKeepAlive);
     this.#sendReports();
   }
 
@@ -165,7 +167,7 @@ export class RunnerSession {
     this.#drain = drain;
     for (const epoch of shrink) this.#shrink.add(epoch);
     for (const entry of [...this.#open]) {
-      if (entry.sequence <= sequence) entry.isProved = true;
+      if (entry.sequence <= sequence) entry.isRenewed = true;
       // A push is answered to the waiting claim at once: the next request would come too late.
       if (sequence === 0 && isNew) entry.dueAt = 0;
       this.#settle(entry, 0);
@@ -179,16 +181,9 @@ export class RunnerSession {
     for (const entry of answered) {
       const { epoch, cursor } = reportIn(entry);
       // A lease that the state does not contain has ended: the leader has applied everything that was ever reported.
-      const unknown: ReportResult = {
-        epoch,
-        cursor,
-        claimed: cursor,
-        end: cursor,
-        state: 'stale',
-        checkpoint: null,
-      };
-      entry.result = results.find((one) => one.epoch === epoch) ?? unknown;
-      if (entry.result.state === 'ended' && entry.done !== UNASKED) this.#options.ended(reportIn(entry), entry.result);
+      entry.result = results.find((one) => one.epoch === epoch) ?? endedResult(epoch, cursor, 'stale');
+      if (entry.result.state === 'ended' && entry.done !== NO_REQUESTER)
+        this.#options.ended(reportIn(entry), entry.result);
       this.#settle(entry, 0);
     }
     this.#sendReports();
@@ -199,7 +194,7 @@ export class RunnerSession {
     if (this.#waitsOn(now)) return false;
     if (this.#inFlight.length > 0) this.#repeatReports(now);
     for (const entry of [...this.#open]) this.#settle(entry, now);
-    return [...this.#open].some((entry) => !entry.isProved);
+    return [...this.#open].some((entry) => !entry.isRenewed);
   }
 
   /** Returns for how long a claim is granted tasks. A runner that uses the extension of its session asks for a longer wait. */
@@ -212,7 +207,7 @@ export class RunnerSession {
   /** Whether the only request is a claim that names no lease and has to wait longer. Makes it dormant, or due, at its time. */
   #waitsOn(now: number): boolean {
     const waiting = this.#waiting;
-    if (waiting === null || !waiting.entry.isProved) return false;
+    if (waiting === null || !waiting.entry.isRenewed) return false;
     const { entry, roundMs, until, isDormant } = waiting;
     const isIdle = this.#open.size === 1 && this.#inFlight.length === 0 && entry.request.epochs?.length === 0;
     if (!isDormant && now < entry.dueAt) return isIdle;
@@ -225,16 +220,16 @@ export class RunnerSession {
     entry.dueAt = waitsOn ? now + roundMs : 0;
     waiting.isDormant ||= waitsOn;
     // The runner is not silent: it waits for this answer.
-    if (waiting.isDormant && isNewest) this.#beat(entry.request);
+    if (waiting.isDormant && isNewest) this.#sendKeepAlive(entry.request);
     return waitsOn;
   }
 
   /** Answers all open requests with an error. */
   close(error: PolarisError): void {
     this.#waiting = null;
-    const entry = [...this.#open];
+    const open = [...this.#open];
     this.#open.clear();
-    for (const { done } of entry) done({ ok: false, error });
+    for (const { done } of open) done({ ok: false, error });
   }
 
   /**
@@ -245,7 +240,9 @@ export class RunnerSession {
     const { table, clock } = this.#options;
     if (request.kind === 'report') {
       this.#singleOrders.named(request.epoch, clock.now());
-      this.#queue = this.#queue.filter((entry) => entry.done !== UNASKED || reportIn(entry).epoch !== request.epoch);
+      this.#queue = this.#queue.filter(
+        (entry) => entry.done !== NO_REQUESTER || reportIn(entry).epoch !== request.epoch,
+      );
     }
     if (request.epochs === null) return;
     const { worker, instanceId, session, draining } = request;
@@ -253,10 +250,22 @@ export class RunnerSession {
     for (const { epoch, cursor } of abandoned) {
       if ([...this.#queue, ...this.#inFlight].some((entry) => reportIn(entry).epoch === epoch)) continue;
       const release: RunnerReport = {
-        ...{ kind: 'report', worker, instanceId, session, draining, epochs: null },
-        ...{ epoch, cursor, begun: null, claimed: cursor, ending: 'release', error: '', outputs: [], keep: null },
+        kind: 'report',
+        worker,
+        instanceId,
+        session,
+        draining,
+        epochs: null,
+        epoch,
+        cursor,
+        begun: null,
+        claimed: cursor,
+        ending: 'release',
+        error: '',
+        outputs: [],
+        keep: null,
       };
-      this.#queue.push({ request: release, done: UNASKED, sequence: 0, dueAt: 0, isProved: false, result: null });
+      this.#queue.push({ request: release, done: NO_REQUESTER, sequence: 0, dueAt: 0, isRenewed: false, result: null });
     }
     if (abandoned.length > 0 && request.kind === 'claim') this.#sendReports();
   }
@@ -278,8 +287,8 @@ export class RunnerSession {
     if (former !== undefined) this.#settle(former, 0);
   }
 
-  #beat({ draining }: RunnerClaim | RunnerReport): void {
-    this.#silent = null;
+  #sendKeepAlive({ draining }: RunnerClaim | RunnerReport): void {
+    this.#awaitsKeepAlive = null;
     // Names all leases, so that the leader sends no orders: each answer has those that its request lacks.
     const epochs = this.#options.table.worker(this.worker)?.epochs ?? [];
     const message = { incarnation: this.session, sequence: this.#sequence, epochs, draining, types: null };
@@ -313,45 +322,40 @@ export class RunnerSession {
     else this.#repeatAt = dueAt;
   }
 
-  #wireReport({
-    epoch,
-    cursor,
-    begun,
-    claimed,
-    ending,
-    error,
-    outputs,
-    nonRetryable,
-    checkpoint,
-    spent,
-  }: RunnerReport): TaskReport {
-    const { table } = this.#options;
-    const task = table.task(epoch);
-    const job = task === undefined ? undefined : table.job(task.job);
-    const text = clipText(error, ERROR_TEXT_MAX);
-    const fields = {
-      ...{ epoch, cursor, ending, error: text, outputs, checkpoint: checkpoint ?? null },
+  #wireReport(request: RunnerReport): TaskReport {
+    const { epoch, cursor, begun, claimed, ending, error, outputs, nonRetryable, checkpoint = null, spent } = request;
+    const [task, job] = this.#leaseOf(epoch);
+    const report = {
+      epoch,
+      cursor,
+      ending,
+      error: clipText(error, ERROR_TEXT_MAX),
+      outputs,
+      checkpoint,
       ...(nonRetryable === true && { nonRetryable }),
       ...(spent !== undefined && { spent }),
+      begun: cursor,
+      claimed: claimed ?? cursor,
     };
-    const report = { ...fields, begun: cursor, claimed: claimed ?? cursor };
     if (task === undefined || job === undefined) return report;
-    const { options } = job.spec;
-    const allowed = Math.max(cursor, limitOf(table, task, job));
-    const isBegun = { begun: begun ?? (ending === null ? cursor : allowed) };
-    if (!task.isClaiming && options.delivery !== 'at-most-once') return { ...report, ...isBegun, claimed: cursor };
-    const wanted = claimed ?? Math.max(task.claimed, forward(cursor, options.commitEvery, task.end));
-    return { ...report, ...isBegun, claimed: Math.max(wanted, cursor) };
+    // A runner that ends a task without saying how far it got may have begun its whole window.
+    const allowed = Math.max(cursor, limitOf(this.#options.table, task, job));
+    const wanted = claimed ?? Math.max(task.claimed, forward(cursor, job.spec.options.commitEvery, task.end));
+    return {
+      ...report,
+      begun: begun ?? (ending === null ? cursor : allowed),
+      claimed: task.isClaiming || isAtMostOnce(job) ? Math.max(wanted, cursor) : cursor,
+    };
   }
 
   /** Answers a request if possible. A waiting claim is answered once there is a task or an instruction. */
   #settle(entry: OpenRequest, now: number): void {
-    if (!entry.isProved || !this.#open.has(entry)) return;
+    if (!entry.isRenewed || !this.#open.has(entry)) return;
     const { request, done, result } = entry;
     const worker = this.#options.table.worker(this.worker);
     if (worker?.incarnation !== this.session) return;
-    if (request.kind === 'report' && result === null) return;
-    if (result !== null && request.kind === 'report') {
+    if (request.kind === 'report') {
+      if (result === null) return;
       const error = result.state === 'refused' ? this.#refusedOutputs(request) : refusalOf(request, result);
       if (error !== null) {
         this.#forget(entry);
@@ -387,7 +391,7 @@ export class RunnerSession {
       session: this.session,
       sessionTtlMs: this.#options.sessionTtlMs,
       task: result === null ? null : this.#standing(result),
-      orders: request.epochs === null ? [] : this.#lacking(worker, request),
+      orders: request.epochs === null ? [] : this.#missingOrders(worker, request),
       // The task that the report ended is not listed as stopped.
       stop: (request.epochs ?? []).filter((epoch) => !live.has(epoch) && epoch !== result?.epoch),
       release: this.#drain ? worker.epochs : this.#release.filter((epoch) => live.has(epoch)),
@@ -404,7 +408,7 @@ export class RunnerSession {
     return { ...result, state: state === 'ended' ? 'ended' : 'live', limit };
   }
 
-  #lacking(worker: WorkerView, { kind, epochs }: RunnerClaim | RunnerReport): TaskOrder[] {
+  #missingOrders(worker: WorkerView, { kind, epochs }: RunnerClaim | RunnerReport): TaskOrder[] {
     const known = new Set(epochs);
     const orders: TaskOrder[] = [];
     let bytes = 0;
@@ -425,7 +429,7 @@ export class RunnerSession {
 
   #leaseOf(epoch: Epoch): [Task | undefined, JobView | undefined] {
     const task = this.#options.table.task(epoch);
-    return [task, task === undefined ? undefined : this.#options.table.job(task.job)];
+    return [task, task && this.#options.table.job(task.job)];
   }
 
   #forget(entry: OpenRequest): void {
@@ -446,9 +450,7 @@ function reportIn({ request }: OpenRequest): RunnerReport {
 
 /** Why a report is refused; null when it is not. */
 function refusalOf({ epoch, ending }: RunnerReport, { state }: ReportResult): PolarisError | null {
-  if (state === 'stale') {
-    return new PolarisError('STALE_EPOCH', `the lease of epoch ${epoch} has ended: stop its task, and claim another`);
-  }
+  if (state === 'stale') return staleEpoch(epoch);
   if (ending === null || state === 'ended') return null;
   return new PolarisError('OVERLOADED', `the log could not take the end of epoch ${epoch}; send it again`);
 }

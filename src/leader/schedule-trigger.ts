@@ -16,35 +16,26 @@
 import { type CronTimes, parseCron } from '../base/cron.ts';
 import { derivedId } from '../base/derived-id.ts';
 import { PolarisError } from '../base/errors.ts';
-import type { Logger } from '../base/logger.ts';
 import { SINCE } from '../base/protocol.ts';
 import type { JobId } from '../base/types.ts';
 import type { Env } from '../protocol/interfaces/env.ts';
-import type { Done, ScheduleError } from '../protocol/interfaces/node-api.ts';
-import type { Command } from '../state/commands/table.ts';
+import type { LeaderContext } from '../protocol/interfaces/leader-context.ts';
+import type { ScheduleError } from '../protocol/interfaces/node-api.ts';
 import type { JobTypeInfo } from '../state/model/job-type.ts';
-import type { Outcome } from '../state/model/outcomes.ts';
 import { needsApproval } from '../state/model/requirements.ts';
-import type { Schedule, StateView } from '../state/model/views.ts';
+import type { Schedule } from '../state/model/views.ts';
 
 /** Missed times are counted up to this limit. */
 export const MISSED_TIMES_MAX = 1_000;
 
 /** Precision of due times: a tenth of a second, for cron's full seconds. */
-const LOOK_EVERY_MS = 100;
+const CHECK_EVERY_MS = 100;
 
-export interface ScheduleTriggerOptions {
-  readonly table: Pick<
-    StateView,
-    'endOfEvicted' | 'job' | 'protocol' | 'schedule' | 'schedules' | 'tokenCount' | 'asksForApproval'
-  >;
+export interface ScheduleTriggerOptions extends LeaderContext<'table' | 'log' | 'stamp' | 'propose'> {
   /** Job types of this node. */
   readonly types: readonly JobTypeInfo[];
   readonly checkScheduled: Env['checkScheduled'];
   readonly refusalOfJobs?: Env['refusalOfJobs'];
-  readonly log: Logger;
-  readonly stamp: () => number;
-  readonly propose: (command: Command, done: Done<Outcome>) => void;
 }
 
 /** A due time, and what follows it. */
@@ -64,7 +55,7 @@ export class ScheduleTrigger {
   readonly #proposed = new Set<string>();
   /** By key, of schedules that exist. */
   readonly #errors = new Map<string, ScheduleError>();
-  #nextLookAt = 0;
+  #nextCheckAt = 0;
   /** The clock may have been set back since the next times were computed. */
   #isUnchecked = true;
 
@@ -84,14 +75,14 @@ export class ScheduleTrigger {
 
   clockCorrected(): void {
     this.#isUnchecked = true;
-    this.#nextLookAt = 0;
+    this.#nextCheckAt = 0;
   }
 
   tick(): void {
     const { stamp, table } = this.#options;
     const at = stamp();
-    if (at < this.#nextLookAt) return;
-    this.#nextLookAt = at + LOOK_EVERY_MS;
+    if (at < this.#nextCheckAt) return;
+    this.#nextCheckAt = at + CHECK_EVERY_MS;
     if (this.#isUnchecked && table.protocol >= SINCE.retimedSchedules) {
       this.#isUnchecked = false;
       for (const schedule of table.schedules()) this.#retime(schedule, at);
@@ -104,9 +95,10 @@ export class ScheduleTrigger {
 
   #retime(schedule: Schedule, at: number): void {
     const { key, nextAt: from } = schedule;
-    const times = from === null || from <= at ? null : this.#timesOf(schedule, at);
+    if (from === null || from <= at) return;
+    const times = this.#timesOf(schedule, at);
     const nextAt = times?.next(at) ?? null;
-    if (times === null || from === null || nextAt === null) return;
+    if (times === null || nextAt === null) return;
     const second = times.next(nextAt);
     if (second === null || second >= from) return;
     this.#options.log.info({ key, from, nextAt }, 'schedule-retimed');

@@ -12,17 +12,15 @@
  * The decisions are log entries, so replicas need not measure, and a new leader starts from the state alone.
  */
 import { FAILED_RANGES_MAX, STATE_BYTES_MAX } from '../base/limits.ts';
-import type { Logger } from '../base/logger.ts';
 import { SINCE } from '../base/protocol.ts';
 import type { JobId } from '../base/types.ts';
 import { MIB } from '../base/units.ts';
 import type { Clock } from '../protocol/interfaces/env.ts';
-import type { Done } from '../protocol/interfaces/node-api.ts';
+import type { LeaderContext } from '../protocol/interfaces/leader-context.ts';
 import { SHRUNK_JOBS_MAX } from '../state/commands/cluster.ts';
-import type { Command, CommandOf } from '../state/commands/table.ts';
+import type { CommandOf } from '../state/commands/table.ts';
 import { REASON_LENGTH_KEPT } from '../state/job/job-lifecycle.ts';
-import type { Outcome } from '../state/model/outcomes.ts';
-import type { JobView, StateSize, StateView } from '../state/model/views.ts';
+import type { JobView, StateSize } from '../state/model/views.ts';
 import { isNeeded } from '../state/registries/job-retention.ts';
 
 /** Shrinking begins at this share of the limit, which leaves room for what arrives between two measurements. */
@@ -48,16 +46,12 @@ interface SizedJob {
   readonly bytes: number;
 }
 
-export interface StateBudgetOptions {
-  readonly table: Pick<StateView, 'appliedIndex' | 'isFull' | 'jobBytes' | 'jobs' | 'protocol'>;
+export interface StateBudgetOptions extends LeaderContext<'table' | 'log' | 'stamp' | 'propose'> {
   readonly clock: Pick<Clock, 'now'>;
-  readonly log: Logger;
   /** Absent: STATE_BYTES_MAX. */
   readonly bytesMax?: number | undefined;
-  readonly stamp: () => number;
   /** Calls back before the next entry is applied. */
   readonly measure: (done: (size: StateSize) => void) => void;
-  readonly propose: (command: Command, done: Done<Outcome>) => void;
 }
 
 export class StateBudget {

@@ -50,12 +50,9 @@ export class SuspectIsolator {
     if (reservedFor !== undefined && reservedFor !== job.spec.id) return false;
     if (job.suspectPoints === 0 || worker.leaseCount + inFlightOf(worker.id) === 0) return true;
     const { maxConcurrency, parallel, pointsPerSecond, rate, limits } = job.controls;
-    // Busy workers would use up these limits before the reserved one gets its turn.
-    if (
-      reservedFor !== undefined ||
-      (maxConcurrency ?? parallel ?? pointsPerSecond ?? rate ?? limits[0] ?? null) !== null
-    )
-      return false;
+    const isLimited = (maxConcurrency ?? parallel ?? pointsPerSecond ?? rate) !== null || limits.length > 0;
+    // A job with limits gets no task on a busy worker, since that could use up the limits before the suspects run.
+    if (reservedFor !== undefined || isLimited) return false;
     if (pointsToGrant(job) <= job.suspectPoints) return false;
     return job.freshPoints > job.suspectPoints || (countPoints(job).ahead > 0 && !isBehind(job));
   }

@@ -1,6 +1,8 @@
 /**
  * WantedTypes: the job types that have a pending or running job, so that the leader knows which runners it may soon need.
  */
+
+import { addCount } from '../base/maps.ts';
 import type { JobId } from '../base/types.ts';
 import type { JobView, WorkerView } from '../state/model/views.ts';
 
@@ -14,11 +16,11 @@ export class WantedTypes {
     const isActive = job?.state === 'pending' || job?.state === 'running';
     if (isActive && counted === undefined) {
       this.#typeOfJob.set(id, job.spec.name);
-      return this.#add(job.spec.name, 1) === 1;
+      return addCount(this.#jobCounts, job.spec.name, 1) === 1;
     }
     if (!isActive && counted !== undefined) {
       this.#typeOfJob.delete(id);
-      this.#add(counted, -1);
+      addCount(this.#jobCounts, counted, -1);
     }
     return false;
   }
@@ -26,12 +28,5 @@ export class WantedTypes {
   /** Whether the worker offers one of them, in whichever namespace. */
   concern({ offers }: WorkerView): boolean {
     return offers.some(({ name }) => this.#jobCounts.has(name));
-  }
-
-  #add(type: string, difference: number): number {
-    const count = (this.#jobCounts.get(type) ?? 0) + difference;
-    if (count === 0) this.#jobCounts.delete(type);
-    else this.#jobCounts.set(type, count);
-    return count;
   }
 }

@@ -83,9 +83,16 @@ export interface NodeHost {
   readonly hasToken?: boolean;
 }
 
+interface ValueOfKind {
+  text: string;
+  /** A list is comma-separated in flags and variables, and an array in the config file. */
+  list: readonly string[];
+  integer: number;
+  switch: boolean;
+}
+
 interface Setting {
-  /** 'text', 'list' (comma between items; an array in the file), 'integer' or 'switch' (true or false). */
-  readonly kind: 'text' | 'list' | 'integer' | 'switch';
+  readonly kind: keyof ValueOfKind;
   readonly flag: string;
   /** Shown in the help. `nodeProcessConfig` computes the value, since some defaults depend on other settings. */
   readonly defaultText: string;
@@ -274,8 +281,8 @@ export const SETTINGS = {
 } as const satisfies Record<string, Setting>;
 
 export type SettingKey = keyof typeof SETTINGS;
-export type SettingValue = string | number | boolean | readonly string[];
-export type Settings = { readonly [key in SettingKey]?: SettingValue };
+export type SettingValue = ValueOfKind[Setting['kind']];
+export type Settings = { readonly [key in SettingKey]?: ValueOfKind[(typeof SETTINGS)[key]['kind']] };
 
 export const SETTING_KEYS = Object.keys(SETTINGS) as readonly SettingKey[];
 
@@ -325,7 +332,7 @@ export function resolveSettings(sources: {
     else if (fromEnvironment !== undefined) settings[key] = parseValue(key, fromEnvironment, variable);
     else if (file[key] !== undefined) settings[key] = parseValue(key, file[key], `${sources.file?.path}: ${key}`);
   }
-  return settings;
+  return settings as Settings;
 }
 
 /**
@@ -334,34 +341,34 @@ export function resolveSettings(sources: {
  * @throws PolarisError USAGE, or NOT_LOOPBACK for an address other than loopback without protection and without `insecure`.
  */
 export function nodeProcessConfig(settings: Settings, host: NodeHost): NodeProcessConfig {
-  const id = nodeId((settings.id ?? 'n1') as string, '--id');
-  const joining = ((settings.join ?? []) as readonly string[]).map((text) => addressOf(text, '--join'));
-  const peers = ((settings.peers ?? []) as readonly string[]).map(peerOf);
+  const id = nodeId(settings.id ?? 'n1', '--id');
+  const joining = (settings.join ?? []).map((text) => addressOf(text, '--join'));
+  const peers = (settings.peers ?? []).map(peerOf);
   const role = oneOf(settings.role ?? 'voter', ['voter', 'worker'], '--role');
   const config: NodeProcessConfig = {
     id,
-    listen: addressOf((settings.listen ?? SETTINGS.listen.defaultText) as string, '--listen', 0),
-    advertise: settings.advertise === undefined ? null : addressOf(settings.advertise as string, '--advertise'),
+    listen: addressOf(settings.listen ?? SETTINGS.listen.defaultText, '--listen', 0),
+    advertise: settings.advertise === undefined ? null : addressOf(settings.advertise, '--advertise'),
     peers: role === 'voter' ? peers : [],
     // A worker can also be started with the --peers of the voters, and joins through any of them.
     join: role === 'voter' ? joining : [...joining, ...peers.filter((peer) => peer.id !== id).map((p) => p.address)],
     role,
-    promote: (settings.promote ?? true) as boolean,
-    dataDir: (settings.dataDir ?? `.polaris/${id}`) as string,
-    jobsDir: (settings.jobs ?? null) as string | null,
-    takesCode: (settings.code ?? true) as boolean,
-    traceFile: (settings.traceFile ?? null) as string | null,
-    slots: (settings.slots ?? Math.min(host.cores, SLOTS_MAX)) as number,
+    promote: settings.promote ?? true,
+    dataDir: settings.dataDir ?? `.polaris/${id}`,
+    jobsDir: settings.jobs ?? null,
+    takesCode: settings.code ?? true,
+    traceFile: settings.traceFile ?? null,
+    slots: settings.slots ?? Math.min(host.cores, SLOTS_MAX),
     labels: labelsOf(settings.labels ?? []),
-    blobs: blobPlace((settings.blobs ?? SETTINGS.blobs.defaultText) as string),
-    replicas: (settings.replicas ?? null) as number | null,
-    cacheMb: (settings.cacheMb ?? BLOB_CACHE_MB) as number,
+    blobs: blobPlace(settings.blobs ?? SETTINGS.blobs.defaultText),
+    replicas: settings.replicas ?? null,
+    cacheMb: settings.cacheMb ?? BLOB_CACHE_MB,
     tableLimits: tableLimitsOf(settings),
-    sessionTtlMs: (settings.sessionTtlMs ?? SESSION_TTL_MS) as number,
+    sessionTtlMs: settings.sessionTtlMs ?? SESSION_TTL_MS,
     ...(settings.sessionTtlMs !== undefined && { workersPerTtl: Number.POSITIVE_INFINITY }),
-    stopGraceMs: (settings.stopGraceMs ?? STOP_GRACE_MS) as number,
-    insecure: (settings.insecure ?? false) as boolean,
-    allowedHosts: ((settings.allowedHosts ?? []) as readonly string[]).map(hostName),
+    stopGraceMs: settings.stopGraceMs ?? STOP_GRACE_MS,
+    insecure: settings.insecure ?? false,
+    allowedHosts: (settings.allowedHosts ?? []).map(hostName),
     tls: tlsOf(settings),
     logLevel: oneOf(settings.logLevel ?? 'info', ['debug', 'info', 'warn', 'error', 'silent'], '--log-level'),
   };
@@ -371,16 +378,11 @@ export function nodeProcessConfig(settings: Settings, host: NodeHost): NodeProce
 
 function labelsOf(value: SettingValue): readonly string[] {
   const read = readWorkerLabels(value);
-  if ('labels' in read) return read.labels;
-  throw new PolarisError('USAGE', `--labels ${read.complaint}`);
+  return 'labels' in read ? read.labels : refuse(`--labels ${read.complaint}`);
 }
 
 function tableLimitsOf({ maxTableMb, maxTableRows, maxTableColumns }: Settings): TableLimits {
-  const limit = (flag: string, value: SettingValue | undefined, max: number): number => {
-    if (value === undefined) return max;
-    if (Number(value) >= 1 && Number(value) <= max) return Number(value);
-    throw new PolarisError('USAGE', `${flag} must be from 1 to ${max}`);
-  };
+  const limit = (flag: string, value: number | undefined, max: number) => inRange(flag, value ?? max, 1, max);
   return {
     bytes: MIB * limit('--max-table-mb', maxTableMb, ANY_TABLE.bytes / MIB),
     rows: limit('--max-table-rows', maxTableRows, ANY_TABLE.rows),
@@ -388,26 +390,23 @@ function tableLimitsOf({ maxTableMb, maxTableRows, maxTableColumns }: Settings):
   };
 }
 
+function inRange(flag: string, value: number, min: number, max: number): number {
+  return value >= min && value <= max ? value : refuse(`${flag} must be from ${min} to ${max}`);
+}
+
+function refuse(detail: string): never {
+  throw new PolarisError('USAGE', detail);
+}
+
 /** Checks limits, and rules for combinations of settings. */
 function checkConfig(config: NodeProcessConfig, { hasToken = false }: NodeHost): void {
-  const refuse = (detail: string): never => {
-    throw new PolarisError('USAGE', detail);
-  };
-  if (config.slots < 0 || config.slots > SLOTS_MAX) refuse(`--slots must be from 0 to ${SLOTS_MAX}`);
-  if (config.sessionTtlMs < SESSION_TTL_MS_MIN || config.sessionTtlMs > SESSION_TTL_MS_MAX) {
-    refuse(`--session-ttl-ms must be from ${SESSION_TTL_MS_MIN} to ${SESSION_TTL_MS_MAX}`);
-  }
-  if (config.stopGraceMs < 0 || config.stopGraceMs > STOP_GRACE_MS_MAX) {
-    refuse(`--stop-grace-ms must be from 0 to ${STOP_GRACE_MS_MAX}`);
-  }
-  if (config.replicas !== null && (config.replicas < 1 || config.replicas > MEMBERS_MAX)) {
-    refuse(`--replicas must be from 1 to ${MEMBERS_MAX}`);
-  }
-  if (config.cacheMb < 1 || config.cacheMb > BLOB_CACHE_MB_MAX) {
-    refuse(`--cache-mb must be from 1 to ${BLOB_CACHE_MB_MAX}`);
-  }
-  if (config.role === 'voter' && config.join.length > 0) {
-    if (config.peers.length > 0) refuse('use either --peers to form a new cluster, or --join to join an existing one');
+  inRange('--slots', config.slots, 0, SLOTS_MAX);
+  inRange('--session-ttl-ms', config.sessionTtlMs, SESSION_TTL_MS_MIN, SESSION_TTL_MS_MAX);
+  inRange('--stop-grace-ms', config.stopGraceMs, 0, STOP_GRACE_MS_MAX);
+  if (config.replicas !== null) inRange('--replicas', config.replicas, 1, MEMBERS_MAX);
+  inRange('--cache-mb', config.cacheMb, 1, BLOB_CACHE_MB_MAX);
+  if (config.role === 'voter' && config.join.length > 0 && config.peers.length > 0) {
+    refuse('use either --peers to form a new cluster, or --join to join an existing one');
   }
   if (config.role === 'worker' && config.join.length === 0) refuse('a worker needs --join HOST:PORT');
   if (config.role === 'worker' && config.slots === 0) refuse('a worker needs at least one slot; --slots is 0');
@@ -433,10 +432,7 @@ function checkConfig(config: NodeProcessConfig, { hasToken = false }: NodeHost):
 /** @throws PolarisError USAGE */
 function hostName(text: string): string {
   if (/^[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?$/.test(text)) return text.toLowerCase();
-  throw new PolarisError(
-    'USAGE',
-    `--allowed-hosts has names such as polaris.example.com, without a port, not "${text}"`,
-  );
+  refuse(`--allowed-hosts has names such as polaris.example.com, without a port, not "${text}"`);
 }
 
 /** @throws PolarisError USAGE */
@@ -444,18 +440,18 @@ function tlsOf(settings: Settings): NodeProcessConfig['tls'] {
   const { tlsCert, tlsKey, tlsCa, clusterSecretFile, tlsOptional = false } = settings;
   if (tlsCert !== undefined && tlsKey !== undefined) {
     return {
-      cert: tlsCert as string,
-      key: tlsKey as string,
-      ca: (tlsCa ?? null) as string | null,
-      secret: (clusterSecretFile ?? null) as string | null,
-      isOptional: tlsOptional as boolean,
+      cert: tlsCert,
+      key: tlsKey,
+      ca: tlsCa ?? null,
+      secret: clusterSecretFile ?? null,
+      isOptional: tlsOptional,
     };
   }
   const given = (['tlsCert', 'tlsKey', 'tlsCa', 'clusterSecretFile'] as const).find(
     (key) => settings[key] !== undefined,
   );
   if (given === undefined && tlsOptional === false) return null;
-  throw new PolarisError('USAGE', `--${SETTINGS[given ?? 'tlsOptional'].flag} needs --tls-cert and --tls-key`);
+  refuse(`--${SETTINGS[given ?? 'tlsOptional'].flag} needs --tls-cert and --tls-key`);
 }
 
 /** `local`, `dir:PATH` or `s3://BUCKET/PREFIX/`. @throws PolarisError USAGE */
@@ -465,7 +461,7 @@ function blobPlace(text: string): BlobPlace {
   if (path !== undefined) return { kind: 'directory', path };
   const [, bucket, prefix] = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,62})\/?((?:[A-Za-z0-9_-]+\/)*)$/.exec(text) ?? [];
   if (bucket !== undefined && prefix !== undefined) return { kind: 's3', bucket, prefix };
-  throw new PolarisError('USAGE', `--blobs must be local, dir:PATH or s3://BUCKET/FOLDER/, not "${text}"`);
+  refuse(`--blobs must be local, dir:PATH or s3://BUCKET/FOLDER/, not "${text}"`);
 }
 
 function parseFile(path: string, text: string): { readonly [key in SettingKey]?: unknown } {
@@ -476,49 +472,44 @@ function parseFile(path: string, text: string): { readonly [key in SettingKey]?:
     throw new PolarisError('USAGE', `${path} is not JSON`, { cause });
   }
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
-    throw new PolarisError('USAGE', `${path} must hold a JSON object`);
+    refuse(`${path} must hold a JSON object`);
   }
   const unknown = Object.keys(parsed).find((key) => !Object.hasOwn(SETTINGS, key));
   if (unknown !== undefined) {
-    throw new PolarisError('USAGE', `${path}: unknown key "${unknown}"; valid keys are ${SETTING_KEYS.join(', ')}`);
+    refuse(`${path}: unknown key "${unknown}"; valid keys are ${SETTING_KEYS.join(', ')}`);
   }
   return parsed;
 }
 
 function parseValue(key: SettingKey, value: unknown, source: string): SettingValue {
-  const refuse = (wanted: string): never => {
-    throw new PolarisError('USAGE', `${source} must be ${wanted}, not ${JSON.stringify(value)}`);
-  };
+  const expected = (kind: string) => refuse(`${source} must be ${kind}, not ${JSON.stringify(value)}`);
   switch (SETTINGS[key].kind) {
     case 'text':
-      return typeof value === 'string' && value !== '' ? value : refuse('a non-empty text');
+      return typeof value === 'string' && value !== '' ? value : expected('a non-empty text');
     case 'list': {
       const items: readonly unknown[] =
         typeof value === 'string' ? value.split(',') : Array.isArray(value) ? value : [];
       const trimmed = items.map((item) => (typeof item === 'string' ? item.trim() : ''));
-      return trimmed.length > 0 && !trimmed.includes('') ? trimmed : refuse('a comma-separated list');
+      return trimmed.length > 0 && !trimmed.includes('') ? trimmed : expected('a comma-separated list');
     }
     case 'integer': {
       const number = typeof value === 'string' && /^\d{1,15}$/.test(value) ? Number(value) : value;
-      return Number.isSafeInteger(number) ? (number as number) : refuse('an integer');
+      return Number.isSafeInteger(number) ? (number as number) : expected('an integer');
     }
     case 'switch':
       if (value === true || value === 'true' || value === '1') return true;
-      return value === false || value === 'false' || value === '0' ? false : refuse('true or false');
+      return value === false || value === 'false' || value === '0' ? false : expected('true or false');
   }
 }
 
 function nodeId(text: string, source: string): NodeId {
   if (/^[A-Za-z0-9._-]{1,64}$/.test(text)) return text;
-  throw new PolarisError(
-    'USAGE',
-    `${source}: "${text}" is not a valid node id; it may have 1 to 64 characters of A-Z a-z 0-9 . _ -`,
-  );
+  refuse(`${source}: "${text}" is not a valid node id; it may have 1 to 64 characters of A-Z a-z 0-9 . _ -`);
 }
 
 function peerOf(text: string): { readonly id: NodeId; readonly address: Address } {
   const equals = text.indexOf('=');
-  if (equals < 1) throw new PolarisError('USAGE', `--peers: "${text}" must look like n1=HOST:PORT`);
+  if (equals < 1) refuse(`--peers: "${text}" must look like n1=HOST:PORT`);
   return {
     id: nodeId(text.slice(0, equals), '--peers'),
     address: addressOf(text.slice(equals + 1), '--peers'),
@@ -528,13 +519,13 @@ function peerOf(text: string): { readonly id: NodeId; readonly address: Address 
 function addressOf(text: string, source: string, portMin = 1): Address {
   const port = splitAddress(text)?.port ?? -1;
   if (port >= portMin) return text;
-  throw new PolarisError('USAGE', `${source}: "${text}" must look like HOST:PORT`);
+  refuse(`${source}: "${text}" must look like HOST:PORT`);
 }
 
 function oneOf<T extends string>(value: SettingValue, allowed: readonly T[], source: string): T {
   const found = allowed.find((candidate) => candidate === value);
   if (found !== undefined) return found;
-  throw new PolarisError('USAGE', `${source} must be one of ${allowed.join(', ')}, not ${JSON.stringify(value)}`);
+  refuse(`${source} must be one of ${allowed.join(', ')}, not ${JSON.stringify(value)}`);
 }
 
 /** Where a command in a folder with runs looks for a cluster. The tests set the variable, since the user may have a cluster there. */

@@ -9,6 +9,7 @@ import { type Logger, SILENT } from '../base/logger.ts';
 import { builtPath } from '../base/package.ts';
 import type { PeerTransport } from '../base/tls/peer-tls.ts';
 import type { Address } from '../base/types.ts';
+import { MIB } from '../base/units.ts';
 import { createBlobPeers } from '../data/blobs/blob-peers.ts';
 import { BlobReconciler } from '../data/blobs/blob-reconciler.ts';
 import { ChunkMerger } from '../data/blobs/chunk-merger.ts';
@@ -36,7 +37,6 @@ import { emptyUploadSpool } from './data-dir.ts';
 import { s3Account } from './s3-account.ts';
 import { systemClock, systemPrng } from './system-env.ts';
 
-const BYTES_PER_MIB = 1024 * 1024;
 const ENGINE_ENTRY = builtPath('src/http/query/engine-main.js');
 
 /** A voter that stores the upload of a worker-role node is silent while the bucket takes its last two parts, each within 1 min. */
@@ -83,7 +83,7 @@ export function createNodeData({
 }: NodeDataOptions): NodeData {
   const { dataDir } = config;
   const peers = createBlobPeers(() => api.status().id, tls, config.blobs.kind === 's3' ? BUCKET_IDLE_MS : undefined);
-  const cache = new PieceCache({ bytesMax: config.cacheMb * BYTES_PER_MIB });
+  const cache = new PieceCache({ bytesMax: config.cacheMb * MIB });
   const isWorker = config.role === 'worker';
   const place = config.blobs.kind;
   const marked = new MarkedBlobStore({

@@ -28,11 +28,7 @@ export function s3Account(environment: { readonly [name: string]: string | undef
     const missing = accessKeyId === undefined ? 'AWS_ACCESS_KEY_ID' : 'AWS_SECRET_ACCESS_KEY';
     throw new PolarisError('USAGE', `--blobs s3://… needs ${missing} in the environment`);
   }
-  return {
-    ...(region === undefined ? {} : { region }),
-    ...(endpoint === undefined ? {} : { endpoint }),
-    ...(accessKeyId === undefined || secretAccessKey === undefined
-      ? {}
-      : { credentials: { accessKeyId, secretAccessKey, ...(sessionToken === undefined ? {} : { sessionToken }) } }),
-  };
+  const credentials = accessKeyId &&
+    secretAccessKey && { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) };
+  return { ...(region && { region }), ...(endpoint && { endpoint }), ...(credentials && { credentials }) };
 }

@@ -94,7 +94,7 @@ export async function startNode(
   surroundings: NodeSurroundings,
 ): Promise<StartedNode> {
   const { log, fatal, firstTokenHash, owner, expectedType, localCwd, writtenDir, earlierNode } = surroundings;
-  const { id, role, slots, labels, dataDir, join, promote, sessionTtlMs, workersPerTtl, takesCode } = config;
+  const { id, slots, dataDir, takesCode } = config;
   const { types, broken } = await openTypes(config, log);
   const blobs = await openBlobStore(config, log);
   const tls = await openTls(config, log);
@@ -141,10 +141,13 @@ export async function startNode(
     fatal,
   };
   const member = {
-    ...{ id, address, role, join, promote, peers: foundingVoters(config, address) },
+    ...config,
+    ...compaction,
+    address,
+    peers: foundingVoters(config, address),
     ...(owner !== undefined && { startsAtOnce: true, otherSessionTtlMs: PIPED_SESSION_TTL_MS }),
   };
-  const node: Node = new Node(env, { ...member, slots, labels, sessionTtlMs, workersPerTtl, ...compaction }, contents);
+  const node: Node = new Node(env, member, contents);
   const data = createNodeData({ config, log, api: node.api, tls, store: blobs, disk, mayInline: () => node.mayInline });
   executor.useBlobs(data.tasks);
   live.listener = data.applied;
@@ -152,8 +155,19 @@ export async function startNode(
   // A third of the start, for which that job host need not wait.
   const { createHttpServer } = await import('../http/server.ts');
   const app = createHttpServer({
-    ...{ api: node.api, log, prng: systemPrng, planner: executor, tls, data, queries: data.queries, metrics, live },
-    ...{ output: printed, firstTokenHash, earlierNode, ...hostRule(config) },
+    api: node.api,
+    log,
+    prng: systemPrng,
+    planner: executor,
+    tls,
+    data,
+    queries: data.queries,
+    metrics,
+    live,
+    output: printed,
+    firstTokenHash,
+    earlierNode,
+    ...hostRule(config),
     ...(owner !== undefined && { ownerSecret: owner.secret, ownWorkers, hasAllOutput: true }),
   });
   if (owner === undefined || ownWorkers !== undefined) network.attach(app.server);
@@ -174,7 +188,11 @@ export async function startNode(
     await printed.stop();
     await data.close();
   };
-  const accept = (socket: Socket) => void (ownWorkers?.add(socket) && app.server.emit('connection', socket));
+  const accept = (socket: Socket): void => {
+    if (ownWorkers === undefined) return;
+    ownWorkers.add(socket);
+    app.server.emit('connection', socket);
+  };
   const closeKept = () => executor.closeKept();
   return { node, data, printed, address, jobTypes: [...types.keys()], accept, closeKept, stop };
 }

@@ -22,8 +22,8 @@ const RANDOM_STEPS = 2 ** 32;
 /** Random numbers of the system, so that different nodes never make the same id. */
 export const systemPrng: Prng = {
   next: () => randomInt(RANDOM_STEPS) / RANDOM_STEPS,
-  integer: (low, high) => low + Math.floor((randomInt(RANDOM_STEPS) / RANDOM_STEPS) * (high - low)),
-  chance: (p) => randomInt(RANDOM_STEPS) / RANDOM_STEPS < p,
+  integer: (low, high) => low + Math.floor(systemPrng.next() * (high - low)),
+  chance: (p) => systemPrng.next() < p,
   bytes: (count) => randomBytes(count),
   fork: () => systemPrng,
 };

@@ -39,7 +39,7 @@ export const POINTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/leader/leader.ts',
-        find: 'return !isRunner(worker) && (protocolOf(worker) ?? 0) >= since;',
+        find: 'return !isRunner(worker) && this.#speaks(worker, since);',
         replace: 'return !isRunner(worker);',
       },
     ],

@@ -24,7 +24,7 @@ const LOST = 'A crash loses the rows of done points.';
 const RULES: readonly Rule[] = [
   ['a task begins points that it has not claimed', UNDERSTATED, 'src/worker/core/lease-holder.ts', 'if (order.isClaiming) return Math.min(claimed, end);', '', test(SIM, 'without a leader, a task stops at its claim')],
   ['a lost lease counts none of its claimed points', UNDERSTATED, 'src/state/job/lease.ts', "if (lease.isClaiming || spec.options", "if (lease.isClaiming) return lease.cursor;\n  if (spec.options", CRASH],
-  ['a worker of the last release gets a moving window', UNDERSTATED, 'src/leader/leader.ts', '(protocolOf(worker) ?? 0) >= SINCE.movingWindows', 'true', test(SIM, 'a worker of the last release counts with commitEvery')],
+  ['a worker of the last release gets a moving window', UNDERSTATED, 'src/leader/leader.ts', 'this.#speaks(worker, SINCE.movingWindows)', 'true', test(SIM, 'a worker of the last release counts with commitEvery')],
   ['the window ignores the rate', 'Cheap points wait for a commit each.', 'src/worker/core/moving-window.ts', '(computes ? QUICK_MARGIN : MARGIN) *', '0 *', test(SIM, 'points wait no longer for claims than for a window of commitEvery')],
   ['claimed points cannot be split off', 'Slots are idle at the end of a job.', 'src/state/job/lease.ts', 'return isClaiming ? cursor : claimed;', 'return claimed;', test(SIM, 'a task is split within its claim')],
   ['a runner gets a moving window without asking', UNDERSTATED, 'src/leader/runner-session.ts', 'request.movingWindows === true', 'true', builtTest(REAL, 'a runner that does not ask gets no moving window')],

@@ -170,7 +170,7 @@ export class GrantChecker {
   }
 
   #renew(watched: LeaderTerm): void {
-    const { term } = watched.replica.standing();
+    const { term } = watched.replica.basicStatus();
     if (watched.term === term) return;
     watched.term = term;
     watched.since = this.#options.now();

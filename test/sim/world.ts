@@ -416,7 +416,7 @@ export class World {
         },
         inlineBlobs: this.inlineBlobs.open(process),
         executor,
-        hooks: this.hookServices.hooks(process, () => sim.node?.replica?.standing().term ?? null),
+        hooks: this.hookServices.hooks(process, () => sim.node?.replica?.basicStatus().term ?? null),
         expectsWorkers: () => this.startingCount > 0,
         log: this.#logger(id),
         fatal: (error: Error) => this.#fatal(process, error),

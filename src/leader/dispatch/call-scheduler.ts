@@ -13,15 +13,13 @@
 
 import { RETRY_AFTER_MS_MAX } from '../../base/retry-after.ts';
 import { addUnits, NO_UNITS, type Units } from '../../base/spending.ts';
-import type { Epoch, JobId, LogIndex, NodeId } from '../../base/types.ts';
+import type { Epoch, JobId, NodeId } from '../../base/types.ts';
 import type { Env, Timer } from '../../protocol/interfaces/env.ts';
-import type { Done } from '../../protocol/interfaces/node-api.ts';
+import type { LeaderContext } from '../../protocol/interfaces/leader-context.ts';
 import type { Admission, AdmittedMessage, Demand } from '../../protocol/wire/messages.ts';
 import { RESERVATIONS_PER_ENTRY_MAX } from '../../state/commands/leases.ts';
-import type { Command } from '../../state/commands/table.ts';
 import type { StateEvent } from '../../state/model/events.ts';
-import type { Outcome } from '../../state/model/outcomes.ts';
-import type { JobView, StateView, Task } from '../../state/model/views.ts';
+import type { JobView, Task } from '../../state/model/views.ts';
 import { isCorrected, JobBudget } from './job-budget.ts';
 import { LIMIT_BURST_MS, type LimitMeter } from './limit-meter.ts';
 import type { SharedLimits } from './shared-limits.ts';
@@ -33,16 +31,10 @@ const WAIT_MS_MAX = 1_000;
 /** Code need not settle a call. So long after a task was last charged, its estimates count as spent. */
 export const SETTLEMENT_WAIT_MS = 60_000;
 
-export interface CallSchedulerOptions {
+export interface CallSchedulerOptions extends LeaderContext<'table' | 'stamp' | 'propose' | 'fresh' | 'wake'> {
   readonly env: Pick<Env, 'clock' | 'timers'>;
-  readonly table: StateView;
   readonly limits: SharedLimits;
-  readonly stamp: () => number;
-  readonly propose: (command: Command, done: Done<Outcome>) => LogIndex | null;
-  /** Whether no other node can be the leader now. */
-  readonly fresh: () => boolean;
   readonly send: (to: NodeId, message: AdmittedMessage) => void;
-  readonly wake: () => void;
 }
 
 /** A task that has sent a demand. */
@@ -83,7 +75,7 @@ export class CallScheduler {
   /** By job, those with waiting calls. */
   readonly #waiting = new Map<JobId, Set<Caller>>();
   /** Those whose workers are told at the end of the turn. */
-  readonly #untold = new Set<Caller>();
+  readonly #unnotified = new Set<Caller>();
   /** For the next entry, by lease. */
   readonly #reservations = new Map<Epoch, Units>();
   #isReserving = false;
@@ -108,12 +100,12 @@ export class CallScheduler {
   demanded(worker: NodeId, demand: Demand): void {
     const { table, env, limits } = this.#options;
     const task = table.task(demand.epoch);
-    const job = task === undefined ? undefined : table.job(task.job);
+    const job = task && table.job(task.job);
     if (task?.worker !== worker || job === undefined) return;
     const now = env.clock.now();
     const caller = this.#callerOf(task.job, demand, now);
     // The admission may have been lost.
-    if (caller.admitted > demand.calls) this.#untold.add(caller);
+    if (caller.admitted > demand.calls) this.#unnotified.add(caller);
     if (demand.sequence <= caller.sequence) return;
     const meters = limits.metersOf(task.job, now);
     const refusals = demand.refusals - caller.refusals;
@@ -139,7 +131,7 @@ export class CallScheduler {
 
   /** Called at the end of a turn. */
   flush(): void {
-    const hasWork = this.#needsPlan || this.#untold.size > 0 || this.#chargedLimits.size > 0;
+    const hasWork = this.#needsPlan || this.#unnotified.size > 0 || this.#chargedLimits.size > 0;
     if (!hasWork || this.#debtsInFlight > 0 || !this.#options.fresh()) return;
     if (this.#needsPlan) {
       this.#needsPlan = false;
@@ -147,7 +139,7 @@ export class CallScheduler {
       this.#reserve();
     }
     this.#recordDebts();
-    if (this.#debtsInFlight === 0 && this.#chargedLimits.size === 0) this.#tell();
+    if (this.#debtsInFlight === 0 && this.#chargedLimits.size === 0) this.#notify();
   }
 
   close(): void {
@@ -159,8 +151,16 @@ export class CallScheduler {
     if (known !== undefined) return known;
     const isInherited = epoch <= this.#inheritedEpochMax;
     const caller = {
-      ...{ epoch, job, since: now, chargedAt: now, sequence: -1, admitted: 0, settled: 0, waiting: [] },
-      ...(isInherited ? { charged: spent, refusals } : { charged: NO_UNITS, refusals: 0 }),
+      epoch,
+      job,
+      since: now,
+      chargedAt: now,
+      sequence: -1,
+      admitted: 0,
+      settled: 0,
+      waiting: [],
+      charged: isInherited ? spent : NO_UNITS,
+      refusals: isInherited ? refusals : 0,
       corrects: isInherited,
     };
     this.#callers.set(epoch, caller);
@@ -181,7 +181,7 @@ export class CallScheduler {
     if (caller === undefined) return;
     this.#setWaiting(caller, []);
     this.#callers.delete(epoch);
-    this.#untold.delete(caller);
+    this.#unnotified.delete(caller);
   }
 
   /** Admits what is due. Returns the time until more may be; infinite if that needs an event. */
@@ -201,17 +201,21 @@ export class CallScheduler {
     while (contenders.length > 0) {
       const first = contenders.reduce((best, other) => (goesBefore(other, best) ? other : best));
       const caller = this.#nextOf(first, now);
-      const cost = caller?.waiting[0] ?? NO_UNITS;
-      const waitMs = caller === null ? 0 : Math.max(0, ...first.meters.map((meter) => meter.waitMs(cost, now)));
-      if (caller !== null && waitMs === 0) {
+      if (caller === null) {
+        if (first.awaitsCosts) nextMs = Math.min(nextMs, LIMIT_BURST_MS);
+        contenders = contenders.filter((one) => one !== first);
+        continue;
+      }
+      const cost = caller.waiting[0] ?? NO_UNITS;
+      const waitMs = Math.max(0, ...first.meters.map((meter) => meter.waitMs(cost, now)));
+      if (waitMs === 0) {
         this.#admit(first, caller, cost, now);
         continue;
       }
-      if (caller !== null) nextMs = Math.min(nextMs, waitMs);
-      else if (first.awaitsCosts) nextMs = Math.min(nextMs, LIMIT_BURST_MS);
-      // Others may use a limit that has time to recover while the call waits for another one.
+      nextMs = Math.min(nextMs, waitMs);
+      // The waiting call blocks its limits for other jobs, except those that have time to refill before it is due.
       const isKept = (meter: LimitMeter) => meter.waitMs(cost, now) + meter.refillMs(cost) + LIMIT_BURST_MS >= waitMs;
-      const kept = caller === null ? [] : first.meters.filter(isKept);
+      const kept = first.meters.filter(isKept);
       contenders = contenders.filter((one) => one !== first && !one.meters.some((meter) => kept.includes(meter)));
     }
     return nextMs;
@@ -241,8 +245,8 @@ export class CallScheduler {
   #maySettle({ epoch, start, cursor }: Task, now: number): boolean {
     const caller = this.#callers.get(epoch);
     if (caller === undefined) return false;
-    const isUnderWay = caller.admitted > caller.settled && now - caller.chargedAt < SETTLEMENT_WAIT_MS;
-    return isUnderWay && (caller.corrects || cursor === start);
+    const isInProgress = caller.admitted > caller.settled && now - caller.chargedAt < SETTLEMENT_WAIT_MS;
+    return isInProgress && (caller.corrects || cursor === start);
   }
 
   #admit({ job, callers, meters, budget }: Contender, caller: Caller, cost: Units, now: number): void {
@@ -253,7 +257,7 @@ export class CallScheduler {
     // To the end of the line.
     callers.delete(caller);
     this.#setWaiting(caller, caller.waiting.slice(1));
-    this.#untold.add(caller);
+    this.#unnotified.add(caller);
   }
 
   #charge(caller: Caller, job: JobView, meters: readonly LimitMeter[], charged: Units, now: number): void {
@@ -274,7 +278,7 @@ export class CallScheduler {
         this.#debtsInFlight--;
         if (!ok) this.#chargedLimits.add(name);
         // Before the next plan, whose debts would delay these calls again.
-        else if (this.#debtsInFlight === 0 && fresh()) this.#tell();
+        else if (this.#debtsInFlight === 0 && fresh()) this.#notify();
         this.#planAfter(ok);
       });
     }
@@ -318,17 +322,17 @@ export class CallScheduler {
     this.#timer = this.#options.env.timers.after(delayMs, () => this.#planAfter(true));
   }
 
-  #tell(): void {
+  #notify(): void {
     const { table, send } = this.#options;
     const byWorker = new Map<NodeId, AdmittedMessage & { readonly admissions: Admission[] }>();
-    for (const { epoch, admitted: calls } of this.#untold) {
+    for (const { epoch, admitted: calls } of this.#unnotified) {
       const task = table.task(epoch);
       if (task === undefined) continue;
       const message = byWorker.get(task.worker) ?? { type: 'admitted', incarnation: task.incarnation, admissions: [] };
       message.admissions.push({ epoch, calls });
       byWorker.set(task.worker, message);
     }
-    this.#untold.clear();
+    this.#unnotified.clear();
     for (const [worker, message] of byWorker) send(worker, message);
   }
 }

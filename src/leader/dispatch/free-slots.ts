@@ -7,6 +7,8 @@
  *
  * Invariant: a worker that is not in the list had neither when it was last checked.
  */
+
+import { addCount } from '../../base/maps.ts';
 import type { NodeId } from '../../base/types.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import type { StateView, WorkerView } from '../../state/model/views.ts';
@@ -49,10 +51,7 @@ export class FreeSlots {
   #counts(): ReadonlyMap<string | null, number> {
     if (this.#slots !== null) return this.#slots;
     this.#slots = new Map();
-    for (const { id, slots } of this.#options.table.workers()) {
-      const namespace = namespaceOfWorker(id);
-      this.#slots.set(namespace, (this.#slots.get(namespace) ?? 0) + slots);
-    }
+    for (const { id, slots } of this.#options.table.workers()) addCount(this.#slots, namespaceOfWorker(id), slots);
     return this.#slots;
   }
 

@@ -128,7 +128,7 @@ export class GrantPlanner {
   /** These jobs can be granted now. */
   readonly #ready = new ReadyJobs();
   /** These jobs must be examined again at a certain time. */
-  readonly #later = new IndexedHeap<Candidate>((one, other) => one.nextLookAt < other.nextLookAt);
+  readonly #later = new IndexedHeap<Candidate>((one, other) => one.nextCheckAt < other.nextCheckAt);
   /** These jobs wait for their start time, and are sorted by it. The clock of the cluster may run faster or slower than the monotonic one. */
   readonly #starting = new IndexedHeap<Candidate>((one, other) => startOf(one) < startOf(other));
   /** Jobs that have changed since they were examined. */
@@ -137,7 +137,7 @@ export class GrantPlanner {
   readonly #room = new Map<string, number>();
   /** The grants in flight are counted for each named limit. */
   readonly #inFlightOfLimit = new Map<string, number>();
-  #places = 0;
+  #lastSequence = 0;
   #nextPlanAt = Number.POSITIVE_INFINITY;
 
   constructor(options: GrantPlannerOptions) {
@@ -181,7 +181,7 @@ export class GrantPlanner {
     const waiting = this.#fill(freeSlots.withRoom(), (worker) => this.hasRoom(worker, moment.now), moment);
     planned.push(...waiting, ...this.#share(moment));
     if (this.#changed.size > 0) this.#planAgainAt(moment.now);
-    this.#planAgainAt(this.#later.first?.nextLookAt ?? Number.POSITIVE_INFINITY);
+    this.#planAgainAt(this.#later.first?.nextCheckAt ?? Number.POSITIVE_INFINITY);
     const starting = this.#starting.first;
     if (starting !== undefined) this.#planAgainAt(moment.now + startOf(starting) - moment.at);
     return planned;
@@ -333,7 +333,7 @@ export class GrantPlanner {
 
   /** Examines the jobs that have changed, and those whose time has come. */
   #examineChanged(moment: Moment): void {
-    this.#markDue(this.#later, ({ nextLookAt }) => nextLookAt <= moment.now);
+    this.#markDue(this.#later, ({ nextCheckAt }) => nextCheckAt <= moment.now);
     this.#markDue(this.#starting, (candidate) => startOf(candidate) <= moment.at);
     let count = 0;
     for (const id of this.#changed) {
@@ -355,7 +355,15 @@ export class GrantPlanner {
   #candidateOf(job: JobView): Candidate {
     const known = this.#candidates.get(job.spec.id);
     if (known !== undefined) return known;
-    const candidate = { job, place: ++this.#places, priority: 0, limits: NO_LIMITS, share: 0, fresh: 0, nextLookAt: 0 };
+    const candidate = {
+      job,
+      sequence: ++this.#lastSequence,
+      priority: 0,
+      limits: NO_LIMITS,
+      share: 0,
+      fresh: 0,
+      nextCheckAt: 0,
+    };
     this.#candidates.set(job.spec.id, candidate);
     return candidate;
   }
@@ -363,7 +371,7 @@ export class GrantPlanner {
   /** Decides whether the job can be granted now, and otherwise when it may be possible. */
   #examine(candidate: Candidate, moment: Moment): void {
     const { job } = candidate;
-    candidate.nextLookAt = Number.POSITIVE_INFINITY;
+    candidate.nextCheckAt = Number.POSITIVE_INFINITY;
     if (candidate.limits !== job.controls.limits) this.#ready.delete(candidate);
     candidate.limits = job.controls.limits;
     if (this.#isReady(candidate, moment)) {
@@ -372,7 +380,7 @@ export class GrantPlanner {
       candidate.share = (this.inFlight.leaseCountOf(job) - this.#sharer.countOf(job)) / weight;
       this.#ready.set(candidate);
     } else this.#ready.delete(candidate);
-    if (candidate.nextLookAt === Number.POSITIVE_INFINITY) this.#later.delete(candidate);
+    if (candidate.nextCheckAt === Number.POSITIVE_INFINITY) this.#later.delete(candidate);
     else this.#later.set(candidate);
   }
 
@@ -386,7 +394,7 @@ export class GrantPlanner {
     candidate.fresh = fresh - this.inFlight.ofJob(job.spec.id).points;
     const retry = this.#nextRetry(candidate, moment.now);
     const isLater = retry !== null && retry.eligibleAt > moment.now;
-    if (isLater) lookAgainAt(candidate, retry.eligibleAt);
+    if (isLater) checkAgainAt(candidate, retry.eligibleAt);
     return this.#canGive(candidate, isLater ? null : retry, limiter, moment.now);
   }
 
@@ -409,7 +417,7 @@ export class GrantPlanner {
     const { skippedUntil = now, retryAfter } = this.holds.get(spec.id);
     const until = Math.max(skippedUntil, retryAfter?.until ?? now, this.#mergeAwaitedUntil(candidate.job, now));
     if (until <= now) return false;
-    lookAgainAt(candidate, until);
+    checkAgainAt(candidate, until);
     return true;
   }
 
@@ -446,8 +454,8 @@ export class GrantPlanner {
     if (limiter === null) return true;
     if (retry !== null && limiter.offersWhole(retry.points, now)) return true;
     if (fresh > 0 && limiter.offer(wanted(candidate), now) > 0) return true;
-    if (retry !== null) lookAgainAt(candidate, limiter.readyAt(retry.points, true, now));
-    if (fresh > 0) lookAgainAt(candidate, limiter.readyAt(wanted(candidate), false, now));
+    if (retry !== null) checkAgainAt(candidate, limiter.readyAt(retry.points, true, now));
+    if (fresh > 0) checkAgainAt(candidate, limiter.readyAt(wanted(candidate), false, now));
     return false;
   }
 
@@ -614,7 +622,9 @@ export class GrantPlanner {
     // Returned points are granted first.
     const beyond = this.inFlight.ofJob(spec.id).points - freshPoints;
     if (beyond < 0 || size % chunk !== 0) return size;
-    return size - ((((frontier + beyond) % chunk) + chunk) % chunk);
+    // The second modulo is for negative points.
+    const offset = (((frontier + beyond) % chunk) + chunk) % chunk;
+    return size - offset;
   }
 
   #adaptedSize({ job, fresh }: Candidate, worker: NodeId, { width = 1 }: Deal, now: number): number {
@@ -623,7 +633,7 @@ export class GrantPlanner {
     const sizeAmong = (tasks: number, allSlots = 0) =>
       rates.size(job.spec, worker, fresh, tasks, countPoints(job).total, allSlots);
     if (isWide(job)) {
-      const left = fresh + (endsTogether(job) ? this.#pointsAtWork(job, worker, now) : 0);
+      const left = fresh + (endsTogether(job) ? this.#pointsInProgress(job, worker, now) : 0);
       return wideTaskSize(job, width, left, sizeAmong(parallel ?? 1));
     }
     if (parallel === null)
@@ -635,7 +645,7 @@ export class GrantPlanner {
   }
 
   /** What the tasks and the grants in flight of a job have left, as estimated for a grant to this worker. */
-  #pointsAtWork(job: JobView, worker: NodeId, now: number): number {
+  #pointsInProgress(job: JobView, worker: NodeId, now: number): number {
     let points = this.inFlight.ofJob(job.spec.id).points;
     for (const task of job.tasks) points += this.#options.rates.pointsLeft(inPlaces(job, task), worker, now);
     return points;
@@ -669,6 +679,6 @@ function startOf({ job }: Candidate): number {
   return job.spec.options.at ?? 0;
 }
 
-function lookAgainAt(candidate: Candidate, time: number): void {
-  candidate.nextLookAt = Math.min(candidate.nextLookAt, time);
+function checkAgainAt(candidate: Candidate, time: number): void {
+  candidate.nextCheckAt = Math.min(candidate.nextCheckAt, time);
 }

@@ -94,7 +94,8 @@ export class JobBudget {
     }
     if (!units.every((unit) => this.#fits(this.#most, cost, unit))) return { kind: 'unknown' };
     const isReserved = (unit: string) => {
-      const [charged, most] = [amountOf(spender.charged, unit), amountOf(reserved, unit)];
+      const charged = amountOf(spender.charged, unit);
+      const most = amountOf(reserved, unit);
       return charged < most && charged + amountOf(cost, unit) <= most;
     };
     if (units.every(isReserved)) return { kind: 'fits' };
@@ -129,7 +130,8 @@ export class JobBudget {
 
   #reason(cost: Units, unit: string): string {
     const budget = amountText(amountOf(this.#budget, unit));
-    const [spent, next] = [this.#least, cost].map((units) => estimateText(amountOf(units, unit)));
+    const spent = estimateText(amountOf(this.#least, unit));
+    const next = estimateText(amountOf(cost, unit));
     const needs = amountOf(cost, unit) > 0 ? `, and the next call needs ${next}` : '';
     return reasonFor('budget', `it has spent ${spent} of its budget of ${budget} ${unit}${needs}`);
   }

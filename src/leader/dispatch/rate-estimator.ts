@@ -337,8 +337,8 @@ export class RateEstimator {
     const scale = runsPrograms(job) ? 1 : Math.max(1, allSlots / FLEET_SLOTS);
     const targetMs = scale * TASK_TARGET_MS;
     const own = this.#workers.get(job.id)?.get(worker);
-    const isTelling = own !== undefined && own.lastSize * own.msPerPoint >= targetMs / TASK_GROWTH_MAX;
-    const measured = scale === 1 || isTelling ? own : this.#largest.get(job.id);
+    const isRepresentative = own !== undefined && own.lastSize * own.msPerPoint >= targetMs / TASK_GROWTH_MAX;
+    const measured = scale === 1 || isRepresentative ? own : this.#largest.get(job.id);
     if (measured === undefined) return this.#firstSize(this.#similar(job, worker), remaining, slots, scale);
     const { msPerPoint, start, lastSize, sizeMax, roundTripMs } = measured;
     // The tasks of a fleet differ in length, or they would all end together.

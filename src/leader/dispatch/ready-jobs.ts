@@ -17,7 +17,7 @@ import { offersCode, servesNamespace } from '../../state/namespaces/namespace.ts
 export interface Candidate {
   readonly job: JobView;
   /** In order of submission. */
-  readonly place: number;
+  readonly sequence: number;
   priority: number;
   /** Its named limits. They change only while it is not ready. */
   limits: readonly string[];
@@ -26,7 +26,7 @@ export interface Candidate {
   /** Points that were never granted, or were returned without a failure. */
   fresh: number;
   /** When to examine it again without any event; infinite if there is no need. */
-  nextLookAt: number;
+  nextCheckAt: number;
 }
 
 /** What decides whether a job may have another task, whatever the worker. */
@@ -83,7 +83,7 @@ export class ReadyJobs {
   bestFor(
     worker: WorkerView,
     mayRun: (candidate: Candidate) => boolean,
-    isFull: (jobs: Bounded) => boolean = () => false,
+    isFull: (jobs: Bounded) => boolean,
   ): Candidate | null {
     let best: Candidate | null = null;
     for (const group of this.#groups.values()) {
@@ -110,5 +110,5 @@ function keyOf({ job: { spec }, limits }: Candidate): string {
 
 function goesBefore(one: Candidate, other: Candidate): boolean {
   if (one.priority !== other.priority) return one.priority > other.priority;
-  return one.share === other.share ? one.place < other.place : one.share < other.share;
+  return one.share === other.share ? one.sequence < other.sequence : one.share < other.share;
 }

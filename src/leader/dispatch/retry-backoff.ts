@@ -172,7 +172,7 @@ export function retryDelayMs(prng: Prng, { backoffMs, backoffMaxMs }: BackoffOpt
 }
 
 /** Half of the delay is random, so that tasks that failed together are not retried together. */
-export function backOffMs(prng: Prng, attempts: number, delayMsMax: number): number {
-  const full = Math.min(delayMsMax, RETRY_MS_MIN * 2 ** (attempts - 1));
+export function backOffMs(prng: Prng, attempts: number, delayMsMax: number, firstMs = RETRY_MS_MIN): number {
+  const full = Math.min(delayMsMax, firstMs * 2 ** (attempts - 1));
   return full / 2 + (prng.next() * full) / 2;
 }

@@ -16,7 +16,8 @@ export class RowRates {
 
   progressed(job: JobView | undefined, now: number): void {
     if (job === undefined || !traitsOf(job.spec).isBackfill || job.finishedAt !== null) return;
-    const [{ id }, done] = [job.spec, amountOf(job.spent, ROWS_DONE)];
+    const { id } = job.spec;
+    const done = amountOf(job.spent, ROWS_DONE);
     this.#rates.moved(id, Math.max(0, done - (this.#done.get(id) ?? done)), now);
     this.#done.set(id, done);
   }
@@ -27,7 +28,8 @@ export class RowRates {
 
   /** Notes the allowed rate. Returns true if it has changed, so that the tasks have batches of the wrong size. */
   updateAllowed({ spec: { id }, controls }: JobView): boolean {
-    const [before, rate] = [this.#allowed.get(id), rowRateOf(controls)];
+    const before = this.#allowed.get(id);
+    const rate = rowRateOf(controls);
     if (rate === null) this.#allowed.delete(id);
     else this.#allowed.set(id, perSecond(rate));
     return before !== this.#allowed.get(id);

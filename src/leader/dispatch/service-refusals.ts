@@ -195,7 +195,12 @@ export class ServiceRefusals {
     const pauses = (known?.pauses ?? 0) + (isProbe ? 1 : 0);
     const refusals = (known?.refusals ?? 1) + (isProbe && counts ? 1 : 0);
     const hold = {
-      ...{ until: askedUntil, askedUntil, wallUntil: wallNow + askedUntil - now, reason, pauses, refusals },
+      until: askedUntil,
+      askedUntil,
+      wallUntil: wallNow + askedUntil - now,
+      reason,
+      pauses,
+      refusals,
       mark: isProbe ? mark : known.mark,
     };
     const isAsked = refusal.waitMs !== null && refusals === 1;

@@ -49,20 +49,16 @@ export class SharedLimits {
     }
   }
 
-  /** To be called for each job that existed before this leader. */
-  adopt(job: JobView): void {
-    this.#follow(job.spec.id);
-  }
-
   applied(event: StateEvent, now: number): void {
     // The job tries its service again at once, as after a pause.
     if (event.kind === 'metadata-set' || event.kind === 'code-set') this.#heldUntil.delete(event.job);
     if (event.kind === 'limit-changed') this.#changed(event.name, now);
     else if (event.kind === 'clock-corrected') this.#inheritAgain(now);
-    else if ('job' in event && event.kind !== 'task-progressed') this.#follow(event.job);
+    else if ('job' in event && event.kind !== 'task-progressed') this.follow(event.job);
   }
 
-  #follow(id: JobId): void {
+  /** Recounts the job's tasks in its limits. A new leader calls this for each existing job. */
+  follow(id: JobId): void {
     const job = this.#table.job(id);
     const before = this.#members.get(id);
     if (job?.state !== 'running') this.#heldUntil.delete(id);

@@ -14,11 +14,11 @@ import { rangeText } from '../../base/range-text.ts';
 import { RETRY_AFTER_MS_MIN, type RetryAfter, readRetryAfter } from '../../base/retry-after.ts';
 import type { ServiceOrder, ServiceRefusal } from '../../base/services.ts';
 import { readPause } from '../../base/task-pause.ts';
-import type { Epoch, JobId, LogIndex, NodeId, Point } from '../../base/types.ts';
+import type { Epoch, JobId, NodeId, Point } from '../../base/types.ts';
 import type { Env } from '../../protocol/interfaces/env.ts';
-import type { Done, JobPace, Result } from '../../protocol/interfaces/node-api.ts';
+import type { LeaderContext } from '../../protocol/interfaces/leader-context.ts';
+import type { JobPace, Result } from '../../protocol/interfaces/node-api.ts';
 import type { LeaseOffer, SetUpFailure, TaskReport } from '../../protocol/wire/messages.ts';
-import type { Command } from '../../state/commands/table.ts';
 import { inPlaces, openPointsOf, placeOf } from '../../state/model/done-gaps.ts';
 import type { EventOf, StateEvent } from '../../state/model/events.ts';
 import type { HookRight } from '../../state/model/hook-rights.ts';
@@ -30,7 +30,7 @@ import { isPausedFor, REASONS } from '../../state/model/reasons.ts';
 import { countPoints } from '../../state/model/selection.ts';
 import { isOutdated } from '../../state/model/spec-changes.ts';
 import { pausePointOf, pointsToGrant } from '../../state/model/trial.ts';
-import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
+import type { JobView, Task, WorkerView } from '../../state/model/views.ts';
 import { freeWidth, widthOf } from '../../state/model/width.ts';
 import { FreeSlots } from './free-slots.ts';
 import { type GrantCommand, type GrantFacts, GrantPlanner } from './grant-planner.ts';
@@ -53,16 +53,12 @@ export const TASK_STILL_MS = 5 * 60_000;
 /** How a task ends whose points a service has refused. */
 export type DeferredEnd = Required<Pick<TaskEnding, 'how' | 'error' | 'deferral'>>;
 
-export interface TaskDispatcherOptions extends GrantFacts {
+export interface TaskDispatcherOptions extends GrantFacts, LeaderContext<'table' | 'stamp' | 'propose' | 'wake'> {
   readonly env: Env;
-  readonly table: StateView;
   readonly leaseNotifier: { recall(task: Task): void; requestEnd(task: Task): void };
   readonly limits: SharedLimits;
-  readonly stamp: () => number;
-  readonly propose: (command: Command, done: Done<Outcome>) => LogIndex | null;
   /** A grant to this worker was applied, or its proposal failed. */
   readonly settled: (worker: NodeId) => void;
-  readonly wake: () => void;
 }
 
 export class TaskDispatcher {
@@ -297,14 +293,14 @@ export class TaskDispatcher {
     return this.#grantPlanner.inFlight.ofWorker(worker).count;
   }
 
-  /** A worker may have a free slot. `isNews`: it could not take a task before, so a plan is needed. */
-  workerReady(worker: NodeId, isNews: boolean): void {
+  /** A worker may have a free slot. `needsPlan`: it could not take a task before, so a plan is needed. */
+  workerReady(worker: NodeId, needsPlan: boolean): void {
     this.#freeSlots.add(worker);
-    if (isNews) this.#needsPlan = true;
+    if (needsPlan) this.#needsPlan = true;
   }
 
   /** The job has points that can be granted: failed ones again, or new rows of its stream. */
-  jobRetried(job: JobId): void {
+  replan(job: JobId): void {
     this.#grantPlanner.jobChanged(job);
     this.#needsPlan = true;
   }
@@ -338,7 +334,7 @@ export class TaskDispatcher {
       if (hasSuccess(job, task, report)) holds.health?.reportsSuccess(worker);
       const begun = placeOf(job, report.begun);
       if (report.ending !== null) this.#endReported(job, inPlaces(job, task), report, begun);
-      else if (this.#budgets.begun(task.epoch, begun) !== null) this.jobRetried(task.job);
+      else if (this.#budgets.begun(task.epoch, begun) !== null) this.replan(task.job);
     }
     this.#proposeVerdicts();
   }
@@ -459,8 +455,8 @@ export class TaskDispatcher {
   #taskGranted(epoch: Epoch, now: number, since: Since = 'granted'): void {
     const { table } = this.#options;
     const leased = table.task(epoch);
-    const worker = leased === undefined ? undefined : table.worker(leased.worker);
-    const job = leased === undefined ? undefined : table.job(leased.job);
+    const worker = leased && table.worker(leased.worker);
+    const job = leased && table.job(leased.job);
     if (leased === undefined || worker === undefined || job === undefined) return;
     const task = inPlaces(job, leased);
     const expectedMs = this.#rates.expectedMs(job.spec, worker.id, task.end - task.cursor);
@@ -527,7 +523,7 @@ export class TaskDispatcher {
     propose({ kind: 'shrink', at: stamp(), epoch, end, ...(width !== undefined && { width }) }, () => {
       this.#taskSplitter.settled(epoch);
       const job = table.task(epoch)?.job;
-      if (job !== undefined && width !== undefined) this.jobRetried(job);
+      if (job !== undefined && width !== undefined) this.replan(job);
       wake();
     });
   }
@@ -582,7 +578,7 @@ export class TaskDispatcher {
 
   #throttled(id: JobId): void {
     const { table, wake } = this.#options;
-    this.jobRetried(id);
+    this.replan(id);
     const job = table.job(id);
     if (job !== undefined && this.#throttleMonitor.hold(id) !== null) this.#recall(job);
     wake();

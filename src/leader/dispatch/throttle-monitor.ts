@@ -15,6 +15,7 @@ import type { HookClient } from '../../protocol/interfaces/hook-client.ts';
 import { type HookRight, hiddenCause, rightOf } from '../../state/model/hook-rights.ts';
 import type { Throttle } from '../../state/model/job-types.ts';
 import type { JobView } from '../../state/model/views.ts';
+import { backOffMs } from './retry-backoff.ts';
 import { askHook, type Hold } from './throttle-hook.ts';
 
 /** Upper limit for the delay between requests while a job is held. */
@@ -79,7 +80,6 @@ export class ThrottleMonitor {
 
   /** Asks the hooks that are due, except those of jobs that cannot be granted anyway (`isIdle`). */
   tick(isIdle: (job: JobId) => boolean): void {
-    if (this.#watches.size === 0) return;
     const now = this.#options.clock.now();
     for (const watch of this.#watches.values()) {
       if (this.#asking >= THROTTLES_ASKING_MAX) return;
@@ -117,7 +117,6 @@ export class ThrottleMonitor {
 
   #delayOf({ hook: { intervalMs }, holds }: Watch): number {
     if (holds === 0) return intervalMs;
-    const full = Math.min(intervalMs * 2 ** (holds - 1), Math.max(intervalMs, THROTTLE_HOLD_MS_MAX));
-    return full / 2 + (this.#options.prng.next() * full) / 2;
+    return backOffMs(this.#options.prng, holds, Math.max(intervalMs, THROTTLE_HOLD_MS_MAX), intervalMs);
   }
 }

@@ -81,7 +81,7 @@ interface Doubt {
 export class WorkerHealth {
   readonly #job: JobView;
   readonly #prng: Prng;
-  readonly #takersOf: (job: JobView) => Iterable<NodeId>;
+  readonly #workersOf: (job: JobView) => Iterable<NodeId>;
   readonly #verdicts: Verdict[];
   readonly #stats = new Map<NodeId, Stats>();
   readonly #doubts = new Map<NodeId, Doubt>();
@@ -94,13 +94,13 @@ export class WorkerHealth {
   #succeededAt = NOW;
 
   /**
-   * @param takersOf returns the workers that can take tasks of the job, now or once they have a free slot
+   * @param workersOf returns the workers that can take tasks of the job, now or once they have a free slot
    * @param verdicts receives the commands that the leader must propose
    */
-  constructor(job: JobView, prng: Prng, takersOf: (job: JobView) => Iterable<NodeId>, verdicts: Verdict[]) {
+  constructor(job: JobView, prng: Prng, workersOf: (job: JobView) => Iterable<NodeId>, verdicts: Verdict[]) {
     this.#job = job;
     this.#prng = prng;
-    this.#takersOf = takersOf;
+    this.#workersOf = workersOf;
     this.#verdicts = verdicts;
     for (const { worker, error } of job.asideWorkers.filter(({ isAside }) => isAside)) {
       Object.assign(this.#statsOf(worker), { error, score: DOUBTED_SCORE });
@@ -262,7 +262,7 @@ export class WorkerHealth {
   }
 
   #hasOther(worker: NodeId, rank: number): boolean {
-    for (const other of this.#takersOf(this.#job)) if (other !== worker && this.#rankOf(other) <= rank) return true;
+    for (const other of this.#workersOf(this.#job)) if (other !== worker && this.#rankOf(other) <= rank) return true;
     return false;
   }
 

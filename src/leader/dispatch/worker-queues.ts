@@ -66,11 +66,13 @@ export class WorkerQueues {
     const queue = this.#queues.get(worker);
     if (queue === undefined) return null;
     this.#dequeue(queue, epoch);
-    const [next] = queue.running.delete(epoch) ? queue.waiting : [];
-    if (next === undefined) return null;
-    this.#dequeue(queue, next[0]);
-    queue.running.set(next[0], { since: now, expectedMs: next[1] });
-    return next[0];
+    if (!queue.running.delete(epoch)) return null;
+    const [oldest] = queue.waiting;
+    if (oldest === undefined) return null;
+    const [next, expectedMs] = oldest;
+    this.#dequeue(queue, next);
+    queue.running.set(next, { since: now, expectedMs });
+    return next;
   }
 
   isWaiting(worker: NodeId, epoch: Epoch): boolean {

@@ -22,6 +22,7 @@ import type { Output } from '../../state/model/job-types.ts';
 import { FOR_OUTPUTS, hasCause } from '../../state/model/reasons.ts';
 import { pointsOf } from '../../state/model/selection.ts';
 import type { JobView } from '../../state/model/views.ts';
+import { backOffMs } from '../dispatch/retry-backoff.ts';
 import { KeptOutputs } from './kept-outputs.ts';
 
 /** Outputs per fold. */
@@ -121,19 +122,13 @@ export class CollectionPlanner {
     if (job.master?.epoch !== this.#epoch) return WAIT;
     const order = { kind: 'order', epoch: this.#epoch, ...(this.#kept && { kept: this.#kept.count }) } as const;
     if (ready.length === 0) return { ...order, outputs: null };
-    const outputs = cut(ready);
+    const outputs = firstWithin(ready.slice(0, FOLD_OUTPUTS_MAX), ({ handle }) => handle.bytes, FOLD_BYTES_MAX);
     const dueAt = this.#foldedAt + FOLD_INTERVAL_MS;
     // The first task of a job may commit dozens of small outputs per second, while those of the other tasks wait behind it.
     const isTrickle =
       waiting.length < FOLD_BACKLOG_MAX / 2 && ready.every(({ handle }) => handle.bytes <= INLINE_BYTES_MAX);
-    if (
-      (outputs.length === waiting.length || isTrickle) &&
-      !isCovered &&
-      outputs.length < FOLD_OUTPUTS_MAX &&
-      now < dueAt
-    ) {
-      return { kind: 'wait', until: dueAt };
-    }
+    const isSmall = outputs.length < FOLD_OUTPUTS_MAX && (outputs.length === waiting.length || isTrickle);
+    if (isSmall && !isCovered && now < dueAt) return { kind: 'wait', until: dueAt };
     return { ...order, outputs };
   }
 
@@ -179,8 +174,7 @@ export class CollectionPlanner {
     this.#lastError = culprit === 'idle' ? null : error;
     this.#failures += 1;
     if (culprit === 'host' || culprit === 'idle') this.#crashes += 1;
-    const full = Math.min(FOLD_RETRY_MS_MAX, FOLD_RETRY_MS_MIN * 2 ** (this.#failures - 1));
-    this.#retryAt = now + full / 2 + (this.#prng.next() * full) / 2;
+    this.#retryAt = now + backOffMs(this.#prng, this.#failures, FOLD_RETRY_MS_MAX, FOLD_RETRY_MS_MIN);
     const isHopeless = culprit === 'master' || this.#crashes >= FOLD_CRASHES_MAX;
     // After the operator resumes the job, the count starts again.
     if (isHopeless) this.#resetErrors();
@@ -209,36 +203,30 @@ export function mayCollect({ state, reason }: Pick<JobView, 'state' | 'reason'>)
  * those after a failed point do not count: they cannot be folded before that point is retried, and the rest of the job
  * should still be completed.
  */
-export function backlogOf(
-  job: Pick<CollectedJob, 'spec' | 'coverage' | 'skipped' | 'firstFailed' | 'outputs'>,
-  collecting: CollectMode | null,
-  outputs = job.outputs,
-): string | null {
+export function backlogOf(job: CollectedJob, collecting: CollectMode | null, outputs = job.outputs): string | null {
   if (!job.spec.collects || outputs.length < FOLD_BACKLOG_MAX) return null;
   const count = collecting === 'in-order' && isBlocked(job) ? countReady(job, outputs) : outputs.length;
   return count < FOLD_BACKLOG_MAX ? null : `its Master has ${count} outputs to fold`;
 }
 
 /** Whether the first open point has failed. */
-function isBlocked(job: Pick<CollectedJob, 'spec' | 'coverage' | 'skipped' | 'firstFailed'>): boolean {
+function isBlocked(job: CollectedJob): boolean {
   return job.firstFailed?.start === passedEnd(job, job.spec.start);
 }
 
 /** The number of outputs without an open point before them. */
-function countReady(job: Pick<CollectedJob, 'spec' | 'coverage' | 'skipped'>, outputs: readonly Output[]): number {
+function countReady(job: CollectedJob, outputs: readonly Output[]): number {
   const open = passedEnd(job, job.spec.start);
   const first = outputs.findIndex(({ start }) => start >= open);
   return first === -1 ? outputs.length : first;
 }
 
-/** Returns as many outputs as fit into one order, but at least one. */
-function cut(outputs: readonly Output[]): readonly Output[] {
-  let bytes = 0;
-  let count = 0;
-  for (const { handle } of outputs) {
-    bytes += handle.bytes;
-    if (count > 0 && (bytes > FOLD_BYTES_MAX || count === FOLD_OUTPUTS_MAX)) break;
-    count += 1;
+/** Returns the longest prefix whose total size is within the limit, but at least the first item. */
+export function firstWithin<T>(items: readonly T[], sizeOf: (item: T) => number, sizeMax: number): readonly T[] {
+  let sum = 0;
+  for (const [index, item] of items.entries()) {
+    sum += sizeOf(item);
+    if (index > 0 && sum > sizeMax) return items.slice(0, index);
   }
-  return outputs.slice(0, count);
+  return items;
 }

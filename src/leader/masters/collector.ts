@@ -7,11 +7,9 @@
  */
 
 import { must } from '../../base/assert.ts';
-import type { Logger } from '../../base/logger.ts';
-import type { Prng } from '../../base/prng.ts';
 import type { JobId, LogIndex } from '../../base/types.ts';
-import type { Clock, CollectOrder, CollectResult, Executor } from '../../protocol/interfaces/env.ts';
-import type { Done, Result } from '../../protocol/interfaces/node-api.ts';
+import type { CollectOrder, CollectResult, Executor } from '../../protocol/interfaces/env.ts';
+import { type LeaderContext, proposalError } from '../../protocol/interfaces/leader-context.ts';
 import type { Command } from '../../state/commands/table.ts';
 import type { StateEvent } from '../../state/model/events.ts';
 import type { Outcome } from '../../state/model/outcomes.ts';
@@ -37,14 +35,9 @@ interface Watch {
   nextStepAt: number;
 }
 
-export interface CollectorOptions {
+export interface CollectorOptions extends LeaderContext<'clock' | 'prng' | 'log' | 'stamp' | 'propose'> {
   readonly table: Pick<StateView, 'job'>;
-  readonly clock: Clock;
-  readonly prng: Prng;
   readonly executor: Pick<Executor, 'types' | 'takesCode' | 'fold'>;
-  readonly log: Logger;
-  readonly stamp: () => number;
-  readonly propose: (command: Command, done: Done<Outcome>) => void;
   /** The Master of a job that keeps its outputs may no longer be behind, which no entry would say. */
   readonly stepEnded: (job: JobId) => void;
 }
@@ -116,7 +109,6 @@ export class Collector {
   }
 
   tick(): void {
-    if (this.#watches.size === 0) return;
     const now = this.#options.clock.now();
     for (const watch of this.#watches.values()) {
       if (watch.busy === null && watch.planner !== null && now >= watch.nextStepAt) {
@@ -248,7 +240,7 @@ export class Collector {
       watch.busy = null;
       watch.nextStepAt = 0;
       this.#stepEnded(watch.job);
-      const error = refusalOf(result);
+      const error = proposalError(result);
       if (result.ok && error === null) return done(result.value);
       log.warn({ job: watch.job, command: command.kind, why: error }, 'fold-refused');
       planner.failed({ culprit: 'node', error: error ?? '' }, clock.now());
@@ -265,9 +257,4 @@ export class Collector {
     watch.busy.cancel();
     watch.busy = null;
   }
-}
-
-function refusalOf(result: Result<Outcome>): string | null {
-  if (!result.ok) return result.error.message;
-  return result.value.kind === 'refused' ? result.value.detail : null;
 }

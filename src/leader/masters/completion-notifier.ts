@@ -10,18 +10,16 @@
  */
 
 import { must } from '../../base/assert.ts';
-import type { Logger } from '../../base/logger.ts';
-import type { Prng } from '../../base/prng.ts';
 import type { JobId } from '../../base/types.ts';
-import type { Clock, Executor } from '../../protocol/interfaces/env.ts';
+import type { Executor } from '../../protocol/interfaces/env.ts';
 import type { HookAnswer, HookClient } from '../../protocol/interfaces/hook-client.ts';
-import type { Done, NoticeFailure } from '../../protocol/interfaces/node-api.ts';
-import type { Command } from '../../state/commands/table.ts';
+import type { LeaderContext } from '../../protocol/interfaces/leader-context.ts';
+import type { NoticeFailure } from '../../protocol/interfaces/node-api.ts';
 import { type HookRight, HTTP, hiddenCause } from '../../state/model/hook-rights.ts';
 import type { JobReport } from '../../state/model/job-type.ts';
-import type { Outcome } from '../../state/model/outcomes.ts';
 import { undeliveredPause } from '../../state/model/pause-notices.ts';
-import type { JobView, StateView } from '../../state/model/views.ts';
+import type { JobView } from '../../state/model/views.ts';
+import { backOffMs } from '../dispatch/retry-backoff.ts';
 import { masterCall, reportOf } from './job-report.ts';
 import { masterTypeOf, noMaster } from './master-type.ts';
 import { noticeBody } from './notice-text.ts';
@@ -61,15 +59,10 @@ interface Notice extends Subject {
   busy: boolean;
 }
 
-export interface CompletionNotifierOptions {
-  readonly table: Pick<StateView, 'job'>;
-  readonly clock: Clock;
-  readonly prng: Prng;
+export interface CompletionNotifierOptions
+  extends LeaderContext<'table' | 'clock' | 'prng' | 'log' | 'stamp' | 'propose'> {
   readonly hooks: HookClient;
   readonly executor: Pick<Executor, 'types' | 'takesCode' | 'oversee'>;
-  readonly log: Logger;
-  readonly stamp: () => number;
-  readonly propose: (command: Command, done: Done<Outcome>) => void;
 }
 
 export class CompletionNotifier {
@@ -229,8 +222,9 @@ export class CompletionNotifier {
   }
 
   #scheduleRetry(notice: Notice): void {
-    const full = Math.min(NOTICE_RETRY_MS_MAX, NOTICE_RETRY_MS_MIN * 2 ** Math.max(0, notice.tries - 1));
-    notice.nextTryAt = this.#options.clock.now() + full / 2 + (this.#options.prng.next() * full) / 2;
+    const { clock, prng } = this.#options;
+    notice.nextTryAt =
+      clock.now() + backOffMs(prng, Math.max(1, notice.tries), NOTICE_RETRY_MS_MAX, NOTICE_RETRY_MS_MIN);
   }
 }
 

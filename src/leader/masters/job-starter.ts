@@ -9,17 +9,14 @@
 import { unreachable } from '../../base/assert.ts';
 import { IndexedHeap } from '../../base/indexed-heap.ts';
 import { isoTime } from '../../base/iso-time.ts';
-import type { Logger } from '../../base/logger.ts';
-import type { Prng } from '../../base/prng.ts';
 import type { JobId } from '../../base/types.ts';
-import type { Clock, Executor, StartOrder, StartResult } from '../../protocol/interfaces/env.ts';
-import type { Done } from '../../protocol/interfaces/node-api.ts';
+import type { Executor, StartOrder, StartResult } from '../../protocol/interfaces/env.ts';
+import type { LeaderContext } from '../../protocol/interfaces/leader-context.ts';
 import type { Command } from '../../state/commands/table.ts';
 import type { Controls } from '../../state/model/job-types.ts';
-import type { Outcome } from '../../state/model/outcomes.ts';
 import { REASONS } from '../../state/model/reasons.ts';
 import { awaitsStart } from '../../state/model/spec-changes.ts';
-import type { JobView, StateView } from '../../state/model/views.ts';
+import type { JobView } from '../../state/model/views.ts';
 import { qualified } from '../../state/namespaces/namespace.ts';
 import { OUTAGE_PAUSE_MS_MAX } from '../dispatch/outage-tracker.ts';
 import { backOffMs } from '../dispatch/retry-backoff.ts';
@@ -32,21 +29,15 @@ export const STARTS_AT_ONCE_MAX = 2;
 interface Starting {
   readonly job: JobView;
   /** Among equals, jobs start in this order. */
-  readonly place: number;
+  readonly sequence: number;
   /** Monotonic time of the next attempt. */
   retryAt: number;
   /** Attempts that found an outage, since when (epoch ms), and the last reason. */
   held: { readonly attempts: number; readonly since: number; readonly reason: string } | null;
 }
 
-export interface JobStarterOptions {
-  readonly table: Pick<StateView, 'job' | 'dataset'>;
-  readonly clock: Clock;
-  readonly prng: Prng;
+export interface JobStarterOptions extends LeaderContext<'table' | 'clock' | 'prng' | 'log' | 'stamp' | 'propose'> {
   readonly executor: Pick<Executor, 'types' | 'takesCode' | 'prepare'>;
-  readonly log: Logger;
-  readonly stamp: () => number;
-  readonly propose: (command: Command, done: Done<Outcome>) => void;
 }
 
 export class JobStarter {
@@ -56,7 +47,7 @@ export class JobStarter {
   readonly #early = new IndexedHeap<Starting>((one, other) => isBefore(one, other, startOf(one) - startOf(other)));
   /** These jobs wait for their next attempt. */
   readonly #due = new IndexedHeap<Starting>((one, other) => isBefore(one, other, one.retryAt - other.retryAt));
-  #places = 0;
+  #lastSequence = 0;
   #preparing = 0;
 
   constructor(options: JobStarterOptions) {
@@ -68,7 +59,7 @@ export class JobStarter {
     const { id } = job.spec;
     if (!awaitsStart(job)) return this.#forget(id);
     if (this.#starting.has(id) || !this.#hasMaster(job)) return;
-    const starting = { job, place: ++this.#places, retryAt: 0, held: null };
+    const starting = { job, sequence: ++this.#lastSequence, retryAt: 0, held: null };
     this.#starting.set(id, starting);
     this.#early.set(starting);
   }
@@ -204,5 +195,5 @@ function startOf({ job }: Starting): number {
 }
 
 function isBefore(one: Starting, other: Starting, differenceMs: number): boolean {
-  return differenceMs === 0 ? one.place < other.place : differenceMs < 0;
+  return differenceMs === 0 ? one.sequence < other.sequence : differenceMs < 0;
 }

@@ -1,15 +1,8 @@
-/**
- * ProgressNotifier: calls the Masters of jobs when their jobs progress. Runs on the leader only.
- *
- * A Master is called at most once per MASTER_PROGRESS_MS, one call at a time, and only if something changed. A failed
- * call is not repeated, because the next report is more recent anyway. The end of a run is reported reliably, by
- * completion-notifier.ts.
- */
-import type { Logger } from '../../base/logger.ts';
 import type { JobId } from '../../base/types.ts';
-import type { Clock, Executor } from '../../protocol/interfaces/env.ts';
+import type { Executor } from '../../protocol/interfaces/env.ts';
+import type { LeaderContext } from '../../protocol/interfaces/leader-context.ts';
 import { isFinished } from '../../state/job/job-lifecycle.ts';
-import type { JobView, StateView } from '../../state/model/views.ts';
+import type { JobView } from '../../state/model/views.ts';
 import { masterCall } from './job-report.ts';
 import { masterTypeOf } from './master-type.ts';
 
@@ -25,11 +18,8 @@ interface Watch {
   nextAt: number;
 }
 
-export interface ProgressNotifierOptions {
-  readonly table: Pick<StateView, 'job'>;
-  readonly clock: Clock;
+export interface ProgressNotifierOptions extends LeaderContext<'table' | 'clock' | 'log'> {
   readonly executor: Pick<Executor, 'types' | 'takesCode' | 'oversee'>;
-  readonly log: Logger;
 }
 
 export class ProgressNotifier {
@@ -63,7 +53,6 @@ export class ProgressNotifier {
   }
 
   tick(): void {
-    if (this.#watches.size === 0) return;
     const now = this.#options.clock.now();
     for (const watch of this.#watches.values()) {
       if (this.#calling >= MASTER_CALLS_MAX) return;

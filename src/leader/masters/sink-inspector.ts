@@ -9,23 +9,20 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
-import type { Logger } from '../../base/logger.ts';
-import type { Prng } from '../../base/prng.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { JobId, Range } from '../../base/types.ts';
-import type { Clock, Executor, Inspection } from '../../protocol/interfaces/env.ts';
+import type { Executor, Inspection } from '../../protocol/interfaces/env.ts';
+import type { LeaderContext } from '../../protocol/interfaces/leader-context.ts';
 import type { Done } from '../../protocol/interfaces/node-api.ts';
-import type { Command } from '../../state/commands/table.ts';
 import { awaitsSink } from '../../state/job/sink-record.ts';
 import { IntervalSet } from '../../state/model/interval-set.ts';
-import type { Outcome } from '../../state/model/outcomes.ts';
 import { hasCause } from '../../state/model/reasons.ts';
 import type { Requester } from '../../state/model/requester.ts';
 import { pointsOf } from '../../state/model/selection.ts';
 import { LOST_RANGES_MAX } from '../../state/model/sink-types.ts';
-import type { JobView, StateView } from '../../state/model/views.ts';
-import { masterCall } from './job-report.ts';
-import { masterTypeOf, noMaster } from './master-type.ts';
+import type { JobView } from '../../state/model/views.ts';
+import { backOffMs } from '../dispatch/retry-backoff.ts';
+import { masterJob, masterTypeOf, noMaster } from './master-type.ts';
 
 /** Concurrent questions for open jobs, and as many on request. Each needs a job host. */
 export const INSPECTIONS_MAX = 4;
@@ -51,14 +48,8 @@ interface Watch {
   lastError: string | null;
 }
 
-export interface SinkInspectorOptions {
-  readonly table: Pick<StateView, 'job' | 'protocol'>;
-  readonly clock: Clock;
-  readonly prng: Prng;
+export interface SinkInspectorOptions extends LeaderContext<'table' | 'clock' | 'prng' | 'log' | 'stamp' | 'propose'> {
   readonly executor: Pick<Executor, 'types' | 'takesCode' | 'inspect'>;
-  readonly log: Logger;
-  readonly stamp: () => number;
-  readonly propose: (command: Command, done: Done<Outcome>) => void;
 }
 
 export class SinkInspector {
@@ -121,7 +112,6 @@ export class SinkInspector {
   }
 
   tick(): void {
-    if (this.#due.size === 0) return;
     const now = this.#options.clock.now();
     for (const watch of this.#due) {
       if (this.#asking >= INSPECTIONS_MAX) return;
@@ -202,9 +192,9 @@ export class SinkInspector {
 
   #ask(job: JobView, isFinal: boolean, done: (inspection: Inspection) => void): void {
     const { executor, table } = this.#options;
-    const { kind: _, report, ...call } = masterCall('progress', job);
+    const { spec, end } = job;
     if (masterTypeOf(job.spec, executor)?.inspectsSink === true) {
-      return executor.inspect({ ...call, job: report.job, start: report.start, end: job.end, isFinal }, (found) =>
+      return executor.inspect({ ...masterJob(spec), start: spec.start, end, isFinal }, (found) =>
         done(found.kind === 'failed' || table.protocol >= SINCE.sqlRows ? found : { ...found, details: undefined }),
       );
     }
@@ -219,8 +209,8 @@ export class SinkInspector {
     log.warn({ job: watch.job, why: error }, 'sink-not-inspected');
     watch.lastError = error;
     watch.errors = isOutage ? 0 : watch.errors + 1;
-    const full = Math.min(INSPECTION_RETRY_MS_MAX, INSPECTION_RETRY_MS_MIN * 2 ** watch.failures++);
-    watch.retryAt = clock.now() + full / 2 + (prng.next() * full) / 2;
+    watch.failures++;
+    watch.retryAt = clock.now() + backOffMs(prng, watch.failures, INSPECTION_RETRY_MS_MAX, INSPECTION_RETRY_MS_MIN);
     this.#due.add(watch);
     if (watch.errors < INSPECTION_ERRORS_MAX) return;
     Object.assign(watch, { isBusy: true, failures: 0, errors: 0, lastError: null });

@@ -10,11 +10,10 @@
  */
 
 import { must } from '../../base/assert.ts';
-import type { Logger } from '../../base/logger.ts';
-import { type Prng, randomId } from '../../base/prng.ts';
+import { append } from '../../base/maps.ts';
+import { randomId } from '../../base/prng.ts';
 import type { Incarnation, NodeId } from '../../base/types.ts';
-import type { Clock } from '../../protocol/interfaces/env.ts';
-import type { Done } from '../../protocol/interfaces/node-api.ts';
+import { type LeaderContext, proposalError } from '../../protocol/interfaces/leader-context.ts';
 import type {
   LoadOrder,
   OrderAnswer,
@@ -22,10 +21,8 @@ import type {
   PartitionOrder,
   StepOrder,
 } from '../../protocol/wire/partition-messages.ts';
-import type { Command } from '../../state/commands/table.ts';
-import type { Outcome } from '../../state/model/outcomes.ts';
 import type { PartitionsView, Step } from '../../state/model/partition-types.ts';
-import type { JobView, StateView } from '../../state/model/views.ts';
+import type { JobView } from '../../state/model/views.ts';
 import { fullnessOf, slicesOfPartition } from '../../state/partitions/partition-log.ts';
 import { failureText, PARTITION_BACKLOG_MAX } from '../../state/partitions/positions.ts';
 import { mayCollect } from '../masters/collection-planner.ts';
@@ -80,16 +77,10 @@ interface Moving {
   isProposed: boolean;
 }
 
-export interface JobCoordinatorOptions {
-  readonly table: Pick<StateView, 'worker'>;
-  readonly clock: Clock;
-  readonly prng: Prng;
-  readonly log: Logger;
+export interface JobCoordinatorOptions extends LeaderContext<'table' | 'clock' | 'prng' | 'log' | 'stamp' | 'propose'> {
   readonly warmUpPieceRows?: number | undefined;
   /** Whether a worker is about to end, so that its partitions have only seconds to move. */
   readonly isStopping: (worker: NodeId) => boolean;
-  readonly stamp: () => number;
-  readonly propose: (command: Command, done: Done<Outcome>) => void;
   readonly send: (to: NodeId, message: PartitionOrder) => void;
   /** Asks for `drive` at the end of the turn. */
   readonly changed: () => void;
@@ -148,7 +139,9 @@ export class JobCoordinator {
   /** Begins the moves that are due. A candidate without `room` receives only partitions that have no owner. */
   place(candidates: readonly Candidate[]): void {
     const { list } = this.view;
-    const ready = new Set<NodeId | null>(candidates.flatMap(({ id, standing }) => (standing === 'ready' ? [id] : [])));
+    const ready = new Set<NodeId | null>(
+      candidates.flatMap(({ id, availability }) => (availability === 'ready' ? [id] : [])),
+    );
     const receiving = new Set<NodeId | null>();
     for (const [partition, move] of this.#moves) {
       if (!move.isProposed && !ready.has(move.to)) this.#moves.delete(partition);
@@ -176,8 +169,8 @@ export class JobCoordinator {
     const kept = new Map<NodeId, number[]>();
     for (const [partition, { owner }] of this.view.list.entries()) {
       const receiver = this.#moves.get(partition)?.to ?? null;
-      if (owner !== null) addTo(kept, owner, partition);
-      if (receiver !== null && receiver !== owner) addTo(kept, receiver, partition);
+      if (owner !== null) append(kept, owner, partition);
+      if (receiver !== null && receiver !== owner) append(kept, receiver, partition);
     }
     for (const worker of this.#holders.keys()) if (!kept.has(worker)) this.forget(worker);
     for (const [worker, partitions] of kept) {
@@ -226,10 +219,10 @@ export class JobCoordinator {
     const prepared = new Map<NodeId | null, number[]>();
     for (const [partition, move] of this.#moves) {
       // A partition that stands still anyway gains nothing by a warm-up.
-      const isAtWork = this.#isActive && this.view.list[partition]!.owner !== null;
-      if (move.isProposed || (move.loadsLeft > 0 && isAtWork)) continue;
+      const isInUse = this.#isActive && this.view.list[partition]!.owner !== null;
+      if (move.isProposed || (move.loadsLeft > 0 && isInUse)) continue;
       move.isProposed = true;
-      addTo(prepared, move.to, partition);
+      append(prepared, move.to, partition);
     }
     for (const [worker, partitions] of prepared) {
       const owner = worker === null ? null : { worker, incarnation: table.worker(worker)?.incarnation ?? 0 };
@@ -245,8 +238,16 @@ export class JobCoordinator {
     const incarnation = this.#options.table.worker(id)?.incarnation;
     if (known !== undefined || incarnation === undefined) return known ?? null;
     const holder: Holder = {
-      ...{ id, incarnation, loaded: new Map(), orders: new Map(), isCommitting: false, isWarm: false },
-      ...{ failures: 0, crashes: 0, retryAt: Number.NEGATIVE_INFINITY, error: null },
+      id,
+      incarnation,
+      loaded: new Map(),
+      orders: new Map(),
+      isCommitting: false,
+      isWarm: false,
+      failures: 0,
+      crashes: 0,
+      retryAt: Number.NEGATIVE_INFINITY,
+      error: null,
     };
     this.#holders.set(id, holder);
     return holder;
@@ -321,7 +322,7 @@ export class JobCoordinator {
     holder.isCommitting = true;
     propose({ kind: 'step', at: stamp(), job: this.job.spec.id, step }, (result) => {
       holder.isCommitting = false;
-      const error = result.ok ? refusalOf(result.value) : result.error.message;
+      const error = proposalError(result);
       if (error !== null) return this.#failed(holder, { kind: 'failed', culprit: 'node', error });
       holder.failures = 0;
       holder.crashes = 0;
@@ -344,14 +345,4 @@ export class JobCoordinator {
     holder.failures = 0;
     propose({ kind: 'partitions-failed', at: stamp(), job, error: `${holder.id}: ${error}` }, () => {});
   }
-}
-
-function refusalOf(outcome: Outcome): string | null {
-  return outcome.kind === 'refused' ? outcome.detail : null;
-}
-
-function addTo<K>(lists: Map<K, number[]>, key: K, value: number): void {
-  const list = lists.get(key);
-  if (list === undefined) lists.set(key, [value]);
-  else list.push(value);
 }

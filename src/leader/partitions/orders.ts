@@ -9,13 +9,13 @@ import {
   STEP_OUTPUTS_MAX,
   type StepOrder,
 } from '../../protocol/wire/partition-messages.ts';
-import type { Output } from '../../state/model/job-types.ts';
 import type { PartitionsView } from '../../state/model/partition-types.ts';
 import { OPEN_END } from '../../state/model/stream-types.ts';
 import type { JobView } from '../../state/model/views.ts';
 import { LOG_CHUNKS_MAX, slicesOfPartition } from '../../state/partitions/partition-log.ts';
 import { coveredEnd, hasAllOutputs } from '../../state/partitions/positions.ts';
 import { slicesOf } from '../../state/streams/slices.ts';
+import { firstWithin } from '../masters/collection-planner.ts';
 
 /** Outputs of one step, which its owner holds in memory with their results. A single output may be larger. */
 export const STEP_BYTES_MAX = 8 * MIB;
@@ -60,10 +60,10 @@ export function stepOrder(
   const isLast = from === end;
   if (working.length === 0 || (isLast && !hasAllOutputs(job))) return null;
   const ready = job.outputs.filter(({ start }) => from <= start && start < end);
-  const outputs = cut(ready);
+  const outputs = firstWithin(ready.slice(0, STEP_OUTPUTS_MAX), ({ handle }) => handle.bytes, STEP_BYTES_MAX);
   const to = ready[outputs.length]?.start ?? end;
   const taken = isLast
-    ? working.slice(0, finishCount(view, working))
+    ? firstWithin(working, (one) => list[one]!.keys, FINISH_KEYS_MAX)
     : working.filter((one) => list[one]!.position < to);
   const parts = taken.map((partition) => {
     const { epoch, position, lastStep, skipsBelow } = list[partition]!;
@@ -71,32 +71,6 @@ export function stepOrder(
     return { partition, lastStep, changes: changes.rows[partition]!, epoch, from: position, skipsBelow: skips };
   });
   return { type: 'step-partitions', job: keyedJob(job, view), parts, to, isLast, outputs, schema: results.schema };
-}
-
-/** As many outputs as fit into one step, but at least one. */
-function cut(outputs: readonly Output[]): readonly Output[] {
-  const count = countWithin(
-    outputs.slice(0, STEP_OUTPUTS_MAX).map(({ handle }) => handle.bytes),
-    STEP_BYTES_MAX,
-  );
-  return outputs.slice(0, count);
-}
-
-function finishCount({ list }: PartitionsView, numbers: readonly number[]): number {
-  return countWithin(
-    numbers.map((partition) => list[partition]!.keys),
-    FINISH_KEYS_MAX,
-  );
-}
-
-/** How many of the first sizes are within the limit together; one even if it is larger. */
-function countWithin(sizes: readonly number[], limit: number): number {
-  let sum = 0;
-  for (const [at, size] of sizes.entries()) {
-    sum += size;
-    if (at > 0 && sum > limit) return at;
-  }
-  return sizes.length;
 }
 
 function keyedJob({ spec }: JobView, { list }: PartitionsView): KeyedJob {

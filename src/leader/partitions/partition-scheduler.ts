@@ -5,16 +5,17 @@
  * when tasks would be in the way of steps.
  */
 
+import { addCount } from '../../base/maps.ts';
 import type { JobId, NodeId } from '../../base/types.ts';
 import type { OwnerMessage } from '../../protocol/wire/partition-messages.ts';
 import type { StateEvent } from '../../state/model/events.ts';
 import { exclusionFrom } from '../../state/model/requirements.ts';
-import type { JobView, StateView, WorkerView } from '../../state/model/views.ts';
+import type { JobView, WorkerView } from '../../state/model/views.ts';
 import { hasLabels } from '../../state/model/worker-labels.ts';
 import { offersFor } from '../../state/namespaces/namespace.ts';
 import { PARTITION_BACKLOG_MAX } from '../../state/partitions/positions.ts';
 import { JobCoordinator, type JobCoordinatorOptions } from './job-coordinator.ts';
-import type { Candidate, Standing } from './placement.ts';
+import type { Availability, Candidate } from './placement.ts';
 
 /** A worker whose session ended gets partitions of others only after this time, in case it crashes again. */
 export const RETURN_DELAY_MS = 5_000;
@@ -22,9 +23,8 @@ export const RETURN_DELAY_MS = 5_000;
 const PLACE_EVERY_MS = 100;
 
 export interface PartitionSchedulerOptions extends Omit<JobCoordinatorOptions, 'changed'> {
-  readonly table: Pick<StateView, 'job' | 'jobs' | 'worker' | 'workers'>;
   readonly wake: () => void;
-  readonly standingOf: (worker: WorkerView) => Standing;
+  readonly availabilityOf: (worker: WorkerView) => Availability;
   /** The answers of `isBehind` or `isCold` for this job may have changed. */
   readonly mayGrant: (job: JobId) => void;
 }
@@ -79,7 +79,7 @@ export class PartitionScheduler {
 
   /** Whether a task of the job is better left to other workers. */
   isCold(worker: NodeId, job: JobView): boolean {
-    const { table, standingOf, clock } = this.#options;
+    const { table, availabilityOf, clock } = this.#options;
     const coordinator = this.#coordinators.get(job.spec.id);
     if (coordinator === undefined) return false;
     const warm = coordinator.warmWorkers().filter((id) => {
@@ -87,7 +87,7 @@ export class PartitionScheduler {
       const isOfJob = (epoch: number) => job.tasks.some((task) => task.epoch === epoch);
       // One whose slots are all taken by other jobs may keep them for long.
       const hasSlot = other !== undefined && (other.leaseCount < other.slots || other.epochs.some(isOfJob));
-      return hasSlot && standingOf(other) === 'ready';
+      return hasSlot && availabilityOf(other) === 'ready';
     });
     const preferred = coordinator.affinity.preferred(job, warm, clock.now());
     return preferred.length > 0 && !preferred.includes(worker);
@@ -97,7 +97,7 @@ export class PartitionScheduler {
   countByOwner(): ReadonlyMap<NodeId, number> {
     const counts = new Map<NodeId, number>();
     for (const { view } of this.#coordinators.values()) {
-      for (const { owner } of view.list) if (owner !== null) counts.set(owner, (counts.get(owner) ?? 0) + 1);
+      for (const { owner } of view.list) if (owner !== null) addCount(counts, owner, 1);
     }
     return counts;
   }
@@ -131,14 +131,14 @@ export class PartitionScheduler {
   }
 
   #place(now: number): void {
-    const { table, standingOf, stamp } = this.#options;
+    const { table, availabilityOf, stamp } = this.#options;
     this.#placeAt = now + PLACE_EVERY_MS;
     for (const [worker, at] of this.#endedAt) if (now - at >= RETURN_DELAY_MS) this.#endedAt.delete(worker);
     const loads = this.countByOwner();
     const candidateOf = (worker: WorkerView): Candidate => {
       const { id, slots } = worker;
       const room = this.#endedAt.has(id) ? 0 : Number.POSITIVE_INFINITY;
-      return { id, slots, standing: standingOf(worker), load: loads.get(id) ?? 0, room };
+      return { id, slots, availability: availabilityOf(worker), load: loads.get(id) ?? 0, room };
     };
     for (const [id, coordinator] of this.#coordinators) {
       const { spec, startedAt, waitsFor, submitter } = coordinator.job;

@@ -8,12 +8,12 @@
 import type { NodeId } from '../../base/types.ts';
 
 /** A silent worker keeps its partitions and its share, and gets no further ones. One that is leaving has no share. */
-export type Standing = 'ready' | 'silent' | 'leaving';
+export type Availability = 'ready' | 'silent' | 'leaving';
 
 export interface Candidate {
   readonly id: NodeId;
   readonly slots: number;
-  readonly standing: Standing;
+  readonly availability: Availability;
   /** Partitions that it owns of all jobs; among equals, the one with the fewest gets the next. */
   readonly load: number;
   /** Partitions with an owner that may begin to move to it now. */
@@ -41,26 +41,29 @@ interface Account extends Candidate {
 
 /** @param candidates all workers that can run the job, and those that have partitions of it */
 export function planMoves(partitions: readonly Placed[], candidates: readonly Candidate[]): Move[] {
-  const slotsOf = ({ standing, slots }: Candidate): number => (standing === 'leaving' ? 0 : slots);
-  const one = candidates.reduce((sum, candidate) => sum + slotsOf(candidate), 0);
+  const slotsOf = ({ availability, slots }: Candidate): number => (availability === 'leaving' ? 0 : slots);
+  // Surpluses are scaled by the total number of slots, so one partition weighs `totalSlots`.
+  const totalSlots = candidates.reduce((sum, candidate) => sum + slotsOf(candidate), 0);
   const accounts = new Map<NodeId | null, Account>(
     candidates.map((each) => [each.id, { ...each, surplus: -partitions.length * slotsOf(each), movable: [] }]),
   );
   const unowned: number[] = [];
   for (const [partition, { worker, isMoving }] of partitions.entries()) {
     const account = accounts.get(worker);
-    if (account !== undefined) account.surplus += one;
+    if (account !== undefined) account.surplus += totalSlots;
     if (!isMoving) (account?.movable ?? unowned).push(partition);
   }
-  const ready = [...accounts.values()].filter(({ standing }) => standing === 'ready');
-  const leaving = [...accounts.values()].flatMap(({ standing, movable }) => (standing === 'leaving' ? movable : []));
-  if (ready.length === 0) return one > 0 ? [] : leaving.map((partition) => ({ partition, to: null }));
+  const ready = [...accounts.values()].filter(({ availability }) => availability === 'ready');
+  const leaving = [...accounts.values()].flatMap(({ availability, movable }) =>
+    availability === 'leaving' ? movable : [],
+  );
+  if (ready.length === 0) return totalSlots > 0 ? [] : leaving.map((partition) => ({ partition, to: null }));
 
   const moves: Move[] = [];
   const neediest = (): Account => ready.reduce((best, next) => (goesFirst(next, best) ? next : best));
   // A move that has to wait is counted all the same, so that its partition does not go elsewhere meanwhile.
   const move = (partition: number, to: Account, mayWait: boolean): void => {
-    to.surplus += one;
+    to.surplus += totalSlots;
     if (!mayWait || to.room-- > 0) moves.push({ partition, to: to.id });
   };
   for (const partition of unowned) move(partition, neediest(), false);
@@ -68,9 +71,9 @@ export function planMoves(partitions: readonly Placed[], candidates: readonly Ca
   for (;;) {
     const to = neediest();
     const from = ready.reduce((best, next) => (goesFirst(best, next) ? next : best));
-    const partition = from.surplus - to.surplus > one ? from.movable.pop() : undefined;
+    const partition = from.surplus - to.surplus > totalSlots ? from.movable.pop() : undefined;
     if (partition === undefined) return moves;
-    from.surplus -= one;
+    from.surplus -= totalSlots;
     move(partition, to, true);
   }
 }

@@ -48,7 +48,8 @@ export class WarmUp {
 
   /** @param slices the whole changelog */
   next(slices: readonly Slice[], { now, idleAt }: Moment): NextLoad {
-    const [start, end] = [slices[0]?.start ?? 0, slices.at(-1)?.end ?? 0];
+    const start = slices[0]?.start ?? 0;
+    const end = slices.at(-1)?.end ?? 0;
     if (this.#begunAt === null) {
       this.#begunAt = now;
       this.#loaded = start;

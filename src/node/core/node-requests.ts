@@ -31,8 +31,7 @@ import type {
 } from '../../protocol/interfaces/node-api.ts';
 import type { Admission } from '../../protocol/wire/messages.ts';
 import type { RaftStatus } from '../../raft/core/types.ts';
-import type { Command } from '../../state/commands/table.ts';
-import { type Change, COMMANDS, encodeCommand } from '../../state/commands/table.ts';
+import { type Change, COMMANDS, type Command, type CommandOf, encodeCommand } from '../../state/commands/table.ts';
 import type { Annotations } from '../../state/model/annotations.ts';
 import type { HookRight } from '../../state/model/hook-rights.ts';
 import type { BrokenType, JobTypeInfo } from '../../state/model/job-type.ts';
@@ -55,6 +54,7 @@ export type NodePhase = 'new' | 'running' | 'draining' | 'stopped';
 export interface Leadership {
   readonly term: Term;
   readonly leader: Leader;
+  readonly replica: Replica;
   readonly members: MembershipController;
 }
 
@@ -141,7 +141,7 @@ export class NodeRequests implements NodeApi {
     const replica = this.#node.replica();
     // A worker-role node has no replica, so it has nothing to apply.
     const hasApplied =
-      replica === null ? config.role === 'worker' : replica.table.appliedIndex >= replica.standing().commit;
+      replica === null ? config.role === 'worker' : replica.table.appliedIndex >= replica.basicStatus().commit;
     return [
       { name: 'formed', ok: membership.clusterId !== null },
       { name: 'leader', ok: this.#node.leaderId() !== null },
@@ -187,19 +187,20 @@ export class NodeRequests implements NodeApi {
 
   changeMembers(request: MemberRequest, done: Done<void>, by?: Requester): void {
     const object = request.kind === 'add' ? request.member.id : request.kind === 'transfer' ? request.to : request.id;
-    const recordOf = (at: number) =>
-      ({ kind: 'record-change', at, action: `cluster ${request.kind}`, object }) as const;
+    const action = `cluster ${request.kind}` as const;
     if (request.kind === 'transfer') {
       // A leader that hands over commits nothing any more.
-      const isChange = object !== this.id && this.#node.replica()?.standing().voters.includes(object) === true;
-      this.#record(recordOf, isChange ? by : undefined, done, () => {
+      const isChange = object !== this.id && this.#node.replica()?.basicStatus().voters.includes(object) === true;
+      this.#record({ action, object }, isChange ? by : undefined, done, () => {
         this.#lead(done, ({ members }) => members.change(request, done));
       });
       return;
     }
     this.#lead(done, ({ leader, members }) => {
       // In the entry of the change itself: a leader that removes itself could add no other.
-      const record = this.#isAudited(by) ? encodeCommand({ ...recordOf(leader.clock.stamp()), by }) : undefined;
+      const record = this.#isAudited(by)
+        ? encodeCommand({ kind: 'record-change', at: leader.clock.stamp(), action, object, by })
+        : undefined;
       members.change(request, done, record);
     });
   }
@@ -281,9 +282,8 @@ export class NodeRequests implements NodeApi {
   }
 
   appendRows(group: AppendGroup, done: Done<readonly AppendOutcome[]>): void {
-    this.#lead(done, ({ leader }) => {
-      const command: Command = { kind: 'append-rows', at: 0, groups: [group] };
-      const refusal = must(this.#node.replica(), 'a leader has a replica').refusalOf(command);
+    this.#lead(done, ({ leader, replica }) => {
+      const refusal = replica.refusalOf({ kind: 'append-rows', at: 0, groups: [group] });
       // Checked alone, since one entry has the groups of many nodes.
       if (refusal !== null) done({ ok: false, error: refusal });
       else leader.appends.add(group, done);
@@ -304,13 +304,11 @@ export class NodeRequests implements NodeApi {
   }
 
   backup(done: Done<Uint8Array>, by?: Requester): void {
-    const recordOf = (at: number) => ({ kind: 'record-change', at, action: 'cluster backup', object: '' }) as const;
-    this.#record(recordOf, by, done, () => this.#backup(done));
+    this.#record({ action: 'cluster backup', object: '' }, by, done, () => this.#backup(done));
   }
 
   #backup(done: Done<Uint8Array>): void {
-    this.#lead(done, ({ leader }) => {
-      const replica = must(this.#node.replica(), 'a leader has a replica');
+    this.#lead(done, ({ leader, replica }) => {
       const clusterId = must(this.#node.membership.clusterId, 'a leader has a cluster');
       const at = leader.clock.stamp();
       replica.read((result) => {
@@ -347,10 +345,9 @@ export class NodeRequests implements NodeApi {
 
   drainWorker(id: NodeId, draining: boolean, done: Done<void>, by?: Requester): void {
     const action = draining ? 'worker drain' : 'worker drain --undo';
-    const recordOf = (at: number) => ({ kind: 'record-change', at, action, object: id }) as const;
     this.#lead(done, ({ leader }) => {
       leader.drain(id, draining, (result) => {
-        if (result.ok) this.#record(recordOf, by, done, () => done(result));
+        if (result.ok) this.#record({ action, object: id }, by, done, () => done(result));
         else done(result);
       });
     });
@@ -400,21 +397,20 @@ export class NodeRequests implements NodeApi {
 
   /** Adds a change without a command of its own to the audit log, then continues. */
   #record(
-    make: (at: number) => Omit<Extract<Command, { readonly kind: 'record-change' }>, 'by'>,
+    change: Pick<CommandOf<'record-change'>, 'action' | 'object'>,
     by: Requester | undefined,
     done: Done<never>,
     next: () => void,
   ): void {
     if (!this.#isAudited(by)) return next();
     this.#propose(
-      (at) => ({ ...make(at), by }),
+      (at) => ({ kind: 'record-change', at, ...change, by }),
       (result) => (result.ok ? next() : done(result)),
     );
   }
 
   #propose(make: (at: number) => Command, done: Done<Outcome>, by?: Requester): void {
-    this.#lead(done, ({ leader }) => {
-      const replica = must(this.#node.replica(), 'a leader has a replica');
+    this.#lead(done, ({ leader, replica }) => {
       const made = make(leader.clock.stamp());
       const command = this.#isAudited(by) ? ({ ...made, by } as Command) : made;
       replica.propose(command, (result) => {

@@ -35,16 +35,16 @@ import { InlineConsent } from './replica/inline-consent.ts';
 import { HEARTBEAT_TICKS, Replica, type ReplicaMessage } from './replica/replica.ts';
 
 /** 200 ms: an idle leader sends every second heartbeat, two in the shortest election timeout. */
-const CALM_TICK_MS = 2 * HEARTBEAT_TICKS * TICK_MS;
+const IDLE_TICK_MS = 2 * HEARTBEAT_TICKS * TICK_MS;
 /** An idle follower ticks when a heartbeat arrives. After this time one is overdue, and it ticks at the full rate. */
-const HEARTBEAT_OVERDUE_MS = CALM_TICK_MS + 2 * TICK_MS;
+const HEARTBEAT_OVERDUE_MS = IDLE_TICK_MS + 2 * TICK_MS;
 /** A tick that is late after a stall counts only this much of its delay: less than a heartbeat, far less than an election. */
 const LATE_MS_MAX = 4 * TICK_MS;
 /**
  * A node is idle when for this long no entry was applied and no message arrived but those that are sent periodically. The progress
  * of its own tasks does not count either, since it sets no deadline. With other members, their messages about that progress do.
  */
-const CALM_AFTER_MS = 1_000;
+const IDLE_AFTER_MS = 1_000;
 const PERIODIC: ReadonlySet<WireMessage['type']> = new Set([
   'heartbeat',
   'heartbeat-reply',
@@ -122,7 +122,7 @@ export class Node {
     this.#voterClocks = new VoterClocks({
       id: config.id,
       clock: env.clock,
-      send: (to, message) => this.#send(to, message),
+      send: this.#send,
     });
     this.#membership = new Membership({
       env: this.#env,
@@ -131,14 +131,14 @@ export class Node {
       formed: (formed) => this.#becomeReplica(formed),
       roster: () => this.#replica?.roster.members() ?? [],
       wasRemoved: (id) => this.#replica?.roster.wasRemoved(id) ?? false,
-      send: (to, message) => this.#send(to, message),
+      send: this.#send,
     });
     this.#inlineConsent = new InlineConsent({
       id: config.id,
       members: () => this.#membership.members(),
-      send: (to, message) => this.#send(to, message),
+      send: this.#send,
     });
-    this.#worker = config.slots === 0 ? null : this.#createWorker(config.slots);
+    this.#worker = config.slots === 0 ? null : this.#createWorker();
     this.api = new NodeRequests({
       env: this.#env,
       config,
@@ -172,7 +172,7 @@ export class Node {
     });
     this.#membership.start();
     this.#armTick();
-    this.#wake();
+    this.wake();
   }
 
   /** Makes the log smaller by a snapshot, unless that would have more bytes. */
@@ -183,11 +183,6 @@ export class Node {
   /** Ends the session of a worker that has said that all its job code has ended. */
   workerExited(worker: NodeId): void {
     this.#turn(() => this.#leadership?.leader.workerExited(worker, 'it has exited'));
-  }
-
-  /** Runs a turn without an event, after a change of what the Env answers. */
-  wake(): void {
-    this.#wake();
   }
 
   /**
@@ -210,7 +205,7 @@ export class Node {
     let deadline = timers.after(DRAIN_MS, () => executor.cutOff?.(awaitReport) === true || end(false));
     executor.beginStop?.();
     this.#worker.drain(() => end(true));
-    this.#wake();
+    this.wake();
   }
 
   /** Drains, hands the leadership over, then ends. */
@@ -247,7 +242,7 @@ export class Node {
   /** Runs one event, then the pump. Anything thrown is a broken invariant and ends the node. */
   #turn(run: () => void): void {
     if (this.#phase === 'stopped') return;
-    if (this.#runSafely(run)) this.#wake();
+    if (this.#runSafely(run)) this.wake();
   }
 
   #runSafely(run: () => void): boolean {
@@ -260,14 +255,15 @@ export class Node {
     }
   }
 
-  #wake(): void {
+  /** Schedules a run of the pump. The owner of the node calls this when an answer of the Env has changed. */
+  wake(): void {
     if (this.#pumpScheduled || this.#phase === 'stopped') return;
     this.#pumpScheduled = true;
     this.#env.timers.soon(() => {
       this.#pumpScheduled = false;
       if (this.#phase === 'stopped') return;
       this.#runSafely(() => {
-        if (this.#pump()) this.#wake();
+        if (this.#pump()) this.wake();
       });
     });
   }
@@ -292,7 +288,7 @@ export class Node {
     this.#runSafely(() => {
       run();
       // A drain may have ended in this turn.
-      if (this.#phase !== 'stopped' && this.#pump()) this.#wake();
+      if (this.#phase !== 'stopped' && this.#pump()) this.wake();
     });
   }
 
@@ -314,16 +310,16 @@ export class Node {
   }
 
   get #tickDelayMs(): number {
-    if (!this.#isCalm) return TICK_MS;
-    return this.#awaitsHeartbeat ? HEARTBEAT_OVERDUE_MS : CALM_TICK_MS;
+    if (!this.#isIdle) return TICK_MS;
+    return this.#awaitsHeartbeat ? HEARTBEAT_OVERDUE_MS : IDLE_TICK_MS;
   }
 
-  get #isCalm(): boolean {
-    return this.#tickedAt - this.#busyAt > CALM_AFTER_MS;
+  get #isIdle(): boolean {
+    return this.#tickedAt - this.#busyAt > IDLE_AFTER_MS;
   }
 
   get #awaitsHeartbeat(): boolean {
-    return this.#isCalm && this.#replica !== null && this.#leadership === null;
+    return this.#isIdle && this.#replica !== null && this.#leadership === null;
   }
 
   /** Outputs that a Master collects are more than progress, since a tick begins their fold. */
@@ -333,10 +329,10 @@ export class Node {
   }
 
   #busy(): void {
-    const wasCalm = this.#isCalm;
+    const wasIdle = this.#isIdle;
     this.#busyAt = this.#tickedAt;
     // A tick that is due already knows how late it is.
-    if (wasCalm && this.#env.clock.now() < this.#nextTickAt) this.#armTick();
+    if (wasIdle && this.#env.clock.now() < this.#nextTickAt) this.#armTick();
   }
 
   #tick(): void {
@@ -348,7 +344,7 @@ export class Node {
     for (; now - this.#tickedAt >= TICK_MS; this.#tickedAt += TICK_MS) this.#replica?.raft.tick();
     this.#replica?.tick(now);
     if (this.#replica !== null && this.#leadership !== null) {
-      this.#askClocks(this.#replica, this.#replica.standing().voters);
+      this.#askClocks(this.#replica, this.#replica.basicStatus().voters);
     }
     if ((this.#replica?.table.protocol ?? 0) >= SINCE.inlineOutputs) {
       this.#inlineConsent.update(this.#env.inlineBlobs?.isWilling() === true, now);
@@ -394,14 +390,12 @@ export class Node {
 
   // ---- leadership -------------------------------------------------------------------------------------------------
 
-  #createWorker(slots: number): Worker {
+  #createWorker(): Worker {
     return new Worker({
+      ...this.#config,
       env: this.#env,
       instanceId: this.#contents.instanceId,
-      address: this.#config.address,
-      slots,
       labels: this.#config.labels ?? [],
-      sessionTtlMs: this.#config.sessionTtlMs,
       isVoter: this.#config.role === 'voter',
       send: (message) => this.#sendToLeader(message),
       turn: (run) => this.#turn(run),
@@ -417,27 +411,19 @@ export class Node {
   #becomeReplica(contents: StoreContents, loaded?: StateMachine): void {
     const memberIds = () => this.#membership.members().map(({ id }) => id);
     this.#replica = new Replica({
+      ...this.#config,
       env: this.#env,
       id: this.#membership.memberId,
       contents,
       loaded,
-      costPerTurn: this.#config.costPerTurn,
-      snapshotEveryEntries: this.#config.snapshotEveryEntries,
-      logTailEntries: this.#config.logTailEntries,
-      snapshotEveryBytes: this.#config.snapshotEveryBytes,
-      logTailBytes: this.#config.logTailBytes,
-      snapshotChunkBytes: this.#config.snapshotChunkBytes,
-      stateHashEveryEntries: this.#config.stateHashEveryEntries,
-      stateBytesMax: this.#config.stateBytesMax,
       send: (to, message) => {
         if (this.#membership.reaches(to)) this.#send(nodeIdOf(to), message);
       },
-      protocolMax: this.#config.protocolMax,
       versions: {
         level: () => this.#features.level(memberIds()),
         refusal: (version) => this.#features.refusal(memberIds(), version),
       },
-      wake: () => this.#wake(),
+      wake: () => this.wake(),
       onApplied: (index, events) => {
         if (events.length === 0 || !events.every((event) => this.#isProgress(event))) this.#busy();
         for (const event of events) {
@@ -454,7 +440,7 @@ export class Node {
       },
     });
     this.#restored();
-    this.#wake();
+    this.wake();
   }
 
   #restored(): void {
@@ -479,7 +465,7 @@ export class Node {
   #followLeadership(): void {
     const replica = this.#replica;
     if (replica === null) return;
-    const { role, term, voters, commit } = replica.standing();
+    const { role, term, voters, commit } = replica.basicStatus();
     // Before the no-op of its own term is applied, the table may lack entries that the previous leader committed.
     const leads = role === 'leader' && replica.appliedTerm === term && this.#phase !== 'stopped';
     if (this.#leadership !== null && (!leads || term !== this.#leadership.term)) {
@@ -525,12 +511,10 @@ export class Node {
 
   #lead(replica: Replica, term: Term): Leadership {
     const leader = new Leader({
+      ...this.#config,
       env: this.#env,
       table: replica.table,
-      sessionTtlMs: this.#config.sessionTtlMs,
-      workersPerTtl: this.#config.workersPerTtl,
       ttlOf: (node) => (node === this.id ? undefined : this.#config.otherSessionTtlMs),
-      warmUpPieceRows: this.#config.warmUpPieceRows,
       propose: (command, done) => {
         const applied = this.#env.observer?.proposed();
         return replica.propose(command, (result) => {
@@ -538,25 +522,24 @@ export class Node {
           done(result);
         });
       },
-      stateBytesMax: this.#config.stateBytesMax,
       measure: (done) => replica.measure(done),
       fresh: () => replica.fresh(),
-      send: (to, message) => this.#send(to, message),
+      send: this.#send,
       listened: (node, address) => this.#reachable.has(node, address),
       isConnected: (node) => node === this.id || this.#membership.isConnected(node),
       protocolOf: (node) => this.#protocolOf(node),
-      wake: () => this.#wake(),
+      wake: () => this.wake(),
       voterClocks: {
         elapsedMs: this.#voterClocks.elapsedMs,
-        errorMs: (time) => this.#voterClocks.errorMs(replica.standing().voters, time),
+        errorMs: (time) => this.#voterClocks.errorMs(replica.basicStatus().voters, time),
       },
     });
     const members = new MembershipController({
       replica,
       clusterId: must(this.#membership.clusterId, 'a leader has a cluster'),
-      send: (to, message) => this.#send(to, message),
+      send: this.#send,
     });
-    return { term, leader, members };
+    return { term, leader, replica, members };
   }
 
   /** Returns null when the node is not connected. */
@@ -569,7 +552,7 @@ export class Node {
     if (leader === this.#knownLeader) return;
     this.#knownLeader = leader;
     if (this.#replica !== null) {
-      const { term } = this.#replica.standing();
+      const { term } = this.#replica.basicStatus();
       this.#env.log.info({ leader, term }, 'leader-changed');
       this.#env.observer?.leaderChanged?.(leader, term, this.#replica.table);
     }
@@ -577,14 +560,14 @@ export class Node {
     if (leader !== this.id) this.#handedOver?.();
     this.#worker?.leaderChanged();
     this.api.leaderFound(true);
-    for (const worker of this.#membership.connectedWorkers()) this.#sendLeader(worker);
+    for (const worker of this.#membership.connectedAs('worker')) this.#sendLeader(worker);
   }
 
   /** The leader that this node names to others: itself only once its leadership has begun. */
   #leaderId(): NodeId | null {
     if (this.#phase === 'stopped') return null;
     if (this.#replica === null) return this.#membership.likelyLeader;
-    const { role, leader } = this.#replica.standing();
+    const { role, leader } = this.#replica.basicStatus();
     if (role === 'leader') return this.#leadership === null ? null : this.id;
     return leader;
   }
@@ -598,7 +581,7 @@ export class Node {
     this.#env.log.info({ to: next }, 'leadership-transfer');
     this.#handedOver = done;
     this.#env.timers.after(HAND_OVER_MS, done);
-    this.#wake();
+    this.wake();
   }
 
   // ---- messages ---------------------------------------------------------------------------------------------------
@@ -639,16 +622,16 @@ export class Node {
   #sendLeader(to: NodeId): void {
     const replica = this.#replica;
     if (replica === null) return;
-    const { term } = replica.standing();
+    const { term } = replica.basicStatus();
     const { appliedIndex } = replica.table;
     const members = this.#membership.members();
     this.#send(to, { type: 'leader', leader: this.#leaderId(), term, members, appliedIndex });
   }
 
-  #send(to: NodeId, message: WireMessage): void {
+  readonly #send = (to: NodeId, message: WireMessage): void => {
     if (to !== this.id) return this.#env.network.send(to, message, channelOf(message));
     this.#env.timers.soon(() => this.#messageTurn(to, message));
-  }
+  };
 
   #sendToLeader(message: WorkerMessage): void {
     const leader = this.#leaderId();
@@ -664,7 +647,7 @@ export class Node {
     const isOwnReport = from === this.id && (message.type === 'report' || message.type === 'reported');
     if (!PERIODIC.has(message.type) && !isOwnReport) this.#busy();
     const receive = (): void => this.#receive(from, message);
-    if (this.#isCalm || this.#replica?.isAwaiting(message) === true) this.#turnAtOnce(receive);
+    if (this.#isIdle || this.#replica?.isAwaiting(message) === true) this.#turnAtOnce(receive);
     else this.#turn(receive);
   }
 
@@ -741,7 +724,7 @@ export class Node {
 
   /** Tells the other voters, which keep it for `polaris doctor`, and then ends this node. */
   #reportContradiction(replica: Replica, leader: NodeId, error: PolarisError): void {
-    const { commit, voters } = replica.standing();
+    const { commit, voters } = replica.basicStatus();
     this.#isContradicted = true;
     for (const to of new Set([leader, ...voters])) this.#send(to, { type: 'contradicted', commit });
     this.#env.timers.after(FAREWELL_MS, () => this.#turn(() => this.#env.fatal(error)));
@@ -767,7 +750,7 @@ export class Node {
   /** The log has changed the members. A node that was removed ends. */
   #membersChanged(): void {
     this.#membership.rosterChanged();
-    for (const worker of this.#membership.connectedWorkers()) this.#sendLeader(worker);
+    for (const worker of this.#membership.connectedAs('worker')) this.#sendLeader(worker);
     if (this.#replica !== null) {
       const members = this.#membership.members().map(({ id }) => id);
       this.#env.observer?.membersChanged?.(members, this.#replica.table);

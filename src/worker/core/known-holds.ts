@@ -10,6 +10,8 @@
  *
  * Time is an argument, in monotonic milliseconds.
  */
+
+import { setBounded } from '../../base/maps.ts';
 import { RETRY_AFTER_MS_MIN, readRetryAfter, retryAfterText } from '../../base/retry-after.ts';
 import type { Epoch, JobId } from '../../base/types.ts';
 import type { TaskOrder } from '../../protocol/wire/messages.ts';
@@ -39,10 +41,7 @@ export class KnownHolds {
     if (asked === null) return;
     const before = this.#holds.get(job);
     const until = Math.max(now + asked.ms, before?.metadata === metadata ? before.until : 0);
-    this.#holds.delete(job);
-    this.#holds.set(job, { until, reason: asked.reason, metadata, epoch, isKnown: false });
-    const [oldest] = this.#holds.keys();
-    if (this.#holds.size > JOBS_MAX && oldest !== undefined) this.#holds.delete(oldest);
+    setBounded(this.#holds, job, { until, reason: asked.reason, metadata, epoch, isKnown: false }, JOBS_MAX);
   }
 
   /** The leader has committed the end of a task. */
@@ -59,8 +58,8 @@ export class KnownHolds {
     const hold = this.#holds.get(job);
     if (hold === undefined) return null;
     const leftMs = hold.until - now;
-    const isUntold = !hold.isKnown && hold.metadata === metadata;
-    if (isUntold && leftMs >= RETRY_AFTER_MS_MIN) return retryAfterText(leftMs, hold.reason);
+    const isUnreported = !hold.isKnown && hold.metadata === metadata;
+    if (isUnreported && leftMs >= RETRY_AFTER_MS_MIN) return retryAfterText(leftMs, hold.reason);
     this.#holds.delete(job);
     return null;
   }

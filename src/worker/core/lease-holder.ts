@@ -486,9 +486,15 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     const isNews = ending !== null || cursor > lease.committed || claimed > lease.claimed || checkpoint !== null;
     if (!isNews && late.length === 0) return null;
     if (checkpoint !== null) pending.sent(sequence);
-    const report = { epoch, cursor, begun, claimed, ending, error, outputs, checkpoint };
     return {
-      ...report,
+      epoch,
+      cursor,
+      begun,
+      claimed,
+      ending,
+      error,
+      outputs,
+      checkpoint,
       ...(setAside.length > 0 && { setAside }),
       ...(late.length > 0 && { late }),
       ...(skipped > 0 && { skipped }),
@@ -642,7 +648,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
   /** A task claims what its moving window needs, or else `commitEvery` points. One that begins all its points at once claims them all. */
   #wantedClaim(lease: Lease<Order>, cursor: Point, time: ReportTime | undefined): Point {
     const { order, phase, begun, claimed, end, window, isSettingUp, isReleasing, isFenced } = lease;
-    const held = Math.max(cursor, Math.min(claimed, order.isClaiming ? end : claimed));
+    const held = Math.max(cursor, order.isClaiming ? Math.min(claimed, end) : claimed);
     const claims = order.isClaiming === true || order.options.delivery === 'at-most-once';
     if (!claims || phase !== 'running' || isSettingUp || isReleasing || isFenced) return held;
     const highest = this.#options.exposure(order) === 'task' ? end : forward(cursor, roomOf(lease), end);

@@ -94,7 +94,10 @@ export class MovingWindow {
     const roundGapMs = this.#width > 1 && callsPerMs > 0 ? Math.min(ROUND_GAP_MS_MAX, this.#width / callsPerMs) : 0;
     this.#cpuGapMs = computes ? QUICK_GAP_MS : Math.max(busyGapMs, roundGapMs);
     const ahead = (computes ? QUICK_MARGIN : MARGIN) * this.#pointsPerMs(begun, now, this.#cycleMs) * this.#cycleMs;
-    if (now - this.#newer.at >= this.#cycleMs) [this.#older, this.#newer] = [this.#newer, { at: now, begun }];
+    if (now - this.#newer.at >= this.#cycleMs) {
+      this.#older = this.#newer;
+      this.#newer = { at: now, begun };
+    }
     const round = this.#width * this.piece;
     // A task may report between two calls, and then begins the next ones at once.
     return Math.max(cursor + 2 * round, begun + Math.max(round, Math.round(ahead / this.piece) * this.piece));

@@ -6,7 +6,7 @@ import { type Candidate, type Placed, planMoves } from '../../../src/leader/part
 type Owners = readonly (string | null)[];
 
 function worker(number: number, changes: Partial<Candidate> = {}): Candidate {
-  return { id: `w${number}`, slots: 1, standing: 'ready', load: 0, room: 1, ...changes };
+  return { id: `w${number}`, slots: 1, availability: 'ready', load: 0, room: 1, ...changes };
 }
 
 const workers = (count: number) => Array.from({ length: count }, (_, at) => worker(at));
@@ -57,19 +57,19 @@ test('the partitions of a lost worker move at once, and no others', () => {
 
 test('a leaving worker gives all its partitions away, one at a time per receiver', () => {
   const before = spread(workers(3));
-  const candidates = [...workers(2), worker(2, { standing: 'leaving' })];
+  const candidates = [...workers(2), worker(2, { availability: 'leaving' })];
   expect(planMoves(placed(before), candidates).map(({ to }) => to)).toEqual(['w0', 'w1']);
   expect(settled(before, candidates).moved.map((partition) => before[partition])).toEqual(Array(9).fill('w2'));
 });
 
 test('the last worker leaves its partitions without an owner, unless a silent one may return', () => {
-  const leaving = worker(0, { standing: 'leaving' });
+  const leaving = worker(0, { availability: 'leaving' });
   expect(planMoves(placed(['w0', null]), [leaving])).toEqual([{ partition: 0, to: null }]);
-  expect(planMoves(placed(['w0', null]), [leaving, worker(1, { standing: 'silent' })])).toEqual([]);
+  expect(planMoves(placed(['w0', null]), [leaving, worker(1, { availability: 'silent' })])).toEqual([]);
 });
 
 test('a silent worker keeps its partitions, and gets no further ones', () => {
-  const candidates = [worker(0), worker(1, { standing: 'silent' })];
+  const candidates = [worker(0), worker(1, { availability: 'silent' })];
   expect(planMoves(placed(Array(4).fill('w1')), candidates)).toEqual([]);
   expect(countOf(spread(candidates), 'w1')).toBe(0);
 });
@@ -83,7 +83,7 @@ test('a partition that is moving counts for its receiver, and is not moved again
 test('from any placement, each partition moves at most once, and owners end within one of their shares', () => {
   const traits = fc.record({
     slots: fc.integer({ min: 1, max: 16 }),
-    standing: fc.constantFrom('ready', 'ready', 'leaving'),
+    availability: fc.constantFrom('ready', 'ready', 'leaving'),
     load: fc.nat(5),
     room: fc.integer({ min: 1, max: 3 }),
   });
@@ -92,7 +92,7 @@ test('from any placement, each partition moves at most once, and owners end with
     fc.property(anyOwners, fc.array(traits, { maxLength: 7 }), (before, others) => {
       const candidates = [{}, ...others].map((changes, at) => worker(at, changes));
       const { owners, moved } = settled(before, candidates);
-      const ready = candidates.filter(({ standing }) => standing === 'ready');
+      const ready = candidates.filter(({ availability }) => availability === 'ready');
       const allSlots = ready.reduce((sum, { slots }) => sum + slots, 0);
       expect(owners.every((owner) => ready.some(({ id }) => id === owner))).toBe(true);
       for (const { id, slots } of ready) {

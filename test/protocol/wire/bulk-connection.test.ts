@@ -182,7 +182,7 @@ describe('the bulk channel', () => {
     });
     const receiver = new SnapshotReceiver({
       ...{ id: 'n2', log: QUIET, send: send(n2) },
-      standing: () => ({ term: 1, commit: 1 }),
+      basicStatus: () => ({ term: 1, commit: 1 }),
       complete: (one) => complete(one),
     });
     sender.start(message, performance.now());

@@ -2,6 +2,8 @@
  * Remembers the nodes of other clusters that this node has refused, so that `polaris doctor` can name them. After a restore, the
  * nodes of the old cluster keep dialling the addresses of the new one.
  */
+
+import { setBounded } from '../../../base/maps.ts';
 import type { NodeId } from '../../../base/types.ts';
 import type { ForeignNode } from '../../../protocol/api/cluster.ts';
 import type { Hello } from '../../../protocol/wire/messages.ts';
@@ -16,10 +18,7 @@ export class ForeignNodes {
 
   refused({ nodeId: id, address, role, clusterId: cluster }: Hello, at: number): void {
     if (cluster === null) return;
-    this.#refused.delete(id);
-    this.#refused.set(id, { node: { id, address, role, cluster }, at });
-    const [oldest] = this.#refused.keys();
-    if (oldest !== undefined && this.#refused.size > REMEMBERED_NODES) this.#refused.delete(oldest);
+    setBounded(this.#refused, id, { node: { id, address, role, cluster }, at }, REMEMBERED_NODES);
   }
 
   connected({ nodeId }: Hello): void {

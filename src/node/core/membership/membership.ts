@@ -286,8 +286,8 @@ export class Membership {
     return this.#formation === null || !binds(this.#formation, nodeId, instanceId);
   }
 
-  connectedWorkers(): NodeId[] {
-    return [...this.#connected.values()].filter((hello) => hello.role === 'worker').map((hello) => hello.nodeId);
+  connectedAs(role: Hello['role']): NodeId[] {
+    return [...this.#connected.values()].filter((hello) => hello.role === role).map((hello) => hello.nodeId);
   }
 
   connected(hello: Hello, dialled?: Address): void {
@@ -395,7 +395,7 @@ export class Membership {
       if (error !== null) return env.fatal(error);
       this.#clusterId = clusterId;
       this.#memberId = memberId;
-      for (const { nodeId, role } of this.#connected.values()) if (role === 'voter') this.#unconfirmed.add(nodeId);
+      for (const voter of this.connectedAs('voter')) this.#unconfirmed.add(voter);
       env.log.info({ clusterId }, 'joined-cluster');
       this.#options.formed({ ...contents, clusterId });
     });
@@ -439,14 +439,9 @@ export class Membership {
   /** The likely leader does not answer: the next connected voter may lead, or know the leader. */
   tryNextVoter(): void {
     if (!this.#isNonMember) return;
-    const voters = [...this.#connected.values()].filter((hello) => hello.role === 'voter').map((hello) => hello.nodeId);
-    voters.sort();
-    if (voters.length === 0) {
-      this.#likelyLeader = null;
-      return;
-    }
-    const at = this.#likelyLeader === null ? -1 : voters.indexOf(this.#likelyLeader);
-    this.#likelyLeader = voters[(at + 1) % voters.length] ?? null;
+    const voters = this.connectedAs('voter').sort();
+    const index = this.#likelyLeader === null ? -1 : voters.indexOf(this.#likelyLeader);
+    this.#likelyLeader = voters[index + 1] ?? voters[0] ?? null;
   }
 
   // ---- formation --------------------------------------------------------------------------------------------------

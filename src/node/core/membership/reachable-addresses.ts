@@ -7,6 +7,8 @@
  *
  * Invariant: no address is added after the connection of its node has ended.
  */
+
+import { setBounded } from '../../../base/maps.ts';
 import type { Address, NodeId } from '../../../base/types.ts';
 import type { Env } from '../../../protocol/interfaces/env.ts';
 
@@ -27,7 +29,9 @@ export class ReachableAddresses {
     this.#connected.set(node, address);
     if (this.has(node, address) || !this.#env.network.sameHost(address)) return;
     this.#env.network.probe(address, (outcome) => {
-      if (outcome === 'open' && this.#connected.get(node) === address) this.#remember(node, address);
+      if (outcome !== 'open' || this.#connected.get(node) !== address) return;
+      // The crash of an evicted node is detected by its session timeout instead.
+      setBounded(this.#addresses, node, address, REACHABLE_MAX);
     });
   }
 
@@ -37,13 +41,5 @@ export class ReachableAddresses {
 
   has(node: NodeId, address: Address): boolean {
     return this.#addresses.get(node) === address;
-  }
-
-  #remember(node: NodeId, address: Address): void {
-    this.#addresses.delete(node);
-    this.#addresses.set(node, address);
-    const [oldest] = this.#addresses.keys();
-    // The crash of a forgotten node is detected by its session timeout instead.
-    if (this.#addresses.size > REACHABLE_MAX && oldest !== undefined) this.#addresses.delete(oldest);
   }
 }

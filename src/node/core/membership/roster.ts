@@ -41,7 +41,8 @@ const packr = new Packr({ useRecords: false, mapsAsObjects: false });
 
 /** A byte that no MessagePack value begins with, which distinguishes a change of the members from a command. */
 const TAG = 0xc1;
-const NO_COMMAND = new Uint8Array(0);
+/** A no-op for the state machine, like the first entry of a new leader. */
+export const NO_COMMAND = new Uint8Array(0);
 const TRANSITIONS = ['auto', 'joint-implicit', 'joint-explicit'] as const;
 const KINDS = ['add-voter', 'add-learner', 'remove'] as const;
 
@@ -77,10 +78,11 @@ export class Roster {
 
   /** Whether the log up to this roster had another term at an index, as far as is known. */
   contradicts(term: Term, index: LogIndex): boolean {
-    const later = this.#termStarts.findIndex(([, start]) => start > index);
-    const [before, after] =
-      later < 0 ? [this.#termStarts.at(-1)] : [this.#termStarts[later - 1], this.#termStarts[later]];
-    return before === undefined ? after !== undefined && after[0] <= term : before[0] !== term;
+    const [knownTerm] = this.#termStarts.findLast(([, start]) => start <= index) ?? [];
+    if (knownTerm !== undefined) return knownTerm !== term;
+    // The index precedes all known terms, so its term must be lower than the first of them.
+    const [firstTerm] = this.#termStarts[0] ?? [];
+    return firstTerm !== undefined && firstTerm <= term;
   }
 
   /** Adds the newcomers, and removes the members that the new configuration no longer has. */

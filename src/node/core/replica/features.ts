@@ -9,6 +9,7 @@
 
 import { PolarisError } from '../../../base/errors.ts';
 import { MEMBERS_MAX } from '../../../base/limits.ts';
+import { setBounded } from '../../../base/maps.ts';
 import { PROTOCOL, PROTOCOL_MIN } from '../../../base/protocol.ts';
 import type { NodeId } from '../../../base/types.ts';
 import type { Hello } from '../../../protocol/wire/messages.ts';
@@ -29,12 +30,7 @@ export class Features {
 
   announced({ nodeId, protocol, role }: Pick<Hello, 'nodeId' | 'protocol' | 'role'>): void {
     if (role !== 'voter') return;
-    this.#announced.delete(nodeId);
-    this.#announced.set(nodeId, protocol);
-    for (const oldest of this.#announced.keys()) {
-      if (this.#announced.size <= ANNOUNCED_MAX) return;
-      this.#announced.delete(oldest);
-    }
+    setBounded(this.#announced, nodeId, protocol, ANNOUNCED_MAX);
   }
 
   /** The lowest version of these members and of this node. */

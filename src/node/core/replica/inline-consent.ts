@@ -21,7 +21,7 @@ export interface InlineConsentOptions {
 
 export class InlineConsent {
   readonly #options: InlineConsentOptions;
-  readonly #words = new Map<NodeId, boolean>();
+  readonly #consents = new Map<NodeId, boolean>();
   readonly #peers = new Set<NodeId>();
   /** These connected nodes are older, and would refuse the report of a runner with an inline output. */
   readonly #olderPeers = new Set<NodeId>();
@@ -33,14 +33,16 @@ export class InlineConsent {
 
   get isUnanimous(): boolean {
     const members = this.#options.members();
-    return members.length > 0 && members.every(({ id }) => this.#words.get(id) === true);
+    return members.length > 0 && members.every(({ id }) => this.#consents.get(id) === true);
   }
 
   connected({ nodeId, protocol }: Pick<Hello, 'nodeId' | 'protocol'>): void {
     this.disconnected(nodeId);
-    if (protocol < SINCE.inlineOutputs) return void this.#olderPeers.add(nodeId);
-    this.#peers.add(nodeId);
-    this.#tell(nodeId);
+    if (protocol < SINCE.inlineOutputs) this.#olderPeers.add(nodeId);
+    else {
+      this.#peers.add(nodeId);
+      this.#notify(nodeId);
+    }
   }
 
   disconnected(peer: NodeId): void {
@@ -49,24 +51,24 @@ export class InlineConsent {
   }
 
   received(from: NodeId, { consents }: InlineConsentMessage): void {
-    this.#words.set(from, consents);
-    if (this.#words.size <= 2 * MEMBERS_MAX) return;
+    this.#consents.set(from, consents);
+    if (this.#consents.size <= 2 * MEMBERS_MAX) return;
     const members = new Set(this.#options.members().map(({ id }) => id));
-    for (const id of this.#words.keys()) if (!members.has(id)) this.#words.delete(id);
+    for (const id of this.#consents.keys()) if (!members.has(id)) this.#consents.delete(id);
   }
 
   /** A replica calls this with each tick. */
   update(isWilling: boolean, now: number): void {
     const { id } = this.#options;
     const consents = isWilling && this.#olderPeers.size === 0;
-    if (consents === this.#words.get(id) && now < this.#repeatAt) return;
-    this.#words.set(id, consents);
+    if (consents === this.#consents.get(id) && now < this.#repeatAt) return;
+    this.#consents.set(id, consents);
     this.#repeatAt = now + REPEAT_MS;
-    for (const peer of this.#peers) this.#tell(peer);
+    for (const peer of this.#peers) this.#notify(peer);
   }
 
-  #tell(peer: NodeId): void {
-    const consents = this.#words.get(this.#options.id);
+  #notify(peer: NodeId): void {
+    const consents = this.#consents.get(this.#options.id);
     if (consents !== undefined) this.#options.send(peer, { type: 'inline-consent', consents });
   }
 }

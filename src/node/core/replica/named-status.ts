@@ -7,9 +7,9 @@ import type { BasicStatus, RaftStatus } from '../../../raft/core/types.ts';
 import { nodeIdOf } from '../membership/member-id.ts';
 
 /** What a node reads in each turn. */
-export type Standing = Pick<BasicStatus, 'role' | 'term' | 'commit' | 'leader' | 'voters'>;
+export type NamedBasicStatus = Pick<BasicStatus, 'role' | 'term' | 'commit' | 'leader' | 'voters'>;
 
-export function namedStanding({ role, term, commit, leader, voters }: BasicStatus): Standing {
+export function namedBasicStatus({ role, term, commit, leader, voters }: BasicStatus): NamedBasicStatus {
   return { role, term, commit, leader: leader && nodeIdOf(leader), voters: voters.map(nodeIdOf) };
 }
 
@@ -18,7 +18,7 @@ export function namedStatus(status: RaftStatus): RaftStatus {
   const { voters, votersOutgoing, learners, learnersNext, autoLeave } = configuration;
   return {
     ...status,
-    ...namedStanding(status),
+    ...namedBasicStatus(status),
     id: nodeIdOf(id),
     vote: vote && nodeIdOf(vote),
     transferee: transferee && nodeIdOf(transferee),

@@ -26,7 +26,7 @@ import { PROTOCOL, SINCE } from '../../../base/protocol.ts';
 import { advance, atOnce, costOfValues, type Steps } from '../../../base/steps.ts';
 import type { LogIndex, NodeId, Term } from '../../../base/types.ts';
 import { KIB, MIB } from '../../../base/units.ts';
-import type { Env } from '../../../protocol/interfaces/env.ts';
+import type { Env, NodeConfig } from '../../../protocol/interfaces/env.ts';
 import type { Done } from '../../../protocol/interfaces/node-api.ts';
 import type {
   RaftWireMessage,
@@ -62,9 +62,10 @@ import {
   encodeMemberChange,
   imageHead,
   type MemberChange,
+  NO_COMMAND,
   Roster,
 } from '../membership/roster.ts';
-import { namedStanding, namedStatus, type Standing } from './named-status.ts';
+import { type NamedBasicStatus, namedBasicStatus, namedStatus } from './named-status.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
 import { hashing, StateHashes } from './state-hash.ts';
@@ -100,7 +101,8 @@ export const STATE_HASH_EVERY_ENTRIES = 10_000;
 /** Messages between replicas. */
 export type ReplicaMessage = RaftWireMessage | TransferMessage | StateHashMessage;
 
-export interface ReplicaOptions {
+/** The replica takes its sizes and intervals from the node's configuration. Their defaults are the constants above. */
+export interface ReplicaOptions extends Partial<NodeConfig> {
   readonly env: Env;
   /** The member id. So are the ids of `send` and `receive`, while `status` and `standing` give node ids. */
   readonly id: NodeId;
@@ -108,18 +110,7 @@ export interface ReplicaOptions {
   readonly contents: StoreContents;
   /** The state of that snapshot, if it is loaded already (`loadingState`). */
   readonly loaded?: StateMachine | undefined;
-  readonly costPerTurn?: number | undefined;
-  readonly snapshotEveryEntries?: number | undefined;
-  readonly logTailEntries?: number | undefined;
-  readonly snapshotEveryBytes?: number | undefined;
-  /** Absent: the entries before a snapshot are limited only by their number. */
-  readonly logTailBytes?: number | undefined;
-  readonly snapshotChunkBytes?: number | undefined;
-  readonly stateHashEveryEntries?: number | undefined;
-  readonly stateBytesMax?: number | undefined;
   readonly send: (to: NodeId, message: ReplicaMessage) => void;
-  /** The highest protocol version that this node knows. Lower than PROTOCOL in tests of upgrades. */
-  readonly protocolMax?: number | undefined;
   /** What the members know (`features.ts`). Without it, the version in effect does not change. */
   readonly versions?: { level(): number; refusal(version: number): PolarisError };
   /** Requests a call of `pump`. */
@@ -131,10 +122,7 @@ export interface ReplicaOptions {
   readonly onMembers: () => void;
 }
 
-/** A no-op for the state machine, like the first entry of a new leader. */
-const NO_COMMAND = new Uint8Array(0);
-
-const WHY_NOT = {
+const PROPOSAL_ERRORS = {
   'not-leader': 'NO_LEADER',
   overloaded: 'OVERLOADED',
   transferring: 'NO_LEADER',
@@ -233,7 +221,7 @@ export class Replica {
       id,
       log,
       send,
-      standing: () => this.raft.basicStatus(),
+      basicStatus: () => this.raft.basicStatus(),
       complete: (message) => this.#offerSnapshot(message),
     });
     this.#stateHashes = new StateHashes({ id, log });
@@ -252,8 +240,8 @@ export class Replica {
     return namedStatus(this.raft.status());
   }
 
-  standing(): Standing {
-    return namedStanding(this.raft.basicStatus());
+  basicStatus(): NamedBasicStatus {
+    return namedBasicStatus(this.raft.basicStatus());
   }
 
   /**
@@ -282,11 +270,8 @@ export class Replica {
 
   /** Calls back with the outcome once the command is applied. NO_LEADER, OVERLOADED, BAD_REQUEST and NOT_UNDERSTOOD mean that it never will be. */
   propose(command: Command, done: Done<Outcome>): LogIndex | null {
-    if (this.#proposals.size >= PROPOSALS_WAITING_MAX) {
-      done({ ok: false, error: new PolarisError('OVERLOADED') });
-      return null;
-    }
-    const payload = this.#encoded(command);
+    const payload =
+      this.#proposals.size < PROPOSALS_WAITING_MAX ? this.#encoded(command) : new PolarisError('OVERLOADED');
     if (payload instanceof PolarisError) {
       done({ ok: false, error: payload });
       return null;
@@ -322,7 +307,7 @@ export class Replica {
   #proposeEntry(payload: Uint8Array, done: Done<Outcome>): LogIndex | null {
     const result = this.raft.propose(payload);
     if (!result.ok) {
-      done({ ok: false, error: new PolarisError(WHY_NOT[result.reason]) });
+      done({ ok: false, error: new PolarisError(PROPOSAL_ERRORS[result.reason]) });
       return null;
     }
     assert(!this.#proposals.has(result.index), 'one proposal per index');
@@ -342,7 +327,7 @@ export class Replica {
       if (thrown instanceof PolarisError) return done({ ok: false, error: thrown });
       throw thrown;
     }
-    if (!result.ok) return done({ ok: false, error: new PolarisError(WHY_NOT[result.reason]) });
+    if (!result.ok) return done({ ok: false, error: new PolarisError(PROPOSAL_ERRORS[result.reason]) });
     this.#memberChangeIndex = result.index;
     this.#proposals.set(result.index, {
       term: result.term,
@@ -615,7 +600,9 @@ export class Replica {
   /** The same on all replicas, because it depends on the state only. */
   #isHashDue(index: LogIndex): boolean {
     const every = this.#options.stateHashEveryEntries ?? STATE_HASH_EVERY_ENTRIES;
-    return index % every === 0 && index % (every * 2 ** Math.floor(Math.log2(1 + this.table.jobCount / every))) === 0;
+    if (index % every !== 0) return false;
+    const doublings = Math.floor(Math.log2(1 + this.table.jobCount / every));
+    return index % (every * 2 ** doublings) === 0;
   }
 
   /** No later entry is applied before the comparison, since this state may have diverged. */

@@ -28,7 +28,7 @@ export interface SnapshotReceiverOptions {
   readonly log: Logger;
   readonly send: (to: NodeId, message: TransferMessage) => void;
   /** Current term and commit index of this node. */
-  readonly standing: () => { readonly term: Term; readonly commit: LogIndex };
+  readonly basicStatus: () => { readonly term: Term; readonly commit: LogIndex };
   /** Called with the complete snapshot. */
   readonly complete: (message: SnapshotMessage) => void;
 }
@@ -61,7 +61,7 @@ export class SnapshotReceiver {
   }
 
   offered(from: NodeId, offer: Offer, now: number): void {
-    const { term, commit } = this.#options.standing();
+    const { term, commit } = this.#options.basicStatus();
     if (offer.term < term || this.#isLate(from, offer)) return;
     if (offer.bytes < 1 || offer.bytes > SNAPSHOT_BYTES_MAX) {
       this.#options.log.error({ from, bytes: offer.bytes }, 'snapshot-too-large');
@@ -85,7 +85,7 @@ export class SnapshotReceiver {
     if (partial === null || partial.from !== from || partial.term !== chunk.term) return;
     if (chunk.attempt < partial.attemptMin || chunk.attempt > partial.attemptMax) return;
     // From a deposed leader. The next leader can resume the partial snapshot.
-    if (chunk.term < this.#options.standing().term) return;
+    if (chunk.term < this.#options.basicStatus().term) return;
     partial.receivedAt = now;
     if (chunk.offset > partial.held) return;
     if (chunk.offset === partial.held && !this.#append(partial, chunk)) return;
@@ -97,7 +97,7 @@ export class SnapshotReceiver {
   tick(now: number): void {
     const partial = this.#partial;
     if (partial === null) return;
-    const overtaken = partial.meta.index <= this.#options.standing().commit;
+    const overtaken = partial.meta.index <= this.#options.basicStatus().commit;
     if (overtaken || now - partial.receivedAt >= SNAPSHOT_PARTIAL_MS) this.#partial = null;
   }
 
@@ -121,8 +121,16 @@ export class SnapshotReceiver {
       this.#options.log.info({ from, index: old.index, held, by: meta.index }, 'snapshot-replaced');
     }
     const partial: PartialSnapshot = {
-      ...{ from, term, attemptMin: attempt, attemptMax: attempt, meta, hash },
-      ...{ data: new Uint8Array(bytes), digest: createHash('sha256'), held: 0, receivedAt: now },
+      from,
+      term,
+      attemptMin: attempt,
+      attemptMax: attempt,
+      meta,
+      hash,
+      data: new Uint8Array(bytes),
+      digest: createHash('sha256'),
+      held: 0,
+      receivedAt: now,
     };
     this.#partial = partial;
     return partial;

@@ -118,9 +118,19 @@ export class SnapshotSender {
       this.#options.log.info({ to, index: present.snapshot.meta.index, by: index }, 'snapshot-replaced');
     }
     const transfer: Transfer = {
-      ...{ to, term, snapshot, digest: this.#digestOf(snapshot.data), startedAt: now },
-      ...{ attempt: 0, answered: false, acked: 0, next: 0, best: 0 },
-      ...{ progressAt: now, offerAt: now, offerDelayMs: SNAPSHOT_OFFER_MS },
+      to,
+      term,
+      snapshot,
+      digest: this.#digestOf(snapshot.data),
+      startedAt: now,
+      attempt: 0,
+      answered: false,
+      acked: 0,
+      next: 0,
+      best: 0,
+      progressAt: now,
+      offerAt: now,
+      offerDelayMs: SNAPSHOT_OFFER_MS,
     };
     this.#transfers.set(to, transfer);
     this.#options.log.info({ to, index, bytes }, 'snapshot-offered');

@@ -13,6 +13,7 @@
 import { createHash } from 'node:crypto';
 import { PolarisError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/logger.ts';
+import { append } from '../../../base/maps.ts';
 import { inPieces, type Steps } from '../../../base/steps.ts';
 import type { LogIndex, NodeId } from '../../../base/types.ts';
 
@@ -65,7 +66,7 @@ export class StateHashes {
     const holders = new Map<string, NodeId[]>();
     for (const id of voters) {
       const hash = this.#hashes.get(id)?.get(index);
-      if (hash !== undefined) holders.set(hash, [...(holders.get(hash) ?? []), id]);
+      if (hash !== undefined) append(holders, hash, id);
     }
     for (const [hash, ids] of holders) {
       if (hash === own) continue;

@@ -31,7 +31,7 @@ function snapshotOf(index: number, bytes: number, term = 1, from = 'n1', to = 'n
 /** Leaders and followers on one channel. Messages wait until the test delivers them. */
 class TestChannel {
   now = 0;
-  readonly standing = { term: 1, commit: 1 };
+  readonly basicStatus = { term: 1, commit: 1 };
   readonly logged: string[] = [];
   readonly received: SnapshotMessage[] = [];
   readonly moved: string[] = [];
@@ -49,10 +49,10 @@ class TestChannel {
       id: 'n2',
       log: this.#log,
       send: (to, message) => this.waiting.push({ from: 'n2', to, message }),
-      standing: () => this.standing,
+      basicStatus: () => this.basicStatus,
       complete: (message) => {
         this.received.push(message);
-        this.standing.commit = message.snapshot.meta.index;
+        this.basicStatus.commit = message.snapshot.meta.index;
       },
     });
   }
@@ -327,7 +327,7 @@ describe('a snapshot that is outdated', () => {
     const channel = new TestChannel();
     channel.leader().start(snapshotOf(20, 1_000), 0);
     while (channel.receiver.heldBytes < 500) channel.deliverOne();
-    channel.standing.term = 2;
+    channel.basicStatus.term = 2;
     channel.deliverAll();
     expect(channel.receiver.heldBytes).toBe(500);
     channel.senders.get('n1')?.stop();
@@ -343,7 +343,7 @@ describe('a snapshot that is outdated', () => {
     const channel = new TestChannel();
     channel.leader().start(snapshotOf(20, 1_000), 0);
     while (channel.receiver.heldBytes < 500) channel.deliverOne();
-    channel.standing.term = 2;
+    channel.basicStatus.term = 2;
     channel.leader('n3').start(snapshotOf(25, 300, 2, 'n3'), 0);
     channel.deliverAll();
     channel.tick(SNAPSHOT_OFFER_MS);
@@ -356,7 +356,7 @@ describe('a snapshot that is outdated', () => {
     const channel = new TestChannel();
     const leader = channel.leader();
     leader.start(snapshotOf(20, 300), 0);
-    channel.standing.commit = 25;
+    channel.basicStatus.commit = 25;
     channel.deliverAll();
     expect(channel.chunkBytes).toBe(0);
     expect(leader.transferCount).toBe(0);
