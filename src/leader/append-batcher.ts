@@ -1,7 +1,8 @@
 /**
- * AppendBatcher: joins the appends of all nodes into one log entry.
+ * AppendBatcher: group commit for appends to streams.
  *
- * While one entry is in flight, the next one is gathered. So under load entries grow, and their number does not.
+ * Only one log entry is in flight at a time, and the appends that arrive meanwhile are batched into the next. Under
+ * load the entries therefore get larger, not more numerous.
  */
 
 import { PolarisError } from '../base/errors.ts';
@@ -11,7 +12,7 @@ import { APPENDS_PER_ENTRY_MAX } from '../state/codec/stream-shapes.ts';
 import type { AppendOutcome } from '../state/model/outcomes.ts';
 import type { AppendGroup } from '../state/model/stream-types.ts';
 
-/** Appends that wait for the entry in flight: those of the next 16 entries, 7 MB. */
+/** The limit on queued appends: enough for 16 log entries, or about 7 MB. */
 const APPENDS_WAITING_MAX = 16 * APPENDS_PER_ENTRY_MAX;
 
 interface Waiting {
@@ -20,16 +21,16 @@ interface Waiting {
 }
 
 export interface AppendBatcherOptions extends LeaderContext<'stamp' | 'propose' | 'wake'> {
-  /** Rows of this stream are on their way into the log. */
+  /** Called when rows for this stream have been proposed. */
   readonly proposed: (stream: string) => void;
 }
 
 export class AppendBatcher {
   readonly #options: AppendBatcherOptions;
   readonly #waiting: Waiting[] = [];
-  /** Appends in `#waiting`. */
+  /** The total number of appends in the groups of `#waiting`. */
   #waitingCount = 0;
-  /** Rows of the entry in flight, by stream; null without one. */
+  /** For each stream, the number of rows in the entry in flight; null if no entry is in flight. */
   #inFlight: ReadonlyMap<string, number> | null = null;
 
   constructor(options: AppendBatcherOptions) {
@@ -44,12 +45,14 @@ export class AppendBatcher {
     this.#options.wake();
   }
 
-  /** So many rows will follow the last one of the stream, unless they are refused: grants behind their entry find them. */
+  /**
+   * Returns the number of rows that the entry in flight adds to the stream. Grants proposed now can already lease them.
+   */
   expected(stream: string): number {
     return this.#inFlight?.get(stream) ?? 0;
   }
 
-  /** Called at the end of a turn. */
+  /** Proposes the queued appends, unless an entry is in flight. The leader calls this at the end of a turn. */
   flush(): void {
     if (this.#inFlight !== null || this.#waiting.length === 0) return;
     const taken = this.#take();
@@ -68,7 +71,7 @@ export class AppendBatcher {
     for (const stream of rows.keys()) proposed(stream);
   }
 
-  /** The leadership ends: nothing of what waits was proposed. */
+  /** Fails the queued appends when the leadership ends. They were never proposed, so clients can safely retry. */
   close(): void {
     for (const { done } of this.#waiting.splice(0)) done({ ok: false, error: new PolarisError('NO_LEADER') });
   }

@@ -2,14 +2,14 @@
  * CrashDetector: detects crashed workers on the leader's own host, without waiting for their sessions to expire.
  *
  * A broken connection proves nothing, and on other hosts a firewall or proxy may refuse connections to a live worker.
- * On the own host, a refused connection means that no process listens on the port. If the worker did listen there
- * before (node/core/membership/reachable-addresses.ts) and connections are refused for CRASH_PROOF_MS, it has crashed. Any
- * other result restarts the count.
+ * On the leader's host, a refused connection means that no process listens on the port. If the worker did listen there
+ * before (node/core/membership/reachable-addresses.ts) and connections are refused for CRASH_PROOF_MS, it has crashed.
+ * Any other result restarts the count.
  */
 import type { Address, NodeId } from '../base/types.ts';
 import type { Env } from '../protocol/interfaces/env.ts';
 
-/** Connections must be refused for this long. */
+/** A worker counts as crashed once its port has refused connections for this long. */
 export const CRASH_PROOF_MS = 500;
 
 /** Interval between connection attempts. */
@@ -33,7 +33,7 @@ export class CrashDetector {
     this.#onCrash = onCrash;
   }
 
-  /** The connection to the worker was lost. */
+  /** Starts probing a worker whose connection was lost, if it runs on this host. */
   disconnected(worker: NodeId, address: Address): void {
     if (this.#suspicions.has(worker) || !this.#listened(worker, address)) return;
     if (!this.#env.network.sameHost(address)) return;
@@ -42,7 +42,7 @@ export class CrashDetector {
     this.#probe(worker, suspicion);
   }
 
-  /** The worker has reconnected, or its session ended. */
+  /** Stops probing a worker that has reconnected or whose session has ended. */
   clear(worker: NodeId): void {
     this.#suspicions.delete(worker);
   }
@@ -57,7 +57,8 @@ export class CrashDetector {
     this.#env.network.probe(suspicion.address, (outcome) => {
       if (this.#suspicions.get(worker) !== suspicion) return;
       const now = this.#env.clock.now();
-      // Two refusals that are far apart, because this process was suspended, do not cover the time between them.
+      // A slow probe restarts the count too: this process may have been suspended, and the port may have been open
+      // meanwhile.
       if (outcome !== 'refused' || now - sentAt > CRASH_PROOF_MS / 2) suspicion.refusedSince = null;
       else suspicion.refusedSince ??= sentAt;
       if (suspicion.refusedSince !== null && now - suspicion.refusedSince >= CRASH_PROOF_MS) {

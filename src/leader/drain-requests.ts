@@ -10,7 +10,10 @@ import type { NodeId } from '../base/types.ts';
 import type { Done } from '../protocol/interfaces/node-api.ts';
 import type { Session } from './session-table.ts';
 
-/** Time limit for the confirmation: a few keep-alives. Less than FORWARD_WAIT_MS. */
+/**
+ * How long a request waits for the worker's confirmation: a few keep-alives, and less than the timeout of a forwarded
+ * request.
+ */
 export const DRAIN_CONFIRM_MS = 5_000;
 
 interface PendingDrain {
@@ -23,7 +26,7 @@ interface PendingDrain {
 export class DrainRequests {
   #pending: PendingDrain[] = [];
 
-  /** Calls back once the worker has confirmed. */
+  /** Asks the worker to start or stop draining, and calls back once it has confirmed. */
   add(session: Session, draining: boolean, now: number, done: Done<void>): void {
     session.drainRequested = draining;
     this.#answer(
@@ -34,7 +37,10 @@ export class DrainRequests {
     this.#pending.push({ session, draining, done, until: now + DRAIN_CONFIRM_MS });
   }
 
-  /** A keep-alive arrived. The first one tells a new leader whether the worker is draining. */
+  /**
+   * Completes the requests that a keep-alive confirms. The first keep-alive also tells a new leader whether the worker
+   * is draining.
+   */
   keepAlive(session: Session, draining: boolean): void {
     const isWaitedFor = this.#pending.some((one) => one.session === session);
     if (!session.keepAliveReceived && !isWaitedFor) session.drainRequested = draining;

@@ -9,7 +9,11 @@ import type { JobSpec } from '../state/model/job-types.ts';
 import { selectionOf } from '../state/model/selection.ts';
 import type { StateView } from '../state/model/views.ts';
 
-/** A job would start as if the work before it were done. One that exists already stays. @throws PolarisError BAD_OPTION */
+/**
+ * Refuses a new job whose `after` names a dry run, because it would start as if that work had been done.
+ *
+ * @throws PolarisError BAD_OPTION
+ */
 export function refuseAfterDryRun({ id, namespace, options: { after } }: JobSpec, table: StateView | undefined): void {
   const before = after === null ? undefined : table?.job(after)?.spec;
   if (before?.options.dryRun !== true || before.namespace !== namespace || table?.job(id) !== undefined) return;
@@ -17,8 +21,10 @@ export function refuseAfterDryRun({ id, namespace, options: { after } }: JobSpec
 }
 
 /**
- * The job without the options that have an effect elsewhere or delay it.
- * @param types those of the leader. @throws PolarisError BAD_OPTION
+ * Returns the spec for a dry run, without the options that have side effects or delay the job.
+ *
+ * @param types the job types installed on the leader
+ * @throws PolarisError BAD_OPTION
  */
 export function withoutEffects(spec: JobSpec, types: readonly JobTypeInfo[]): JobSpec {
   const { name, options } = spec;
@@ -34,7 +40,7 @@ export function withoutEffects(spec: JobSpec, types: readonly JobTypeInfo[]): Jo
     throw new PolarisError('BAD_OPTION', 'a dry run works a range at once, and the rows of a stream have no end yet');
   }
   const { points: _points, partitions: _partitions, confirms: _confirms, routing: _routing, ...all } = spec;
-  // Code describes one task, and the points of a selection that follow each other are a task of their own.
+  // A dry run consists of one task, so a job over selected points is reduced to its first run of consecutive points.
   const range = selectionOf(spec)?.advance(spec.start, Number.MAX_SAFE_INTEGER) ?? {};
   return {
     ...all,

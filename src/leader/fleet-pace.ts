@@ -1,13 +1,15 @@
 /**
  * FleetPace: how often workers report, and for how long an answer renews their sessions.
  *
- * The leader's CPU is shared by all workers, so the pace slows down as they grow in number, and further while the leader is behind.
- * Workers that ask rarely need longer sessions. A longer TTL also lets a large fleet work on while it reconnects to a new leader.
+ * The *pace* is the interval between a worker's requests. It grows with the number of workers, and further while the
+ * leader is overloaded. Workers that report rarely need a longer session TTL, which also lets a large fleet keep
+ * working while it reconnects to a new leader.
  *
- * The longer TTL is an extension that each answer grants for itself. Workers that ignore it keep to the configured TTL.
+ * Each answer to a worker carries the extended TTL for that one renewal. Workers that ignore it use the configured TTL.
  *
- * Invariants: no answer grants a longer TTL than the committed one, which binds later leaders too · a shorter TTL is proposed only
- * after all longer grants have expired.
+ * Invariants:
+ * - No answer promises a longer TTL than the one in the log, which later leaders honour too.
+ * - A shorter TTL is proposed only after all longer promises have expired.
  */
 
 import { evenlySpread } from '../base/even-spread.ts';
@@ -20,33 +22,50 @@ import type { Command } from '../state/commands/table.ts';
 import type { Outcome } from '../state/model/outcomes.ts';
 import type { StateView, Task } from '../state/model/views.ts';
 
-/** The TTL grows by the configured one for every so many workers, which keeps their requests at about 500 per second. */
+/**
+ * The TTL is multiplied by the number of workers divided by this, which keeps their requests at about 500 per second.
+ */
 export const WORKERS_PER_TTL = 250;
-/** Without an extension, the workers together report at most a thousand times per second. */
+/** Each worker adds this much to the pace, so that the fleet reports at most 1,000 times per second. */
 const PACE_MS_PER_WORKER = 1;
-/** A shorter pace would have no effect, because it is about the default `commitIntervalMs`. */
+/** A shorter pace is not sent to workers, because their default `commitIntervalMs` is already about this long. */
 export const PACE_MS_MIN = 250;
-/** A task with a moving window reports at most this often. Quicker calls than this share a report (worker/core/moving-window.ts). */
+/** The minimum interval between two reports of a task with a moving window (worker/core/moving-window.ts). */
 const REPORT_GAP_MS_MIN = 15;
-/** The tasks of a namespace that have moving windows together report at most 500 times per second. */
+/**
+ * Each task of a namespace adds this much to the report interval, so that together they report at most 500 times per
+ * second.
+ */
 const REPORT_GAP_MS_PER_TASK = 2;
-/** With this gap, a task makes no more outputs than with a fixed window, which seals one after the same time. */
+/** The maximum report interval. It equals the time after which a task with a fixed window seals an output. */
 const REPORT_GAP_MS_MAX = 5_000;
-/** A backlog of outputs lengthens the gap from a quarter of its limit on, and to 300 ms at half of it. */
+/**
+ * The report interval grows with this power of the output backlog: 20 ms at a quarter of the backlog's limit, and 300
+ * ms at half.
+ */
 const BACKLOG_EXPONENT = 4;
-/** The longest pace as a part of the TTL. It leaves a runner the time to ask one node that hangs before its tasks stop. */
+/**
+ * The longest pace, as a fraction of the TTL. It leaves a runner time to retry after one hung request before its tasks
+ * must stop.
+ */
 const PACE_TTL_MAX = 1 / 5;
-/** The tasks of a large fleet get intervals between these shares of the pace. Otherwise those granted together would report together. */
+/**
+ * In a large fleet, each task's interval is the pace times a factor in this range, so that tasks granted together do
+ * not report together.
+ */
 const SPREAD_MIN = 0.7;
 const SPREAD_MAX = 1.2;
-/** The slowdown doubles within some 0.3 s while the leader is behind, and halves within some 1.4 s while it keeps up. */
+/**
+ * The slowdown's factors per tick. It doubles in about 0.3 s while the leader is overloaded, and otherwise halves in
+ * about 1.4 s.
+ */
 const SLOWDOWN_GROWTH = 1.05;
 const SLOWDOWN_DECAY = 0.99;
 const SLOWDOWN_MAX = 16;
-/** For a leader that is behind, a smaller fleet counts as a larger one, up to so many TTLs. */
+/** Overload alone can extend the TTL to at most this multiple of the configured one. */
 export const LOAD_TTLS_MAX = 4;
 
-/** Returns the present gap between the reports of a task, if it has a moving window. */
+/** Returns the current interval between a task's reports, if the task has a moving window. */
 export type GapOf = (task: Task) => Pick<TaskOrder, 'reportGapMs'>;
 
 export interface FleetPaceOptions {
@@ -61,7 +80,7 @@ export interface FleetPaceOptions {
 
 export class FleetPace {
   readonly #options: FleetPaceOptions;
-  /** The TTL that answers grant now. */
+  /** The TTL that answers to workers currently promise. */
   #grantedMs: number;
   /** The longest TTL that was granted since `#peakSince`. */
   #peakMs: number;
@@ -76,12 +95,12 @@ export class FleetPace {
     this.#peakSince = now;
   }
 
-  /** A session ends after so much silence. */
+  /** The leader expires a session after this much silence. */
   get enforcedTtlMs(): number {
     return Math.max(this.#options.sessionTtlMs, this.#options.table.extendedTtlMs);
   }
 
-  /** The fields of an answer that set the pace. */
+  /** The pace and the extended TTL, as fields for an answer to a worker. A small fleet gets neither. */
   get fields(): Pick<RunnerAnswer, 'paceMs' | 'extension'> {
     const { sessionTtlMs, workerCount } = this.#options;
     const ttlMs = this.#grantedMs;
@@ -95,12 +114,13 @@ export class FleetPace {
   }
 
   /**
-   * Returns the shortest time between two reports of a task with a moving window, which is one of so many.
+   * Returns the minimum interval between two reports of a task with a moving window.
    *
-   * @param backlog the outputs of its job that wait for a Master or a merge, as a share of those that would stop the job
+   * @param taskCount the number of tasks in its namespace
+   * @param backlog the job's unprocessed outputs, as a fraction of the number at which the job is stopped
    */
   reportGapMs(taskCount: number, backlog: number): number {
-    // A quarter of these reports is little load, so they need not follow the whole slowdown.
+    // The square root caps the slowdown of these reports at 4, which already makes their load small.
     const forLoadMs = Math.sqrt(this.#slowdown) * Math.max(REPORT_GAP_MS_MIN, taskCount * REPORT_GAP_MS_PER_TASK);
     return Math.ceil(Math.min(REPORT_GAP_MS_MAX, Math.max(forLoadMs, REPORT_GAP_MS_MAX * backlog ** BACKLOG_EXPONENT)));
   }
@@ -120,7 +140,7 @@ export class FleetPace {
   tick(now: number, isBehind: boolean): void {
     const factor = isBehind ? SLOWDOWN_GROWTH : SLOWDOWN_DECAY;
     this.#slowdown = Math.min(SLOWDOWN_MAX, Math.max(1, this.#slowdown * factor));
-    // The pending entry may shorten the TTL, so the grants must not grow meanwhile.
+    // The promised TTL must not grow while a proposal is pending, because that proposal may shorten the enforced TTL.
     if (this.#isProposing || this.#options.table.protocol < SINCE.extendedSessions) return;
     const wantedMs = this.#wantedTtlMs();
     const { enforcedTtlMs } = this;

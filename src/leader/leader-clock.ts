@@ -1,35 +1,41 @@
 /**
- * LeaderClock: the time of the cluster, for one term. Dates, lifetimes, start times of jobs and schedules all follow it.
+ * LeaderClock: the time of the cluster, for one term. Dates, lifetimes, start times of jobs and schedules all follow
+ * it.
  *
- * It runs with the leader's monotonic clock and follows the wall clocks of a majority of the voters (voter-clocks.ts).
- * Small differences are made up for gradually. A larger one is a clock that was set, or a restart of all nodes, and is
- * corrected by a log entry that moves everything which is to last for a certain time. So a dataset keeps the time that it
- * had left, while a job with `at` follows the corrected time.
+ * It advances with the leader's monotonic clock, and is steered towards the wall clocks of a majority of the voters
+ * (voter-clocks.ts). Small errors are slewed. A large error means that the clocks were set, or that all nodes were
+ * down. It is corrected in one step, by a log entry that also shifts all expiry times. A dataset thus keeps its
+ * remaining lifetime, while a job scheduled with `at` follows the corrected time.
  *
  * With members that know only protocol version 1, the time begins at the leader's wall clock, or at the latest time in
  * the state, and is not corrected.
  *
- * Invariants: between corrections the time never goes back · `elapsedMs` never goes back, also across leaders.
+ * Invariants:
+ * - Between corrections the time never goes back.
+ * - `elapsedMs` never goes back, also across leaders.
  */
 
 import { SINCE } from '../base/protocol.ts';
 import type { Env } from '../protocol/interfaces/env.ts';
 import type { LeaderContext } from '../protocol/interfaces/leader-context.ts';
 
-/** More than clocks that are synchronized differ, and than a long garbage collection delays a reading. */
+/**
+ * An error of at least this size is corrected in one step. It exceeds both normal clock skew and a long garbage
+ * collection.
+ */
 export const CORRECTED_MS_MIN = 2_000;
-/** Part of the passed time by which smaller differences are reduced: 2 s take 20 s. */
+/** Smaller errors are reduced by this fraction of the elapsed time, so 2 s take 20 s. */
 export const SLEW_RATE = 0.1;
 /** An idle cluster records its time this often. A restart of all nodes extends lifetimes by up to this time. */
 export const RECORD_EVERY_MS = 600_000;
-/** Only for a warning, with protocol version 1. */
+/** The leader logs a warning if timestamps in the state are this far ahead of the wall clock. */
 const JUMP_MS_MAX = 60_000;
 
 export interface LeaderClockOptions extends LeaderContext<'table' | 'propose'> {
   readonly env: Pick<Env, 'clock' | 'log'>;
   /** `elapsedMs` according to the last leader; null if this node has not heard from one. */
   readonly elapsedMs: number | null;
-  /** By how much a time is behind the clocks of the voters. */
+  /** Returns how far a time is behind the voters' clocks; negative if it is ahead. */
   readonly errorMs: (time: number) => number;
 }
 
@@ -37,7 +43,7 @@ export class LeaderClock {
   readonly #options: LeaderClockOptions;
   /** `elapsedMs` minus the monotonic clock. */
   #offset: number;
-  /** Includes a correction that is proposed and not yet applied. */
+  /** The sum of all corrections, including one that is proposed and not yet applied. */
   #shiftMs: number;
   #isCorrecting = false;
   #tickedAt: number;
@@ -56,7 +62,7 @@ export class LeaderClock {
     return this.elapsedMs + this.#shiftMs;
   }
 
-  /** The time to compare with the state: without corrections that are not yet applied. */
+  /** Returns the time to compare with the applied state. Unlike `stamp`, it excludes a pending correction. */
   time(): number {
     return this.elapsedMs + this.#options.table.clock.shiftMs;
   }
@@ -77,13 +83,13 @@ export class LeaderClock {
     if (this.elapsedMs - table.clock.elapsedMs >= RECORD_EVERY_MS) this.#correct(0);
   }
 
-  /** Later commands follow this one in the log, so they have the corrected time already. */
+  /** Proposes a correction. `stamp` includes it at once, because all later commands follow it in the log. */
   #correct(byMs: number): void {
     this.#isCorrecting = true;
     this.#shiftMs += byMs;
     this.#options.propose({ kind: 'correct-clock', at: this.stamp(), byMs }, () => {
       this.#isCorrecting = false;
-      // A proposal that was rejected has no effect.
+      // Reload the shift from the state, which undoes the correction if its proposal failed.
       this.#shiftMs = this.#options.table.clock.shiftMs;
     });
   }

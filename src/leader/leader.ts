@@ -6,9 +6,11 @@
  * object is created once the no-op of the term is applied, because before that the state may lack entries committed by
  * earlier leaders.
  *
- * Invariants: a worker gets an answer only while a quorum answered heartbeats within the shortest election timeout, and
- * never between the proposal of a Suspect and the commit of the next Heard · sessions are checked only after pending
- * input was processed.
+ * Invariants:
+ * - A session is renewed only while a quorum has answered heartbeats within the shortest election timeout.
+ * - A session is never renewed between the proposal of `worker-suspect` and the commit of the next `worker-heard`
+ *   (session-table.ts).
+ * - Sessions are checked for expiry only after pending input was processed.
  */
 
 import { must, unreachable } from '../base/assert.ts';
@@ -71,7 +73,7 @@ import { StateBudget, type StateBudgetOptions } from './state-budget.ts';
 import { StreamRetention } from './stream-retention.ts';
 import { SuspectIsolator } from './suspect-isolator.ts';
 
-/** Adopting one job costs this much in the unit of base/steps.ts: some 3 µs. */
+/** The cost of adopting one job, in the units of base/steps.ts. It takes about 3 µs. */
 const ADOPTION_COST = 0.3;
 
 export interface LeaderOptions
@@ -88,13 +90,13 @@ export interface LeaderOptions
   readonly protocolOf: (node: NodeId) => number | null;
   /** Whether the node was ever reachable at this address of the leader's host. */
   readonly listened: (node: NodeId, address: Address) => boolean;
-  /** What the voters say about the time. */
+  /** The voters' clock readings, from which the cluster time is derived. */
   readonly voterClocks: Pick<LeaderClockOptions, 'elapsedMs' | 'errorMs'>;
 }
 
 /**
- * A new cluster starts with protocol version 1, which has no labels, and its first leader raises the version at once. Until then,
- * for at most this long, a leader ignores the joins of workers with labels, which repeat them.
+ * How long a new leader ignores joins with labels while the protocol version cannot store labels. A new cluster raises
+ * its version within this time, and the workers repeat their joins.
  */
 const RAISE_MS = 5_000;
 
@@ -119,21 +121,21 @@ export class Leader {
   readonly #progressNotifier: ProgressNotifier;
   readonly #collector: Collector;
   readonly #starter: JobStarter;
-  /** Sinks of exactly-once jobs. */
+  /** Verifies exactly-once jobs against their sinks. */
   readonly sinks: SinkInspector;
   readonly #partitions: PartitionScheduler;
   readonly #schedules: ScheduleTrigger;
   readonly #crashDetector: CrashDetector;
   readonly #beganAt: number;
   readonly clock: LeaderClock;
-  /** Rows for streams. */
+  /** Batches the appends to streams. */
   readonly appends: AppendBatcher;
   readonly #streamRetention: StreamRetention;
   readonly #budget: StateBudget;
-  /** External workers. */
+  /** Serves the external workers, which connect over HTTP. */
   readonly runners: RunnerGateway;
   readonly demands: RunnerDemands;
-  /** A worker whose join is not yet applied has its nonce here. */
+  /** The nonce of each worker's join that is proposed and not yet applied. */
   readonly #joining = new Map<NodeId, number>();
   /** The idle time of the process at the last tick. */
   #idleMs: number | undefined;
@@ -207,7 +209,10 @@ export class Leader {
     this.#dispatcher = this.#makeDispatcher();
   }
 
-  /** Until the last step, this leader gets events of the state, but no messages, ticks or requests. */
+  /**
+   * Takes over the existing jobs in small steps. Until that is finished, the leader gets state events, but no messages,
+   * ticks or requests.
+   */
   *adoptingJobs(): Steps {
     for (const job of this.#options.table.jobs()) {
       this.runners.jobChanged(job.spec.id);
@@ -251,7 +256,7 @@ export class Leader {
       limits: this.#limits,
       isAvailable: (worker) => this.#isAvailable(worker),
       leasesMax: (worker) => this.runners.leasesMax(worker),
-      // Runners and nodes of protocol version 1 do not tell their types.
+      // Runners and nodes of protocol version 1 cannot queue tasks. They are the only workers that report no `types`.
       keepsQueue: ({ id }) => (this.#sessions.get(id)?.types ?? null) !== null,
       understands: (worker, job) => this.#mayRun(worker, job) && this.#suspects.admits(worker, job),
       isCandidate: (worker, job) => this.#isCandidate(worker, job),
@@ -290,12 +295,13 @@ export class Leader {
     return (this.#options.table.stream(qualified(namespace, inputName))?.columnChanges.length ?? 0) > 0;
   }
 
-  /** Whether the build of the worker knows what the job asks for. */
+  /** Whether the worker supports all features that the job uses. */
   #understands(worker: NodeId, spec: JobSpec): boolean {
     const { stream, options, partitions } = spec;
     if (isRunner(worker)) {
       if (!suitsRunner(spec, this.#options.table.worker(worker))) return false;
-      // Runners have functions without declarations, and read their input from any member.
+      // A runner cannot declare support for dry runs or partitions. It reads a stream through any member, so all
+      // members must support that.
       const isReadable = stream === undefined || this.#options.table.protocol >= SINCE.runnerStreams;
       return !options.dryRun && isReadable && partitions === undefined;
     }
@@ -303,7 +309,10 @@ export class Leader {
     return protocol >= protocolFor(spec) && (protocol >= SINCE.columnChanges || !this.#hasChangedColumns(spec));
   }
 
-  /** A program gets its range as a whole. */
+  /**
+   * Whether a lease may span gaps in the job's points. That of a program may not, since a program processes its whole
+   * range.
+   */
   #skipsGaps(worker: NodeId, { spec, doneGaps, hasConsecutiveChunks }: JobView): boolean {
     const { table } = this.#options;
     const hasGaps = spec.points !== undefined || (doneGaps.count > 0 && maySpanHoles(spec));
@@ -313,7 +322,10 @@ export class Leader {
     return !isRunner(worker) && this.#speaks(worker, since);
   }
 
-  /** The workers of a large fleet report too rarely for a window to follow their rate. */
+  /**
+   * Whether a lease gets a moving window. In a large fleet none does, because workers report too rarely to move it in
+   * time.
+   */
   #movesWindow(worker: NodeId, { spec }: JobView): boolean {
     const isAble = isRunner(worker)
       ? this.runners.movesWindow(worker, spec)
@@ -322,7 +334,10 @@ export class Leader {
     return hasMovingWindow(spec) && this.#pace.fields.paceMs === undefined;
   }
 
-  /** An at-most-once lease always claims, so its order alone decides whether its window moves. */
+  /**
+   * Returns the report interval of a task with a moving window. An at-most-once lease does not record whether it has
+   * one, so that is decided here.
+   */
   #gapOf({ job: id, worker, isClaiming = false }: Task): ReturnType<GapOf> {
     const { table } = this.#options;
     const job = must(table.job(id), 'a task has a job');
@@ -373,7 +388,10 @@ export class Leader {
     );
   }
 
-  /** Returns null unless all workers that could take the job are of an older build. */
+  /**
+   * Describes the needed upgrade if all workers that offer the job's type are too old to run it; otherwise returns
+   * null.
+   */
   #versionReason(id: JobId): string | null {
     const { table, protocolOf } = this.#options;
     const job = table.job(id);
@@ -433,14 +451,14 @@ export class Leader {
     });
   }
 
-  /** Failed points of a job can be granted again. */
+  /** Requests a new plan after a user has retried the job's failed points. */
   jobRetried(job: JobId): void {
     this.#dispatcher.replan(job);
   }
 
   /** Drains a worker or lets it take tasks again. Calls back once the worker has confirmed. */
   drain(worker: NodeId, draining: boolean, done: Done<void>): void {
-    // A deposed leader does not know what the worker does now.
+    // A leader that may be deposed must not answer, because its view of the worker may be stale.
     if (!this.#options.fresh()) return done({ ok: false, error: new PolarisError('NO_LEADER') });
     const session = this.#sessions.get(worker);
     if (session === undefined || session.expiring) {
@@ -500,7 +518,7 @@ export class Leader {
     }
     this.#joining.set(from, join.nonce);
     const { instanceId, address, slots, offers, labels = [] } = join;
-    // Older members know no labels.
+    // Labels are logged only once all members can decode them.
     const isLabelled = labels.length > 0 && table.protocol >= SINCE.workerLabels;
     const command: Command = {
       kind: 'worker-join',
@@ -558,13 +576,14 @@ export class Leader {
   }
 
   /**
-   * Records contact with a worker and returns its session; null if the incarnation has ended, of which it is informed.
+   * Records contact with a worker, and returns its session. Returns null if the session is unknown or expiring, and
+   * notifies the worker if it has ended.
    */
   #recordContact(from: NodeId, incarnation: Incarnation): Session | null {
     const { table, send, env } = this.#options;
     const session = this.#sessions.get(from);
     if (session === undefined || session.incarnation !== incarnation) {
-      // A delayed message may refer to an older session than ours, which has ended only if the state does not know it.
+      // Tell the worker that its session has ended only if the applied state proves it.
       const over = table.worker(from)?.incarnation !== incarnation && incarnation <= table.appliedIndex;
       if (over && this.#options.fresh()) send(from, { type: 'ended', incarnation });
       return null;
@@ -583,7 +602,8 @@ export class Leader {
     const { worker, incarnation, suspected } = session;
     this.#options.propose({ kind: 'worker-heard', worker, incarnation }, (result) => {
       session.heardProposed = false;
-      // A Suspect proposed in the meantime follows this Heard in the log and needs another one.
+      // If another `worker-suspect` was proposed meanwhile, it follows this entry in the log, so the worker stays
+      // suspected.
       if (!result.ok || session.expiring || session.suspected > suspected) return;
       session.suspected = 0;
       this.#dispatcher.workerReady(worker, true);
@@ -600,7 +620,7 @@ export class Leader {
   /** Answers the latest keep-alive if the invariants allow it. Otherwise the worker sends another one. */
   #answer(session: Session): void {
     if (session.unanswered === 0 || session.suspected > 0 || session.expiring || !this.#options.fresh()) return;
-    // For a draining worker, an answer means that no further task will be granted to it.
+    // A draining worker takes the answer as a promise that no more tasks will arrive, so wait for its grants in flight.
     if (session.draining && this.#dispatcher.inFlightOf(session.worker) > 0) return;
     const sequence = session.unanswered;
     session.unanswered = 0;
@@ -667,7 +687,7 @@ export class Leader {
       case 'metadata-set':
         return this.#specChanged(event.job);
       case 'code-set':
-        // The new Master takes the job with a new epoch, and loads the state of the former one.
+        // Restart the collection, so that the new code's Master takes over under a new epoch and loads the saved state.
         this.#collector.forget(event.job);
         this.#specChanged(event.job);
         return this.#jobChanged(event.job);
@@ -693,7 +713,7 @@ export class Leader {
     this.#options.send(worker, { type: 'ended', incarnation });
   }
 
-  /** The jobs of the stream may have new rows soon, or know now that these were the last ones. */
+  /** Re-examines the jobs that read a stream, after it has got new rows or was sealed. */
   #streamChanged(name: string): void {
     for (const job of this.#options.table.stream(name)?.jobs ?? []) {
       this.#dispatcher.replan(job);
@@ -722,7 +742,7 @@ export class Leader {
     this.#notifyWorkersOf(id);
   }
 
-  /** The workers may have to release the tasks of the job. */
+  /** Sends the job's workers their leases again, since they may now have to release its tasks. */
   #notifyWorkersOf(id: JobId): void {
     for (const task of this.#options.table.job(id)?.tasks ?? []) this.#leaseNotifier.notifyLater(task.worker);
   }
@@ -737,14 +757,19 @@ export class Leader {
 
   // ---- Periodic work --------------------------------------------------------------------------------------------
 
-  /** The process was suspended for a while and received nothing. That time does not count as silence of the workers. */
+  /**
+   * Handles a pause of this process, during which it received nothing. That time does not count as silence of the
+   * workers.
+   */
   stalled(ms: number, now: number): void {
     this.#sessions.discountStall(ms, now);
-    // A plan made before this may have skipped workers as silent.
+    // Mark all workers as ready, since a plan made just after the pause may have skipped them as silent.
     for (const { worker } of this.#sessions.all()) this.#dispatcher.workerReady(worker, true);
   }
 
-  /** Must be called after pending input was processed. */
+  /**
+   * Runs all periodic work. Call it after pending input was processed, or unread keep-alives would count as silence.
+   */
   tick(): void {
     const now = this.#options.env.clock.now();
     this.clock.tick();
@@ -770,7 +795,7 @@ export class Leader {
   /** Sends proposals and answers, at the end of a turn. */
   flush(): void {
     this.runners.flush();
-    // Before the dispatcher, whose grants then follow in the same synced batch.
+    // Appends are flushed before the dispatcher, so that the grants for their rows go into the same synced batch.
     this.appends.flush();
     this.#reports.answer();
     this.#reports.flush();
@@ -796,7 +821,7 @@ export class Leader {
     this.#budget.close();
   }
 
-  /** Whether the process has had work all the time since the last tick. */
+  /** Whether the event loop has had no idle time since the last tick. */
   #wasBehind(): boolean {
     const before = this.#idleMs;
     this.#idleMs = this.#options.env.load?.idleMs();
@@ -810,7 +835,7 @@ export class Leader {
     session.suspected = timeout.quarters;
     this.#options.env.log.info({ worker, incarnation, quarters: timeout.quarters }, 'worker-suspected');
     const command: Command = { kind: 'worker-suspect', worker, incarnation, quarters: timeout.quarters };
-    // If the proposal fails, the worker stays unanswered until a Heard is committed, which is safe.
+    // A failed proposal is safe to ignore: the session is not renewed until `worker-heard` is committed.
     this.#options.propose(command, () => {});
   }
 
@@ -826,7 +851,10 @@ export class Leader {
     });
   }
 
-  /** Requires proof that no job code of the worker runs any more. */
+  /**
+   * Expires a session without waiting for its TTL. The caller must have proof that none of the worker's job code still
+   * runs.
+   */
   workerExited(worker: NodeId, reason: string): void {
     const session = this.#sessions.get(worker);
     if (session !== undefined && !session.expiring) this.#expire(session, reason);
@@ -844,7 +872,7 @@ export class Leader {
     return !session.expiring && session.suspected === 0 && !this.#isSilent(session);
   }
 
-  /** Whether the worker can own partitions. */
+  /** Classifies the worker for the placement of partitions. */
   #availabilityOf(worker: WorkerView): Availability {
     const session = this.#sessions.get(worker.id);
     if (session === undefined || isDraining(session) || isRunner(worker.id)) return 'leaving';

@@ -2,8 +2,10 @@
  * LeaseNotifier: informs workers of their leases.
  *
  * A worker is informed in the answer to a keep-alive, and at the end of a turn in which something changed for it. Each
- * message lists all its leases and the orders for new ones. It also asks for tasks to be released, because their job is
- * paused, over its limit, has other metadata or code, or is metered now, and for tasks to be shortened, so that other workers can take part of a job's last points.
+ * message lists all its leases, and has an *order* for each new one, with everything needed to run the task.
+ *
+ * The message also names the tasks to release, because their job is paused, over a limit or changed, and the tasks to
+ * split, so that other workers can share a job's last points.
  */
 
 import { KEPT_KEYS_BYTES, keysWithin } from '../base/kept-keys.ts';
@@ -32,10 +34,10 @@ import type { Session } from './session-table.ts';
 
 /** Nodes of protocol version 1 reject messages with more orders. */
 const OLD_ORDERS_MAX = 16;
-/** Metadata and points in one message, at most 64 KiB more: longer ones would delay heartbeats. */
+/** No further order is added to a message beyond this size, because long messages would delay heartbeats. */
 export const ORDER_BYTES_MAX = 1 * MIB;
 
-/** What a slice of a stream takes in a message: mostly the hash of its blob. */
+/** The encoded size of one slice of a stream, most of which is the hash of its blob. */
 const SLICE_BYTES = 128;
 const SERVICE_BYTES = 9;
 
@@ -43,9 +45,9 @@ export interface LeaseNotifierOptions {
   readonly table: StateView;
   readonly send: (to: NodeId, message: LeaderMessage) => void;
   readonly session: (worker: NodeId) => Session | undefined;
-  /** How many points of a task its job's rate limit allows; null without a bound. */
+  /** Returns how many points the task may process under its job's rate limit; null if it may process all. */
   readonly pointsMax: (task: Task) => number | null;
-  /** What a task must know of the services of its job; null if its points cannot be deferred. */
+  /** Returns the status of the job's services, to be sent with a task; null if the task's points cannot be deferred. */
   readonly services: (job: JobView, task: Task) => ServiceOrder | null;
   readonly pace: Pick<FleetPace, 'fields' | 'paced'>;
   readonly gapOf: GapOf;
@@ -57,9 +59,12 @@ export class LeaseNotifier {
   readonly #options: LeaseNotifierOptions;
   /** Workers to inform at the end of this turn. */
   readonly #pending = new Set<NodeId>();
-  /** Tasks to be released, until they have ended. */
+  /** The recalled tasks. Each message asks for their release until they have ended. */
   readonly #recalled = new Set<Epoch>();
-  /** Each worker is asked for a new end of these tasks. It is asked once, because the answer may change the end. */
+  /**
+   * For each worker, the tasks that it is to split. A request is sent only once, because each one may split the task
+   * again.
+   */
   readonly #requestedEnds = new Map<NodeId, Set<Epoch>>();
 
   constructor(options: LeaseNotifierOptions) {
@@ -102,7 +107,8 @@ export class LeaseNotifier {
   }
 
   /**
-   * Sends the worker its leases. `sequence` is that of the answered keep-alive, or 0, which does not renew the session.
+   * Sends the worker its leases. `sequence` identifies the keep-alive that this answers. It is 0 for a push, which does
+   * not renew the session.
    */
   sendLeases(session: Session, sequence: number): void {
     const { table, send, pace } = this.#options;
@@ -191,7 +197,8 @@ export class LeaseNotifier {
 
 function changedTask({ spec }: JobView, epoch: Epoch, mustStop: boolean): ChangedTask {
   const { finishesCalls, isBackfill } = traitsOf(spec);
-  // Other code may wait for the change itself, so its point may end only within a time-out. A statement is just rolled back.
+  // Other code may finish its current point only if a timeout bounds it, since it may be stuck on what the change
+  // fixes. A backfill just rolls back.
   const finishesPoint = !isBackfill && spec.options.taskTimeoutMs !== null;
   const mayFinishCalls = !mustStop && spec.exposure === 'window' && (finishesCalls || finishesPoint);
   return { epoch, taskTimeoutMs: spec.options.taskTimeoutMs, mayFinishCalls };
@@ -203,12 +210,14 @@ function taskBytes({ slices = [], columns = [], services, points }: TaskOrder): 
   return streamBytes + SERVICE_BYTES * (services?.held.length ?? 0) + (points?.length ?? 0);
 }
 
-/** What the metadata and the kept keys of an order take at most. A character takes up to three bytes. */
+/**
+ * Returns an upper bound for the size of the job's metadata and kept keys in an order, at three bytes per character.
+ */
 export function orderBytes({ spec }: JobView): number {
   return 3 * spec.metadata.length + KEPT_KEYS_BYTES * (spec.reuses?.keys.length ?? 0);
 }
 
-/** The rows that a task still needs; null if its job works no stream. */
+/** Returns where the task's remaining input rows are stored; null if its job does not read a stream. */
 export function streamRowsFor(
   table: StateView,
   { spec }: JobView,
@@ -220,15 +229,16 @@ export function streamRowsFor(
   return { slices: slicesOf(stream?.chunks ?? [], { start: cursor, end }), ...(columns.length > 0 && { columns }) };
 }
 
-/** The options with the present rate are cached by the controls of their job, so all its orders share one object. */
+/** Caches the result of `presentOptions`, so that all orders of a job share one object until its controls change. */
 const optionsWith = new WeakMap<Controls, JobOptions>();
 
 function presentOptions({ spec: { options, code }, controls }: JobView): JobOptions {
   const rate = pointRateOf(controls);
-  // Workers of all builds read whole numbers. They only spread the points that were granted.
+  // The rate is rounded up because older workers accept only integers. That is safe, since the leader enforces the
+  // exact rate.
   const pointsPerSecond = rate === null ? null : Math.min(Math.ceil(rate), POINTS_PER_SECOND_MAX);
   const countsRows = (rowRateOf(controls) ?? rowRateOf(options)) !== null;
-  // Workers divide their cores among the processes of Python.
+  // Python jobs also carry their current concurrency, from which a worker divides its cores among the processes.
   const processes = code?.kind === 'python' && { maxConcurrency: controls.maxConcurrency, parallel: controls.parallel };
   if (pointsPerSecond === options.pointsPerSecond && !countsRows && !processes) return options;
   const present = optionsWith.get(controls) ?? {
@@ -249,7 +259,7 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
   const code = task.formerCode ?? job.spec.code;
   const selection = selectionOf(job.spec);
   const keptKeys = keysWithin(job.spec.reuses?.keys, task);
-  // After a split, a task may end with a gap although it has a single hole.
+  // Check for done gaps directly: after a split, a task with a single open range may still end in such a gap.
   const hasDoneGaps = job.doneGaps.extentIn(task).count > 0;
   const holes = hasDoneGaps ? Array.from(holesIn(job.doneGaps, task), (hole) => ({ ...hole, step: 1 })) : [];
   const hasGaps = selection !== null && selection.count(start, end) < end - start;
@@ -283,7 +293,10 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
   };
 }
 
-/** The field of an order that says in which form its outputs are stored. */
+/**
+ * Returns the flag that makes a task record the kinds of its output values, once the cluster's protocol version
+ * supports that.
+ */
 export function kindsIn({ protocol }: { readonly protocol: number }): Pick<TaskOrder, 'keepsKinds'> {
   return protocol >= SINCE.valueKinds ? { keepsKinds: true } : {};
 }

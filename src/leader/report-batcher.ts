@@ -1,9 +1,10 @@
 /**
  * ReportBatcher: turns the workers' task reports into log entries, and answers them.
  *
- * One entry contains the cursors of many tasks, another one the ends of many, and only one of each kind is in flight, so
- * the number of entries does not depend on the number of tasks. A worker gets its answer when all entries for its report
- * are applied. The answer reflects the state at that time, because only the log determines which epochs are live.
+ * One entry contains the cursors of many tasks, another one the ends of many, and only one of each kind is in flight,
+ * so the number of entries does not depend on the number of tasks. A worker gets its answer when all entries for its
+ * report are applied. The answer reflects the state at that time, because only the log determines which epochs are
+ * live.
  */
 
 import { must } from '../base/assert.ts';
@@ -35,22 +36,24 @@ import type { DeferredEnd } from './dispatch/task-dispatcher.ts';
 import type { GapOf } from './fleet-pace.ts';
 
 /**
- * Workers whose cursors were committed usually report again within this time, since their code had to wait. The next entry
- * waits for them: one entry for all workers, and not two that each have half of them.
+ * After a commit, the next progress entry waits this long for the same workers to report again. Without the wait, the
+ * workers would split into two groups that alternate, with an entry each.
  */
 const NEXT_REPORTS_MS = 1;
 
-/** Unanswered reports of one worker. Nodes send REPORTS_IN_FLIGHT_MAX at most, and repeat what was not answered. */
+/**
+ * The limit on unanswered reports per worker. Dropping the oldest is safe, because workers repeat what is not answered.
+ */
 const REPORTS_WAITING_MAX = 16;
 
-/** A report of a worker, until it is answered. */
+/** A report message that has not been answered yet. */
 interface Waiting {
   readonly incarnation: Incarnation;
   readonly sequence: number;
   readonly reports: readonly TaskReport[];
   /** The report can be answered when this index is applied. */
   index: LogIndex;
-  /** Some of its cursors or ends are not proposed yet. */
+  /** True while some of the message's cursors or task ends have not been proposed. */
   isGathering: boolean;
 }
 
@@ -59,7 +62,7 @@ interface GatheredEnd {
   readonly ending: TaskEnding;
 }
 
-/** An entry that the log did not accept: its reports are answered at once, with the present state. */
+/** Stands in for the index of a rejected proposal. Index 1 is always applied, so its reports are answered at once. */
 const NOT_PROPOSED: LogIndex = 1;
 
 export interface ReportBatcherOptions extends LeaderContext<'table' | 'stamp' | 'wake'> {
@@ -67,32 +70,34 @@ export interface ReportBatcherOptions extends LeaderContext<'table' | 'stamp' | 
   readonly gapOf?: GapOf;
   readonly propose: (command: Command, done: Done<Outcome>) => LogIndex | null;
   readonly send: (to: NodeId, message: LeaderMessage) => void;
-  /** A task is released because its code cannot reach a service. Called before the release is proposed. */
+  /** Called before proposing the release of a task whose code cannot reach a service. */
   readonly unavailable: (task: Task, reason: string, refusal: ServiceRefusal | null) => DeferredEnd | null;
-  /** A task is released because its worker could not set up its code. Called before the release is proposed. */
+  /** Called before proposing the release of a task whose code could not be set up. */
   readonly notSetUp: (task: Task, cause: string, failure: SetUpFailure) => void;
 }
 
 export class ReportBatcher {
   readonly #options: ReportBatcherOptions;
   readonly #gathered = new Map<Epoch, Omit<Headway, 'epoch'>>();
-  /** A lease has at most one checkpoint that is proposed and not yet applied. */
+  /** The latest checkpoint of each lease that is proposed and not yet applied. */
   readonly #checkpoints = new Map<Epoch, { readonly stage: number; readonly index: LogIndex }>();
-  /** Live leases whose outputs or checkpoint cannot be stored, until their workers are told to end them. */
+  /**
+   * Leases whose outputs or checkpoint the state has refused. Their workers are told to end them with the next answer.
+   */
   readonly #refused = new Set<Epoch>();
-  /** Ends that are not proposed yet. */
+  /** Task ends that are reported but not yet proposed. */
   readonly #gatheredEnds = new Map<Epoch, GatheredEnd>();
   /** Ends that are proposed and not yet applied, with their log index, so that a repeated report proposes nothing. */
   readonly #endings = new Map<Epoch, LogIndex>();
-  /** The committed cursors of ended tasks are kept by worker, until the reports that name them are answered. */
+  /** The final cursors of ended tasks, kept until the reports about these tasks are answered. */
   readonly #endedCursors = new Map<NodeId, Map<Epoch, Point>>();
   /** The reports of each worker wait here, the oldest first. */
   readonly #waiting = new Map<NodeId, Waiting[]>();
-  /** The applied index at which all waiting reports were last examined; null if some have got their index since. */
+  /** The applied index at the last scan of all waiting reports. Null forces another full scan. */
   #examinedIndex: LogIndex | null = null;
-  /** Workers that have reported since the last answers. Thousands of others may wait for the same entry. */
+  /** The workers that have reported since the last scan. Unless the applied index has moved, only they are scanned. */
   readonly #unexamined = new Set<NodeId>();
-  /** Their cursors were in the last entry, and their next reports are about to arrive. */
+  /** The workers from the last progress entry, whose next reports the following entry briefly waits for. */
   #awaited: ReadonlySet<NodeId> = new Set();
   #progressing = false;
   #ending = false;
@@ -106,9 +111,8 @@ export class ReportBatcher {
     for (const report of reports) {
       const task = this.#options.table.task(report.epoch);
       if (task === undefined || task.worker !== worker || task.incarnation !== incarnation) continue;
-      // Ignore invalid reports; the answer contains the actual state. `begun` beyond the end is valid: it may be
-      // derived for a crashed job host from the time before the task was shortened, and the state machine limits it to
-      // the lease.
+      // Ignore an invalid report, since the answer tells the worker the actual state. `begun` may exceed the end,
+      // because a crashed job host may not have known that its task was split. The state machine clamps it.
       if (report.cursor > task.end || report.begun < report.cursor || report.claimed < report.cursor) continue;
       if (report.checkpoint !== null) {
         waiting.index = Math.max(waiting.index, this.#checkpoint(task, report.checkpoint));
@@ -116,7 +120,7 @@ export class ReportBatcher {
       if (report.ending !== null) waiting.index = Math.max(waiting.index, this.#end(task, report, report.ending));
       else if (!this.#gatheredEnds.has(report.epoch)) this.#gather(task, report);
     }
-    // The end of a task replaces its gathered cursor, even one of the same report.
+    // Compute this after the loop, because a task's end may replace a cursor from the same message.
     waiting.isGathering = this.#isGathering(waiting);
     const open = this.#waiting.get(worker) ?? [];
     if (open.length >= REPORTS_WAITING_MAX) open.shift();
@@ -148,7 +152,7 @@ export class ReportBatcher {
       ...(allLate.length > 0 && { late: allLate }),
     };
     if (loadOf(carried) > OUTPUTS_PER_REPORT_MAX) return;
-    // The claim may have been requested before the task was shortened.
+    // Clamp the claim, since it may have been requested before the task was split.
     const wanted = Math.min(claimed, task.end);
     if (cursor <= known.cursor && wanted <= known.claimed && freshLate.length === 0) return;
     const next = Math.max(known.cursor, cursor);
@@ -160,20 +164,20 @@ export class ReportBatcher {
     });
   }
 
-  /** Proposes what was gathered, unless an entry of its kind is in flight. */
+  /** Proposes the batched task ends and cursors. Each kind waits while an entry of that kind is in flight. */
   flush(): void {
     const indexes = [this.#flushEnds(), this.#flushCursors()];
-    // What the log did not accept is answered at once, with the present state.
+    // If a proposal was rejected, answer its reports at once with the current state.
     if (indexes.includes(NOT_PROPOSED)) this.answer();
   }
 
-  /** Something that was gathered is in the entry with this index. */
+  /** Makes the reports that were being batched wait for the entry with this index. */
   #proposed(index: LogIndex): void {
     this.#examinedIndex = null;
     for (const open of this.#waiting.values()) {
       for (const waiting of open) {
         if (!waiting.isGathering) continue;
-        // What did not fit is proposed with the next entry.
+        // A report that did not fit into this entry keeps waiting for the next.
         waiting.isGathering = this.#isGathering(waiting);
         waiting.index = Math.max(waiting.index, index);
       }
@@ -188,13 +192,13 @@ export class ReportBatcher {
     const workers = new Set<NodeId>();
     let outputs = 0;
     for (const [epoch, headway] of this.#gathered) {
-      // Three units take about as much room as an output.
+      // Spending counts towards the entry's size too: three of its units take about as many bytes as one output.
       outputs += sizeOf(headway) + Math.ceil(Object.keys(headway.spent ?? {}).length / 3);
       if (cursors.length >= CURSORS_PER_ENTRY_MAX || outputs > OUTPUTS_PER_ENTRY_MAX) break;
       cursors.push({ epoch, ...headway });
       this.#gathered.delete(epoch);
       const worker = table.task(epoch)?.worker;
-      // The next report of a runner is a request of a client, and may take longer.
+      // Runners are not waited for, because their next report is an HTTP request and takes too long.
       if (worker !== undefined && !isRunner(worker)) workers.add(worker);
     }
     this.#progressing = true;
@@ -208,7 +212,7 @@ export class ReportBatcher {
     return index ?? NOT_PROPOSED;
   }
 
-  /** The next entry with cursors waits until these workers have reported again, for a moment at most. */
+  /** Delays the next progress entry until these workers have reported again, but at most for NEXT_REPORTS_MS. */
   #await(workers: ReadonlySet<NodeId>): void {
     const { timers, wake } = this.#options;
     this.#awaited = workers;
@@ -241,7 +245,7 @@ export class ReportBatcher {
     return index;
   }
 
-  /** Older members do not know entries with many ends. */
+  /** Proposes one entry per task end, for clusters whose protocol version has no batched entries. */
   #proposeEach(ends: readonly GatheredEnd[]): LogIndex {
     const { propose, stamp } = this.#options;
     const at = stamp();
@@ -287,19 +291,19 @@ export class ReportBatcher {
       const open = this.#waiting.get(worker) ?? [];
       const due = open.filter(({ isGathering, index }) => !isGathering && index <= table.appliedIndex);
       if (due.length === 0) continue;
-      // One answer for all of them: it reflects the same state.
+      // One answer covers all due reports, since separate answers would reflect the same state.
       const { incarnation, sequence } = must(due.at(-1), 'a report is due');
       const reports = new Map(due.flatMap((waiting) => waiting.reports.map((report) => [report.epoch, report])));
       const results = [...reports.values()].flatMap((report) => this.#result(worker, incarnation, report) ?? []);
       const rest = open.filter((waiting) => !due.includes(waiting));
       if (rest.length === 0) this.forget(worker);
       else this.#keep(worker, rest);
-      // Last, because a runner sends its next report at once.
+      // Send only after the bookkeeping, because a runner's session may add its next report synchronously.
       send(worker, { type: 'reported', incarnation, sequence, results });
     }
   }
 
-  /** These reports of the worker are not answered yet. A busy worker always has some. */
+  /** Keeps the worker's unanswered reports, and drops the final cursors that none of them needs. */
   #keep(worker: NodeId, open: Waiting[]): void {
     this.#waiting.set(worker, open);
     const settled = this.#endedCursors.get(worker);
@@ -308,7 +312,7 @@ export class ReportBatcher {
     for (const epoch of settled.keys()) if (!named.has(epoch)) settled.delete(epoch);
   }
 
-  /** All reports of the worker are answered, or its session ended. */
+  /** Drops the worker's records, once all its reports are answered or its session has ended. */
   forget(worker: NodeId): void {
     this.#waiting.delete(worker);
     this.#endedCursors.delete(worker);
@@ -321,7 +325,8 @@ export class ReportBatcher {
     if (!goesFurther(checkpoint, { checkpoint: committed })) return 0;
     const at = this.#options.stamp();
     const index = this.#options.propose({ kind: 'checkpoint', at, epoch, checkpoint, stamp }, (result) => {
-      // The job code waits for this checkpoint, so its lease must end.
+      // If the checkpoint's blob was garbage-collected, end the lease, or the job code would wait for the commit
+      // forever.
       const isLost = result.ok && result.value.kind === 'refused' && result.value.code === 'BLOB_CONDEMNED';
       if (isLost) this.#refused.add(epoch);
       if (this.#checkpoints.get(epoch)?.stage === stage) this.#checkpoints.delete(epoch);
@@ -331,7 +336,7 @@ export class ReportBatcher {
     return index;
   }
 
-  /** Index of the entry with the end of the task; 0 if it is not proposed yet. */
+  /** Queues the end of a task. Returns the index of its entry if it was proposed before, and otherwise 0. */
   #end(task: Task, report: TaskReport, how: TaskEnding['how']): LogIndex {
     const { epoch, cursor, begun, error, outputs, setAside, late, setUp, spent } = report;
     const inFlight = this.#endings.get(epoch);
@@ -342,7 +347,7 @@ export class ReportBatcher {
     const isUnavailable = how === 'release' && error !== '' && setUp === undefined;
     const refusal = report.services?.refusal ?? null;
     const deferred = isUnavailable ? this.#options.unavailable({ ...task, cursor }, error, refusal) : null;
-    // Until all members know the field, it is an ordinary failure.
+    // A non-retryable failure is logged as an ordinary one until all members know that field.
     const isFinal =
       how === 'fail' && report.nonRetryable === true && this.#options.table.protocol >= SINCE.nonRetryable;
     const isRefused = isUnavailable && refusal !== null && refusal.outcome !== 'unknown';
@@ -365,7 +370,7 @@ export class ReportBatcher {
     return 0;
   }
 
-  /** Older members do not know it. */
+  /** Returns the field `spent` for a log entry, or nothing while older members could not decode it. */
   #spentField(spent: TaskReport['spent']): Pick<Headway, 'spent'> {
     return spent === undefined || this.#options.table.protocol < SINCE.namedLimits ? {} : { spent };
   }
@@ -377,13 +382,13 @@ export class ReportBatcher {
     const { table } = this.#options;
     const task = table.task(epoch);
     if (task === undefined) this.#refused.delete(epoch);
-    // The state machine may not have applied the grant yet, so the lease has not ended.
+    // Give no result for an epoch whose grant is not applied yet, since calling it stale would end a live task.
     if (epoch > table.epochMax) return null;
     if (task === undefined || task.worker !== worker || task.incarnation !== incarnation) {
       return endedResult(epoch, report.cursor, 'stale');
     }
     const { cursor, claimed, end, checkpoint, overtaken } = task;
-    // Reported once. If the answer is lost, the worker repeats its report, and the refusal occurs again.
+    // A refusal is reported once. If the answer is lost, the worker repeats its report and is refused again.
     const state = this.#refused.delete(epoch) ? 'refused' : 'live';
     return {
       epoch,

@@ -1,7 +1,8 @@
 /**
- * RunnerDemands: demands of runners, which wait for an admission as long polls.
+ * RunnerDemands: the long polls with which runners ask for their rate-limited calls to be admitted
+ * (dispatch/call-scheduler.ts).
  *
- * Invariant: one request waits per lease, the one with the newest demand.
+ * Invariant: at most one request waits per lease. A newer demand ends the wait of the previous one.
  */
 import { PolarisError } from '../base/errors.ts';
 import type { Epoch, NodeId } from '../base/types.ts';
@@ -13,7 +14,7 @@ import type { StateView } from '../state/model/views.ts';
 export interface RunnerDemandsOptions {
   readonly table: StateView;
   readonly clock: Clock;
-  /** Why the runner may not ask anything in this session; null if it may. */
+  /** Validates the request's session and token. Returns the error, or null if the request is allowed. */
   readonly refusalOf: (request: RunnerDemand) => PolarisError | null;
   readonly demanded: (worker: NodeId, demand: Demand) => void;
 }

@@ -5,12 +5,14 @@
  * leader and its state, and runners get the same guarantees as nodes. The gateway stores nothing that must survive the
  * leader: the next one starts with an empty gateway, and runners continue with their leases.
  *
- * A node is granted tasks while its session lives. A runner is granted one only while a claim of it waits, since it
- * could not be notified later.
+ * A node can be granted tasks at any time during its session. A runner cannot be notified, so it is granted tasks only
+ * while it has a *claim* open, which is a long poll for work.
  *
- * Invariants: a request needs the instance id of its session, and a token for all its job types · only a join that names a
- * session replaces it, because proxies may deliver a request again much later · a leader that may have been deposed does not
- * answer · a runner holds no more leases than it claimed.
+ * Invariants:
+ * - A request needs the instance id of its session, and a token for all its job types.
+ * - A join replaces a session only if it names that session, because proxies may deliver an old request again.
+ * - A leader that may have been deposed does not answer.
+ * - A runner holds no more leases than it has asked for.
  */
 
 import { must, unreachable } from '../base/assert.ts';
@@ -34,22 +36,25 @@ import { RUNNERS_PER_TURN, RunnerQueue, type RunnerQueueOptions } from './runner
 import { limitOf, RunnerSession, type RunnerSessionOptions } from './runner-session.ts';
 import { WantedTypes } from './wanted-types.ts';
 
-/** Of one namespace: half of all workers. */
+/** The limit on runners per namespace. */
 export const RUNNERS_MAX = WORKERS_MAX / 2;
-/** Of all namespaces, so that runners with invented names cannot prevent nodes from joining. */
+/**
+ * The limit on runners across all namespaces. It leaves room for nodes, so that runners cannot prevent them from
+ * joining.
+ */
 export const RUNNERS_TOTAL_MAX = WORKERS_MAX - 1_000;
-/** Ended epochs that a leader remembers, to answer a repeated ending in the same way. */
+/** The number of ended tasks that are remembered, so that a repeated final report gets the same answer. */
 export const ENDED_EPOCHS_REMEMBERED = 10_000;
 
 export interface RunnerGatewayOptions
   extends LeaderContext<'prng' | 'fresh' | 'wake'>,
     Omit<RunnerSessionOptions, 'isWanted' | 'ended'>,
     Pick<RunnerQueueOptions, 'timers' | 'acceptedCount'> {
-  /** A valid request of the worker has arrived, which the leader may be unable to answer yet. */
+  /** Called when a valid request of the worker arrives, even if it has to queue. */
   readonly arrived: (worker: NodeId) => void;
-  /** The last keep-alive of this worker could not be answered at the time: try again. */
+  /** Asks the leader to answer the worker's last keep-alive, if it could not do so earlier. */
   readonly retryAnswer: (worker: NodeId) => void;
-  /** The worker may be granted a task from now on. */
+  /** Called when the worker is ready to be granted a task. */
   readonly available: (worker: NodeId) => void;
 }
 
@@ -57,12 +62,12 @@ export interface RunnerGatewayOptions
 interface Joining {
   readonly nonce: number;
   readonly instanceId: InstanceId;
-  /** The applied index at the time of the request: the new session has a higher number. */
+  /** The applied index when the join arrived. The new session's incarnation, which is a log index, will be higher. */
   readonly after: LogIndex;
   readonly waiting: Set<Done<RunnerAnswer>>;
 }
 
-/** The ending of a task that was reported, and its result. */
+/** A task's final report, and the result that it got. */
 type Ended = Pick<RunnerReport, 'worker' | 'session' | 'ending' | 'cursor'> & { readonly result: ReportResult };
 
 const NOTHING = { task: null, orders: [], stop: [], release: [], shrink: [], drain: false } as const;
@@ -71,19 +76,26 @@ const NOT_WITHDRAWN = () => {};
 export class RunnerGateway {
   readonly #options: RunnerGatewayOptions;
   readonly #sessions = new Map<NodeId, RunnerSession>();
-  /** Sessions with reports of this turn. */
+  /** The sessions that have received reports in this turn. */
   readonly #reporting = new Set<RunnerSession>();
-  /** By worker: a second entry would end the session that the first one began. */
+  /**
+   * The pending joins. A worker has at most one, because a second entry would end the session that the first one opens.
+   */
   readonly #joining = new Map<NodeId, Joining>();
   /** Counts the sessions and the pending joins of each namespace. */
   readonly #runners = new Pool(RUNNERS_MAX);
-  /** The oldest first. Without it, the repetition of an ending whose answer was lost would look like a lost lease. */
+  /**
+   * Recently ended tasks. Without them, a runner that repeats its final report would be told that it has lost the
+   * lease.
+   */
   readonly #ended = new Map<Epoch, Ended>();
   readonly #wantedTypes = new WantedTypes();
-  /** A job type is wanted since this turn, so dormant claims may be due. */
+  /** Set when a job type gets its first active job, so that dormant claims are re-examined at the next flush. */
   #hasNewWork = false;
   readonly #queue: RunnerQueue;
-  /** The sessions that the last tick has not reached yet; null if it has reached all. */
+  /**
+   * The sessions that the current tick has yet to visit, since a tick may span several turns; null when it is complete.
+   */
   #unticked: Iterator<RunnerSession> | null = null;
 
   constructor(options: RunnerGatewayOptions) {
@@ -113,18 +125,21 @@ export class RunnerGateway {
     return request.kind === 'join' ? this.#join(request, done) : this.#serve(request, done);
   }
 
-  /** Leases that a worker may hold. A runner gets only those that it waits for. */
+  /** Returns how many leases a worker may hold. A runner gets only as many as its open claim asks for. */
   leasesMax(worker: WorkerView): number {
     return isRunner(worker.id) ? (this.#sessionOf(worker)?.leasesMax ?? 0) : worker.slots;
   }
 
-  /** Whether the runner has asked for moving windows, and can use one for this job. A pipeline begins all its points at once. */
+  /**
+   * Whether the runner has asked for moving windows and can use one for this job. A pipeline cannot, as it begins all
+   * its points at once.
+   */
   movesWindow(runner: NodeId, { name }: JobSpec): boolean {
     const worker = this.#options.table.worker(runner);
     return worker !== undefined && this.#sessionOf(worker)?.movesWindows === true && !offersPipeline(worker, name);
   }
 
-  /** Why a runner may not ask this; null if it may. */
+  /** Returns the error with which a request must be refused; null if it is allowed. */
   refusalOf(request: RunnerRequest | (RunnerDemand & { readonly kind: 'demand' })): PolarisError | null {
     return this.#options.fresh() ? this.#faultOf(request) : new PolarisError('NO_LEADER');
   }
@@ -133,7 +148,8 @@ export class RunnerGateway {
     const { table } = this.#options;
     const worker = table.worker(request.worker);
     if (worker !== undefined && worker.instanceId !== request.instanceId) return this.#otherInstance(request.worker);
-    // A session may have been opened with another token, or before its token was changed.
+    // Check the token on every request, because the session may have been opened with another token or with other
+    // rights.
     const offers = request.kind === 'join' ? request.offers : (worker?.offers ?? []);
     const forbidden = refusalOfWork(request.token, offers, table.protocol);
     if (forbidden !== null) return forbidden;
@@ -273,12 +289,12 @@ export class RunnerGateway {
     if (namespace !== null) this.#runners.add(namespace, change);
   }
 
-  /** A job was submitted, or its state has changed. */
+  /** Updates the wanted job types after a job was submitted or has changed its state. */
   jobChanged(id: JobId): void {
     if (this.#wantedTypes.follow(id, this.#options.table.job(id))) this.#hasNewWork = true;
   }
 
-  /** The entry of a join was not accepted by the log. */
+  /** Fails the requests that wait for a join, after it was refused or its proposal has failed. */
   joinLost(worker: NodeId, nonce: number, error: PolarisError): void {
     if (this.#joining.get(worker)?.nonce === nonce) this.#answerJoin(worker, { ok: false, error });
   }
@@ -293,7 +309,9 @@ export class RunnerGateway {
     this.#tickSessions();
   }
 
-  /** Call it after each event. */
+  /**
+   * Serves queued requests and passes this turn's reports to the leader. The leader calls this at the end of a turn.
+   */
   flush(): void {
     this.#queue.flush();
     for (const runner of this.#reporting) runner.flush();
@@ -304,7 +322,10 @@ export class RunnerGateway {
     if (this.#unticked !== null) this.#options.wake();
   }
 
-  /** Stops after the answers of one turn, since a new job makes the claims of all its runners due at once. */
+  /**
+   * Continues the tick, but answers at most RUNNERS_PER_TURN runners, since a new job can make thousands of claims due
+   * at once.
+   */
   #tickSessions(): void {
     const now = this.#options.clock.now();
     for (let answered = 0; this.#unticked !== null && answered < RUNNERS_PER_TURN; ) {
@@ -323,7 +344,7 @@ export class RunnerGateway {
     if (runner.leasesMax > 0) this.#options.available(runner.worker);
   }
 
-  /** The leader has lost its term: reports in flight may be committed or not. */
+  /** Fails all open requests when the leadership ends. The outcome of those already passed to the leader is unknown. */
   close(): void {
     const error = new PolarisError('OUTCOME_UNKNOWN', 'the leader changed meanwhile; send it again');
     for (const worker of [...this.#joining.keys()]) this.#answerJoin(worker, { ok: false, error });

@@ -1,18 +1,19 @@
 /**
  * RunnerQueue: the requests of runners that the leader has not served yet.
  *
- * A leader that served each request on arrival would, when it is short of CPU, spend seconds in one turn of its event loop. It
- * would send no heartbeat meanwhile. So a turn serves a few runners, and the others wait here.
+ * A leader that served each request on arrival would, when it is short of CPU, spend seconds in one turn of its event
+ * loop. It would send no heartbeat meanwhile. So a turn serves a few runners, and the others wait here.
  *
- * Node.js accepts one connection per turn, and a runner whose connection waits is silent to the leader. When it gives up, it opens
- * another one. So turns serve no runner while connections arrive, which keeps them short.
+ * Node.js accepts only one connection per turn, and a runner whose connection waits in the backlog appears silent.
+ * While connections keep arriving, most turns therefore serve no requests, so that the backlog drains quickly.
  *
- * Runners with tasks come first, since their tasks stop without an answer. The claims of idle runners get the time that is left,
- * so no more runners work than the leader can answer. The newest claim is served first: an old one can be granted nothing, because
- * its runner counts the deadline of its tasks from the sending.
+ * Runners with tasks come first, since their tasks stop without an answer. Idle runners' requests for work (*claims*)
+ * get the remaining time, so no more runners work than the leader can serve. Claims are served newest first: a runner
+ * counts its lease from when it sent the request, so an old claim can no longer be granted a task.
  *
- * Invariants: the requests that a runner sends together are served in one turn · each waiting request has an open connection, which
- * bounds their number.
+ * Invariants:
+ * - The requests that a runner sends together are served in one turn.
+ * - Each waiting request has an open connection, which bounds their number.
  */
 
 import { KEEP_ALIVES_PER_TTL } from '../base/limits.ts';
@@ -23,14 +24,17 @@ import type { Timers } from '../protocol/interfaces/env.ts';
 import type { LeaderContext } from '../protocol/interfaces/leader-context.ts';
 import type { Done } from '../protocol/interfaces/node-api.ts';
 
-/** So many reports share a log entry, and take less than a heartbeat interval with a tenth of a core. */
+/** The number of runners served per turn. Even on a tenth of a core, that takes less than a heartbeat interval. */
 export const RUNNERS_PER_TURN = 16;
 /**
- * While connections keep arriving, so many turns only accept, and then one serves runners. A time would not do: on a slow machine,
- * serving would use all of it.
+ * While connections keep arriving, this many turns only accept them before one turn serves requests. The limit counts
+ * turns and not time, because on a slow machine one serving turn would use up any time budget.
  */
 export const ACCEPTING_TURNS = 2 * RUNNERS_PER_TURN;
-/** One idle runner is served this often even if others wait, so that busy runners cannot keep the runners of another job out. */
+/**
+ * One idle runner is served this often even if others wait, so that busy runners cannot keep the runners of another job
+ * out.
+ */
 const IDLE_EVERY_MS = 100;
 
 export interface QueuedRequest {
@@ -43,7 +47,7 @@ export interface RunnerQueueOptions extends LeaderContext<'clock' | 'fresh' | 'w
   readonly timers: Pick<Timers, 'soon'>;
   readonly ttlMs: () => number;
   readonly acceptedCount: () => number;
-  /** Returns a function that withdraws the request. */
+  /** Serves a request, and returns a function that withdraws it. */
   readonly serve: (request: RunnerRequest, done: Done<RunnerAnswer>) => () => void;
 }
 
@@ -54,19 +58,19 @@ interface Entry extends QueuedRequest {
 
 export class RunnerQueue {
   readonly #options: RunnerQueueOptions;
-  /** The runner that has waited longest comes first. */
+  /** All requests other than the claims of idle runners, grouped by runner in order of arrival. */
   readonly #urgent = new Map<NodeId, Entry[]>();
-  /** The newest claim comes last. */
+  /** The claims of idle runners, oldest first. */
   #idle: Entry[] = [];
-  /** The wait of these claims is over, and their runners will soon give up. The oldest comes first. */
+  /** Claims whose long poll has timed out in the queue. They are served first, before their runners give up. */
   readonly #due: Entry[] = [];
   /** These runners were served since the last flush. */
   readonly #served = new Set<NodeId>();
-  /** The count is that of the last flush. */
+  /** The number of accepted connections at the last flush. */
   #acceptedCount: number;
-  /** The queue has had its share of this turn of the event loop, in which there may be several flushes. */
+  /** Whether the queue was already served in this turn of the event loop, which may have several flushes. */
   #hadTurn = false;
-  /** These turns in a row have served no runner, in favour of connections. */
+  /** The number of consecutive turns that served no request in order to accept connections. */
   #yieldedTurns = 0;
   #idleServedAt = Number.NEGATIVE_INFINITY;
 
@@ -97,7 +101,8 @@ export class RunnerQueue {
     const { timers, clock, fresh, wake, acceptedCount } = this.#options;
     const room = RUNNERS_PER_TURN - this.#served.size;
     this.#served.clear();
-    // Waiting requests are not refused because heartbeats are late: their runners would return through other nodes, at twice the cost.
+    // While heartbeats are late, keep the requests queued. If they were refused, the runners would retry through other
+    // nodes, at twice the cost.
     if (this.#hadTurn || (!this.#isEmpty && !fresh())) return;
     const yields = this.#isAccepting && this.#yieldedTurns < ACCEPTING_TURNS;
     this.#acceptedCount = acceptedCount();
@@ -131,7 +136,7 @@ export class RunnerQueue {
     return this.#urgent.size === 0 && this.#idle.length === 0 && this.#due.length === 0;
   }
 
-  /** More connections may be waiting behind the one that was just accepted. */
+  /** Whether a connection was accepted since the last flush, which suggests that more are waiting. */
   get #isAccepting(): boolean {
     return this.#options.acceptedCount() !== this.#acceptedCount;
   }
@@ -155,7 +160,10 @@ export class RunnerQueue {
     return oldest[1];
   }
 
-  /** The time in the queue is part of the wait of a claim. An old claim of an idle runner only renews its session. */
+  /**
+   * Subtracts the time spent in the queue from a claim's wait. A claim that is too old gets no tasks, and only renews
+   * its session.
+   */
   #afterWait({ request, arrivedAt }: Entry, now: number): RunnerRequest {
     if (request.kind !== 'claim') return request;
     const waitedMs = now - arrivedAt;
@@ -166,7 +174,7 @@ export class RunnerQueue {
   }
 }
 
-/** Returns 0 unless the request is the claim of a runner without tasks. */
+/** Returns how long an idle runner's claim is willing to wait; 0 for any other request. */
 function idleWaitMs(request: RunnerRequest): number {
   return request.kind === 'claim' && request.epochs.length === 0 && request.tasksMax > 0 ? request.waitMs : 0;
 }

@@ -1,18 +1,20 @@
 /**
  * RunnerSession: one session of a runner, on the leader.
  *
- * A node has a connection on which it gets every change; a runner gets only answers. So the session holds each request
- * until it can be answered, passes it on as the keep-alive and the report that a node would send, and stores one-time
- * instructions of the leader for the next answer. All of this is lost with the leader's term: what must survive is in
- * the replicated state, and a runner repeats the rest with each request.
+ * The leader can push messages to a node, but a runner gets only responses. The session therefore translates each
+ * request into the keep-alive and the report that a node would send, and holds the request until the leader has
+ * answered those. Instructions that the leader pushes are stored for the next response. None of this is replicated,
+ * because a runner repeats what is needed with each request.
  *
- * A claim is granted tasks only for a short time after it arrived, since the runner counts its deadline from the sending, and may
- * be gone. If no job needs the runner, the claim may wait on, dormant: it is granted nothing, and is answered as soon as there is
- * such a job, so that the runner claims again.
+ * A *claim* is a long poll for tasks. It is granted tasks only shortly after its arrival, since the runner counts its
+ * lease from when it sent the request. If no job needs the runner, the claim then stays open but *dormant*. It gets no
+ * tasks, and is answered as soon as a suitable job appears, so that the runner sends a fresh claim.
  *
- * Invariants: one report is under way at a time, with all that arrived before it was sent · at most one claim waits, the
- * newest · a request is answered only after the leader has answered a keep-alive that was sent after the request arrived ·
- * the order of an at-most-once task is sent once (single-orders.ts).
+ * Invariants:
+ * - At most one batch of reports is in flight.
+ * - Only the newest claim waits.
+ * - A request is answered only after the leader has answered a keep-alive that was sent after the request arrived.
+ * - An at-most-once task is sent only once (single-orders.ts).
  */
 
 import { assert } from '../base/assert.ts';
@@ -40,7 +42,9 @@ import { endedResult } from './report-batcher.ts';
 import { staleEpoch } from './runner-demands.ts';
 import { SingleOrders } from './single-orders.ts';
 
-/** For how long a claim is granted tasks, in keep-alives: after that, a silent worker is granted nothing. */
+/**
+ * A claim can be granted tasks for this many keep-alive intervals. After that, the leader considers the worker silent.
+ */
 export const CLAIM_WAIT_KEEP_ALIVES = 3;
 
 export interface RunnerSessionOptions {
@@ -53,7 +57,7 @@ export interface RunnerSessionOptions {
   readonly send: (from: NodeId, message: WorkerMessage) => void;
   /** Whether there is a job of a type that the runner offers. */
   readonly isWanted: (worker: WorkerView) => boolean;
-  /** A task of this runner has ended as reported. */
+  /** Called when a task's final report has been committed. */
   readonly ended: (report: RunnerReport, result: ReportResult) => void;
 }
 
@@ -61,26 +65,26 @@ export interface RunnerSessionOptions {
 interface OpenRequest {
   readonly request: RunnerClaim | RunnerReport;
   readonly done: Done<RunnerAnswer>;
-  /** Of the keep-alive that is sent for it. */
+  /** The sequence number of the keep-alive that is sent for this request. */
   readonly sequence: number;
   /** A claim is answered at this time, even without tasks. */
   dueAt: number;
   /** The leader has answered a keep-alive that was sent for this request or a later one. */
   isRenewed: boolean;
-  /** Of the report. */
+  /** The leader's answer to the report; null until it arrives, and for a claim. */
   result: ReportResult | null;
 }
 
-/** Of a report that no runner has sent. */
+/** The callback of a report that the session has generated itself, and that no runner waits for. */
 const NO_REQUESTER: Done<RunnerAnswer> = () => {};
 
 /** The claim that waits for tasks. */
 interface WaitingClaim {
   readonly entry: OpenRequest;
-  /** Leases that the runner may hold with it. */
+  /** How many leases the runner may hold in total while this claim is open. */
   readonly leasesMax: number;
   readonly roundMs: number;
-  /** The end of its wait, if it may be dormant until then. */
+  /** The time until which the claim may stay dormant. */
   readonly until: number;
   isDormant: boolean;
 }
@@ -90,7 +94,7 @@ type Leases = Extract<LeaderMessage, { type: 'leases' }>;
 export class RunnerSession {
   readonly worker: NodeId;
   readonly session: Incarnation;
-  /** The last claim has asked for tasks with a moving window. */
+  /** Whether the runner's last claim has asked for tasks with a moving window. */
   movesWindows = false;
   readonly #options: RunnerSessionOptions;
   readonly #open = new Set<OpenRequest>();
@@ -101,7 +105,9 @@ export class RunnerSession {
   /** Reports that wait for the answer to the previous one. */
   #queue: OpenRequest[] = [];
   #inFlight: readonly OpenRequest[] = [];
-  /** When the reports under way are repeated, in case the leader ignored them; null until the next tick. */
+  /**
+   * When the reports in flight are sent again, in case the leader ignored them. The next tick sets it if it is null.
+   */
   #repeatAt: number | null = null;
   #waiting: WaitingClaim | null = null;
   #release: readonly Epoch[] = [];
@@ -115,13 +121,13 @@ export class RunnerSession {
     this.session = session;
     this.#options = options;
     this.#singleOrders = new SingleOrders(() => options.pace.enforcedTtlMs);
-    // An earlier leader may have sent their orders.
+    // Treat existing at-most-once tasks as sent, because an earlier leader may have sent them.
     for (const epoch of options.table.worker(worker)?.epochs ?? []) {
       if (isAtMostOnce(this.#leaseOf(epoch)[1])) this.#singleOrders.sent(epoch, options.clock.now());
     }
   }
 
-  /** Leases that the runner may hold now: without a waiting claim no further one. */
+  /** How many leases the runner may hold now. It is 0 without an active claim, which prevents further grants. */
   get leasesMax(): number {
     const waiting = this.#waiting;
     return waiting === null || !waiting.entry.isRenewed || waiting.isDormant ? 0 : waiting.leasesMax;
@@ -152,13 +158,13 @@ export class RunnerSession {
     return () => this.#forget(entry);
   }
 
-  /** Passes on the reports of a turn, with one keep-alive for all. */
+  /** Passes this turn's reports to the leader, with a single keep-alive for all of them. */
   flush(): void {
     if (this.#awaitsKeepAlive !== null) this.#sendKeepAlive(this.#awaitsKeepAlive);
     this.#sendReports();
   }
 
-  /** The leader's answer to a keep-alive, or a push. */
+  /** Handles the leader's list of leases, which either answers a keep-alive or is pushed. */
   leases(message: Leases): void {
     const { sequence, release, shrink, drain, changed = [] } = message;
     const isNew = drain !== this.#drain || shrink.length > 0 || release.some((epoch) => !this.#release.includes(epoch));
@@ -168,7 +174,7 @@ export class RunnerSession {
     for (const epoch of shrink) this.#shrink.add(epoch);
     for (const entry of [...this.#open]) {
       if (entry.sequence <= sequence) entry.isRenewed = true;
-      // A push is answered to the waiting claim at once: the next request would come too late.
+      // A pushed instruction ends the long poll at once, since the runner's next request would come too late.
       if (sequence === 0 && isNew) entry.dueAt = 0;
       this.#settle(entry, 0);
     }
@@ -180,7 +186,8 @@ export class RunnerSession {
     this.#inFlight = [];
     for (const entry of answered) {
       const { epoch, cursor } = reportIn(entry);
-      // A lease that the state does not contain has ended: the leader has applied everything that was ever reported.
+      // A missing result means that the lease is stale, because the leader has applied every grant that a runner can
+      // know of.
       entry.result = results.find((one) => one.epoch === epoch) ?? endedResult(epoch, cursor, 'stale');
       if (entry.result.state === 'ended' && entry.done !== NO_REQUESTER)
         this.#options.ended(reportIn(entry), entry.result);
@@ -189,7 +196,7 @@ export class RunnerSession {
     this.#sendReports();
   }
 
-  /** Answers what is due. True while a request waits for the leader's answer to a keep-alive. */
+  /** Answers the requests that are due. Returns true if one still waits for the leader to renew the session. */
   tick(now: number): boolean {
     if (this.#waitsOn(now)) return false;
     if (this.#inFlight.length > 0) this.#repeatReports(now);
@@ -197,14 +204,20 @@ export class RunnerSession {
     return [...this.#open].some((entry) => !entry.isRenewed);
   }
 
-  /** Returns for how long a claim is granted tasks. A runner that uses the extension of its session asks for a longer wait. */
+  /**
+   * Returns for how long a claim can be granted tasks. A long `waitMs` shows that the runner uses the extended TTL,
+   * which allows more.
+   */
   #roundMs({ waitMs }: RunnerClaim): number {
     const { sessionTtlMs, pace } = this.#options;
     const share = CLAIM_WAIT_KEEP_ALIVES / KEEP_ALIVES_PER_TTL;
     return Math.max(share * sessionTtlMs, Math.min(share * pace.enforcedTtlMs, waitMs / 2));
   }
 
-  /** Whether the only request is a claim that names no lease and has to wait longer. Makes it dormant, or due, at its time. */
+  /**
+   * Whether the session only has an idle claim that keeps waiting. When the claim's round is over, this makes it
+   * dormant or due.
+   */
   #waitsOn(now: number): boolean {
     const waiting = this.#waiting;
     if (waiting === null || !waiting.entry.isRenewed) return false;
@@ -212,14 +225,14 @@ export class RunnerSession {
     const isIdle = this.#open.size === 1 && this.#inFlight.length === 0 && entry.request.epochs?.length === 0;
     if (!isDormant && now < entry.dueAt) return isIdle;
     const worker = this.#options.table.worker(this.worker);
-    // A keep-alive for an older request would repeat an outdated `draining`.
+    // Only the newest request may send keep-alives, since an older one would repeat an outdated `draining`.
     const isNewest = entry.sequence === this.#sequence;
     const isUnneeded = worker?.leaseCount === 0 && !this.#options.isWanted(worker);
     const waitsOn = isIdle && isNewest && isUnneeded && now < until;
     if (waitsOn && now < entry.dueAt) return true;
     entry.dueAt = waitsOn ? now + roundMs : 0;
     waiting.isDormant ||= waitsOn;
-    // The runner is not silent: it waits for this answer.
+    // Renew the session on the runner's behalf, since it sends nothing while it waits for this answer.
     if (waiting.isDormant && isNewest) this.#sendKeepAlive(entry.request);
     return waitsOn;
   }
@@ -233,8 +246,9 @@ export class RunnerSession {
   }
 
   /**
-   * Releases at-most-once leases that no process holds. The release goes the way of reports, and says that all points may have
-   * begun which are claimed when it is sent. So no claim may be sent with it.
+   * Releases the at-most-once leases that no process seems to hold. The release is queued as a report that marks all
+   * claimed points as possibly begun. A real report for the lease cancels it, because that report could claim further
+   * points.
    */
   #revokeAbandoned(request: RunnerClaim | RunnerReport): void {
     const { table, clock } = this.#options;
@@ -274,14 +288,14 @@ export class RunnerSession {
     const { tasksMax, waitMs } = claim;
     // A claim for no tasks is only a keep-alive.
     if (tasksMax === 0) return;
-    // Two waiting claims of one session could be answered with the same task.
+    // End the previous claim, because two waiting claims could be answered with the same task.
     const former = this.#waiting?.entry;
     if (former !== undefined) former.dueAt = 0;
     const { table, clock, pace } = this.#options;
     const worker = table.worker(this.worker);
     assert(worker?.incarnation === this.session, 'the session exists in the replicated state');
     const leasesMax = Math.min(worker.slots, worker.leaseCount + tasksMax);
-    // The session of a runner that is gone lasts that much longer.
+    // The wait is capped at one TTL, because a dormant claim keeps the session of a dead runner alive.
     const until = clock.now() + Math.min(waitMs, pace.enforcedTtlMs);
     this.#waiting = { entry, leasesMax, roundMs: this.#roundMs(claim), until, isDormant: false };
     if (former !== undefined) this.#settle(former, 0);
@@ -289,7 +303,8 @@ export class RunnerSession {
 
   #sendKeepAlive({ draining }: RunnerClaim | RunnerReport): void {
     this.#awaitsKeepAlive = null;
-    // Names all leases, so that the leader sends no orders: each answer has those that its request lacks.
+    // List all leases as known, so that the leader attaches no orders. `#missingOrders` builds them for each response
+    // instead.
     const epochs = this.#options.table.worker(this.worker)?.epochs ?? [];
     const message = { incarnation: this.session, sequence: this.#sequence, epochs, draining, types: null };
     this.#options.send(this.worker, { type: 'keep-alive', ...message });
@@ -315,7 +330,10 @@ export class RunnerSession {
     this.#options.send(this.worker, { type: 'report', ...message });
   }
 
-  /** A leader that was about to end the session ignores reports, and may then not have ended it. */
+  /**
+   * Resends unanswered reports. The leader ignores reports while it tries to expire the session, and that attempt can
+   * fail.
+   */
   #repeatReports(now: number): void {
     const dueAt = this.#repeatAt ?? now + this.#options.sessionTtlMs / KEEP_ALIVES_PER_TTL;
     if (now >= dueAt) this.#sendInFlight();
@@ -373,7 +391,7 @@ export class RunnerSession {
     done({ ok: true, value: answer });
   }
 
-  /** The outputs cannot be stored: the lease lives, but its task must end. */
+  /** Returns the error for outputs that cannot be stored. The lease stays live, but the runner must end its task. */
   #refusedOutputs({ epoch, outputs }: RunnerReport): PolarisError {
     const [, job] = this.#leaseOf(epoch);
     const schemas = new Set(outputs.map(({ handle }) => handle.schema));
@@ -416,9 +434,11 @@ export class RunnerSession {
       if (orders.length >= ORDERS_PER_MESSAGE_MAX || bytes > ORDER_BYTES_MAX) break;
       const [task, job] = this.#leaseOf(epoch);
       if (task === undefined || job === undefined || known.has(epoch)) continue;
-      // A runner may ignore the tasks in the answer to a report, so the only order goes to a claim.
+      // An at-most-once task is sent only once, so it must go to a claim: runners may ignore tasks in the answer to a
+      // report.
       if (isAtMostOnce(job) && (kind !== 'claim' || this.#singleOrders.wasSent(epoch))) continue;
-      // Runners of all builds ask for rows if there is a handle, and name them by their points.
+      // Runners fetch input rows only if the order has a handle. They ask by point, so any handle of the stream will
+      // do.
       const input = job.spec.input ?? streamRowsFor(this.#options.table, job, task)?.slices?.[0]?.handle ?? null;
       const order = this.#options.pace.paced(orderOf(job, task, null));
       orders.push({ ...order, ...kindsIn(this.#options.table), ...this.#options.gapOf(task), input });
@@ -455,7 +475,10 @@ function refusalOf({ epoch, ending }: RunnerReport, { state }: ReportResult): Po
   return new PolarisError('OVERLOADED', `the log could not take the end of epoch ${epoch}; send it again`);
 }
 
-/** The first point that the runner of a task may not begin. A pipeline begins all at once. */
+/**
+ * Returns the first point that the runner may not begin yet. For a pipeline, which begins all points at once, that is
+ * the task's end.
+ */
 export function limitOf(table: StateView, task: Task, { spec }: JobView): Point {
   return offersPipeline(table.worker(task.worker), spec.name) ? task.end : windowEnd(task, spec.options);
 }

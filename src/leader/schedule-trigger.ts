@@ -5,12 +5,12 @@
  * a leader, and a job id derived from key and due time, so that a repeated proposal creates no second job. If the last
  * job is still running, the state machine skips this one.
  *
- * When the clock was set back, due times that have passed are not repeated, unless a schedule would then omit more than
- * one. So a daily job does not run twice, and a job that runs every minute does not pause for hours.
+ * If the clock is set back, a schedule keeps its next due time, unless it would then skip more than one occurrence. So
+ * a daily job does not run twice, and a job that runs every minute does not pause for hours.
  *
- * A submit can be refused although the schedule was accepted: since then, the job type requires approvals or other metadata, or a
- * quota or the disk is used up. Its due times then pass without a job. The last refusal is kept in memory, so a new leader does not
- * know it.
+ * A valid schedule's job can still be refused later, for example because its type now needs approval or a quota is used
+ * up. The due time then passes without a job. The last refusal is kept only in memory, so a new leader does not know
+ * it.
  */
 
 import { type CronTimes, parseCron } from '../base/cron.ts';
@@ -28,7 +28,7 @@ import type { Schedule } from '../state/model/views.ts';
 /** Missed times are counted up to this limit. */
 export const MISSED_TIMES_MAX = 1_000;
 
-/** Precision of due times: a tenth of a second, for cron's full seconds. */
+/** How often schedules are checked. A tenth of a second is precise enough, since cron times are whole seconds. */
 const CHECK_EVERY_MS = 100;
 
 export interface ScheduleTriggerOptions extends LeaderContext<'table' | 'log' | 'stamp' | 'propose'> {
@@ -38,7 +38,7 @@ export interface ScheduleTriggerOptions extends LeaderContext<'table' | 'log' | 
   readonly refusalOfJobs?: Env['refusalOfJobs'];
 }
 
-/** A due time, and what follows it. */
+/** A schedule that has become due, with its next due time. */
 interface Fired extends FollowingTimes {
   readonly schedule: Schedule;
   readonly due: number;
@@ -46,17 +46,17 @@ interface Fired extends FollowingTimes {
 
 interface FollowingTimes {
   readonly next: number | null;
-  /** Due times before that, without a job. */
+  /** The number of due times before `next` that have passed without a job. */
   readonly missed: number;
 }
 
 export class ScheduleTrigger {
   readonly #options: ScheduleTriggerOptions;
   readonly #proposed = new Set<string>();
-  /** By key, of schedules that exist. */
+  /** The last error of each schedule, by its key. */
   readonly #errors = new Map<string, ScheduleError>();
   #nextCheckAt = 0;
-  /** The clock may have been set back since the next times were computed. */
+  /** True if the next due times must be checked, because the clock may have been set back since they were computed. */
   #isUnchecked = true;
 
   constructor(options: ScheduleTriggerOptions) {
@@ -68,7 +68,7 @@ export class ScheduleTrigger {
     return this.#errors.get(key) ?? null;
   }
 
-  /** The schedule was replaced or dropped. */
+  /** Clears the error of a schedule that was replaced or dropped. */
   changed(key: string): void {
     this.#errors.delete(key);
   }
@@ -118,7 +118,7 @@ export class ScheduleTrigger {
     const full = this.#options.refusalOfJobs?.() ?? null;
     if (full !== null && table.protocol >= SINCE.retimedSchedules) return this.#pass(fired, full);
     const type = types.find(({ name }) => name === spec.name);
-    // Members that know only protocol version 1 cannot let a due time pass.
+    // Under protocol version 1 the job is submitted unchecked, because no command exists to skip a due time.
     if (type === undefined || checkScheduled === undefined || table.protocol < SINCE.retimedSchedules)
       return this.#submit(fired);
     checkScheduled(type, spec, (complaint) => {
@@ -141,7 +141,7 @@ export class ScheduleTrigger {
     const { log, propose, stamp, table } = this.#options;
     const at = stamp();
     let id = scheduledId(key, due);
-    // After a correction of the clock, a time can be due again.
+    // After a clock correction the same time can be due twice, so find an id that is still unused.
     const isUsed = () => table.job(id) !== undefined || table.endOfEvicted(id, spec.namespace) !== null;
     for (let repeat = 1; isUsed(); repeat++) id = scheduledId(key, due, repeat);
     log.info({ key, due, id, next, missed }, 'schedule-due');
@@ -158,12 +158,15 @@ export class ScheduleTrigger {
     this.#errors.set(key, { at, text });
   }
 
-  /** Null if the expression is invalid: it was valid when the schedule was stored, but the cron library has changed. */
+  /**
+   * Parses the cron expression. Returns null if it has become invalid, which a new version of the cron library can
+   * cause.
+   */
   #timesOf(schedule: Schedule, at: number): CronTimes | null {
     const { key } = schedule;
     const times = cronTimes(schedule);
     if (!(times instanceof PolarisError)) return times;
-    // It stays due and is looked at again, so one line in the log must do.
+    // Log the error only once, since the schedule stays due and is checked on every tick.
     if (this.#errors.get(key)?.text === times.detail) return null;
     this.#options.log.error({ key, detail: times.detail }, 'schedule-unreadable');
     this.#errors.set(key, { at, text: times.detail });

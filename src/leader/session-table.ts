@@ -1,18 +1,18 @@
 /**
  * SessionTable: the sessions of workers, as the leader knows them.
  *
- * Sessions are timed in the leader's memory. The log contains only their ends, and each quarter of the TTL without
- * contact (Suspect), so that a new leader does not wait a full TTL for a worker that was already lost.
+ * Sessions are timed in the leader's memory. The log records only their ends, and a `worker-suspect` entry for each
+ * quarter of the TTL without contact. A new leader thus need not wait a full TTL for a worker that was already lost.
  *
- * A worker stops its tasks ⅔ of the TTL after it *sent* the last keep-alive that was answered. A session may therefore
- * end only a full TTL after the last answer. Once a Suspect is proposed, the worker gets no answer until a Heard is
- * committed; otherwise the next leader would count silence from before that answer.
+ * A worker stops its tasks ⅔ of the TTL after it *sent* the last keep-alive that was answered, and its session may end
+ * only a full TTL after that contact. Once `worker-suspect` is proposed, the worker gets no answer until `worker-heard`
+ * is committed. Otherwise the next leader would count silence from before that answer.
  *
- * A leader that is never idle is behind: runners may wait for it to accept their connections, so their silence may be its own
- * fault. That time does not count, up to EXCUSED_TTLS_MAX for each silence. Nodes keep their connections, which each turn reads.
- * A later end of a session is always safe.
+ * An overloaded leader may be slow to accept the connections of runners, so their silence may be its own fault. That
+ * time is *excused*, up to EXCUSED_TTLS_MAX. Nodes need no such excuse, because their connections stay open and are
+ * read in each turn. Ending a session later is always safe.
  *
- * Time is an argument, in monotonic milliseconds.
+ * The caller passes in the time, in monotonic milliseconds.
  */
 import { assert } from '../base/assert.ts';
 import { SUSPECT_QUARTERS_MAX } from '../base/limits.ts';
@@ -21,14 +21,14 @@ import type { Epoch, Incarnation, NodeId } from '../base/types.ts';
 import type { WorkerTypes } from '../protocol/wire/messages.ts';
 
 /**
- * Silence that is normal for a runner, whose claim may wait for 3/10 of the TTL. To record it would cost two log entries
- * per claim.
+ * This many quarters of silence are not logged for a runner. Its long poll normally takes 3/10 of the TTL, and logging
+ * that would cost two entries per poll.
  */
 const RUNNER_QUIET_QUARTERS = 1;
 
 /**
- * A leader that is behind delays the end of a dead runner's session by at most so many configured TTLs. An extension of the TTL counts
- * as such a delay. With both, leaders that change each minute would record no silence, and the session would never end.
+ * Overload delays the expiry of a dead runner's session by at most this many configured TTLs. An extended TTL counts
+ * towards this limit. If the two added up, frequent leader changes could keep the session alive forever.
  */
 export const EXCUSED_TTLS_MAX = 5;
 
@@ -37,13 +37,16 @@ export interface Session {
   readonly incarnation: Incarnation;
   ttlMs: number;
   lastContactAt: number;
-  /** The part of the present silence that was not counted, because the leader was behind. */
+  /** The part of the current silence that was not counted because the leader was overloaded. */
   excusedMs: number;
-  /** Quarters of the TTL without contact, proposed or committed. Above 0 the worker gets no answer. */
+  /**
+   * The quarters of the TTL without contact that were proposed or committed. While this is above 0, the session is not
+   * renewed.
+   */
   suspected: number;
-  /** A Heard is proposed and not yet applied. */
+  /** Whether a `worker-heard` entry is proposed and not yet applied. */
   heardProposed: boolean;
-  /** A WorkerExpire is proposed. */
+  /** Whether a `worker-expire` entry has been proposed. */
   expiring: boolean;
   /** This leader has received a message from the worker. Before that, it grants no tasks to it. */
   contacted: boolean;
@@ -51,7 +54,7 @@ export interface Session {
   draining: boolean;
   /** The operator wants the worker to drain. */
   drainRequested: boolean;
-  /** From its last keep-alive. */
+  /** What the worker's last keep-alive has reported about its job types. */
   types: WorkerTypes | null;
   /** This leader has received a keep-alive, so it knows whether the worker is draining. */
   keepAliveReceived: boolean;
@@ -118,7 +121,7 @@ export class SessionTable {
     return this.#sessions.values();
   }
 
-  /** A request of a runner shows that it lives, even if the leader cannot answer it yet. */
+  /** Counts the arrival of a runner's request as contact, even if the leader cannot answer it yet. */
   arrived(worker: NodeId, now: number): void {
     const session = this.#sessions.get(worker);
     if (session === undefined) return;
@@ -126,9 +129,9 @@ export class SessionTable {
     session.excusedMs = 0;
   }
 
-  /** The leader's own process was suspended for a while. That time does not count as silence. */
+  /** Subtracts a pause of the leader's own process from the silence of all sessions. */
   discountStall(stalledMs: number, now: number): void {
-    // The long turns of a leader that is behind are stalls too, and must not excuse a runner beyond the bound.
+    // Short stalls are a symptom of overload, so they do not excuse a runner that has reached EXCUSED_TTLS_MAX.
     const isShort = stalledMs < this.#ttlMs / 4;
     for (const session of this.#sessions.values()) {
       if (isShort && isRunner(session.worker) && session.excusedMs >= this.#excusedMsMax(session)) continue;
@@ -139,7 +142,7 @@ export class SessionTable {
   /**
    * Sessions that must be suspected or expired at `now`. The caller marks those that it proposes.
    *
-   * @param isBehind whether the leader has been behind since the last check
+   * @param isBehind whether the leader has had no idle time since the last check
    */
   check(now: number, isBehind = false): SessionTimeout[] {
     const due: SessionTimeout[] = [];

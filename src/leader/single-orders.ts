@@ -1,16 +1,20 @@
 /**
- * SingleOrders: the order of an at-most-once task is in one answer to a runner, and never in a second one.
+ * SingleOrders: ensures that an at-most-once task is sent to a runner in only one response.
  *
- * A request that does not list a lease looks the same whether an answer was lost, or comes from a copy of the process that shares
- * the session. So the order is not repeated. The lease is revoked instead, once no request has named it for a while: points that it
- * had claimed become uncertain, and the others are granted again under a new epoch.
+ * If a request does not list a lease, either the response with the task was lost, or the request comes from a copy of
+ * the process that shares the session. The leader cannot tell which, so it never resends the task. It revokes the lease
+ * instead, once no request has named it for a while. The claimed points become uncertain, and the others are granted
+ * again under a new epoch.
  *
- * Time is an argument, in monotonic milliseconds.
+ * The caller passes in the time, in monotonic milliseconds.
  */
 import type { Epoch } from '../base/types.ts';
 import type { Task } from '../state/model/views.ts';
 
-/** A runner claims the first points of a task at once, so this part of the TTL tells a lost answer from one under way. */
+/**
+ * A lease without claimed points is revoked after this fraction of the TTL, since a runner that got the task would
+ * claim points at once.
+ */
 const UNCLAIMED_TTLS = 1 / 4;
 
 export class SingleOrders {
@@ -30,12 +34,12 @@ export class SingleOrders {
     this.#namedAt.set(epoch, now);
   }
 
-  /** A request lists the lease, or reports on it. */
+  /** Records that a request has listed the lease or reported on it. */
   named(epoch: Epoch, now: number): void {
     if (this.#namedAt.has(epoch)) this.#namedAt.set(epoch, now);
   }
 
-  /** The leases that a request does not list and that no process seems to hold. Forgets those that have ended. */
+  /** Returns the leases that no request has named for too long, and forgets those that have ended. */
   abandoned(listed: readonly Epoch[], taskOf: (epoch: Epoch) => Task | undefined, now: number): Task[] {
     for (const epoch of listed) this.named(epoch, now);
     const tasks: Task[] = [];

@@ -1,8 +1,8 @@
 /**
  * StateBudget: keeps the replicated state within one budget of bytes.
  *
- * The limits of its parts bound each of them, but not their sum. So the leader measures the whole state as its snapshot would be
- * encoded, which leaves nothing out. Above the budget it frees bytes in this order, a few jobs per entry:
+ * Each part of the state has its own limit, but those do not bound the sum. The leader therefore measures the size that
+ * a snapshot would have. Above the budget it takes these steps in order, for a few jobs per log entry:
  *
  * 1. It shortens error texts, in finished jobs first.
  * 2. It evicts the largest finished jobs.
@@ -27,16 +27,22 @@ import { isNeeded } from '../state/registries/job-retention.ts';
 const START_SHARE = 7 / 8;
 /** Shrinking continues down to this share, so that it does not begin again at once. */
 const TARGET_SHARE = 3 / 4;
-/** Finished jobs keep this share. Otherwise each job would lose its result as it ends. */
+/**
+ * Finished jobs may always use this fraction of the budget, or a full state would evict each result as soon as its job
+ * ends.
+ */
 const FINISHED_SHARE = 1 / 8;
-/** Characters of an error after the first and the second pass. */
+/** The lengths to which error texts are cut in the first and the second pass. */
 const ERROR_LENGTHS = [REASON_LENGTH_KEPT, 32] as const;
-/** The jobs of one entry have about so many bytes, which a replica rewrites in some 50 ms. */
+/** One log entry shrinks jobs of about this total size, which a replica rewrites in about 50 ms. */
 const STEP_BYTES = 4 * MIB;
 
 const MEASURE_EVERY_MS_MIN = 1_000;
 const MEASURE_EVERY_MS_MAX = 10_000;
-/** The pause after a measurement, per unit of its cost (base/steps.ts): twenty times its duration. */
+/**
+ * The pause after a measurement, per unit of its cost (base/steps.ts). It makes the pause twenty times as long as the
+ * measurement.
+ */
 const PAUSE_MS_PER_COST = 0.2;
 
 type Shrinking = Omit<CommandOf<'shrink-state'>, 'kind' | 'at'>;
@@ -48,9 +54,9 @@ interface SizedJob {
 
 export interface StateBudgetOptions extends LeaderContext<'table' | 'log' | 'stamp' | 'propose'> {
   readonly clock: Pick<Clock, 'now'>;
-  /** Absent: STATE_BYTES_MAX. */
+  /** The budget of the state. It defaults to STATE_BYTES_MAX. */
   readonly bytesMax?: number | undefined;
-  /** Calls back before the next entry is applied. */
+  /** Measures the state, and calls back before the next entry is applied. */
   readonly measure: (done: (size: StateSize) => void) => void;
 }
 
@@ -61,7 +67,7 @@ export class StateBudget {
   readonly #shortened = new WeakMap<JobView, { readonly length: number; readonly bytes: number }>();
   #isShrinking = false;
   #measuredIndex = 0;
-  /** Infinite while a measurement or an entry is in progress. */
+  /** When the next measurement is due; Infinity while a measurement or a proposal is in progress. */
   #dueAt = 0;
   #isClosed = false;
 
@@ -140,13 +146,16 @@ function isFinished({ job }: SizedJob): boolean {
   return job.finishedAt !== null;
 }
 
-/** A long list of failed ranges is stored as differences, and has limits of its own (state/job/failed-ranges.ts). */
+/**
+ * Whether the job has error texts to shorten. Long lists of failures are exempt, since they have their own limits
+ * (state/job/failed-ranges.ts).
+ */
 function hasErrors({ failures, queued, tried, reason }: JobView): boolean {
   const count = failures.count + queued.count;
   return (count > 0 && count <= FAILED_RANGES_MAX) || tried.length > 0 || (reason?.length ?? 0) > REASON_LENGTH_KEPT;
 }
 
-/** The jobs of one entry, with no more bytes than are needed. */
+/** Returns as many of the first jobs as reach `wantedBytes`, within the limits of one log entry. */
 function firstJobs(jobs: readonly SizedJob[], wantedBytes: number): readonly SizedJob[] {
   let left = Math.min(wantedBytes, STEP_BYTES);
   const first: SizedJob[] = [];

@@ -1,19 +1,20 @@
 /**
- * StreamRetention: drops the rows of streams that are older than their stream keeps them, or too many.
+ * StreamRetention: trims streams that exceed their maximum age or size.
  *
- * The leader only proposes how far; what jobs and readers need is decided when the entry is applied.
+ * The leader only proposes a cut-off. When the state machine applies it, it keeps the rows that jobs and readers still
+ * need.
  */
 
 import type { LeaderContext } from '../protocol/interfaces/leader-context.ts';
 
-/** Chunks are dropped as a whole, so an earlier look would seldom find more. */
+/** How often streams are checked. Only whole chunks are dropped, so checking more often would rarely find more. */
 const CHECK_EVERY_MS = 1_000;
 
 export type StreamRetentionOptions = LeaderContext<'table' | 'stamp' | 'propose'>;
 
 export class StreamRetention {
   readonly #options: StreamRetentionOptions;
-  /** Streams whose entry is in flight. */
+  /** The streams for which a trim is proposed and not yet applied. */
   readonly #trimming = new Set<string>();
   #nextCheckAt = 0;
 

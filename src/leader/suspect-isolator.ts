@@ -1,11 +1,12 @@
 /**
- * SuspectIsolator: finds an idle worker for points that may end the sessions of their workers (state/job/lost-lease.ts).
+ * SuspectIsolator: finds an idle worker for *suspects*, the points that may have crashed their previous workers
+ * (state/job/lost-lease.ts).
  *
- * The state grants suspects only to a worker without leases, and a busy cluster has none. So one worker is reserved for each job
- * with waiting suspects: it gets no task until its own have ended, whatever the priority of other jobs. The other workers go on,
- * also with the other points of that job.
+ * Suspects are granted only to a worker without other leases, and a busy cluster has no such worker. One worker is
+ * therefore reserved for each job with waiting suspects. It gets no new task until its current ones have ended,
+ * whatever the priority of other jobs. The other workers continue, including with the job's other points.
  *
- * Invariant: a worker is reserved for one job, and only while nothing else holds that job.
+ * Invariant: a worker is reserved for at most one job, and only while nothing else blocks that job.
  */
 import type { Epoch, JobId, NodeId } from '../base/types.ts';
 import { countPoints } from '../state/model/selection.ts';
@@ -24,7 +25,7 @@ export interface SuspectIsolatorOptions {
   readonly isBehind: (job: JobView) => boolean;
   /** Grants to the worker that are proposed and not yet applied. */
   readonly inFlightOf: (worker: NodeId) => number;
-  /** The worker may take other tasks again. */
+  /** Called when the worker may take other tasks again. */
   readonly freed: (worker: NodeId) => void;
 }
 
@@ -33,7 +34,7 @@ export class SuspectIsolator {
   /** Jobs that may have waiting suspects, each with its reserved worker. */
   readonly #jobs = new Map<JobId, NodeId | null>();
   readonly #reserved = new Map<NodeId, JobId>();
-  /** Leases of suspects: their first progress frees the other slots of their workers. */
+  /** The leases that run suspects. Once such a lease makes progress, its worker may use its other slots again. */
   readonly #isolated = new Set<Epoch>();
 
   constructor(options: SuspectIsolatorOptions) {
@@ -42,7 +43,10 @@ export class SuspectIsolator {
     for (const { epochs } of options.table.workers()) for (const epoch of epochs) this.granted(epoch);
   }
 
-  /** Whether a grant of the job to the worker would get points, and leave a reserved worker to its job. */
+  /**
+   * Whether the worker may get a task of the job, which must neither break an isolation or reservation nor be an empty
+   * grant.
+   */
   admits(worker: WorkerView, job: JobView): boolean {
     const { table, inFlightOf, isBehind } = this.#options;
     if (runsSuspects(table, worker)) return false;
@@ -86,7 +90,9 @@ export class SuspectIsolator {
     }
   }
 
-  /** A reservation ends with the grant of the last suspects, which may go to another worker, and not only at the next tick. */
+  /**
+   * Returns the job for which the worker is reserved. A reservation lapses as soon as that job has no waiting suspects.
+   */
   #reservationOf(worker: NodeId): JobId | undefined {
     const job = this.#reserved.get(worker);
     return job !== undefined && (this.#options.table.job(job)?.suspectPoints ?? 0) > 0 ? job : undefined;
@@ -98,7 +104,7 @@ export class SuspectIsolator {
     return state === 'running' && hasRoom && !this.#options.isHeld(spec.id);
   }
 
-  /** The worker that is reserved already, else the one with the fewest leases. */
+  /** Chooses the worker to reserve: the current one if it is still suitable, or else the one with the fewest leases. */
   #workerFor(job: JobView, reserved: NodeId | null): NodeId | null {
     const { table, canRun } = this.#options;
     const known = reserved === null ? undefined : table.worker(reserved);

@@ -1,10 +1,11 @@
 /**
- * VoterClocks: what the wall clocks of the voters say, and how long the cluster has run according to its last leader.
+ * VoterClocks: samples the wall clocks of the voters, and carries the cluster's elapsed time from one leader to the
+ * next.
  *
- * The leader sends a question to all voters each second. A wall clock was read between the question and its answer, which
- * gives bounds for its difference to the leader's monotonic clock. The time of the cluster counts as wrong only if it is
- * outside the bounds of a majority, all on the same side. So a minority of wrong clocks has no effect, even if other voters
- * are down.
+ * The leader polls all voters each second. A voter reads its wall clock between the request and the reply, which bounds
+ * that clock's offset from the leader's monotonic clock. The cluster time counts as wrong only if it lies outside the
+ * bounds of a majority, all on the same side. A minority of wrong clocks thus has no effect, even if other voters are
+ * down.
  */
 import type { NodeId, Term } from '../base/types.ts';
 import type { Clock } from '../protocol/interfaces/env.ts';
@@ -13,12 +14,12 @@ import type { ClockView } from '../state/model/views.ts';
 import { SLEW_RATE } from './leader-clock.ts';
 
 const ASK_EVERY_MS = 1_000;
-/** Until a majority has answered, which a new leader waits for. */
+/** The polling interval until a majority has replied. It is short, because a new leader waits for these replies. */
 const ASK_FIRST_MS = 100;
-/** An answer counts for this long: some lost messages do no harm, and a clock that was set is soon known. */
+/** A reading is valid for this long, which tolerates a few lost messages but soon reveals a clock that was set. */
 const READING_MS_MAX = 5_000;
 
-/** A wall clock minus the monotonic clock of this node is between `low` and `high`. */
+/** The bounds of a voter's wall clock minus this node's monotonic clock. */
 interface Reading {
   readonly low: number;
   readonly high: number;
@@ -36,7 +37,7 @@ export class VoterClocks {
   readonly #readings = new Map<NodeId, Reading>();
   #round = 0;
   #askedAt = Number.NEGATIVE_INFINITY;
-  /** `elapsedMs` of the cluster minus the monotonic clock; null: no leader has sent it. */
+  /** The cluster's `elapsedMs` minus the monotonic clock; null until a leader has sent its time. */
   #elapsedOffset: number | null = null;
   #heardAt = 0;
   #recorded: ClockView | null = null;
@@ -46,14 +47,17 @@ export class VoterClocks {
     this.#options = options;
   }
 
-  /** How long the cluster has run (`ClockView.elapsedMs`), as the last leader sent it. Null since the start of this process. */
+  /**
+   * How long the cluster has run, extrapolated from the last leader's message; null if this process has received none.
+   */
   get elapsedMs(): number | null {
     return this.#elapsedOffset === null ? null : this.#options.clock.now() + this.#elapsedOffset;
   }
 
   /**
-   * Called by the leader at any time; sends a question when it is due.
-   * @param elapsedMs null until it has applied the entries of earlier leaders, which may change what it heard
+   * Polls the voters if a poll is due. The leader may call this as often as it likes.
+   *
+   * @param elapsedMs the leader's elapsed time, or null until it has applied the entries of earlier leaders
    */
   ask(voters: readonly NodeId[], elapsedMs: number | null): void {
     const { id, clock, send } = this.#options;
@@ -61,14 +65,17 @@ export class VoterClocks {
     if (now - this.#askedAt < (this.isKnown(voters) ? ASK_EVERY_MS : ASK_FIRST_MS)) return;
     this.#askedAt = now;
     this.#round += 1;
-    // It may lead again, and its clock was adjusted meanwhile.
+    // The leader records its own time too, so that it continues from there if it is elected again.
     if (elapsedMs !== null) this.#follow(elapsedMs);
     for (const known of this.#readings.keys()) if (!voters.includes(known)) this.#readings.delete(known);
     const question = { type: 'clock', round: this.#round, elapsedMs: elapsedMs && Math.floor(elapsedMs) } as const;
     for (const voter of voters) if (voter !== id) send(voter, question);
   }
 
-  /** @param isLeading whether the sender leads the present term: a deposed leader may have another elapsed time */
+  /**
+   * Handles a poll or a reply. The sender's elapsed time is adopted only if `isLeading`, since that of a deposed leader
+   * may differ.
+   */
   message(from: NodeId, message: ClockMessage, isLeading: boolean): void {
     const { clock, send } = this.#options;
     const now = clock.now();
@@ -76,18 +83,18 @@ export class VoterClocks {
       if (message.elapsedMs !== null && isLeading) this.#heard(message.elapsedMs, now);
       return send(from, { type: 'clock-reply', round: message.round, wallMs: Math.floor(clock.wall()) });
     }
-    // The time of an earlier question is forgotten.
+    // Ignore a reply to an earlier poll, whose sending time is no longer known.
     if (message.round !== this.#round) return;
     this.#readings.set(from, { low: message.wallMs - now, high: message.wallMs - this.#askedAt, at: now });
   }
 
   /**
-   * Must be called after each applied entry, with its term. The first entry of a term with a time replaces what was heard
-   * before: its leader may have been restarted, and then it does not know how long the cluster has run since the last entry.
-   * Lifetimes that began in its term would end early by the time of the voters that do know.
+   * Must be called after each applied entry. The first timestamped entry of a term resets this node's elapsed time. Its
+   * leader may have restarted and resumed from an earlier time, and keeping the later time would cut short the
+   * lifetimes that began in that term.
    */
   applied(term: Term, clock: ClockView): void {
-    // Each entry with a time makes a new view, even if the time is the same.
+    // Each timestamped entry creates a new ClockView, so the same object means that this entry had no timestamp.
     if (clock === this.#recorded) return;
     this.#recorded = clock;
     if (term === this.#recordedTerm) return;
@@ -100,7 +107,10 @@ export class VoterClocks {
     this.#elapsedOffset = elapsedMs - this.#heardAt;
   }
 
-  /** A message that was read late understates the time, but no leader slows its clock by more than SLEW_RATE. */
+  /**
+   * Adopts the leader's elapsed time. A delayed message understates it, so the offset may fall no faster than a leader
+   * can slew.
+   */
   #heard(elapsedMs: number, now: number): void {
     const lowest = (this.#elapsedOffset ?? Number.NEGATIVE_INFINITY) - (now - this.#heardAt) * SLEW_RATE;
     this.#elapsedOffset = Math.max(lowest, elapsedMs - now);

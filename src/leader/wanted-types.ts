@@ -1,5 +1,6 @@
 /**
- * WantedTypes: the job types that have a pending or running job, so that the leader knows which runners it may soon need.
+ * WantedTypes: the job types that have a pending or running job, so that the leader knows which runners it may soon
+ * need.
  */
 
 import { addCount } from '../base/maps.ts';
@@ -10,7 +11,9 @@ export class WantedTypes {
   readonly #typeOfJob = new Map<JobId, string>();
   readonly #jobCounts = new Map<string, number>();
 
-  /** Returns whether the type of the job was not wanted before. @param job undefined if the state no longer has it */
+  /**
+   * Updates the count for a job, which is undefined if it was evicted. Returns true if its type has just become wanted.
+   */
   follow(id: JobId, job: JobView | undefined): boolean {
     const counted = this.#typeOfJob.get(id);
     const isActive = job?.state === 'pending' || job?.state === 'running';
@@ -25,7 +28,7 @@ export class WantedTypes {
     return false;
   }
 
-  /** Whether the worker offers one of them, in whichever namespace. */
+  /** Whether the worker offers a wanted job type, regardless of namespace. */
   concern({ offers }: WorkerView): boolean {
     return offers.some(({ name }) => this.#jobCounts.has(name));
   }

@@ -1,9 +1,12 @@
 /**
- * Settings of the CLI, in one table. Each row defines a flag, a POLARIS_* variable, a key of the config file and a line of
- * the help. A flag overrides the environment, the environment overrides the file, and the file overrides the default.
+ * Settings of the CLI, in one table. Each row defines a flag, a POLARIS_* variable, a key of the config file and a line
+ * of the help. A flag overrides the environment, the environment overrides the file, and the file overrides the
+ * default.
  *
- * Invariants: all sources use the same parser · an unknown key is an error · without `insecure`, a node listens on and
- * connects to loopback addresses only.
+ * Invariants:
+ * - All sources use the same parser.
+ * - An unknown key is an error.
+ * - Without `insecure`, a node listens on and connects to loopback addresses only.
  */
 import { isLoopback, splitAddress } from '../base/address.ts';
 import { PolarisError } from '../base/errors.ts';
@@ -24,22 +27,22 @@ import { MIB } from '../base/units.ts';
 import { ANY_TABLE, type TableLimits } from '../data/table-limits.ts';
 import { readWorkerLabels } from '../state/model/worker-labels.ts';
 
-/** Four times the longest election, so that sessions survive a change of leader. */
+/** The TTL must be at least four times the longest election timeout, so that sessions survive a change of leader. */
 export const SESSION_TTL_MS_MIN = 4 * ELECTION_TICKS_MAX * TICK_MS;
 export const SESSION_TTL_MS_MAX = 600_000;
-/** An hour: longer than a supervisor waits. */
+/** The grace period is limited to an hour, which is longer than process supervisors wait. */
 export const STOP_GRACE_MS_MAX = 3_600_000;
-/** Large enough for pieces that are read repeatedly, and a node stays under 512 MiB. */
+/** The default size of the blob cache. It holds the pieces that are read repeatedly, yet keeps a node under 512 MiB. */
 export const BLOB_CACHE_MB = 64;
-/** 16 GiB: more is not useful for data that can be fetched, and rejects a number of bytes. */
+/** The cache is limited to 16 GiB, which also catches a value that was mistakenly given in bytes. */
 export const BLOB_CACHE_MB_MAX = 16_384;
 
 /** The complete and valid configuration of a node. */
 export interface NodeProcessConfig {
   readonly id: NodeId;
-  /** Port 0 lets the system choose one. */
+  /** The address to listen on. With port 0, the system chooses a free port. */
   readonly listen: Address;
-  /** The address that other nodes connect to; null: the one that it listens on. */
+  /** The address that other nodes connect to; null to use the listening address. */
   readonly advertise: Address | null;
   /** The founding voters including this node. Empty for a cluster of one node, and for a worker. */
   readonly peers: readonly { readonly id: NodeId; readonly address: Address }[];
@@ -50,26 +53,28 @@ export interface NodeProcessConfig {
   readonly promote: boolean;
   readonly dataDir: string;
   readonly jobsDir: string | null;
-  /** Whether it runs code that is sent with jobs. */
+  /** Whether the node runs code that is sent with jobs. */
   readonly takesCode: boolean;
   /** File for the trace of the Raft core, one JSON line per event. */
   readonly traceFile: string | null;
-  /** 0: this node runs no tasks. */
+  /** How many tasks the node runs at once. With 0, it runs none. */
   readonly slots: number;
   readonly labels: readonly string[];
   readonly blobs: BlobPlace;
-  /** Copies of each blob; null: one on a majority of the voters. */
+  /** The number of copies of each blob; null for a majority of the voters. */
   readonly replicas: number | null;
   /** MiB of memory for blobs that were read from other nodes or from S3. */
   readonly cacheMb: number;
   readonly tableLimits: TableLimits;
   readonly sessionTtlMs: number;
-  /** Infinity if the operator has set the TTL, which then holds for a fleet of any size. */
+  /**
+   * This is Infinity if the operator has set the TTL, which disables its growth with the fleet (leader/fleet-pace.ts).
+   */
   readonly workersPerTtl?: number;
   /** Time between SIGTERM and SIGKILL for programs and Python. */
   readonly stopGraceMs: number;
   readonly insecure: boolean;
-  /** Host names besides the own ones, in lower case. */
+  /** Additional names that the node accepts in the Host header, in lower case. */
   readonly allowedHosts: readonly string[];
   /** Null means that the node has no TLS. */
   readonly tls: (CredentialFiles & { readonly isOptional: boolean }) | null;
@@ -79,7 +84,7 @@ export interface NodeProcessConfig {
 /** What the configuration of a node depends on besides its settings. */
 export interface NodeHost {
   readonly cores: number;
-  /** Whether it is started with POLARIS_AUTH_TOKEN. */
+  /** Whether the node is started with POLARIS_AUTH_TOKEN. */
   readonly hasToken?: boolean;
 }
 
@@ -94,12 +99,15 @@ interface ValueOfKind {
 interface Setting {
   readonly kind: keyof ValueOfKind;
   readonly flag: string;
-  /** Shown in the help. `nodeProcessConfig` computes the value, since some defaults depend on other settings. */
+  /**
+   * The default as the help shows it. `nodeProcessConfig` computes the real value, since some defaults depend on other
+   * settings.
+   */
   readonly defaultText: string;
   readonly text: string;
 }
 
-/** Where blobs are stored. All nodes share a directory or a bucket. */
+/** Where blobs are stored: on the voters' own disks, or in a directory or bucket that all nodes share. */
 export type BlobPlace =
   | { readonly kind: 'local' }
   | { readonly kind: 'directory'; readonly path: string }
@@ -293,16 +301,19 @@ export const NODE_KEYS: readonly SettingKey[] = SETTING_KEYS.filter(
   (key) => key !== 'url' && key !== 'tokenFile' && key !== 'namespace',
 );
 
-/** `POLARIS_SESSION_TTL_MS` for `--session-ttl-ms`. */
+/** Returns a setting's environment variable, such as `POLARIS_SESSION_TTL_MS` for `--session-ttl-ms`. */
 export function environmentName(key: SettingKey): string {
   return `POLARIS_${SETTINGS[key].flag.replaceAll('-', '_').toUpperCase()}`;
 }
 
-/** Access tokens, variables that Polaris sets for programs, and those that Kubernetes sets for a Service named `polaris`. */
+/**
+ * Matches the valid POLARIS_* variables that are not settings: tokens, those set for programs, and those that
+ * Kubernetes sets for a Service named `polaris`.
+ */
 const OTHER_VARIABLES =
   /^POLARIS_(CONFIG|AUTH_TOKEN|TOKEN|HTTP_RULES|NODE|PYTHON|RUNS_DIR|JOB|START|END|EPOCH|SLOT|STARTED_BY|OWN_PORT|SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP)(_\w+)?)?)$/;
 
-/** Variables that look like settings and are not, such as a misspelt one. */
+/** Returns the POLARIS_* variables that Polaris does not know, which are probably misspelt. */
 export function unknownVariables(environment: { readonly [name: string]: string | undefined }): readonly string[] {
   const known = new Set(SETTING_KEYS.map(environmentName));
   const names = Object.keys(environment).filter((name) => name.startsWith('POLARIS_'));
@@ -310,7 +321,7 @@ export function unknownVariables(environment: { readonly [name: string]: string 
 }
 
 /**
- * Merges the settings of all sources. `flags` has the keys of the table.
+ * Merges the settings from flags, environment and file. `flags` uses the keys of SETTINGS.
  *
  * @throws PolarisError USAGE for an unknown key in the file, and for a value of the wrong kind.
  */
@@ -324,7 +335,7 @@ export function resolveSettings(sources: {
   const settings: { [key in SettingKey]?: SettingValue } = {};
   for (const key of SETTING_KEYS) {
     const variable = environmentName(key);
-    // With a path, `--code` is the option of the commands that send code.
+    // Ignore `--code PATH`, which is an unrelated option of the commands that send code.
     const flag = key === 'code' && typeof sources.flags[key] !== 'boolean' ? undefined : sources.flags[key];
     // An empty variable counts as unset, which is easier to write in a shell.
     const fromEnvironment = sources.environment[variable] || undefined;
@@ -336,9 +347,10 @@ export function resolveSettings(sources: {
 }
 
 /**
- * The configuration of a node.
+ * Applies the defaults to the settings, and validates the resulting configuration of a node.
  *
- * @throws PolarisError USAGE, or NOT_LOOPBACK for an address other than loopback without protection and without `insecure`.
+ * @throws PolarisError USAGE, or NOT_LOOPBACK for an address other than loopback without protection and without
+ * `insecure`.
  */
 export function nodeProcessConfig(settings: Settings, host: NodeHost): NodeProcessConfig {
   const id = nodeId(settings.id ?? 'n1', '--id');
@@ -429,13 +441,13 @@ function checkConfig(config: NodeProcessConfig, { hasToken = false }: NodeHost):
   }
 }
 
-/** @throws PolarisError USAGE */
+/** Validates one name of `--allowed-hosts`, and converts it to lower case. */
 function hostName(text: string): string {
   if (/^[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?$/.test(text)) return text.toLowerCase();
   refuse(`--allowed-hosts has names such as polaris.example.com, without a port, not "${text}"`);
 }
 
-/** @throws PolarisError USAGE */
+/** Returns the TLS configuration, or null without TLS. An incomplete one is refused. */
 function tlsOf(settings: Settings): NodeProcessConfig['tls'] {
   const { tlsCert, tlsKey, tlsCa, clusterSecretFile, tlsOptional = false } = settings;
   if (tlsCert !== undefined && tlsKey !== undefined) {
@@ -454,7 +466,7 @@ function tlsOf(settings: Settings): NodeProcessConfig['tls'] {
   refuse(`--${SETTINGS[given ?? 'tlsOptional'].flag} needs --tls-cert and --tls-key`);
 }
 
-/** `local`, `dir:PATH` or `s3://BUCKET/PREFIX/`. @throws PolarisError USAGE */
+/** Parses `--blobs`, which is `local`, `dir:PATH` or `s3://BUCKET/PREFIX/`. */
 function blobPlace(text: string): BlobPlace {
   if (text === 'local') return { kind: 'local' };
   const [, path] = /^dir:(.+)$/.exec(text) ?? [];
@@ -528,7 +540,10 @@ function oneOf<T extends string>(value: SettingValue, allowed: readonly T[], sou
   refuse(`${source} must be one of ${allowed.join(', ')}, not ${JSON.stringify(value)}`);
 }
 
-/** Where a command in a folder with runs looks for a cluster. The tests set the variable, since the user may have a cluster there. */
+/**
+ * Returns the URL at which a command probes for a local cluster. Tests override it, so that they never reach the user's
+ * own cluster.
+ */
 export function probedUrl(): string {
   return process.env['_POLARIS_PROBED_URL'] ?? SETTINGS.url.defaultText;
 }

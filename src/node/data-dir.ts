@@ -1,5 +1,6 @@
 /**
- * The first step of a start: the data directory, in an order that works on a full disk.
+ * Opens a node's data directory. Space is freed before anything large is written, so that a node can start on a full
+ * disk.
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,9 +26,10 @@ export interface DataDir extends Awaited<ReturnType<typeof openLevelStore>> {
 }
 
 /**
- * Locks the data directory and opens its log. The temporary files of the last process are removed before anything else is written.
+ * Locks the data directory and opens its log. The temporary files of the last process are removed before anything else
+ * is written.
  *
- * @param blobDir of `--blobs dir:PATH`, whose disk is watched too
+ * @param blobDir the path from `--blobs dir:PATH`, whose free space is monitored too
  * @throws PolarisError LOG_DAMAGED, DATA_DIR_BUSY or DISK_FAILED.
  */
 export async function openDataDir(

@@ -16,21 +16,25 @@ import type { Address, NodeId } from '../base/types.ts';
 import { endWith } from '../http/request/problem.ts';
 import type { Load } from '../protocol/interfaces/env.ts';
 
-/** What Node's own HTTP server sets for its sockets. */
+/** The same socket options that Node's own HTTP server uses. */
 const SOCKET_OPTIONS = { allowHalfOpen: true, noDelay: true };
 
-/** Connections that wait to be accepted, as many as Linux allows by default. Runners all connect to a new leader at once. */
+/** The listen backlog is Linux's default maximum, because all runners connect to a new leader at once. */
 const BACKLOG = 4_096;
 
 export interface NodePort {
-  /** With the real port where port 0 was asked for. */
+  /** The bound address. If port 0 was requested, it has the port that the system chose. */
   readonly address: Address;
   readonly load: Load;
-  /** Gives the port to a server that does not listen yet. */
+  /** Hands the listening socket over to the HTTP server, which must not be listening yet. */
   serve(server: Server): void;
 }
 
-/** @param hasTls clients could not read an answer without it. @throws PolarisError CANNOT_LISTEN */
+/**
+ * Binds the port. With `hasTls`, early connections are just closed, since clients could not read a plain-text answer.
+ *
+ * @throws PolarisError CANNOT_LISTEN
+ */
 export async function openPort(listen: Address, id: NodeId, hasTls = false): Promise<NodePort> {
   const { host, port } = must(splitAddress(listen), 'the configuration is checked');
   const refuse = (socket: Socket): void => {
@@ -63,7 +67,10 @@ export async function openPort(listen: Address, id: NodeId, hasTls = false): Pro
   };
 }
 
-/** `localhost` is 127.0.0.1 and ::1, and clients try either. A host may lack one of them. */
+/**
+ * Binds the remaining addresses of `localhost`, since clients may try 127.0.0.1 or ::1. Failures are ignored, as a host
+ * may lack one.
+ */
 async function bindOthers({ address, port }: AddressInfo, accept: (socket: Socket) => void): Promise<Server[]> {
   const hosts = (await lookup('localhost', { all: true })).map((found) => found.address);
   const results = await Promise.allSettled(

@@ -1,5 +1,6 @@
 /**
- * The data of a node: its blob store as the configuration describes it, and what replicates, reconciles and queries it.
+ * Assembles a node's data plane: the configured blob store, and the services that replicate, garbage-collect and query
+ * it.
  */
 
 import { join, resolve } from 'node:path';
@@ -39,23 +40,29 @@ import { systemClock, systemPrng } from './system-env.ts';
 
 const ENGINE_ENTRY = builtPath('src/http/query/engine-main.js');
 
-/** A voter that stores the upload of a worker-role node is silent while the bucket takes its last two parts, each within 1 min. */
+/**
+ * The idle timeout between peers when blobs are in S3. A voter that relays an upload is silent while S3 takes its last
+ * two parts, up to a minute each.
+ */
 const BUCKET_IDLE_MS = 120_000;
 
-/** The log is not compacted until its inline outputs are synced, so a failed sync is repeated for as long as the node runs. */
+/**
+ * The delay before a failed sync of inline outputs is retried. Retries never stop, because the log cannot be compacted
+ * without the sync.
+ */
 const SYNC_RETRY_MS = 5_000;
 
-/** The data of a node, whatever its role. */
+/** The data plane of a voter or a worker-role node. */
 export interface NodeData extends DataPlane {
   readonly queries: QueryService;
-  /** For the job code that runs on this node. */
+  /** Blob access for the job code that runs on this node. */
   readonly tasks: TaskBlobs;
   readonly inlineBlobs: InlineBlobs;
   start(): void;
-  /** The replica has applied an entry with this event. */
+  /** Must be called with each event that the replica applies. */
   readonly applied: ChunkMerger['applied'];
   stop(): Promise<void>;
-  /** Unlocks the database of small blobs, once no task stores any. */
+  /** Closes the database of small blobs. Call it only after all tasks have ended. */
   close(): Promise<void>;
 }
 
@@ -64,11 +71,11 @@ export interface NodeDataOptions {
   readonly log: Logger;
   readonly api: NodeApi;
   readonly tls?: PeerTransport | null;
-  /** From `openBlobStore`. */
+  /** The store that `openBlobStore` has returned. */
   readonly store: BlobStore;
-  /** From `openDataDir`. */
+  /** The monitor of free disk space that `openDataDir` has returned. */
   readonly disk?: DiskWatch;
-  /** Whether all voters take inline outputs. Absent: they do not. */
+  /** Whether all voters accept inline outputs. The default is no. */
   readonly mayInline?: () => boolean;
 }
 
@@ -96,7 +103,7 @@ export function createNodeData({
   });
   const isShort = () => disk?.space != null && isTight(disk.space);
   const own = place === 'local' && !isWorker ? createOwnBlobs(marked, { dataDir, api, log, isTight: isShort }) : null;
-  // A worker-role node only reads, and checks each piece against its hash.
+  // A worker-role node can use the unchecked store, because it only reads, and verifies each piece against its hash.
   const store = isWorker ? unchecked : (own ?? marked);
   const replicas = isWorker ? null : config.replicas;
   const replicated = new ReplicatedBlobStore({ api, store, peers, cache, log, replicas, place });
@@ -132,7 +139,8 @@ export function createNodeData({
     mayInline,
     tasks: createTaskBlobs(blobStore, mayInline),
     inlineBlobs: {
-      // A log entry is committed with the copies of a majority, whatever --replicas asks for.
+      // `--replicas` disables inline outputs, because a log entry is committed by a majority, whatever that flag
+      // demands.
       isWilling: () => own !== null && !own.small.hasFlushFailed && replicas === null && !isShort(),
       keep: (...blob) => own?.small.keep(...blob),
       sync: function sync(done) {
@@ -170,7 +178,11 @@ function votersOf(api: NodeApi): readonly Address[] {
   return api.status().members.flatMap(({ role, address }) => (role === 'learner' ? [] : [address]));
 }
 
-/** @throws PolarisError BLOB_STORE_FAILED, BLOB_STORE_FULL, USAGE */
+/**
+ * Opens the store that `--blobs` names.
+ *
+ * @throws PolarisError BLOB_STORE_FAILED, BLOB_STORE_FULL, USAGE
+ */
 export async function openBlobStore(
   { id, role, dataDir, blobs }: NodeProcessConfig,
   log: Logger = SILENT,

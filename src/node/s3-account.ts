@@ -1,7 +1,7 @@
 /**
- * The account of an S3 bucket, from the environment variables that all S3 tools use: keys must not appear on a command line.
+ * Reads the S3 settings from the standard AWS environment variables, so that keys never appear on a command line.
  *
- * What is missing here the AWS SDK looks up: profiles, single sign-on, web identity, roles of the machine.
+ * The AWS SDK resolves whatever is missing here, from profiles, single sign-on, web identity or the machine's role.
  */
 import { PolarisError } from '../base/errors.ts';
 
@@ -11,12 +11,16 @@ export interface S3Account {
   readonly credentials?: {
     readonly accessKeyId: string;
     readonly secretAccessKey: string;
-    /** Belongs to temporary keys, as of a role or a single sign-on. */
+    /** Only temporary credentials, such as those of a role or a single sign-on, have this token. */
     readonly sessionToken?: string;
   };
 }
 
-/** An empty variable counts as unset. @throws PolarisError USAGE for half a pair of keys. */
+/**
+ * Reads the account. An empty variable counts as unset.
+ *
+ * @throws PolarisError USAGE if only one of the key id and the secret key is set
+ */
 export function s3Account(environment: { readonly [name: string]: string | undefined }): S3Account {
   const first = (...names: readonly string[]) => names.map((name) => environment[name] || undefined).find(Boolean);
   const region = first('AWS_REGION', 'AWS_DEFAULT_REGION');

@@ -1,8 +1,8 @@
 /**
- * Starts one node in this process: opens its port, starts the daemon on the real Env, and stops in order.
+ * Starts one node in this process, with a real disk, network and clock, and stops its parts in the right order.
  *
- * All layers meet here, and the order matters. The caller has locked the data directory, so that only job hosts that
- * this directory left behind were ended. The port comes before the node, because the node must know its address.
+ * The caller must have opened and locked the data directory (data-dir.ts). The port is bound before the node is
+ * created, because the node must know its own address.
  */
 
 import { createWriteStream } from 'node:fs';
@@ -47,30 +47,30 @@ import { createHookClient } from './system-hook-client.ts';
 
 const BUNDLED_JOBS = builtPath('jobs');
 const HOST_ENTRY = builtPath('bin/host-main.js');
-/** Lines of a trace that wait for the disk: some seconds of a busy leader. */
+/** The limit on buffered trace output, which a busy leader produces in a few seconds. Beyond it, tracing stops. */
 const TRACE_BYTES_WAITING_MAX = 16 * MIB;
 
 export interface NodeSurroundings {
   readonly log: Logger;
-  /** This is called at an error that the node cannot survive. */
+  /** Called with an error that the node cannot survive. */
   readonly fatal: (error: Error) => void;
   /** Hash of POLARIS_AUTH_TOKEN; null without one. */
   readonly firstTokenHash: string | null;
   /** Makes the node private: its port accepts no other node, and only requests with the secret. */
   readonly owner?: { readonly secret: string; readonly mayGrant: () => boolean } & Pick<Env, 'expectsWorkers'>;
-  /** A job host for this job type starts beside the node. */
+  /** A job host for this job type is started in advance, in parallel with the node. */
   readonly expectedType?: string | undefined;
-  /** A local run passes the working directory of its command. */
+  /** The working directory of the command, if this node serves a local `polaris run`. */
   readonly localCwd?: string;
-  /** This has the same meaning as in `CodeCacheOptions`. */
+  /** The directory that keeps the files which jobs write into their copies of sent code. */
   readonly writtenDir?: string;
-  /** This has the same meaning as in `HttpContext`. */
+  /** Returns the node of the folder's previous run, while a command compares its rows with that run's. */
   readonly earlierNode?: (() => EarlierNode | null) | undefined;
-  /** Returns the executor that replaces the job hosts. */
+  /** Wraps or replaces the default executor, which runs tasks in job hosts. */
   readonly executorOf?: ((hosts: Executor) => Executor) | undefined;
 }
 
-/** Some 3,000 jobs, which take a tenth of a second to load. */
+/** Loading a snapshot is logged from this size on, which is about 3,000 jobs and takes a tenth of a second. */
 const LOGGED_SNAPSHOT_BYTES = 1 * MIB;
 
 export interface StartedNode {
@@ -81,13 +81,17 @@ export interface StartedNode {
   readonly jobTypes: readonly string[];
   /** Serves a connection of a worker that the owner has started. Requires `expectsWorkers`. */
   accept(socket: Socket): void;
-  /** Lets the processes exit that idle job hosts keep. */
+  /** Ends the child processes that idle job hosts keep for reuse. */
   closeKept(): Promise<void>;
   /** Drains the node, and releases its port. The caller then closes the store, which unlocks the directory. */
   stop(): Promise<void>;
 }
 
-/** @throws PolarisError CANNOT_LISTEN, USAGE */
+/**
+ * Starts the node, and resolves once it serves HTTP.
+ *
+ * @throws PolarisError CANNOT_LISTEN, USAGE
+ */
 export async function startNode(
   config: NodeProcessConfig,
   { store, contents, disk, compaction }: DataDir,
@@ -101,7 +105,8 @@ export async function startNode(
   const state = await openState(contents, log);
   const port = await openPort(config.listen, id, tls !== null);
   const address = config.advertise ?? port.address;
-  // Job hosts inherit it: neither hooks nor the job type `http` call their own node. They lack the secret of a private one.
+  // Publish the port, so that hooks and `http` jobs refuse to call their own node. A private node is already protected
+  // by its secret.
   if (owner === undefined) process.env[NODE_PORT_VARIABLE] = String(splitAddress(port.address)?.port);
   announcePriority(owner === undefined ? slots : null);
   const ownWorkers = owner?.expectsWorkers && new WeakSet<Socket>();
@@ -124,7 +129,7 @@ export async function startNode(
     prng: systemPrng,
     network,
     store: metrics.timed(store),
-    // The node uses these only after its start, when `data` exists.
+    // `data` is created below. These functions are safe, because the node calls them only after it has started.
     inlineBlobs: {
       isWilling: () => data.inlineBlobs.isWilling(),
       keep: (...blob) => data.inlineBlobs.keep(...blob),
@@ -152,7 +157,7 @@ export async function startNode(
   executor.useBlobs(data.tasks);
   live.listener = data.applied;
   if (expectedType !== undefined) executor.startHost(expectedType);
-  // A third of the start, for which that job host need not wait.
+  // Loading the HTTP server takes a third of the start-up, so it is imported only after the job host has been launched.
   const { createHttpServer } = await import('../http/server.ts');
   const app = createHttpServer({
     api: node.api,
@@ -182,7 +187,8 @@ export async function startNode(
     await new Promise<void>((resolve) => node.stop(resolve));
     await network.close();
     const closed = app.close();
-    // The clients of a private node ask again at its next address, and a slow one must not delay the end of a command.
+    // A private node drops its connections, so that a slow client cannot delay the command's exit. Clients retry at its
+    // next address.
     if (owner !== undefined) app.server.closeAllConnections();
     await closed;
     await printed.stop();
@@ -218,7 +224,11 @@ async function openTypes({ jobsDir, dataDir }: NodeProcessConfig, log: Logger): 
   return loaded;
 }
 
-/** A large state takes seconds, which the log explains. @throws PolarisError LOG_DAMAGED, PROTOCOL_MISMATCH */
+/**
+ * Loads the state from the stored snapshot. A large one takes seconds, so its loading is logged.
+ *
+ * @throws PolarisError LOG_DAMAGED, PROTOCOL_MISMATCH
+ */
 async function openState(contents: DataDir['contents'], log: Logger): Promise<StateMachine> {
   const bytes = contents.snapshot?.data.length ?? 0;
   if (bytes >= LOGGED_SNAPSHOT_BYTES) log.info({ bytes }, 'snapshot-loading');
@@ -227,7 +237,11 @@ async function openState(contents: DataDir['contents'], log: Logger): Promise<St
   return state;
 }
 
-/** Resolves with null without certificates. @throws PolarisError USAGE */
+/**
+ * Loads the certificates and watches them for changes. Resolves with null if TLS is off.
+ *
+ * @throws PolarisError USAGE
+ */
 async function openTls({ tls }: NodeProcessConfig, log: Logger): Promise<PeerTls | null> {
   if (tls === null) return null;
   const credentials = await CredentialStore.open(tls, log);
@@ -236,8 +250,8 @@ async function openTls({ tls }: NodeProcessConfig, log: Logger): Promise<PeerTls
 }
 
 /**
- * Appends one JSON line per event. It is not synced, so the last lines may be missing after a crash. When the disk is full or
- * stalls, the trace ends, and the node goes on.
+ * Appends one JSON line per event. It is not synced, so the last lines may be missing after a crash. When the disk is
+ * full or stalls, the trace ends, and the node goes on.
  */
 function traceTo(path: string, log: Logger): (event: TraceEvent) => void {
   const file = createWriteStream(path, { flags: 'a' });
@@ -257,7 +271,7 @@ function traceTo(path: string, log: Logger): (event: TraceEvent) => void {
 
 function hostRule(config: NodeProcessConfig): Pick<ServerContext, 'isLocal' | 'allowedHosts'> {
   const { id, peers, listen, allowedHosts } = config;
-  // Other nodes use the name that --peers has for this one.
+  // Also accept this node's host name from `--peers`, since other nodes address it by that name.
   const listed = peers.find((peer) => peer.id === id);
   const host = listed === undefined ? undefined : splitAddress(listed.address)?.host;
   return {
@@ -266,7 +280,9 @@ function hostRule(config: NodeProcessConfig): Pick<ServerContext, 'isLocal' | 'a
   };
 }
 
-/** A voter without --peers forms a cluster of one. */
+/**
+ * Returns the voters that form a new cluster: none if this node joins one, and only this node if `--peers` is absent.
+ */
 function foundingVoters(config: NodeProcessConfig, address: Address): NodeProcessConfig['peers'] {
   if (config.role === 'worker' || config.join.length > 0) return [];
   return config.peers.length === 0 ? [{ id: config.id, address }] : config.peers;

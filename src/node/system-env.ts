@@ -13,13 +13,13 @@ export const systemTimers: Timers = {
     const timeout = setTimeout(run, delayMs);
     return { cancel: () => clearTimeout(timeout) };
   },
-  // The check phase comes after the poll phase, in which all waiting input is read.
+  // `setImmediate` runs after the event loop's poll phase, so all waiting input is read first.
   soon: (run) => void setImmediate(run),
 };
 
 const RANDOM_STEPS = 2 ** 32;
 
-/** Random numbers of the system, so that different nodes never make the same id. */
+/** Uses the system's secure random numbers, so that different nodes never generate the same id. */
 export const systemPrng: Prng = {
   next: () => randomInt(RANDOM_STEPS) / RANDOM_STEPS,
   integer: (low, high) => low + Math.floor(systemPrng.next() * (high - low)),

@@ -1,10 +1,10 @@
 /**
- * System hook client: runs commands and sends HTTP requests within the operator's rules, with a timeout and a limit on the output
- * that is read.
+ * System hook client: runs commands and sends HTTP requests within the operator's rules, with a timeout and a limit on
+ * the output that is read.
  *
- * A command gets its own process group, so that all processes it starts end with it, at its timeout or when this process
- * exits. It must not inherit the files of the node: LevelDB opens them without O_CLOEXEC, and a command that wrote to the
- * wrong descriptor would write into the log. So each inherited descriptor is replaced with /dev/null.
+ * A command gets its own process group, so that all processes it starts end with it, at its timeout or when this
+ * process exits. It must not inherit the files of the node: LevelDB opens them without O_CLOEXEC, and a command that
+ * wrote to the wrong descriptor would write into the log. So each inherited descriptor is replaced with /dev/null.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, fstatSync, openSync, readdirSync } from 'node:fs';
@@ -26,26 +26,26 @@ import { systemClock, systemTimers } from './system-env.ts';
 
 /** A hook that takes longer is cancelled and counts as unreachable. */
 export const HOOK_TIMEOUT_MS = 5_000;
-/** Output or response body that is read unless the request sets another limit; the rest is ignored. */
+/** The default limit on how much of a command's output or a response body is read. */
 export const HOOK_OUTPUT_BYTES_MAX = 64 * KIB;
 
 const STANDARD_STREAMS = 3;
 const TIMED_OUT = { kind: 'unreachable', why: `no answer within ${HOOK_TIMEOUT_MS} ms` } as const;
 
-/** The commands of all nodes of this process. */
+/** The hook commands that are running in this process. They are killed when it exits. */
 const running = new Set<ChildProcess>();
 
 function endRunning(): void {
   for (const child of running) endGroup(child);
 }
 
-/** @param cluster the addresses that hooks may not call beside those of this node */
+/** @param cluster the addresses of the other nodes. Hooks may call neither those nor this node. */
 export function createHookClient(
   environment: Environment = process.env,
   cluster: ClusterAddresses = new ClusterAddresses(() => []),
 ): HookClient {
   if (!process.listeners('exit').includes(endRunning)) process.on('exit', endRunning);
-  /** Reads the rules for each call, so a change needs no restart. */
+  /** Runs a hook under the operator's rules. They are read for each call, so changing them needs no restart. */
   const call = (namespace: string, done: HookDone, ask: (rules: HookRules) => Promise<HookAnswer>): void => {
     const mask = new Mask();
     const answer = async () => ask(new HookRules(readRules(environment, namespace), namespace, mask));
@@ -74,7 +74,7 @@ async function send(
   const { method, body, textBytesMax = HOOK_OUTPUT_BYTES_MAX, timeoutMs = HOOK_TIMEOUT_MS } = request;
   const { url, headers } = rules.request(request.url, { 'user-agent': 'polaris', accept: '*/*', ...request.headers });
   const addresses = await cluster.check(url, localRules(rules.allowed, environment));
-  // One byte more shows whether the text is cut. Only throttles ask often enough to keep a connection.
+  // Read one extra byte to detect truncation. Only throttles (GET) poll often enough to keep their connection alive.
   const options = { environment, addresses, timeoutMs, bytesMax: textBytesMax + 1, keepAlive: method === 'GET' };
   const answer = await exchange({ method, url, headers, body: body === null ? null : Buffer.from(body) }, options);
   const { status, broken } = answer;
@@ -89,7 +89,8 @@ async function send(
 function run([program, ...args]: readonly string[], environment: Environment, done: HookDone): void {
   const devNull = openSync('/dev/null', 'r+');
   const covers = inheritedFiles(devNull);
-  // Free descriptors among them are taken meanwhile: a cover would replace the pipe by which libuv reports a failed exec.
+  // Occupy the free descriptors in the covered range during the spawn. Otherwise libuv's pipe for exec errors could get
+  // one, and be overwritten.
   const taken = [devNull];
   while ((taken.at(-1) ?? 0) < STANDARD_STREAMS + covers.length) taken.push(openSync('/dev/null', 'r'));
   const child = spawn(program ?? '', args, {
@@ -118,7 +119,8 @@ function run([program, ...args]: readonly string[], environment: Environment, do
   child.once('exit', (code, signal) => {
     const ended = { kind: 'unreachable', why: `the command was ended by ${signal}` } as const;
     const finish = () => end(isLate ? TIMED_OUT : code === null ? ended : answerOf(code, output));
-    // Ends the processes that it started. One that left the group may keep the pipes open forever.
+    // Kill the command's child processes. The wait for the pipes is bounded, since a process that left the group may
+    // keep them open.
     endGroup(child);
     child.once('close', finish);
     systemTimers.after(PIPES_CLOSE_MS, finish);
@@ -132,7 +134,9 @@ function answerOf(
   return { kind: 'answered', status, text, ...(isCut ? { isCut } : {}) };
 }
 
-/** For each descriptor from 3 up to the last open file of this process: `cover`, which replaces it. */
+/**
+ * Returns the `stdio` entries that replace each descriptor, from 3 up to this process's last open file, with `cover`.
+ */
 function inheritedFiles(cover: number): number[] {
   const files = readdirSync('/dev/fd')
     .map(Number)
@@ -141,7 +145,7 @@ function inheritedFiles(cover: number): number[] {
   return Array.from({ length: Math.max(0, last + 1 - STANDARD_STREAMS) }, () => cover);
 }
 
-/** False for the descriptor that listed the directory, which is closed by now. */
+/** Whether the descriptor is a regular file. It may already be closed, like the one that listed /dev/fd. */
 function isFile(fd: number): boolean {
   try {
     return fstatSync(fd).isFile();
@@ -159,7 +163,7 @@ function endGroup({ pid }: ChildProcess): void {
   }
 }
 
-/** The beginning of a body or of what a command writes. */
+/** Collects the first bytes of a response body or of a command's output, up to a limit. */
 class TextStart {
   readonly #parts: Uint8Array[] = [];
   #left: number;
@@ -168,7 +172,7 @@ class TextStart {
     this.#left = bytesMax;
   }
 
-  /** Whether there was more. */
+  /** Whether the input exceeded the limit. */
   get isCut(): boolean {
     return this.#left < 0;
   }

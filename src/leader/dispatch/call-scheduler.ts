@@ -1,14 +1,19 @@
 /**
- * CallScheduler: admits the calls of metered tasks, by the limits and the budget of their job.
+ * CallScheduler: admission control for jobs with a shared rate limit or a spending budget ("metered" jobs).
  *
- * Workers hold no allowance that they could spend later or all at once: each call is admitted here when it is due, and a cost that
- * differs from its estimate is corrected with the next demand. Of the jobs that wait, the highest priority is first, then the one
- * that is furthest behind its share by weight. A call that must wait keeps the later ones from its limits, or cheap calls would
- * starve it. The tasks of a job take turns. A call that exceeds the budget pauses its job, once the calls under way have told
- * their cost.
+ * A task sends a *demand* with the estimated costs of its waiting calls, and the leader admits each call when it is
+ * due. Workers therefore hold no allowance that they could spend in a burst. The next demand corrects estimates that
+ * were wrong.
  *
- * Invariants: a leader that may have been deposed admits nothing · the calls of a task are admitted in order · one entry with
- * reservations is in flight at a time · a worker is told of a call only when the log has the debt that it leaves.
+ * Jobs are served by priority, then by weighted fair share, and the tasks of a job are served round robin. A waiting
+ * call blocks later calls under the same limits, because cheap calls would otherwise starve it. A call that exceeds the
+ * budget pauses its job, once the calls in progress have reported their cost.
+ *
+ * Invariants:
+ * - A leader that may have been deposed admits nothing.
+ * - The calls of a task are admitted in order.
+ * - At most one entry with reservations is in flight.
+ * - An admission is sent only after the log has recorded any large debt that it causes (limit-meter.ts).
  */
 
 import { RETRY_AFTER_MS_MAX } from '../../base/retry-after.ts';
@@ -24,11 +29,11 @@ import { isCorrected, JobBudget } from './job-budget.ts';
 import { LIMIT_BURST_MS, type LimitMeter } from './limit-meter.ts';
 import type { SharedLimits } from './shared-limits.ts';
 
-/** At high rates, the calls of this time are admitted together. */
+/** The shortest delay between two plans. At high rates, the calls that become due within it are admitted together. */
 const WAIT_MS_MIN = 2;
-/** A lowered rate climbs meanwhile, and timers have a longest delay. */
+/** The longest delay between two plans, because a lowered rate recovers over time and may admit a call earlier. */
 const WAIT_MS_MAX = 1_000;
-/** Code need not settle a call. So long after a task was last charged, its estimates count as spent. */
+/** Job code may never report a call's real cost. This long after a task's last charge, its estimates count as final. */
 export const SETTLEMENT_WAIT_MS = 60_000;
 
 export interface CallSchedulerOptions extends LeaderContext<'table' | 'stamp' | 'propose' | 'fresh' | 'wake'> {
@@ -46,43 +51,43 @@ interface Caller {
   refusals: number;
   admitted: number;
   settled: number;
-  /** Whether its costs may differ from its estimates, as far as that has shown. */
+  /** Whether the task has ever corrected an estimate. This is assumed for a task inherited from an earlier leader. */
   corrects: boolean;
   chargedAt: number;
-  /** For the admitted calls. */
+  /** The total cost charged for the task's admitted calls. */
   charged: Units;
-  /** Estimates of the calls behind them. */
+  /** The estimated costs of the calls that wait for admission, in order. */
   waiting: readonly Units[];
 }
 
 /** A job with waiting calls, during one plan. */
 interface Contender {
   readonly job: JobView;
-  /** The next one first. */
+  /** The job's waiting tasks, in round-robin order. */
   readonly callers: Set<Caller>;
   readonly meters: readonly LimitMeter[];
-  /** Made when it is needed, since it adds up all tasks. */
+  /** This is created lazily, because it sums the spending of all tasks. */
   budget?: JobBudget;
-  /** Its next call exceeds the budget, unless those under way cost less than estimated. */
+  /** The job's next call exceeds the budget, but may fit if the calls in progress cost less than estimated. */
   awaitsCosts?: boolean;
 }
 
 export class CallScheduler {
   readonly #options: CallSchedulerOptions;
-  /** Leases up to this epoch were granted by earlier leaders, who have charged their calls so far. */
+  /** Leases up to this epoch were granted by earlier leaders, so their past calls are not charged again. */
   readonly #inheritedEpochMax: Epoch;
   readonly #callers = new Map<Epoch, Caller>();
-  /** By job, those with waiting calls. */
+  /** For each job, the tasks that have waiting calls. */
   readonly #waiting = new Map<JobId, Set<Caller>>();
-  /** Those whose workers are told at the end of the turn. */
+  /** Tasks whose admissions are sent to their workers at the end of the turn. */
   readonly #unnotified = new Set<Caller>();
-  /** For the next entry, by lease. */
+  /** The budget reservations to propose in the next log entry. */
   readonly #reservations = new Map<Epoch, Units>();
   #isReserving = false;
-  /** Limits whose debt may have changed, and how many entries with debts are in flight. */
+  /** The named limits that were charged since their debt was last compared with the log. */
   readonly #chargedLimits = new Set<string>();
   #debtsInFlight = 0;
-  /** Jobs whose pause is proposed. */
+  /** Jobs for which a pause has been proposed but not yet applied. */
   readonly #pausing = new Set<JobId>();
   #needsPlan = false;
   #timer: Timer | null = null;
@@ -96,7 +101,7 @@ export class CallScheduler {
     return this.#waiting.has(job);
   }
 
-  /** Ignored unless the lease is live and belongs to this worker. */
+  /** Handles a task's demand. It is ignored unless the lease is live and belongs to this worker. */
   demanded(worker: NodeId, demand: Demand): void {
     const { table, env, limits } = this.#options;
     const task = table.task(demand.epoch);
@@ -104,7 +109,7 @@ export class CallScheduler {
     if (task?.worker !== worker || job === undefined) return;
     const now = env.clock.now();
     const caller = this.#callerOf(task.job, demand, now);
-    // The admission may have been lost.
+    // The worker has begun fewer calls than were admitted, so resend the admission in case it was lost.
     if (caller.admitted > demand.calls) this.#unnotified.add(caller);
     if (demand.sequence <= caller.sequence) return;
     const meters = limits.metersOf(task.job, now);
@@ -129,7 +134,9 @@ export class CallScheduler {
     if (mayAdmit && event.kind !== 'task-progressed') this.#needsPlan = true;
   }
 
-  /** Called at the end of a turn. */
+  /**
+   * Admits the calls that are due, records the resulting debts and notifies the workers. It runs at the end of a turn.
+   */
   flush(): void {
     const hasWork = this.#needsPlan || this.#unnotified.size > 0 || this.#chargedLimits.size > 0;
     if (!hasWork || this.#debtsInFlight > 0 || !this.#options.fresh()) return;
@@ -184,7 +191,9 @@ export class CallScheduler {
     this.#unnotified.delete(caller);
   }
 
-  /** Admits what is due. Returns the time until more may be; infinite if that needs an event. */
+  /**
+   * Admits the calls that are due. Returns the delay until the next one is due, or Infinity if only an event can help.
+   */
   #plan(now: number): number {
     const { table, limits } = this.#options;
     let contenders: Contender[] = [];
@@ -197,7 +206,7 @@ export class CallScheduler {
       else contenders.push({ job, callers, meters: limits.metersOf(id, now) });
     }
     this.#reservations.clear();
-    // Each round admits a call or drops a contender.
+    // The loop ends because each iteration admits a call or drops a contender.
     while (contenders.length > 0) {
       const first = contenders.reduce((best, other) => (goesBefore(other, best) ? other : best));
       const caller = this.#nextOf(first, now);
@@ -221,7 +230,7 @@ export class CallScheduler {
     return nextMs;
   }
 
-  /** The first task of a job whose next call its budget allows now; null if there is none. */
+  /** Returns the job's first task whose next call fits the budget now; null if there is none. */
   #nextOf(contender: Contender, now: number): Caller | null {
     const { job, callers } = contender;
     const { budget } = job.controls;
@@ -241,7 +250,10 @@ export class CallScheduler {
     return null;
   }
 
-  /** Whether calls of the task may still correct their estimates. One that has done points without that is not waited for. */
+  /**
+   * Whether the task's calls in progress may still correct their estimates. A task that has completed points without
+   * any correction is assumed never to make one.
+   */
   #maySettle({ epoch, start, cursor }: Task, now: number): boolean {
     const caller = this.#callers.get(epoch);
     if (caller === undefined) return false;
@@ -254,7 +266,7 @@ export class CallScheduler {
     this.#charge(caller, job, meters, addUnits(caller.charged, cost), now);
     budget?.admitted(cost);
     caller.admitted++;
-    // To the end of the line.
+    // Move the task to the end of the round-robin order.
     callers.delete(caller);
     this.#setWaiting(caller, caller.waiting.slice(1));
     this.#unnotified.add(caller);
@@ -277,7 +289,7 @@ export class CallScheduler {
       propose({ kind: 'limit-debt', at: stamp(), name, owed }, ({ ok }) => {
         this.#debtsInFlight--;
         if (!ok) this.#chargedLimits.add(name);
-        // Before the next plan, whose debts would delay these calls again.
+        // Send the admissions now, since the next plan may create debts that would delay them again.
         else if (this.#debtsInFlight === 0 && fresh()) this.#notify();
         this.#planAfter(ok);
       });
@@ -307,14 +319,14 @@ export class CallScheduler {
     );
   }
 
-  /** An entry without effect is not proposed again at once. */
+  /** Requests the next plan. If the last proposal had no effect, the plan is delayed to avoid a busy loop. */
   #planAfter(hadEffect: boolean): void {
     if (!hadEffect) return this.#planIn(LIMIT_BURST_MS);
     this.#needsPlan = true;
     this.#options.wake();
   }
 
-  /** An earlier timer stays if there is no new time: a plan too many does no harm. */
+  /** Schedules a plan after `ms`. Infinity leaves an existing timer running, since an extra plan is harmless. */
   #planIn(ms: number): void {
     if (ms === Number.POSITIVE_INFINITY) return;
     this.#timer?.cancel();

@@ -1,5 +1,8 @@
 /**
- * Which leases get a moving window (worker/core/moving-window.ts), and the points that their grant claims for them.
+ * Decides which leases get a moving window, and how large their first claim is.
+ *
+ * A task with a moving window may begin only points that it has *claimed* in the log, which bounds what a crash repeats
+ * (worker/core/moving-window.ts). The grant includes the first claim, so the task can start without a round trip.
  */
 
 import { isFunction } from '../../state/model/job-code.ts';
@@ -7,18 +10,27 @@ import { LOOP_TYPE, traitsOf } from '../../state/model/job-traits.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { COMMIT_INTERVAL_MS_DEFAULT } from '../../state/model/options.ts';
 
-/** A grant claims the points of this time, so that a short task needs no report but its last. */
+/** The first claim covers this much work, so that a short task needs only its final report. */
 const FIRST_CLAIM_MS = 100;
-/** The task of such cheap calls would at once claim ten times as much, and so it gets that with its grant. */
+/**
+ * Calls up to this duration count as cheap. Their first claim covers CHEAP_CLAIM_MS, since the task would ask for that
+ * much at once.
+ */
 const CHEAP_CALL_MS = 2;
 const CHEAP_CLAIM_MS = 1_000;
-/** A grant claims at least so many rounds of calls, because the rate is unknown until a task of the job has ended. */
+/**
+ * The first claim covers at least this many rounds of calls, because a job's speed is unknown until one of its tasks
+ * has ended.
+ */
 const FIRST_CLAIM_ROUNDS = 3;
 
 /**
- * A user who has lengthened `commitIntervalMs` wants fewer reports. A crash repeats no effect of a job with a fenced sink or with
- * partitions. A backfill and a standing program take their whole window at once, and a loop counts the rows that it begins.
- * A time-out for the whole task would also count its wait for a claim during an election.
+ * Whether the job's leases get a moving window. These jobs keep a fixed window:
+ * - Jobs with a raised `commitIntervalMs`, whose user has asked for fewer reports.
+ * - Exactly-once jobs and jobs with partitions, where a crash repeats no effect anyway.
+ * - Jobs with a timeout for the whole task, which could expire while a claim waits for an election.
+ * - Backfills and long-running programs, which take their whole window at once.
+ * - Loops, which count their begun rows themselves.
  */
 export function hasMovingWindow(spec: JobSpec): boolean {
   const { name, exposure, partitions, options } = spec;
@@ -30,9 +42,10 @@ export function hasMovingWindow(spec: JobSpec): boolean {
 }
 
 /**
- * Returns null if the points are so cheap that the task would always claim `commitEvery`. A fixed window then does the same for less.
+ * Returns the number of points in the first claim. Returns null if the task is so fast that it would always claim the
+ * maximum, `commitEvery`: a fixed window is then equivalent and cheaper.
  *
- * @param pointsPerMs of one call at a time; 0 if that is not known
+ * @param pointsPerMs the speed of sequential calls, or 0 if it is unknown
  */
 export function firstClaim(spec: JobSpec, width: number, pointsPerMs: number): number | null {
   if (FIRST_CLAIM_MS * pointsPerMs >= spec.options.commitEvery) return null;

@@ -1,11 +1,11 @@
 /**
- * FreeSlots: the workers that may have a free slot, or room for tasks that wait for one.
+ * FreeSlots: finds the workers that have a free slot, or room in their queue of tasks.
  *
  * With thousands of workers, the leader cannot check all of them whenever a task ends. A worker is therefore checked
  * only after an event: each keep-alive, end of a task or failed grant adds it to a list, and a check that finds no free
  * slot and no room removes it. A free slot is overlooked until the next keep-alive at most.
  *
- * Invariant: a worker that is not in the list had neither when it was last checked.
+ * Invariant: a worker that is not in the list had no free slot and no room when it was last checked.
  */
 
 import { addCount } from '../../base/maps.ts';
@@ -28,7 +28,9 @@ export interface FreeSlotsOptions {
 export class FreeSlots {
   readonly #options: FreeSlotsOptions;
   readonly #candidates = new Set<NodeId>();
-  /** The slots of the runners of each namespace. Those of nodes are under null. */
+  /**
+   * Cached slot counts. Runners are counted under their namespace, and nodes, which serve all namespaces, under null.
+   */
   #slots: Map<string | null, number> | null = null;
 
   constructor(options: FreeSlotsOptions) {
@@ -55,27 +57,27 @@ export class FreeSlots {
     return this.#slots;
   }
 
-  /** The worker may have a free slot. */
+  /** Marks a worker to be checked, because it may have a free slot. */
   add(worker: NodeId): void {
     this.#candidates.add(worker);
   }
 
-  /** A worker has joined or left. */
+  /** Invalidates the cached slot counts after a worker has joined or left. */
   workersChanged(): void {
     this.#slots = null;
   }
 
-  /** Workers with a free slot, determined while iterating. */
+  /** Lazily yields the workers that have a free slot. */
   *free(): Generator<WorkerView> {
     for (const worker of this.#open()) if (this.#options.freeSlots(worker) > 0) yield worker;
   }
 
-  /** Workers without a free slot that have room for a waiting task, determined while iterating. */
+  /** Lazily yields the workers whose slots are all busy but whose queue has room. */
   *withRoom(): Generator<WorkerView> {
     for (const worker of this.#open()) if (this.#options.freeSlots(worker) <= 0) yield worker;
   }
 
-  /** Whether any worker can take a task. */
+  /** True if no worker can take another task. */
   get isFull(): boolean {
     return this.#open().next().done === true;
   }
@@ -94,7 +96,7 @@ export class FreeSlots {
     return this.freeFor(spec).next().done !== true;
   }
 
-  /** Workers with a free slot that can run the job, determined while iterating. */
+  /** Lazily yields the workers that have a free slot and can run the job. */
   *freeFor(spec: Wanted): Generator<WorkerView> {
     for (const worker of this.free()) {
       if (offersFor(worker, spec) && hasLabels(worker.labels, spec.options.requires)) yield worker;

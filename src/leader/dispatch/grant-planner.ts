@@ -1,19 +1,19 @@
 /**
  * GrantPlanner: decides which job gets the next free slot, and how many points.
  *
- * The job with the highest priority is always first. Among equals it is the one with the fewest slots relative to its
- * weight, so that a large job does not block a small one, then the one submitted first. Jobs that cannot be granted at
- * the moment (concurrency limit, rate limit, throttle, start time, quota of its namespace, `tasks` of a named limit) are skipped. The range itself is chosen when the
- * grant is applied (state/state-machine.ts), so two grants cannot overlap. A plan based on outdated state costs an
- * empty entry.
+ * Jobs are served by priority. Among equal priorities, the job with the fewest slots relative to its weight goes first,
+ * so that a large job does not block a small one. Remaining ties go by order of submission. A job is skipped while a
+ * hold (hold-table.ts), its start time, a limit or a quota prevents a grant.
  *
- * When no slot is free, a worker may get tasks that wait for one (worker-queues.ts). Every limit counts them like running
- * ones, because the worker starts them without asking: `maxConcurrency`, `parallel`, the share of a job by weight, and the points
- * in flight. A waiting task is only given of the job that comes first for the worker, so none overtakes a higher
- * priority, and never of a job whose tasks must start at a certain time: one with a rate, a named limit, a throttle or an outage.
+ * A grant names only a size. The state machine picks the range when it applies the grant, so ranges never overlap, and
+ * a plan based on stale state merely produces an *empty* grant, which creates no task.
  *
- * A job is examined only after an event or at a time that is known, so the cost of a plan does not depend on the number
- * of open jobs. `jobChanged` must be called after each change of a job, of its throttle or of its Master.
+ * When no slot is free, a worker may get tasks to queue (worker-queues.ts). All limits count queued tasks like running
+ * ones, because the worker starts them without asking. Only the job that is next for the worker is queued, so
+ * priorities hold. Jobs whose tasks must start at a controlled time, such as those with a rate limit, are never queued.
+ *
+ * A job is examined only after an event or at a known time, so the cost of a plan does not depend on the number of open
+ * jobs. The caller must therefore call `jobChanged` after each change of a job, its throttle or its Master.
  */
 
 import { IndexedHeap } from '../../base/indexed-heap.ts';
@@ -53,16 +53,22 @@ import { pointsOfNextRange } from './waiting-ranges.ts';
 import { type Deal, endsTogether, isWide, UNDEALT, WidthDealer, wideTaskSize } from './width-dealer.ts';
 import type { WorkerQueues } from './worker-queues.ts';
 
-/** Grants proposed and not yet applied: enough for one synced batch. */
+/** The limit on grants that are proposed and not yet applied. It is enough to fill one synced batch of the log. */
 export const GRANTS_IN_FLIGHT_MAX = 512;
 
-/** A job whose grant was empty is skipped for this long. */
+/** A job is skipped for this long after a grant that created no task. */
 const HOLD_MS = 100;
 
-/** A merge around the holes of a retry takes about a second. If one takes this long, the job goes on with a task for each hole. */
+/**
+ * How long a retried job waits for the merge of its outputs, which usually takes a second, before it continues without
+ * it.
+ */
 const MERGE_WAIT_MS = 10_000;
 
-/** Jobs examined by one plan: a new leader has to examine all of them, which must not delay its heartbeats. */
+/**
+ * One plan examines at most this many jobs, so that a new leader, which must examine all, does not delay its
+ * heartbeats.
+ */
 export const JOBS_EXAMINED_MAX = 5_000;
 
 export type GrantCommand = Extract<Command, { kind: 'grant' }>;
@@ -70,13 +76,13 @@ export type GrantCommand = Extract<Command, { kind: 'grant' }>;
 /** What a grant asks for, and how many points it takes from the rate limit of its job. */
 interface Piece extends Pick<GrantCommand, 'size' | 'retry'> {
   readonly charge: number;
-  /** The points that it is expected to get: fewer than `size` if its range is shorter. */
+  /** The number of points that the grant is expected to get. It is below `size` if the available range is shorter. */
   readonly points: number;
-  /** The task is to pass a hole (hole-tracker.ts). Absent: no. */
+  /** True if the task is a probe that skips over a hole in the range (hole-tracker.ts). */
   readonly isProbe?: boolean;
 }
 
-/** The time of a plan: monotonic, and as the timestamp of its commands. */
+/** The time of a plan. `now` is monotonic, and `at` is the cluster time that its commands carry. */
 export interface Moment {
   readonly now: number;
   readonly at: number;
@@ -93,27 +99,27 @@ export interface GrantPlannerOptions extends GrantFacts {
   readonly isThrottled: (job: JobId) => boolean;
 }
 
-/** The leader answers these questions about jobs and workers. */
+/** What the planner needs to know from the leader about jobs and workers. */
 export interface GrantFacts {
   /** Whether the Master of a job has so many outputs to fold that no new points are granted. */
   readonly isBehind: (job: JobView) => boolean;
-  /** Rows that an entry in flight adds to the stream of the job. */
+  /** Returns the number of rows that a proposed, unapplied append will add to the job's stream. */
   readonly expectedRows: (job: JobView) => number;
   /** Whether a worker can take a task now. */
   readonly isAvailable: (worker: WorkerView) => boolean;
-  /** Maximal number of leases of a worker, without those that wait for a slot: its slots, or fewer. */
+  /** Returns how many tasks the worker may run at once, which is at most its number of slots. */
   readonly leasesMax: (worker: WorkerView) => number;
-  /** Whether the worker starts tasks that waited for a slot by itself. */
+  /** Whether the worker can queue tasks and start them by itself when a slot becomes free. */
   readonly keepsQueue: (worker: WorkerView) => boolean;
-  /** Whether the build of the worker knows what the job asks for. An older one would ignore it. */
+  /** Whether the worker may run the job. For example, its build must support all options of the job. */
   readonly understands: (worker: WorkerView, job: JobView) => boolean;
   /** Whether the worker could get tasks of the job, now or later. */
   readonly isCandidate: (worker: WorkerView, job: JobView) => boolean;
-  /** Whether the worker keeps to the width of an order. */
+  /** Whether the worker obeys the limit on concurrent calls (the width) that a task is given. */
   readonly keepsWidth: (worker: WorkerView) => boolean;
   /** Whether a lease of the job on this worker may have gaps between its points. */
   readonly skipsGaps: (worker: WorkerView, job: JobView) => boolean;
-  /** Whether a lease of the job on this worker gets a moving window. Absent: none does. */
+  /** Whether a lease of the job on this worker gets a moving window (first-claim.ts). The default is no. */
   readonly movesWindow?: (worker: WorkerView, job: JobView) => boolean;
 }
 
@@ -123,19 +129,22 @@ export class GrantPlanner {
   readonly #options: GrantPlannerOptions;
   readonly #widths: WidthDealer;
   readonly #sharer: SlotSharer;
-  /** Open jobs that were examined. */
+  /** All open jobs that have been examined at least once. */
   readonly #candidates = new Map<JobId, Candidate>();
   /** These jobs can be granted now. */
   readonly #ready = new ReadyJobs();
   /** These jobs must be examined again at a certain time. */
   readonly #later = new IndexedHeap<Candidate>((one, other) => one.nextCheckAt < other.nextCheckAt);
-  /** These jobs wait for their start time, and are sorted by it. The clock of the cluster may run faster or slower than the monotonic one. */
+  /**
+   * Jobs that wait for their start time. They need their own heap, because start times are in cluster time, not
+   * monotonic time.
+   */
   readonly #starting = new IndexedHeap<Candidate>((one, other) => startOf(one) < startOf(other));
   /** Jobs that have changed since they were examined. */
   readonly #changed = new Set<JobId>();
-  /** Tasks that each namespace with a quota may get in this plan. */
+  /** For each namespace with a slot quota, the number of tasks that it may still get in this plan. */
   readonly #room = new Map<string, number>();
-  /** The grants in flight are counted for each named limit. */
+  /** The number of grants in flight under each named limit. */
   readonly #inFlightOfLimit = new Map<string, number>();
   #lastSequence = 0;
   #nextPlanAt = Number.POSITIVE_INFINITY;
@@ -157,23 +166,23 @@ export class GrantPlanner {
     this.#sharer = new SlotSharer(options.table, this.inFlight);
   }
 
-  /** Monotonic time at which another plan is useful without any event; infinite if there is none. */
+  /** The monotonic time at which the next plan is due even if no event occurs; Infinity if none is. */
   get nextPlanAt(): number {
     return this.#nextPlanAt;
   }
 
-  /** Something has changed that may decide whether the job can be granted. */
+  /** Marks the job to be examined again by the next plan. */
   jobChanged(job: JobId): void {
     this.#changed.add(job);
     this.#sharer.jobChanged(job);
   }
 
-  /** The grants to propose now. */
+  /** Returns the grants to propose now, and counts them as in flight until `settled` is called. */
   plan(moment: Moment): GrantCommand[] {
     this.#nextPlanAt = Number.POSITIVE_INFINITY;
     if (this.inFlight.size >= GRANTS_IN_FLIGHT_MAX) return [];
     const { freeSlots } = this.#options;
-    // Without a free slot, time alone is no reason for another plan.
+    // If all workers are full, no timed plan is needed: the event that frees a slot triggers the next one.
     if (freeSlots.isFull && this.#sharer.jobs.size === 0) return [];
     this.#examineChanged(moment);
     this.#resetQuotas();
@@ -189,7 +198,7 @@ export class GrantPlanner {
 
   #fill(workers: Iterable<WorkerView>, mayTakeMore: (worker: WorkerView) => boolean, moment: Moment): GrantCommand[] {
     const planned: GrantCommand[] = [];
-    // To find the first worker may take a look at each of thousands.
+    // Return before starting the iterator, which may scan thousands of workers to find its first.
     if (this.#ready.isEmpty) return planned;
     // One task per worker and round, so that the first worker does not get all of a small job.
     for (let open = workers; ; ) {
@@ -206,7 +215,7 @@ export class GrantPlanner {
     }
   }
 
-  /** Grants what the slots leave of the `parallel` of jobs. */
+  /** Grants tasks that share a slot, to jobs that cannot reach their `parallel` with the slots that they have. */
   *#share(moment: Moment): Generator<GrantCommand> {
     for (const id of [...this.#sharer.jobs]) {
       const candidate = this.#candidates.get(id);
@@ -221,7 +230,7 @@ export class GrantPlanner {
     }
   }
 
-  /** Where another task of the job could begin without a slot; null if nowhere. */
+  /** Returns a worker on which another task of the job could share a slot; null if there is none. */
   sharingWorker(job: JobView, now: number): WorkerView | null {
     const { isAvailable, keepsWidth } = this.#options;
     const mayRun = (worker: WorkerView) => keepsWidth(worker) && isAvailable(worker) && this.#mayRun(worker, job, now);
@@ -255,7 +264,7 @@ export class GrantPlanner {
     return (this.#room.get(jobs.namespace) ?? 1) <= 0 || this.#roomInLimits(jobs) <= 0;
   }
 
-  /** A grant was applied and returned this task; null if it was empty or its proposal failed. */
+  /** Records the result of a grant. `task` is null if the grant was empty or its proposal failed. */
   settled(grant: GrantCommand, task: Pick<Task, 'epoch' | 'start' | 'end'> | null, now: number): void {
     const { charge, isProbe } = this.inFlight.remove(grant);
     const { holes, retries, outages } = this.holds.get(grant.job);
@@ -274,7 +283,7 @@ export class GrantPlanner {
     this.refund(grant.job, charge - charged, now);
   }
 
-  /** Points that were taken from the rate limit of a job and are not worked. */
+  /** Returns unused points to the job's rate limiter. */
   refund(job: JobId, points: number, now: number): void {
     const limiter = this.holds.get(job).rateLimiter;
     if (limiter === undefined || points === 0) return;
@@ -282,7 +291,10 @@ export class GrantPlanner {
     this.jobChanged(job);
   }
 
-  /** How many points a task may work, as a probe or because of the rate limit of its job; null for all. */
+  /**
+   * Returns how many points the task may process, if it is a probe or its job has a rate limit; null if it may process
+   * all.
+   */
   pointsMax({ epoch, job, cursor, end }: Task): number | null {
     const { holes, rateLimiter: limiter } = this.holds.get(job);
     if (holes?.isProbe(epoch)) return PROBE_POINTS;
@@ -297,23 +309,26 @@ export class GrantPlanner {
     return leasesMax - worker.leaseCount - count;
   }
 
-  /** Whether a worker without a free slot may get a task that waits for one. */
+  /** Whether another task may be queued on a worker whose slots are all busy. */
   hasRoom(worker: WorkerView, now: number): boolean {
     const { keepsQueue, queues } = this.#options;
     return keepsQueue(worker) && queues.hasRoom(worker, this.inFlight.ofWorker(worker.id), now);
   }
 
-  /** Why a job without tasks waits with points that were tried; null if that is over within the default back-off. */
+  /**
+   * Describes the back-off of a job that has no running task. Returns null for an ordinary back-off of the default
+   * length.
+   */
   retryReason({ spec, taskCount, tried }: JobView, { now, at }: Moment): string | null {
     const first = this.holds.get(spec.id).retries?.first;
     if (first === undefined || taskCount > 0) return null;
     if (first.eligibleAt <= now + (first.service === null ? RETRY_MS_MAX : 0)) return null;
-    // Ranges whose service was not called for them do not have its answer.
+    // Prefer the error of a range that the service itself refused. Other ranges were deferred without calling it.
     const error = tried.find(({ deferral }) => deferral?.service === first.service && deferral.refusals > 0)?.error;
     return `next retry at ${isoTime(at + first.eligibleAt - now)}: ${error ?? first.error}`;
   }
 
-  /** Updates the rate of a job. True if it was reduced. */
+  /** Applies the job's current rate limit, and returns true if the limit was lowered. */
   updateRate(job: JobView, now: number): boolean {
     const before = this.holds.get(job.spec.id).rateLimiter?.rate ?? Number.POSITIVE_INFINITY;
     const limiter = this.#rateLimiterOf(job, now);
@@ -398,7 +413,7 @@ export class GrantPlanner {
     return this.#canGive(candidate, isLater ? null : retry, limiter, moment.now);
   }
 
-  /** Returns the tried range that is next, or null if there is none or it waits for the untried points. */
+  /** Returns the next range to retry; null if there is none, or if it must wait until all other points were tried. */
   #nextRetry({ job, fresh }: Candidate, now: number): RetryRange | null {
     const retry = this.holds.nextRetry(job, now);
     if (retry === null || !followsUntriedPoints(job, retry)) return retry;
@@ -406,7 +421,10 @@ export class GrantPlanner {
     return isGranting || job.tasks.some(({ attempts }) => attempts === 0) ? null : retry;
   }
 
-  /** Whether the job waits for its start time, another job, its Master, a throttle, a service, a merge, or after an empty grant. */
+  /**
+   * Whether the job waits for its start time, another job, its Master, a throttle, a service, a merge, or after an
+   * empty grant.
+   */
   #mustWait(candidate: Candidate, { now, at }: Moment): boolean {
     const { spec, waitsFor } = candidate.job;
     if (waitsFor !== null || spec.awaits !== undefined || this.#options.isThrottled(spec.id)) return true;
@@ -421,7 +439,10 @@ export class GrantPlanner {
     return true;
   }
 
-  /** Without the merge, each hole would become a task, whose output would in turn void the merge. */
+  /**
+   * Returns until when a retried job waits for the merge of the outputs around its failed points. Granting earlier
+   * would create one task per failed range, and their outputs would invalidate the merge.
+   */
   #mergeAwaitedUntil(job: JobView, now: number): number {
     const { id } = job.spec;
     const dueAt = this.holds.get(id).mergeDueAt ?? now + MERGE_WAIT_MS;
@@ -439,7 +460,7 @@ export class GrantPlanner {
     }
     const known = this.holds.get(spec.id).rateLimiter;
     const limiter = known ?? this.holds.set(spec.id, 'rateLimiter', new JobRateLimiter(rate, now));
-    // Or a job with one point per hour would wait an hour for its first.
+    // Give a new, slow job its first point at once. At one point per hour, it would otherwise wait an hour to start.
     if (known === undefined && startedAt === null && rate < 1) limiter.refund(1, now);
     limiter.setRate(rate, now);
     limiter.setAhead(this.inFlight.ofJob(spec.id).charged + this.#options.budgets.aheadOf(spec.id), now);
@@ -467,7 +488,7 @@ export class GrantPlanner {
    * Whether new points may be granted. Returned ones always may, because a Master that folds in order waits for them.
    */
   #mayGrantNew(job: JobView): boolean {
-    // Ranges without a failure are granted before new points, so they need not be counted.
+    // Only failed and deferred ranges count, because other returned ranges are granted first and cannot pile up.
     return job.tried.length < RETURNED_RANGES_MAX && !this.#options.isBehind(job);
   }
 
@@ -485,7 +506,7 @@ export class GrantPlanner {
     return this.#grant(best, worker, piece, { ...width }, moment);
   }
 
-  /** Counts the grant against every limit. */
+  /** Builds the grant command, and counts it against every limit. */
   #grant(
     best: Candidate,
     worker: WorkerView,
@@ -499,7 +520,8 @@ export class GrantPlanner {
     const { id, incarnation } = worker;
     const overGaps = this.#options.skipsGaps(worker, best.job) && { overGaps: true };
     const expectedMs = this.#options.rates.expectedMs(spec, id, points);
-    // A claim ahead of an at-most-once task would make points uncertain that never ran.
+    // Only at-least-once grants include a claim. In an at-most-once job, a crash would make claimed points uncertain
+    // even if the task never started.
     const isClaiming =
       spec.options.delivery === 'at-least-once' && this.#options.movesWindow?.(worker, best.job) === true;
     const claim = isClaiming ? firstClaim(spec, widthOf(spec, calls), points / expectedMs || 0) : null;
@@ -537,7 +559,10 @@ export class GrantPlanner {
     return eligibleAt <= now;
   }
 
-  /** When the failures of the worker let it have what the job offers. No event says that the better workers drain, so it is soon. */
+  /**
+   * Returns when the worker's health allows it a task of the job. The result is capped so that it is checked again
+   * soon, because no event signals that the healthier workers have begun to drain.
+   */
   #healthyAt(worker: NodeId, job: JobId, now: number): number {
     const { health, retries } = this.holds.get(job);
     if (health === undefined) return now;
@@ -552,7 +577,9 @@ export class GrantPlanner {
     return (this.holds.get(job).rateLimiter?.offer(wanted(candidate), now) ?? 1) > 0;
   }
 
-  /** The workers that a job can count on. One that is silent still counts, since it answers or loses its session within seconds. */
+  /**
+   * Yields the workers that could run the job. Silent workers are included, since they answer or expire within seconds.
+   */
   *#workersOf(job: JobView): Generator<NodeId> {
     const { table, isCandidate, isAvailable, understands } = this.#options;
     const { outages } = this.holds.get(job.spec.id);
@@ -567,7 +594,10 @@ export class GrantPlanner {
     for (const worker of this.#options.freeSlots.freeFor(job.spec)) if (this.#mayRun(worker, job, now)) yield worker;
   }
 
-  /** Whether a task of the job may wait for a slot: it is short, may start at any time, and holds no width meanwhile. */
+  /**
+   * Whether a task of the job may be queued on the worker. It must be short, free to start at any time, and take no
+   * share of `parallel`.
+   */
   #mayWait(job: JobView, worker: WorkerView, points: number): boolean {
     const { spec, controls } = job;
     const { health, outages } = this.holds.get(spec.id);
@@ -577,13 +607,13 @@ export class GrantPlanner {
     return this.#options.rates.expectedMs(spec, worker.id, points) < this.#options.queues.waitingMs;
   }
 
-  /** The next task of a candidate. */
+  /** Decides the size of the job's next task, and predicts how many points it will really get. */
   #pieceFor(candidate: Candidate, worker: NodeId, deal: Deal, now: number): Piece {
     const { job } = candidate;
     const asked = this.#askedFor(candidate, worker, deal, now);
     if (asked.retry !== null) return { ...asked, points: asked.size };
     const taken = this.inFlight.ofJob(job.spec.id).points;
-    // The size stays as it is, so that a wrong prediction cuts no range.
+    // Only `points` uses the prediction. Reducing `size` too would split a range needlessly if the prediction is wrong.
     return { ...asked, points: Math.min(asked.size, pointsOfNextRange(job, taken)) };
   }
 
@@ -595,7 +625,7 @@ export class GrantPlanner {
     const keepsBudget = budgetedWorkers?.has(worker);
     const next = this.#nextRetry(candidate, now);
     const mayGrantFresh = this.#offersFresh(id, now);
-    // In the last slot, a retry of a few calls would leave the rest of the width unused.
+    // A small retry in the last free slot would leave most of the job's `parallel` unused, so new points go first.
     const wastesWidth = next !== null && deal.isLast && countCalls(job.spec, next.points) < (deal.width ?? 1);
     const isForOthers = next !== null && health !== undefined && health.retryAt(worker, next) > now;
     const prefersFresh = mayGrantFresh && (wastesWidth || isForOthers || refusals?.prefersFresh);
@@ -615,11 +645,15 @@ export class GrantPlanner {
     return { size: keepsBudget ? size : charge, retry: null, charge };
   }
 
-  /** Chunks of `http` end at multiples of their size. After a task that did not, as at a trial's end, the next one does again. */
+  /**
+   * Shortens a task of an `http` job to end on a chunk boundary. This restores the alignment after a task that ended
+   * mid-chunk.
+   */
   #toChunkEdge({ spec, frontier, freshPoints }: JobView, size: number): number {
     const { sendsRequests, callPoints } = traitsOf(spec);
     const chunk = sendsRequests && spec.points === undefined ? (callPoints ?? 1) : 1;
-    // Returned points are granted first.
+    // `beyond` is how far past the frontier this grant starts. It is negative while returned points, which go first,
+    // remain.
     const beyond = this.inFlight.ofJob(spec.id).points - freshPoints;
     if (beyond < 0 || size % chunk !== 0) return size;
     // The second modulo is for negative points.
@@ -639,12 +673,12 @@ export class GrantPlanner {
     if (parallel === null)
       return inWholeChunks(job, sizeAmong(freeSlots.slotsFor(job.spec.namespace), freeSlots.slots));
     const tasks = mayShareSlots(job) ? parallel : Math.min(parallel, freeSlots.slots);
-    // Few points are spread too, also where the last job of the type was so fast that one task would do.
+    // Cap the size at an equal share, so that even a small, fast job is spread over `parallel` tasks.
     const share = Math.ceil(fresh / Math.max(1, tasks - this.inFlight.leaseCountOf(job)));
     return inWholeChunks(job, Math.min(share, sizeAmong(tasks)));
   }
 
-  /** What the tasks and the grants in flight of a job have left, as estimated for a grant to this worker. */
+  /** Estimates the unprocessed points in the job's tasks and grants in flight. `worker` supplies the default speed. */
   #pointsInProgress(job: JobView, worker: NodeId, now: number): number {
     let points = this.inFlight.ofJob(job.spec.id).points;
     for (const task of job.tasks) points += this.#options.rates.pointsLeft(inPlaces(job, task), worker, now);
@@ -653,8 +687,9 @@ export class GrantPlanner {
 }
 
 /**
- * A row of a backfill may have failed for lack of one that a later batch writes, such as its parent. So it is tried again after all
- * others, unless the failures are enough to pause the job.
+ * Whether a retry must wait until all other points were tried. A backfill row may fail because it needs a row that a
+ * later batch writes, such as its parent. It is therefore retried last, unless there are enough failures to pause the
+ * job.
  */
 function followsUntriedPoints(job: JobView, { points, deferral }: RetryRange): boolean {
   const { isBackfill, roundRows } = traitsOf(job.spec);
@@ -662,7 +697,9 @@ function followsUntriedPoints(job: JobView, { points, deferral }: RetryRange): b
   return job.failedPoints + job.tried.length <= toleratedPoints(job.controls.tolerate, countPoints(job).total);
 }
 
-/** Or the first, small tasks would give a function or a backfill shorter lists than it has asked for. */
+/**
+ * Rounds a task size up to whole chunks, so that small tasks do not pass shorter chunks than the job has configured.
+ */
 function inWholeChunks({ spec }: JobView, size: number): number {
   const { callPoints, roundRows } = traitsOf(spec);
   const chunk = (isFunction(spec.code) ? callPoints : roundRows) ?? 1;
@@ -674,7 +711,7 @@ function wanted({ job, fresh }: Candidate): number {
   return Math.min(fresh, job.spec.options.taskSize ?? fresh);
 }
 
-/** The start is in the time of the cluster. */
+/** Returns the job's scheduled start, in cluster time. */
 function startOf({ job }: Candidate): number {
   return job.spec.options.at ?? 0;
 }

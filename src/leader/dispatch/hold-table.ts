@@ -47,7 +47,9 @@ interface HoldTableOptions {
 }
 
 export class HoldTable {
-  /** Verdicts on workers that the dispatcher has yet to propose. If a proposal is lost, its attempts are not refunded. */
+  /**
+   * Verdicts on workers that the dispatcher has yet to propose. If a proposal is lost, its attempts are not refunded.
+   */
   readonly verdicts: Verdict[] = [];
   readonly #options: HoldTableOptions;
   readonly #jobs = new Map<JobId, JobHolds>();
@@ -93,7 +95,10 @@ export class HoldTable {
     return this.ensure(job, 'refusals', () => new ServiceRefusals(prng, shortened));
   }
 
-  /** Returns the range whose back-off ends first, and starts the back-off of ranges that have failed since the last call. */
+  /**
+   * Returns the range whose back-off ends first, and starts the back-off of ranges that have failed since the last
+   * call.
+   */
   nextRetry(job: JobView, now: number): RetryRange | null {
     const { id } = job.spec;
     if (job.tried.length === 0) {

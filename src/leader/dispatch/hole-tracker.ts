@@ -1,14 +1,14 @@
 /**
- * HoleTracker: lets one task pass a hole in a range of ids, whatever its size.
+ * HoleTracker: lets a job cross a large hole in its range of ids with a single task.
  *
- * Job code skips points that do not exist (`task.skipTo`), but only within its task. So after a task that found next to nothing, the
- * job gets a probe: a task with all points that are left, and a budget of one point. It skips to the next point that exists, works
- * it, and returns the rest, which is granted in tasks of the usual size.
+ * Job code can skip points that do not exist (`task.skipTo`), but only within its own task. After an *empty* task,
+ * which found almost no points, the job therefore gets a *probe*: a task that spans all remaining points but may
+ * process only one. The probe skips to the next existing point, processes it, and returns the rest of the range.
  *
- * Probes and empty tasks do not count for that size, or one task would get all rows behind the hole. Only when probes follow each
- * other, the points themselves are far apart, and empty tasks make the next ones larger.
+ * Probes and empty tasks are excluded from the speed estimate, or the next task would get all rows after the hole. If
+ * several probes follow each other, the range is simply sparse, and empty tasks are allowed to enlarge the next ones.
  *
- * Everything is in the leader's memory. A probe whose order a new leader sends has no budget, and is split like any slow task.
+ * This state is not replicated. A new leader treats a probe like any other task, and splits it if it is slow.
  */
 
 import type { Epoch, NodeId } from '../../base/types.ts';
@@ -16,22 +16,27 @@ import { isTried } from '../../state/job/returned-ranges.ts';
 import { placeOf } from '../../state/model/done-gaps.ts';
 import type { JobView, Task } from '../../state/model/views.ts';
 
-/** Points that a probe may work. Other slots wait for it. */
+/**
+ * The number of points that a probe may process. It is minimal, because the other slots are idle until the probe ends.
+ */
 export const PROBE_POINTS = 1;
-/** A probe looks slow by its size, but is split only after this time without progress. */
+/**
+ * A probe's huge range makes it look slow, so it is protected from splitting until it has made no progress for this
+ * long.
+ */
 export const PROBE_UNSPLIT_MS = 2_000;
-/** After so many probes with only empty tasks between them, holes are the rule. */
+/** After this many probes with only empty tasks between them, the whole range is considered sparse. */
 const PROBES_IN_A_ROW = 3;
 
-/** The points that a task has passed, and those of them that it did not skip. */
+/** How many points a task has covered (`size`), and how many of them it has processed and not skipped (`worked`). */
 interface Yield {
-  /** Where it ended, as a place among the points of its job. */
+  /** Where the task ended, as an index into the job's points. */
   readonly end: number;
   readonly size: number;
   readonly worked: number;
 }
 
-/** A task with an input would read all its rows. */
+/** Whether the job may get probes. Jobs with an input table get none, because a probe would read all remaining rows. */
 export function mayProbe({ spec: { options, input, stream } }: JobView): boolean {
   return options.taskSize === null && input === null && stream === undefined;
 }
@@ -109,7 +114,10 @@ export class HoleTracker {
   }
 }
 
-/** Code that works a chunk before it looks for the next point has worked some points even in a hole: no more than in a smaller task. */
+/**
+ * Whether a task lay in a hole. Code that processes a chunk before it skips reports some work even there. So a task
+ * also counts as empty if it processed no more points than the usual task, at no more than half the density.
+ */
 function isEmpty({ size, worked }: Yield, usual: Yield | null): boolean {
   if (worked === 0 || usual === null) return worked === 0;
   return worked <= usual.worked && worked / size <= usual.worked / usual.size / 2;

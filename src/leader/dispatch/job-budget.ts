@@ -1,12 +1,12 @@
 /**
- * JobBudget: whether the next call of a task fits into the budget of its job, at one moment.
+ * JobBudget: decides whether a task's next call fits its job's spending budget. An instance is valid for one plan.
  *
- * The leader knows each call that it admits, but a lost worker reports no spending, and the next leader knows none of those
- * calls. So a task spends only what the log has reserved for it, and counts with its whole reservation as long as nothing better
- * is known (state/job/spending.ts). A reservation covers many calls, and takes nothing from the other tasks.
+ * Admissions are not logged, so a new leader cannot know what a lost worker has spent. A task may therefore spend only
+ * what the log has *reserved* for it, and is charged its whole reservation unless it reports less
+ * (state/job/spending.ts). One reservation covers many calls. It does not reduce what other tasks may spend.
  *
- * Invariant: a job exceeds its budget only by what calls under way cost beyond their estimates, and by the calls that are
- * under way when the leader changes.
+ * Invariant: a job exceeds its budget only by what calls in progress cost beyond their estimates, and by the calls in
+ * progress during a leader change.
  */
 
 import { addUnits, amountOf, amountText, byUnit, NO_UNITS, type Units } from '../../base/spending.ts';
@@ -15,22 +15,22 @@ import { chargeOf } from '../../state/job/spending.ts';
 import { reasonFor } from '../../state/model/reasons.ts';
 import type { JobView, Task } from '../../state/model/views.ts';
 
-/** A reservation is for this time of the task's spending, or for so many calls if that is more. A lost worker costs as much. */
+/** A reservation covers this much time at the task's rate of spending, but at least RESERVED_CALLS calls. */
 export const RESERVED_MS = 2_000;
 export const RESERVED_CALLS = 16;
-/** While nothing is known of the cost of a call, its reservation is this share of the budget. */
+/** A call of unknown cost is assumed to cost this fraction of the budget. */
 const UNKNOWN_COST = 1e-6;
-/** Sums of fractions may be off by this share of the budget. */
+/** Tolerance for floating-point errors, as a fraction of the budget. */
 const ROUNDING = 1e-12;
 
 /** What the leader knows of the calls of a task. */
 export interface Spender {
-  /** The task is charged this for all calls that it may have begun. */
+  /** The total cost of all calls that the task may have begun. */
   readonly charged: Units;
   readonly admitted: number;
-  /** Estimates of those that are not admitted yet. */
+  /** The estimated costs of the calls that wait for admission. */
   readonly waiting: readonly Units[];
-  /** The task has been spending for so long. */
+  /** The time since this leader received the task's first demand. */
   readonly ageMs: number;
 }
 
@@ -38,24 +38,26 @@ export type Verdict =
   | { readonly kind: 'fits' }
   /** The call fits once the log has this reservation. */
   | { readonly kind: 'reserve'; readonly reserved: Units }
-  /** That depends on tasks of an earlier leader, which have not told their spending yet. */
+  /** The verdict depends on tasks from an earlier leader that have not reported their spending yet. */
   | { readonly kind: 'unknown' }
-  /** `mayFitLater`: if calls under way cost less than their estimates */
+  /**
+   * The call exceeds the budget. With `mayFitLater`, it could still fit if calls in progress cost less than estimated.
+   */
   | { readonly kind: 'exceeds'; readonly reason: string; readonly mayFitLater: boolean };
 
-/** The number of its requests is known before a call. */
+/** Whether a unit's cost is only an estimate until the call ends. Only `requests` is known exactly in advance. */
 function isEstimated(unit: string): boolean {
   return unit !== 'requests';
 }
 
-/** Whether a demand has replaced estimates by other costs. */
+/** Whether the cost that a task reports (`after`) differs from the estimates that it was charged (`before`). */
 export function isCorrected(before: Units, after: Units): boolean {
   const differs = (unit: string) =>
     Math.abs(amountOf(after, unit) - amountOf(before, unit)) > ROUNDING * amountOf(before, unit);
   return Object.keys(before).filter(isEstimated).some(differs);
 }
 
-/** Estimates have more digits than matter. */
+/** Formats an estimate for a message, without insignificant digits. */
 function estimateText(amount: number): string {
   return amountText(amount < 100 ? Number(amount.toPrecision(4)) : Math.round(amount));
 }
@@ -64,11 +66,11 @@ export class JobBudget {
   readonly #budget: Units;
   readonly #taskCount: number;
   readonly #spentByEnded: Units;
-  /** What the job has spent at least, and at most. Calls under way count with their estimates. */
+  /** The lower and upper bounds of the job's spending. Calls in progress count with their estimates. */
   #least: Units;
   #most: Units;
 
-  /** @param chargedTo undefined for a task from which this leader has no demand */
+  /** @param chargedTo returns what a task was charged, or undefined if it has not reported to this leader */
   constructor(job: JobView, budget: Units, chargedTo: (epoch: Epoch) => Units | undefined) {
     this.#budget = budget;
     this.#taskCount = job.taskCount;
@@ -83,7 +85,7 @@ export class JobBudget {
     this.#most = sum(chargeOf);
   }
 
-  /** Judges the first call that waits. */
+  /** Decides whether the task's first waiting call may be admitted. */
   judge({ reserved = NO_UNITS }: Task, spender: Spender): Verdict {
     const [cost = NO_UNITS] = spender.waiting;
     const units = Object.keys(this.#budget);
@@ -99,7 +101,7 @@ export class JobBudget {
       return charged < most && charged + amountOf(cost, unit) <= most;
     };
     if (units.every(isReserved)) return { kind: 'fits' };
-    // A reservation never shrinks: an earlier leader may have admitted calls within that.
+    // A reservation never shrinks, because an earlier leader may have admitted calls up to its full amount.
     const raised = (unit: string) => Math.max(amountOf(reserved, unit), this.#reservation(spender, unit));
     return { kind: 'reserve', reserved: byUnit(units.map((unit) => [unit, raised(unit)])) };
   }
@@ -109,7 +111,10 @@ export class JobBudget {
     this.#most = addUnits(this.#most, cost);
   }
 
-  /** A call without an estimate of the unit may still spend some, so it needs a rest. */
+  /**
+   * Whether the cost fits what is left of the budget. Even an estimate of 0 needs some budget left, since the call may
+   * cost more.
+   */
   #fits(spent: Units, cost: Units, unit: string): boolean {
     const budget = amountOf(this.#budget, unit);
     const left = budget - amountOf(spent, unit);
@@ -122,7 +127,7 @@ export class JobBudget {
     const next = amountOf(waiting[0] ?? NO_UNITS, unit);
     const perCall = Math.max(next, spent / Math.max(1, admitted)) || UNKNOWN_COST * budget;
     const queued = waiting.reduce((sum, cost) => sum + amountOf(cost, unit), 0);
-    // A young task has too few calls for a pace, so its reservation doubles.
+    // A task younger than RESERVED_MS has no reliable rate yet, so its reservation just doubles what it has spent.
     const wanted = Math.max(queued, RESERVED_CALLS * perCall, spent * Math.min(1, RESERVED_MS / Math.max(1, ageMs)));
     const share = (budget - amountOf(this.#most, unit)) / this.#taskCount;
     return Math.min(Number.MAX_SAFE_INTEGER, spent + Math.max(next, Math.min(wanted, share), ROUNDING * budget));

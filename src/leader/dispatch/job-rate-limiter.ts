@@ -3,22 +3,24 @@
  *
  * Points that job code skips do not count (see point-budgets.ts).
  *
- * Granted points that have not begun take up room in the bucket, since they can begin at any time. So in any time T at most
- * rate × (T + 1 s) points begin, also after a stall of all tasks.
+ * Points that are granted but not begun reduce the capacity of the bucket, since they can begin at any time. In any
+ * interval T, at most rate × (T + 1 s) points therefore begin, even after all tasks have stalled.
  *
- * The bucket holds one second of the rate and is empty at the start, also under a new leader, so that leader changes
- * never exceed the rate. Points of a lost worker are charged again when they are granted again, because they may run
- * again.
+ * The bucket holds one second of the rate. It starts empty under each leader, so leader changes never exceed the rate.
+ * The points of a lost worker are charged again when they are granted again, because they may run again.
  *
  * A range that failed is granted as a whole and may exceed the capacity. The level then becomes negative, and nothing
  * more is granted until it has recovered.
  *
- * Time is an argument, in monotonic milliseconds.
+ * The caller passes in the time, in monotonic milliseconds.
  */
 import { assert } from '../../base/assert.ts';
 import { BUCKET_BURST_MS } from '../../base/limits.ts';
 
-/** A grant waits until this much of the rate is available, so that a fast job is not split into single points. */
+/**
+ * A grant waits until this many milliseconds' worth of points have accrued, so that a fast job is not split into single
+ * points.
+ */
 export const BUCKET_CHUNK_MS = 250;
 
 /** Tolerance for rounding errors, in points. */
@@ -57,7 +59,7 @@ export class JobRateLimiter {
     this.#ahead = points;
   }
 
-  /** The bucket is empty at this time, and fills from then on. */
+  /** Empties the bucket, and keeps it from refilling until `time`. */
   emptyUntil(time: number): void {
     this.#level = Math.min(0, this.#level);
     this.#filledAt = Math.max(this.#filledAt, time);
@@ -95,12 +97,15 @@ export class JobRateLimiter {
     this.#level = Math.min(this.capacity, this.#level + points);
   }
 
-  /** Points of one second, or one point. */
+  /** The bucket holds one second's worth of points, but at least one point. */
   get capacity(): number {
     return Math.max(1, (this.#rate * BUCKET_BURST_MS) / 1_000);
   }
 
-  /** The highest level. It has room for one point at least, or slow jobs would wait for reports. */
+  /**
+   * The level up to which the bucket refills. It is at least 1, so that a slow job need not wait for a report to get
+   * its next point.
+   */
   get #room(): number {
     return Math.max(1, this.capacity - this.#ahead);
   }

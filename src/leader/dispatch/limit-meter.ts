@@ -1,17 +1,19 @@
 /**
- * LimitMeter: what is left of the rates of one named limit, and which of its jobs is next.
+ * LimitMeter: enforces the rates of one named limit, and shares them fairly among its jobs.
  *
- * Each rate is a token bucket that holds a quarter of a second, since services enforce a limit per minute by the second. A call
- * that costs more waits for a full bucket and leaves a debt, and so does one that turns out to cost more than its estimate. So in
- * any time T, the estimates of the admitted calls exceed rate × T by one bucket or one call at most.
+ * Each rate is a token bucket that holds only a quarter of a second, because services often enforce a per-minute limit
+ * second by second. A call that costs more than the bucket holds waits until it is full, and leaves a *debt* (a
+ * negative level). So does a call that costs more than its estimate. In any interval T, the admitted estimates exceed
+ * rate × T by at most one bucket or one call.
  *
- * A refusal by the service lowers all rates, and they climb back (multiplicative decrease). Jobs of one priority take turns by
- * start-time fair queueing, in which a call counts with the time that its scarcest unit takes to refill.
+ * When the service refuses a call, all rates are lowered multiplicatively, and then recover gradually. Jobs of equal
+ * priority are served by start-time fair queueing, where a call's length is the time that its scarcest unit takes to
+ * refill.
  *
- * The log has each debt to within DEBT_UNRECORDED_MS, so a rate per hour or day also holds across leaders and restarts. A new
- * leader starts with these debts and otherwise empty buckets, and does not know of lowered rates.
+ * Large debts are recorded in the log, so that hourly and daily rates hold across leader changes and restarts. A new
+ * leader starts with these debts, otherwise empty buckets, and the full rates.
  *
- * Time is an argument: `now` in monotonic milliseconds, `at` in the time of the cluster.
+ * `now` is in monotonic milliseconds, and `at` is in cluster time.
  */
 import { AMOUNT_MAX, amountOf, byUnit, perSecond, type Units } from '../../base/spending.ts';
 import type { JobId } from '../../base/types.ts';
@@ -20,29 +22,38 @@ import type { Debt, LimitSpec, NamedLimit } from '../../state/model/named-limits
 import type { JobView } from '../../state/model/views.ts';
 
 export const LIMIT_BURST_MS = 250;
-/** In time of its rate. So a limit costs about one entry in this time at most, and none while its calls are cheaper. */
+/**
+ * The logged debt may differ from the real one by this much refill time. A limit thus needs at most about one log entry
+ * per such interval.
+ */
 export const DEBT_UNRECORDED_MS = 5_000;
-/** What a refusal leaves of the rates. */
+/** A refusal multiplies the rates by this factor. */
 const LOWERED_TO = 0.7;
-/** The calls that were under way are refused for the same reason as the first. */
+/** The rates are lowered at most this often, because concurrent calls are usually refused together. */
 const LOWERED_EVERY_MS = 1_000;
 const SHARE_MIN = 0.01;
-/** Per second. One refusal is made up for in about 7 s. */
+/** Lowered rates grow by this factor per second, so they recover from one refusal in about 7 s. */
 const CLIMB = 1.05;
-/** A job that had no call waiting for a moment keeps its turn, for so long. */
+/**
+ * An idle job may fall this far behind in virtual time, so that a short gap between its calls does not cost it its
+ * turn.
+ */
 const TURN_KEPT_MS = 1_000;
-/** Mean age of the calls in the measured use. */
+/** The time constant of the moving average that reports the limit's usage. */
 const USE_MS = 20_000;
-/** Timers and sums of fractions are not exact. */
+/** A shortfall below this is ignored as a rounding error. */
 const ROUNDING_MS = 1e-3;
 
 interface Bucket {
   readonly perMs: number;
-  /** In milliseconds of the declared rate. */
+  /** The tokens in the bucket, expressed as refill time at the configured rate. A negative level is a debt. */
   levelMs: number;
-  /** Sum of the amounts, each weighted by its age. */
+  /** The exponentially decaying sum of the charged amounts. */
   used: number;
-  /** The part of the amounts that is still owed. It joins `used` as it accrues, or one call would exceed a slow rate. */
+  /**
+   * Charged amounts that the bucket has not refilled yet. They move to `used` gradually, so that one large call does
+   * not appear to exceed the rate.
+   */
   owed: number;
 }
 
@@ -52,14 +63,17 @@ export class LimitMeter {
   #buckets = new Map<string, Bucket>();
   readonly #createdAt: number;
   #updatedAt: number;
-  /** An earlier leader may have left a debt that the log lacks, so the first call waits until its own cost has accrued. */
+  /**
+   * True until a new leader's first admission. That call waits for its own cost to accrue, in case the previous leader
+   * left an unrecorded debt.
+   */
   #isInherited = false;
   #isCharged = false;
   #share = 1;
   #loweredAt = Number.NEGATIVE_INFINITY;
   #heldUntil = Number.NEGATIVE_INFINITY;
   #refusals = 0;
-  /** Virtual time by priority, and when each job is due in it. */
+  /** The virtual clock of fair queueing, for each priority. `#turns` has the virtual time at which each job is due. */
   readonly #clocks = new Map<number, number>();
   readonly #turns = new Map<JobId, { readonly priority: number; readonly dueMs: number }>();
 
@@ -73,14 +87,14 @@ export class LimitMeter {
     return this.#buckets.size > 0;
   }
 
-  /** Whether all that it knows is from the log. */
+  /** Whether the meter was restored from the log and has not been charged since. */
   get isAsInherited(): boolean {
     return this.#isInherited && !this.#isCharged;
   }
 
   /**
-   * Takes over from an earlier leader. A rate per hour or day assumes the largest debt that the log may lack; a faster one would
-   * lose too much of its period by that.
+   * Restores the debt that an earlier leader has logged. Hourly and daily rates also assume the largest possible
+   * unrecorded debt. Rates with a shorter period do not, because they would lose too much of it.
    */
   inherit({ rates, debt }: NamedLimit, now: number, at: number): void {
     this.#update(now);
@@ -91,7 +105,7 @@ export class LimitMeter {
     }
   }
 
-  /** What is owed now; null if the recorded debt is close enough to that. */
+  /** Returns the current debt if it must be logged; null if the logged debt is close enough. */
   unrecordedDebt({ debt }: NamedLimit, now: number, at: number): Units | null {
     if (this.isAsInherited) return null;
     this.#update(now);
@@ -103,7 +117,10 @@ export class LimitMeter {
     return byUnit(buckets.map(([unit, bucket]) => [unit, Math.min(AMOUNT_MAX, owedMs(bucket) * bucket.perMs)]));
   }
 
-  /** New rates count at once. A debt stays, and so does what the service has asked for, unless a rate is raised or removed. */
+  /**
+   * Applies new rates at once, and keeps any debt. Raising or removing a rate also ends the slowdown and the hold that
+   * refusals have caused.
+   */
   define({ rates }: LimitSpec, now: number): void {
     this.#update(now);
     const buckets = new Map<string, Bucket>();
@@ -120,7 +137,7 @@ export class LimitMeter {
     this.#heldUntil = Number.NEGATIVE_INFINITY;
   }
 
-  /** Until a call with this estimate may begin, if no other goes first; 0 if it may now. */
+  /** Returns how long a call with this estimated cost must wait if it is the next one; 0 if it may begin now. */
   waitMs(cost: Units, now: number): number {
     this.#update(now);
     let lackMs = 0;
@@ -132,14 +149,14 @@ export class LimitMeter {
     return Math.max(0, this.#heldUntil - now) + (lackMs > ROUNDING_MS ? lackMs / this.#share : 0);
   }
 
-  /** The time in which the scarcest unit of this cost accrues. */
+  /** Returns how long the slowest bucket takes to refill this cost. */
   refillMs(cost: Units): number {
     let ms = 0;
     for (const [unit, { perMs }] of this.#buckets) ms = Math.max(ms, amountOf(cost, unit) / perMs);
     return ms;
   }
 
-  /** What a task is charged has changed: a call was admitted, or has cost more or less than its estimate. */
+  /** Charges the change in a task's total cost, after a call was admitted or an estimate was corrected. */
   charge(job: Sharer, before: Units, after: Units, now: number): void {
     this.#update(now);
     for (const [unit, bucket] of this.#buckets) {
@@ -155,13 +172,15 @@ export class LimitMeter {
     this.#turns.set(job.spec.id, { priority, dueMs });
   }
 
-  /** It is the turn of this job, whose call is charged next. */
+  /** Advances the virtual clock to the job's turn. Call this before charging the admitted call. */
   admitted(job: Sharer): void {
     this.#isInherited = false;
     this.#clocks.set(job.controls.priority, this.#clockOf(job) + Math.max(0, this.leadMs(job)));
   }
 
-  /** How far the job is ahead of its share. Of those with one priority, the lowest is next. */
+  /**
+   * Returns how far the job is ahead of its fair share. Among jobs of equal priority, the smallest lead is served next.
+   */
   leadMs(job: Sharer): number {
     const turn = this.#turns.get(job.spec.id);
     if (turn?.priority !== job.controls.priority) return 0;
@@ -172,7 +191,7 @@ export class LimitMeter {
     this.#turns.delete(job);
   }
 
-  /** The service has refused calls for its rate limit. */
+  /** Lowers the rates, because the service has refused calls as too frequent. */
   refused(count: number, now: number): void {
     if (!this.hasRates) return;
     this.#update(now);
@@ -183,7 +202,9 @@ export class LimitMeter {
     this.#empty();
   }
 
-  /** The service asks to wait. Nothing is saved up meanwhile, or a burst would follow. */
+  /**
+   * Blocks all calls for as long as the service has asked. The buckets stay empty meanwhile, so that no burst follows.
+   */
   hold(ms: number, now: number): void {
     if (!this.hasRates || ms <= 0) return;
     this.#update(now);
@@ -220,7 +241,8 @@ export class LimitMeter {
     for (const bucket of this.#buckets.values()) {
       bucket.levelMs = Math.min(LIMIT_BURST_MS * this.#share, bucket.levelMs + accruedMs);
       const paid = takePaid(bucket);
-      // It has accrued evenly, at the start of the time that has passed.
+      // The debt was repaid evenly during the first `payingMs` of the interval, so its decay is averaged over that
+      // span.
       const payingMs = accruedMs > 0 ? Math.min(passedMs, (paid / bucket.perMs) * (passedMs / accruedMs)) : 0;
       const weight = payingMs > 0 ? (USE_MS * -Math.expm1(-payingMs / USE_MS)) / payingMs : 1;
       bucket.used =
@@ -229,7 +251,7 @@ export class LimitMeter {
   }
 }
 
-/** Removes from `owed` what the bucket no longer lacks, and returns that; less than 0 after a refund. */
+/** Removes the repaid part of the debt from `owed`, and returns it. The result is negative after a refund. */
 function takePaid(bucket: Bucket): number {
   const before = bucket.owed;
   bucket.owed = Math.max(0, Math.min(before, -bucket.levelMs * bucket.perMs));

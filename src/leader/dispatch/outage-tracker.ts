@@ -1,11 +1,11 @@
 /**
- * OutageTracker: jobs whose code waits for a service, such as the database that it writes to, or cannot be set up.
+ * OutageTracker: backs off the workers on which a job cannot reach its service, or cannot set up its code.
  *
- * A worker reports an outage by giving a task back with a reason. It then gets no task of the job for a pause, and after
- * that a single one as a probe. The pause doubles with each probe that reports the outage again, and the first progress
- * of a probe ends it. Each worker has its own pauses, because a service may be unreachable from one machine only.
+ * A worker reports an outage by releasing a task with a reason. It then gets no task of the job during a pause, and
+ * after that a single task as a probe. The pause doubles with each probe that fails, and the first progress of a probe
+ * ends the outage. Each worker has its own back-off, because a service may be unreachable from one machine only.
  *
- * Everything is kept in the leader's memory. Under a new leader, the next tasks report the outage again.
+ * This state is not replicated. Under a new leader, the next tasks report the outage again.
  */
 
 import { isoTime } from '../../base/iso-time.ts';
@@ -16,14 +16,17 @@ import { reasonFor } from '../../state/model/reasons.ts';
 import type { Task } from '../../state/model/views.ts';
 import { backOffMs } from './retry-backoff.ts';
 
-/** Longest pause: a probe costs one connection, and a job continues this soon after its service is back. */
+/**
+ * The longest pause between probes. It is short, because a probe is cheap and the job should resume soon after its
+ * service.
+ */
 export const OUTAGE_PAUSE_MS_MAX = 10_000;
 
 interface Outage {
-  /** Epoch ms, for display. */
+  /** When the outage began, in epoch milliseconds. It is only displayed. */
   readonly since: number;
   reason: string;
-  /** Waiting will not end it. */
+  /** True for a permanent set-up failure, which retries will not fix. */
   readonly isLasting: boolean;
   pauses: number;
   /** Monotonic time from which the worker may get the next task. */
@@ -62,7 +65,7 @@ export class OutageTracker {
     return this.#outages.get(worker);
   }
 
-  /** A task is given back for this reason. Times: monotonic, and epoch ms for display. */
+  /** Records that a task was released because of an outage. `now` is monotonic, and `wallNow` is only displayed. */
   reported(
     { worker, epoch, start, cursor }: Task,
     reason: string,
@@ -71,7 +74,7 @@ export class OutageTracker {
     isLasting: boolean,
   ): void {
     const known = this.on(worker);
-    // Tasks that ran when the outage began report it, too, but say nothing about the length of the pause.
+    // Only a failed probe lengthens the pause. Tasks that were already running report the same outage, and are ignored.
     if (known !== undefined && !known.probes.delete(epoch)) return;
     const isNew = known === undefined || cursor > start;
     const outage = isNew ? { since: wallNow, pauses: 0, isAsked: false, probes: new Set<Epoch>() } : known;
@@ -80,16 +83,16 @@ export class OutageTracker {
     this.#outages.set(worker, { ...outage, reason, isLasting, pauses, until });
   }
 
-  /** A grant is planned: it probes if an outage holds the job on this worker. */
+  /** Records a planned grant. If the worker has an outage, the task becomes its probe. */
   planned(worker: NodeId, now: number): void {
     const outage = this.on(worker);
     if (outage === undefined) return;
     outage.isAsked = true;
-    // The first point of the probe may take hours. If it reports no outage for so long, another task may begin.
+    // The probe's first point may take hours, so allow another task if the probe has not failed by this time.
     outage.until = now + OUTAGE_PAUSE_MS_MAX;
   }
 
-  /** A planned grant gave no task. */
+  /** Allows another probe at once, because the planned grant created no task. */
   notGranted(worker: NodeId): void {
     const outage = this.on(worker);
     if (outage?.isAsked !== true) return;
@@ -97,7 +100,7 @@ export class OutageTracker {
     outage.until = Number.NEGATIVE_INFINITY;
   }
 
-  /** Returns true if the event lets the job continue somewhere. */
+  /** Follows the progress of probes. Returns true if the job may now be granted to a worker that was paused. */
   applied(event: StateEvent): boolean {
     if (event.kind !== 'task-granted' && event.kind !== 'task-progressed' && event.kind !== 'task-ended') return false;
     const { worker, epoch } = event;

@@ -1,15 +1,16 @@
 /**
- * PointBudgets: how many points the tasks of jobs with a rate limit may work, and what they left of that.
+ * PointBudgets: how many points each task of a rate-limited job has been charged, and how many of those it has not
+ * begun.
  *
- * A range of ids can have holes that job code skips. Skipped points cost nothing outside, so the rate limit counts only
- * the others: a task is charged for all its points when it is granted, and the skipped ones are refunded when it ends.
- * Once a worker has skipped points of a job, it gets tasks with more points than the rate allows, and a budget: it ends
- * such a task after so many points, and the rest is granted again. So a large hole takes one task instead of thousands.
+ * A range of ids can have holes, which job code skips. Skipped points cause no load, so the rate limit does not count
+ * them: a task is charged at its grant, and its skipped points are refunded when it ends. A worker that has skipped
+ * points gets larger tasks with a *budget*. It ends such a task after processing that many points, and returns the
+ * rest. A large hole thus takes one task instead of thousands.
  *
- * Budgets are in the leader's memory. The next leader gives its own to tasks whose worker has no order yet.
+ * Points that are granted but not begun could all begin at once when a stalled service recovers. They are counted here
+ * so that the rate limiter can subtract them from its burst.
  *
- * Granted points that have not begun can begin at any time, and all at once after a stalled service recovers. The rate limiter
- * subtracts them from its burst, so they are counted here.
+ * Budgets are not replicated. A new leader assigns new ones to the tasks that it still has to send to their workers.
  */
 
 import { addCount } from '../../base/maps.ts';
@@ -22,14 +23,13 @@ interface Budget {
   readonly start: Point;
   /** The points that were charged for the task. */
   readonly charged: number;
-  /** Of these, those that it has not begun, as far as its worker has reported. */
+  /** The charged points that the task had not begun at its last report. */
   ahead: number;
 }
 
 export class PointBudgets {
-  /** By live task. */
   readonly #budgets = new Map<Epoch, Budget>();
-  /** By job, the sum of `ahead`. */
+  /** For each job, the sum of `ahead` over its tasks. */
   readonly #ahead = new Map<JobId, number>();
 
   granted({ epoch, job, start }: Pick<Task, 'epoch' | 'job' | 'start'>, charged: number): void {
@@ -47,7 +47,10 @@ export class PointBudgets {
     return this.#ahead.get(job) ?? 0;
   }
 
-  /** A worker reports how far a task is. Returns its job if that has fewer points ahead now. */
+  /**
+   * Records how far a task has got. Returns its job if that frees capacity in the job's rate limiter, and otherwise
+   * null.
+   */
   begun(epoch: Epoch, begun: Point): JobId | null {
     const budget = this.#budgets.get(epoch);
     if (budget === undefined) return null;
@@ -59,8 +62,8 @@ export class PointBudgets {
   }
 
   /**
-   * The worker reports the end of a task. Returns the charged points that it skipped; a repetition returns 0. Points that
-   * it did not begin are charged again when they are granted again.
+   * Closes the budget of a task that has ended, and returns the number of skipped points to refund. A repeated report
+   * returns 0. Points that were never begun are not refunded.
    */
   skipped({ epoch, start }: Task, { begun, skipped = 0 }: Pick<TaskReport, 'begun' | 'skipped'>): number {
     const charged = this.of(epoch);

@@ -1,24 +1,21 @@
 /**
  * RateEstimator: measures the speed of jobs and workers, and derives the size of the next task.
  *
- * A task should take about TASK_TARGET_MS: long enough to make grants cheap, short enough for an even end of the job.
- * The first task on a worker is small. Later ones follow a moving average of its time per point and grow by at most
- * TASK_GROWTH_MAX at a time. Near the end, no task takes more than half of its slot's share of the remaining points, unless
- * it would be very short. The last points may be the slowest, so a task of programs is then only a small part of its job.
+ * A task should take about TASK_TARGET_MS: long enough to make grants cheap, and short enough for all slots to finish
+ * the job together. A worker's first task is small. Later sizes follow a moving average of its time per point, and grow
+ * by at most TASK_GROWTH_MAX per task. Near the end of the job, a task gets at most half of its slot's share of the
+ * remaining points.
  *
- * A large fleet would spend minutes of the leader's time on small tasks, and their times would mostly be waits for that leader. So its
- * tasks are longer, and a worker without a long task of its own goes by the largest one that any worker has completed.
+ * Four cases refine this rule:
+ * - In a large fleet, tasks are longer, so that grants do not overload the leader. A worker that has not completed a
+ *   long task uses the speed of the largest task that any worker has completed.
+ * - A task may have a fixed start-up time, such as loading a model. It is estimated separately, or small tasks would
+ *   look slow and shrink to a single point. A task processes points for at least as long as it takes to start.
+ * - The cost of points may differ by orders of magnitude. Averaging the time per point, and not the speed, lets one
+ *   slow task outweigh many fast ones.
+ * - A task with several concurrent calls (its *width*) is measured per call, so the result applies to any width.
  *
- * A program that loads a model takes seconds before its first point. Without that start the speed would fall with the
- * size, and the size with the speed, down to one point. Points therefore get at least as much time as the start.
- *
- * Points may differ by orders of magnitude: a range of ids has holes that cost nothing. So the average is over the time
- * per point, in which one slow task outweighs many fast ones, and the remaining time of a task is computed from its
- * present speed. Tasks that lie in a hole are left out (hole-tracker.ts).
- *
- * A task with a width counts as one of that many equal parts, so its speed also holds for tasks with another width.
- *
- * Time is an argument, in monotonic milliseconds. Measurements are in the leader's memory; a new leader starts again.
+ * Times are in monotonic milliseconds. Measurements are not replicated, so a new leader starts from scratch.
  */
 
 import { must } from '../../base/assert.ts';
@@ -32,81 +29,113 @@ import type { Task } from '../../state/model/views.ts';
 
 /** Intended duration of a task. */
 export const TASK_TARGET_MS = 5_000;
-/** With more slots than this, tasks grow in proportion, so that a fleet of any size needs a hundred grants per second. */
+/**
+ * With more slots than this, tasks grow in proportion, so that a fleet of any size needs a hundred grants per second.
+ */
 const FLEET_SLOTS = 500;
-/** The last tasks of a fleet keep this share of their extra length. Shorter ones would end faster than the leader can grant new ones. */
+/**
+ * In a large fleet, a job's last tasks keep this fraction of the added duration, or they would end faster than the
+ * leader can grant.
+ */
 const FLEET_FLOOR_SHARE = 0.4;
 /** Points in the first task of a job on a worker. */
 export const TASK_SIZE_FIRST = 16;
 /** Maximal growth from one task to the next on the same worker. */
 export const TASK_GROWTH_MAX = 4;
-/** The same for a function. Its calls may take a microsecond, and the input and output of a task tens of milliseconds. */
+/**
+ * Tasks of a function may grow faster, because a call may take a microsecond while a task's I/O takes tens of
+ * milliseconds.
+ */
 const FUNCTION_GROWTH_MAX = 64;
-/** The present speed of a task is that of about this time. Without any progress for so long, it counts as one point. */
+/**
+ * The window over which a task's current speed is measured. A task without progress in it is treated as having done one
+ * point.
+ */
 export const SHRINK_STUCK_MS = 1_000;
-/** Positions of a task within that time. */
+/** The interval at which a task's cursor is sampled. */
 const POSITIONS_EVERY_MS = SHRINK_STUCK_MS / 4;
 
-/** Time of a task whose end arrives with that of the one before. */
+/** The duration assumed for a task whose end is reported together with that of its predecessor. */
 const TOGETHER_MS = 0.25;
-/** A task that seems to take this long may be one of a microsecond, on a busy machine. */
+/** A measured duration up to this value may consist entirely of the round trip to the log. */
 const ROUND_TRIP_MS_MAX = 500;
-/** What such a task is expected to take, so that one or two wait behind it and show how long they really take. */
+/**
+ * The duration assumed when the round trip hides the real one. It lets a few tasks be queued, which are then timed
+ * exactly.
+ */
 const TRIAL_MS = 20;
 
 /** Weight of the latest task in the average. With 0.4, a change of speed is visible within five tasks. */
 const NEWEST = 0.4;
 /** Time constant of the average speed of a job. */
 const RATE_WINDOW_MS = 5_000;
-/** Shorter tasks may cost more to grant and start than to run; starting a program takes about 100 ms. */
+/**
+ * A job's last tasks do not shrink below this duration, or overhead would dominate: starting a program takes about 100
+ * ms.
+ */
 const TASK_FLOOR_MS = 1_000;
 /**
- * For that time, a task of programs gets at most this part of its slot's share of the whole job. Tasks take half of their share of
- * the rest, so they reach this size after four rounds, however large the job is.
+ * For programs, the minimum task size is capped at this fraction of a slot's share of the whole job, because the last
+ * points may be the slowest. Task sizes halve near the end, so they reach it after four rounds.
  */
 const LAST_TASK_PART = 1 / 16;
-/** The same for sent code, whose tasks can be split. A whole job of a fast function may take a second. */
+/**
+ * The equivalent of LAST_TASK_PART for code that is sent with the job. It is larger, because those tasks can be split.
+ */
 const LAST_SENT_TASK_PART = 1 / 2;
-/** The floor is at least this for each slot, so that thousands of them do not end their last tasks faster than the leader grants them. */
+/**
+ * The minimum task duration grows by this much per slot, so that thousands of slots do not finish faster than the
+ * leader can grant.
+ */
 const FLOOR_MS_PER_SLOT = 2;
 
-/** A slot is idle for two round trips between two tasks. A function takes up to its whole share of the rest to work for so many. */
+/**
+ * A function's last tasks should last this many round trips to the leader, because a slot is idle for two between
+ * tasks.
+ */
 const DISTANT_ROUND_TRIPS = 40;
 
-/** Weight of the latest task in the estimate of the start: some ten tasks count, since their points may vary. */
+/**
+ * The weight of the latest task in the estimate of the start-up time. About ten tasks count, which evens out their
+ * points.
+ */
 const START_NEWEST = 0.1;
-/** Standard deviation of the sizes, relative to their mean, below which they show nothing about the start. */
+/**
+ * Task sizes must vary by this much (standard deviation over mean) before the start-up time can be estimated from them.
+ */
 const SIZE_DEVIATION_MIN = 0.2;
-/** After so many tasks whose sizes show nothing, one is twice as large. */
+/** After this many tasks of similar size, the next one is doubled so that the start-up time can be estimated. */
 const SIMILAR_TASKS_MAX = 3;
-/** No task counts as start alone, because its speed would be infinite. */
+/** At most this fraction of a task's duration is attributed to start-up, which keeps the estimated speed finite. */
 const START_SHARE_MAX = 0.75;
 
 /**
- * A line that meets size 0 above so many means falls steeply: larger tasks took much less time. Their points differ, as
- * in a range with holes, which shows nothing about the start.
+ * An estimated start-up time above this multiple of the mean duration is discarded. It means that larger tasks were
+ * faster, which happens when the cost of points varies.
  */
 const START_MEANS_MAX = 2;
 
 export type MeasuredJob = Pick<JobSpec, 'id' | 'name' | 'exposure' | 'code'>;
 
-/** Programs for ranges cannot be split, like pipelines. Those for rows take so long that each split leaves a slot idle. */
+/** Whether the job's tasks are impossible or costly to split, as those of programs and pipelines are. */
 function runsPrograms({ name, exposure }: MeasuredJob): boolean {
   return exposure === 'task' || traitsOfName(name).runsPrograms;
 }
 
 /**
- * Whether the speed of another job of the same type is a first estimate. Programs and sent code differ from job to job, and
- * the task of a program that turns out to be too large cannot be split.
+ * Whether the speed of another job of the same type is a first estimate. Programs and sent code differ from job to job,
+ * and the task of a program that turns out to be too large cannot be split.
  */
 function isComparable(job: MeasuredJob): boolean {
   return !runsPrograms(job) && job.code === undefined;
 }
 
 /**
- * Since when a task is timed, from the least exact to the best: since a new leader found it, and the worker was further
- * than the log; since its grant, so that the time includes a round trip to the log; since the end of the task before it;
- * since its code began, by the clock of a worker that reports it.
+ * The moment from which a task is timed, from the least to the most exact:
+ * - `found`: when a new leader found the task, which may have been ahead of its logged cursor.
+ * - `granted`: when it was granted, so its duration includes a round trip to the log.
+ * - `last-end`: when the previous task in its slot ended.
+ * - `begun`: when its code began, as measured by the worker.
  */
 const SINCE = ['found', 'granted', 'last-end', 'begun'] as const;
 export type Since = (typeof SINCE)[number];
@@ -116,22 +145,24 @@ interface Worked {
   readonly size: number;
   readonly ms: number;
   readonly since: Since;
-  /** Points that do not exist. Absent: none. */
+  /** The number of points that the task skipped because they do not exist. */
   readonly skipped?: number;
 }
 
 interface WorkerSpeed {
-  /** This time leaves out the start of the task. */
+  /** The average time per point, excluding the task's start-up time. */
   msPerPoint: number;
   readonly start: StartEstimate;
-  /** This is the least by which a task took longer for the leader than for the worker; infinite if that is unknown. */
+  /**
+   * The smallest difference between a task's duration as the leader and as the worker measured it; Infinity if unknown.
+   */
   readonly roundTripMs: number;
   lastSize: number;
-  /** TASK_SIZE_MAX, which limits only points that are not skipped. */
+  /** The largest allowed task: TASK_SIZE_MAX, scaled up so that skipped points do not count. */
   sizeMax: number;
   /** Consecutive tasks that were too small to measure the speed. */
   smallTasks: number;
-  /** The best way in which it was measured. */
+  /** The most exact timing method used for this worker so far. */
   since: Since;
 }
 
@@ -143,7 +174,7 @@ interface Begun {
   readonly width: number;
   /** Time of the last progress. */
   readonly movedAt: number;
-  /** The last position before the measured time, those within it, and the present one. */
+  /** Samples of the cursor during the last SHRINK_STUCK_MS, and the last sample before that. */
   readonly positions: readonly Position[];
 }
 
@@ -152,7 +183,10 @@ interface Position {
   readonly cursor: Point;
 }
 
-/** After this many small tasks in a row, small tasks are the rule and not just the end of a range. */
+/**
+ * After this many small tasks in a row, they are accepted as measurements and no longer dismissed as leftovers of a
+ * range.
+ */
 const SMALL_TASKS_MAX = 4;
 
 /** An exponentially decaying count of points. Divided by the time constant, it is a rate. */
@@ -169,19 +203,19 @@ export class RateEstimator {
   #sizedCount = 0;
   readonly #meters = new Map<JobId, Meter>();
   readonly #begun = new Map<Epoch, Begun>();
-  /** Ended tasks whose end is not committed, as their workers measured them. */
+  /** The workers' own measurements of tasks whose end is reported but not yet committed. */
   readonly #worked = new Map<Epoch, Worked>();
   /** The last measurement of each worker and job type is kept for the next job of that type. */
   readonly #ofTypes = new Map<NodeId, Map<string, WorkerSpeed>>();
 
-  /** A task has started, or was found at this cursor by a new leader. */
+  /** Starts timing a task that has just begun, or that a new leader has found running. */
   granted(task: Pick<Task, 'epoch' | 'cursor' | 'end' | 'width'>, now: number, since: Since = 'granted'): void {
     const { epoch, cursor, end, width = 1 } = task;
     const positions = [{ at: now, cursor }];
     this.#begun.set(epoch, { at: now, since, from: cursor, size: end - cursor, width, movedAt: now, positions });
   }
 
-  /** A task was shortened. */
+  /** Updates the size of a task that was split. */
   shrunk({ epoch, end }: Pick<Task, 'epoch' | 'end'>): void {
     const begun = this.#begun.get(epoch);
     if (begun !== undefined) this.#begun.set(epoch, { ...begun, size: Math.max(0, end - begun.from) });
@@ -201,9 +235,10 @@ export class RateEstimator {
   }
 
   /**
-   * Points that a task has not worked yet. Its cursor lags by seconds while it gathers outputs, so its time counts too.
+   * Estimates how many points a task has left. The cursor can lag by seconds while outputs are batched, so the elapsed
+   * time is considered too.
    *
-   * @param similar its speed is assumed if the worker of the task has none
+   * @param similar the worker whose speed is assumed if the task's own worker has not been measured
    */
   pointsLeft({ epoch, job, worker, cursor, end }: Omit<Task, 'claimed'>, similar: NodeId, now: number): number {
     const begun = this.#begun.get(epoch);
@@ -214,7 +249,7 @@ export class RateEstimator {
     return Math.max(0, Math.min(end - cursor, begun.size - worked));
   }
 
-  /** A task made progress: points were acknowledged, or a checkpoint was stored (without a cursor). */
+  /** Records a task's progress. `cursor` is null if the progress did not move it, as with a checkpoint. */
   progressed(epoch: Epoch, now: number, cursor: Point | null = null): void {
     const begun = this.#begun.get(epoch);
     if (begun === undefined) return;
@@ -227,7 +262,7 @@ export class RateEstimator {
     return now - (this.#begun.get(epoch)?.movedAt ?? now);
   }
 
-  /** Points of a job were acknowledged. */
+  /** Adds acknowledged points to the job's measured throughput. */
   moved(job: JobId, points: number, now: number): void {
     const meter = this.#meters.get(job) ?? { points: 0, at: now, since: now };
     meter.points = decayed(meter, now) + points;
@@ -235,13 +270,13 @@ export class RateEstimator {
     this.#meters.set(job, meter);
   }
 
-  /** The worker reports the end of a task, whose code ran for this time and skipped so many points. */
+  /** Records the duration and the skipped points that a worker reports for a finished task. */
   worked(task: Pick<Task, 'epoch' | 'start' | 'end' | 'width'>, ms: number, skipped = 0): void {
     const { epoch, start, end, width = 1 } = task;
     this.#worked.set(epoch, { size: (end - start) / width, ms, since: 'begun', skipped: skipped / width });
   }
 
-  /** A task ended. Only completed tasks are used to measure the speed. */
+  /** Stops timing a task. If it was completed, updates the speed of its worker. */
   ended(job: JobId, worker: NodeId, epoch: Epoch, completed: boolean, now: number): void {
     const timed = this.#timed(epoch, now);
     const task = this.#worked.get(epoch) ?? timed;
@@ -253,15 +288,17 @@ export class RateEstimator {
     this.#workers.set(job, speeds);
     const known = speeds.get(worker);
     const start = known?.start ?? new StartEstimate();
-    // The time of a task that a new leader has found includes the wait for that leader, which would look like a slow start.
+    // Inherited tasks are excluded from the start-up estimate, because their wait for the new leader would look like a
+    // slow start.
     if (since !== 'found') start.add(size, ms);
     const msPerPoint = (ms - Math.min(start.ms, START_SHARE_MAX * ms)) / size;
-    // A small task at the end of a range measures the cost of its start, unless all tasks are small.
+    // Ignore an unusually small task, whose duration is mostly overhead, unless small tasks keep coming.
     if (known !== undefined && size < known.lastSize / 2 && ++known.smallTasks < SMALL_TASKS_MAX) return;
     const isFirst = known === undefined || SINCE.indexOf(since) > SINCE.indexOf(known.since);
-    // The time of much smaller tasks was mostly that of their start.
+    // A much larger task replaces the average, because the earlier tasks measured mostly start-up time.
     const isFarLarger = known !== undefined && size > 2 * TASK_GROWTH_MAX * known.lastSize;
-    // The first tasks of a worker, which have the same size, also wait for the set-up of their code.
+    // A worker's first tasks, which all have the same size, wait for the set-up of their code and so cannot measure the
+    // round trip.
     const isWarm = since === 'begun' && known !== undefined && size !== known.lastSize;
     const roundTripMs = isWarm && timed?.since === 'granted' ? timed.ms - ms : Number.POSITIVE_INFINITY;
     const speed = {
@@ -274,22 +311,22 @@ export class RateEstimator {
       since: isFirst ? since : known.since,
     };
     speeds.set(worker, speed);
-    // A task that a new leader has found seems faster than it was.
+    // An inherited task seems faster than it was, so it must not set the speed for other workers.
     if (since !== 'found' && size > (this.#largest.get(job)?.lastSize ?? 0)) this.#largest.set(job, speed);
   }
 
-  /** A task of a worker that does not measure, by the messages about it. */
+  /** Returns the leader's own measurement of a task, which is used if the worker reports none. */
   #timed(epoch: Epoch, now: number): Worked | null {
     const begun = this.#begun.get(epoch);
     if (begun === undefined) return null;
     const { size, width, since, at } = begun;
-    // The ends of many short tasks arrive together.
+    // The duration has a lower bound, because the ends of many short tasks can arrive in one message.
     return { size: size / width, ms: Math.max(since === 'last-end' ? TOGETHER_MS : 1, now - at), since };
   }
 
   /**
-   * The job has ended: the next one of its type begins with its speed. `points` are all that it worked, since its tasks say
-   * little: those of a small job are parts of it.
+   * Keeps the speeds of a finished job as the first estimate for the next job of its type. The job's total `points`
+   * counts as the last task size, so that an equally small job can run as a single task.
    */
   remember(job: MeasuredJob, points: number): void {
     if (!isComparable(job)) return;
@@ -327,11 +364,11 @@ export class RateEstimator {
   }
 
   /**
-   * Points for the next task.
+   * Returns the number of points for the worker's next task.
    *
-   * @param remaining the points not yet leased, of `total`
-   * @param slots those that could work on this job
-   * @param allSlots those of the cluster, whose grants share the leader's time
+   * @param remaining how many of the job's `total` points are not leased yet
+   * @param slots the number of slots that could run this job
+   * @param allSlots the number of slots in the cluster, which determines the load on the leader
    */
   size(job: MeasuredJob, worker: NodeId, remaining: number, slots: number, total = remaining, allSlots = 0): number {
     const scale = runsPrograms(job) ? 1 : Math.max(1, allSlots / FLEET_SLOTS);
@@ -341,7 +378,7 @@ export class RateEstimator {
     const measured = scale === 1 || isRepresentative ? own : this.#largest.get(job.id);
     if (measured === undefined) return this.#firstSize(this.#similar(job, worker), remaining, slots, scale);
     const { msPerPoint, start, lastSize, sizeMax, roundTripMs } = measured;
-    // The tasks of a fleet differ in length, or they would all end together.
+    // In a large fleet, vary the task durations so that the tasks do not all end together.
     const spread = scale === 1 ? 1 : evenlySpread(this.#sizedCount++, 1 / 2, 3 / 2);
     const grown = spread * scale * lastSize * (isFunction(job.code) ? FUNCTION_GROWTH_MAX : TASK_GROWTH_MAX);
     const timely = Math.max(spread * targetMs, start.ms) / msPerPoint;
@@ -354,7 +391,10 @@ export class RateEstimator {
     return Math.max(1, Math.floor(Math.min(wanted, Math.max(share, floor, distant))));
   }
 
-  /** A job that is small compared with the last one of its type is one task. */
+  /**
+   * Returns the size of a worker's first task. It covers the whole job if the previous job of this type shows that this
+   * is quick.
+   */
   #firstSize(similar: WorkerSpeed | undefined, remaining: number, slots: number, scale: number): number {
     const known =
       similar === undefined ? 0 : Math.min(similar.lastSize * TASK_GROWTH_MAX, TASK_FLOOR_MS / similar.msPerPoint);
@@ -367,15 +407,15 @@ export class RateEstimator {
   rate(job: JobId, now: number): number {
     const meter = this.#meters.get(job);
     if (meter === undefined) return 0;
-    // A meter that is younger than the time constant has seen only part of it.
+    // Scale the window down for a young meter, which has observed only part of it.
     const seen = RATE_WINDOW_MS * (1 - Math.exp(-(now - meter.since) / RATE_WINDOW_MS));
     return seen < 1 ? 0 : (decayed(meter, now) / seen) * 1_000;
   }
 }
 
 /**
- * The time that tasks take regardless of their points: where a line through the sizes and durations of the last tasks
- * meets size 0. Least squares, with exponentially decaying weights.
+ * Estimates the fixed start-up time of tasks, as the intercept of a least-squares line through their sizes and
+ * durations. The weights of older tasks decay exponentially.
  */
 class StartEstimate {
   #count = 0;
@@ -391,12 +431,15 @@ class StartEstimate {
     return this.#ms;
   }
 
-  /** A start of about TASK_TARGET_MS keeps all tasks at their first size, from which it cannot be told. */
+  /** Whether all tasks so far had similar sizes, so that a different size is needed to fit the line. */
   get needsOtherSize(): boolean {
     return !this.#isKnown && this.#count >= SIMILAR_TASKS_MAX;
   }
 
-  /** Small tasks with slow points look like a slow start, too. One short task shows that they are not. */
+  /**
+   * Whether start-up is slow. A single short task disproves it, since slow points alone can also produce a high
+   * estimate.
+   */
   get isSlow(): boolean {
     return Math.min(this.#ms, this.#shortestMs) >= TASK_FLOOR_MS;
   }
@@ -420,14 +463,14 @@ class StartEstimate {
   }
 }
 
-/** Points below which the last tasks of a job with so many points do not shrink. */
+/** Returns the minimum size of a job's last tasks. */
 function sizeFloor(job: MeasuredJob, { msPerPoint, start }: WorkerSpeed, total: number, slots: number): number {
   const usual = Math.max(TASK_FLOOR_MS, start.ms, slots * FLOOR_MS_PER_SLOT) / msPerPoint;
   if (start.isSlow || !(runsPrograms(job) || job.code !== undefined)) return usual;
   return Math.min(usual, ((runsPrograms(job) ? LAST_TASK_PART : LAST_SENT_TASK_PART) * total) / slots);
 }
 
-/** Replaces the latest position if it followed the one before too soon, and drops those before the measured time. */
+/** Adds a sample of the cursor. Samples stay about POSITIONS_EVERY_MS apart, and those that are too old are dropped. */
 function withPosition(positions: readonly Position[], position: Position): readonly Position[] {
   const [before, latest] = positions.slice(-2);
   const isSoon = before !== undefined && latest !== undefined && latest.at - before.at < POSITIONS_EVERY_MS;

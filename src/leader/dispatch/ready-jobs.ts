@@ -1,8 +1,9 @@
 /**
  * ReadyJobs: the jobs that can be granted now, in the order in which they get slots.
  *
- * With 100,000 open jobs, a plan cannot look at all of them. Jobs are kept in one heap per namespace, job type, required labels
- * and named limits, since these exclude all jobs of a heap or none, and a worker gets the best of the first jobs that it can run.
+ * A plan cannot scan 100,000 open jobs. Jobs are therefore grouped by namespace, job type, required labels and named
+ * limits, because these exclude either all jobs of a group or none. Each group is a heap, and a worker gets the best
+ * job from the tops of the heaps that it can run.
  */
 
 import { IndexedHeap } from '../../base/indexed-heap.ts';
@@ -16,24 +17,26 @@ import { offersCode, servesNamespace } from '../../state/namespaces/namespace.ts
 /** An open job, as it was when it was last examined. */
 export interface Candidate {
   readonly job: JobView;
-  /** In order of submission. */
+  /** The job's position in the order of submission. */
   readonly sequence: number;
   priority: number;
-  /** Its named limits. They change only while it is not ready. */
+  /**
+   * The job's named limits. They are part of its group's key, so they may change only while it is outside ReadyJobs.
+   */
   limits: readonly string[];
   /** Slots in use, including grants in flight, relative to the weight of the job. */
   share: number;
   /** Points that were never granted, or were returned without a failure. */
   fresh: number;
-  /** When to examine it again without any event; infinite if there is no need. */
+  /** When the job must be examined again even if no event occurs; Infinity if never. */
   nextCheckAt: number;
 }
 
-/** What decides whether a job may have another task, whatever the worker. */
+/** The namespace and the named limits of a job, which cap its tasks across all workers. */
 export type Bounded = Pick<JobSpec, 'namespace'> & Pick<Candidate, 'limits'>;
 
 interface TypeGroup extends Bounded {
-  /** Of one of its jobs, which all need the same offers. */
+  /** The type and code of one job in the group. All its jobs need the same capabilities of a worker. */
   readonly runs: Coded;
   /** Runners get no exactly-once jobs, because these depend on code of the job type that only nodes have. */
   readonly isForNodes: boolean;
@@ -79,7 +82,10 @@ export class ReadyJobs {
     if (group?.jobs.size === 0) this.#groups.delete(key);
   }
 
-  /** The job that the worker gets next. `mayRun` excludes jobs for this worker alone, `isFull` those of a namespace or a limit. */
+  /**
+   * Returns the job that the worker gets next. `mayRun` filters single jobs, and `isFull` skips groups whose quota or
+   * limit is used up.
+   */
   bestFor(
     worker: WorkerView,
     mayRun: (candidate: Candidate) => boolean,

@@ -1,9 +1,9 @@
 /**
- * RetryBackoff: when failed and deferred ranges may be retried.
+ * RetryBackoff: schedules the retries of one job's ranges that have failed, or were deferred because a service refused
+ * them.
  *
- * The back-off is kept in the leader's memory only. A new leader restarts it, which saves log entries and
- * never makes a retry early. A job can have thousands of failed ranges, so only the ranges that have changed since the last call are
- * examined.
+ * The schedule is not replicated. A new leader restarts each back-off, which saves log entries and never makes a retry
+ * early. A job can have thousands of failed ranges, so only those that have changed since the last call are examined.
  */
 
 import { IndexedHeap } from '../../base/indexed-heap.ts';
@@ -26,13 +26,13 @@ export interface RetryRange {
   readonly start: Point;
   readonly points: number;
   readonly attempts: number;
-  /** That it waits for; null unless it is deferred. */
+  /** The service that the range waits for; null unless the range is deferred. */
   readonly service: ServiceId | null;
   readonly deferral: Deferral | undefined;
   readonly error: string;
-  /** Monotonic time at which its own back-off ends. */
+  /** The monotonic time at which the range's own back-off ends. */
   dueAt: number;
-  /** Monotonic time from which it may be granted: later while its service is held. */
+  /** The monotonic time from which the range may be granted. It is after `dueAt` while its service is held. */
   eligibleAt: number;
 }
 
@@ -40,12 +40,14 @@ export class RetryBackoff {
   readonly #prng: Prng;
   readonly #job: JobView;
   readonly #options: BackoffOptions;
-  /** Such a list never changes, and its unchanged ranges are the same objects in the next list. */
+  /**
+   * The last seen `job.tried`. That list is immutable and reuses unchanged ranges, so they can be compared by identity.
+   */
   #ranges: readonly Returned[] = [];
   readonly #tried = new Map<Point, RetryRange>();
-  /** Those that are not in flight. */
+  /** The ranges without a grant in flight, ordered by when they become eligible. */
   readonly #queue = new IndexedHeap<RetryRange>(isEarlier);
-  /** Those that a hold of their service has moved back. */
+  /** For each service, the ranges that its hold has postponed. */
   readonly #held = new Map<ServiceId, Set<RetryRange>>();
 
   constructor(job: JobView, prng: Prng) {
@@ -138,7 +140,7 @@ export class RetryBackoff {
   ): void {
     const points = openPointsOf(this.#job).count(start, end);
     const before = gone.get(start);
-    // It was granted again and came back without another failure, because its worker was lost or drained.
+    // A range keeps its due time if it came back without another failure, as when its worker was lost or drained.
     const isSame =
       before !== undefined && before.attempts === attempts && before.points === points && before.deferral === deferral;
     const delayMs = () => deferral?.waitMs ?? (isExcused ? 0 : retryDelayMs(this.#prng, this.#options, attempts));
@@ -163,7 +165,10 @@ function isEarlier(one: RetryRange, other: RetryRange): boolean {
   return one.dueAt === other.dueAt ? one.start < other.start : one.dueAt < other.dueAt;
 }
 
-/** The delay after so many attempts, by the options of a job. A first delay that the job sets is a lower bound of all. */
+/**
+ * Returns the delay before the next attempt, according to the job's options. An explicit `backoffMs` is a minimum, so
+ * jitter only adds to it.
+ */
 export function retryDelayMs(prng: Prng, { backoffMs, backoffMaxMs }: BackoffOptions, attempts: number): number {
   if (backoffMs === null) return backOffMs(prng, attempts, backoffMaxMs ?? RETRY_MS_MAX);
   const delayMsMax = backoffMaxMs ?? Math.min(BACKOFF_MS_MAX, (backoffMs * RETRY_MS_MAX) / RETRY_MS_MIN);
@@ -171,7 +176,7 @@ export function retryDelayMs(prng: Prng, { backoffMs, backoffMaxMs }: BackoffOpt
   return Math.min(delayMsMax, least * (1 + prng.next() / 4));
 }
 
-/** Half of the delay is random, so that tasks that failed together are not retried together. */
+/** Exponential back-off. Half of the delay is random, so that work that failed together is not retried together. */
 export function backOffMs(prng: Prng, attempts: number, delayMsMax: number, firstMs = RETRY_MS_MIN): number {
   const full = Math.min(delayMsMax, firstMs * 2 ** (attempts - 1));
   return full / 2 + (prng.next() * full) / 2;

@@ -1,5 +1,6 @@
 /**
- * RowRates: the speed of backfills in rows, which says more than that in points where keys are spread unevenly.
+ * RowRates: measures the throughput of backfills in rows per second. Points per second would mislead where keys are
+ * sparse.
  */
 import { amountOf, perSecond, ROWS_DONE } from '../../base/spending.ts';
 import type { JobId } from '../../base/types.ts';
@@ -10,8 +11,9 @@ import { RateEstimator } from './rate-estimator.ts';
 
 export class RowRates {
   readonly #rates = new RateEstimator();
-  /** These have the rows that each job had done at its last progress, and the rate that it was last allowed. */
+  /** The number of rows that each job had done at its last progress. */
   readonly #done = new Map<JobId, number>();
+  /** The last seen rate limit of each job, in rows per second. */
   readonly #allowed = new Map<JobId, number>();
 
   progressed(job: JobView | undefined, now: number): void {
@@ -26,7 +28,10 @@ export class RowRates {
     return this.#rates.rate(job, now);
   }
 
-  /** Notes the allowed rate. Returns true if it has changed, so that the tasks have batches of the wrong size. */
+  /**
+   * Records the job's rate limit. Returns true if it has changed, in which case its running tasks use the wrong batch
+   * size.
+   */
   updateAllowed({ spec: { id }, controls }: JobView): boolean {
     const before = this.#allowed.get(id);
     const rate = rowRateOf(controls);

@@ -1,16 +1,16 @@
 /**
- * ServiceRefusals: what becomes of points that a service refuses, and which services of a job are held.
+ * ServiceRefusals: decides, for one job, whether points that a service refuses are retried later or fail.
  *
- * Refused points are deferred: they keep their attempts and wait, while the other points continue. In a job with several services
- * the one that refused is held, and one deferred range at a time probes it. A job with one service is held as a whole
- * (job-holds.ts, outage-tracker.ts).
+ * Refused points are *deferred*: they wait without using up an attempt, while other points continue. If the job calls
+ * several services, only the refusing one is *held*, and one deferred range at a time probes it. A job with a single
+ * service is held as a whole (hold-table.ts, outage-tracker.ts).
  *
- * The hard part is to tell a bad item from a service that is down or busy. A refusal counts against its points only if other
- * points have succeeded since the last one that counted, and the count starts again when the service accepts points that it had
- * refused. In doubt the points wait.
+ * The hard part is to tell a bad item from a service that is down or busy. A refusal counts against its points only if
+ * other points have succeeded since the last counted refusal. The count restarts when the service accepts points that
+ * it had refused. When in doubt, the points wait.
  *
- * The count is in the replicated state, the rest in the leader's memory. Epochs serve as the clock: a success counts if its task
- * was granted after the refusal.
+ * Only the count is replicated. Epochs serve as a logical clock: a success is later than a refusal if its task was
+ * granted after it.
  */
 
 import { isoTime } from '../../base/iso-time.ts';
@@ -27,20 +27,26 @@ import type { Deferral, JobView, Task } from '../../state/model/views.ts';
 import { OUTAGE_PAUSE_MS_MAX } from './outage-tracker.ts';
 import { type RetryRange, retryDelayMs } from './retry-backoff.ts';
 
-/** Refusals that count, after which points fail, unless `maxAttempts` is larger: one to two minutes by the default back-off. */
+/**
+ * Points fail after this many counted refusals, or after `maxAttempts` if that is more. The default back-off takes one
+ * to two minutes to get there.
+ */
 export const REFUSALS_MAX = 10;
-/** So many services are remembered per job. The oldest is forgotten, which costs one more request to it. */
+/** The number of services remembered per job. Evicting one only costs an extra request to it. */
 const SERVICES_MAX = 1_000;
 
 interface Hold {
   /** Monotonic time from which the service may be called. */
   until: number;
-  /** The part of it that the service asked for, which no success shortens. */
+  /** The end of the wait that the service itself has asked for. A success does not shorten it. */
   readonly askedUntil: number;
-  /** The same as epoch ms, for display. */
+  /** `askedUntil` in epoch milliseconds, for display. */
   readonly wallUntil: number;
   readonly reason: string;
-  /** Probes that it refused in a row, and those of them that counted. */
+  /**
+   * The number of consecutive probes that the service has refused. `refusals` has those that counted against their
+   * points.
+   */
   readonly pauses: number;
   readonly refusals: number;
   /** Tasks up to this epoch were granted before the hold. */
@@ -49,28 +55,35 @@ interface Hold {
 
 export interface Refused {
   readonly job: JobView;
-  /** The task has the cursor of its report. */
+  /** The refused task, with its cursor advanced to the reported position. */
   readonly task: Task;
   readonly refusal: ServiceRefusal;
   readonly reason: string;
-  /** No new points may be granted until earlier ones are done. */
+  /** Whether back-pressure currently keeps the job from getting new points. */
   readonly isBehind: boolean;
   readonly epochMax: Epoch;
-  /** Monotonic time, and epoch ms for display. */
+  /** `now` is monotonic. `wallNow` is in epoch milliseconds, and is only displayed. */
   readonly now: number;
   readonly wallNow: number;
 }
 
 export interface Verdict {
-  /** `avoid-worker`: the points are deferred, and the cause may be the worker, which has not reached any service. */
+  /**
+   * `avoid-worker` defers the points and also backs off the worker, because it has had no success while others have.
+   */
   readonly kind: 'defer' | 'avoid-worker' | 'fail';
   readonly deferral: Deferral;
-  /** The refusal is put down to the last points of the job, whose own back-off then is pause enough. */
+  /**
+   * True if the refusal is attributed to the job's last points. Their own back-off then suffices, and no outage is
+   * recorded.
+   */
   readonly blamesPoints?: boolean;
 }
 
 export class ServiceRefusals {
-  /** Set when points are refused again. New points then go first, since only a success can show that the service is up. */
+  /**
+   * Set when points are refused again. New points then go first, since only a success can show that the service is up.
+   */
   prefersFresh = false;
   readonly #prng: Prng;
   readonly #shortened: (service: ServiceId) => void;
@@ -103,7 +116,7 @@ export class ServiceRefusals {
       .map(([service]) => service);
   }
 
-  /** The longest hold that a service has asked for; null without one. */
+  /** Describes the longest wait that a service has asked for; null if there is none. */
   blockedReason(now: number): string | null {
     const asked = [...this.#holds.values()].filter(({ askedUntil }) => askedUntil > now);
     const [last] = asked.sort((one, other) => other.askedUntil - one.askedUntil);
@@ -112,15 +125,18 @@ export class ServiceRefusals {
     return `${hosts} held until ${isoTime(last.wallUntil)}: ${last.reason}`;
   }
 
-  /** A grant is planned: of new points, or of a range that was tried, with the service that it waits for. */
+  /** Records a planned grant. `retry` is undefined for new points. A retry for a held service becomes its probe. */
   planned(job: JobView, retry: RetryRange | undefined, now: number): void {
     if (retry === undefined) this.prefersFresh = false;
     const hold = retry === undefined || retry.service === null ? undefined : this.#holds.get(retry.service);
-    // The first point of the probe may take hours. If it reports nothing for so long, another probe may begin.
+    // The probe's first point may take hours, so allow another probe if it has reported nothing by this time.
     if (hold !== undefined && !isGivenUp(job, hold)) hold.until = now + OUTAGE_PAUSE_MS_MAX;
   }
 
-  /** Any report of a task, before `refused` for its end; it may be repeated. True if deferred points may have become due. */
+  /**
+   * Records the successes in a task's report. It is idempotent, and must precede `refused`. Returns true if deferred
+   * points may now be due.
+   */
   reported(task: Task, report: { cursor: Point; ending: unknown; services?: ServiceReport }, now: number): boolean {
     const { worker, epoch, deferral } = task;
     const hasProgress = report.cursor > task.start;
@@ -146,7 +162,7 @@ export class ServiceRefusals {
     return true;
   }
 
-  /** A task ends at points that their service refuses. */
+  /** Decides what happens to the points of a task that has ended with a refusal. */
   refused(refused: Refused): Verdict {
     const { job, task, refusal, epochMax } = refused;
     const { service, isOnly, waitMs, outcome } = refusal;
@@ -154,7 +170,7 @@ export class ServiceRefusals {
     const same = { service, refusals: before?.refusals ?? 0, mark: before?.mark ?? epochMax };
     if (outcome === 'failed') return { kind: 'fail', deferral: { ...same, refusals: same.refusals + 1, waitMs: 0 } };
     if (outcome === 'held') {
-      // The next leader does not know the hold.
+      // Store the remaining wait in the deferral, because a new leader would not know the hold.
       const leftMs = (this.#holds.get(service)?.askedUntil ?? 0) - refused.now;
       return { kind: 'defer', deferral: { ...same, waitMs: Math.ceil(Math.max(0, leftMs)) } };
     }
@@ -162,7 +178,8 @@ export class ServiceRefusals {
     if (waitMs === null && this.#succeeded.size > 0 && !this.#succeeded.has(task.worker)) {
       return { kind: 'avoid-worker', deferral: { ...same, refusals: Math.max(1, same.refusals), waitMs: 0 } };
     }
-    // Points compete for what a bucket has refilled, so any of them may lose many times while others succeed.
+    // A refusal by the service's token bucket never counts, because a good point can lose the race for tokens many
+    // times.
     const mayCount = before !== undefined && !blamesBucket(refused.reason);
     const counts = mayCount && this.#countsAgainstPoints(refused, before);
     const hasRecovered = (this.#reached.get(service) ?? 0) > same.mark;
@@ -170,14 +187,14 @@ export class ServiceRefusals {
     const hold = isOnly ? null : this.#hold(refused, counts);
     const refusals = counts ? Math.max(own, hold?.refusals ?? 0) : own;
     const backOffMs = waitMs !== null && refusals === 1 ? 0 : retryDelayMs(this.#prng, job.spec.options, refusals);
-    // With one service, the wait of the points begins when the hold of their job ends.
+    // With a single service the whole job is held for `waitMs`, so the points need only their own back-off.
     const ownMs = Math.ceil(Math.max(backOffMs, isOnly ? 0 : (waitMs ?? 0)));
     const deferral = { service, refusals, mark: counts || same.refusals === 0 ? epochMax : same.mark, waitMs: ownMs };
     const blamesPoints = counts && isAtLastPoints(job);
     return { kind: counts && refusals >= refusalsMax(job) ? 'fail' : 'defer', deferral, blamesPoints };
   }
 
-  /** The job tries its services again at once. */
+  /** Ends all holds, so that the job retries its services at once. */
   lift(): void {
     this.#holds.clear();
   }
@@ -189,7 +206,7 @@ export class ServiceRefusals {
   #hold(refused: Refused, counts: boolean): Hold {
     const { job, task, refusal, reason, epochMax: mark, now, wallNow } = refused;
     const known = this.#holds.get(refusal.service);
-    // Tasks that ran when the hold began are refused, too, but say nothing about its length.
+    // Only a refused probe lengthens the back-off. Tasks that were already running when the hold began do not.
     const isProbe = known === undefined || task.epoch > known.mark;
     const askedUntil = Math.max(now + (refusal.waitMs ?? 0), known?.askedUntil ?? now);
     const pauses = (known?.pauses ?? 0) + (isProbe ? 1 : 0);
@@ -214,14 +231,15 @@ export class ServiceRefusals {
     return hold;
   }
 
-  /** Whether points that are refused again are the cause, and not an outage of their service or of the worker. */
+  /** Whether a repeated refusal is the fault of the points, as opposed to an outage of the service or the worker. */
   #countsAgainstPoints(refused: Refused, before: Deferral): boolean {
     const { job, task, refusal, isBehind } = refused;
     if ((this.#succeeded.get(task.worker) ?? 0) > before.mark) return true;
     const { ahead, open } = countPoints(job);
     const mayGrantNew = ahead > 0 && !isBehind && job.tried.length < RETURNED_RANGES_MAX;
     if ((mayGrantNew || job.freshPoints > 0) && !isAtLastPoints(job)) return false;
-    // No other point is left that could succeed. Each of these signs alone also occurs in an outage.
+    // No other point is left whose success could decide it. Require two of these signs, since each one alone also
+    // occurs in an outage.
     const signs = [
       before.refusals > 1 || [...this.#succeeded.values()].some((epoch) => epoch > before.mark),
       !refusal.isOnly && this.#reached.size > 0 && !this.#reached.has(refusal.service),
@@ -231,7 +249,10 @@ export class ServiceRefusals {
   }
 }
 
-/** What the user can do about refused points that may be bad ones, if no other point is left to show that; else empty. */
+/**
+ * Returns advice for the user if only refused points are left, so that bad points cannot be told from an outage.
+ * Otherwise returns ''.
+ */
 export function adviceFor(job: JobView): string {
   if (traitsOf(job.spec).runsPrograms || !isAtLastPoints(job) || succeededPoints(job) === 0) return '';
   if (!job.tried.some(({ deferral }) => deferral?.refusals === 1)) return '';
@@ -243,7 +264,10 @@ function isAtLastPoints(job: JobView): boolean {
   return pointsToGrant(job) === 0;
 }
 
-/** Each of its ranges gets one more request, without a pause between them. */
+/**
+ * Whether the service has reached the limit of refusals. Each of its ranges then gets one last request, without
+ * back-off.
+ */
 function isGivenUp(job: JobView, { refusals }: Hold): boolean {
   return refusals >= refusalsMax(job);
 }

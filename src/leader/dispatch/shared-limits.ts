@@ -1,8 +1,9 @@
 /**
- * SharedLimits: for each named limit, the unfinished jobs that name it, their live tasks, and its meter.
+ * SharedLimits: tracks, for each named limit, the unfinished jobs that use it, their number of tasks, and its meter.
  *
- * All of it follows from the state, except the meters, and the waits that services have asked of metered jobs. A limit that a job names may be missing, if it was removed before a retry:
- * the job then gets no task.
+ * The jobs and task counts are derived from the replicated state. The meters, and the waits that services have asked
+ * for, exist only in memory. A job gets no tasks while one of its limits is missing, which happens if the limit was
+ * removed before the job was retried.
  */
 
 import { ROWS_BEGUN, type Units } from '../../base/spending.ts';
@@ -14,9 +15,9 @@ import type { JobView, StateView } from '../../state/model/views.ts';
 import { partsOf, qualified } from '../../state/namespaces/namespace.ts';
 import { LimitMeter } from './limit-meter.ts';
 
-/** What a job was last counted with. */
+/** A job's limits and number of tasks when it was last counted. */
 interface Member {
-  /** With their namespace. */
+  /** The limits' names, qualified with the namespace. */
   readonly limits: readonly string[];
   readonly tasks: number;
 }
@@ -30,15 +31,15 @@ export class SharedLimits {
   readonly #table: StateView;
   readonly #stamp: () => number;
   readonly #members = new Map<JobId, Member>();
-  /** Without limits that no job names. */
+  /** The jobs and tasks under each limit. Unused limits have no entry. */
   readonly #ofLimit = new Map<string, Members>();
   readonly #meters = new Map<string, LimitMeter>();
-  /** A job with a rate in rows has a meter of its own, which begins empty under each leader. */
+  /** A job with a limit on rows per second has a private meter, which starts empty under each leader. */
   readonly #rowMeters = new Map<JobId, { readonly rate: string | null; readonly meter: LimitMeter }>();
-  /** By running job, the monotonic time from which its calls may begin. */
+  /** For each job that a service has asked to wait, the monotonic time from which its calls may begin. */
   readonly #heldUntil = new Map<JobId, number>();
 
-  /** @param stamp the time of the cluster */
+  /** @param stamp returns the cluster time */
   constructor(table: StateView, now: number, stamp: () => number) {
     this.#table = table;
     this.#stamp = stamp;
@@ -50,7 +51,7 @@ export class SharedLimits {
   }
 
   applied(event: StateEvent, now: number): void {
-    // The job tries its service again at once, as after a pause.
+    // New metadata or code may have fixed the cause of a hold, so the job retries its service at once.
     if (event.kind === 'metadata-set' || event.kind === 'code-set') this.#heldUntil.delete(event.job);
     if (event.kind === 'limit-changed') this.#changed(event.name, now);
     else if (event.kind === 'clock-corrected') this.#inheritAgain(now);
@@ -96,7 +97,10 @@ export class SharedLimits {
     else meter.define(limit, now);
   }
 
-  /** After a restart of all nodes, only the corrected time shows how much of a debt has been paid meanwhile. */
+  /**
+   * Recomputes inherited debts after a clock correction, which reveals how much was repaid while the whole cluster was
+   * down.
+   */
   #inheritAgain(now: number): void {
     for (const limit of this.#table.namedLimits()) {
       const meter = this.#meters.get(limit.name);
@@ -104,7 +108,7 @@ export class SharedLimits {
     }
   }
 
-  /** With their namespace. */
+  /** Returns the names of the job's limits, qualified with its namespace. */
   namesOf(job: JobId): readonly string[] {
     return this.#members.get(job)?.limits ?? NO_LIMITS;
   }
@@ -117,7 +121,7 @@ export class SharedLimits {
     return this.#ofLimit.get(name)?.tasks ?? 0;
   }
 
-  /** Further tasks that its jobs may get; negative after its `tasks` was lowered. */
+  /** Returns how many more tasks the limit allows. The result can be negative after the limit was lowered. */
   roomOf(name: string): number {
     const limit = this.#table.namedLimit(name);
     return limit === undefined ? 0 : (limit.tasks ?? Number.POSITIVE_INFINITY) - this.tasksOf(name);
@@ -127,7 +131,7 @@ export class SharedLimits {
     return this.namesOf(job).some((name) => this.roomOf(name) <= 0);
   }
 
-  /** Null for a limit that does not exist. */
+  /** Returns the limit's meter; null if the limit does not exist. */
   meter(name: string): LimitMeter | null {
     return this.#meters.get(name) ?? null;
   }
@@ -149,8 +153,9 @@ export class SharedLimits {
   }
 
   /**
-   * A service has refused calls of the job. It waits, and so do the other jobs under its rates. A limit with only `tasks` is
-   * usually about something else, such as a database.
+   * Handles a service's refusal of the job's calls. The job waits, and so do all jobs that share a rate with it. Jobs
+   * that share only a limit on `tasks` continue, because such a limit usually protects something else, such as a
+   * database.
    */
   refused(job: JobId, count: number, waitMs: number, now: number): void {
     const meters = this.namedMetersOf(job);
@@ -162,18 +167,18 @@ export class SharedLimits {
     }
   }
 
-  /** Of a job under no rate. Any other is held by its meters. */
+  /** Returns the remaining wait of a job that has no shared rate. For other jobs, the meters track the wait. */
   heldMs(job: JobId, now: number): number {
     return Math.max(0, (this.#heldUntil.get(job) ?? now) - now);
   }
 
-  /** What a limit owes; null if the log need not be told. */
+  /** Returns the limit's current debt if it must be logged, and otherwise null. */
   unrecordedDebt(name: string, now: number): Units | null {
     const limit = this.#table.namedLimit(name);
     return (limit && this.meter(name)?.unrecordedDebt(limit, now, this.#stamp())) ?? null;
   }
 
-  /** Why a job gets no task or no call because of a limit, other than to keep its rates; null if nothing holds it. */
+  /** Describes why a limit blocks the job; null if none does. Ordinary pacing by a rate does not count as blocking. */
   blockedReason({ spec, taskCount }: JobView, now: number): string | null {
     for (const known of this.namesOf(spec.id)) {
       const { name } = partsOf(known);

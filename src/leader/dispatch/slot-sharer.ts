@@ -1,9 +1,9 @@
 /**
- * SlotSharer: finds the worker for a lease that takes no slot, when the free slots are too few for the `parallel` of a job
+ * SlotSharer: places extra tasks that occupy no slot, when there are too few free slots to reach a job's `parallel`
  * (state/model/width.ts).
  *
- * A worker gets such a lease only beside one of the same job that has a slot. So jobs compete for slots as always, and one that
- * loses its slots to a higher priority soon has no lease left.
+ * A worker gets such a task only while another task of the same job holds a slot there. Jobs thus still compete for
+ * slots, and a job that loses its slots to a higher priority soon has no tasks left.
  */
 import { SLOTS_MAX } from '../../base/limits.ts';
 import type { JobId } from '../../base/types.ts';
@@ -14,7 +14,7 @@ import type { GrantsInFlight } from './grants-in-flight.ts';
 export class SlotSharer {
   readonly #table: StateView;
   readonly #inFlight: GrantsInFlight;
-  /** Jobs that may share slots and have leases or grants in flight, so no more than there are slots. */
+  /** The jobs that may share slots and currently have a lease or a grant in flight. */
   readonly jobs = new Set<JobId>();
 
   constructor(table: StateView, inFlight: GrantsInFlight) {
@@ -28,12 +28,15 @@ export class SlotSharer {
     else this.jobs.delete(id);
   }
 
-  /** Leases and grants in flight of the job that share a slot. */
+  /** Counts the job's leases and grants in flight that share a slot. */
   countOf(job: JobView): number {
     return this.jobs.has(job.spec.id) ? this.#inFlight.leasesOf(job).filter(({ sharesSlot }) => sharesSlot).length : 0;
   }
 
-  /** Of the workers where the job has a slot, the one with the fewest shared leases for each of its own slots; null if none has room. */
+  /**
+   * Among the workers where the job holds a slot, returns the one with the fewest shared leases per slot; null if all
+   * are full.
+   */
   workerFor(job: JobView, mayRun: (worker: WorkerView) => boolean): WorkerView | null {
     if (!this.jobs.has(job.spec.id)) return null;
     const sharing = (worker: WorkerView) => worker.sharingCount + this.#inFlight.ofWorker(worker.id).sharing;
@@ -42,7 +45,7 @@ export class SlotSharer {
     for (const id of new Set(withSlot.map(({ worker }) => worker))) {
       const worker = this.#table.worker(id);
       if (worker === undefined || sharing(worker) >= SHARING_LEASES_MAX) continue;
-      // Messages list no more leases of a worker.
+      // A message can list at most SLOTS_MAX leases of a worker.
       if (worker.leaseCount + this.#inFlight.ofWorker(id).count >= SLOTS_MAX) continue;
       const isBetter = best === null || sharing(worker) * best.slots < sharing(best) * worker.slots;
       if (isBetter && mayRun(worker)) best = worker;

@@ -1,5 +1,5 @@
 /**
- * TaskDispatcher: grants tasks to free slots, and recalls tasks of jobs that may have fewer.
+ * TaskDispatcher: grants tasks to free slots, and recalls tasks of jobs that are held or over a limit.
  *
  * It combines the grant planner, the throttles and the task splitter. Events that may allow a grant only request a
  * plan, so there is at most one plan per turn.
@@ -47,17 +47,17 @@ import { ThrottleMonitor } from './throttle-monitor.ts';
 import { isWide } from './width-dealer.ts';
 import { WorkerQueues } from './worker-queues.ts';
 
-/** After this time without progress, a task is named in the status of its job. Much longer than most points take. */
+/** A task without progress for this long is shown as stalled in its job's status. Most points take far less time. */
 export const TASK_STILL_MS = 5 * 60_000;
 
-/** How a task ends whose points a service has refused. */
+/** The ending that is logged for a task whose points a service has refused. */
 export type DeferredEnd = Required<Pick<TaskEnding, 'how' | 'error' | 'deferral'>>;
 
 export interface TaskDispatcherOptions extends GrantFacts, LeaderContext<'table' | 'stamp' | 'propose' | 'wake'> {
   readonly env: Env;
   readonly leaseNotifier: { recall(task: Task): void; requestEnd(task: Task): void };
   readonly limits: SharedLimits;
-  /** A grant to this worker was applied, or its proposal failed. */
+  /** Called when a grant to this worker has been applied, or its proposal has failed. */
   readonly settled: (worker: NodeId) => void;
 }
 
@@ -74,7 +74,7 @@ export class TaskDispatcher {
   readonly #throttleMonitor: ThrottleMonitor;
   /** Whether something happened that may allow a grant. */
   #needsPlan = true;
-  /** An entry with grants is in flight: further ones are gathered for the next. */
+  /** True while an entry with grants is in flight. Further grants wait, and are batched into the next entry. */
   #isGranting = false;
 
   constructor(options: TaskDispatcherOptions) {
@@ -102,7 +102,7 @@ export class TaskDispatcher {
       for (const epoch of worker.epochs) this.#taskGranted(epoch, clock.now(), 'found');
   }
 
-  /** The leader calls this for each job that existed before this leader. */
+  /** Takes over a job that existed before this leader's term. */
   adopt(job: JobView): void {
     if (job.tasks.length > 0) this.#taskSplitter.granted(job.spec.id);
     this.#grantPlanner.jobChanged(job.spec.id);
@@ -117,7 +117,7 @@ export class TaskDispatcher {
     return { pointsPerSecond: rate, etaSeconds, ...(rowsPerSecond > 0 && { rowsPerSecond }) };
   }
 
-  /** Whether the job waits for its throttle, a service or a limit, or with all its open points for a retry. */
+  /** Whether the job is blocked by its throttle, a service or a limit, or has only points left that are in back-off. */
   isHeld(job: JobView): boolean {
     if (this.#holdReason(job) !== null || this.#options.limits.isFull(job.spec.id)) return true;
     return pointsToGrant(job) === 0 && this.#retryReason(job) !== null;
@@ -164,7 +164,7 @@ export class TaskDispatcher {
     return quotas.slots !== null && used.slots >= quotas.slots;
   }
 
-  /** What a task must know of the services of its job; null if its points cannot be deferred. */
+  /** Returns the status of the job's services, to be sent with a task; null if the task's points cannot be deferred. */
   servicesFor(job: JobView, task: Task): ServiceOrder | null {
     if (this.#options.table.protocol < SINCE.deferrals || job.spec.exposure !== 'window') return null;
     return {
@@ -175,16 +175,17 @@ export class TaskDispatcher {
   }
 
   /**
-   * A worker gives a task back, because its code cannot reach a service, was asked by it to wait, or pauses the job.
+   * Handles a task that was released because its service is unreachable or has asked it to wait, or because its code
+   * pauses the job.
    *
-   * @returns null if the task is released like any other
+   * @returns the ending to log, or null for an ordinary release
    */
   serviceUnavailable(task: Task, reason: string, refusal: ServiceRefusal | null = null): DeferredEnd | null {
     const { table } = this.#options;
     const job = table.job(task.job);
     if (job === undefined) return null;
     if (refusal !== null && table.protocol >= SINCE.deferrals) return this.#refused(job, task, refusal, reason);
-    // The code may have waited because of metadata that the job no longer has.
+    // Ignore a task that ran with outdated metadata or code, since the change may have fixed the cause.
     if (isOutdated(job.spec, task.epoch)) return null;
     const pause = table.protocol >= SINCE.taskPauses ? readPause(reason) : null;
     const retryAfter = readRetryAfter(reason);
@@ -194,7 +195,10 @@ export class TaskDispatcher {
     return null;
   }
 
-  /** A worker gives a task back, because it could not set up its code. The job pauses once no worker can. */
+  /**
+   * Handles a task that was released because its code could not be set up. The job pauses once that has failed on all
+   * workers.
+   */
   setUpFailed(task: Task, cause: string, failure: SetUpFailure): void {
     const { env, table, isCandidate } = this.#options;
     const job = table.job(task.job);
@@ -249,7 +253,7 @@ export class TaskDispatcher {
     for (const verdict of this.#holds.verdicts.splice(0)) this.#options.propose(verdict, () => {});
   }
 
-  /** The tasks of the job that wait on this worker would only find the same. */
+  /** Takes back the job's tasks that are queued on this worker, since they would fail in the same way. */
   #recallWaiting(task: Pick<Task, 'job' | 'worker'>): void {
     const { table, leaseNotifier } = this.#options;
     for (const other of table.job(task.job)?.tasks ?? []) {
@@ -258,7 +262,7 @@ export class TaskDispatcher {
     }
   }
 
-  /** Also recalls the other tasks of the job, which the service would ask to wait, too. */
+  /** Holds the job for a `Retry-After`, and recalls its other tasks, which the service would refuse too. */
   #hold(job: JobView, retryAfter: RetryAfter): void {
     const { id } = job.spec;
     const { env, stamp, limits } = this.#options;
@@ -271,7 +275,8 @@ export class TaskDispatcher {
   #recallHeld(job: JobView): void {
     const { id, options } = job.spec;
     if (this.#holds.retryAfterReason(id, this.#now()) === null) return;
-    // A recall would make the requests that are under way uncertain. These tasks stop at their own refusal.
+    // At-most-once tasks that detect refusals are left to stop by themselves, since a recall would make their open
+    // requests uncertain.
     const isSelfStopping = options.delivery === 'at-most-once' && this.#holds.get(id).refusals !== undefined;
     if (!isSelfStopping) this.#recall(job);
   }
@@ -293,24 +298,30 @@ export class TaskDispatcher {
     return this.#grantPlanner.inFlight.ofWorker(worker).count;
   }
 
-  /** A worker may have a free slot. `needsPlan`: it could not take a task before, so a plan is needed. */
+  /** Notes that a worker may have a free slot. Pass `needsPlan` if it could not take a task before. */
   workerReady(worker: NodeId, needsPlan: boolean): void {
     this.#freeSlots.add(worker);
     if (needsPlan) this.#needsPlan = true;
   }
 
-  /** The job has points that can be granted: failed ones again, or new rows of its stream. */
+  /** Requests a new plan, because the job may have become grantable. */
   replan(job: JobId): void {
     this.#grantPlanner.jobChanged(job);
     this.#needsPlan = true;
   }
 
-  /** How many points a task may work, as a probe or because of the rate limit of its job; null for all. */
+  /**
+   * Returns how many points the task may process, if it is a probe or its job has a rate limit; null if it may process
+   * all.
+   */
   pointsMax(task: Task): number | null {
     return this.#grantPlanner.pointsMax(this.#inPlaces(task));
   }
 
-  /** Estimates and budgets calculate with numbers of points, so they get places among the points of the job. */
+  /**
+   * Converts a task's points to indexes into the job's points ("places"), so that differences count points even across
+   * gaps.
+   */
   #inPlaces(task: Task): Task {
     const job = this.#options.table.job(task.job);
     return job === undefined ? task : inPlaces(job, task);
@@ -321,7 +332,7 @@ export class TaskDispatcher {
     return job === undefined ? point : placeOf(job, point);
   }
 
-  /** A worker reports on its tasks: how long they ran, and which points do not count for the rate limit of their job. */
+  /** Feeds a worker's reports into the speed estimates, rate limits and holds, before the reports are committed. */
   reported(worker: NodeId, reports: readonly TaskReport[]): void {
     const { table } = this.#options;
     for (const report of reports) {
@@ -357,7 +368,7 @@ export class TaskDispatcher {
     this.#grantPlanner.refund(task.job, refund, this.#now());
   }
 
-  /** A worker offers new ends for tasks that are to be split. */
+  /** Commits the earlier ends that a worker has offered for tasks that are being split. */
   endsOffered(worker: NodeId, offers: readonly LeaseOffer[]): void {
     for (const offer of offers) if (this.#taskSplitter.offered(worker, offer)) this.#shrink(offer);
   }
@@ -378,14 +389,14 @@ export class TaskDispatcher {
         return this.workerReady(event.worker, true);
       case 'task-granted':
         this.#taskGranted(event.epoch, now);
-        // The grant was proposed before the job had to wait.
+        // If the job was held after this grant was proposed, recall the new task at once.
         if (job !== undefined) this.#recallHeld(job);
         return this.#taskSplitter.granted(event.job);
       case 'task-progressed':
         if (job !== undefined && this.#holds.healthOf(job).progressed(event, now)) this.#needsPlan = true;
         this.#rates.progressed(event.epoch, now, event.isLate ? null : this.#placeOf(event.job, event.to));
         this.#rowRates.progressed(job, now);
-        // A hole says nothing about the speed behind it.
+        // A probe's skipped points would inflate the job's throughput, so they are not counted.
         if (this.#holds.get(event.job).holes?.isProbe(event.epoch)) return;
         return this.#rates.moved(event.job, event.points, now);
       case 'task-checkpointed':
@@ -406,7 +417,7 @@ export class TaskDispatcher {
       case 'workers-judged':
       case 'partitions-changed':
       case 'outputs-folded':
-        // Too many outputs that were not collected may have held back the job, and a verdict may return failed points.
+        // These events can unblock a job: they shrink its backlog of outputs, or return failed points to it.
         this.#needsPlan = true;
         return;
       case 'limit-changed':
@@ -445,7 +456,10 @@ export class TaskDispatcher {
     }
   }
 
-  /** This runs only when the controls change: a retry may be granted across the pause, and would be recalled for ever. */
+  /**
+   * Recalls the tasks that reach past the point where the job is to pause. This runs only when the controls change,
+   * because a retry may legitimately cross that point and would otherwise be recalled forever.
+   */
   #recallBeyondPause(job: JobView): void {
     if (job.spec.exposure === 'task') return;
     const pause = pausePointOf(job) ?? Number.POSITIVE_INFINITY;
@@ -474,7 +488,9 @@ export class TaskDispatcher {
     if (task !== undefined) this.#rates.granted(this.#inPlaces(task), now, 'last-end');
   }
 
-  /** Must be called after pending input was processed. */
+  /**
+   * Polls throttles, splits slow tasks, and requests a plan if one is due. Call it after pending input was processed.
+   */
   tick(now: number): void {
     const { table, leaseNotifier } = this.#options;
     this.#throttleMonitor.tick((job) => isWaiting(table.job(job)));
@@ -482,7 +498,7 @@ export class TaskDispatcher {
     if (now >= this.#grantPlanner.nextPlanAt) this.#needsPlan = true;
   }
 
-  /** The leader calls this at the end of a turn. */
+  /** Plans and proposes grants if any event has asked for that. The leader calls this at the end of a turn. */
   flush(): void {
     this.#proposeVerdicts();
     if (!this.#needsPlan || this.#isGranting || this.#options.env.mayGrant?.() === false) return;
@@ -528,7 +544,7 @@ export class TaskDispatcher {
     });
   }
 
-  /** The rate would fade during a pause, and give an estimate of years. */
+  /** Discards the measured throughput of a paused job. It would otherwise decay towards 0 and yield an ETA of years. */
   #forgetRateInPause(job: JobView | undefined): void {
     if (job?.state !== 'paused' || job.taskCount > 0) return;
     this.#rates.forgetRate(job.spec.id);
@@ -544,7 +560,7 @@ export class TaskDispatcher {
     }
     if (job.asideWorkers.length > 0) this.#holds.healthOf(job);
     if (isPausedFor(job, 'sharedFailure')) this.#holds.healthOf(job).sharesFailure();
-    // A job that is resumed tries its services again at once.
+    // Lift the holds of a paused job, so that it retries its services as soon as it is resumed.
     if (job.state === 'paused') this.#holds.lift(job, this.#now());
     const { maxConcurrency } = job.controls;
     const pointsPerSecond = pointRateOf(job.controls);
@@ -569,7 +585,10 @@ export class TaskDispatcher {
     for (const task of tasks.sort((one, other) => other.epoch - one.epoch).slice(0, excess)) leaseNotifier.recall(task);
   }
 
-  /** After `parallel` was raised: without a free slot, the rest of it can only go to a task that replaces another. */
+  /**
+   * Applies a raised `parallel`. If no further task can start, the running tasks are recalled to be granted again with
+   * more calls each.
+   */
   #widen(job: JobView): void {
     if (!isWide(job) || freeWidth(job) <= 0) return;
     const isFull = job.taskCount >= (job.controls.maxConcurrency ?? Number.POSITIVE_INFINITY);
@@ -584,7 +603,7 @@ export class TaskDispatcher {
     wake();
   }
 
-  /** Recalls the newest tasks of a job; of programs only those that wait for a slot. */
+  /** Recalls the job's newest `count` tasks. A program is taken back only if it is still queued. */
   #recall({ spec, tasks }: JobView, count = tasks.length): void {
     if (count <= 0) return;
     const { leaseNotifier } = this.#options;
@@ -594,14 +613,14 @@ export class TaskDispatcher {
     }
   }
 
-  /** Whether a job without points to grant could use another slot, and one is free. */
+  /** Whether another task of the job could start now, which makes it worthwhile to split a running one. */
   #wantsMore(job: JobView): boolean {
     const { spec, controls, tasks } = job;
     const { holes, health } = this.#holds.get(spec.id);
     if (spec.options.dryRun || this.#grantPlanner.inFlight.byJob.has(spec.id)) return false;
     if (this.#holdReason(job) !== null) return false;
     if (tasks.length >= (controls.maxConcurrency ?? Number.POSITIVE_INFINITY) || freeWidth(job) <= 0) return false;
-    // The edges of a chunk are part of its idempotency key.
+    // Tasks with chunked calls are not split, because a chunk's boundaries are part of its idempotency key.
     if (isWide(job) && traitsOf(spec).callPoints !== 1) return false;
     const probe = tasks.find(({ epoch }) => holes?.isProbe(epoch));
     if (probe && this.#rates.idleMs(probe.epoch, this.#now()) < PROBE_UNSPLIT_MS) return false;
@@ -624,7 +643,7 @@ export class TaskDispatcher {
   }
 }
 
-/** How many of the newest tasks must end so that the others keep to `parallel`. */
+/** Returns how many of the newest tasks must end for the job to be within its `parallel`. */
 function tasksBeyondWidth(job: JobView): number {
   let count = 0;
   let left = freeWidth(job);
@@ -635,7 +654,7 @@ function tasksBeyondWidth(job: JobView): number {
   return count;
 }
 
-/** Whether the report has points that are done and not committed. */
+/** Whether the report contains successful points that are not committed yet. */
 function hasSuccess(job: JobView, task: Task, { cursor, setAside = [], late = [] }: TaskReport): boolean {
   if (late.some(({ how }) => how === 'done')) return true;
   const points = openPointsOf(job);

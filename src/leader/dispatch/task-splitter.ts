@@ -6,9 +6,11 @@
  * it. The leader then commits this end, and the points after it are granted again. No point is leased twice for this.
  * If the answer is lost, the task just ends early.
  *
- * Not split are programs for a range, which have started their complete range; tasks with a checkpoint, which covers all their
- * points; tasks of jobs with a rate limit, which would be charged twice for the same points; and tasks that are almost
- * done.
+ * These tasks are never split:
+ * - Programs that were given a whole range, since they have already started all of it.
+ * - Tasks with a checkpoint, which covers all their points.
+ * - Tasks of jobs with a rate limit, which would be charged twice for the same points.
+ * - Tasks that are almost done.
  */
 
 import type { Epoch, JobId, NodeId } from '../../base/types.ts';
@@ -20,15 +22,15 @@ import { pointsToGrant } from '../../state/model/trial.ts';
 import type { JobView, StateView, Task } from '../../state/model/views.ts';
 import type { RateEstimator } from './rate-estimator.ts';
 
-/** Interval between requests for one job. */
+/** The minimum interval between two split requests for one job. */
 export const SHRINK_EVERY_MS = 100;
 /** A task whose worker kept everything, or did not answer, is not asked again for this long. */
 export const SHRINK_AGAIN_MS = 2_000;
-/** A task that will end sooner is not worth the round trip and the additional grants. */
+/** A task with less time left than this is not split, since the round trip and the extra grant would cost more. */
 export const SHRINK_LEFT_MS_MIN = 500;
 /** Points a task must have left, so that each part has at least one. */
 export const SHRINK_POINTS_MIN = 2;
-/** Unanswered requests over all jobs. */
+/** The limit on unanswered split requests, across all jobs. */
 export const SHRINKS_ASKED_MAX = 64;
 
 export interface TaskSplitterOptions {
@@ -40,9 +42,9 @@ export interface TaskSplitterOptions {
 
 export class TaskSplitter {
   readonly #options: TaskSplitterOptions;
-  /** Tasks that were asked, and the time until which they are not asked again. */
+  /** The tasks that were asked to split, with the time before which they are not asked again. */
   readonly #asked = new Map<Epoch, number>();
-  /** New ends that are proposed and not yet applied. */
+  /** The tasks whose new end is proposed and not yet applied. */
   readonly #proposed = new Set<Epoch>();
   /** Jobs that may have live tasks. */
   readonly #granted = new Set<JobId>();
@@ -52,12 +54,12 @@ export class TaskSplitter {
     this.#options = options;
   }
 
-  /** The job has a live task. */
+  /** Starts watching a job that has received a task. */
   granted(job: JobId): void {
     this.#granted.add(job);
   }
 
-  /** The tasks to ask now, at most one per job. */
+  /** Returns the tasks that should be asked to split now, at most one per job. */
   plan(now: number): Task[] {
     if (now < this.#nextPlanAt) return [];
     this.#nextPlanAt = now + SHRINK_EVERY_MS;
@@ -83,19 +85,19 @@ export class TaskSplitter {
   offered(worker: NodeId, { epoch, end, width }: LeaseOffer): boolean {
     const task = this.#options.table.task(epoch);
     if (task === undefined || task.worker !== worker || this.#proposed.has(epoch)) return false;
-    // If the worker keeps everything, the task is not asked again for a while.
+    // An offer that gives up neither points nor concurrent calls needs no log entry.
     const isNarrower = width !== undefined && width < (task.width ?? 0);
     if (end < task.cursor || (Math.max(end, lowestEnd(task)) >= task.end && !isNarrower)) return false;
     this.#proposed.add(epoch);
     return true;
   }
 
-  /** A task was shortened, and may be asked again. */
+  /** Records that a task was split, after which it may be split again at once. */
   shrunk(epoch: Epoch): void {
     this.#asked.delete(epoch);
   }
 
-  /** The new end was applied, or its proposal failed. */
+  /** Records that the proposal of a task's new end was applied or has failed. */
   settled(epoch: Epoch): void {
     this.#proposed.delete(epoch);
   }
@@ -110,7 +112,7 @@ export class TaskSplitter {
       if (this.#asked.has(task.epoch) || this.#proposed.has(task.epoch)) continue;
       const left = this.#options.rates.left(task, now);
       if (left === null || left < longest) continue;
-      // If neither makes progress, choose the task with more points.
+      // Break a tie in favour of the task with more points.
       if (left === longest && slowest !== null && points <= slowest.end - slowest.cursor) continue;
       longest = left;
       slowest = task;

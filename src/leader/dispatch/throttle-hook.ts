@@ -14,8 +14,8 @@ import type { HookAnswer, HookClient, HookDone } from '../../protocol/interfaces
 import type { JobSpec, Throttle } from '../../state/model/job-types.ts';
 
 /**
- * Answer of Prometheus that is read: some 20,000 series, as 16 hooks are asked at a time and the leader parses each answer
- * in some 30 ms.
+ * The size limit for a Prometheus response, about 20,000 series. The leader takes about 30 ms to parse that much, and
+ * polls up to 16 hooks at a time.
  */
 export const PROMETHEUS_BYTES_MAX = 4 * MIB;
 /** Maximal length of the reason taken from an answer. */
@@ -28,7 +28,10 @@ export type Hold = string | null;
 
 const QUERY_PATH = '/api/v1/query';
 
-/** `done` also learns whether the hook was called, so that the hold may tell something about its service. */
+/**
+ * Polls a job's throttle hook. `wasCalled` is false if the operator's rules forbade the call, so that the reason
+ * contains nothing from the service.
+ */
 export function askHook(
   hooks: HookClient,
   { id, namespace }: Pick<JobSpec, 'id' | 'namespace'>,
@@ -68,7 +71,7 @@ export function blockedReason(hook: Throttle, answer: HookAnswer): Hold {
   }
 }
 
-/** The base address of Prometheus, or that of its query endpoint. */
+/** Builds the URL of a query. `url` may be the base address of Prometheus or its query endpoint. */
 function queryUrl(url: string, query: string): string {
   const [, path = '', search = ''] = /^([^?#]*)(?:\?([^#]*))?/.exec(url) ?? [];
   const base = path.replace(/\/+$/, '');
@@ -84,7 +87,7 @@ function holdOfValues(values: readonly number[] | null, holdAbove: number): Hold
   return worst > holdAbove ? `${worst} is above ${holdAbove}` : null;
 }
 
-/** The numbers in an answer of Prometheus; null if it has none. */
+/** Parses the values of a Prometheus response; null unless it is a successful scalar or vector result. */
 function valuesOf(text: string): readonly number[] | null {
   const { status, data } = objectOf(orNull(() => JSON.parse(text)));
   const { resultType, result } = objectOf(data);
@@ -110,7 +113,7 @@ function isSuccess(status: number): boolean {
   return status >= 200 && status <= 299;
 }
 
-/** What happened, with the first line of the answer. */
+/** Appends the first non-empty line of the hook's output to a description. */
 function describe(text: string, what: string): string {
   const line = text.split('\n').find((one) => one.trim() !== '');
   return clip(line === undefined ? what : `${what}: ${line.trim()}`);

@@ -1,9 +1,10 @@
 /**
- * ThrottleMonitor: asks the throttle hooks of jobs at intervals, and holds jobs back accordingly.
+ * ThrottleMonitor: polls the throttle hooks of jobs. A hook is a user's command or URL that says whether the job may
+ * run.
  *
- * Only the leader asks. Under a new leader and after each pause, a job is held until its hook allows it. While a hook
- * allows the job, it is asked at its interval; while it does not, with a growing delay and jitter, so that an
- * overloaded system does not get the requests of all jobs at once.
+ * Only the leader polls. Under a new leader and after each pause, a job is held until its hook allows it. A hook that
+ * allows the job is polled at its configured interval. Otherwise it is polled with exponential back-off and jitter, so
+ * that an overloaded system does not get the requests of all jobs at once.
  *
  * A held job gets no grants, and its tasks are recalled if their code takes points one by one. Programs are not
  * stopped.
@@ -20,7 +21,7 @@ import { askHook, type Hold } from './throttle-hook.ts';
 
 /** Upper limit for the delay between requests while a job is held. */
 export const THROTTLE_HOLD_MS_MAX = 60_000;
-/** Concurrent requests to hooks. */
+/** The limit on concurrent requests to hooks. */
 export const THROTTLES_ASKING_MAX = 16;
 
 const NOT_ASKED = 'its hook has not answered yet';
@@ -30,7 +31,7 @@ interface Watch {
   readonly namespace: string;
   readonly hook: Throttle;
   hold: Hold;
-  /** The hold is the result of a call, and not for every reader. */
+  /** Whether `hold` quotes the hook's response, which only users with the right to call such hooks may see. */
   wasCalled: boolean;
   /** Consecutive answers that held the job. */
   holds: number;
@@ -55,7 +56,7 @@ export class ThrottleMonitor {
     this.#options = options;
   }
 
-  /** Updates the state of a job. */
+  /** Starts or stops polling the job's hook, according to the job's state. */
   follow({ spec, state }: JobView): void {
     const { id: job, namespace, options } = spec;
     if (options.throttle === null) return;
@@ -84,7 +85,7 @@ export class ThrottleMonitor {
     for (const watch of this.#watches.values()) {
       if (this.#asking >= THROTTLES_ASKING_MAX) return;
       if (watch.asking || now < watch.askAt || isIdle(watch.job)) continue;
-      // Move it to the end, so that all are asked in turn despite the limit.
+      // Move the job to the end of the map, so that hooks are polled round robin when the limit is reached.
       this.#watches.delete(watch.job);
       this.#watches.set(watch.job, watch);
       this.#ask(watch);

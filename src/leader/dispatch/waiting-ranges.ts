@@ -1,8 +1,9 @@
 /**
- * Predicts how many points a grant will get. A lease lies within one range, so a job that reuses or retries scattered rows has
- * tasks far below the size that its grants ask for.
+ * Predicts how many points a grant will really get. A lease lies within one range, so a job that reuses or retries
+ * scattered rows gets much smaller tasks than its grants ask for.
  *
- * The order here is that of `Job.grant`. A wrong prediction costs an empty grant, or a task that its worker gives back.
+ * The ranges are visited in the same order as in `Job.grant`. A wrong prediction is harmless: it causes an empty grant,
+ * or a task that its worker releases.
  */
 import type { Range } from '../../base/types.ts';
 import { isTried } from '../../state/job/returned-ranges.ts';
@@ -11,7 +12,8 @@ import { isSuspect } from '../../state/model/suspects.ts';
 import type { JobView } from '../../state/model/views.ts';
 
 /**
- * The points that are left of the range from which the next grant takes; infinite if it takes from the frontier.
+ * Returns the number of points left in the range that the next grant draws from; Infinity if it draws never-granted
+ * points.
  *
  * @param taken the points of earlier grants that are not applied yet
  */
@@ -28,6 +30,6 @@ export function pointsOfNextRange(job: JobView, taken: number): number {
 
 function* waitingRanges({ returned, queued, doneGaps }: JobView): Generator<Range> {
   for (const range of returned) if (!isTried(range) && !isSuspect(range)) yield range;
-  // Holes between done gaps are joined as they leave the queue.
+  // If the job has done gaps, queued ranges are merged when they are granted, so their sizes predict nothing.
   if (doneGaps.count === 0) yield* queued;
 }

@@ -1,9 +1,10 @@
 /**
- * WidthDealer: divides the `parallel` of a job among its tasks (state/model/width.ts).
+ * WidthDealer: divides a job's `parallel` among its tasks. A task's share of concurrent calls is its *width*
+ * (state/model/width.ts).
  *
- * Each worker gets a share by its slots, in as few tasks as possible, since a task is a thread. A task gets more than that if the
- * free slots are too few for the rest, so the job reaches its limit on any number of them. A function may need a core for each call, so
- * its job takes all free slots before a task gets more than one call.
+ * Each worker gets a share in proportion to its slots, in as few tasks as possible, since each task costs a thread. If
+ * free slots are scarce, tasks get more than that share, so that the job still reaches `parallel`. A function may need
+ * one core per call, so its job fills all free slots before any task gets a width above 1.
  */
 
 import { addCount } from '../../base/maps.ts';
@@ -16,8 +17,8 @@ import { freeWidth, widthMax, widthOf } from '../../state/model/width.ts';
 import type { GrantsInFlight } from './grants-in-flight.ts';
 
 /**
- * Calls that a wide task makes for each that it has in progress, if so many are left. Its width is not used while its last calls
- * end and the next task is granted, which takes one or two of these rounds.
+ * A task with a width above 1 gets at least this many rounds of calls, if the job has that many left. This amortizes
+ * the one or two rounds that are lost between two tasks.
  */
 const WIDE_TASK_ROUNDS = 32;
 
@@ -26,16 +27,16 @@ export interface WidthDealerOptions {
   /** Counts the slots of all workers, free or not. */
   readonly slots: () => number;
   readonly freeSlots: (worker: WorkerView) => number;
-  /** Further tasks that the named limits of the job allow. */
+  /** Returns how many more tasks the job's named limits allow. */
   readonly roomInLimits: (job: JobView) => number;
-  /** Whether the worker keeps to the width of an order. */
+  /** Whether the worker obeys the width that a task is given. Runners and older builds do not. */
   readonly keepsWidth: (worker: WorkerView) => boolean;
 }
 
 export interface Deal {
-  /** Without this, the task has the width that its metadata gives it. */
+  /** The task's number of concurrent calls. If it is absent, the job's metadata determines it. */
   readonly width?: number;
-  /** No other task of the job could begin beside it. */
+  /** True if no further task of the job could start after this one. */
   readonly isLast: boolean;
 }
 
@@ -48,7 +49,7 @@ export class WidthDealer {
     this.#options = options;
   }
 
-  /** Infinite for a job without `parallel`. */
+  /** Returns the part of the job's `parallel` that is not assigned to a task; Infinity if the job has no `parallel`. */
   left(job: JobView): number {
     let left = freeWidth(job);
     if (!Number.isFinite(left)) return left;
@@ -57,9 +58,9 @@ export class WidthDealer {
   }
 
   /**
-   * For the next task of a job that has width left; null if this worker is not to get it.
+   * Chooses the width of the job's next task on this worker. Returns null if the task should go to another worker.
    *
-   * @param takers the workers that could take it now
+   * @param takers returns the workers that could take the task now
    */
   deal(job: JobView, worker: WorkerView, takers: () => Iterable<WorkerView>): Deal | null {
     if (!isWide(job)) return UNDEALT;
@@ -85,7 +86,8 @@ export class WidthDealer {
     }
     const tasksLeft = Math.max(1, Math.min(free, tasksMax));
     const most = widthMax(job.spec);
-    // The other half of the window is for calls that have ended behind a slow one, or wait for their commit.
+    // Prefer at most half of the maximum width. The rest of the commit window is for finished calls that are not
+    // committed yet.
     const share = Math.min(isServed ? this.#shareOf(job, worker) : lacks(worker), Math.ceil(most / 2));
     const wanted = isFunction(job.spec.code) ? 1 : share;
     return { width: Math.min(left, most, Math.max(wanted, Math.ceil(left / tasksLeft))), isLast: tasksLeft === 1 };
@@ -102,8 +104,8 @@ export function isWide({ spec, controls }: Pick<JobView, 'spec' | 'controls'>): 
 }
 
 /**
- * Whether its tasks are sized to end together, so that no smaller ones follow, each of which leaves its width unused for a round.
- * That needs tasks that can be split if their calls turn out to be slow (task-splitter.ts). Programs differ too much for it.
+ * Whether the job's tasks are sized to end together, which avoids a tail of ever smaller tasks. That is safe only for
+ * single requests, whose tasks can be split if they turn out to be slow (task-splitter.ts).
  */
 export function endsTogether({ spec, controls }: JobView): boolean {
   const { sendsRequests, callPoints } = traitsOf(spec);
@@ -111,10 +113,11 @@ export function endsTogether({ spec, controls }: JobView): boolean {
 }
 
 /**
- * Points of a task with a width: whole rounds of whole calls, and no more rounds than all calls that are left would take.
+ * Returns the size of a task with a width. It is a whole number of rounds of calls, and no more rounds than the job has
+ * left.
  *
- * @param left the points that it shares with the other tasks of the job
- * @param measured the points that one call after the other would work in the usual time of a task
+ * @param left the job's remaining points, across all its tasks
+ * @param measured the points that sequential calls would process in the target duration of a task
  */
 export function wideTaskSize({ spec, controls }: JobView, width: number, left: number, measured: number): number {
   const points = traitsOf(spec).callPoints ?? 1;

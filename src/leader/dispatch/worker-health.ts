@@ -1,20 +1,25 @@
 /**
- * WorkerHealth: finds the workers that fail the points of a job which others would complete, as one without a mount does.
+ * WorkerHealth: detects, for one job, workers that fail points which others would complete, for example because a mount
+ * is missing.
  *
- * Such a worker fails at once and is always free, so it would fail most of the job. The hard part is to tell it from a worker that has
- * met a run of bad points, or from a failure that all workers share. For each job, a worker passes through three ranks:
+ * Such a worker fails at once and is always free, so it would fail most of the job. The hard part is to tell it from a
+ * worker that has met a run of bad points, or from a failure that all workers share. A worker has one of three ranks:
  *
- * 1. It is trusted. Each failed first attempt raises its score, and each success lowers the score by several times the failure rate of
- *    the other workers. A retry prefers another worker than the one that failed last.
- * 2. At a few points of score it is doubted. Retries wait for the others, and after each failure it is paused and then probed with one call.
- * 3. When a trusted worker succeeds meanwhile, it is set aside: the state names it, and gives back the attempts that it has cost.
+ * - *Trusted*. Each failed first attempt raises its score, and each success lowers it by a multiple of the other
+ *   workers' failure rate. A retry prefers a different worker than the one that failed last.
+ * - *Doubted*, once the score reaches a threshold. Retries go to other workers. After each failure the worker is
+ *   paused, and then probed with a single call.
+ * - *Set aside*, once a trusted worker succeeds meanwhile. This is logged, and the attempts that the worker used up are
+ *   refunded.
  *
- * It is trusted again when its failed points fail elsewhere too, when its score is gone, or after many successes in a row.
+ * A worker is trusted again when its failed points also fail elsewhere, when its score drops to 0, or after many
+ * successes in a row.
  *
- * Invariants: a worker is held back only while one of a better rank can take the job, so some worker always gets all its points ·
- * each false alarm doubles the score that the next one needs.
+ * Invariants:
+ * - A worker is held back only while a better-ranked one can take the job, so the job never stalls.
+ * - Each false alarm doubles the threshold.
  *
- * Time is an argument, in monotonic milliseconds. A new leader knows only the workers that are set aside.
+ * Times are in monotonic milliseconds. A new leader knows only which workers are set aside.
  */
 
 import { setBounded } from '../../base/maps.ts';
@@ -28,21 +33,36 @@ import type { JobView } from '../../state/model/views.ts';
 import { OUTAGE_PAUSE_MS_MAX } from './outage-tracker.ts';
 import { backOffMs, type RetryRange } from './retry-backoff.ts';
 
-/** The first doubt of a job needs this score. A task ends after as many equal failures, so its worker gets no second one. */
+/**
+ * The initial score at which a worker is doubted. A task ends after this many identical failures, so one failing task
+ * is enough.
+ */
 export const DOUBTED_SCORE = 4;
-/** A worker may fail this many times as often as the others, and its score does not grow. */
+/** A worker's score does not grow as long as its failure rate is within this multiple of the others' rate. */
 const TOLERATED_RATIO = 4;
-/** A worker that fails a third of its calls has so many successes in a row once in 400,000 tries. */
+/**
+ * This many successes in a row restore trust. A worker that fails a third of its calls achieves that once in 400,000
+ * tries.
+ */
 export const RECOVERED_CALLS = 32;
-/** So many of its failed ranges must have run elsewhere to show who is at fault, since a sick worker also meets bad points. */
+/**
+ * This many of a worker's failed ranges must have run elsewhere before blame is assigned, since a faulty worker also
+ * meets bad points.
+ */
 const WITNESSES = 2;
-/** A retry waits this long for another worker, which is the time of a usual task. */
+/** A retry waits this long, the duration of a typical task, for a different worker than the one on which it failed. */
 export const OTHER_WORKER_WAIT_MS = 5_000;
-/** A worker that is held gets a retry once the better ones have not worked on the job for so long, since they may never be free. */
+/**
+ * A doubted worker gets a retry after all if no better worker has run the job for this long, since those may never
+ * become free.
+ */
 export const BETTER_WORKER_WAIT_MS = 30_000;
-/** The retries of older failures go to any worker. */
+/** The number of ranges for which the failing worker is remembered. Older ranges are retried on any worker. */
 const REMEMBERED_RANGES = 1_000;
-/** The longest pause where attempts are not given back, since each failed probe then loses its points. */
+/**
+ * The longest pause between probes in jobs that cannot refund attempts. It is long, because each failed probe loses its
+ * points.
+ */
 const COSTLY_PAUSE_MS = 10 * 60_000;
 
 const NOW = Number.NEGATIVE_INFINITY;
@@ -50,17 +70,22 @@ const NOW = Number.NEGATIVE_INFINITY;
 export type Verdict = CommandOf<'set-worker-aside'> | CommandOf<'reinstate-worker'>;
 
 interface Failure extends Range {
-  /** `recent` failures have raised the present score, and `settled` ones need no refund any more. */
+  /**
+   * A `recent` failure contributes to the current score, and an `old` one no longer does. A `settled` one is already
+   * refunded.
+   */
   status: 'old' | 'recent' | 'settled';
 }
 
 interface Stats {
   calls: number;
-  /** Failures before the first success or under doubt are left out, so that one sick worker does not hide another. */
+  /**
+   * This excludes failures before the first success and while doubted, so that one faulty worker cannot mask another.
+   */
   failedCalls: number;
   score: number;
   error: string;
-  /** The worker's last failed first attempts are kept until their points have run again. */
+  /** The worker's latest failed first attempts. Each is kept until its points have run again. */
   failures: Failure[];
 }
 
@@ -69,11 +94,11 @@ interface Doubt {
   pauses: number;
   /** Monotonic time from which the worker may get the next task. */
   until: number;
-  /** What has become of its probes since its last failure. */
+  /** The status of the probe that follows the worker's last failure. */
   probe: 'due' | 'granted' | 'passed';
-  /** Successful calls since its last failure. */
+  /** The number of successful calls since the worker's last failure. */
   calls: number;
-  /** So many of its failed ranges have succeeded on another worker, and so many have failed there. */
+  /** How many of the worker's failed ranges have since succeeded, or failed, on another worker. */
   doneElsewhere: number;
   failedElsewhere: number;
 }
@@ -108,7 +133,7 @@ export class WorkerHealth {
     }
   }
 
-  /** Whether another worker is better for the job. */
+  /** Whether the worker is held back, which requires that a better-ranked worker can take the job. */
   isHeld(worker: NodeId): boolean {
     return this.#doubts.has(worker) && this.#hasOther(worker, this.#rankOf(worker) - 1);
   }
@@ -139,7 +164,7 @@ export class WorkerHealth {
     const doubt = this.#doubts.get(worker);
     if (doubt === undefined || !this.probes(worker)) return;
     doubt.probe = 'granted';
-    // The probe may take hours. If it does not fail for so long, another one may begin.
+    // The probe may take hours, so allow another one if it has not failed by this time.
     doubt.until = now + OUTAGE_PAUSE_MS_MAX;
   }
 
@@ -150,7 +175,7 @@ export class WorkerHealth {
     const stats = this.#statsOf(worker);
     const others = this.#othersOf(stats);
     const weight = others.calls === 0 ? 1 : others.calls / (others.calls + others.failedCalls);
-    // The bound lets a worker that has failed for long be trusted as soon as any other.
+    // The score is capped, so that a long history of failures does not delay recovery.
     stats.score = Math.min(stats.score + weight, 2 * this.#doubtedScore);
     stats.error = error;
     stats.failures.push({ ...range, status: isExcused ? 'settled' : 'recent' });
@@ -162,7 +187,7 @@ export class WorkerHealth {
     const doubt = this.#doubts.get(worker) ?? (stats.score >= this.#doubtedScore ? newDoubt() : null);
     if (doubt === null) return;
     this.#doubts.set(worker, doubt);
-    // Calls that were in progress at the last failure say nothing about the length of the pause.
+    // Only a failure after a new probe lengthens the pause. Calls that were already in progress do not.
     if (doubt.probe !== 'due') {
       const pauseMsMax = mayExcuse(this.#job) ? OUTAGE_PAUSE_MS_MAX : COSTLY_PAUSE_MS;
       doubt.until = now + backOffMs(this.#prng, ++doubt.pauses, pauseMsMax);
@@ -171,7 +196,7 @@ export class WorkerHealth {
     if (doubt.isAside) this.#refund(worker, doubt);
   }
 
-  /** Returns true if a worker may get more than before. */
+  /** Records successful points. Returns true if the worker was doubted, since it may now be eligible for more tasks. */
   progressed({ worker, from, to, points }: EventOf<'task-progressed'>, now: number): boolean {
     const { spec } = this.#job;
     if (!this.#doubts.has(worker)) this.#succeededAt = now;
@@ -197,23 +222,26 @@ export class WorkerHealth {
     return true;
   }
 
-  /** A worker reports a success, which is not proposed yet. It may be the last one, so a refund must precede it in the log. */
+  /**
+   * Sets the doubted workers aside when a trusted one reports a success. This runs before the success is proposed,
+   * because it may finish the job, and the refunds must precede that in the log.
+   */
   reportsSuccess(worker: NodeId): void {
     if (this.#doubts.has(worker)) return;
     for (const [other, doubt] of this.#doubts) if (!doubt.isAside) this.#refund(other, doubt);
   }
 
-  /** The next probes need not wait, since the cause may have been repaired. */
+  /** Resets the back-off of all probes, since the user may have repaired the cause. */
   lift(): void {
     for (const doubt of this.#doubts.values()) Object.assign(doubt, { until: NOW, pauses: 0 });
   }
 
-  /** All workers fail alike, so one that has only been the first to notice is not at fault. */
+  /** Handles a failure that all workers share, by trusting each doubted worker again unless it was proven faulty. */
   sharesFailure(): void {
     for (const [worker, doubt] of this.#doubts) if (!isAtFault(doubt)) this.#trust(worker, doubt);
   }
 
-  /** A worker that is set aside stays so after a restart, and is probed at once. */
+  /** Forgets a worker whose session has ended. If it is set aside, it stays so, but is probed as soon as it returns. */
   forgetWorker(worker: NodeId): void {
     const doubt = this.#doubts.get(worker);
     if (doubt?.isAside) doubt.until = NOW;
@@ -223,7 +251,9 @@ export class WorkerHealth {
     }
   }
 
-  /** Points that fail on a trusted worker too are no evidence against the first one. */
+  /**
+   * Records where a range has failed. If a trusted worker fails it too, the previous worker is cleared of that failure.
+   */
   #failedAgain(worker: NodeId, start: Point): void {
     const former = this.#failedOn.get(start);
     setBounded(this.#failedOn, start, worker, REMEMBERED_RANGES);
@@ -239,7 +269,10 @@ export class WorkerHealth {
     if (isInnocent) this.#trust(former, doubt);
   }
 
-  /** Sets the worker aside. Its older failures are refunded only once it is at fault, so that a false alarm repeats few points. */
+  /**
+   * Sets the worker aside and refunds its recent failures. Older ones are refunded only once it is proven faulty, so
+   * that a false alarm repeats few points.
+   */
   #refund(worker: NodeId, doubt: Doubt): void {
     const { failures, error } = this.#statsOf(worker);
     const isOwed = ({ status }: Failure) => status === 'recent' || (status === 'old' && isAtFault(doubt));

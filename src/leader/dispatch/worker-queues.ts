@@ -1,34 +1,36 @@
 /**
  * WorkerQueues: which leases of a worker run and which wait for a slot, as far as the leader can tell.
  *
- * A slot that asks for its next task only after the last one has ended is idle for two commits. So a worker may hold
- * leases beyond its slots, and starts them by itself, in the order of their epochs. Points that wait are withheld from
- * other workers, so a worker gets only as much work ahead as takes the time of some commits, and none while its tasks
- * take longer. It gives back what has waited for half a second (worker/lease-holder.ts).
+ * A slot that gets its next task only after the last one has ended is idle for two commits. A worker may therefore hold
+ * more leases than slots, and starts the queued ones by itself, in epoch order. Queued points are unavailable to other
+ * workers, so a queue holds only a few commits' worth of work, and long tasks are not queued. The worker releases a
+ * task that has waited for half a second (worker/core/lease-holder.ts).
  *
- * Time is an argument, in monotonic milliseconds.
+ * The caller passes in the time, in monotonic milliseconds.
  */
 import { SLOTS_MAX } from '../../base/limits.ts';
 import type { Epoch, NodeId } from '../../base/types.ts';
 import type { WorkerView } from '../../state/model/views.ts';
 
 /**
- * Work that waits for a slot, in commits. From the end of a task to the start of one that is granted for it, there are two
- * commits and four messages. The leader sees the ends of tasks at that pace, so with less the queue would not grow.
+ * The work queued per slot, as a multiple of the commit latency. Replacing a finished task takes two commits and four
+ * messages, and the queue must outlast that.
  */
 const WAITING_COMMITS = 10;
-/** Bounds of that time. A worker gives back what has waited for longer than the second. */
+/**
+ * The bounds of the work queued per slot. The upper one is below the wait after which a worker releases a queued task.
+ */
 export const QUEUE_MS_MIN = 50;
 export const QUEUE_MS_MAX = 400;
 /** Weight of the latest commit in the average. */
 const NEWEST = 0.1;
 
-/** Leases that wait on one worker. At one per 0.1 ms they last for a round trip to a busy log. */
+/** The limit on queued leases per worker. At 0.1 ms per task, they last for one round trip to a busy log. */
 export const WAITING_MAX = 256;
 
 interface Queue {
   readonly running: Map<Epoch, { readonly since: number; readonly expectedMs: number }>;
-  /** With the expected duration of each, the oldest first. */
+  /** The queued leases with their expected durations, oldest first. */
   readonly waiting: Map<Epoch, number>;
   waitingMs: number;
 }
@@ -37,7 +39,7 @@ export class WorkerQueues {
   readonly #queues = new Map<NodeId, Queue>();
   #commitMs = 0;
 
-  /** The log took this long to commit an entry. */
+  /** Adds a sample to the moving average of the commit latency. */
   committed(ms: number): void {
     this.#commitMs += NEWEST * (ms - this.#commitMs);
   }
@@ -47,7 +49,7 @@ export class WorkerQueues {
     return Math.min(QUEUE_MS_MAX, Math.max(QUEUE_MS_MIN, WAITING_COMMITS * this.#commitMs));
   }
 
-  /** A lease was granted. True if it starts now, false if it waits. */
+  /** Records a new lease. Returns true if it starts now, and false if it is queued. */
   granted({ id, slots }: Pick<WorkerView, 'id' | 'slots'>, epoch: Epoch, expectedMs: number, now: number): boolean {
     const queue = this.#queues.get(id) ?? { running: new Map(), waiting: new Map(), waitingMs: 0 };
     this.#queues.set(id, queue);
@@ -61,7 +63,7 @@ export class WorkerQueues {
     return false;
   }
 
-  /** A lease has ended. Returns the one that starts in its slot, or null. */
+  /** Removes a lease that has ended. Returns the queued lease that starts in its slot, or null. */
   ended(worker: NodeId, epoch: Epoch, now: number): Epoch | null {
     const queue = this.#queues.get(worker);
     if (queue === undefined) return null;
@@ -90,7 +92,7 @@ export class WorkerQueues {
     const count = queue.waiting.size + planned.count;
     if (count >= WAITING_MAX || leaseCount + planned.count >= SLOTS_MAX) return false;
     let ms = queue.waitingMs + planned.ms;
-    // A slot whose task takes long has no room for others.
+    // Running tasks count too, so that nothing is queued behind a long task.
     for (const { since, expectedMs } of queue.running.values()) {
       ms += Math.min(this.waitingMs, boundedMs(Math.max(expectedMs, now - since)));
     }
@@ -107,7 +109,10 @@ export class WorkerQueues {
   }
 }
 
-/** Even the shortest task counts, since the leader sees the ends of several at once. */
+/**
+ * Clamps a task's expected duration. The lower bound is needed because tasks whose ends arrive together appear to take
+ * no time.
+ */
 export function boundedMs(expectedMs: number): number {
   return Math.min(QUEUE_MS_MAX, Math.max(0.25, expectedMs));
 }

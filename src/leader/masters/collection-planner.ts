@@ -1,12 +1,16 @@
 /**
- * CollectionPlanner: decides when the Master of a job folds which outputs. Pure; `collector.ts` executes the steps.
+ * CollectionPlanner: decides when a job's Master *folds* which outputs, that is, reduces them into its state. The
+ * planner is pure, and `collector.ts` executes its steps.
  *
- * One entry stores the state that contains the folded outputs and removes these. An interrupted order therefore does no
- * harm: state and outputs in the log are always consistent. Each fold writes the complete state, so a few outputs wait
- * for more unless the job is covered. A Master without a state folds nothing: its job keeps the outputs (`kept-outputs.ts`).
+ * One log entry stores the new state and removes the folded outputs, so an interrupted fold does no harm. Each fold
+ * writes the complete state, so outputs are batched until all points are done. If the Master cannot save its state, the
+ * job keeps its outputs instead (`kept-outputs.ts`).
  *
- * Invariants: one order at a time, under this leader's epoch · in order, an output is folded only when all points
- * before it are covered or skipped · the Master finishes when everything is covered or skipped, and confirmed, and all outputs are folded.
+ * Invariants:
+ * - The Master has one order at a time, under this leader's epoch.
+ * - In the mode `in-order`, an output is folded only when all points before it are done or skipped.
+ * - The Master finishes only when all points are done or skipped, the sink has confirmed them, and all outputs are
+ *   folded.
  */
 
 import { assert, must } from '../../base/assert.ts';
@@ -25,9 +29,9 @@ import type { JobView } from '../../state/model/views.ts';
 import { backOffMs } from '../dispatch/retry-backoff.ts';
 import { KeptOutputs } from './kept-outputs.ts';
 
-/** Outputs per fold. */
+/** The limit on outputs in one fold. */
 export const FOLD_OUTPUTS_MAX = 256;
-/** Bytes of outputs per fold, which are read again if the Master's host is lost. A single output may be larger. */
+/** The limit on bytes in one fold, which bounds what is read again after a crash. A single output may exceed it. */
 export const FOLD_BYTES_MAX = 256 * MIB;
 /** Time to wait for more outputs before a small fold. */
 export const FOLD_INTERVAL_MS = 1_000;
@@ -35,18 +39,21 @@ export const FOLD_INTERVAL_MS = 1_000;
 export const FOLD_BACKLOG_MAX = 1 * KIB;
 /** Consecutive crashes of a Master's host, without a fold in between, after which the job pauses. */
 export const FOLD_CRASHES_MAX = 5;
-/** Delay after an order that failed without an error of the Master, doubled each time, with jitter. */
+/** The bounds of the exponential back-off after a fold that failed through no fault of the Master's code. */
 export const FOLD_RETRY_MS_MIN = 200;
 export const FOLD_RETRY_MS_MAX = 10_000;
-/** Until its job is covered, a Master spends at most this share of the time on kept outputs that it had collected before. */
+/**
+ * A stateless Master starts over after a failure. While its job runs, it may spend at most this fraction of the time on
+ * such repetition.
+ */
 const RECOLLECT_SHARE = 0.1;
 
 /** The next step of a collection. */
 export type CollectionStep =
-  /** Nothing until this monotonic time or a change of the job; infinite if only a change helps. */
+  /** Wait until this monotonic time, which may be Infinity, or until the job changes. */
   | { readonly kind: 'wait'; readonly until: number }
   | { readonly kind: 'take' }
-  /** An order to the Master: to fold these outputs, or to finish (null). */
+  /** Ask the Master to fold these outputs, or to finish if `outputs` is null. */
   | ({ readonly kind: 'order' } & Pick<CollectOrder, 'epoch' | 'outputs' | 'kept'>);
 
 export type CollectedJob = Pick<
@@ -77,9 +84,11 @@ export class CollectionPlanner {
   #failures = 0;
   #retryAt = Number.NEGATIVE_INFINITY;
   #lastError: string | null = null;
-  /** Null if the job keeps no outputs, or if the next order needs a new instance. */
+  /**
+   * The progress of a stateless Master. It is null for other Masters, and after a failure until a new instance starts.
+   */
   #kept: KeptOutputs | null = null;
-  /** The most rows that an instance has collected. */
+  /** The most rows that any instance of the stateless Master has collected. */
   #keptRowsRecord = 0;
   #recollectAt = Number.NEGATIVE_INFINITY;
 
@@ -88,7 +97,7 @@ export class CollectionPlanner {
     this.#prng = prng;
   }
 
-  /** `backlogOf` with the mode of this Master. */
+  /** Describes the backlog of outputs that stops the job's grants; null if there is none. */
   backlog(job: CollectedJob): string | null {
     return backlogOf(job, this.#collecting, this.waiting(job));
   }
@@ -124,7 +133,7 @@ export class CollectionPlanner {
     if (ready.length === 0) return { ...order, outputs: null };
     const outputs = firstWithin(ready.slice(0, FOLD_OUTPUTS_MAX), ({ handle }) => handle.bytes, FOLD_BYTES_MAX);
     const dueAt = this.#foldedAt + FOLD_INTERVAL_MS;
-    // The first task of a job may commit dozens of small outputs per second, while those of the other tasks wait behind it.
+    // Batch small outputs even if others wait behind them, since the job's first task may commit dozens per second.
     const isTrickle =
       waiting.length < FOLD_BACKLOG_MAX / 2 && ready.every(({ handle }) => handle.bytes <= INLINE_BYTES_MAX);
     const isSmall = outputs.length < FOLD_OUTPUTS_MAX && (outputs.length === waiting.length || isTrickle);
@@ -137,18 +146,19 @@ export class CollectionPlanner {
     return this.#kept?.rows;
   }
 
-  /** A report has added `count` outputs to the job, from this point on. */
+  /** Records that a report has added `count` outputs, of which the first starts at the point `from`. */
   added({ outputs }: CollectedJob, from: Point, count: number): void {
     const first = firstFrom(outputs, from);
     this.#kept?.add(outputs.slice(first, first + count));
   }
 
-  /** The Master has collected outputs that the job keeps. */
+  /** Records that a stateless Master has collected these outputs. */
   collected(outputs: readonly Output[], orderedAt: number, now: number): void {
     const kept = must(this.#kept, 'kept outputs are collected by one instance');
     kept.collected(outputs, now - orderedAt);
     this.#foldedAt = now;
-    // A Master that runs out of memory succeeds with its first orders each time, so those must not reset its count of crashes.
+    // Only a new record resets the crash count, because a Master that runs out of memory gets through its first outputs
+    // every time.
     if (kept.rows < this.#keptRowsRecord) return;
     if (kept.rows > this.#keptRowsRecord) this.#resetErrors();
     this.#keptRowsRecord = kept.rows;
@@ -161,13 +171,13 @@ export class CollectionPlanner {
     this.#resetErrors();
   }
 
-  /** The state with the folded outputs was committed. */
+  /** Records that a fold was committed. */
   folded(now: number): void {
     this.#foldedAt = now;
     this.#resetErrors();
   }
 
-  /** A step failed. Returns whether it is retried automatically; otherwise the job must pause. */
+  /** Records a failed step. Returns true if it will be retried, and false if the job must pause. */
   failed({ culprit, error }: Omit<Extract<CollectResult, { kind: 'failed' }>, 'kind'>, now: number): boolean {
     this.#recollectAt = now + (this.#kept?.busyMs ?? 0) / RECOLLECT_SHARE;
     this.#kept = null;
@@ -176,7 +186,7 @@ export class CollectionPlanner {
     if (culprit === 'host' || culprit === 'idle') this.#crashes += 1;
     this.#retryAt = now + backOffMs(this.#prng, this.#failures, FOLD_RETRY_MS_MAX, FOLD_RETRY_MS_MIN);
     const isHopeless = culprit === 'master' || this.#crashes >= FOLD_CRASHES_MAX;
-    // After the operator resumes the job, the count starts again.
+    // Reset the counts, so that the job gets fresh attempts when the operator resumes it.
     if (isHopeless) this.#resetErrors();
     return !isHopeless;
   }
@@ -199,9 +209,9 @@ export function mayCollect({ state, reason }: Pick<JobView, 'state' | 'reason'>)
 }
 
 /**
- * Why no new points of a job are granted because of its Master; null if they are. When outputs are folded in order,
- * those after a failed point do not count: they cannot be folded before that point is retried, and the rest of the job
- * should still be completed.
+ * Describes the backlog of outputs that stops the job's grants; null if there is none. When outputs are folded in
+ * order, those after a failed point do not count. They cannot be folded until that point is retried, and the rest of
+ * the job should still run.
  */
 export function backlogOf(job: CollectedJob, collecting: CollectMode | null, outputs = job.outputs): string | null {
   if (!job.spec.collects || outputs.length < FOLD_BACKLOG_MAX) return null;
@@ -209,12 +219,12 @@ export function backlogOf(job: CollectedJob, collecting: CollectMode | null, out
   return count < FOLD_BACKLOG_MAX ? null : `its Master has ${count} outputs to fold`;
 }
 
-/** Whether the first open point has failed. */
+/** Whether the job's first unfinished point has failed. */
 function isBlocked(job: CollectedJob): boolean {
   return job.firstFailed?.start === passedEnd(job, job.spec.start);
 }
 
-/** The number of outputs without an open point before them. */
+/** Counts the outputs that precede the job's first unfinished point. */
 function countReady(job: CollectedJob, outputs: readonly Output[]): number {
   const open = passedEnd(job, job.spec.start);
   const first = outputs.findIndex(({ start }) => start >= open);

@@ -1,5 +1,6 @@
 /**
- * Collector: lets the Masters of jobs fold the outputs of their points. Runs on the leader only.
+ * Collector: feeds each job's outputs to its Master, which reduces ("folds") them into a result. It runs on the leader
+ * only.
  *
  * It takes over a job with an entry, gives one order at a time to its Master, and proposes the result. Entries carry
  * the epoch of that first entry, and the state machine rejects older ones, so a deposed leader has no effect. Errors of
@@ -23,14 +24,14 @@ import {
 } from './collection-planner.ts';
 import { masterJob, masterTypeOf, noMaster } from './master-type.ts';
 
-/** Concurrent orders to Masters on the leader. */
+/** The limit on concurrent folds, across all jobs. */
 export const FOLDS_AT_ONCE_MAX = 4;
 
 interface Watch {
   readonly job: JobId;
   /** Null if this leader does not have the Master of the job type. */
   readonly planner: CollectionPlanner | null;
-  /** The current order or entry: a new object each time, to ignore late results. Entries cannot be cancelled. */
+  /** The fold or proposal in progress. Its identity is used to ignore late results. `cancel` is null for a proposal. */
   busy: { readonly cancel: (() => void) | null } | null;
   nextStepAt: number;
 }
@@ -38,13 +39,16 @@ interface Watch {
 export interface CollectorOptions extends LeaderContext<'clock' | 'prng' | 'log' | 'stamp' | 'propose'> {
   readonly table: Pick<StateView, 'job'>;
   readonly executor: Pick<Executor, 'types' | 'takesCode' | 'fold'>;
-  /** The Master of a job that keeps its outputs may no longer be behind, which no entry would say. */
+  /**
+   * Called after each step of a stateless Master, because its backlog shrinks without a log entry that would wake the
+   * dispatcher.
+   */
   readonly stepEnded: (job: JobId) => void;
 }
 
 export class Collector {
   readonly #options: CollectorOptions;
-  /** Unfinished jobs that collect. */
+  /** The unfinished jobs whose Master collects outputs. */
   readonly #watches = new Map<JobId, Watch>();
   #ordering = 0;
 
@@ -58,7 +62,8 @@ export class Collector {
     if (!spec.collects) return;
     const watch = this.#watches.get(spec.id);
     if (state !== 'pending' && !mayCollect(job)) {
-      // A resumed job continues with the same Master, and so does the next run under the same leader.
+      // A paused or failed job keeps its watch, so that it continues with the same Master when it is resumed or
+      // retried.
       if (watch !== undefined) this.#cancel(watch);
       if (state === 'done' || state === 'cancelled') this.#watches.delete(spec.id);
       return;
@@ -69,7 +74,7 @@ export class Collector {
     this.#watches.set(spec.id, { job: spec.id, planner, busy: null, nextStepAt: 0 });
   }
 
-  /** The job has changed. */
+  /** Makes the next tick re-examine the job. */
   changed(job: JobId): void {
     const watch = this.#watches.get(job);
     if (watch !== undefined) watch.nextStepAt = 0;
@@ -102,7 +107,7 @@ export class Collector {
     return (planner === null ? backlogOf(job, null) : planner.backlog(job)) !== null;
   }
 
-  /** Returns the outputs that wait for the Master of a job, as a share of those that stop its grants. */
+  /** Returns the job's unfolded outputs as a fraction of the number at which its grants stop. */
   backlogShare(job: JobView): number {
     if (!job.spec.collects) return 0;
     return (this.#watches.get(job.spec.id)?.planner?.waiting(job) ?? job.outputs).length / FOLD_BACKLOG_MAX;
@@ -134,7 +139,7 @@ export class Collector {
         return this.#take(watch, planner, job);
       case 'order':
         if (this.#ordering >= FOLDS_AT_ONCE_MAX) return;
-        // Move it to the end, so that all jobs get their turn despite the limit.
+        // Move the job to the end of the map, so that jobs are served round robin when the limit is reached.
         this.#watches.delete(watch.job);
         this.#watches.set(watch.job, watch);
         return this.#startOrder(watch, planner, job, move);

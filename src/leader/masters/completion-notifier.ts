@@ -1,12 +1,12 @@
 /**
- * CompletionNotifier: reports the end of each run of a job, first to its Master, then to its webhook (`onDone`). The webhook
- * alone also gets the pauses that no user has asked for.
+ * CompletionNotifier: sends a *notice* when a run of a job ends, first to the job's Master and then to its webhook
+ * (`onDone`). The webhook is also notified when a job pauses itself.
  *
- * The state has the undelivered notices. When all receivers have accepted a notice, a command removes it. Until then it
- * is repeated with a growing delay, for as long as the job is kept or the pause lasts. A new leader sends it again, so
- * delivery is at least once. Its key is always the same, so that receivers can ignore duplicates.
+ * Undelivered notices are part of the replicated state, and a command removes each one once all receivers have accepted
+ * it. Until then it is retried with back-off, for as long as the job is kept or the pause lasts. A new leader sends it
+ * again, so delivery is at least once. A stable idempotency key lets receivers ignore duplicates.
  *
- * Invariant: the notices of a job are sent one after the other, ends before a pause.
+ * Invariant: a job's notices are sent one at a time, and those about ended runs precede one about a pause.
  */
 
 import { must } from '../../base/assert.ts';
@@ -25,37 +25,46 @@ import { masterTypeOf, noMaster } from './master-type.ts';
 import { noticeBody } from './notice-text.ts';
 import { type Refusal, type WebhookFailure, WebhookFailures, webhookKey } from './webhook-failures.ts';
 
-/** Concurrent notices. */
+/** The limit on notices that are being sent at once. */
 export const NOTICES_ASKING_MAX = 16;
-/** Of these, repeated ones and those for a failing webhook: unreachable receivers must not block the notices for others. */
+/** A lower limit for retries and for failing webhooks, so that unreachable receivers cannot block the others. */
 export const NOTICES_AGAIN_MAX = 8;
-/** Failed calls of a Master, about three minutes, after which Master and webhook are tried in turn. */
+/**
+ * After this many failed attempts (about three minutes), the Master and the webhook are tried alternately, so that
+ * neither blocks the other.
+ */
 export const NOTICE_TURNS_AFTER = 10;
 /** Delay between attempts, doubled each time, with jitter. */
 export const NOTICE_RETRY_MS_MIN = 500;
 export const NOTICE_RETRY_MS_MAX = 60_000;
-/** A receiver may do its work before it answers, and would do it again for each repetition. */
+/**
+ * The timeout is generous, because a receiver may do its work before it answers, and would repeat that work on each
+ * retry.
+ */
 export const WEBHOOK_TIMEOUT_MS = 30_000;
 
 /** What a notice reports. */
 interface Subject extends Pick<JobView, 'run' | 'state'> {
-  /** Number of the pause; null for the end of a run. */
+  /** The sequence number of the job's pause; null if the notice reports the end of a run. */
   readonly pause: number | null;
   readonly key: string;
 }
 
 interface Notice extends Subject {
   readonly job: JobId;
-  /** Its `webhookKey`; null without one. */
+  /** The `webhookKey` of the job's webhook; null if it has none. */
   readonly webhook: string | null;
-  /** Receivers that have not accepted it, the next one first. Empty if only the command is missing. */
+  /**
+   * The receivers that have yet to accept the notice, in order. When it is empty, only the delivery remains to be
+   * logged.
+   */
   readonly left: NoticeFailure['to'][];
-  /** Failed attempts. */
+  /** The number of consecutive failed attempts. */
   tries: number;
-  /** Of the last attempt, unless that succeeded. */
+  /** Why the last attempt failed; null if it succeeded. */
   failure: (Refusal & Pick<NoticeFailure, 'to'>) | null;
   nextTryAt: number;
-  /** A request or the command is in flight. */
+  /** True while a request, or the command that records the delivery, is in flight. */
   busy: boolean;
 }
 
@@ -75,7 +84,7 @@ export class CompletionNotifier {
     this.#options = options;
   }
 
-  /** Updates the notice for the first thing that the job has yet to report. */
+  /** Starts delivering the job's oldest undelivered notice, if it has one. */
   follow(job: JobView): void {
     const { id, namespace, overseen, options } = job.spec;
     const subject = subjectOf(job);
@@ -100,13 +109,13 @@ export class CompletionNotifier {
     if (failure === undefined) return null;
     const seesAnswers = rights.includes(HTTP);
     const error = failure.wasCalled && !seesAnswers ? hiddenCause(HTTP) : failure.error;
-    // Retry-After is part of an answer, too.
+    // The wait reveals the webhook's `Retry-After`, so it is hidden from users who may not see responses.
     const notBefore = seesAnswers ? (webhook?.notBefore ?? 0) : 0;
     const waitMs = Math.max(0, Math.max(nextTryAt, notBefore) - this.#options.clock.now());
     return { to: failure.to, error, run, state, attempts: tries, waitMs };
   }
 
-  /** The job was evicted. Its undelivered notices are lost. */
+  /** Drops the undelivered notice of an evicted job, and logs the loss. */
   forget(job: JobId): void {
     const notice = this.#notices.get(job);
     if (notice === undefined) return;
@@ -132,7 +141,9 @@ export class CompletionNotifier {
     this.#notices.clear();
   }
 
-  /** Undefined unless the next receiver is a webhook whose last request has failed. */
+  /**
+   * Returns the last failure of the notice's webhook, if that webhook is the next receiver and is currently failing.
+   */
   #failingWebhook({ left, webhook }: Notice): WebhookFailure | undefined {
     return left[0] === 'webhook' && webhook !== null ? this.#webhooks.get(webhook) : undefined;
   }
@@ -143,7 +154,7 @@ export class CompletionNotifier {
       this.#notices.delete(notice.job);
       return;
     }
-    // Move it to the end, so that all notices are sent in turn despite the limit.
+    // Move the notice to the end of the map, so that notices are sent round robin when the limit is reached.
     this.#notices.delete(notice.job);
     this.#notices.set(notice.job, notice);
     const report = reportOf(job, notice);
@@ -215,7 +226,7 @@ export class CompletionNotifier {
       if (!result.ok) return this.#scheduleRetry(notice);
       log.info({ job: id, run }, 'notice-taken');
       if (this.#notices.get(id) === notice) this.#notices.delete(id);
-      // A later notice may be waiting.
+      // Continue with the job's next notice, if it has one.
       const job = this.#options.table.job(id);
       if (job !== undefined) this.follow(job);
     });
@@ -228,17 +239,20 @@ export class CompletionNotifier {
   }
 }
 
-/** Null if the job has nothing to report. */
+/** Returns what the job's next notice reports; null if there is nothing to report. */
 function subjectOf(job: JobView): Subject | null {
   const { spec, untold, run, state } = job;
   const [end] = untold;
   if (end !== undefined) return { ...end, pause: null, key: `${spec.id}/${end.run}` };
   const pause = undeliveredPause(job);
-  // Another key than that of the run's end, which a receiver would otherwise drop as a duplicate.
+  // A pause has its own key, or the receiver would drop the later notice about the run's end as a duplicate.
   return pause === null ? null : { run, state, pause, key: `${spec.id}/pause/${pause}` };
 }
 
-/** Without the body of the answer: the URL may lead to what only the leader can reach. */
+/**
+ * Converts a webhook's response to an error, or null on success. The body is omitted, because the URL may be one that
+ * only the leader can reach.
+ */
 function refusalOf(answer: HookAnswer): Refusal | null {
   if (answer.kind !== 'answered') return { error: answer.why, wasCalled: answer.kind !== 'refused' };
   if (answer.status >= 200 && answer.status <= 299) return null;

@@ -1,6 +1,7 @@
 /**
- * The Masters of the leader, which are not called for a job that excludes their code (state/model/requirements.ts). Such a call
- * ends as if the leader lacked the Master, so it is repeated, and a leader with other code can answer it.
+ * Wraps the leader's executor, so that a Master is never called for a job whose requirements exclude the installed code
+ * (state/model/requirements.ts). Such a call fails with a retryable error, so a later leader with matching code can
+ * still serve it.
  */
 import type { JobId } from '../../base/types.ts';
 import type { Env, Executor } from '../../protocol/interfaces/env.ts';

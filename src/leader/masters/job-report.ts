@@ -8,7 +8,10 @@ import { countPoints } from '../../state/model/selection.ts';
 import type { JobView } from '../../state/model/views.ts';
 import { masterJob } from './master-type.ts';
 
-/** Reports on the given run, since the job may have been retried after it. */
+/**
+ * Builds the report on a job. The run and its state can be passed explicitly, since the job may have been retried after
+ * that run.
+ */
 export function reportOf(job: JobView, { run, state }: Pick<JobView, 'run' | 'state'> = job): JobReport {
   const { id, name, start, end } = job.spec;
   const progress = {

@@ -1,9 +1,11 @@
 /**
- * JobStarter: has the Master of a job that starts later run its `preflight` and `plan` when its time has come. Runs on the leader only.
+ * JobStarter: runs the Master's `preflight` and `plan` when a job with a delayed start becomes due. It runs on the
+ * leader only.
  *
- * The result is one entry, which the state machine applies only to a job that still waits for it. So an attempt may break off
- * anywhere, and the next leader makes another. An outage holds the job, with growing pauses between the attempts; any other error
- * pauses it. An attempt is dropped when its job is paused meanwhile, since the resume may come much later.
+ * The result is a single log entry, which is applied only if the job still waits for it. An attempt may therefore be
+ * interrupted anywhere, and the next leader repeats it. An outage is retried with back-off, and any other error pauses
+ * the job. If the job is paused during an attempt, the result is discarded, since it may be stale by the time of the
+ * resume.
  */
 
 import { unreachable } from '../../base/assert.ts';
@@ -22,17 +24,20 @@ import { OUTAGE_PAUSE_MS_MAX } from '../dispatch/outage-tracker.ts';
 import { backOffMs } from '../dispatch/retry-backoff.ts';
 import { masterJob, masterTypeOf, noMaster } from './master-type.ts';
 
-/** Starts get half of the plans that a node makes at a time, so that submits get the others. */
+/**
+ * The limit on concurrent starts. It is half of the plans that a node runs at once, which leaves the other half to
+ * submits.
+ */
 export const STARTS_AT_ONCE_MAX = 2;
 
-/** A job that only its Master and its start time keep from starting. */
+/** A job that waits only for its start time and its Master. */
 interface Starting {
   readonly job: JobView;
-  /** Among equals, jobs start in this order. */
+  /** Jobs that are due at the same time start in this order. */
   readonly sequence: number;
   /** Monotonic time of the next attempt. */
   retryAt: number;
-  /** Attempts that found an outage, since when (epoch ms), and the last reason. */
+  /** The outage that delays the start, if there is one. `since` is in epoch milliseconds. */
   held: { readonly attempts: number; readonly since: number; readonly reason: string } | null;
 }
 
@@ -43,7 +48,7 @@ export interface JobStarterOptions extends LeaderContext<'table' | 'clock' | 'pr
 export class JobStarter {
   readonly #options: JobStarterOptions;
   readonly #starting = new Map<JobId, Starting>();
-  /** These jobs wait for their start time, which is in the time of the cluster. */
+  /** These jobs wait for their start time, which is in cluster time. */
   readonly #early = new IndexedHeap<Starting>((one, other) => isBefore(one, other, startOf(one) - startOf(other)));
   /** These jobs wait for their next attempt. */
   readonly #due = new IndexedHeap<Starting>((one, other) => isBefore(one, other, one.retryAt - other.retryAt));
@@ -54,7 +59,7 @@ export class JobStarter {
     this.#options = options;
   }
 
-  /** The job was submitted or found, or its state has changed. */
+  /** Starts or stops tracking a job, depending on whether it waits for its Master. */
   follow(job: JobView): void {
     const { id } = job.spec;
     if (!awaitsStart(job)) return this.#forget(id);
@@ -64,7 +69,7 @@ export class JobStarter {
     this.#early.set(starting);
   }
 
-  /** The metadata or the code of the job has changed, so an attempt that is under way does not count. */
+  /** Discards the attempt in progress and starts over, after the job's metadata or code has changed. */
   restart(job: JobView): void {
     this.#forget(job.spec.id);
     this.follow(job);
@@ -127,7 +132,10 @@ export class JobStarter {
     };
   }
 
-  /** @param pauseAfter as it was when the attempt began. The state refuses the result if it has changed. */
+  /**
+   * @param pauseAfter the job's setting when the attempt began. The state machine refuses the result if it has changed
+   *   since.
+   */
   #handleResult(starting: Starting, result: StartResult, pauseAfter: Controls['pauseAfter']): void {
     const { log, stamp } = this.#options;
     const { id } = starting.job.spec;
@@ -157,7 +165,7 @@ export class JobStarter {
     this.#propose(starting, { kind: 'start-failed', at: this.#options.stamp(), id: starting.job.spec.id, error });
   }
 
-  /** A command that takes effect makes `follow` forget the job. */
+  /** Proposes the result of an attempt. Only failures are handled here, because on success `follow` drops the job. */
   #propose(starting: Starting, command: Command): void {
     this.#options.propose(command, (result) => {
       if (!this.#isCurrent(starting)) return;

@@ -1,10 +1,10 @@
 /**
- * KeptOutputs: what one instance of a Master without `state` and `restore` has collected. The job keeps all its outputs, and a new
- * instance collects them from the beginning.
+ * KeptOutputs: tracks the progress of a stateless Master, which has no `state` and `restore`. Its job keeps all
+ * outputs, so that a new instance of the Master can collect them from the beginning.
  *
- * The job may merge an output that was collected with one that was not. So the list of waiting outputs is copied from the job once,
- * and then follows the outputs that are added. The blob of a merged output stays readable for a while; after that the order fails,
- * and a new instance begins with the merged outputs.
+ * The job may merge an output that was collected with one that was not. This class therefore copies the job's list
+ * once, and then only adds new outputs to it. The original blobs stay readable for a while after a merge. If one is
+ * gone, the fold fails, and a new instance starts over with the merged outputs.
  *
  * Invariant: each row of the job's outputs is either collected or waiting.
  */
@@ -22,7 +22,7 @@ export class KeptOutputs {
     this.#waiting = [...outputs];
   }
 
-  /** Sorted by their points. */
+  /** The outputs that are not collected yet, sorted by their first point. */
   get waiting(): readonly Output[] {
     return this.#waiting;
   }
@@ -42,7 +42,7 @@ export class KeptOutputs {
     return this.#busyMs;
   }
 
-  /** @param outputs are those of one report, so no other output lies between them. */
+  /** Inserts the outputs of one report. They stay adjacent, since no other output can lie between them. */
   add(outputs: readonly Output[]): void {
     const [first] = outputs;
     if (first !== undefined) this.#waiting.splice(firstFrom(this.#waiting, first.start), 0, ...outputs);

@@ -1,7 +1,9 @@
 /**
- * What a webhook receives at the end of a run, or at a pause: the report as JSON, or a sentence in the format of a chat or mail gateway.
+ * Formats the body that a webhook receives when a job ends or pauses: a JSON report, or a sentence for a chat or mail
+ * gateway.
  *
- * Titles come from users, and reasons quote errors. They are plain text in each format: they mention no channel, and make no link.
+ * Titles and error texts are untrusted. Each format escapes them, so that they cannot mention a channel or create a
+ * link.
  */
 
 import { unreachable } from '../../base/assert.ts';
@@ -13,9 +15,12 @@ import type { JobReport } from '../../state/model/job-type.ts';
 import { firstOf } from '../../state/model/range-list.ts';
 import type { JobView } from '../../state/model/views.ts';
 
-/** So many failed ranges are named; the message has the command that lists all. */
+/** The number of failed ranges that a message lists. It also gives the command that lists all of them. */
 const RANGES_SHOWN = 3;
-/** Of the reason of a pause. Discord refuses messages of more than 2,000 characters, and escapes may double the length. */
+/**
+ * The reason for a pause is cut to this length. Discord refuses messages above 2,000 characters, and escaping may
+ * double the length.
+ */
 const REASON_LENGTH_MAX = 500;
 
 export interface NoticeBody {
@@ -43,7 +48,7 @@ export function noticeBody(job: JobView, report: JobReport): NoticeBody {
   }
 }
 
-/** `Welcome mail (mail) is done after 1h 2m: all 1,000 points are done.` */
+/** Returns the notice as a sentence, such as `Welcome mail (mail) is done after 1h 2m: all 1,000 points are done.` */
 export function noticeText(job: JobView, { state, run, progress }: JobReport): string {
   const { id, name } = job.spec;
   const { title } = job.annotations;
@@ -75,28 +80,28 @@ function rangesText(failed: JobView['failures']): string {
   return more > 0 ? `${shown.join(', ')} and ${grouped(more)} more ranges` : shown.join(', ');
 }
 
-/** Unknown once the job runs again, or if it never began. */
+/** Returns a phrase such as " after 1h 2m", or '' if the job never started or is running again. */
 function durationText({ startedAt, finishedAt }: JobView): string {
   if (startedAt === null || finishedAt === null) return '';
   return ` after ${secondsText((finishedAt - startedAt) / 1_000)}`;
 }
 
-/** `1000000` as `1,000,000`. */
+/** Adds thousands separators, as in `1,000,000`. */
 function grouped(count: number): string {
   return String(count).replace(/\B(?=(?:\d{3})+$)/g, ',');
 }
 
-/** The text, for a receiver that reads Markdown. */
+/** Escapes the characters that have a meaning in Markdown. */
 function markdown(text: string): string {
   return text.replace(/[\\`*_~|<>[\]#]/g, '\\$&');
 }
 
-/** Mattermost has no other way to leave `@channel` without an effect than a character of no width behind the `@`. */
+/** Disables mentions such as `@channel` with a zero-width space, since Mattermost has no escape for them. */
 function withoutMentions(text: string): string {
   return text.replaceAll('@', '@\u200b');
 }
 
-/** An Adaptive Card, which the workflow "When a Teams webhook request is received" posts. */
+/** Wraps the text in an Adaptive Card, the format that Teams webhook workflows expect. */
 function teamsCard(text: string): object {
   const content = {
     $schema: 'http://adaptivecards.io/schemas/adaptive-card.json',

@@ -6,7 +6,7 @@ import type { JobView } from '../../state/model/views.ts';
 import { masterCall } from './job-report.ts';
 import { masterTypeOf } from './master-type.ts';
 
-/** Concurrent calls of Masters on the leader. */
+/** The limit on concurrent progress calls, across all jobs. */
 export const MASTER_CALLS_MAX = 16;
 /** Minimal interval between two progress reports to a Master. */
 export const MASTER_PROGRESS_MS = 1_000;
@@ -32,7 +32,7 @@ export class ProgressNotifier {
     this.#options = options;
   }
 
-  /** The job has progressed. */
+  /** Notes that the job has progress to report to its Master. */
   progressed(job: JobId): void {
     const watch = this.#watches.get(job);
     if (watch !== undefined) watch.progressed = true;
@@ -57,7 +57,7 @@ export class ProgressNotifier {
     for (const watch of this.#watches.values()) {
       if (this.#calling >= MASTER_CALLS_MAX) return;
       if (!watch.progressed || watch.busy || now < watch.nextAt) continue;
-      // Move it to the end, so that all Masters are called in turn despite the limit.
+      // Move the job to the end of the map, so that Masters are called round robin when the limit is reached.
       this.#watches.delete(watch.job);
       this.#watches.set(watch.job, watch);
       this.#callMaster(watch, now);

@@ -1,11 +1,13 @@
 /**
- * SinkInspector: asks the sinks of exactly-once jobs what they hold, through their Masters. Runs on the leader only.
+ * SinkInspector: checks, through a job's Master, which points the sink of an exactly-once job has stored. It runs on
+ * the leader only.
  *
- * A job whose points are all worked ends only with such an answer. The answer is compared with the coverage at the time of the
- * question, and the state machine refuses it if that has changed, so a late answer or a deposed leader has no effect. While a job
- * runs, its sink is asked only for the number of changed rows.
+ * Such a job ends only after this inspection has confirmed all its acknowledged points. The result is compared with the
+ * points that were acknowledged when the inspection began. The state machine refuses it if those have changed, so a
+ * late result or a deposed leader has no effect. While the job runs, the sink is only polled for its number of changed
+ * rows.
  *
- * Invariant: a confirmation follows a question that was asked after the last acknowledgement.
+ * Invariant: a job is confirmed only by an inspection that began after its last acknowledgement.
  */
 
 import { PolarisError } from '../../base/errors.ts';
@@ -24,13 +26,16 @@ import type { JobView } from '../../state/model/views.ts';
 import { backOffMs } from '../dispatch/retry-backoff.ts';
 import { masterJob, masterTypeOf, noMaster } from './master-type.ts';
 
-/** Concurrent questions for open jobs, and as many on request. Each needs a job host. */
+/**
+ * The limit on concurrent inspections, each of which needs a job host. It applies separately to automatic and to
+ * requested ones.
+ */
 export const INSPECTIONS_MAX = 4;
-/** Interval between two counts of a running job. Each costs a log entry. */
+/** How often the sink of a running job is polled for its changed rows. Each new count costs a log entry. */
 export const COUNT_INTERVAL_MS = 5_000;
 /** Consecutive errors, other than outages, after which a job pauses. */
 export const INSPECTION_ERRORS_MAX = 3;
-/** Delay after a question without an answer, doubled each time, with jitter. */
+/** The bounds of the exponential back-off after a failed inspection. */
 export const INSPECTION_RETRY_MS_MIN = 200;
 export const INSPECTION_RETRY_MS_MAX = 10_000;
 
@@ -39,10 +44,10 @@ type Failure = Extract<Inspection, { kind: 'failed' }>;
 interface Watch {
   readonly job: JobId;
   isBusy: boolean;
-  /** Infinite if the sink does not count. */
+  /** When the changed rows are next polled; Infinity if the sink does not count them. */
   countAt: number;
   retryAt: number;
-  /** Consecutive questions without an answer, and those of them that were no outage. */
+  /** The number of consecutive failed inspections. `errors` counts only those that were not outages. */
   failures: number;
   errors: number;
   lastError: string | null;
@@ -54,9 +59,9 @@ export interface SinkInspectorOptions extends LeaderContext<'table' | 'clock' | 
 
 export class SinkInspector {
   readonly #options: SinkInspectorOptions;
-  /** Started jobs with a sink, until they have ended and are counted. */
+  /** The started jobs that have a sink. Each stays here until it has ended and its last count is taken. */
   readonly #watches = new Map<JobId, Watch>();
-  /** These jobs have changed since their last question. The one that has waited longest is first. */
+  /** The jobs that have changed since their last inspection, longest waiting first. */
   readonly #due = new Set<Watch>();
   #asking = 0;
   #requests = 0;
@@ -66,7 +71,7 @@ export class SinkInspector {
     this.#options = options;
   }
 
-  /** The job has progressed, or its state has changed. */
+  /** Schedules an inspection, after the job has made progress or changed its state. */
   changed(id: JobId): void {
     const job = this.#options.table.job(id);
     if (job === undefined || job.sink === null || job.startedAt === null) return;
@@ -84,7 +89,7 @@ export class SinkInspector {
     this.#watches.delete(id);
   }
 
-  /** Why a job that is worked does not end; null if it is about to. */
+  /** Describes the error that keeps the sink from confirming a job whose points are all done; null if there is none. */
   blockedReason(id: JobId): string | null {
     const job = this.#options.table.job(id);
     const error = this.#watches.get(id)?.lastError ?? null;
@@ -93,7 +98,10 @@ export class SinkInspector {
       : `waits for its sink to confirm it: ${error}`;
   }
 
-  /** Asks the sink of a finished job again, and commits the answer. `done` gets the points that it holds. */
+  /**
+   * Inspects the sink of a finished job at a user's request, and commits the result. `done` gets the ranges that the
+   * sink has stored.
+   */
   request(id: JobId, done: Done<readonly Range[]>, by?: Requester): void {
     const refuse = (error: PolarisError) => done({ ok: false, error });
     const job = this.#options.table.job(id);
@@ -148,7 +156,10 @@ export class SinkInspector {
     });
   }
 
-  /** A count that fails is not repeated before the next progress. */
+  /**
+   * Polls the sink's number of changed rows, and logs it if it is new. A failed poll is retried only after further
+   * progress.
+   */
   #count(watch: Watch, job: JobView, done: () => void): void {
     const { clock, propose, stamp } = this.#options;
     const known = job.sink;
@@ -170,7 +181,7 @@ export class SinkInspector {
     done: (failure: Failure | PolarisError | null, held?: readonly Range[]) => void,
   ): void {
     const { propose, stamp, log } = this.#options;
-    // The view changes, and these values do not.
+    // Capture these values now, because `job` is a live view that may change during the inspection.
     const { spec, coverage, coveredPoints } = job;
     const losses = job.sink?.losses ?? 0;
     this.#ask(job, true, (inspection) => {
@@ -198,7 +209,7 @@ export class SinkInspector {
         done(found.kind === 'failed' || table.protocol >= SINCE.sqlRows ? found : { ...found, details: undefined }),
       );
     }
-    // Another leader may have it.
+    // A missing Master counts as an outage and is retried, because another leader may have it.
     const error = noMaster(job.spec, 'with inspectSink()');
     done({ kind: 'failed', isOutage: true, error });
   }
@@ -226,7 +237,7 @@ function whyNotAsked({ spec, sink, finishedAt, state }: JobView): string | null 
   return 'when the job was submitted, its type had no inspectSink(), or a member of the cluster was not upgraded';
 }
 
-/** The covered points that are not held, without gaps of the job at their ends. */
+/** Returns the acknowledged ranges that the sink lacks, each trimmed to points that belong to the job. */
 export function lostRanges(
   { spec, covered }: Pick<JobView, 'spec'> & { readonly covered: Iterable<Range> },
   held: readonly Range[],

@@ -1,26 +1,33 @@
 /**
- * WebhookFailures: the webhooks whose last request has failed, by namespace and URL. Each namespace has its own rules and secrets.
+ * WebhookFailures: remembers the webhooks whose last request has failed.
  *
- * Many jobs post to one channel. When it asks one of them to wait, all wait; and while it fails, the first notices of further jobs
- * must not take the places of those for receivers that work.
+ * Many jobs may post to one webhook. If it asks one of them to wait, all of them wait. While it fails, even first
+ * attempts count as retries, so that they cannot crowd out receivers that work.
+ *
+ * The key includes the namespace, because each namespace has its own outbound rules and secrets.
  */
 
-/** After this time without a request, which is longer than any delay between attempts, a URL has no notices left. */
+/**
+ * A failure is forgotten after this time. It exceeds the longest back-off, so by then the webhook has no notices left.
+ */
 const FORGET_MS = 5 * 60_000;
 
 /** Why a receiver has not accepted a notice. */
 export interface Refusal {
   readonly error: string;
-  /** The error is the result of a request to a webhook, and not for every reader. */
+  /**
+   * Whether the error comes from a real request, in which case only users with the right to send HTTP requests may see
+   * it.
+   */
   readonly wasCalled: boolean;
 }
 
 export interface WebhookFailure extends Refusal {
-  /** Monotonic ms before which it wants no request. */
+  /** The monotonic time before which the webhook must not be called. */
   readonly notBefore: number;
 }
 
-/** A namespace has no spaces. */
+/** Builds a key that is unambiguous, because a namespace cannot contain a space. */
 export function webhookKey(namespace: string, url: string): string {
   return `${namespace} ${url}`;
 }
@@ -32,7 +39,7 @@ export class WebhookFailures {
     return this.#byKey.get(key);
   }
 
-  /** Answers to requests that were under way together do not shorten each other's wait. */
+  /** Records a failure. If concurrent requests were told different waits, the longest one applies. */
   failed(key: string, refusal: Refusal, notBefore: number): void {
     if (notBefore >= (this.#byKey.get(key)?.notBefore ?? notBefore)) this.#byKey.set(key, { ...refusal, notBefore });
   }

@@ -1,12 +1,15 @@
 /**
- * JobCoordinator: drives the partitions of one job, on the leader. It orders loads and steps, proposes the steps, and moves
- * partitions.
+ * JobCoordinator: drives the partitions of one job, on the leader.
  *
- * A partition moves while its owner goes on: the receiver loads its keys, loads what was committed meanwhile, and only then one
- * entry makes it the owner. All else is in memory, and the next leader begins without it.
+ * It sends workers two kinds of order. A *load* reads a partition's keys from its changelog. A *step* applies the next
+ * outputs to the keys, and the coordinator proposes its result.
  *
- * Invariant: a worker has at most one load and one step under way, a step until its entry is applied. So under load steps grow,
- * and their number does not.
+ * A partition moves while its owner keeps working: the receiver loads the keys, then loads what was committed
+ * meanwhile, and only then does a log entry make it the owner. Moves in progress are not replicated, so a new leader
+ * plans them again.
+ *
+ * Invariant: a worker has at most one load and one step in progress, and a step lasts until its entry is applied. Under
+ * load, steps therefore get larger, not more numerous.
  */
 
 import { must } from '../../base/assert.ts';
@@ -31,23 +34,29 @@ import { type Candidate, planMoves } from './placement.ts';
 import { TaskAffinity } from './task-affinity.ts';
 import { WarmUp } from './warm-up.ts';
 
-/** An order without an answer is sent again: as often as a keep-alive. */
+/** An unanswered order is resent at this interval. */
 const REPEAT_MS = 500;
 /** Delay after a failed order, doubled each time. */
 const RETRY_MS_MIN = 50;
 const RETRY_MS_MAX = 5_000;
 /** Consecutive crashes of the job's process on one worker, without a step in between, after which the job pauses. */
 export const HOST_CRASHES_MAX = 5;
-/** Loads up to the end of the changelog before a receiver becomes the owner: the second has what changed during the first. */
+/**
+ * How many loads a receiver makes before it becomes the owner. The second one catches up with the changes during the
+ * first.
+ */
 const WARM_UP_LOADS = 2;
-/** The part of all partitions that moves to one worker at a time, so that a drain takes about as long with any number. */
+/**
+ * The fraction of a job's partitions that moves to one worker at a time. A drain thus takes equally many rounds for any
+ * partition count.
+ */
 const MOVING_SHARE = 1 / 32;
 
 type Order = LoadOrder | StepOrder;
 
 interface Sent {
   readonly order: Order;
-  /** A load that does not reach the end of the changelog. */
+  /** True for a partial load, which stops before the end of the changelog. */
   readonly isPiece: boolean;
   readonly orderedAt: number;
   sentAt: number;
@@ -57,12 +66,12 @@ interface Sent {
 interface Holder {
   readonly id: NodeId;
   readonly incarnation: Incarnation;
-  /** By partition: the epoch under which its keys were loaded. */
+  /** For each loaded partition, the ownership epoch under which it was loaded. */
   readonly loaded: Map<number, number>;
   /** Unanswered orders. */
   readonly orders: Map<Order['type'], Sent>;
   isCommitting: boolean;
-  /** It has answered a load, so the code of the job is running there. */
+  /** Whether the worker has completed a load, which shows that the job's code is running there. */
   isWarm: boolean;
   failures: number;
   crashes: number;
@@ -82,7 +91,7 @@ export interface JobCoordinatorOptions extends LeaderContext<'table' | 'clock' |
   /** Whether a worker is about to end, so that its partitions have only seconds to move. */
   readonly isStopping: (worker: NodeId) => boolean;
   readonly send: (to: NodeId, message: PartitionOrder) => void;
-  /** Asks for `drive` at the end of the turn. */
+  /** Schedules a call of `drive` at the end of the turn. */
   readonly changed: () => void;
 }
 
@@ -130,7 +139,7 @@ export class JobCoordinator {
       : `its partitions have ${job.outputs.length} outputs to apply`;
   }
 
-  /** The worker has ended, or has no partitions left. */
+  /** Forgets a worker whose session has ended, or that has no partitions left. */
   forget(worker: NodeId): void {
     this.affinity.forget(worker);
     this.#holders.delete(worker);
@@ -203,12 +212,12 @@ export class JobCoordinator {
     return fullnessOf(changes) >= 1 || fullnessOf(results) >= 1;
   }
 
-  /** Whether partitions are loaded: also before the first row, so that it finds them ready. */
+  /** Whether the partitions should be loaded. That includes a pending job, so that they are ready for its first row. */
   get #isActive(): boolean {
     return this.job.state === 'pending' || mayCollect(this.job);
   }
 
-  /** All rows that exist are applied. */
+  /** Whether the partitions have applied all input rows so far. */
   get #isIdle(): boolean {
     const { taskCount, outputs, frontier, end } = this.job;
     return taskCount === 0 && outputs.length === 0 && frontier >= end;
@@ -218,7 +227,7 @@ export class JobCoordinator {
     const { table, stamp, propose, changed } = this.#options;
     const prepared = new Map<NodeId | null, number[]>();
     for (const [partition, move] of this.#moves) {
-      // A partition that stands still anyway gains nothing by a warm-up.
+      // A partition that is unowned or inactive moves without a warm-up, since there is no work to interrupt.
       const isInUse = this.#isActive && this.view.list[partition]!.owner !== null;
       if (move.isProposed || (move.loadsLeft > 0 && isInUse)) continue;
       move.isProposed = true;
@@ -281,7 +290,8 @@ export class JobCoordinator {
     for (const partition of arriving) {
       const { owner } = view.list[partition]!;
       if (owner === null || this.#options.isStopping(owner)) continue;
-      // An empty piece starts the worker's processes. One with rows would be read after that, when the job may be busy.
+      // Start the worker's processes with an empty load. Rows in it would be read only after the start-up, when the job
+      // may be busy again.
       if (!holder.isWarm)
         return this.#order(holder, pieceOrder(job, view, partition, view.changes.rows[partition]!.start), true);
       const { warmUp } = must(this.#moves.get(partition), 'a partition that arrives is moving');
@@ -340,7 +350,7 @@ export class JobCoordinator {
     if (culprit === 'node') return;
     holder.loaded.clear();
     if (++holder.crashes < HOST_CRASHES_MAX) return;
-    // After the operator resumes the job, the count starts again.
+    // Reset the counts, so that the job gets fresh attempts when the operator resumes it.
     holder.crashes = 0;
     holder.failures = 0;
     propose({ kind: 'partitions-failed', at: stamp(), job, error: `${holder.id}: ${error}` }, () => {});

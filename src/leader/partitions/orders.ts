@@ -1,5 +1,6 @@
 /**
- * The orders for owners of partitions, made from the replicated state. Pure.
+ * Builds the load and step orders for the owners of partitions (job-coordinator.ts), as pure functions of the
+ * replicated state.
  */
 import { MIB } from '../../base/units.ts';
 import {
@@ -17,16 +18,19 @@ import { coveredEnd, hasAllOutputs } from '../../state/partitions/positions.ts';
 import { slicesOf } from '../../state/streams/slices.ts';
 import { firstWithin } from '../masters/collection-planner.ts';
 
-/** Outputs of one step, which its owner holds in memory with their results. A single output may be larger. */
+/**
+ * The limit on the input of one step, which the owner holds in memory together with its results. A single output may
+ * exceed it.
+ */
 export const STEP_BYTES_MAX = 8 * MIB;
-/** Keys of the partitions that finish in one step, since `finish` may return a row for each. */
+/** The limit on keys that are finalized in one step, since `finish` may return a row for each key. */
 const FINISH_KEYS_MAX = 100_000;
-/** Slices in one order: all that one partition can have, 1 MB. */
+/** The limit on changelog slices in one order, about 1 MB. Any single partition fits within it. */
 const LOAD_SLICES_MAX = LOG_CHUNKS_MAX;
 
 export type Unaddressed<Order> = Order extends unknown ? Omit<Order, 'incarnation' | 'nonce'> : never;
 
-/** For as many of the partitions as fit into one message. */
+/** Builds an order that loads as many of these partitions as fit into one message. */
 export function loadOrder(job: JobView, view: PartitionsView, numbers: readonly number[]): Unaddressed<LoadOrder> {
   const parts: LoadPart[] = [];
   let count = 0;
@@ -39,7 +43,10 @@ export function loadOrder(job: JobView, view: PartitionsView, numbers: readonly 
   return { type: 'load-partitions', job: keyedJob(job, view), parts };
 }
 
-/** The rows of one partition's changelog below `end`. It names all of them, since only the receiver knows which it has. */
+/**
+ * Builds an order that loads one partition's changelog up to `end`. It lists all rows from the start, and the receiver
+ * skips those that it has.
+ */
 export function pieceOrder(job: JobView, view: PartitionsView, partition: number, end: number): Unaddressed<LoadOrder> {
   const changes = { start: view.changes.rows[partition]!.start, end };
   const slices = slicesOf(slicesOfPartition(view.changes, partition), changes);
@@ -47,7 +54,10 @@ export function pieceOrder(job: JobView, view: PartitionsView, partition: number
   return { type: 'load-partitions', job: keyedJob(job, view), parts: [part] };
 }
 
-/** The next step of these partitions, for those that are furthest behind; null if they have nothing to do. */
+/**
+ * Builds the next step, which starts at the partitions that are furthest behind. Returns null if there is nothing to
+ * do.
+ */
 export function stepOrder(
   job: JobView,
   view: PartitionsView,

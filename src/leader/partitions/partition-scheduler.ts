@@ -1,8 +1,8 @@
 /**
- * PartitionScheduler: the leader's side of the partitions of all open jobs, for one term.
+ * PartitionScheduler: manages the partitions of all open jobs, for one term of the leader.
  *
- * It passes events and answers to the coordinator of each job, says which workers can own partitions, and tells the task dispatcher
- * when tasks would be in the way of steps.
+ * It routes events and workers' answers to each job's coordinator, and decides which workers can own partitions. It
+ * also gives the task dispatcher back-pressure, and a preference for workers that already run the job's code.
  */
 
 import { addCount } from '../../base/maps.ts';
@@ -17,15 +17,18 @@ import { PARTITION_BACKLOG_MAX } from '../../state/partitions/positions.ts';
 import { JobCoordinator, type JobCoordinatorOptions } from './job-coordinator.ts';
 import type { Availability, Candidate } from './placement.ts';
 
-/** A worker whose session ended gets partitions of others only after this time, in case it crashes again. */
+/**
+ * After a worker's session has ended, no partition is moved to it from another owner for this long, in case it crashes
+ * again.
+ */
 export const RETURN_DELAY_MS = 5_000;
-/** Drains and silence have no event, so placement is also checked this often. */
+/** Placement is also checked at this interval, because no event signals that a worker drains or falls silent. */
 const PLACE_EVERY_MS = 100;
 
 export interface PartitionSchedulerOptions extends Omit<JobCoordinatorOptions, 'changed'> {
   readonly wake: () => void;
   readonly availabilityOf: (worker: WorkerView) => Availability;
-  /** The answers of `isBehind` or `isCold` for this job may have changed. */
+  /** Called when the result of `isBehind` or `isCold` may have changed for this job. */
   readonly mayGrant: (job: JobId) => void;
 }
 
@@ -34,7 +37,7 @@ export class PartitionScheduler {
   readonly #coordinators = new Map<JobId, JobCoordinator>();
   /** Jobs to drive at the end of this turn. */
   readonly #changed = new Set<JobId>();
-  /** When the sessions of the last RETURN_DELAY_MS ended. */
+  /** When each worker's last session ended. Entries are kept for RETURN_DELAY_MS. */
   readonly #endedAt = new Map<NodeId, number>();
   #placeAt = Number.NEGATIVE_INFINITY;
 
@@ -45,7 +48,7 @@ export class PartitionScheduler {
 
   applied(event: StateEvent): void {
     const { table, clock } = this.#options;
-    // A new coordinator has the keys loaded again, and ignores the answers of the former code.
+    // New code gets a new coordinator, which reloads the keys and ignores answers from the previous code.
     if (event.kind === 'job-submitted' || event.kind === 'code-set') this.#follow(table.job(event.job));
     if (this.#coordinators.size === 0) return;
     if (event.kind === 'task-progressed') this.#coordinators.get(event.job)?.affinity.completed(event.worker);
@@ -77,7 +80,7 @@ export class PartitionScheduler {
     return job.spec.partitions !== undefined && job.outputs.length >= PARTITION_BACKLOG_MAX;
   }
 
-  /** Whether a task of the job is better left to other workers. */
+  /** Whether the job's next task should go to other workers, which already run its code (task-affinity.ts). */
   isCold(worker: NodeId, job: JobView): boolean {
     const { table, availabilityOf, clock } = this.#options;
     const coordinator = this.#coordinators.get(job.spec.id);
@@ -85,7 +88,7 @@ export class PartitionScheduler {
     const warm = coordinator.warmWorkers().filter((id) => {
       const other = table.worker(id);
       const isOfJob = (epoch: number) => job.tasks.some((task) => task.epoch === epoch);
-      // One whose slots are all taken by other jobs may keep them for long.
+      // Do not prefer a worker whose slots are all taken by other jobs, since it may stay busy for long.
       const hasSlot = other !== undefined && (other.leaseCount < other.slots || other.epochs.some(isOfJob));
       return hasSlot && availabilityOf(other) === 'ready';
     });
@@ -93,7 +96,7 @@ export class PartitionScheduler {
     return preferred.length > 0 && !preferred.includes(worker);
   }
 
-  /** Partitions of all jobs. */
+  /** Counts the partitions that each worker owns, across all jobs. */
   countByOwner(): ReadonlyMap<NodeId, number> {
     const counts = new Map<NodeId, number>();
     for (const { view } of this.#coordinators.values()) {
@@ -102,7 +105,7 @@ export class PartitionScheduler {
     return counts;
   }
 
-  /** Orders are repeated, and retries begin, by time alone. */
+  /** Marks all jobs to be driven, because resends and retries become due without any event. */
   tick(): void {
     for (const job of this.#coordinators.keys()) {
       this.#changed.add(job);
@@ -110,7 +113,7 @@ export class PartitionScheduler {
     }
   }
 
-  /** Called at the end of a turn. */
+  /** Rebalances if that is due, and drives the jobs that have changed. The leader calls this at the end of a turn. */
   flush(): void {
     if (this.#coordinators.size === 0) return this.#changed.clear();
     const now = this.#options.clock.now();
@@ -144,7 +147,7 @@ export class PartitionScheduler {
       const { spec, startedAt, waitsFor, submitter } = coordinator.job;
       if (spec.awaits !== undefined) continue;
       const isHeld = waitsFor !== null || submitter !== null || (spec.options.at ?? 0) > stamp();
-      // No process is started for a job that may wait for days.
+      // Do not place a job that cannot start yet, because its processes might sit idle for days.
       if (startedAt === null && isHeld && coordinator.view.list.every(({ owner }) => owner === null)) continue;
       const canRun = (worker: WorkerView): boolean =>
         offersFor(worker, spec) &&

@@ -1,39 +1,41 @@
 /**
- * Placement: which worker gets a partition next. Pure.
+ * Plans how a job's partitions are balanced over the workers, as a pure function.
  *
- * Each worker has a share of the partitions of a job in proportion to its slots. A partition moves from the worker furthest above
- * its share to the one furthest below, while they differ by more than one. So a join moves only what the new worker gets, and a
- * departure only what the old one had.
+ * Each worker has a share of the partitions of a job in proportion to its slots. A partition moves from the worker
+ * furthest above its share to the one furthest below, while they differ by more than one. So a join moves only what the
+ * new worker gets, and a departure only what the old one had.
  */
 import type { NodeId } from '../../base/types.ts';
 
-/** A silent worker keeps its partitions and its share, and gets no further ones. One that is leaving has no share. */
+/** A `silent` worker keeps its partitions but gets no more. A `leaving` worker must give up all of them. */
 export type Availability = 'ready' | 'silent' | 'leaving';
 
 export interface Candidate {
   readonly id: NodeId;
   readonly slots: number;
   readonly availability: Availability;
-  /** Partitions that it owns of all jobs; among equals, the one with the fewest gets the next. */
+  /** The number of partitions that the worker owns across all jobs. Ties go to the worker with the fewest. */
   readonly load: number;
-  /** Partitions with an owner that may begin to move to it now. */
+  /** How many partitions may start moving to this worker from other owners now. */
   readonly room: number;
 }
 
 export interface Placed {
-  /** The owner, or the worker to which it is moving. */
+  /** The partition's owner, or its destination if it is moving. */
   readonly worker: NodeId | null;
   readonly isMoving: boolean;
 }
 
 export interface Move {
   readonly partition: number;
-  /** Null: its owner is leaving, and no worker can take it. */
+  /** The destination; null if the owner is leaving and no worker can take the partition. */
   readonly to: NodeId | null;
 }
 
 interface Account extends Candidate {
-  /** Partitions above its share, times the slots of all, so that it is an integer. */
+  /**
+   * How many partitions the worker has above its share, multiplied by the total number of slots to keep it an integer.
+   */
   surplus: number;
   room: number;
   readonly movable: number[];
@@ -61,7 +63,8 @@ export function planMoves(partitions: readonly Placed[], candidates: readonly Ca
 
   const moves: Move[] = [];
   const neediest = (): Account => ready.reduce((best, next) => (goesFirst(next, best) ? next : best));
-  // A move that has to wait is counted all the same, so that its partition does not go elsewhere meanwhile.
+  // A move that must wait for room still counts for its destination, so that the partition is not sent elsewhere
+  // meanwhile.
   const move = (partition: number, to: Account, mayWait: boolean): void => {
     to.surplus += totalSlots;
     if (!mayWait || to.room-- > 0) moves.push({ partition, to: to.id });

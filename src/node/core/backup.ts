@@ -1,5 +1,6 @@
 /**
- * Backup: the state of a cluster at one index as one file, and the first disk of a cluster that is restored from it.
+ * Backups: encodes the cluster's state at one log index as a file, and builds the initial store of a cluster that is
+ * restored from it.
  *
  * Layout, big-endian: magic, 8 bytes | format u32 | length of the header u32 | header as JSON | image | SHA-256 of all
  * previous bytes. The image has the format of snapshots. The format number comes before all parts that may change.
@@ -7,8 +8,9 @@
  * A restored cluster has a new id, and does not accept the nodes, workers and data directories of the old one. Its log
  * begins far above the index of the backup, because the old cluster granted further epochs after it.
  *
- * Invariants: `decodeBackup` returns complete backups only · a restored cluster never grants an epoch that the old one may
- * have granted.
+ * Invariants:
+ * - `decodeBackup` returns complete backups only.
+ * - A restored cluster never grants an epoch that the old one may have granted.
  */
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
@@ -35,14 +37,17 @@ import {
   Roster,
 } from './membership/roster.ts';
 
-/** The header has a few ids and numbers. */
+/** A generous bound for the header, which has only a few ids and numbers. */
 export const BACKUP_HEADER_BYTES_MAX = 64 * KIB;
 
 export interface BackupHeader {
   readonly clusterId: ClusterId;
   readonly index: LogIndex;
   readonly term: Term;
-  /** When the leader made it, or the time of the last entry of a stopped node; epoch ms. */
+  /**
+   * When the backup was made, in epoch milliseconds. For a backup of a stopped node, it is the time of the last log
+   * entry.
+   */
   readonly at: number;
 }
 
@@ -53,19 +58,22 @@ export interface Backup extends BackupHeader {
 
 /** The first node of the restored cluster, and its only voter until others join. */
 export interface RestoreTarget {
-  /** A new id. */
+  /** The id of the restored cluster, which must differ from that of the backup. */
   readonly clusterId: ClusterId;
   readonly id: NodeId;
   readonly instanceId: InstanceId;
   /** The address that other nodes connect to. */
   readonly address: Address;
-  /** The last index of another cluster that was restored from the same backup, whose epochs must not be granted again either. */
+  /**
+   * The new log starts above this index too. It keeps a second restore of one backup from reusing the epochs of the
+   * first.
+   */
   readonly above: LogIndex;
 }
 
 /** Version of this layout. Backups with another version are refused. */
 export const BACKUP_FORMAT = 1;
-/** Followed by the number of the format, in all formats. */
+/** Every backup starts with these bytes, followed by the number of its format. */
 export const BACKUP_MAGIC = Buffer.from('PLRSBKUP', 'latin1');
 export const BACKUP_FORMAT_AT = BACKUP_MAGIC.length;
 const LENGTH_AT = BACKUP_FORMAT_AT + 4;
@@ -112,7 +120,11 @@ export function decodeBackup(file: Uint8Array): Backup {
   return { ...header, image: new Uint8Array(bytes.subarray(imageAt, hashAt)) };
 }
 
-/** The state machine as it was when the backup was made. @throws PolarisError BAD_BACKUP */
+/**
+ * The state machine as it was when the backup was made.
+ *
+ * @throws PolarisError BAD_BACKUP
+ */
 export function tableOf({ index, image }: Backup): StateMachine {
   return asBackupError(() => {
     const table = new StateMachine();
@@ -122,11 +134,11 @@ export function tableOf({ index, image }: Backup): StateMachine {
 }
 
 /**
- * The backup of what one voter has stored; null if it has no state.
+ * Builds a backup from a stopped voter's store. Returns null if the store has no state.
  *
- * All entries are applied, since the stored commit index lags behind what was acknowledged. An entry that was never committed
- * then takes effect too, which its client had to expect: it got no answer. The roster stays that of the snapshot, since a restore
- * takes over no member.
+ * All entries are applied, because the stored commit index may lag behind what was acknowledged. An uncommitted entry
+ * may thus take effect, which is allowed, since its client never learnt the outcome. Membership changes are skipped,
+ * because a restore keeps no members.
  *
  * @throws PolarisError LOG_DAMAGED, PROTOCOL_MISMATCH
  */
@@ -140,7 +152,7 @@ export function backupOfLog({ clusterId, snapshot, entries }: StoreContents): Ba
   for (const entry of entries) {
     const { payload } = openRecord(entry.record);
     const bytes = commandIn(payload, decodeMemberChange(payload));
-    // The state of protocol version 1 has no clock.
+    // Take the time from the commands, because under protocol version 1 the state has no clock.
     const command = bytes.length === 0 ? null : decodeCommand(bytes, PROTOCOL);
     if (command !== null && 'at' in command) at = command.at;
     if (entry.index <= snapshot.meta.index) continue;
@@ -150,13 +162,13 @@ export function backupOfLog({ clusterId, snapshot, entries }: StoreContents): Ba
   return { clusterId, index: table.appliedIndex, term, at, image: encodeImage(image.roster, table.snapshot()) };
 }
 
-/** The blobs that a state refers to. They are stored next to the log, and not in its backup. */
+/** The blobs that a state refers to. A backup does not contain them. */
 export interface ReferencedBlobs {
   readonly datasets: number;
   readonly streams: number;
-  /** Jobs with a dataset as input, with sent code, outputs or a result. */
+  /** The number of jobs that refer to a blob: an input, sent code, outputs or a result. */
   readonly jobs: number;
-  /** Schedules with sent code. */
+  /** The number of schedules with sent code. */
   readonly schedules: number;
   /** Length of each blob. */
   readonly bytes: ReadonlyMap<BlobHash, number>;
@@ -185,7 +197,11 @@ export function referencedBlobs(table: StateView): ReferencedBlobs {
   return { datasets, streams, jobs, schedules: scheduled.length, bytes };
 }
 
-/** What the first node of the restored cluster writes to its disk. @throws PolarisError BAD_BACKUP */
+/**
+ * What the first node of the restored cluster writes to its disk.
+ *
+ * @throws PolarisError BAD_BACKUP
+ */
 export function restoreBatch(backup: Backup, target: RestoreTarget, absent?: AbsentBlobs): StoreBatch {
   const { clusterId, id, instanceId, address, above } = target;
   const { index: oldIndex, term, at } = backup;
@@ -195,7 +211,7 @@ export function restoreBatch(backup: Backup, target: RestoreTarget, absent?: Abs
   const members = [{ id, instanceId, address }];
   const table = asBackupError(() => {
     const old = decodeImage(backup.image);
-    // No member is taken over, but a roster that cannot be read means that the backup is damaged.
+    // Decode the roster only to detect a damaged backup. Its members are not used.
     new Roster().restore(old.roster);
     return restoreState(oldIndex, old.table, at, absent);
   });

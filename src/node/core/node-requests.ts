@@ -1,5 +1,5 @@
 /**
- * Node requests: what HTTP handlers may ask of a node, as `NodeApi` describes it.
+ * NodeRequests: implements `NodeApi`, the interface through which HTTP handlers use a node.
  *
  * A request is answered by the part of the node that knows the answer. Most changes become one command, which only the
  * leader proposes; every other node answers NO_LEADER, and the HTTP layer forwards the request.
@@ -58,22 +58,22 @@ export interface Leadership {
   readonly members: MembershipController;
 }
 
-/** The node, as far as requests need it. */
+/** The parts of the node that requests need. */
 export interface RequestContext {
   readonly env: Env;
   readonly config: NodeConfig;
   readonly instanceId: InstanceId;
   readonly membership: Membership;
   readonly phase: () => NodePhase;
-  /** Null before the cluster is formed, and on a worker-role node. */
+  /** Returns null before the cluster is formed, and on a worker-role node. */
   readonly replica: () => Replica | null;
-  /** Null where this node does not lead. */
+  /** Returns null unless this node is the leader. */
   readonly leadership: () => Leadership | null;
   readonly leaderId: () => NodeId | null;
   /** The highest protocol version that a member has announced. */
   readonly versionOf: (id: NodeId) => number | undefined;
   readonly voterClocks: VoterClocks;
-  /** Runs one event of the node. */
+  /** Runs a function as one turn of the node, after which pending writes and messages are flushed. */
   readonly turn: (run: () => void) => void;
 }
 
@@ -127,7 +127,8 @@ export class NodeRequests implements NodeApi {
         const role = memberRole(id, leader, raft);
         return { id, address, role, matchIndex, ...unreachable, ...(version !== undefined && { version }) };
       }),
-      // On demand: there may be thousands, and each request between nodes asks for the id or the members.
+      // The list is built lazily, because there may be thousands of workers and most callers need only the id or the
+      // members.
       get workers() {
         const workers = replica === null ? [] : [...replica.table.workers()];
         return workers.map(({ id, slots, epochs }) => ({ id, slots, busy: Math.min(slots, epochs.length) }));
@@ -180,7 +181,7 @@ export class NodeRequests implements NodeApi {
     this.#waiting.add(answer);
   }
 
-  /** Answers the requests that wait for a leader: there is one, or this node stops and will not learn of one. */
+  /** Completes the requests that wait for a leader. `found` is false if this node is stopping. */
   leaderFound(found: boolean): void {
     for (const answer of [...this.#waiting]) answer(found);
   }
@@ -189,7 +190,7 @@ export class NodeRequests implements NodeApi {
     const object = request.kind === 'add' ? request.member.id : request.kind === 'transfer' ? request.to : request.id;
     const action = `cluster ${request.kind}` as const;
     if (request.kind === 'transfer') {
-      // A leader that hands over commits nothing any more.
+      // Write the audit record first, because a leader accepts no proposals during a transfer.
       const isChange = object !== this.id && this.#node.replica()?.basicStatus().voters.includes(object) === true;
       this.#record({ action, object }, isChange ? by : undefined, done, () => {
         this.#lead(done, ({ members }) => members.change(request, done));
@@ -197,7 +198,7 @@ export class NodeRequests implements NodeApi {
       return;
     }
     this.#lead(done, ({ leader, members }) => {
-      // In the entry of the change itself: a leader that removes itself could add no other.
+      // The audit record goes into the same entry, because a leader that removes itself cannot append another.
       const record = this.#isAudited(by)
         ? encodeCommand({ kind: 'record-change', at: leader.clock.stamp(), action, object, by })
         : undefined;
@@ -248,7 +249,7 @@ export class NodeRequests implements NodeApi {
 
   change(change: Change, done: Done<Outcome>, by?: Requester): void {
     const answer: Done<Outcome> = (result) => {
-      // The retry of an open job emits no event, because its state stays the same.
+      // Notify the leader directly, because retrying an open job emits no event.
       if (result.ok && change.kind === 'retry-job') this.#node.leadership()?.leader.jobRetried(change.id);
       done(result);
     };
@@ -284,7 +285,7 @@ export class NodeRequests implements NodeApi {
   appendRows(group: AppendGroup, done: Done<readonly AppendOutcome[]>): void {
     this.#lead(done, ({ leader, replica }) => {
       const refusal = replica.refusalOf({ kind: 'append-rows', at: 0, groups: [group] });
-      // Checked alone, since one entry has the groups of many nodes.
+      // Validate the group before it is batched, so that an invalid one cannot fail the appends of other clients.
       if (refusal !== null) done({ ok: false, error: refusal });
       else leader.appends.add(group, done);
     });
@@ -380,7 +381,10 @@ export class NodeRequests implements NodeApi {
     return table !== undefined && needsApproval(spec, this.types, table);
   }
 
-  /** A token for all job types may submit the user's own `sql`, so no node that has the bundled one may get the job. */
+  /**
+   * Marks a job whose type is the user's own but has a bundled type's name, such as `sql`. The bundled type needs more
+   * rights, so the mark keeps the job from nodes that would run that one.
+   */
   #marked<S extends ScheduledSpec>(spec: S): S {
     const hasTokens = (this.#node.replica()?.table.tokenCount ?? 0) > 0;
     const isMarked = hasTokens && this.#protocol >= SINCE.declaredTypes && isOwnType(spec.name, this);
@@ -395,7 +399,7 @@ export class NodeRequests implements NodeApi {
     return by !== undefined && this.#protocol >= SINCE.audit;
   }
 
-  /** Adds a change without a command of its own to the audit log, then continues. */
+  /** Writes an audit record for an action that has no log command of its own, and then calls `next`. */
   #record(
     change: Pick<CommandOf<'record-change'>, 'action' | 'object'>,
     by: Requester | undefined,

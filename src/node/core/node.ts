@@ -2,11 +2,13 @@
  * Node: one member of a cluster, voter or worker or both. It owns the parts and carries events between them.
  *
  * Each event (a message, a tick, a synced write, a request) runs as one turn: it goes to the part that it concerns, and
- * then the pump sends, writes and applies what has become ready. Time, network, disk and job hosts come through the Env,
- * so the simulator runs this same class.
+ * then the pump sends, writes and applies what has become ready. Time, network, disk and job hosts come through the
+ * Env, so the simulator runs this same class.
  *
- * Invariants: no part uses the network or the disk except through the Env · after `fatal` or `stop` no event runs · a
- * broken invariant in any part ends the node, not only the turn.
+ * Invariants:
+ * - No part uses the network or the disk except through the Env.
+ * - After `fatal` or `stop` no event runs.
+ * - A broken invariant in any part ends the node, not only the turn.
  */
 
 import { assert, must } from '../../base/assert.ts';
@@ -34,15 +36,21 @@ import { Features } from './replica/features.ts';
 import { InlineConsent } from './replica/inline-consent.ts';
 import { HEARTBEAT_TICKS, Replica, type ReplicaMessage } from './replica/replica.ts';
 
-/** 200 ms: an idle leader sends every second heartbeat, two in the shortest election timeout. */
+/**
+ * The tick interval of an idle node, 200 ms. An idle leader still sends two heartbeats within the shortest election
+ * timeout.
+ */
 const IDLE_TICK_MS = 2 * HEARTBEAT_TICKS * TICK_MS;
-/** An idle follower ticks when a heartbeat arrives. After this time one is overdue, and it ticks at the full rate. */
+/**
+ * An idle follower ticks only when a heartbeat arrives. If none has arrived for this long, it returns to the full tick
+ * rate.
+ */
 const HEARTBEAT_OVERDUE_MS = IDLE_TICK_MS + 2 * TICK_MS;
-/** A tick that is late after a stall counts only this much of its delay: less than a heartbeat, far less than an election. */
+/** After a stall, Raft catches up on at most this much time, so that the stall alone cannot trigger an election. */
 const LATE_MS_MAX = 4 * TICK_MS;
 /**
- * A node is idle when for this long no entry was applied and no message arrived but those that are sent periodically. The progress
- * of its own tasks does not count either, since it sets no deadline. With other members, their messages about that progress do.
+ * A node becomes idle, and ticks less often, after this long without applied entries or non-periodic messages. Mere
+ * progress of its own tasks does not keep it busy, because progress starts no timeout.
  */
 const IDLE_AFTER_MS = 1_000;
 const PERIODIC: ReadonlySet<WireMessage['type']> = new Set([
@@ -56,7 +64,7 @@ const PERIODIC: ReadonlySet<WireMessage['type']> = new Set([
   'partitions-held',
   'keep-partitions',
 ]);
-/** Like the events of tasks, these come many times per second. */
+/** These events occur many times per second, so they are logged at debug level, like those of tasks. */
 const FREQUENT: ReadonlySet<StateEvent['kind']> = new Set([
   'rows-appended',
   'stream-changed',
@@ -64,13 +72,13 @@ const FREQUENT: ReadonlySet<StateEvent['kind']> = new Set([
   'partitions-changed',
   'attempt-failed',
 ]);
-/** A leader that stops waits this long for its successor: an election, at most. */
+/** A stopping leader waits at most this long, about one election, for its successor to take over. */
 export const HAND_OVER_MS = 1_000;
 /** A removed node runs for this long, so that the commit of its removal reaches the others. */
 export const FAREWELL_MS = 1_000;
-/** Time that a draining node gives its tasks to reach a point. */
+/** How long a draining node lets its tasks finish their current points. */
 export const DRAIN_MS = 5_000;
-/** Time to commit the ends of tasks that were cut off: a report, and its repetition. */
+/** How long a draining node waits for the ends of aborted tasks to be committed. It allows for one repeated report. */
 export const LAST_REPORT_MS = 2_000;
 
 /** A pause of the process longer than this is a stall, and does not count as silence of other nodes. */
@@ -78,7 +86,7 @@ const STALL_MS = 100;
 
 export class Node {
   readonly id: NodeId;
-  /** What HTTP handlers and clients ask of this node. */
+  /** The interface through which HTTP handlers use this node. */
   readonly api: NodeRequests;
   readonly #env: Env;
   readonly #config: NodeConfig;
@@ -89,25 +97,28 @@ export class Node {
   readonly #voterClocks: VoterClocks;
   readonly #inlineConsent: InlineConsent;
   readonly #worker: Worker | null;
-  /** Whether changes of tasks are logged. They are so many that a line must not be made in vain. */
+  /**
+   * Whether task events are logged. This is checked first, because they are too frequent to build log lines that are
+   * discarded.
+   */
   readonly #logsTasks: boolean;
   #replica: Replica | null = null;
   #leadership: Leadership | null = null;
-  /** A leadership that begins once it has adopted all jobs. */
+  /** A new leader that is still adopting the existing jobs. It becomes `#leadership` when its steps are done. */
   #takeover: { readonly leadership: Leadership; readonly steps: Steps } | null = null;
   /** The leader that workers and waiting requests were last notified of. */
   #knownLeader: NodeId | null = null;
-  /** Ends this node once another one leads; set while it hands its leadership over. */
+  /** During a leadership transfer, the callback that stops this node once another one leads. */
   #handedOver: (() => void) | null = null;
-  /** Whether its drain has returned all leases; null until a drain has ended. */
+  /** Whether the drain has released all leases; null until a drain has ended. */
   #wasDrained: boolean | null = null;
   #timer: Timer | null = null;
   #tickedAt = 0;
   #nextTickAt = 0;
-  /** At this time, something last happened that may need ticks at their full rate. */
+  /** The time of the last activity that needs ticks at the full rate. */
   #busyAt = 0;
   #pumpScheduled = false;
-  /** The leader lacks committed entries, so this node takes no further Raft message. */
+  /** Set when the leader turns out to lack committed entries. This node then ignores all Raft messages. */
   #isContradicted = false;
   #phase: NodePhase = 'new';
 
@@ -154,7 +165,7 @@ export class Node {
     });
   }
 
-  /** @param loaded the state of the stored snapshot. Without it, that is loaded in this turn. */
+  /** @param loaded the state from the stored snapshot. If it is omitted, the snapshot is loaded synchronously. */
   start(loaded?: StateMachine): void {
     assert(this.#phase === 'new', 'a node is started once');
     this.#phase = 'running';
@@ -175,7 +186,7 @@ export class Node {
     this.wake();
   }
 
-  /** Makes the log smaller by a snapshot, unless that would have more bytes. */
+  /** Compacts the log with a snapshot, unless the snapshot would exceed `bytesMax`. */
   snapshotWithin(bytesMax: number): void {
     this.#turn(() => this.#replica?.snapshotWithin(bytesMax));
   }
@@ -186,8 +197,8 @@ export class Node {
   }
 
   /**
-   * Returns the leases for good, and calls back with whether the leader has confirmed that. Tasks that still run after DRAIN_MS are
-   * cut off, which takes the grace of their processes. The session is kept alive meanwhile.
+   * Releases all leases and takes no new ones. Calls back with whether the leader has confirmed the releases. Tasks
+   * that still run after DRAIN_MS are terminated, and the session stays alive during their grace period.
    */
   drain(done: (isConfirmed: boolean) => void): void {
     const { executor, timers } = this.#env;
@@ -195,7 +206,7 @@ export class Node {
     const end = (isConfirmed: boolean): void => {
       if (this.#wasDrained !== null) return;
       this.#wasDrained = isConfirmed;
-      // The timer would keep a process alive that ends by itself, as that of `polaris run` does.
+      // Cancel the timer, or it would delay the exit of a short-lived process such as `polaris run`.
       deadline.cancel();
       done(isConfirmed);
     };
@@ -208,7 +219,7 @@ export class Node {
     this.wake();
   }
 
-  /** Drains, hands the leadership over, then ends. */
+  /** Drains the worker, transfers the leadership, and then stops the node. */
   stop(done: () => void): void {
     if (this.#phase !== 'running') return done();
     this.#phase = 'draining';
@@ -222,12 +233,15 @@ export class Node {
     this.drain((isConfirmed) => (isConfirmed ? this.#handOver(end) : end()));
   }
 
-  /** The replica is null before the cluster is formed, and on a worker-role node. Its state can still be read after `stop`. */
+  /**
+   * The replica is null before the cluster is formed, and on a worker-role node. Its state can still be read after
+   * `stop`.
+   */
   get replica(): Replica | null {
     return this.#replica;
   }
 
-  /** Whether a small output may travel with its report. */
+  /** Whether a small output may be sent inside its report, and stored in the log entry (replica/inline-consent.ts). */
   get mayInline(): boolean {
     return this.#inlineConsent.isUnanimous;
   }
@@ -268,7 +282,7 @@ export class Node {
     });
   }
 
-  /** Returns whether there is more to do than fits into one turn. */
+  /** Sends, writes and applies what has become ready. Returns true if work is left for another turn. */
   #pump(): boolean {
     const { startsAtOnce = false } = this.#config;
     if (startsAtOnce) this.#replica?.raft.campaignIfAlone();
@@ -280,14 +294,17 @@ export class Node {
     return hasMore || this.#takeover !== null;
   }
 
-  /** Runs the pump without another turn of the event loop: nothing that may arrive in this one is worth the wait. */
+  /**
+   * Like `#turn`, but runs the pump synchronously. This saves latency when there is nothing to batch the event with.
+   */
   #turnAtOnce(run: () => void): void {
     if (this.#phase === 'stopped') return;
-    // Each of many messages in one turn would do another slice of that work.
+    // While long work is pending, defer the pump, or each message would run another slice of it and block the event
+    // loop.
     if (this.#replica?.isBusy === true || this.#takeover !== null) return this.#turn(run);
     this.#runSafely(() => {
       run();
-      // A drain may have ended in this turn.
+      // Check the phase again, because the event may have finished a drain and stopped the node.
       if (this.#phase !== 'stopped' && this.#pump()) this.wake();
     });
   }
@@ -298,7 +315,8 @@ export class Node {
     const delayMs = this.#tickDelayMs;
     this.#nextTickAt = this.#env.clock.now() + delayMs;
     const timer = this.#env.timers.after(delayMs, () =>
-      // Waiting input is read before the tick: a node that is late must not mistake its own delay for silence of others.
+      // Waiting input is read before the tick: a node that is late must not mistake its own delay for silence of
+      // others.
       this.#env.timers.soon(() => {
         if (timer !== this.#timer) return;
         if (this.#awaitsHeartbeat) this.#busyAt = this.#tickedAt;
@@ -322,7 +340,10 @@ export class Node {
     return this.#isIdle && this.#replica !== null && this.#leadership === null;
   }
 
-  /** Outputs that a Master collects are more than progress, since a tick begins their fold. */
+  /**
+   * Whether an event is mere progress, which lets the node stay idle. Outputs for a Master are not, because a tick must
+   * start their fold.
+   */
   #isProgress(event: StateEvent): boolean {
     if (event.kind === 'outputs-added') return this.#replica?.table.job(event.job)?.spec.collects === false;
     return event.kind === 'task-progressed';
@@ -331,7 +352,7 @@ export class Node {
   #busy(): void {
     const wasIdle = this.#isIdle;
     this.#busyAt = this.#tickedAt;
-    // A tick that is due already knows how late it is.
+    // Return to the full tick rate. An overdue tick is not rescheduled, because that would hide how late it is.
     if (wasIdle && this.#env.clock.now() < this.#nextTickAt) this.#armTick();
   }
 
@@ -371,7 +392,7 @@ export class Node {
     return {
       ...env,
       store: {
-        // Others wait for what is on disk now, and the next write can begin.
+        // Pump at once after a sync, because replies and the next write are waiting for it.
         write: (batch, done) => store.write(batch, (error) => this.#turnAtOnce(() => done(error))),
         close: () => store.close(),
       },
@@ -402,7 +423,7 @@ export class Node {
       leaderProtocol: () => this.#protocolOf(this.#leaderId() ?? this.id) ?? PROTOCOL_MIN,
       doubtLeader: () => {
         this.#membership.tryNextVoter();
-        // If another node names the doubted leader again, that counts as a new leader.
+        // Record the new guess, so that a later announcement of the previous leader counts as a change.
         this.#knownLeader = this.#leaderId();
       },
     });
@@ -453,7 +474,7 @@ export class Node {
     this.#voterClocks.applied(appliedTerm, table.clock);
   }
 
-  /** One line per state change. Those of tasks and streams are many, and logged at debug level. */
+  /** Logs one line per state change. Frequent events are logged at debug level. */
   #logEvent(index: LogIndex, event: StateEvent): void {
     const { kind, ...fields } = event;
     const isFrequent = kind.startsWith('task-') || FREQUENT.has(kind);
@@ -474,9 +495,9 @@ export class Node {
       this.#env.log.info({ term }, 'stepped-down');
     }
     if (!leads || term !== this.#takeover?.leadership.term) this.#abandonTakeover();
-    // A new leader asks the voters for their clocks here, and from then on with each tick.
+    // A new leader starts only once it knows the clocks of a majority. After that, each tick polls them.
     const hasTime = role !== 'leader' || this.#leadership !== null || this.#askClocks(replica, voters);
-    // A job that is submitted just before the version rises would lack what that version adds, such as the check of its sink.
+    // Wait for a pending protocol upgrade too, or a job submitted now would lack the features of the new version.
     if (leads && hasTime && this.#leader === undefined && !replica.canRaiseProtocol) {
       const leadership = this.#lead(replica, term);
       this.#takeover = { leadership, steps: leadership.leader.adoptingJobs() };
@@ -492,7 +513,7 @@ export class Node {
     }
   }
 
-  /** The leader is returned also during its takeover, in which it must miss no event. */
+  /** The Leader, even if it is still adopting jobs, since it must not miss events during that time. */
   get #leader(): Leader | undefined {
     return (this.#leadership ?? this.#takeover?.leadership)?.leader;
   }
@@ -502,7 +523,10 @@ export class Node {
     this.#takeover = null;
   }
 
-  /** Whether the leader can tell the time. With old members, it goes by its own clock. */
+  /**
+   * Polls the voters' clocks, and returns whether a majority is known. Under an old protocol version, the leader's own
+   * clock suffices.
+   */
   #askClocks({ table }: Replica, voters: readonly NodeId[]): boolean {
     if (table.protocol < SINCE.clusterTime) return true;
     this.#voterClocks.ask(voters, this.#leadership?.leader.clock.elapsedMs ?? null);
@@ -542,7 +566,7 @@ export class Node {
     return { term, leader, replica, members };
   }
 
-  /** Returns null when the node is not connected. */
+  /** Returns a node's protocol version; null if the node is not connected. */
   #protocolOf(node: NodeId): number | null {
     const hello = node === this.id ? this.#membership.hello() : this.#membership.helloOf(node);
     return hello?.protocol ?? null;
@@ -563,7 +587,7 @@ export class Node {
     for (const worker of this.#membership.connectedAs('worker')) this.#sendLeader(worker);
   }
 
-  /** The leader that this node names to others: itself only once its leadership has begun. */
+  /** Returns the leader's id as this node reports it. The node names itself only once it is ready to serve requests. */
   #leaderId(): NodeId | null {
     if (this.#phase === 'stopped') return null;
     if (this.#replica === null) return this.#membership.likelyLeader;
@@ -639,7 +663,8 @@ export class Node {
   }
 
   #messageTurn(from: NodeId, message: WireMessage): void {
-    // The ticks until now come first: after a heartbeat they would count as silence of the leader.
+    // Run the overdue ticks before the message. If they ran after a heartbeat, they would count as silence of the
+    // leader.
     if (this.#leadership === null && this.#env.clock.now() - this.#tickedAt >= 2 * TICK_MS) {
       this.#turnAtOnce(() => this.#tick());
       this.#armTick();
@@ -696,7 +721,8 @@ export class Node {
       case 'enlist-refused':
         return this.#expelled(from, message.code, message.detail);
       case 'expelled': {
-        // The peer may take a node that is about to replace a removed member for that member.
+        // Ignore a notice for another member id, since the peer may mistake this node for the removed member that it
+        // replaces.
         const isOwn = message.id === undefined || (this.#replica !== null && message.id === this.#membership.memberId);
         return isOwn ? this.#expelled(from, message.code, message.detail) : undefined;
       }
@@ -707,7 +733,9 @@ export class Node {
     }
   }
 
-  /** The Raft core accepts messages from any sender, so those of workers and of nodes that still join are dropped here. */
+  /**
+   * The Raft core accepts messages from any sender, so those of workers and of nodes that still join are dropped here.
+   */
   #toReplica(from: NodeId, message: ReplicaMessage): void {
     const replica = this.#replica;
     const hello = this.#membership.helloOf(from);
@@ -722,7 +750,10 @@ export class Node {
     }
   }
 
-  /** Tells the other voters, which keep it for `polaris doctor`, and then ends this node. */
+  /**
+   * Tells the other voters that committed entries are lost, so that `polaris doctor` can show it, and then stops this
+   * node.
+   */
   #reportContradiction(replica: Replica, leader: NodeId, error: PolarisError): void {
     const { commit, voters } = replica.basicStatus();
     this.#isContradicted = true;
@@ -734,20 +765,23 @@ export class Node {
     const hello = this.#membership.helloOf(from);
     if (hello === undefined || hello.role !== 'voter') return;
     if (this.#leadership === null) return this.#sendLeader(from);
-    // A newer protocol version may have taken effect since the node connected.
+    // Check the version again, because a newer one may have taken effect since the node connected.
     const refusal = admitProtocol(this.#replica?.table.protocol ?? 1, hello);
     if (refusal !== null) return this.#send(from, { type: 'enlist-refused', ...refusal });
     this.#leadership.members.enlist(hello, promote);
   }
 
-  /** Only the leader may expel this node; a removal may come from any voter, since a removed node may know no leader. */
+  /**
+   * Stops this node at the leader's request. A notice of removal is accepted from any voter, since a removed node may
+   * know no leader.
+   */
   #expelled(from: NodeId, code: string, detail: string): void {
     const isTrusted = from === this.#leaderId() || (code === 'REMOVED' && this.#membership.isConnectedVoter(from));
     if (!isTrusted || !Object.hasOwn(ERRORS, code)) return;
     this.#env.fatal(new PolarisError(code as ErrorCode, detail));
   }
 
-  /** The log has changed the members. A node that was removed ends. */
+  /** Propagates a membership change, and stops this node if it was removed. */
   #membersChanged(): void {
     this.#membership.rosterChanged();
     for (const worker of this.#membership.connectedAs('worker')) this.#sendLeader(worker);
@@ -757,7 +791,7 @@ export class Node {
     }
     if (this.#replica?.roster.wasRemoved(this.#membership.memberId) !== true) return;
     this.#env.log.warn({ id: this.id }, 'removed');
-    // A removed leader must still send the commit of its removal to the others.
+    // Delay the stop, because a removed leader must still send the commit of its removal to the others.
     this.#env.timers.after(FAREWELL_MS, () => this.#turn(() => this.#env.fatal(new PolarisError('REMOVED'))));
   }
 }

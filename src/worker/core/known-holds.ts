@@ -1,14 +1,15 @@
 /**
- * KnownHolds: services that asked the code of this worker to wait, until then.
+ * KnownHolds: remembers on the worker which jobs a service has asked to wait (`Retry-After`), so that the wait survives
+ * a leader change.
  *
- * The leader holds the whole job, but only in memory (dispatch/job-holds.ts). So until a leader has acknowledged the request to
- * wait, the worker returns further tasks of the job with the same reason and the rest of the time, and does not call the service. A
- * new leader learns of the hold from the first of them.
+ * The leader holds the whole job, but only in memory (leader/dispatch/hold-table.ts). Until the current leader has
+ * acknowledged the hold, this worker therefore releases the job's new tasks without running them, and reports the
+ * remaining wait. A new leader learns of the hold from the first such task.
  *
- * A leader that grants a task although it knows the hold has ended it early, because the job was paused and resumed. A task
- * with other metadata ends it as well.
+ * If a leader grants a task although it knows the hold, it has lifted the hold on purpose, as after a resume. A task
+ * with changed metadata ends the hold too.
  *
- * Time is an argument, in monotonic milliseconds.
+ * The caller passes in the time, in monotonic milliseconds.
  */
 
 import { setBounded } from '../../base/maps.ts';
@@ -16,7 +17,10 @@ import { RETRY_AFTER_MS_MIN, readRetryAfter, retryAfterText } from '../../base/r
 import type { Epoch, JobId } from '../../base/types.ts';
 import type { TaskOrder } from '../../protocol/wire/messages.ts';
 
-/** Of more jobs, the new leader learns when their code asks again. */
+/**
+ * The number of jobs whose hold is remembered. An evicted job just calls its service once more and is asked to wait
+ * again.
+ */
 const JOBS_MAX = 1_000;
 
 type HeldTask = Pick<TaskOrder, 'job' | 'epoch' | 'metadata'>;
@@ -24,18 +28,18 @@ type HeldTask = Pick<TaskOrder, 'job' | 'epoch' | 'metadata'>;
 interface Hold {
   readonly until: number;
   readonly reason: string;
-  /** Of the task that was asked to wait. */
+  /** The metadata of the task that was asked to wait. */
   readonly metadata: string;
-  /** The last task that was returned for it. */
+  /** The last task that was released because of this hold. */
   readonly epoch: Epoch;
-  /** The present leader knows it. */
+  /** Whether the current leader has acknowledged the hold. */
   isKnown: boolean;
 }
 
 export class KnownHolds {
   readonly #holds = new Map<JobId, Hold>();
 
-  /** A task was returned with this error. */
+  /** Records a hold if the error with which a task was released is a `Retry-After`. */
   returned({ job, epoch, metadata }: HeldTask, error: string, now: number): void {
     const asked = readRetryAfter(error);
     if (asked === null) return;
@@ -44,7 +48,7 @@ export class KnownHolds {
     setBounded(this.#holds, job, { until, reason: asked.reason, metadata, epoch, isKnown: false }, JOBS_MAX);
   }
 
-  /** The leader has committed the end of a task. */
+  /** Marks a hold as known to the leader, once the release of its task is committed. */
   acknowledged(epoch: Epoch): void {
     for (const hold of this.#holds.values()) if (hold.epoch === epoch) hold.isKnown = true;
   }
@@ -53,7 +57,7 @@ export class KnownHolds {
     for (const hold of this.#holds.values()) hold.isKnown = false;
   }
 
-  /** With which error a new task of the job must be returned; null if it may run. */
+  /** Returns the error with which a new task of the job must be released; null if the task may run. */
   errorFor({ job, metadata }: Omit<HeldTask, 'epoch'>, now: number): string | null {
     const hold = this.#holds.get(job);
     if (hold === undefined) return null;

@@ -7,13 +7,19 @@
  * tasks stop ⅔ of the TTL after the *sending* of the last request that was answered; the time of the answer proves
  * nothing.
  *
- * A lease beyond the slots waits, and starts by itself when a slot is free. So code may have run of tasks whose ends are
- * not committed, and a crash repeats those. A waiting task therefore starts only while all uncommitted points together
- * fit into the windows of the slots. A lease that shares a slot starts at once, and counts for none of this.
+ * A task may run only a *window* of points beyond its committed cursor, at most `commitEvery`, which bounds what a
+ * crash repeats. Some tasks must also *claim* their points in the log before they begin them.
  *
- * Invariants: an epoch is run at most once · the executor has at most `slots` + `ahead` tasks · nothing is reported of a
- * lost lease · a task that claims begins no point whose claim is not committed · a crash repeats at most `commitEvery`
- * points per slot.
+ * A lease for which no slot is free is queued. It may start before the end of its predecessor is committed, but only
+ * while all uncommitted points together fit into one window per slot. A lease that shares a slot starts at once, and is
+ * exempt from this rule.
+ *
+ * Invariants:
+ * - An epoch is run at most once.
+ * - The executor has at most `slots` + `ahead` tasks.
+ * - Nothing is reported about a lost lease.
+ * - A task that claims begins no point before its claim is committed.
+ * - A crash repeats at most `commitEvery` points per slot.
  */
 
 import { unreachable } from '../../base/assert.ts';
@@ -41,21 +47,24 @@ import { MovingWindow, type ReportTime } from './moving-window.ts';
 import { PendingOutputs } from './pending-outputs.ts';
 
 /**
- * The leader grants a worker more leases than it has slots only when they will start within a tenth of a second. One that
- * has waited for this long is given back, since other workers may be idle.
+ * A lease that has been queued for this long is released, since other workers may be idle. The leader queues only tasks
+ * that it expects to start sooner.
  */
 export const WAITING_MS_MAX = 500;
 
-/** Ended epochs that are remembered, because a delayed message may still list them. */
+/** This many ended epochs are remembered, so that a delayed message cannot start their tasks again. */
 const ENDED_EPOCHS_MAX = 4 * SLOTS_MAX;
 
 export interface LeaseHolderOptions {
   readonly slots: number;
-  /** Tasks that the executor takes beyond the slots, and begins in order when it has a free one. */
+  /** How many tasks the executor queues beyond its slots. It starts them in order as slots become free. */
   readonly ahead?: number;
-  /** Tasks to start in all; those granted beyond that are released. */
+  /** The total number of tasks that this worker may start. Further leases are released. */
   readonly tasksMax: number;
-  /** How far code that was stopped from outside may have run: as far as it reported, its window, or its whole task. */
+  /**
+   * Returns how far a task that was killed may have run: as far as it has reported, to the end of its window, or to its
+   * end.
+   */
   readonly exposure: (order: Pick<LeaseOrder, 'name' | 'metadata'>) => 'reported' | 'window' | 'task';
 }
 
@@ -64,7 +73,7 @@ export type LeaseOrder = Omit<TaskOrder, 'options'> & {
   readonly options: Pick<JobOptions, 'delivery' | 'commitEvery'>;
 };
 
-/** What the driver has its executor do, in this order. */
+/** A command for the executor. The driver must perform the actions in order. */
 export type LeaseAction<Order> =
   | { readonly type: 'run'; readonly order: Order }
   | {
@@ -81,10 +90,12 @@ export type LeaseAction<Order> =
   | { readonly type: 'release'; readonly epoch: Epoch }
   | { readonly type: 'abort'; readonly epoch: Epoch }
   | { readonly type: 'deadline'; readonly at: number }
-  /** This action is for the log: the deadline has passed, and these tasks are being stopped. */
+  /**
+   * This action is only logged. It says that the session's deadline has passed, and how many tasks are being stopped.
+   */
   | { readonly type: 'fenced'; readonly tasks: number };
 
-/** What the leader wants, in an answer or in a push. `stop` lists held leases that are over. */
+/** The leader's instructions from an answer or a push. `stop` lists the leases that the worker has lost. */
 export type LeaseInstructions<Order> = Pick<RunnerAnswer, 'stop' | 'release' | 'shrink' | 'drain'> & {
   readonly orders: readonly Order[];
   readonly changed?: readonly ChangedTask[] | undefined;
@@ -92,33 +103,42 @@ export type LeaseInstructions<Order> = Pick<RunnerAnswer, 'stop' | 'release' | '
 
 interface Lease<Order extends LeaseOrder> {
   readonly order: Order;
-  /** 'waiting' for a slot, 'running', 'ended' and not yet acknowledged, or 'lost' and still being stopped. */
+  /**
+   * A lease is `waiting` for a slot, `running`, `ended` but not yet acknowledged, or `lost` while its code is being
+   * stopped.
+   */
   phase: 'waiting' | 'running' | 'ended' | 'lost';
   readonly since: number;
   cursor: Point;
   begun: Point;
   committed: Point;
-  /** Committed as claimed: a task that claims may begin only the points below. Otherwise the committed cursor. */
+  /**
+   * The end of the committed claim, beyond which the task may begin no point. For a task without claims, it is the
+   * committed cursor.
+   */
   claimed: Point;
   /** This is null if the window always has `commitEvery` points. */
   readonly window: MovingWindow | null;
-  /** No point at or beyond it is begun: the end of the order, or the end that was kept when the task was split. */
+  /** The exclusive end of the task. A split lowers it below the end of the order. */
   end: Point;
   ending: TaskReport['ending'];
   error: string;
-  /** This is set when the task has ended. */
+  /** Whether the task has ended with a failure that must not be retried. */
   nonRetryable: boolean;
   services: ServiceReport | null;
   setUp: SetUpFailure | null;
-  /** The sent code is not set up yet, which may take minutes. The task claims no points, since a lost worker would leave them uncertain. */
+  /**
+   * True while the job's code is being set up, which may take minutes. The task claims nothing meanwhile, since a crash
+   * would make those points uncertain.
+   */
   isSettingUp: boolean;
   skipped: number;
   workedUs: number | null;
-  /** The newest one of its code. */
+  /** The task's latest request for the admission of rate-limited calls. */
   demand: Demand | null;
-  /** Calls that may have begun. */
+  /** The number of calls that the leader has admitted. */
   admitted: number;
-  /** The spending is null after an end at which it is not known. */
+  /** What the task's calls have cost so far; null if that is unknown. */
   spent: Units | null;
   readonly pending: PendingOutputs;
   isReleasing: boolean;
@@ -126,9 +146,9 @@ interface Lease<Order extends LeaseOrder> {
   isFinishing: boolean;
   /** The task has a checkpoint, which covers its whole range, so it cannot be split. */
   isWhole: boolean;
-  /** The leader refused its outputs: the task must end, and that is the only thing left to report. */
+  /** The leader has refused the task's outputs, so the task must stop, and reports only its end. */
   isRefused: boolean;
-  /** Stopped at the deadline, even if the session was renewed afterwards. */
+  /** The task was stopped at the session's deadline. This stays true even if the session is renewed afterwards. */
   isFenced: boolean;
 }
 
@@ -138,11 +158,11 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
   readonly #endedEpochs = new Set<Epoch>();
   /** Leases with something new to report, or to repeat. */
   readonly #due = new Set<Epoch>();
-  /** Metered leases whose demand is to be sent. */
+  /** The leases whose request for admission must be sent to the leader. */
   readonly #demanding = new Set<Epoch>();
   #actions: LeaseAction<Order>[] = [];
   #tasksLeft: number;
-  /** The TTL is null without a session. */
+  /** The session's TTL; null while there is no session. */
   #ttlMs: number | null = null;
   /** Tasks may run until this time. */
   #deadline = Number.NEGATIVE_INFINITY;
@@ -185,17 +205,17 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     return this.#leases.get(epoch)?.order;
   }
 
-  /** Further tasks that it would start now. */
+  /** The number of further tasks that this worker could start now. */
   get vacancies(): number {
     return this.isDraining ? 0 : Math.max(0, Math.min(this.#options.slots - this.#leases.size, this.#tasksLeft));
   }
 
-  /** Each keep-alive reports this. */
+  /** Whether the worker takes no new tasks. Each keep-alive reports this to the leader. */
   get isDraining(): boolean {
     return this.#isDrained || this.#isLeaving;
   }
 
-  /** Whether it will start no further task, ever. */
+  /** Whether the worker has permanently stopped accepting tasks. */
   get isFinishing(): boolean {
     return this.#tasksLeft === 0;
   }
@@ -213,26 +233,31 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     this.prove(joinSentAt, now);
   }
 
-  /** The session is over, and every lease with it. */
+  /** Ends the session, and drops all its leases. */
   close(): void {
     this.#ttlMs = null;
     this.#deadline = Number.NEGATIVE_INFINITY;
     for (const epoch of this.all) this.lose(epoch);
   }
 
-  /** A request sent at `sentAt` was answered: tasks may run until ⅔ of the TTL after that. The answer may grant a longer TTL. */
+  /**
+   * Renews the session after a request was answered. Tasks may run until ⅔ of the TTL after `sentAt`, when that request
+   * was sent.
+   */
   prove(sentAt: number, now: number, extendedTtlMs?: number): void {
     if (this.#ttlMs === null) return;
     const deadline = sentAt + (2 * (extendedTtlMs ?? this.#ttlMs)) / 3;
     if (deadline <= this.#deadline) return;
     this.#deadline = deadline;
     this.#actions.push({ type: 'deadline', at: this.#deadline });
-    // An answer that is read late may prove no more than that the time is over.
+    // If the answer was read late, even the new deadline may already have passed.
     if (now < this.#deadline) this.#isFenced = false;
     else this.fence(now);
   }
 
-  /** Stops all tasks once the deadline has passed. Their progress is released with them, in case the session lives. */
+  /**
+   * Stops all tasks once the deadline has passed. Their progress is still reported, in case the session has survived.
+   */
   fence(now: number): void {
     if (this.#isFenced || this.#ttlMs === null || now < this.#deadline) return;
     this.#isFenced = true;
@@ -243,12 +268,12 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     }
   }
 
-  /** Starts no further task, and works those it has to their end. */
+  /** Stops accepting tasks, and lets the current ones run to their end. */
   finish(): void {
     this.#tasksLeft = 0;
   }
 
-  /** Starts no further task, and releases those it has. */
+  /** Stops accepting tasks, and releases the current ones. */
   leave(): void {
     this.#isLeaving = true;
     for (const epoch of this.all) this.release(epoch);
@@ -256,7 +281,11 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
 
   // ---- from the leader --------------------------------------------------------------------------------------------
 
-  /** @param saidDraining whether the answered request said that the worker drains: only then can the answer end that */
+  /**
+   * Applies the leader's instructions.
+   *
+   * @param saidDraining whether the answered request reported a drain. Only such an answer can end the drain.
+   */
   follow(instructions: LeaseInstructions<Order>, saidDraining: boolean, now: number): void {
     const { stop, orders, release, shrink, drain, changed = [] } = instructions;
     for (const epoch of stop) this.lose(epoch);
@@ -282,19 +311,20 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     this.#fill(now);
   }
 
-  /** Gives back what has waited for too long. */
+  /** Releases the leases that have been queued for too long. */
   tick(now: number): void {
     if (this.#leases.size <= this.#options.slots) return;
     let slotsLeft = this.#options.slots;
     for (const [epoch, { phase, since, order }] of this.#leases) {
       if (phase === 'ended' || order.sharesSlot) continue;
-      // The executor begins tasks in order, so the first ones have the slots, and lost ones until their code has stopped.
+      // The executor starts tasks in order, so the first leases occupy the slots. That includes lost ones until their
+      // code has stopped.
       const isWaiting = phase === 'waiting' || --slotsLeft < 0;
       if (isWaiting && now - since >= WAITING_MS_MAX) this.release(epoch);
     }
   }
 
-  /** The task stops at its next point, and the rest of its range goes back. */
+  /** Stops the task at its next point, and returns the rest of its range to the leader. */
   release(epoch: Epoch): void {
     const lease = this.#leases.get(epoch);
     if (lease === undefined || lease.isReleasing) return;
@@ -303,7 +333,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     else if (lease.phase === 'running') this.#actions.push({ type: 'release', epoch });
   }
 
-  /** The lease is over: whatever its code still does has no effect. */
+  /** Aborts a task whose lease has ended. Nothing more is reported about it. */
   lose(epoch: Epoch): void {
     const lease = this.#leases.get(epoch);
     if (lease === undefined || lease.phase === 'lost') return;
@@ -312,7 +342,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     this.#actions.push({ type: 'abort', epoch });
   }
 
-  /** The outputs of a task cannot be stored. The leader ends the lease once the end of its code is reported. */
+  /** Stops a task whose outputs cannot be stored. The leader ends the lease once the stop is reported. */
   refuse(epoch: Epoch): void {
     const lease = this.#leases.get(epoch);
     if (lease === undefined) return;
@@ -321,7 +351,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     this.#stop(epoch, lease);
   }
 
-  /** The answer to a report. What the log could not take is due again at the next `repeat()`, not at once. */
+  /** Handles the answer to a report. Anything that was not committed is reported again after the next `repeat()`. */
   reported(result: ReportResult, now: number, sequence = 0): void {
     const { epoch, state } = result;
     const lease = this.#leases.get(epoch);
@@ -376,7 +406,10 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     if (lease.order.metered === true) this.#demanding.add(demand.epoch);
   }
 
-  /** Returns false when the task was split: the checkpoint is of points that others have by now. */
+  /**
+   * Queues a checkpoint for the next report. Returns false if the task was split, since the checkpoint then covers
+   * points of other tasks.
+   */
   checkpoint(epoch: Epoch, checkpoint: StampedCheckpoint): boolean {
     const lease = this.#leases.get(epoch);
     if (lease?.phase !== 'running') return true;
@@ -388,7 +421,8 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
   }
 
   /**
-   * The answer to 'split': no point from `end` on will be begun. Gives the end to offer; null when the lease is over.
+   * Handles the executor's answer to a split: it will begin no point from `end` on. Returns the end to offer to the
+   * leader, or null if the lease is lost.
    */
   kept(epoch: Epoch, end: Point): Point | null {
     const lease = this.#leases.get(epoch);
@@ -397,12 +431,12 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     return lease.end;
   }
 
-  /** No code of the task runs any more. */
+  /** Handles the end of a task, after all its code has stopped. */
   ended(ended: ExecutorEnding, now: number): void {
     const { epoch, cursor, begun, outputs, ending, error, skipped = 0, workedUs = null, nonRetryable = false } = ended;
     const lease = this.#leases.get(epoch);
     if (lease === undefined) return;
-    // The executor enforces the deadline too, and may have noticed it first.
+    // Check the deadline first, because the executor enforces it too and may have stopped the task for that reason.
     this.fence(now);
     if (lease.phase === 'lost') this.#forget(epoch);
     else if (lease.phase === 'running') {
@@ -411,9 +445,9 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       lease.workedUs = workedUs;
       lease.spent = ended.spent ?? null;
       lease.nonRetryable = nonRetryable;
-      // A host that died may count points that it gave up in a split.
+      // Clamp `begun`, because the figure from a crashed host may include points that the task gave up in a split.
       if (this.#options.exposure(lease.order) === 'reported') lease.begun = Math.min(lease.begun, lease.end);
-      // Code that was stopped from outside did not fail.
+      // A task that this worker has aborted is released, and does not count as failed.
       const wasStopped = (lease.isFenced || lease.isRefused) && ending !== 'complete' && ended.setUp === undefined;
       lease.setUp = ended.setUp ?? null;
       if (wasStopped) lease.begun = Math.max(lease.begun, this.#exposedEnd(lease));
@@ -425,7 +459,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
 
   // ---- reports ----------------------------------------------------------------------------------------------------
 
-  /** What was reported and is not committed is reported again. */
+  /** Marks all leases as due, so that everything uncommitted is reported again. */
   repeat(): void {
     for (const [epoch, { order, phase }] of this.#leases) {
       this.#due.add(epoch);
@@ -433,7 +467,10 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     }
   }
 
-  /** Returns the demands that are new or must be repeated. They are sent before the reports, which may end their tasks. */
+  /**
+   * Returns the requests for admission that are new or must be repeated. Send them before the reports, which may end
+   * their tasks.
+   */
   takeDemands(): readonly Demand[] {
     const demands = [...this.#demanding].flatMap((epoch) => {
       const { demand = null, phase } = this.#leases.get(epoch) ?? {};
@@ -445,8 +482,8 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
   }
 
   /**
-   * Whether the next report can wait for the ends of more tasks: it would have only such ends, all slots have work, and
-   * the tasks that have ended take less than half of the windows, so no other one will have to wait for the answer.
+   * Whether the next report can be delayed to batch more task ends. That is harmless if it has only completions, all
+   * slots are busy, and the ended tasks occupy less than half of the windows.
    */
   get canGather(): boolean {
     for (const epoch of this.#due) {
@@ -465,10 +502,11 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
   }
 
   /**
-   * What is new of a task, or null. Outputs beyond `outputsMax`, as `sizeOf` counts them, wait for the next report, and hold back the cursor and
-   * the end of their task until then. An answer to a report before `sequence` does not commit its checkpoint.
+   * Builds a task's next report. Returns null if there is nothing new.
    *
-   * @param time is needed only for orders with a moving window
+   * @param sequence the report's number. Answers to earlier reports cannot confirm its checkpoint.
+   * @param outputsMax the room for outputs, as `sizeOf` counts it. The cursor stops before outputs that do not fit.
+   * @param time is needed only for tasks with a moving window
    */
   report(epoch: Epoch, sequence = 0, outputsMax = Infinity, time?: ReportTime): TaskReport | null {
     this.#due.delete(epoch);
@@ -480,7 +518,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     if (isCut) this.#due.add(epoch);
     const end = isCut ? null : lease.ending;
     const ending = lease.isRefused ? 'release' : end;
-    // A release with an error would say that a service is not available.
+    // Omit the error of a refused task, because the leader takes a release with an error for an outage.
     const error = lease.isRefused ? '' : lease.error;
     const claimed = this.#wantedClaim(lease, cursor, time);
     const isNews = ending !== null || cursor > lease.committed || claimed > lease.claimed || checkpoint !== null;
@@ -561,7 +599,8 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     for (const [epoch, lease] of this.#leases) {
       if (running >= slots + ahead) return;
       if (lease.phase !== 'waiting') continue;
-      // A claim ahead of its task would make points uncertain that never ran.
+      // An at-most-once task is not queued in the executor: it claims points at once, and a crash would make them
+      // uncertain although they never ran.
       if (running >= slots && lease.order.options.delivery === 'at-most-once') return;
       windows += windowShareOf(lease);
       if (begun >= slots && windows > slots) return;
@@ -575,11 +614,11 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     lease.phase = 'running';
     const { order, window } = lease;
     this.#actions.push({ type: 'run', order: window === null ? order : { ...order, reportGapMs: window.reportGapMs } });
-    // The task begins nothing before its first claim is committed.
+    // An at-most-once task reports at once, because it can begin nothing until its first claim is committed.
     if (lease.order.options.delivery === 'at-most-once') this.#due.add(epoch);
   }
 
-  /** Stops a task whose end still counts. */
+  /** Aborts a task but keeps its lease, so that its end is still reported. */
   #stop(epoch: Epoch, lease: Lease<Order>): void {
     if (lease.phase === 'waiting') this.#finish(epoch, lease, 'release');
     else if (lease.phase === 'running') this.#actions.push({ type: 'abort', epoch });
@@ -615,9 +654,9 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     lease.end = Math.min(lease.end, end);
     lease.pending.committed(cursor, overtaken);
     if (lease.window !== null && result.reportGapMs !== undefined) lease.window.gapMsMin = result.reportGapMs;
-    // A claim that a split has cut is answered too.
+    // A claim up to the task's end satisfies any request, even a larger one from before a split.
     lease.window?.answered(claimed < end ? claimed : Number.POSITIVE_INFINITY, now);
-    // A late outcome makes room in the window, which a task that claims has to ask for.
+    // Committing the outcome of overtaken points frees room in the window, so report again to claim that room.
     const hasRoom = lease.pending.overtakenPoints < overtakenPoints;
     if (hasRoom) this.#due.add(epoch);
     const isRunning = lease.phase === 'running';
@@ -633,19 +672,23 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     }
   }
 
-  /** First point that code which was stopped from outside cannot have begun. */
+  /** Returns the first point that an aborted task cannot have begun. */
   #exposedEnd(lease: Lease<Order>): Point {
     const { options } = lease.order;
     const exposure = this.#options.exposure(lease.order);
     if (exposure === 'reported') return lease.begun;
     const { committed: cursor, claimed, end } = lease;
-    // Overtaken points are left out, since the code may have got its limit before they were overtaken.
+    // Use the full window without subtracting overtaken points, since the code may have got its limit before they were
+    // overtaken.
     return exposure === 'window' || options.delivery === 'at-most-once'
       ? windowEnd({ ...lease.order, cursor, claimed, end }, options)
       : end;
   }
 
-  /** A task claims what its moving window needs, or else `commitEvery` points. One that begins all its points at once claims them all. */
+  /**
+   * Returns the claim for the next report: what the moving window needs, or else `commitEvery` points. Code that begins
+   * all points at once claims them all.
+   */
   #wantedClaim(lease: Lease<Order>, cursor: Point, time: ReportTime | undefined): Point {
     const { order, phase, begun, claimed, end, window, isSettingUp, isReleasing, isFenced } = lease;
     const held = Math.max(cursor, order.isClaiming ? Math.min(claimed, end) : claimed);
@@ -673,7 +716,7 @@ function movingWindowOf(order: LeaseOrder, now: number): MovingWindow | null {
   });
 }
 
-/** Uncommitted points that have run or may run, as a part of `commitEvery`. */
+/** Returns the task's uncommitted points that have run or may run, as a fraction of `commitEvery`. */
 function windowShareOf({ order, phase, begun, committed, end, pending }: Lease<LeaseOrder>): number {
   const { commitEvery } = order.options;
   return Math.min(commitEvery, (phase === 'ended' ? begun : end) - committed + pending.overtakenPoints) / commitEvery;
@@ -682,7 +725,7 @@ function windowShareOf({ order, phase, begun, committed, end, pending }: Lease<L
 /** First point that may not be begun yet. */
 function windowEndOf(lease: Lease<LeaseOrder>): Point {
   const { order, committed, claimed, end } = lease;
-  // The answer to an earlier report may have a claim beyond the end that the task has kept since.
+  // Clamp the claim, because it may have been committed before the task was split.
   if (order.isClaiming) return Math.min(claimed, end);
   return windowEnd(
     { cursor: committed, claimed, end },
@@ -690,7 +733,7 @@ function windowEndOf(lease: Lease<LeaseOrder>): Point {
   );
 }
 
-/** The part of `commitEvery` that overtaken points leave. */
+/** Returns the window size minus the overtaken points, which the cursor has passed but which are not committed yet. */
 function roomOf({ order, pending }: Lease<LeaseOrder>): number {
   return Math.max(0, order.options.commitEvery - pending.overtakenPoints);
 }
@@ -704,7 +747,7 @@ export interface LeaseExecutor<Order>
   run(order: Order): void;
 }
 
-/** Has an executor carry out an action. @param kept gets the end that a split task keeps */
+/** Performs an action on the executor. After a split, `kept` is called with the task's new end. */
 export function perform<Order>(
   action: LeaseAction<Order>,
   executor: LeaseExecutor<Order>,

@@ -1,40 +1,49 @@
 /**
- * MovingWindow: how far a task claims ahead, and how often it reports.
+ * MovingWindow: decides how many points a task claims ahead, and how often it reports.
  *
- * After a crash, each claimed point that is not committed counts as repeated or uncertain. So a task claims only what it will
- * begin until the answer to its next report: the points of that time at its present rate, and at least one more round of calls. A task
- * that waits for its claims has begun all that it got, so its window grows geometrically.
+ * A task may begin only points that it has *claimed* in the log. After a crash, each claimed point that is not
+ * committed counts as repeated or uncertain, so claims should be small. A task therefore claims only what it will
+ * begin, at its current rate, before its next report is answered. That is at least one *round*, which is one call for
+ * each of its concurrent calls. A safety margin makes the window grow geometrically while the claims limit the rate.
  *
- * Time is an argument, in monotonic milliseconds.
+ * The caller passes in the time, in monotonic milliseconds.
  */
 
 import type { Point } from '../../base/types.ts';
 
-/** A task counts as quick if its calls are shorter than this, or if it begins so many. It probably has no CPU time to spare. */
+/**
+ * A task is *quick* if its calls are shorter than this or exceed MANY_CALLS_PER_MS. It is probably CPU-bound, and
+ * reports only every QUICK_GAP_MS.
+ */
 const QUICK_CALL_MS = 15;
 const MANY_CALLS_PER_MS = 0.5;
 const QUICK_GAP_MS = 500;
 /**
- * A report with an output takes some milliseconds of CPU, which a busy machine takes from the points. Tasks that have a core each
- * probably compute, and report as rarely as quick ones. More calls than that probably wait, so their gap only grows with the time
- * for which the machine has been busy.
+ * On a machine that is short of CPU, an I/O-bound task lengthens its report interval to this fraction of the shortage's
+ * duration. Each report with an output costs a few milliseconds of CPU.
  */
 const BUSY_GAP_SHARE = 0.05;
-/** A task with several calls in progress reports once per round of them, but at least this often. */
+/** A task with concurrent calls reports once per round of calls, but at least this often. */
 const ROUND_GAP_MS_MAX = 100;
-/** The rate may be this much higher than measured before a task has to wait. That of a quick task varies more. */
+/**
+ * A claim allows for a rate this many times the measured one. Quick tasks get a larger margin, because their rate
+ * varies more.
+ */
 const MARGIN = 1.2;
 const QUICK_MARGIN = 2;
-/** A longer wait for an answer is a change of leader, and says nothing about the next one. */
+/**
+ * Measured round trips are capped at this value, because a longer one indicates a leader change and does not predict
+ * the next.
+ */
 const ROUND_TRIP_MS_MAX = 500;
-/** The estimate follows a longer round trip at once, and keeps this share of its value at a shorter one. */
+/** The round-trip estimate rises at once, but falls by at most this factor per sample. */
 const ROUND_TRIP_DECAY = 0.75;
 
 /** When a report is made, and whether the machine of the worker is short of CPU then. */
 export interface ReportTime {
   readonly now: number;
   readonly isBusy: boolean;
-  /** The worker has more slots than cores. Absent: false. */
+  /** Whether the worker has more slots than cores. The default is false. */
   readonly sharesCores?: boolean;
 }
 
@@ -44,21 +53,21 @@ interface Sample {
 }
 
 export class MovingWindow {
-  /** The points that the code of the task takes at a time. */
+  /** The number of points that the task's code takes at a time. */
   piece: number;
-  /** The leader sets this with each answer. */
+  /** The minimum interval between reports, which the leader updates with each answer. */
   gapMsMin: number;
   hasOutputs = false;
   readonly #width: number;
   readonly #callPoints: number;
   #busySince: number | null = null;
-  /** The gap that leaves the CPU to the points. */
+  /** The report interval that keeps the CPU cost of reporting low. */
   #cpuGapMs = 0;
   #lastRoundTripMs = 0;
   #roundTripMs = 0;
   /** The oldest claim that is not answered. */
   #asked: { readonly claim: Point; readonly at: number } | null = null;
-  /** The rate is measured since these two, which are at least a report and its answer apart. */
+  /** Two samples from which the rate is measured. They are at least one report cycle apart. */
   #older: Sample;
   #newer: Sample;
 
@@ -69,7 +78,7 @@ export class MovingWindow {
     this.gapMsMin = options.gapMsMin;
     this.#older = options.start;
     this.#newer = options.start;
-    // The leader grants so many rounds only if earlier tasks were quick.
+    // A large first claim shows that the job's earlier tasks were quick, so assume that this one is too.
     const rounds = options.firstClaim / options.width / options.callPoints;
     if (rounds * QUICK_CALL_MS >= QUICK_GAP_MS) this.#cpuGapMs = QUICK_GAP_MS;
   }
@@ -83,9 +92,9 @@ export class MovingWindow {
     return this.reportGapMs + this.#roundTripMs;
   }
 
-  /** Returns the first point that the task will not need before its next answer. */
+  /** Returns the point up to which the task should claim, and updates the report interval. */
   needs(cursor: Point, begun: Point, { now, isBusy, sharesCores = false }: ReportTime): Point {
-    // The calls in progress are left out, since they say nothing about their speed yet.
+    // Exclude the calls in progress from the rate, since their duration is not known yet.
     const callsPerMs = this.#pointsPerMs(begun - this.#width * this.#callPoints, now, this.gapMsMin) / this.#callPoints;
     const isQuick = callsPerMs > Math.min(this.#width / QUICK_CALL_MS, MANY_CALLS_PER_MS);
     this.#busySince = isBusy && this.hasOutputs ? (this.#busySince ?? now) : null;
@@ -99,27 +108,34 @@ export class MovingWindow {
       this.#newer = { at: now, begun };
     }
     const round = this.#width * this.piece;
-    // A task may report between two calls, and then begins the next ones at once.
+    // Claim at least two rounds past the cursor, because a task that reports between two rounds begins the next one at
+    // once.
     return Math.max(cursor + 2 * round, begun + Math.max(round, Math.round(ahead / this.piece) * this.piece));
   }
 
-  /** Whether a claim is worth a report of its own: the task lacks room for a round of calls, or has less than half of what it needs. */
+  /**
+   * Whether the claim is so nearly used up that extending it justifies a report: less than a round, or half of the
+   * need, is left.
+   */
   isLow(claimed: Point, begun: Point, needed: Point): boolean {
     return claimed - begun < Math.max(this.#width * this.piece, (needed - begun) / 2);
   }
 
-  /** The rate over at least `spanMs`. The newer sample shows a rising rate sooner. */
+  /**
+   * Returns the higher of the rates since the two samples, so that a rise shows early. Each is averaged over at least
+   * `spanMs`.
+   */
   #pointsPerMs(begun: Point, now: number, spanMs: number): number {
     const since = (sample: Sample): number => (begun - sample.begun) / Math.max(spanMs, now - sample.at);
     return Math.max(since(this.#older), since(this.#newer));
   }
 
-  /** A report with this new claim is sent. */
+  /** Starts timing the round trip of a new claim, unless an earlier one is being timed. */
   asked(claim: Point, now: number): void {
     this.#asked ??= { claim, at: now };
   }
 
-  /** An answer has arrived, by which the task may begin the points below `claimed`. */
+  /** Updates the round-trip estimate if the answer covers the claim that is being timed. */
   answered(claimed: Point, now: number): void {
     if (this.#asked === null || claimed < this.#asked.claim) return;
     this.#lastRoundTripMs = Math.min(ROUND_TRIP_MS_MAX, now - this.#asked.at);

@@ -1,11 +1,14 @@
 /**
- * PartitionHolder: the worker's side of partitions. It runs the leader's orders, and knows which keys are in memory.
+ * PartitionHolder: runs the leader's orders for partitions on a worker. A *load* reads a partition's keys from its
+ * changelog, and a *step* applies new rows to them.
  *
- * Memory is a cache of the changelog. For each partition it has the committed rows up to some number, and at most one step on top
- * of them whose fate is unknown. The next order names the last committed step: if that is this one it stays, otherwise it is
- * undone. So a new leader, a refused step and a partition that comes back all cost only the rows that are missing.
+ * The keys in memory are a cache of the changelog. For each partition they reflect a committed prefix, plus at most one
+ * step that may not be committed. Each order names the last committed step, so the pending step is then either kept or
+ * undone. After a leader change, a refused step or the return of a partition, only the missing rows are loaded.
  *
- * Invariants: a step starts from exactly the committed keys of its order · a partition is in one call of the executor at a time.
+ * Invariants:
+ * - A step starts from exactly the committed keys that its order names.
+ * - A partition takes part in at most one executor call at a time.
  */
 import { must } from '../../base/assert.ts';
 import { type Prng, randomId } from '../../base/prng.ts';
@@ -26,25 +29,28 @@ import { slicesOf } from '../../state/streams/slices.ts';
 
 type Order = LoadOrder | StepOrder;
 
-/** What is in memory of one partition. */
+/** How much of one partition's changelog is in memory. */
 interface Memory {
-  /** The end of the committed rows of the changelog that it has. */
+  /** The end of the committed changelog rows that are loaded. */
   readonly rows: number;
-  /** The step on top of them, and the end of the changelog with it. `id` is null unless the leader may have got it. */
+  /**
+   * The step that is applied but not known to be committed, and the changelog's end after it. `id` is null if the step
+   * failed.
+   */
   readonly pending: { readonly id: number | null; readonly rows: number } | null;
 }
 
-/** Loads and steps have a lane each, so that a partition that arrives does not stop the others. */
+/** Loads and steps have separate lanes, so that loading a new partition does not block the steps of the others. */
 interface Lane {
   running: Order | null;
-  /** Only the newest: the leader repeats an order that it still wants. */
+  /** The next order. Only the newest is kept, because the leader repeats any order that it still needs. */
   waiting: Order | null;
-  /** Sent again when its order is repeated. */
+  /** The last answer, which is resent if the leader repeats its order. */
   last: Extract<OwnerMessage, { type: 'partitions-done' }> | null;
 }
 
 interface HeldJob {
-  /** Of the sent code that has its keys in memory. */
+  /** The version of the sent code that has loaded the keys; undefined for an installed job type. */
   readonly version: string | undefined;
   readonly memory: Map<number, Memory>;
   readonly lanes: Readonly<Record<Order['type'], Lane>>;
@@ -85,12 +91,15 @@ export class PartitionHolder {
     this.#startWaiting(held);
   }
 
-  /** The session has ended, and with it the ownership of all partitions. */
+  /** Drops all partitions, because their ownership ends with the session. */
   close(): void {
     this.#keep([]);
   }
 
-  /** Other code loads the keys anew. */
+  /**
+   * Returns the job's record. If the job's code has changed, its keys are dropped, so that the new code loads them from
+   * scratch.
+   */
   #heldFor({ id, code }: KeyedJob): HeldJob {
     const known = this.#jobs.get(id);
     if (known !== undefined && known.version === code?.version) return known;
@@ -133,7 +142,7 @@ export class PartitionHolder {
     const { executor, turn } = this.#options;
     const parts = order.parts.map((part) => {
       const { basis, rows } = startOf(held.memory.get(part.partition), part);
-      // A late order knows fewer rows than memory has.
+      // Take the maximum, because a delayed order may name fewer rows than are already loaded.
       held.memory.set(part.partition, { rows: Math.max(rows, part.changes.end), pending: null });
       return { ...part, basis, slices: slicesOf(part.slices, { start: rows, end: part.changes.end }) };
     });
@@ -178,7 +187,7 @@ export class PartitionHolder {
     this.#answer(held, order, failure);
   }
 
-  /** What memory has of the partitions of the order is unknown. */
+  /** Drops the order's partitions, after a failure has left their keys in an unknown state. */
   #forget({ memory }: HeldJob, { job, parts }: Order): void {
     const partitions = parts.map(({ partition }) => partition);
     for (const partition of partitions) memory.delete(partition);
@@ -194,10 +203,13 @@ export class PartitionHolder {
   }
 }
 
-/** What a call starts from, and the end of the rows of the changelog that this has. */
+/**
+ * Decides whether an order keeps the keys in memory, undoes the pending step, or starts empty. `rows` is the resulting
+ * changelog position.
+ */
 function startOf(memory: Memory | undefined, part: CommittedPart): { readonly basis: Basis; readonly rows: number } {
   if (memory?.pending?.id === part.lastStep) return { basis: 'present', rows: memory.pending.rows };
-  // Dropped rows may have deleted keys.
+  // Start empty if compaction has dropped rows that were never loaded, since those may have deleted keys.
   if (memory === undefined || memory.rows < part.changes.start) return { basis: 'empty', rows: part.changes.start };
   return { basis: memory.pending === null ? 'present' : 'undone', rows: memory.rows };
 }

@@ -1,11 +1,17 @@
 /**
- * PendingOutputs: the outputs, the ranges set aside, the late outcomes and the checkpoint of a task that are not committed yet.
+ * PendingOutputs: buffers a task's results until they are committed.
+ *
+ * Besides outputs and a checkpoint, there are ranges that are *set aside*: the cursor passes them although their calls
+ * have failed or are still running. Those still running are *overtaken*, and their results follow as *late outcomes*
+ * (state/model/overtaken.ts).
  *
  * A report moves the cursor only as far as the outputs and ranges that it contains. If there are more than fit into a
  * report, the rest, and the end of the task, wait for the next one.
  *
- * Invariants: outputs ascend and are disjoint · an output is retained until the committed cursor has passed it · only
- * the last checkpoint is retained.
+ * Invariants:
+ * - Outputs ascend and are disjoint.
+ * - An output is retained until the committed cursor has passed it.
+ * - Only the last checkpoint is retained.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -39,7 +45,10 @@ export class PendingOutputs {
     return this.#outputs.length + this.#setAside.length + this.#late.length === 0 && this.#checkpoint === null;
   }
 
-  /** Points that the task has overtaken, until their late outcomes are committed. */
+  /**
+   * The number of points that the cursor has passed while their calls were running, and whose outcomes are not
+   * committed yet.
+   */
   get overtakenPoints(): number {
     return this.#overtakenPoints;
   }
@@ -55,7 +64,10 @@ export class PendingOutputs {
     }
   }
 
-  /** A range is added before the cursor passes it, and after all ranges below it. */
+  /**
+   * Adds a range that the cursor will pass without completing it. Ranges must be added in ascending order, before the
+   * cursor moves.
+   */
   setAside(range: SetAside): void {
     this.#setAside.push(range);
     if (range.isOvertaken) this.#overtakenPoints += range.end - range.start;
@@ -65,22 +77,23 @@ export class PendingOutputs {
     this.#late.push(outcome);
   }
 
-  /** A pipeline has written a checkpoint. */
+  /** Stores a pipeline's new checkpoint, which replaces the pending one. */
   reached(checkpoint: StampedCheckpoint): void {
     this.#checkpoint = checkpoint;
     this.#checkpointSentIn = Number.POSITIVE_INFINITY;
   }
 
-  /** What the next report contains, within a `sizeOf` of `room`. */
+  /** Returns the contents of the next report. Their size, as `sizeOf` counts it, is at most `room`. */
   portion(cursor: Point, room: number): Portion {
     const portion = this.#portion(cursor, Math.min(room, OUTPUTS_PER_REPORT_MAX));
-    // The inline outputs of one report always fit into an empty message.
+    // If inline outputs make the portion too large, leave them for a later message. They always fit into an empty one.
     return sizeOf(portion) <= room ? portion : this.#portion(cursor, 0);
   }
 
   #portion(cursor: Point, loadMax: number): Portion {
     const due = this.#late.filter(({ end }) => end <= cursor);
-    // Late outcomes take half of the room at most, since they may need the cursor to pass their points first.
+    // Late outcomes get at most half of the room. The rest is for advancing the cursor, which must pass their points
+    // first.
     let load = 0;
     const fitting = due.filter((outcome) => {
       const fits = load + weightOf(outcome) <= loadMax / 2;
@@ -103,19 +116,23 @@ export class PendingOutputs {
       if (next === undefined) return { cursor, outputs, setAside, isCut: false };
       left -= isRangeNext ? weightOf(range) : 1;
       if (left < 0) return { cursor: next.start, outputs, setAside, isCut: true };
-      // A cursor within a range must not cover its first points.
+      // If the cursor lies inside a range that is set aside, stop before the range, or its first points would count as
+      // done.
       if (next.end > cursor && isRangeNext) return { cursor: next.start, outputs, setAside, isCut: false };
       if (isRangeNext) setAside.push(range);
       else if (output !== undefined) outputs.push(output);
     }
   }
 
-  /** The report with this number contains the checkpoint. */
+  /** Records that the report with this sequence number carries the checkpoint. */
   sent(sequence: number): void {
     this.#checkpointSentIn = Math.min(this.#checkpointSentIn, sequence);
   }
 
-  /** @param overtaken the points below the cursor that are not settled */
+  /**
+   * Drops everything that the leader has committed. `overtaken` lists the ranges below the cursor that still lack an
+   * outcome.
+   */
   committed(cursor: Point, overtaken: readonly Range[] = []): void {
     this.#late = this.#late.filter((outcome) => {
       const isCommitted = outcome.end <= cursor && rangeWith(overtaken, outcome) === undefined;
@@ -128,8 +145,8 @@ export class PendingOutputs {
   }
 
   /**
-   * Whether the answer to a report commits the checkpoint, given the stage in the answer. An answer to an earlier
-   * report may name a checkpoint of other code.
+   * Drops the pending checkpoint and returns true if the answer confirms it. Answers to earlier reports are ignored,
+   * since the same stage may there refer to a checkpoint of other code.
    */
   checkpointed(stage: number | null, sequence: number): boolean {
     if (this.#checkpoint === null || this.#checkpoint.stage !== stage || sequence < this.#checkpointSentIn)

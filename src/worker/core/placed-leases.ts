@@ -1,10 +1,11 @@
 /**
- * PlacedLeases: leases with gaps between their points, as a worker calculates with them.
+ * PlacedLeases: hides the gaps in a lease whose points are not consecutive.
  *
- * Windows, budgets and halves of a task are numbers of points. So from the order to the thread that runs the code, positions in such
- * a task are places among its points: 0 is the first one. Messages to and from the leader name points, and are translated here.
+ * Windows, budgets and splits all count points by subtraction. Within the worker, positions in such a task are
+ * therefore *places*: indexes into its points, starting at 0. Messages to and from the leader use real points, and are
+ * translated here.
  *
- * Invariant: a place has one point for as long as the lease lives, also after its end was lowered.
+ * Invariant: a place maps to the same point for the whole life of the lease, even after a split.
  */
 import type { Epoch, Point, Range } from '../../base/types.ts';
 import type { ReportResult, TaskOrder, TaskReport } from '../../protocol/wire/messages.ts';
@@ -58,7 +59,7 @@ export class PlacedLeases {
     };
   }
 
-  /** An end that is offered to the leader. */
+  /** Translates the new end of a split task into a point, for the leader. */
   end(epoch: Epoch, place: number): Point {
     const lease = this.#leases.get(epoch);
     return lease === undefined ? place : pointAt(lease, place);
@@ -72,14 +73,17 @@ export class PlacedLeases {
   }
 }
 
-/** The points that the code of a task may work on, from its cursor on, for an order with places or points. */
+/**
+ * Returns the range of real points from the order's cursor to its end. If the order has gaps, its positions are indexes
+ * and are translated.
+ */
 export function pointsOfOrder(order: Pick<TaskOrder, 'cursor' | 'end' | 'points'>): Range {
   const selection = selectionOf(order);
   const { cursor, end } = order;
   return selection === null ? { start: cursor, end } : { start: selection.at(cursor), end: selection.at(end - 1) + 1 };
 }
 
-/** The point with this place; the end of the lease after the last one. */
+/** Returns the point at this index, or the end of the lease if the index is past the last point. */
 function pointAt({ selection, range }: PlacedLease, place: number): Point {
   return place < selection.points ? selection.at(place) : range.end;
 }

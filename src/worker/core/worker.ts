@@ -1,13 +1,15 @@
 /**
- * Worker: the tasks of a node. It keeps a session with the leader, and its `LeaseHolder` decides which tasks run.
+ * Worker: runs tasks on a node. It keeps a session with the leader, and its `LeaseHolder` decides which tasks run.
  *
- * A keep-alive every TTL/10 names the leases that are held, and the answer lists those that should be. A new leader needs
- * no other message.
+ * Every TTL/10 the worker sends a keep-alive that lists the leases that it holds, and the answer lists those that it
+ * should hold. This exchange is all that a new leader needs to take over.
  *
- * Reports do not wait for the answer to the one before: the code of a task begins `commitEvery` points beyond the committed
- * cursor, so with half a window per report it does not stop.
+ * Reports are pipelined. A task may run `commitEvery` points ahead of its committed cursor and reports after half of
+ * them, so it normally does not wait for a commit.
  *
- * Invariants: at most REPORTS_IN_FLIGHT_MAX reports are unanswered · messages of another incarnation are ignored.
+ * Invariants:
+ * - At most REPORTS_IN_FLIGHT_MAX reports are unanswered.
+ * - Messages of another incarnation are ignored.
  */
 
 import { unreachable } from '../../base/assert.ts';
@@ -35,15 +37,17 @@ import { LeaseHolder, perform } from './lease-holder.ts';
 import { PartitionHolder } from './partition-holder.ts';
 import { PlacedLeases } from './placed-leases.ts';
 
-/** Outputs of all reports in one message: some 700 KB in addition to the errors that may be in it. */
+/** The limit on outputs in one report message. They take about 700 KB, not counting error texts. */
 export const OUTPUTS_PER_MESSAGE_MAX = 4 * KIB;
 
-/** Unanswered reports: two windows of a task, and the ends of others meanwhile. */
+/**
+ * The limit on unanswered reports. It allows two for the progress of a task, and two more for tasks that end meanwhile.
+ */
 export const REPORTS_IN_FLIGHT_MAX = 4;
 
 /**
- * While a worker has other work, it gathers the ends of its tasks for this long: one message, one entry and one sync for
- * dozens of short tasks. A tenth of the work that waits for a slot (dispatch/worker-queues.ts), so no slot gets idle.
+ * A busy worker batches the ends of its tasks for this long, so that dozens of short tasks share one message and one
+ * sync. It is a tenth of the queued work (leader/dispatch/worker-queues.ts), so no slot runs idle.
  */
 export const GATHER_MS = 5;
 
@@ -54,15 +58,18 @@ export interface WorkerOptions {
   readonly slots: number;
   readonly labels: readonly string[];
   readonly sessionTtlMs: number;
-  /** The id of a voter is bound to its data directory, so a session from another one is that of a removed member. Absent: false. */
+  /**
+   * Whether this node is a voter. A voter retries a join that conflicts with another instance's session, since that can
+   * only belong to a removed member.
+   */
   readonly isVoter?: boolean;
-  /** Sends to the node that is thought to lead. */
+  /** Sends a message to the presumed leader. */
   readonly send: (message: WorkerMessage) => void;
-  /** The protocol version of that node. */
+  /** Returns the protocol version of the presumed leader. */
   readonly leaderProtocol: () => number;
-  /** That node has not answered for long: try another. */
+  /** Called when the presumed leader does not answer, so that the node tries another voter. */
   readonly doubtLeader: () => void;
-  /** Runs a callback of the executor as an event of the node, with the end of a turn after it. */
+  /** Runs a callback of the executor as one turn of the node, which ends with a flush. */
   readonly turn: (run: () => void) => void;
 }
 
@@ -79,10 +86,10 @@ export class Worker {
   readonly #options: WorkerOptions;
   readonly #leases: LeaseHolder;
   readonly #placed = new PlacedLeases();
-  /** The list is that of the last join. */
+  /** The names of the job types that have a Master, as of the last join. */
   #overseen: WorkerTypes['overseen'] = [];
   #offerCount = 0;
-  /** This is null unless the session is being replaced by one with more job types. */
+  /** Set while the session is being replaced in order to offer newly loaded job types. */
   #renewal: { readonly sequence: number; isConfirmed: boolean } | null = null;
   readonly #holds = new KnownHolds();
   readonly #partitions: PartitionHolder;
@@ -93,24 +100,26 @@ export class Worker {
   #nonce: number | null = null;
   #joinSentAt = 0;
   #sequence = 0;
-  /** The oldest first. */
+  /** The unanswered keep-alives, oldest first. */
   #unanswered: Unanswered[] = [];
   #appliedIndexSeen: Epoch = 0;
   #nextBeatAt = 0;
-  /** Nothing was sent yet to the leader that was named last. */
+  /** True after a leader change, until the new leader has had a chance to answer. */
   #leaderIsNew = false;
   #reportSequence = 0;
   /** Unanswered reports, the oldest first. */
   #reports: { readonly sequence: number; readonly sentAt: number }[] = [];
-  /** Runs while ends of tasks are gathered for the next report. */
+  /** The timer that delays the next report while task ends are batched. */
   #gathering: Timer | null = null;
   #isGathered = false;
   /** At this time, everything that is not committed is reported again. */
   #repeatAt = 0;
   #drained: (() => void) | null = null;
-  /** The first keep-alive with `draining`. Once it is answered, no further task is on its way here. */
+  /**
+   * The sequence number of the first keep-alive that reported the drain. Once it is answered, no more tasks can arrive.
+   */
   #drainSequence = Number.POSITIVE_INFINITY;
-  /** At this time, an idle worker stops waiting for that answer. */
+  /** When an idle, draining worker stops waiting for the leader to confirm the drain. */
   #drainTimeoutAt = Number.POSITIVE_INFINITY;
 
   constructor(options: WorkerOptions) {
@@ -154,14 +163,14 @@ export class Worker {
       ended: (ending) => {
         turn(() => {
           this.#ended(ending);
-          // No code of the former session runs any more: the next one can begin.
+          // Rejoin at once when the last task of the previous session has stopped.
           if (this.#incarnation === null && this.#leases.size === 0) this.#nextBeatAt = 0;
         });
       },
     });
   }
 
-  /** Live leases, for the status page. */
+  /** The number of leases that this worker holds. */
   get busy(): number {
     return this.#leases.size;
   }
@@ -182,7 +191,7 @@ export class Worker {
     this.#placed.keep(this.#leases.all);
     const [oldest] = this.#reports;
     if (oldest !== undefined && now - oldest.sentAt >= 2 * this.#repeatMs) this.#reports = [];
-    // The repeat needs no unanswered report: one that was lost counts as answered together with the next.
+    // Repeat even if all reports seem answered, because the answer to a later report also clears a lost one.
     if (now >= this.#repeatAt) {
       this.#repeatAt = now + this.#repeatMs;
       this.#leases.repeat();
@@ -196,13 +205,13 @@ export class Worker {
   beatIfDue(): void {
     const now = this.#options.env.clock.now();
     if (now < this.#nextBeatAt) return;
-    // A lost join or farewell is repeated soon, even if the session is long.
+    // Joins, and the keep-alives of a drain, are repeated at a short interval even if the TTL is long.
     const isUrgent = this.#incarnation === null || this.#drained !== null;
     this.#nextBeatAt = now + (isUrgent ? this.#repeatMs : (this.#extendedTtlMs ?? this.#ttlMs) / KEEP_ALIVES_PER_TTL);
     this.#beat(now);
   }
 
-  /** End of a turn: reports what is new. */
+  /** Sends the pending demands and reports. The node calls this at the end of a turn. */
   flush(): void {
     const now = this.#options.env.clock.now();
     if (this.#incarnation === null) return;
@@ -239,7 +248,7 @@ export class Worker {
   #gather(): void {
     const { env, turn } = this.#options;
     this.#gathering ??= env.timers.after(GATHER_MS, () => {
-      // The end of the turn is the next flush.
+      // The flush at the end of this turn sends the batched report.
       turn(() => {
         this.#isGathered = true;
       });
@@ -282,8 +291,8 @@ export class Worker {
   }
 
   /**
-   * Takes no further task, releases those it has, and calls back when that is acknowledged and nothing more can be
-   * granted.
+   * Stops taking tasks and releases the current ones. Calls back once the leader has acknowledged that and can grant no
+   * more.
    *
    * The keep-alive goes first: a leader that got the releases before it would grant the same ranges here again. An idle
    * worker does not wait long for a leader that cannot be reached, since the end of its process has the same effect.
@@ -301,12 +310,15 @@ export class Worker {
     this.#act();
   }
 
-  /** A lost message is repeated after this time, or twice this time, however long the session is. A large fleet waits longer. */
+  /**
+   * The interval at which lost messages are repeated. A long configured TTL does not lengthen it, but the extended TTL
+   * of a large fleet does.
+   */
   get #repeatMs(): number {
     return (this.#extendedTtlMs ?? Math.min(this.#ttlMs, SESSION_TTL_MS)) / KEEP_ALIVES_PER_TTL;
   }
 
-  /** Has the executor do what the leases need, and looks whether a drain is over. */
+  /** Performs the pending lease actions on the executor, and completes a drain if nothing is left. */
   #act(): void {
     const { env, turn } = this.#options;
     for (const action of this.#leases.takeActions()) {
@@ -315,7 +327,7 @@ export class Worker {
       else perform(action, env.executor, (epoch, end) => turn(() => this.#offer(epoch, end)));
     }
     if (this.#drained === null || this.#leases.size > 0) return;
-    // The partitions of this worker go on here until others have loaded them, as long as a leader answers.
+    // Keep serving this worker's partitions until they have moved, unless the leader has stopped answering.
     if (!this.#partitions.isEmpty && this.#unanswered.length < 2) return;
     if (this.#incarnation !== null && env.clock.now() < this.#drainTimeoutAt) return;
     const done = this.#drained;
@@ -335,7 +347,7 @@ export class Worker {
     this.#leases.ended(ending, now);
   }
 
-  /** Ends the task without running it, if this worker must not run it now. */
+  /** Ends the task without running it if this worker must not run it now, and returns whether it did so. */
   #isReturned(order: TaskOrder): boolean {
     const { env, turn } = this.#options;
     const why = this.#refusalOf(order);
@@ -360,7 +372,7 @@ export class Worker {
     return type === undefined || isGuarded(type, leaderProtocol());
   }
 
-  /** Sends the end that is kept of a split task. */
+  /** Offers the leader the new end of a task that is being split. */
   #offer(epoch: number, kept: number, width?: number): void {
     const place = this.#leases.kept(epoch, kept);
     if (place === null || this.#incarnation === null) return;
@@ -376,7 +388,7 @@ export class Worker {
 
   #beat(now: number): void {
     if (this.#incarnation === null) return this.#join(now);
-    // After two without an answer, another node may lead.
+    // After two unanswered keep-alives, suspect that another node leads.
     if (this.#unanswered.length >= 2) this.#doubt();
     const sequence = ++this.#sequence;
     const { live, isDraining } = this.#leases;
@@ -394,8 +406,9 @@ export class Worker {
   }
 
   /**
-   * Offers belong to a session, so a job type that was loaded late needs a new one. An idle worker first says that it drains:
-   * once that is answered, no task is on its way here that the end of the session would make uncertain.
+   * Replaces the session after a job type was loaded late, because a session's job types are fixed. The idle worker
+   * first reports a drain and waits for the answer, so that ending the session cannot lose a task that was just
+   * granted.
    */
   #renew(): void {
     if (this.#incarnation === null || this.#leases.size > 0 || this.#leases.isDraining) return;
@@ -405,7 +418,10 @@ export class Worker {
     this.#nextBeatAt = 0;
   }
 
-  /** A leader that was just named is asked before it is doubted, or two guesses would alternate for ever. */
+  /**
+   * Switches to another presumed leader. A newly announced one gets one attempt first, or the worker could alternate
+   * between two nodes forever.
+   */
   #doubt(): void {
     if (!this.#leaderIsNew) this.#options.doubtLeader();
     this.#leaderIsNew = false;
@@ -473,7 +489,7 @@ export class Worker {
       this.#leases.prove(answered.sentAt, now, message.extendedTtlMs);
     }
     if (sequence >= this.#drainSequence) this.#drainTimeoutAt = Number.NEGATIVE_INFINITY;
-    // An older view than the last one may list leases that have ended since.
+    // Ignore a message from an older state than the last one, since it may list leases that have ended.
     if (appliedIndex < this.#appliedIndexSeen) return;
     this.#appliedIndexSeen = appliedIndex;
     const live = new Set(message.epochs);
@@ -481,17 +497,18 @@ export class Worker {
     const { isDraining } = this.#leases;
     const orders = message.orders.map((order) => this.#placed.order(this.#slowed(order)));
     if (this.#renewal !== null && sequence >= this.#renewal.sequence) this.#renewal.isConfirmed = true;
-    // A new leader takes the keep-alive of a renewal for that of a drained worker, and repeats it as a request.
+    // Ignore `drain` during a renewal, because a new leader mistakes the renewal's keep-alive for an operator's drain
+    // and echoes it.
     const drain = message.drain && this.#renewal === null;
     this.#leases.follow({ ...message, orders, stop, drain }, answered?.isDraining === true, now);
     if (this.#leases.isDraining === isDraining) return;
     this.#options.env.log.info({ draining: message.drain }, 'drain-asked');
-    // The leader waits for a keep-alive that confirms it.
+    // Send a keep-alive at once, because the leader waits for the change to be confirmed.
     this.#nextBeatAt = 0;
   }
 
   #reported({ sequence, results }: MessageOf<'reported'>): void {
-    // One answer may be for several reports.
+    // An answer also covers all earlier reports.
     this.#reports = this.#reports.filter((report) => report.sequence > sequence);
     for (const result of results) {
       if (result.state === 'refused') this.#options.env.log.warn({ epoch: result.epoch }, 'outputs-refused');

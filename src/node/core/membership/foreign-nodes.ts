@@ -1,6 +1,6 @@
 /**
- * Remembers the nodes of other clusters that this node has refused, so that `polaris doctor` can name them. After a restore, the
- * nodes of the old cluster keep dialling the addresses of the new one.
+ * Remembers the nodes of other clusters that this node has refused, so that `polaris doctor` can name them. After a
+ * restore, the nodes of the old cluster keep dialling the addresses of the new one.
  */
 
 import { setBounded } from '../../../base/maps.ts';
@@ -8,9 +8,12 @@ import type { NodeId } from '../../../base/types.ts';
 import type { ForeignNode } from '../../../protocol/api/cluster.ts';
 import type { Hello } from '../../../protocol/wire/messages.ts';
 
-/** A refused node dials again well within this time, so one that stays silent for longer was stopped. */
+/**
+ * A node is listed for this long after its last attempt. A running node redials much sooner, so a silent one has been
+ * stopped.
+ */
 const REMEMBERED_MS = 10_000;
-/** The newest nodes are kept. So many show the mistake, and the log names all. */
+/** Only this many of the latest nodes are kept. That is enough to show the mistake, and the log names all of them. */
 const REMEMBERED_NODES = 16;
 
 export class ForeignNodes {

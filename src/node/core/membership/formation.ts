@@ -1,14 +1,15 @@
 /**
  * Formation: how nodes with empty disks become one cluster, exactly once.
  *
- * The voter whose id sorts first is the founder. Once all other voters have reported empty disks, it writes a record that
- * names the cluster and binds each node id to one data directory, and sends it to them. A node forms the cluster by
- * installing a snapshot of an empty state at index 1, term 1, whose bytes are the same on all nodes. Before that it neither
- * votes nor campaigns. Any formed member passes the record on, so a founder that dies early blocks nothing.
+ * The voter whose id sorts first is the founder. Once all other voters have reported empty disks, it writes a record
+ * that names the cluster and binds each node id to one data directory, and sends it to them. A node forms the cluster
+ * by installing a snapshot of an empty state at index 1, term 1, whose bytes are the same on all nodes. Before that it
+ * neither votes nor campaigns. Any formed member passes the record on, so a founder that dies early blocks nothing.
  *
- * Invariants: a founder writes one record, and only after all disks were empty · a node accepts a record only if it names
- * its data directory · a wiped disk gets a new instance id, so it can neither vote as the old member nor form a second
- * cluster.
+ * Invariants:
+ * - A founder writes one record, and only after all disks were empty.
+ * - A node accepts a record only if it names its data directory.
+ * - A wiped disk gets a new instance id, so it can neither vote as the old member nor form a second cluster.
  */
 
 import type { ErrorCode } from '../../../base/errors.ts';
@@ -22,7 +23,10 @@ import { StateMachine } from '../../../state/state-machine.ts';
 import { isReplacement, memberIdOf, wantsToJoin } from './member-id.ts';
 import { encodeImage, foundingRoster, type Roster } from './roster.ts';
 
-/** The record of the new cluster; null if this node is not the founder, or some voters have not reported empty disks yet. */
+/**
+ * Creates the formation record. Returns null if this node is not the founder, or if some voters have not reported empty
+ * disks yet.
+ */
 export function foundCluster(
   config: NodeConfig,
   instanceId: InstanceId,
@@ -67,7 +71,7 @@ export function binds(formation: Formation, id: NodeId, instanceId: InstanceId):
   return formation.members.some((member) => member.id === id && member.instanceId === instanceId);
 }
 
-/** Null if `--peers` names exactly the members. A node without that flag has only itself as a peer. */
+/** Compares `--peers` with the actual members. Returns null if they match, or if the flag names no other node. */
 export function peersMismatch(
   { id: node, peers }: NodeConfig,
   members: readonly NodeId[],
@@ -82,8 +86,8 @@ export function peersMismatch(
 }
 
 /**
- * Whether a member accepts a connection; null accepts it. An unknown voter of the same cluster is accepted: it may have been
- * added by an entry that this node has not applied yet, and may be needed to commit that entry. The same holds for a replacement.
+ * Returns why a member refuses a connection, or null to accept it. An unknown voter or replacement of the same cluster
+ * is accepted: an entry that this node has not applied may have added it, and it may be needed to commit that entry.
  */
 export function admitToCluster(
   clusterId: ClusterId,
@@ -124,7 +128,9 @@ export function admitToCluster(
   return null;
 }
 
-/** Messages name only their node, so a replacement waits until the connection with its predecessor has ended. */
+/**
+ * Refuses a voter while another one with the same node id is connected, because their messages could not be told apart.
+ */
 export function admitBeside(connected: Hello | undefined, hello: Hello): Refusal | null {
   if (hello.role !== 'voter' || connected?.role !== 'voter' || connected.instanceId === hello.instanceId) return null;
   return refusal('MEMBERSHIP_BUSY', `"${hello.nodeId}" is still connected from another data directory`);
@@ -144,14 +150,20 @@ export function admitTtl(config: NodeConfig, hello: Hello): Refusal | null {
   return refusal('CONFIG_MISMATCH', detail);
 }
 
-/** A member reads every entry of the log, so it must know the protocol version in effect. Workers do not read the log. */
+/**
+ * Refuses a voter that does not know the protocol version in effect, since it could not read the log. Workers do not
+ * read the log.
+ */
 export function admitProtocol(protocol: number, hello: Hello): Refusal | null {
   if (hello.role !== 'voter' || hello.protocol >= protocol) return null;
   const detail = `the cluster uses protocol version ${protocol}, and node "${hello.nodeId}" knows versions up to ${hello.protocol}: start a newer build`;
   return refusal('PROTOCOL_MISMATCH', detail);
 }
 
-/** Whether a node that is not a member yet accepts a connection: only from the nodes that its flags name. */
+/**
+ * Returns why a node that is not a member refuses a connection, or null to accept it. A founding voter accepts only its
+ * `--peers`.
+ */
 export function admitBeforeFormation(
   config: NodeConfig,
   clusterId: string | null,
@@ -168,7 +180,8 @@ export function admitBeforeFormation(
     if (hello.role !== 'voter') {
       return refusal('STRANGER', `node "${config.id}" is a worker and accepts voters only`);
     }
-    // Its hello may be older than its cluster, whose id this worker would then never learn. It connects again soon.
+    // A new worker learns the cluster id from the hello, so it refuses a voter that has none yet. The connection is
+    // retried soon.
     return clusterId === null && hello.clusterId === null
       ? refusal('NO_LEADER', `node "${hello.nodeId}" has no cluster yet`)
       : null;
@@ -176,7 +189,7 @@ export function admitBeforeFormation(
   if (isJoining && hello.role === 'voter') return null;
   if (hello.role === 'voter' && config.peers.some((peer) => peer.id === hello.nodeId)) return null;
   const detail = `node "${config.id}" is not a member yet and accepts its --peers only`;
-  // A joining node may have been started before its cluster was formed, so it may retry.
+  // Workers and joining nodes get a retryable error, since they may have been started before the cluster was formed.
   return refusal(hello.role === 'worker' || wantsToJoin(hello) ? 'NO_LEADER' : 'STRANGER', detail);
 }
 

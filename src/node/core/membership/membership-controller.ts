@@ -1,5 +1,5 @@
 /**
- * Membership controller: how the leader changes the members, for one term.
+ * MembershipController: adds, promotes and removes members on the leader, for one term.
  *
  * New members are added as learners and promoted to voters once they have caught up. A change is proposed only if the
  * recently active voters are a majority of the voters after it; otherwise the cluster would lose its quorum. Whether a
@@ -19,7 +19,9 @@ import { removedText } from './formation.ts';
 import { replacementId } from './member-id.ts';
 import type { MemberChange, Roster } from './roster.ts';
 
-/** A learner has caught up when it is this close to the commit index: less than a heartbeat of a busy log. */
+/**
+ * A learner has caught up when it is within this many entries of the commit index. A busy log adds more per heartbeat.
+ */
 export const CAUGHT_UP_ENTRIES = 200;
 
 /** How often learners and members with lost entries are checked. */
@@ -31,7 +33,7 @@ export interface MemberReplica {
   readonly roster: Pick<Roster, 'get' | 'memberIdOf' | 'wasRemoved'>;
   readonly table: Pick<StateView, 'protocol'>;
   readonly raft: Pick<RaftCore, 'transferLeadership'>;
-  /** The status has node ids, while the changes and the Raft core have member ids. */
+  /** Returns the Raft status with node ids. The other methods take member ids (member-id.ts). */
   status(): RaftStatus;
   proposeMembers(change: MemberChange, done: Done<void>): void;
   announceCommit(done: Done<void>): void;
@@ -53,7 +55,7 @@ export class MembershipController {
     this.#options = options;
   }
 
-  /** A node asks to join. It repeats the request until it is answered. */
+  /** Handles a node's request to join. A temporary failure is not answered, since the node repeats its request. */
   enlist(hello: Hello, promote: boolean): void {
     const { send, clusterId, replica } = this.#options;
     const { nodeId: id, instanceId, address } = hello;
@@ -64,7 +66,7 @@ export class MembershipController {
     });
   }
 
-  /** @param record as in `MemberChange` */
+  /** Executes an operator's request. `record` is the encoded audit command, which is committed in the same entry. */
   change(request: MemberRequest, done: Done<void>, record?: Uint8Array): void {
     switch (request.kind) {
       case 'add':
@@ -111,14 +113,14 @@ export class MembershipController {
   remove(id: NodeId, done: Done<void>, record?: Uint8Array): void {
     const { roster } = this.#options.replica;
     if (roster.get(id) === undefined) {
-      // It may have been removed a moment ago, by a leader that was lost.
+      // The previous leader may have crashed just after the removal, so make sure that a quorum knows it is committed.
       if (roster.wasRemoved(id)) return this.#options.replica.announceCommit(done);
       return refuse(done, 'BAD_MEMBERSHIP', `"${id}" is not a member`);
     }
     this.#propose([{ kind: 'remove', id }], [], done, record);
   }
 
-  /** Calls back once the transfer has started; the status shows the new leader. */
+  /** Transfers the leadership. It calls back when the transfer has started, not when it has finished. */
   transfer(to: NodeId, done: Done<void>): void {
     const { raft, roster } = this.#options.replica;
     const result = raft.transferLeadership(roster.memberIdOf(to));
@@ -149,7 +151,7 @@ export class MembershipController {
     });
     if (ready === undefined) return;
     this.#promoting = true;
-    // If it fails, the next check tries again.
+    // The result is ignored, because the next check retries a failed promotion.
     this.promote(ready, () => {
       this.#promoting = false;
     });
@@ -170,7 +172,10 @@ export class MembershipController {
   }
 }
 
-/** The recently active voter with the most of the leader's log; null when there is none. */
+/**
+ * Chooses the target of a leadership transfer: the recently active voter with the longest log, or null if there is
+ * none.
+ */
 export function successor({ id: own, configuration, progress }: RaftStatus): NodeId | null {
   let next: NodeId | null = null;
   for (const id of configuration.voters) {
@@ -181,7 +186,10 @@ export function successor({ id: own, configuration, progress }: RaftStatus): Nod
   return next;
 }
 
-/** With a short log every learner is near the commit index, so it must also have acknowledged an entry in this term. */
+/**
+ * Whether a learner may be promoted. It must have acknowledged an entry, since with a short log even an empty learner
+ * is near the commit index.
+ */
 function hasCaughtUp({ match, recentActive, regressed }: MemberProgress, commit: LogIndex): boolean {
   return match > 0 && recentActive && !regressed && match + CAUGHT_UP_ENTRIES >= commit;
 }
@@ -193,7 +201,7 @@ function quorumLost({ id: own, configuration, progress }: RaftStatus, changes: C
     if (kind === 'add-voter') voters.add(id);
     else voters.delete(id);
   }
-  // Learners do not affect the quorum.
+  // A change that concerns only learners cannot affect the quorum.
   if (voters.size === configuration.voters.length && configuration.voters.every((id) => voters.has(id))) return null;
   if (voters.size === 0) return 'the last voter cannot be removed';
   const active = [...voters].filter((id) => id === own || progress.get(id)?.recentActive === true);

@@ -1,9 +1,10 @@
 /**
  * Membership: the members of the cluster, their addresses, and how this node becomes one of them.
  *
- * A founding voter takes part in the formation (formation.ts) or finds its record on disk. Workers, and voters that join
- * later, connect to the addresses of their flags, learn the other members from messages, and track which voter is likely to
- * be the leader. A voter with `--peers` and an empty disk joins in the same way once a member has told it that the cluster exists.
+ * A founding voter takes part in the formation (formation.ts) or finds its record on disk. Workers, and voters that
+ * join later, connect to the addresses of their flags, learn the other members from messages, and track which voter is
+ * likely to be the leader. A voter with `--peers` and an empty disk joins in the same way once a member has told it
+ * that the cluster exists.
  */
 
 import { v4 as uuidv4 } from 'uuid';
@@ -31,7 +32,7 @@ import { isReplacementId, memberIdOf, nodeIdOf } from './member-id.ts';
 /** How often a node asks to join, and repeats notices to peers that may have missed them. */
 export const JOIN_EVERY_MS = 500;
 
-/** How often the record of the cluster is sent to founding voters that have not confirmed it. */
+/** How often the formation record is resent to founding voters that have not confirmed it. */
 const FORM_EVERY_MS = 200;
 /** How often a cluster that waits for founding voters logs which of them are missing. */
 const WAITING_EVERY_MS = 5_000;
@@ -42,11 +43,11 @@ export interface MembershipOptions {
   readonly env: Env;
   readonly config: NodeConfig;
   readonly contents: StoreContents;
-  /** This node has become a member; `contents` is what its disk now holds. */
+  /** Called when this node has become a member, with the new contents of its store. */
   readonly formed: (contents: StoreContents) => void;
   /** The members according to the log; empty while this node has no log. */
   readonly roster: () => readonly RosterMember[];
-  /** @param memberId as in member-id.ts */
+  /** Whether the member with this member id (member-id.ts) has been removed. */
   readonly wasRemoved: (memberId: NodeId) => boolean;
   readonly send: (to: NodeId, message: FormationMessage | EnlistMessage) => void;
 }
@@ -56,42 +57,50 @@ export class Membership {
   #formation: Formation | null;
   #clusterId: ClusterId | null;
   #memberId: NodeId;
-  /** A member has named its leader to this voter, which the record of the cluster therefore does not bind. */
+  /**
+   * Set when a founding voter learns that the cluster already exists without its data directory. It must then join
+   * instead.
+   */
   #hasMetCluster = false;
-  /** By member id, the commit index of each voter that has stopped because the leader lacks its committed entries. */
+  /**
+   * The voters that have stopped because the leader lacks entries that they had committed, each with its commit index.
+   */
   readonly #contradictions = new Map<NodeId, LogIndex>();
-  /** The record is being written. */
+  /** Set once this node starts writing the formation record. */
   #forming = false;
   readonly #connected = new Map<NodeId, Hello>();
-  /** Epoch ms at which the last connection with a voter was lost. Voters are few. */
+  /**
+   * When the connection to each voter was last lost, in epoch milliseconds. There are few voters, so entries are never
+   * removed.
+   */
   readonly #lostAt = new Map<NodeId, number>();
   readonly #startedAt: number;
   readonly #emptyPeers = new Map<NodeId, InstanceId>();
-  /** Founding voters that have not confirmed the record yet. */
+  /** The founding voters that have not confirmed the formation record yet. */
   readonly #unformed = new Set<NodeId>();
   #nextFormAt = 0;
-  /** Null until the first tick, when it is too early to report missing peers. */
+  /** When missing peers are next logged. The first tick sets it, so that the peers have time to start. */
   #nextWaitingAt: number | null = null;
   #nextEnlistAt = 0;
   #nextRemovalNoticeAt = 0;
-  /** Connected voters whose connection began before this node was a member, so that they may drop its Raft messages. */
+  /** The voters that have not confirmed this node's new membership. Until they do, they may drop its Raft messages. */
   readonly #unconfirmed = new Set<NodeId>();
   #nextAnnounceAt = 0;
   #unansweredEnlists = 0;
-  /** The membership of this node is being written. */
+  /** Set once this node starts writing the cluster id that it got by joining. */
   #enlisting = false;
   /** Addresses of the other members, as they were last dialled. */
   #memberAddresses: ReadonlySet<Address> = new Set();
   readonly #dialled = new Set<Address>();
-  /** Where this node reached its connected peers. */
+  /** For each connected peer that this node has dialled, the address that worked. */
   readonly #reachedAt = new Map<NodeId, Address>();
-  /** Addresses that members announced and that are recorded nowhere: the last one of each. */
+  /** The latest address of each member that has announced one which is neither in the log nor in the flags. */
   readonly #movedTo = new Map<NodeId, Address>();
   readonly #refusals = new Map<Address, Refusal>();
   readonly #foreignNodes = new ForeignNodes();
-  /** For a node that is not a voter yet: the address of every voter that any message has named. */
+  /** The address of every voter that any message has named. Only nodes without a log use it. */
   readonly #knownAddresses = new Map<NodeId, Address>();
-  /** The newest members that a leader has named. Other nodes may still name removed members. */
+  /** The latest list of members from a leader. It is preferred, because other nodes may still list removed members. */
   #announced:
     | (Pick<LeaderNotice, 'term' | 'appliedIndex'> & { readonly members: ReadonlyMap<NodeId, Address> })
     | null = null;
@@ -136,7 +145,7 @@ export class Membership {
     return this.#options.config.role === 'voter' && this.#formation === null && this.#clusterId !== null;
   }
 
-  /** For a node without the log: the voter to send requests to. */
+  /** The voter to which a node without a log sends its requests. */
   get likelyLeader(): NodeId | null {
     return this.#likelyLeader;
   }
@@ -153,8 +162,8 @@ export class Membership {
   }
 
   /**
-   * Compares `--peers` with the members, once the log is applied. The node runs on, since a change of the members outdates that
-   * flag. Later changes are not reported, as they are no mistake of this start.
+   * Warns once, after this node has caught up, if `--peers` differs from the members. It is not an error, because any
+   * membership change outdates the flag.
    */
   checkPeers(): void {
     if (this.#hadOtherPeers !== null) return;
@@ -165,7 +174,7 @@ export class Membership {
     this.#options.env.log.warn({ problem, next }, 'peers-are-not-the-members');
   }
 
-  /** What is wrong with the way in which this node, or one that dials it, was started. */
+  /** Returns the misconfigurations and lost entries that this node has noticed, for `polaris doctor`. */
   mistakes(): Pick<ClusterStatus, 'peersMismatch' | 'refusals' | 'foreignNodes' | 'lostEntries'> {
     if (this.#clusterId === null) {
       const lasting = [...this.#refusals].filter(([, { code }]) => PERMANENT_REFUSALS.some((one) => one === code));
@@ -184,7 +193,7 @@ export class Membership {
     };
   }
 
-  /** A voter stops, because the leader lacks entries that it has committed. It says so again after each restart. */
+  /** Records a voter's report that it is stopping because the leader lacks entries that the voter has committed. */
   contradicted(from: NodeId, commit: LogIndex): void {
     const hello = this.#connected.get(from);
     if (hello?.role !== 'voter') return;
@@ -192,7 +201,7 @@ export class Membership {
     this.#options.env.log.error({ node: from, commit }, 'committed-entries-lost');
   }
 
-  /** This node has refused a node of another cluster. */
+  /** Records that this node has refused a node of another cluster. */
   refusedForeign(hello: Hello): void {
     this.#foreignNodes.refused(hello, this.#options.env.clock.wall());
   }
@@ -221,7 +230,7 @@ export class Membership {
     };
   }
 
-  /** The members, each with the address at which it is reached now, or else was recorded. */
+  /** Returns the members, each with its current address if it is connected, or else with its recorded one. */
   members(): readonly Place[] {
     return this.#recordedMembers().map(({ id, address }) => ({ id, address: this.#currentAddress(id) ?? address }));
   }
@@ -231,13 +240,19 @@ export class Membership {
     return this.#currentAddress(id) ?? recorded?.address ?? null;
   }
 
-  /** A node may have moved since its address was recorded, and may announce one that only it can use. */
+  /**
+   * Returns a connected peer's address. A dialled address is preferred, because the announced one may not be reachable
+   * from here.
+   */
   #currentAddress(id: NodeId): Address | null {
     const announced = this.#connected.get(id)?.address;
     return this.#reachedAt.get(id) ?? (announced === undefined || isWildcard(announced) ? null : announced);
   }
 
-  /** From the log, else from the record of the cluster, else from the flags. */
+  /**
+   * Returns the members from the best available source: the log, the formation record, the flags, or other nodes'
+   * messages.
+   */
   #recordedMembers(): readonly Place[] {
     const { config } = this.#options;
     const roster = this.#options.roster();
@@ -257,13 +272,17 @@ export class Membership {
     return this.#connected.has(id);
   }
 
-  /** Epoch ms since which this node has had no connection with a member; null while it has one. */
+  /**
+   * Returns since when this node has had no connection to a member, in epoch milliseconds; null while it is connected.
+   */
   unreachableSince(id: NodeId): number | null {
     if (id === this.#options.config.id || this.isConnected(id)) return null;
     return this.#lostAt.get(id) ?? this.#startedAt;
   }
 
-  /** The hello of a voter is admitted only from the data directory that its id is bound to. */
+  /**
+   * Whether the peer is connected as a voter, which implies that it has passed the admission checks of formation.ts.
+   */
   isConnectedVoter(id: NodeId): boolean {
     return this.#connected.get(id)?.role === 'voter';
   }
@@ -272,7 +291,10 @@ export class Membership {
     return this.#connected.get(id);
   }
 
-  /** Whether a Raft message for this member may be sent. A replacement waits until the peer knows its member id. */
+  /**
+   * Whether a Raft message may be sent to this member. If this node is a replacement, the peer must first have
+   * confirmed its member id.
+   */
   reaches(memberId: NodeId): boolean {
     const id = nodeIdOf(memberId);
     const hello = this.#connected.get(id);
@@ -280,7 +302,7 @@ export class Membership {
     return !isReplacementId(this.#memberId) || (hello !== undefined && !this.#unconfirmed.has(id));
   }
 
-  /** Whether the peer has an empty disk that the record of the cluster does not bind, so that it can only join. */
+  /** Whether the peer is a voter with an empty disk that is not one of the founders, so that it has to join. */
   mustJoin({ nodeId, instanceId, clusterId, role }: Hello): boolean {
     if (role !== 'voter' || clusterId !== null) return false;
     return this.#formation === null || !binds(this.#formation, nodeId, instanceId);
@@ -318,9 +340,9 @@ export class Membership {
   }
 
   /**
-   * Another node refused the connection. If the id of this node is bound to another data directory, or was removed, it can
-   * never take part, so it stops. For other permanent reasons it stops once all addresses that it knows have refused it: a
-   * node of another cluster on the port of one peer must not stop it.
+   * Handles a peer's refusal of a connection. This node stops at once if it was removed, or if its id is bound to
+   * another data directory. For other permanent errors it stops only when all known addresses have refused it, so that
+   * a stray node on one peer's port cannot stop it.
    */
   refused(by: Address, refusal: Refusal): void {
     const { env } = this.#options;
@@ -353,7 +375,7 @@ export class Membership {
     else if (formation.clusterId === this.#clusterId) this.#options.send(from, { type: 'formed' });
   }
 
-  /** A member that moved is also dialled where it is now, so that this node finds it again after a disconnect. */
+  /** Also dials a member's new address, so that this node finds it again after a disconnect. */
   #dialCurrent({ id, address }: Place): void {
     const isMember = this.#recordedMembers().some((member) => member.id === id);
     if (!isMember || isWildcard(address) || this.#dialled.has(address)) return;
@@ -361,10 +383,10 @@ export class Membership {
     this.rosterChanged();
   }
 
-  /** The log has changed the members: connects to new ones and disconnects from removed ones. */
+  /** Dials the addresses of new members, and stops dialling those of removed ones. */
   rosterChanged(): void {
     const { env, config, roster } = this.#options;
-    // After a move only one of log and flags has the new address.
+    // Dial the addresses from both the flags and the log, since either may be outdated after a member has moved.
     const members = [...this.#recordedMembers(), ...roster()].filter(({ id }) => id !== config.id);
     const addresses = new Set(members.map(({ address }) => address));
     for (const id of this.#movedTo.keys()) if (!members.some((member) => member.id === id)) this.#movedTo.delete(id);
@@ -376,7 +398,10 @@ export class Membership {
     this.#memberAddresses = addresses;
   }
 
-  /** A peer has become a member. Its Raft messages are accepted from now on, even if this node has not applied the entry yet. */
+  /**
+   * Records that a peer has become a member. Its Raft messages are accepted from now on, even before this node applies
+   * that entry.
+   */
   peerEnlisted(memberId: NodeId, clusterId: ClusterId): void {
     const id = nodeIdOf(memberId);
     const hello = this.#connected.get(id);
@@ -386,7 +411,7 @@ export class Membership {
     this.#options.send(id, { type: 'formed' });
   }
 
-  /** The leader has made this node a member, which is permanent once it is on disk. */
+  /** Persists the membership that the leader has granted to this node, and then starts its replica. */
   enlisted(memberId: NodeId, clusterId: ClusterId): void {
     if (!this.isJoining || this.#enlisting || this.#forming) return;
     this.#enlisting = true;
@@ -413,7 +438,7 @@ export class Membership {
 
   // ---- the likely leader ---------------------------------------------------------------------------------------
 
-  /** A message named the leader and the members. Returns whether the likely leader changed. */
+  /** Handles a message that names the leader and the members. Returns whether the likely leader has changed. */
   leaderAnnounced(from: NodeId, { leader, term, members, appliedIndex }: LeaderNotice): boolean {
     const isFounder = this.#clusterId === null && !this.#forming && !this.#isNonMember;
     if (isFounder && this.isConnectedVoter(from)) this.#hasMetCluster = true;
@@ -436,7 +461,10 @@ export class Membership {
     return known !== null && (term < known.term || (term === known.term && appliedIndex < known.appliedIndex));
   }
 
-  /** The likely leader does not answer: the next connected voter may lead, or know the leader. */
+  /**
+   * Switches to the next connected voter when the likely leader does not answer. That voter may lead, or know the
+   * leader.
+   */
   tryNextVoter(): void {
     if (!this.#isNonMember) return;
     const voters = this.connectedAs('voter').sort();
@@ -464,7 +492,7 @@ export class Membership {
     if (formation !== null) this.#form(formation);
   }
 
-  /** Writes the record to the disk of this node before it is sent to others. */
+  /** Writes the formation record to this node's disk, and only then sends it to the other founders. */
   #form(formation: Formation): void {
     if (this.#forming) return;
     this.#forming = true;
@@ -513,14 +541,16 @@ export class Membership {
     }
   }
 
-  /** Tells peers that this node is a member now, since they still have its old hello. Repeated until they confirm. */
+  /**
+   * Tells the peers that this node is now a member, since its hello said otherwise. This repeats until they confirm.
+   */
   #announceMembership(now: number): void {
     this.#nextAnnounceAt = now + JOIN_EVERY_MS;
     const clusterId = must(this.#clusterId, 'a member has a cluster');
     for (const id of this.#unconfirmed) this.#options.send(id, { type: 'enlisted', id: this.#memberId, clusterId });
   }
 
-  /** Asks the likely leader to add this node; after two requests without an answer, the next voter. */
+  /** Asks the likely leader to add this node. After two unanswered requests, it tries the next voter. */
   #enlist(now: number): void {
     this.#nextEnlistAt = now + JOIN_EVERY_MS;
     if (this.#likelyLeader === null || ++this.#unansweredEnlists > 2) {
@@ -553,7 +583,7 @@ export class Membership {
     }
   }
 
-  /** Addresses that this node connects to. Includes those of the flags, which the record of another cluster would replace. */
+  /** Returns all addresses that this node dials or that `--peers` names. */
   #dialTargets(): ReadonlySet<Address> {
     const { config } = this.#options;
     const named = config.peers.filter((peer) => peer.id !== config.id).map((peer) => peer.address);

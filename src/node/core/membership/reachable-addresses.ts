@@ -1,9 +1,9 @@
 /**
  * Reachable addresses: the nodes on this host that were seen to listen at the address that they advertise.
  *
- * The leader takes a refused connection as proof that a worker has crashed. That is valid only if the worker once accepted
- * connections there: behind a port mapping it may advertise an address of its own loopback, where nothing listens on this
- * host. So each node is probed once while it is connected.
+ * The leader takes a refused connection as proof that a worker has crashed. That is valid only if the worker once
+ * accepted connections there: behind a port mapping it may advertise an address of its own loopback, where nothing
+ * listens on this host. So each node is probed once while it is connected.
  *
  * Invariant: no address is added after the connection of its node has ended.
  */
@@ -12,7 +12,7 @@ import { setBounded } from '../../../base/maps.ts';
 import type { Address, NodeId } from '../../../base/types.ts';
 import type { Env } from '../../../protocol/interfaces/env.ts';
 
-/** Remembered nodes of this host: as many as there can be workers. */
+/** The number of nodes that are remembered, which equals the limit on workers. */
 export const REACHABLE_MAX = 10_000;
 
 export class ReachableAddresses {

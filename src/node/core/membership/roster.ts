@@ -1,14 +1,17 @@
 /**
  * Roster: the replicated list of members, stored next to the job state in each snapshot.
  *
- * Raft's configuration lists the voters and learners; the roster has the data directory that each id is bound to, and its
- * address. Both change by the same log entries. Removed member ids are remembered, so that a node that was offline can be
- * notified of its removal, and its member id is not used again. Entries and snapshots have member ids, and readers get node ids.
+ * Raft's configuration lists the voters and learners; the roster has the data directory that each id is bound to, and
+ * its address. Both change by the same log entries. Removed member ids are remembered, so that a node that was offline
+ * can be notified of its removal, and its member id is not used again. Entries and snapshots have member ids, and
+ * readers get node ids.
  *
  * The roster also lists where the last terms began, so that a follower can compare its log with a snapshot.
  *
- * Invariants: the roster has exactly the members of the configuration · a member id is permanently bound to one data directory ·
- * equal rosters have equal bytes.
+ * Invariants:
+ * - The roster has exactly the members of the configuration.
+ * - A member id is permanently bound to one data directory.
+ * - Equal rosters have equal bytes.
  */
 
 import { Packr } from 'msgpackr';
@@ -21,10 +24,12 @@ import type { ConfChange, Configuration, Entry } from '../../../raft/core/types.
 import { type Command, decodeCommand } from '../../../state/commands/table.ts';
 import { nodeIdOf } from './member-id.ts';
 
-/** Removed members that are remembered. */
+/** The number of removed members that are remembered. */
 export const REMOVED_MEMBERS_MAX = 1_000;
 
-/** Terms whose beginning is remembered: far more elections than a voter misses while it is down. */
+/**
+ * The number of terms whose first index is remembered. It is far more elections than a voter misses while it is down.
+ */
 const TERM_STARTS_MAX = 1_000;
 
 type TermStart = readonly [term: Term, index: LogIndex];
@@ -33,7 +38,9 @@ type TermStart = readonly [term: Term, index: LogIndex];
 export interface MemberChange {
   readonly change: ConfChange;
   readonly newcomers: readonly RosterMember[];
-  /** The command, as bytes, that enters a requested change into the audit log. The state machine applies it with this entry. */
+  /**
+   * The encoded command that adds this change to the audit log. The state machine applies it as part of the same entry.
+   */
   readonly record?: Uint8Array;
 }
 
@@ -47,12 +54,12 @@ const TRANSITIONS = ['auto', 'joint-implicit', 'joint-explicit'] as const;
 const KINDS = ['add-voter', 'add-learner', 'remove'] as const;
 
 export class Roster {
-  /** By node id. The field `id` of each is its member id. */
+  /** The members, keyed by node id. Each value's `id` is the member id. */
   #members = new Map<NodeId, RosterMember>();
   #removed: NodeId[] = [];
   #termStarts: readonly TermStart[] = [];
 
-  /** In id order. */
+  /** Returns the members, sorted by node id. */
   members(): readonly RosterMember[] {
     return [...this.#members].map(([id, member]) => ({ ...member, id }));
   }
@@ -66,17 +73,19 @@ export class Roster {
     return this.#members.get(id)?.id ?? id;
   }
 
-  /** A node id stands for the first member that had it. */
+  /**
+   * Whether this member id was removed. A plain node id refers to the first member that had it, not to a replacement.
+   */
   wasRemoved(memberId: NodeId): boolean {
     return this.#removed.includes(memberId);
   }
 
-  /** The first entry of a term is applied. */
+  /** Records the index of a term's first entry. */
   termBegan(term: Term, index: LogIndex): void {
     this.#termStarts = [...this.#termStarts, [term, index] as const].slice(-TERM_STARTS_MAX);
   }
 
-  /** Whether the log up to this roster had another term at an index, as far as is known. */
+  /** Whether the recorded term starts prove that the entry at `index` does not have this term. */
   contradicts(term: Term, index: LogIndex): boolean {
     const [knownTerm] = this.#termStarts.findLast(([, start]) => start <= index) ?? [];
     if (knownTerm !== undefined) return knownTerm !== term;
@@ -103,7 +112,7 @@ export class Roster {
     );
   }
 
-  /** Canonical bytes. */
+  /** Encodes the roster canonically, so that equal rosters have equal bytes. */
   snapshot(): Uint8Array {
     const fields = [[...this.#members.values()].map(memberRow), this.#removed];
     return packr.pack(this.#termStarts.length === 0 ? fields : [...fields, this.#termStarts]);
@@ -140,7 +149,11 @@ export function encodeMemberChange({ change, newcomers, record }: MemberChange):
   return payload;
 }
 
-/** The change in an entry; null when the entry holds a command. @throws PolarisError LOG_DAMAGED */
+/**
+ * The change in an entry; null when the entry holds a command.
+ *
+ * @throws PolarisError LOG_DAMAGED
+ */
 export function decodeMemberChange(payload: Uint8Array): MemberChange | null {
   if (payload[0] !== TAG) return null;
   const [transition, changes, newcomers, record] = packr.unpack(payload.subarray(1)) as [
@@ -159,12 +172,15 @@ export function decodeMemberChange(payload: Uint8Array): MemberChange | null {
   };
 }
 
-/** What the state machine applies of an entry. A change of the members only advances its index, and is recorded. */
+/**
+ * Returns the command that the state machine applies for an entry. For a membership change, it is the audit command or
+ * a no-op.
+ */
 export function commandIn(payload: Uint8Array, change: MemberChange | null): Uint8Array {
   return change === null ? payload : (change.record ?? NO_COMMAND);
 }
 
-/** Decodes the command of an entry that is not being applied. Returns null for a no-op. */
+/** Decodes an entry's command without applying it. Returns null for a no-op. */
 export function commandOf({ record }: Entry): Command | null {
   const { payload } = openRecord(record);
   const bytes = commandIn(payload, decodeMemberChange(payload));
@@ -180,7 +196,7 @@ export function encodeImage(roster: Uint8Array, table: Uint8Array): Uint8Array {
   return image;
 }
 
-/** What stands in front of the job state. */
+/** Returns the part of a snapshot that precedes the job state: the roster with its length. */
 export function imageHead(roster: Uint8Array): Uint8Array {
   const head = new Uint8Array(4 + roster.length);
   new DataView(head.buffer).setUint32(0, roster.length);

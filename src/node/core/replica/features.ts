@@ -1,10 +1,10 @@
 /**
  * Features: the protocol version that all members of the cluster know.
  *
- * Each node announces its version in its hello. The leader puts a newer version into effect only once every member, voter or
- * learner, has announced at least that version (`replica.ts`). A member that has not connected since this node started
- * counts as the oldest version, so a version can take effect late but not too early. Workers are not counted: they do not
- * read the log.
+ * Each node announces its version in its hello. The leader puts a newer version into effect only once every member,
+ * voter or learner, has announced at least that version (`replica.ts`). A member that has not connected since this node
+ * started counts as the oldest version, so a version can take effect late but not too early. Workers are not counted:
+ * they do not read the log.
  */
 
 import { PolarisError } from '../../../base/errors.ts';
@@ -14,13 +14,16 @@ import { PROTOCOL, PROTOCOL_MIN } from '../../../base/protocol.ts';
 import type { NodeId } from '../../../base/types.ts';
 import type { Hello } from '../../../protocol/wire/messages.ts';
 
-/** Nodes whose version is remembered: all members, and as many that were removed or never joined. */
+/**
+ * The number of nodes whose version is remembered. It leaves room for as many former or aspiring members as current
+ * ones.
+ */
 export const ANNOUNCED_MAX = 2 * MEMBERS_MAX;
 
 export class Features {
   readonly #id: NodeId;
   readonly #own: number;
-  /** The version that each node announced last, the latest last. It stays when the node disconnects. */
+  /** The version that each node has last announced. It is kept when the node disconnects. */
   readonly #announced = new Map<NodeId, number>();
 
   constructor(id: NodeId, own = PROTOCOL) {
@@ -39,8 +42,9 @@ export class Features {
   }
 
   /**
-   * Why a version is not in effect on this node. Only a member that has announced an older one needs an upgrade. Otherwise the
-   * node or its cluster is starting, and the answer is a 503, which clients and proxies repeat.
+   * Returns the error for a request that needs a protocol version which is not in effect. If a member has announced an
+   * older version, the error asks for its upgrade. Otherwise the cluster is still starting, and the error is a
+   * retryable 503.
    */
   refusal(members: readonly NodeId[], version: number): PolarisError {
     for (const id of [this.#id, ...members]) {
@@ -53,7 +57,7 @@ export class Features {
     return new PolarisError('OVERLOADED', `${why}, and protocol version ${version} is not in effect yet; try again`);
   }
 
-  /** Undefined for a node that has not connected since this one started. */
+  /** Returns a node's protocol version; undefined if it has not connected since this node started. */
   versionOf(id: NodeId): number | undefined {
     return id === this.#id ? this.#own : this.#announced.get(id);
   }

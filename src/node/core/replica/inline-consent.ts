@@ -1,8 +1,10 @@
 /**
- * InlineConsent: whether the tasks and uploads of this node may make inline outputs (state/model/inline-outputs.ts).
+ * InlineConsent: decides whether small outputs may be stored inline, inside log entries
+ * (state/model/inline-outputs.ts).
  *
- * A voter can refuse a blob, but not a log entry. So each one tells its peers in advance whether it takes inline outputs, and they
- * are used only while all voters do. The last word of a voter stays valid while it is down.
+ * A voter can refuse a blob, for example when its disk is nearly full, but it cannot refuse a log entry. Each voter
+ * therefore announces in advance whether it accepts inline outputs, and they are used only while all voters do. A
+ * voter's last announcement stays valid while it is down.
  */
 
 import { MEMBERS_MAX } from '../../../base/limits.ts';
@@ -10,7 +12,7 @@ import { SINCE } from '../../../base/protocol.ts';
 import type { NodeId } from '../../../base/types.ts';
 import type { Hello, InlineConsentMessage } from '../../../protocol/wire/messages.ts';
 
-/** A voter repeats its word, because a congested connection drops messages. */
+/** A voter repeats its announcement at this interval, because a congested connection drops messages. */
 const REPEAT_MS = 60_000;
 
 export interface InlineConsentOptions {
@@ -23,7 +25,10 @@ export class InlineConsent {
   readonly #options: InlineConsentOptions;
   readonly #consents = new Map<NodeId, boolean>();
   readonly #peers = new Set<NodeId>();
-  /** These connected nodes are older, and would refuse the report of a runner with an inline output. */
+  /**
+   * The connected nodes that are too old for inline outputs. They would refuse to forward a runner's report that has
+   * one.
+   */
   readonly #olderPeers = new Set<NodeId>();
   #repeatAt = 0;
 
@@ -57,7 +62,7 @@ export class InlineConsent {
     for (const id of this.#consents.keys()) if (!members.has(id)) this.#consents.delete(id);
   }
 
-  /** A replica calls this with each tick. */
+  /** Announces this voter's consent if it has changed or is due to be repeated. The node calls this on each tick. */
   update(isWilling: boolean, now: number): void {
     const { id } = this.#options;
     const consents = isWilling && this.#olderPeers.size === 0;

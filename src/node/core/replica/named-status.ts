@@ -1,12 +1,12 @@
 /**
- * The status of the Raft core with node ids in place of member ids (membership/member-id.ts). A configuration has at most one member
- * per node id.
+ * Translates the member ids in the Raft core's status to node ids (membership/member-id.ts). The result is unambiguous,
+ * because a configuration has at most one member per node id.
  */
 import type { NodeId } from '../../../base/types.ts';
 import type { BasicStatus, RaftStatus } from '../../../raft/core/types.ts';
 import { nodeIdOf } from '../membership/member-id.ts';
 
-/** What a node reads in each turn. */
+/** The part of the status that is cheap enough to read in every turn. */
 export type NamedBasicStatus = Pick<BasicStatus, 'role' | 'term' | 'commit' | 'leader' | 'voters'>;
 
 export function namedBasicStatus({ role, term, commit, leader, voters }: BasicStatus): NamedBasicStatus {

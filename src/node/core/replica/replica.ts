@@ -1,15 +1,19 @@
 /**
  * Replica: connects the Raft core and the state machine with the disk and the network.
  *
- * `propose` gives a command an index. Its entry is sent to the followers immediately, and written to the local disk with the next
- * synced batch. Once it is on the disks of a quorum, the command is decoded from the entry and applied, and the proposer gets
- * the outcome.
+ * `propose` gives a command an index. Its entry is sent to the followers immediately, and written to the local disk
+ * with the next synced batch. Once it is on the disks of a quorum, the command is decoded from the entry and applied,
+ * and the proposer gets the outcome.
  *
- * Applying, and taking, hashing or installing a snapshot, is one sequence of steps, of which each turn does a bounded part. So no
- * entry changes the state while a snapshot is taken, and Raft goes on meanwhile.
+ * All work on the state (applying entries, and taking, hashing or installing a snapshot) runs in one generator, of
+ * which each turn executes a bounded slice. No entry can thus change the state during a snapshot, while Raft keeps
+ * running.
  *
- * Invariants: one write in flight · a message is sent only after the state that it reports is synced · each index is applied
- * once, in order · a proposal is answered exactly once.
+ * Invariants:
+ * - One write in flight.
+ * - A message is sent only after the state that it reports is synced.
+ * - Each index is applied once, in order.
+ * - A proposal is answered exactly once.
  */
 import { assert } from '../../../base/assert.ts';
 import { PolarisError } from '../../../base/errors.ts';
@@ -70,31 +74,33 @@ import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
 import { hashing, StateHashes } from './state-hash.ts';
 
-/** 100 ms: the usual fifth of the shortest election timeout. */
+/** The heartbeat interval, 100 ms, is a fifth of the shortest election timeout. */
 export const HEARTBEAT_TICKS = 5;
-/** 500 ms: ten times a slow fsync, so that a busy disk does not cost a leader. */
+/** The shortest election timeout, 500 ms, is ten times a slow fsync, so that a busy disk does not cause an election. */
 export const ELECTION_TICKS_MIN = 25;
-/** Appends in flight to one follower: covers a round trip of 100 ms at one message per ms. */
+/** The limit on appends in flight to one follower. It covers a round trip of 100 ms at one message per millisecond. */
 export const INFLIGHT_MESSAGES_MAX = 128;
-/** Bounds the memory of a leader without a quorum. */
+/** The limit on uncommitted entries, which bounds the memory of a leader that has lost its quorum. */
 export const UNCOMMITTED_BYTES_MAX = 16 * MIB;
-/** Entries that are taken from the log at once, to be applied. */
+/** The size limit for one batch of committed entries to apply. */
 export const APPLY_BYTES_AT_ONCE_MAX = 256 * KIB;
-/** Of the smallest command with its events, as in base/steps.ts: some 30 µs. */
+/** The cost of applying the smallest command, in the units of base/steps.ts. It takes about 30 µs. */
 const ENTRY_COST = 3;
-/** Entries between two snapshots: some 3 MB of grants and progress, and one second of replay. */
+/** A snapshot is taken after this many entries, which are about 3 MB and take one second to replay. */
 export const SNAPSHOT_EVERY_ENTRIES = 10_000;
-/** Some three times the bytes of an entry: a snapshot of 32 MB is taken after 32,000 entries. */
+/**
+ * A large state is snapshotted less often: the interval is one entry per this many bytes, so 32,000 entries for 32 MB.
+ */
 export const SNAPSHOT_BYTES_PER_ENTRY = 1 * KIB;
-/** Bytes of entries after which a snapshot is taken earlier. */
+/** A snapshot is taken early once the entries since the last one reach this size. */
 export const SNAPSHOT_EVERY_BYTES = 32 * MIB;
 /** Entries retained before a snapshot, so that a follower that was offline for seconds does not need the snapshot. */
 export const LOG_TAIL_ENTRIES = 2_000;
-/** Proposals that wait for their commit. Further ones are rejected with OVERLOADED. */
+/** The limit on proposals that wait for their commit. Further ones are rejected with OVERLOADED. */
 export const PROPOSALS_WAITING_MAX = 10_000;
 /**
- * Replicas compare state hashes at each multiple of this index, and more rarely with more jobs than this: a hash costs as
- * much as a snapshot, so both take the same share of the time in a large state.
+ * Replicas compare state hashes at each multiple of this index. The interval grows with the number of jobs, because
+ * hashing a state costs as much as taking its snapshot.
  */
 export const STATE_HASH_EVERY_ENTRIES = 10_000;
 
@@ -104,21 +110,23 @@ export type ReplicaMessage = RaftWireMessage | TransferMessage | StateHashMessag
 /** The replica takes its sizes and intervals from the node's configuration. Their defaults are the constants above. */
 export interface ReplicaOptions extends Partial<NodeConfig> {
   readonly env: Env;
-  /** The member id. So are the ids of `send` and `receive`, while `status` and `standing` give node ids. */
+  /**
+   * This node's member id. `send` and `receive` use member ids too, while `status` and `basicStatus` return node ids.
+   */
   readonly id: NodeId;
   /** Contents of the data directory, with a snapshot and a HardState if the cluster is formed. */
   readonly contents: StoreContents;
-  /** The state of that snapshot, if it is loaded already (`loadingState`). */
+  /** The state from the snapshot in `contents`, if the caller has already loaded it with `loadingState`. */
   readonly loaded?: StateMachine | undefined;
   readonly send: (to: NodeId, message: ReplicaMessage) => void;
-  /** What the members know (`features.ts`). Without it, the version in effect does not change. */
+  /** The protocol versions that the members know (features.ts). If this is absent, the version is never raised. */
   readonly versions?: { level(): number; refusal(version: number): PolarisError };
   /** Requests a call of `pump`. */
   readonly wake: () => void;
   readonly onApplied: (index: LogIndex, events: readonly StateEvent[]) => void;
-  /** The state was replaced by a snapshot of the leader. */
+  /** Called after the state was replaced by the leader's snapshot. */
   readonly onRestored: () => void;
-  /** The roster has changed. */
+  /** Called after the members have changed. */
   readonly onMembers: () => void;
 }
 
@@ -148,14 +156,14 @@ export class Replica {
   readonly #env: Env;
   readonly #proposals = new Map<LogIndex, WaitingProposal>();
   readonly #reads = new Map<number, Done<void>>();
-  /** Confirmed reads that wait for their index to be applied, in its order. */
+  /** Reads that a quorum has confirmed and that wait for their index to be applied, in index order. */
   readonly #confirmedReads: ReadyRead[] = [];
-  /** What is left of the work on the state. No further entries are taken meanwhile. */
+  /** The unfinished work on the state. No further entries are taken from Raft until it is done. */
   #work: Steps | null = null;
   #isHashing = false;
-  /** A snapshot was asked for, if it has at most so many bytes. */
+  /** The size limit of a snapshot that `snapshotWithin` has requested; null if none is requested. */
   #wantedBytesMax: number | null = null;
-  /** The leader waits for the size of the state. */
+  /** The callback of a pending `measure` request. */
   #measured: ((size: StateSize) => void) | null = null;
   #readId = 0;
   #term: Term;
@@ -164,7 +172,7 @@ export class Replica {
   #appliedTerm: Term;
   #appliedBytes = 0;
   #ownSnapshot: Snapshot | null = null;
-  /** This node's own snapshot waits for the sync of inline outputs, while other writes go on. */
+  /** True while this node's own snapshot waits for inline outputs to be synced. Other writes continue meanwhile. */
   #isSyncingInline = false;
   /** Size of the last snapshot. */
   #snapshotBytes = 0;
@@ -245,12 +253,13 @@ export class Replica {
   }
 
   /**
-   * Whether a quorum answered heartbeats that were sent within the shortest election timeout, in which no other leader can have
-   * been elected. It goes by the clock and not by ticks, so it is false after a stall of this process.
+   * Whether a quorum answered heartbeats that were sent within the shortest election timeout, in which no other leader
+   * can have been elected. It goes by the clock and not by ticks, so it is false after a stall of this process.
    */
   fresh(): boolean {
     const { id, role, term, voters, timeoutNowSent: waived } = this.raft.basicStatus();
-    // After `timeout-now`, a member can be elected although the others get heartbeats.
+    // A leadership transfer voids the lease: after `timeout-now`, a member can be elected although the others get
+    // heartbeats.
     if (role !== 'leader' || term !== this.#term || waived) return false;
     if (voters.length === 1 && voters[0] === id) return true;
     const answered = this.raft.quorumRound();
@@ -263,12 +272,18 @@ export class Replica {
     return this.#work !== null || this.#isHashing;
   }
 
-  /** Whether the one request under way, or an idle disk, waits for this message. Under load, those of one turn share a pump. */
+  /**
+   * Whether a message should be pumped at once, because an idle disk or the only pending proposal waits for it. Other
+   * messages are batched.
+   */
   isAwaiting({ type }: Pick<WireMessage, 'type'>): boolean {
     return (type === 'append' && !this.#writing) || (type === 'append-reply' && this.#proposals.size === 1);
   }
 
-  /** Calls back with the outcome once the command is applied. NO_LEADER, OVERLOADED, BAD_REQUEST and NOT_UNDERSTOOD mean that it never will be. */
+  /**
+   * Calls back with the outcome once the command is applied. NO_LEADER, OVERLOADED, BAD_REQUEST and NOT_UNDERSTOOD mean
+   * that it never will be.
+   */
   propose(command: Command, done: Done<Outcome>): LogIndex | null {
     const payload =
       this.#proposals.size < PROPOSALS_WAITING_MAX ? this.#encoded(command) : new PolarisError('OVERLOADED');
@@ -295,7 +310,7 @@ export class Replica {
     }
   }
 
-  /** Why nothing can be used that came with this protocol version; null if it is in effect. */
+  /** Returns the error for a feature that needs this protocol version; null if the version is in effect. */
   refusalBefore(version: number): PolarisError | null {
     return this.table.protocol >= version ? null : this.#notInEffect(version);
   }
@@ -316,9 +331,12 @@ export class Replica {
     return result.index;
   }
 
-  /** Calls back once the change is applied here and a quorum of the new voters counts votes by it. */
+  /**
+   * Proposes a membership change. Calls back once it is applied here, and a quorum of the new voters knows that it is
+   * committed.
+   */
   proposeMembers(memberChange: MemberChange, done: Done<void>): void {
-    // A new member may not know the version that takes effect before it is added.
+    // Refuse changes during a protocol upgrade, because a new member may not know the new version.
     if (this.#raisingProtocol) return done({ ok: false, error: new PolarisError('MEMBERSHIP_BUSY') });
     let result: ProposeResult;
     try {
@@ -337,19 +355,20 @@ export class Replica {
   }
 
   /**
-   * Calls back once a quorum of the voters has on disk that everything applied here is committed: the commit index is sent and
-   * written with the next entry. Without it, the others would still need the votes of members that are gone.
+   * Calls back once a quorum has persisted the current commit index, which a no-op entry carries to them. Until then,
+   * the other voters may not have applied a removal, and would still need the removed member's vote.
    */
   announceCommit(done: Done<void>): void {
     const { id } = this.#options;
     this.#proposeEntry(NO_COMMAND, (outcome) => {
-      // A removed leader leaves once a quorum of the others knows the commit index.
+      // A removed leader may ignore the failure, since it steps down once a quorum of the others knows the commit
+      // index.
       if (outcome.ok || !this.raft.basicStatus().voters.includes(id)) return done({ ok: true, value: undefined });
       done({ ok: false, error: new PolarisError('OUTCOME_UNKNOWN') });
     });
   }
 
-  /** Calls back once the state has everything that was acknowledged before the call. */
+  /** Performs a linearizable read: calls back once the state has everything that was acknowledged before this call. */
   read(done: Done<void>): void {
     if (this.#reads.size >= READS_WAITING_MAX) return done({ ok: false, error: new PolarisError('OVERLOADED') });
     const id = ++this.#readId;
@@ -384,7 +403,10 @@ export class Replica {
     }
   }
 
-  /** The snapshot would replace the log, and with it the evidence that the leader lacks committed entries. */
+  /**
+   * Passes a received snapshot to Raft, unless it contradicts this node's committed entries. That must be checked
+   * first, because the snapshot replaces the log.
+   */
   #offerSnapshot(message: Extract<RaftMessage, { readonly type: 'snapshot' }>): void {
     const { commit, term } = this.raft.basicStatus();
     const { meta, data } = message.snapshot;
@@ -392,13 +414,17 @@ export class Replica {
     roster.restore(decodeImage(data).roster);
     const isComparable = message.term >= term && meta.index >= commit;
     if (isComparable && roster.contradicts(this.raft.termAt(commit) ?? 0, commit)) throw lostEntries(commit);
-    // This node may belong to the majority that has an inline output, although it has not applied that entry.
+    // Save the inline outputs of unapplied entries before the log is replaced, since this node may count as one of
+    // their replicas.
     for (const entry of this.raft.entriesFrom(this.table.appliedIndex + 1))
       this.#keepInline(inlineOutputsIn(commandOf(entry)), entry.index);
     this.raft.step(message);
   }
 
-  /** Called once per timer event, however many Raft ticks are due. */
+  /**
+   * Drives snapshot transfers and protocol upgrades. It is called once per timer event, however many Raft ticks are
+   * due.
+   */
   tick(now: number): void {
     this.#snapshotSender.tick(now);
     this.#snapshotReceiver.tick(now);
@@ -411,8 +437,8 @@ export class Replica {
   }
 
   /**
-   * Puts a newer protocol version into effect once all members know it. It waits for a pending membership change, because
-   * only the versions of applied members are checked.
+   * Puts a newer protocol version into effect once all members know it. It waits for a pending membership change,
+   * because only the versions of applied members are checked.
    */
   #raiseProtocol(): void {
     const { role, term } = this.raft.basicStatus();
@@ -432,7 +458,7 @@ export class Replica {
     this.#watchTerm();
     const ready = this.raft.ready(this.#work === null ? APPLY_BYTES_AT_ONCE_MAX : 0);
     this.#noteRound();
-    // Followers write while this node still prepares its own write.
+    // Send before the local write, so that the followers write in parallel with this node.
     for (const message of ready.messages) this.#send(message);
     this.#startWrite();
     for (const id of ready.failedReads) this.#finishRead(id, new PolarisError('NO_LEADER'));
@@ -466,7 +492,8 @@ export class Replica {
 
   *#measure(): Steps {
     const size = yield* this.#machine.measuring();
-    // Followers that lag would otherwise get the large snapshot until thousands of further entries are applied.
+    // Replace an oversized snapshot as soon as the state has shrunk, or lagging followers would keep getting the large
+    // one.
     const { stateBytesMax = STATE_BYTES_MAX } = this.#options;
     if (this.#snapshotBytes > stateBytesMax && size.bytes <= stateBytesMax) yield* this.#takeWantedSnapshot(Infinity);
     const done = this.#measured;
@@ -482,7 +509,7 @@ export class Replica {
     for (const { id } of served) this.#finishRead(id, null);
   }
 
-  /** Takes a snapshot soon, to make the log smaller, unless it would have more bytes. */
+  /** Requests a snapshot to compact the log. The snapshot is discarded if it exceeds `bytesMax`. */
   snapshotWithin(bytesMax: number): void {
     this.#wantedBytesMax = bytesMax;
     this.#options.wake();
@@ -512,13 +539,13 @@ export class Replica {
     this.#snapshotSender.stop();
   }
 
-  /** Snapshots are sent in chunks on the bulk channel. */
+  /** Sends a Raft message. A snapshot is handed to the SnapshotSender, which transfers it in chunks. */
   #send(message: RaftMessage): void {
     if (message.type === 'snapshot') this.#snapshotSender.start(message, this.#env.clock.now());
     else this.#options.send(message.to, message);
   }
 
-  /** Called before the messages are sent, so that the recorded time is never later than the sending. */
+  /** Records when a heartbeat round began. This must precede the sending, or the leader's lease would last too long. */
   #noteRound(): void {
     const { round } = this.raft;
     const last = this.#rounds.at(-1)?.round ?? 0;
@@ -541,7 +568,7 @@ export class Replica {
         for (const message of messages) this.#send(message);
       });
     if (snapshot === null) return begin();
-    // No other write may overtake the leader's snapshot.
+    // Block other writes during the sync, so that none overtakes the leader's snapshot.
     this.#writing = true;
     this.#syncInline(begin);
   }
@@ -549,7 +576,7 @@ export class Replica {
   #writeOwnSnapshot(snapshot: Snapshot): void {
     this.#ownSnapshot = null;
     const { snapshotIndex, firstIndex } = this.raft.basicStatus();
-    // The leader's snapshot, which arrived in the meantime, is newer.
+    // Discard this snapshot if a newer one has arrived from the leader meanwhile.
     if (snapshot.meta.index <= snapshotIndex) return this.#startWrite();
     const tail = this.#options.logTailEntries ?? LOG_TAIL_ENTRIES;
     const tailStart = Math.max(firstIndex, snapshot.meta.index + 1 - tail);
@@ -577,7 +604,8 @@ export class Replica {
     const { outcome, events, inline = [] } = this.#machine.apply(index, commandIn(payload, memberChange));
     this.#keepInline(inline, index);
     if (memberChange !== null) this.#changeMembers(index, memberChange);
-    // A node checks tokens by its own state, also after a restart without a quorum.
+    // Persist the commit index after a token change, so that the change still holds if this node restarts without a
+    // quorum.
     if (events.some(({ kind }) => kind === 'token-put' || kind === 'token-revoked')) this.raft.saveCommit();
     if (term !== this.#appliedTerm && this.table.protocol >= SINCE.contradictions) this.roster.termBegan(term, index);
     this.#appliedTerm = term;
@@ -591,13 +619,15 @@ export class Replica {
     for (const { handle, content } of outputs) this.#env.inlineBlobs?.keep(handle.hash, content, index);
   }
 
-  /** Calls back once the log may drop the entries whose inline outputs were kept. */
+  /**
+   * Syncs the inline outputs to the blob store. Only after the callback may the log drop the entries that contain them.
+   */
   #syncInline(done: () => void): void {
     if (this.#env.inlineBlobs === undefined) done();
     else this.#env.inlineBlobs.sync(done);
   }
 
-  /** The same on all replicas, because it depends on the state only. */
+  /** Whether the state is hashed at this index. All replicas agree on that, because it depends only on the state. */
   #isHashDue(index: LogIndex): boolean {
     const every = this.#options.stateHashEveryEntries ?? STATE_HASH_EVERY_ENTRIES;
     if (index % every !== 0) return false;
@@ -605,14 +635,18 @@ export class Replica {
     return index % (every * 2 ** doublings) === 0;
   }
 
-  /** No later entry is applied before the comparison, since this state may have diverged. */
+  /**
+   * Hashes the state, sends the hash to the other voters, and compares it with those received so far before any further
+   * entry is applied.
+   */
   *#sendStateHash(index: LogIndex): Steps {
     const { voters } = this.raft.basicStatus();
     const { id } = this.#options;
     if (voters.length === 1) return;
     const image = yield* this.#takingImage();
     const hash = yield* hashing(image);
-    // The image is used a little earlier, so that the next ones serve for both.
+    // Reuse the image as a snapshot if one is half due. This aligns the two intervals, so that later images serve both
+    // purposes.
     if (this.#isSnapshotDue(1 / 2)) this.#takeSnapshot(image);
     for (const to of voters) if (to !== id) this.#options.send(to, { type: 'state-hash', index, hash });
     endIf(this.#stateHashes.own(index, hash, voters));
@@ -639,7 +673,7 @@ export class Replica {
     waiting.done({ ok: true, value: outcome });
   }
 
-  /** Until the last step, readers see the former state. */
+  /** Installs the leader's snapshot in steps. Readers see the previous state until the last step. */
   *#restore(snapshot: Snapshot): Steps {
     assert(snapshot.meta.index > this.table.appliedIndex, 'a snapshot is ahead of the state');
     yield* this.#machine.restoring(snapshot.meta.index, decodeImage(snapshot.data).table);
@@ -652,10 +686,10 @@ export class Replica {
   }
 
   /**
-   * Does not wait for an idle disk, because a busy node always has a write in flight and would never compact its log. Only
-   * entries on the local disk are applied, so the snapshot is never ahead of the log.
+   * Whether a snapshot should be taken now. A write in flight does not prevent it, or a busy node would never compact
+   * its log. That is safe, because only entries on the local disk are applied.
    *
-   * @param share of the usual number of entries between two snapshots
+   * @param share the fraction of the usual interval that must have passed
    */
   #isSnapshotDue(share: number): boolean {
     if (this.#ownSnapshot !== null) return false;
@@ -675,13 +709,16 @@ export class Replica {
     });
   }
 
-  /** Fewer on a small disk, but not fewer than the snapshot has itself. */
+  /** The log size that triggers a snapshot. A small disk lowers it, but not below the size of the snapshot itself. */
   get #bytesPerSnapshot(): number {
     const { snapshotEveryBytes = SNAPSHOT_EVERY_BYTES } = this.#options;
     return Math.min(SNAPSHOT_EVERY_BYTES, Math.max(snapshotEveryBytes, this.#snapshotBytes));
   }
 
-  /** More for a large state, so that its snapshots do not take more time and disk than the entries. */
+  /**
+   * The number of entries that triggers a snapshot. It grows with the state, so that snapshots do not cost more than
+   * the entries.
+   */
   get #entriesPerSnapshot(): number {
     return Math.max(SNAPSHOT_EVERY_ENTRIES, this.#snapshotBytes / SNAPSHOT_BYTES_PER_ENTRY);
   }
@@ -699,19 +736,23 @@ export class Replica {
   }
 }
 
-/** The state in the snapshot of a data directory; empty without one. @throws PolarisError LOG_DAMAGED, PROTOCOL_MISMATCH */
+/**
+ * The state in the snapshot of a data directory; empty without one.
+ *
+ * @throws PolarisError LOG_DAMAGED, PROTOCOL_MISMATCH
+ */
 export function* loadingState({ snapshot }: StoreContents, protocolMax?: number): Steps<StateMachine> {
   const machine = new StateMachine(protocolMax);
   if (snapshot !== null) yield* machine.restoring(snapshot.meta.index, decodeImage(snapshot.data).table);
   return machine;
 }
 
-/** A thrown error ends the turn and stops the node. */
+/** Throws the error, if there is one, which stops the node. */
 function endIf(error: PolarisError | null): void {
   if (error !== null) throw error;
 }
 
-/** The first protocol version above `inEffect` that has the command with all its fields. */
+/** Returns the lowest protocol version above `inEffect` that can encode the command. */
 function versionFor(command: Command, inEffect: number): number {
   for (let version = inEffect + 1; version < PROTOCOL; version++) {
     try {

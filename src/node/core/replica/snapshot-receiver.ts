@@ -1,12 +1,14 @@
 /**
- * Snapshot receiver: the follower's side of a transfer. It assembles the chunks and passes the snapshot to the Raft core as the
- * one message that the leader's core sent.
+ * Snapshot receiver: the follower's side of a transfer. It assembles the chunks and passes the snapshot to the Raft
+ * core as the one message that the leader's core sent.
  *
- * A partial snapshot stays in memory when the connection or the leader is lost, and an offer of the same bytes resumes it.
- * Snapshots are canonical, so two leaders offer the same bytes at the same index.
+ * A partial snapshot stays in memory when the connection or the leader is lost, and an offer of the same bytes resumes
+ * it. Snapshots are canonical, so two leaders offer the same bytes at the same index.
  *
- * Invariants: one transfer at a time, the latest · chunks are accepted in order and without gaps · the core gets only complete
- * snapshots with the offered hash.
+ * Invariants:
+ * - One transfer at a time, the latest.
+ * - Chunks are accepted in order and without gaps.
+ * - The core gets only complete snapshots with the offered hash.
  */
 import { createHash, type Hash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
@@ -29,14 +31,17 @@ export interface SnapshotReceiverOptions {
   readonly send: (to: NodeId, message: TransferMessage) => void;
   /** Current term and commit index of this node. */
   readonly basicStatus: () => { readonly term: Term; readonly commit: LogIndex };
-  /** Called with the complete snapshot. */
+  /** Called with the snapshot once it is complete and its hash is verified. */
   readonly complete: (message: SnapshotMessage) => void;
 }
 
 interface PartialSnapshot {
   from: NodeId;
   term: Term;
-  /** First and latest offer of these bytes in this term. Chunks of all offers between them are valid. */
+  /**
+   * The numbers of the first and the latest offer of this snapshot in this term. Chunks of any offer in that range are
+   * accepted.
+   */
   attemptMin: number;
   attemptMax: number;
   readonly meta: SnapshotMeta;
@@ -67,7 +72,7 @@ export class SnapshotReceiver {
       this.#options.log.error({ from, bytes: offer.bytes }, 'snapshot-too-large');
       return;
     }
-    // The leader does not know yet that this node has it. Its core learns it from the next append.
+    // This node already has everything in the snapshot, so acknowledge all bytes to end the transfer.
     if (offer.meta.index <= commit) return this.#ack(from, offer.term, offer.attempt, offer.bytes);
     const partial = this.#matching(offer) ?? this.#begin(from, offer, now);
     if (partial.from !== from || partial.term !== offer.term) {
@@ -84,12 +89,12 @@ export class SnapshotReceiver {
     const partial = this.#partial;
     if (partial === null || partial.from !== from || partial.term !== chunk.term) return;
     if (chunk.attempt < partial.attemptMin || chunk.attempt > partial.attemptMax) return;
-    // From a deposed leader. The next leader can resume the partial snapshot.
+    // Ignore a chunk from a deposed leader, but keep the partial snapshot for the next leader to resume.
     if (chunk.term < this.#options.basicStatus().term) return;
     partial.receivedAt = now;
     if (chunk.offset > partial.held) return;
     if (chunk.offset === partial.held && !this.#append(partial, chunk)) return;
-    // Also for a repeated chunk: its acknowledgement may have been lost.
+    // A duplicate chunk is acknowledged too, because the first acknowledgement may have been lost.
     if (partial.held < partial.data.length) this.#ack(from, chunk.term, partial.attemptMax, partial.held);
     else this.#finish(partial);
   }
@@ -101,7 +106,7 @@ export class SnapshotReceiver {
     if (overtaken || now - partial.receivedAt >= SNAPSHOT_PARTIAL_MS) this.#partial = null;
   }
 
-  /** Whether the offer was overtaken by a newer one of its sender. */
+  /** Whether the offer is older than one that was already received. */
   #isLate(from: NodeId, offer: Offer): boolean {
     const partial = this.#partial;
     if (partial === null || offer.term > partial.term) return false;
@@ -148,7 +153,10 @@ export class SnapshotReceiver {
     return true;
   }
 
-  /** A damaged snapshot is discarded without an acknowledgement, so the leader offers it again. */
+  /**
+   * Verifies the snapshot and passes it to Raft. A damaged one is discarded without an acknowledgement, so the leader
+   * offers it again.
+   */
   #finish(partial: PartialSnapshot): void {
     const { from, term, meta, data, hash, attemptMax } = partial;
     this.#partial = null;

@@ -1,6 +1,6 @@
 /**
- * Snapshot sender: the leader's side of a transfer. The Raft core sends a snapshot as one message, which becomes an offer and
- * chunks on the bulk channel.
+ * Snapshot sender: the leader's side of a transfer. The Raft core sends a snapshot as one message, which becomes an
+ * offer and chunks on the bulk channel.
  *
  * A transfer begins when its snapshot is hashed, which for a large one takes several turns.
  *
@@ -9,11 +9,14 @@
  *       +----------------+
  *   offering or sending --no progress for SNAPSHOT_STUCK_MS, or replaced--> finished
  *
- * The follower answers an offer with the offset at which to resume. So lost chunks, broken connections and restarted followers
- * are all handled by a new offer. The time is a parameter.
+ * The follower answers an offer with the offset at which to resume. So lost chunks, broken connections and restarted
+ * followers are all handled by a new offer. The time is a parameter.
  *
- * Invariants: one transfer per follower · at most SNAPSHOT_WINDOW_CHUNKS are not acknowledged · all transfers share one rate limit
- * · a transfer ends in bounded time and holds its own bytes, so the log can be compacted meanwhile.
+ * Invariants:
+ * - One transfer per follower.
+ * - At most SNAPSHOT_WINDOW_CHUNKS are not acknowledged.
+ * - All transfers share one rate limit.
+ * - A transfer ends in bounded time and holds its own bytes, so the log can be compacted meanwhile.
  */
 import { crc32 } from 'node:zlib';
 import { assert } from '../../../base/assert.ts';
@@ -27,20 +30,25 @@ import type { TransferMessage } from '../../../protocol/wire/messages.ts';
 import type { RaftMessage, Snapshot } from '../../../raft/core/types.ts';
 import { hashing } from './state-hash.ts';
 
-/** One chunk: 2 ms on a gigabit line, and small against the buffers of a socket. */
+/** The size of one chunk. It takes 2 ms on a gigabit link, and fits easily into a socket's buffers. */
 export const SNAPSHOT_CHUNK_BYTES = 256 * KIB;
-/** Chunks in flight to one follower: 2 MiB cover a round trip of 60 ms at the full rate. */
+/** The limit on unacknowledged chunks per follower. These 2 MiB cover a round trip of 60 ms at the full rate. */
 export const SNAPSHOT_WINDOW_CHUNKS = 8;
-/** For all transfers of a leader together: a quarter of a gigabit line, and 64 MiB in two seconds. */
+/** The rate limit for all transfers of a leader together, about a quarter of a gigabit link. */
 export const SNAPSHOT_BYTES_PER_SECOND = 32 * MIB;
-/** Burst after an idle time: more than the rate allows between two ticks, so that ticks do not limit the rate. */
+/**
+ * The burst size of the rate limit. It exceeds what accrues between two ticks, so that the tick interval does not lower
+ * the rate.
+ */
 export const SNAPSHOT_BURST_BYTES = 1 * MIB;
 /**
- * After this time without progress the snapshot is offered again, and resumes at what the follower has. The time doubles with
- * each further offer, so that a slow line is not filled with repetitions.
+ * After this time without progress the snapshot is offered again, and resumes at what the follower has. The time
+ * doubles with each further offer, so that a slow line is not filled with repetitions.
  */
 export const SNAPSHOT_OFFER_MS = 500;
-/** After this time without progress, and four offers, the transfer ends. The core starts another one when the follower responds. */
+/**
+ * A transfer is abandoned after this long without progress. Raft starts another one when the follower responds again.
+ */
 export const SNAPSHOT_STUCK_MS = 5_000;
 
 type SnapshotMessage = Extract<RaftMessage, { type: 'snapshot' }>;
@@ -49,7 +57,7 @@ type Ack = Extract<TransferMessage, { type: 'snapshot-ack' }>;
 export interface SnapshotSenderOptions {
   readonly log: Logger;
   readonly send: (to: NodeId, message: TransferMessage) => void;
-  /** The follower has received more than before, so the core does not time out. */
+  /** Called when a transfer makes progress, so that the Raft core does not time it out. */
   readonly progressed: (to: NodeId) => void;
   readonly chunkBytes?: number | undefined;
 }
@@ -67,7 +75,10 @@ interface Transfer {
   acked: number;
   /** Offset of the next chunk. */
   next: number;
-  /** Highest acknowledged offset. Only more is progress; otherwise a transfer that always fails near its end would never time out. */
+  /**
+   * The highest offset ever acknowledged. Only exceeding it counts as progress, or a transfer that keeps restarting
+   * would never time out.
+   */
   best: number;
   progressAt: number;
   offerAt: number;
@@ -85,10 +96,10 @@ export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
   readonly #chunkBytes: number;
   readonly #bucket = new TokenBucket({ perSecond: SNAPSHOT_BYTES_PER_SECOND, burst: SNAPSHOT_BURST_BYTES });
-  /** In round-robin order, the next one first. */
+  /** The running transfers, in round-robin order. */
   readonly #transfers = new Map<NodeId, Transfer>();
   #attempt = 0;
-  /** Cached, because several followers mostly get the same bytes. */
+  /** The digest of the latest snapshot. It is cached, because several followers usually get the same snapshot. */
   #digest: Digest | null = null;
 
   constructor(options: SnapshotSenderOptions) {
@@ -101,12 +112,15 @@ export class SnapshotSender {
     return this.#transfers.size;
   }
 
-  /** Called by the Raft core. A running transfer of the same snapshot continues; an older one is replaced. */
+  /**
+   * Starts a transfer that the Raft core has requested. A running transfer of the same snapshot continues, and an older
+   * one is replaced.
+   */
   start(message: SnapshotMessage, now: number): void {
     const { to, term, snapshot } = message;
     const { index } = snapshot.meta;
     const bytes = snapshot.data.length;
-    // The core asks again, and gets a smaller snapshot once the state has shrunk.
+    // Skip an oversized snapshot. Raft retries, and has a smaller one once the state has shrunk.
     if (bytes > SNAPSHOT_BYTES_MAX) return this.#options.log.error({ to, bytes }, 'snapshot-too-large');
     const present = this.#transfers.get(to);
     if (present?.term === term && present.snapshot.meta.index === index) {
@@ -178,7 +192,7 @@ export class SnapshotSender {
     this.#pump(now);
   }
 
-  /** This node is no longer the leader of the term in which the transfers started. */
+  /** Abandons all transfers, because this node has lost the leadership. */
   stop(): void {
     this.#transfers.clear();
     this.#digest = null;
@@ -222,7 +236,9 @@ export class SnapshotSender {
     this.#options.log.warn(fields, 'snapshot-gave-up');
   }
 
-  /** Sends chunks round robin. A transfer that got one moves to the end of the map, where this loop reaches it again. */
+  /**
+   * Sends chunks round robin. A transfer that got one moves to the end of the map, where this loop reaches it again.
+   */
   #pump(now: number): void {
     for (const transfer of this.#transfers.values()) {
       if (!this.#sendChunk(transfer, now)) continue;

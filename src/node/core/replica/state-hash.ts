@@ -1,14 +1,17 @@
 /**
- * State hashes: replicas compare hashes of their state at the same applied index, and a replica that differs from a majority stops.
+ * State hashes: replicas compare hashes of their state at the same applied index, and a replica that differs from a
+ * majority stops.
  *
- * Equal logs give equal states only if `apply` is deterministic and memory is intact. Raft does not notice a diverged replica,
- * which could become the leader much later.
+ * Equal logs give equal states only if `apply` is deterministic and memory is intact. Raft does not notice a diverged
+ * replica, which could become the leader much later.
  *
- * The hash is SHA-256, because it also identifies snapshots that are resumed from another leader, where equal hashes must mean
- * equal bytes. Two CRCs with different seeds are not enough: for texts of equal length both differ in the same way.
+ * The hash is SHA-256, because it also identifies snapshots that are resumed from another leader, where equal hashes
+ * must mean equal bytes. Two CRCs with different seeds are not enough: for texts of equal length both differ in the
+ * same way.
  *
- * Invariants: a node stops only if a majority of all voters has another hash, not of those that sent one · the number of stored
- * hashes is bounded.
+ * Invariants:
+ * - A node stops only if a majority of all voters has another hash, not of those that sent one.
+ * - The number of stored hashes is bounded.
  */
 import { createHash } from 'node:crypto';
 import { PolarisError } from '../../../base/errors.ts';
@@ -17,7 +20,7 @@ import { append } from '../../../base/maps.ts';
 import { inPieces, type Steps } from '../../../base/steps.ts';
 import type { LogIndex, NodeId } from '../../../base/types.ts';
 
-/** Hashes stored per voter: a replica that is 70,000 entries behind can still be compared. */
+/** The number of hashes kept per voter. A replica that is 70,000 entries behind can still be compared. */
 export const STATE_HASHES_KEPT = 8;
 
 /** Hash of the canonical bytes of a snapshot, in hexadecimal. */
@@ -30,7 +33,7 @@ export function* hashing(bytes: Uint8Array): Steps<string> {
 export class StateHashes {
   readonly #id: NodeId;
   readonly #log: Logger;
-  /** By voter and index, with the highest indexes of each voter. */
+  /** The latest hashes of each voter, by log index. */
   readonly #hashes = new Map<NodeId, Map<LogIndex, string>>();
   /** Last index at which a difference was logged, by voter. */
   readonly #logged = new Map<NodeId, LogIndex>();
@@ -40,13 +43,17 @@ export class StateHashes {
     this.#log = options.log;
   }
 
-  /** Records the hash of this node. @returns the error with which the node must stop, or null. */
+  /**
+   * Records the hash of this node.
+   *
+   * @returns the error with which the node must stop, or null.
+   */
   own(index: LogIndex, hash: string, voters: readonly NodeId[]): PolarisError | null {
     this.#record(this.#id, index, hash);
     return this.#compare(index, voters);
   }
 
-  /** Records the hash of another node, if it is a voter. @returns as `own`. */
+  /** Records the hash of another voter. Returns the error with which this node must stop, or null. */
   received(from: NodeId, index: LogIndex, hash: string, voters: readonly NodeId[]): PolarisError | null {
     if (from === this.#id || !voters.includes(from)) return null;
     for (const id of this.#hashes.keys()) if (id !== this.#id && !voters.includes(id)) this.#hashes.delete(id);
@@ -83,7 +90,7 @@ export class StateHashes {
     return new PolarisError('STATE_DIVERGED', detail);
   }
 
-  /** The others are a minority and will stop. Without any majority the operator must act. Logged once per index. */
+  /** Logs, once per voter and index, that a minority has a different hash. This node keeps running. */
   #logDifference(index: LogIndex, own: string, others: string, ids: readonly NodeId[]): void {
     const unlogged = ids.filter((id) => (this.#logged.get(id) ?? 0) < index);
     for (const id of unlogged) this.#logged.set(id, index);
@@ -93,7 +100,7 @@ export class StateHashes {
   }
 }
 
-/** For messages. */
+/** Abbreviates a hash for messages. */
 function short(hash: string): string {
   return hash.slice(0, 12);
 }
