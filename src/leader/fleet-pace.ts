@@ -125,7 +125,7 @@ export class FleetPace {
     return Math.ceil(Math.min(REPORT_GAP_MS_MAX, Math.max(forLoadMs, REPORT_GAP_MS_MAX * backlog ** BACKLOG_EXPONENT)));
   }
 
-  /** Lengthens the interval between the reports of a task to the pace. */
+  /** Raises the commit interval in a task's order, so that the task reports no more often than the pace allows. */
   paced(order: TaskOrder): TaskOrder {
     const { paceMs = 0, extension } = this.fields;
     const share = evenlySpread(order.epoch, SPREAD_MIN, SPREAD_MAX);

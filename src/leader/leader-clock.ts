@@ -26,7 +26,10 @@ import type { LeaderContext } from '../protocol/interfaces/leader-context.ts';
 export const CORRECTED_MS_MIN = 2_000;
 /** Smaller errors are reduced by this fraction of the elapsed time, so 2 s take 20 s. */
 export const SLEW_RATE = 0.1;
-/** An idle cluster records its time this often. A restart of all nodes extends lifetimes by up to this time. */
+/**
+ * An idle cluster logs its time this often. A restart of all nodes resumes from the logged time, and so delays expiries
+ * by up to this much.
+ */
 export const RECORD_EVERY_MS = 600_000;
 /** The leader logs a warning if timestamps in the state are this far ahead of the wall clock. */
 const JUMP_MS_MAX = 60_000;
@@ -41,7 +44,7 @@ export interface LeaderClockOptions extends LeaderContext<'table' | 'propose'> {
 
 export class LeaderClock {
   readonly #options: LeaderClockOptions;
-  /** `elapsedMs` minus the monotonic clock. */
+  /** Adding this offset to the monotonic clock gives `elapsedMs`. */
   #offset: number;
   /** The sum of all corrections, including one that is proposed and not yet applied. */
   #shiftMs: number;

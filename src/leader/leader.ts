@@ -552,7 +552,7 @@ export class Leader {
   }
 
   #sendJoined(worker: NodeId, nonce: number, incarnation: Incarnation): void {
-    // As for keep-alives, a deposed leader must not promise a session.
+    // A leader that may be deposed must not confirm the join, because the worker would rely on that session.
     if (!this.#options.fresh()) return;
     this.#options.send(worker, { type: 'joined', nonce, incarnation, sessionTtlMs: this.#ttlOf(worker) });
   }
@@ -617,7 +617,9 @@ export class Leader {
     if (session !== undefined) this.#answer(session);
   }
 
-  /** Answers the latest keep-alive if the invariants allow it. Otherwise the worker sends another one. */
+  /**
+   * Answers the latest keep-alive, and thereby renews the session, if that is safe now. Otherwise the worker retries.
+   */
   #answer(session: Session): void {
     if (session.unanswered === 0 || session.suspected > 0 || session.expiring || !this.#options.fresh()) return;
     // A draining worker takes the answer as a promise that no more tasks will arrive, so wait for its grants in flight.
@@ -864,10 +866,10 @@ export class Leader {
   #isAvailable(worker: WorkerView): boolean {
     const session = this.#sessions.get(worker.id);
     if (session === undefined || session.incarnation !== worker.incarnation) return false;
-    // A disconnected node cannot get an order, and its version is unknown. Jobs that any version can run would take its
-    // slots ahead of the others, whatever their priority and weight.
+    // A disconnected node is unavailable. Its version is unknown, so jobs that need no particular version would take
+    // its slots ahead of jobs with a higher priority.
     if (!isRunner(worker.id) && this.#options.protocolOf(worker.id) === null) return false;
-    // A new leader learns from the first keep-alive whether the worker is draining; reports do not contain it.
+    // Wait for the first keep-alive, since only that tells a new leader whether the worker is draining.
     if (!session.contacted || !session.keepAliveReceived || isDraining(session)) return false;
     return !session.expiring && session.suspected === 0 && !this.#isSilent(session);
   }

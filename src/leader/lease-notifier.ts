@@ -32,7 +32,7 @@ import { slicesOf } from '../state/streams/slices.ts';
 import type { FleetPace, GapOf } from './fleet-pace.ts';
 import type { Session } from './session-table.ts';
 
-/** Nodes of protocol version 1 reject messages with more orders. */
+/** The limit on orders per message for nodes of protocol version 1, which reject more. */
 const OLD_ORDERS_MAX = 16;
 /** No further order is added to a message beyond this size, because long messages would delay heartbeats. */
 export const ORDER_BYTES_MAX = 1 * MIB;
@@ -130,7 +130,8 @@ export class LeaseNotifier {
       if (task === undefined || job === undefined) continue;
       const mustStop = job.state === 'paused' || this.#recalled.has(epoch);
       const isChanged = isOutdated(job.spec, epoch) || (task.reserved === undefined && isMetered(job.controls));
-      // A program runs to its end with the metadata that it has, because stopping it would mean to repeat it.
+      // A changed job's tasks are released, except programs: stopping one would repeat all its work, so it finishes
+      // with the old metadata.
       if (mustStop || (isChanged && job.spec.exposure === 'window')) release.push(epoch);
       if (isChanged) changed.push(changedTask(job, epoch, mustStop));
       if (!session.knownLeases.has(epoch)) {
@@ -251,7 +252,7 @@ function presentOptions({ spec: { options, code }, controls }: JobView): JobOpti
   return present;
 }
 
-/** The part of a lease that the worker needs to run the task. */
+/** Builds a task's order, which has everything that the worker needs to run it. */
 export function orderOf(job: JobView, task: Task, pointsMax: number | null): TaskOrder {
   const { id, name, metadata, input, traceparent, partitions, routing, namespace } = job.spec;
   const options = presentOptions(job);

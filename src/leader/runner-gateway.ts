@@ -174,7 +174,10 @@ export class RunnerGateway {
     return full === null ? null : new PolarisError('OVERLOADED', `${full}; let some end, or give each more slots`);
   }
 
-  /** Why a report breaks the rules of its lease; null when it does not, or when the lease belongs to another worker. */
+  /**
+   * Validates a report against its lease. Returns null if it is valid, or if the lease is not this session's, which is
+   * handled later.
+   */
   #beyondWindow(report: RunnerReport): PolarisError | null {
     const { worker, session, epoch, cursor, begun, claimed, keep, outputs, checkpoint } = report;
     const { table } = this.#options;
@@ -249,7 +252,7 @@ export class RunnerGateway {
     return withdraw;
   }
 
-  /** The result of the same report, if this leader has answered it before. */
+  /** Returns the earlier result if this report repeats a final report that was already answered. */
   #settledBefore({ worker, session, epoch, ending, cursor }: RunnerReport): ReportResult | null {
     const ended = this.#ended.get(epoch);
     if (ended === undefined) return null;

@@ -67,9 +67,9 @@ interface OpenRequest {
   readonly done: Done<RunnerAnswer>;
   /** The sequence number of the keep-alive that is sent for this request. */
   readonly sequence: number;
-  /** A claim is answered at this time, even without tasks. */
+  /** When a long poll times out, and is answered even without tasks. */
   dueAt: number;
-  /** The leader has answered a keep-alive that was sent for this request or a later one. */
+  /** Whether the leader has renewed the session since this request arrived. */
   isRenewed: boolean;
   /** The leader's answer to the report; null until it arrives, and for a claim. */
   result: ReportResult | null;
@@ -99,7 +99,7 @@ export class RunnerSession {
   readonly #options: RunnerSessionOptions;
   readonly #open = new Set<OpenRequest>();
   #sequence = 0;
-  /** The newest report for which no keep-alive was sent. */
+  /** The newest report of this turn, if no keep-alive has been sent for it yet. */
   #awaitsKeepAlive: RunnerReport | null = null;
   #reportSequence = 0;
   /** Reports that wait for the answer to the previous one. */
@@ -468,7 +468,7 @@ function reportIn({ request }: OpenRequest): RunnerReport {
   return request;
 }
 
-/** Why a report is refused; null when it is not. */
+/** Returns why a report is refused; null when it is not. */
 function refusalOf({ epoch, ending }: RunnerReport, { state }: ReportResult): PolarisError | null {
   if (state === 'stale') return staleEpoch(epoch);
   if (ending === null || state === 'ended') return null;

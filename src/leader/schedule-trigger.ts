@@ -25,7 +25,7 @@ import type { JobTypeInfo } from '../state/model/job-type.ts';
 import { needsApproval } from '../state/model/requirements.ts';
 import type { Schedule } from '../state/model/views.ts';
 
-/** Missed times are counted up to this limit. */
+/** The count of missed due times stops at this limit, which bounds the work after a long downtime. */
 export const MISSED_TIMES_MAX = 1_000;
 
 /** How often schedules are checked. A tenth of a second is precise enough, since cron times are whole seconds. */
@@ -63,7 +63,10 @@ export class ScheduleTrigger {
     this.#options = options;
   }
 
-  /** Why the schedule submitted no job at its last due time; null if it did, or if its last job was still running. */
+  /**
+   * Returns why the schedule submitted no job at its last due time; null if it did, or if its last job was still
+   * running.
+   */
   errorOf(key: string): ScheduleError | null {
     return this.#errors.get(key) ?? null;
   }
@@ -178,7 +181,7 @@ export function approvalComplaint(name: string): string {
   return `each job of type "${name}" needs an approval, so no schedule can submit them`;
 }
 
-/** The times of a schedule, or the error in its cron expression. */
+/** Parses a schedule's cron expression. An error is returned instead of thrown. */
 export function cronTimes({ cron, timeZone }: Pick<Schedule, 'cron' | 'timeZone'>): CronTimes | PolarisError {
   try {
     return parseCron(cron, timeZone);

@@ -58,7 +58,7 @@ export interface Session {
   types: WorkerTypes | null;
   /** This leader has received a keep-alive, so it knows whether the worker is draining. */
   keepAliveReceived: boolean;
-  /** Sequence of the latest unanswered keep-alive, else 0. */
+  /** The sequence number of the latest unanswered keep-alive; 0 if there is none. */
   unanswered: number;
   /** Leases that the worker reported in its last keep-alive or was informed of since. */
   knownLeases: ReadonlySet<Epoch>;

@@ -63,7 +63,7 @@ export interface StateBudgetOptions extends LeaderContext<'table' | 'log' | 'sta
 export class StateBudget {
   readonly #options: StateBudgetOptions;
   readonly #bytesMax: number;
-  /** For each job, the length to which its errors were cut, and its size before. */
+  /** For each job, the length to which its errors were last cut, and the job's size before that cut. */
   readonly #shortened = new WeakMap<JobView, { readonly length: number; readonly bytes: number }>();
   #isShrinking = false;
   #measuredIndex = 0;

@@ -42,7 +42,7 @@ export interface CallSchedulerOptions extends LeaderContext<'table' | 'stamp' | 
   readonly send: (to: NodeId, message: AdmittedMessage) => void;
 }
 
-/** A task that has sent a demand. */
+/** The admission state of one task that has asked to make calls. */
 interface Caller {
   readonly epoch: Epoch;
   readonly job: JobId;

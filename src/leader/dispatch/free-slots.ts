@@ -19,9 +19,9 @@ type Wanted = Pick<JobSpec, 'name' | 'namespace' | 'options' | 'code'>;
 
 export interface FreeSlotsOptions {
   readonly table: Pick<StateView, 'worker' | 'workers'>;
-  /** Slots of a worker that can take a task now. */
+  /** Returns how many of the worker's slots can take a task now. */
   readonly freeSlots: (worker: WorkerView) => number;
-  /** Whether a worker without a free slot can take a task that waits for one. */
+  /** Whether another task may be queued on a worker whose slots are all busy. */
   readonly hasRoom: (worker: WorkerView) => boolean;
 }
 

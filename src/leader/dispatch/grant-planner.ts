@@ -101,7 +101,7 @@ export interface GrantPlannerOptions extends GrantFacts {
 
 /** What the planner needs to know from the leader about jobs and workers. */
 export interface GrantFacts {
-  /** Whether the Master of a job has so many outputs to fold that no new points are granted. */
+  /** Whether the job has such a backlog of unprocessed outputs that it gets no new points. */
   readonly isBehind: (job: JobView) => boolean;
   /** Returns the number of rows that a proposed, unapplied append will add to the job's stream. */
   readonly expectedRows: (job: JobView) => number;
@@ -200,7 +200,7 @@ export class GrantPlanner {
     const planned: GrantCommand[] = [];
     // Return before starting the iterator, which may scan thousands of workers to find its first.
     if (this.#ready.isEmpty) return planned;
-    // One task per worker and round, so that the first worker does not get all of a small job.
+    // Give each worker one task per round, so that the first worker does not get all of a small job.
     for (let open = workers; ; ) {
       const again: WorkerView[] = [];
       for (const worker of open) {
@@ -277,7 +277,8 @@ export class GrantPlanner {
     }
     if (charge === null) return;
     const points = task === null ? 0 : task.end - task.start;
-    // A returned range with a checkpoint is granted as a whole, and may have more points than were asked for.
+    // Charge the points really granted, up to the task's budget if it has one. They can exceed the requested size,
+    // because a range with a checkpoint is granted whole.
     const charged = grant.size > charge ? Math.min(charge, points) : points;
     if (task !== null) this.#options.budgets.granted({ ...task, job: grant.job }, charged);
     this.refund(grant.job, charge - charged, now);
@@ -706,7 +707,7 @@ function inWholeChunks({ spec }: JobView, size: number): number {
   return Math.ceil(size / chunk) * chunk;
 }
 
-/** Points that the job would take from its rate limiter at once. */
+/** Returns how many points the job's next task would like to take from the rate limiter. */
 function wanted({ job, fresh }: Candidate): number {
   return Math.min(fresh, job.spec.options.taskSize ?? fresh);
 }

@@ -36,7 +36,7 @@ export interface Spender {
 
 export type Verdict =
   | { readonly kind: 'fits' }
-  /** The call fits once the log has this reservation. */
+  /** The call may be admitted once this larger reservation is committed. */
   | { readonly kind: 'reserve'; readonly reserved: Units }
   /** The verdict depends on tasks from an earlier leader that have not reported their spending yet. */
   | { readonly kind: 'unknown' }

@@ -78,7 +78,10 @@ export class JobRateLimiter {
     return this.#level + ROUNDING >= Math.min(points, this.capacity);
   }
 
-  /** When `offer` or `offersWhole` will allow this many points, if nothing is taken or begun before. */
+  /**
+   * Returns the time at which `offer`, or with `whole` `offersWhole`, will allow this many points if nothing else
+   * changes.
+   */
   readyAt(wanted: number, whole: boolean, now: number): number {
     this.#fill(now);
     const needed = whole ? Math.min(wanted, this.capacity) : this.#chunk(wanted);
@@ -91,7 +94,7 @@ export class JobRateLimiter {
     this.#level -= points;
   }
 
-  /** Returns points that were taken but not granted. */
+  /** Puts unused points back into the bucket. */
   refund(points: number, now: number): void {
     this.#fill(now);
     this.#level = Math.min(this.capacity, this.#level + points);

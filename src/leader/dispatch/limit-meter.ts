@@ -69,6 +69,7 @@ export class LimitMeter {
    */
   #isInherited = false;
   #isCharged = false;
+  /** The fraction of the configured rates that is currently allowed. Refusals lower it. */
   #share = 1;
   #loweredAt = Number.NEGATIVE_INFINITY;
   #heldUntil = Number.NEGATIVE_INFINITY;

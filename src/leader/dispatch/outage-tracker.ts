@@ -50,7 +50,7 @@ export class OutageTracker {
     return this.#outages.size > 0;
   }
 
-  /** Why and since when a job is held; null if it is not. */
+  /** Describes the job's oldest outage; null if it has none. */
   blockedReason(): string | null {
     const outages = [...this.#outages].sort(([, one], [, other]) => one.since - other.since);
     const [first] = outages;
@@ -115,10 +115,10 @@ export class OutageTracker {
     const isOver = event.kind === 'task-progressed' || event.how === 'completed' || event.how === 'failed';
     if (isOver) {
       this.#outages.delete(worker);
-      // The service answers one worker, so the others need not wait for the end of their pauses.
+      // The service is back for one worker, so let the others probe it at once.
       for (const other of this.#outages.values()) other.until = Number.NEGATIVE_INFINITY;
     } else {
-      // The probe ended for another reason, such as a drained worker.
+      // The probe ended without a result, as when its worker was drained, so allow another one at once.
       outage.probes.delete(epoch);
       outage.until = Number.NEGATIVE_INFINITY;
     }

@@ -140,7 +140,7 @@ function isComparable(job: MeasuredJob): boolean {
 const SINCE = ['found', 'granted', 'last-end', 'begun'] as const;
 export type Since = (typeof SINCE)[number];
 
-/** A measured task. */
+/** The size and duration of a finished task. */
 interface Worked {
   readonly size: number;
   readonly ms: number;
@@ -160,7 +160,7 @@ interface WorkerSpeed {
   lastSize: number;
   /** The largest allowed task: TASK_SIZE_MAX, scaled up so that skipped points do not count. */
   sizeMax: number;
-  /** Consecutive tasks that were too small to measure the speed. */
+  /** The number of consecutive tasks that were ignored as too small to measure the speed. */
   smallTasks: number;
   /** The most exact timing method used for this worker so far. */
   since: Since;
@@ -380,9 +380,11 @@ export class RateEstimator {
     const { msPerPoint, start, lastSize, sizeMax, roundTripMs } = measured;
     // In a large fleet, vary the task durations so that the tasks do not all end together.
     const spread = scale === 1 ? 1 : evenlySpread(this.#sizedCount++, 1 / 2, 3 / 2);
+    // Aim at the target duration, but limit the growth since the last task.
     const grown = spread * scale * lastSize * (isFunction(job.code) ? FUNCTION_GROWTH_MAX : TASK_GROWTH_MAX);
     const timely = Math.max(spread * targetMs, start.ms) / msPerPoint;
     const wanted = Math.min(start.needsOtherSize ? Math.max(timely, 2 * lastSize) : timely, grown, sizeMax);
+    // Near the end of the job, shrink to half of a slot's share, but not so far that overhead dominates.
     const share = Math.ceil(remaining / (2 * Math.max(1, slots)));
     const fleetFloor = (FLEET_FLOOR_SHARE * spread * (targetMs - TASK_TARGET_MS)) / msPerPoint;
     const floor = Math.max(fleetFloor, sizeFloor(job, measured, total, Math.max(1, slots)));

@@ -14,7 +14,7 @@ import type { JobView, WorkerView } from '../../state/model/views.ts';
 import { hasLabels } from '../../state/model/worker-labels.ts';
 import { offersCode, servesNamespace } from '../../state/namespaces/namespace.ts';
 
-/** An open job, as it was when it was last examined. */
+/** An open job, with the scheduling values that the planner has last computed for it. */
 export interface Candidate {
   readonly job: JobView;
   /** The job's position in the order of submission. */

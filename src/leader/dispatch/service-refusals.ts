@@ -166,6 +166,7 @@ export class ServiceRefusals {
   refused(refused: Refused): Verdict {
     const { job, task, refusal, epochMax } = refused;
     const { service, isOnly, waitMs, outcome } = refusal;
+    // `before` is the previous deferral, if the same service has refused the same points again.
     const before = task.cursor === task.start && task.deferral?.service === service ? task.deferral : undefined;
     const same = { service, refusals: before?.refusals ?? 0, mark: before?.mark ?? epochMax };
     if (outcome === 'failed') return { kind: 'fail', deferral: { ...same, refusals: same.refusals + 1, waitMs: 0 } };
@@ -175,6 +176,7 @@ export class ServiceRefusals {
       return { kind: 'defer', deferral: { ...same, waitMs: Math.ceil(Math.max(0, leftMs)) } };
     }
     if (before !== undefined) this.prefersFresh = true;
+    // If only other workers have succeeded, this one may be unable to reach the service.
     if (waitMs === null && this.#succeeded.size > 0 && !this.#succeeded.has(task.worker)) {
       return { kind: 'avoid-worker', deferral: { ...same, refusals: Math.max(1, same.refusals), waitMs: 0 } };
     }
@@ -241,8 +243,11 @@ export class ServiceRefusals {
     // No other point is left whose success could decide it. Require two of these signs, since each one alone also
     // occurs in an outage.
     const signs = [
+      // Other points have succeeded since these were first refused.
       before.refusals > 1 || [...this.#succeeded.values()].some((epoch) => epoch > before.mark),
+      // Other services have answered, but this one never has.
       !refusal.isOnly && this.#reached.size > 0 && !this.#reached.has(refusal.service),
+      // At least as many points have succeeded as are still waiting.
       open - ahead <= succeededPoints(job),
     ];
     return signs.filter(Boolean).length >= 2;

@@ -5,7 +5,7 @@
  * plan, so there is at most one plan per turn.
  *
  * Tasks are recalled only if their code takes points one by one: they stop after the current point, and the others are
- * granted again. Programs run to their end, because stopping them would mean to repeat them.
+ * granted again. Programs run to their end, because stopping them would mean repeating them.
  */
 
 import { BUCKET_BURST_MS } from '../../base/limits.ts';
@@ -524,7 +524,7 @@ export class TaskDispatcher {
     this.#throttleMonitor.close();
   }
 
-  /** @param epoch null if the grant was empty, or its proposal failed */
+  /** Handles the result of a grant. `epoch` is null if the grant created no task, or its proposal failed. */
   #granted(grant: GrantCommand, epoch: Epoch | null): void {
     const { env, table, settled, wake } = this.#options;
     const task = epoch === null ? undefined : table.task(epoch);
@@ -569,7 +569,8 @@ export class TaskDispatcher {
     if (this.#rowRates.updateAllowed(job)) this.#recall(job);
     const isSlower = this.#grantPlanner.updateRate(job, this.#now());
     if (!isSlower || pointsPerSecond === null) return;
-    // Large tasks granted at the old rate would run for too long, so they are granted again at the new one.
+    // Tasks granted at the old rate would exceed the lowered one for too long, so recall them if they hold more than
+    // one burst.
     const points = openPointsOf(job);
     const leased = job.tasks.reduce((sum, { cursor, end }) => sum + points.count(cursor, end), 0);
     if (leased > (pointsPerSecond * BUCKET_BURST_MS) / 1_000) this.#recall(job);

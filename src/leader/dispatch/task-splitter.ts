@@ -24,11 +24,11 @@ import type { RateEstimator } from './rate-estimator.ts';
 
 /** The minimum interval between two split requests for one job. */
 export const SHRINK_EVERY_MS = 100;
-/** A task whose worker kept everything, or did not answer, is not asked again for this long. */
+/** If a worker declines to split a task, or does not answer, it is not asked again for this long. */
 export const SHRINK_AGAIN_MS = 2_000;
 /** A task with less time left than this is not split, since the round trip and the extra grant would cost more. */
 export const SHRINK_LEFT_MS_MIN = 500;
-/** Points a task must have left, so that each part has at least one. */
+/** A task is split only if it has this many points left, so that each part gets at least one. */
 export const SHRINK_POINTS_MIN = 2;
 /** The limit on unanswered split requests, across all jobs. */
 export const SHRINKS_ASKED_MAX = 64;

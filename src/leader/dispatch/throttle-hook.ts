@@ -18,7 +18,7 @@ import type { JobSpec, Throttle } from '../../state/model/job-types.ts';
  * polls up to 16 hooks at a time.
  */
 export const PROMETHEUS_BYTES_MAX = 4 * MIB;
-/** Maximal length of the reason taken from an answer. */
+/** The reason that is quoted from a hook's response is cut to this length. */
 export const THROTTLE_REASON_MAX = 200;
 
 const TOO_LONG = `the answer of Prometheus has more than ${PROMETHEUS_BYTES_MAX / MIB} MiB; let the query return fewer series, for example with max(…)`;

@@ -33,7 +33,7 @@ interface Watch {
   hold: Hold;
   /** Whether `hold` quotes the hook's response, which only users with the right to call such hooks may see. */
   wasCalled: boolean;
-  /** Consecutive answers that held the job. */
+  /** The number of consecutive responses that have held the job. */
   holds: number;
   askAt: number;
   asking: boolean;
@@ -71,7 +71,7 @@ export class ThrottleMonitor {
     this.#watches.delete(job);
   }
 
-  /** Why a job is held; null if it is not. */
+  /** Returns why a job is held; null if it is not. */
   hold(job: JobId, rights: readonly HookRight[] = []): Hold {
     const watch = this.#watches.get(job);
     if (watch === undefined || watch.hold === null) return null;

@@ -80,6 +80,7 @@ export class WidthDealer {
     let free = 0;
     for (const other of takers()) {
       if (!keepsWidth(other)) continue;
+      // A worker that already has its share yields to one that does not.
       if (isServed && lacks(other) > 0) return null;
       free += freeSlots(other);
       if (!isServed && free >= tasksMax) break;
@@ -98,7 +99,7 @@ export class WidthDealer {
   }
 }
 
-/** Whether the tasks of a job are given widths. */
+/** Whether the job's `parallel` is divided among its tasks, so that each may make several concurrent calls. */
 export function isWide({ spec, controls }: Pick<JobView, 'spec' | 'controls'>): boolean {
   return controls.parallel !== null && !spec.options.dryRun && traitsOf(spec).callPoints !== null;
 }

@@ -80,7 +80,8 @@ interface Failure extends Range {
 interface Stats {
   calls: number;
   /**
-   * This excludes failures before the first success and while doubted, so that one faulty worker cannot mask another.
+   * The worker's failures, from which the normal failure rate is derived. Those before its first success or while it is
+   * doubted are excluded, so that one faulty worker cannot mask another.
    */
   failedCalls: number;
   score: number;
@@ -144,7 +145,10 @@ export class WorkerHealth {
     return doubt !== undefined && this.isHeld(worker) ? doubt.until : NOW;
   }
 
-  /** Monotonic time from which the worker may get this retry; infinite while a better one works on the job. */
+  /**
+   * Returns the monotonic time from which the worker may get this retry; Infinity while a better-ranked worker runs the
+   * job.
+   */
   retryAt(worker: NodeId, { start, eligibleAt }: Pick<RetryRange, 'start' | 'eligibleAt'>): number {
     const rank = this.#rankOf(worker);
     if (this.isHeld(worker)) {

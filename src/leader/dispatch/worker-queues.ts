@@ -44,7 +44,7 @@ export class WorkerQueues {
     this.#commitMs += NEWEST * (ms - this.#commitMs);
   }
 
-  /** How much work may wait for each slot. */
+  /** How many milliseconds of work may be queued per slot. */
   get waitingMs(): number {
     return Math.min(QUEUE_MS_MAX, Math.max(QUEUE_MS_MIN, WAITING_COMMITS * this.#commitMs));
   }

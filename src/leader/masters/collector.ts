@@ -29,7 +29,7 @@ export const FOLDS_AT_ONCE_MAX = 4;
 
 interface Watch {
   readonly job: JobId;
-  /** Null if this leader does not have the Master of the job type. */
+  /** The planner is null if the job's Master is not installed on this leader. */
   readonly planner: CollectionPlanner | null;
   /** The fold or proposal in progress. Its identity is used to ignore late results. `cancel` is null for a proposal. */
   busy: { readonly cancel: (() => void) | null } | null;
@@ -92,7 +92,7 @@ export class Collector {
     this.#watches.delete(job);
   }
 
-  /** Why the Master of a job prevents progress; null if it does not. */
+  /** Returns why the Master of a job prevents progress; null if it does not. */
   blockedReason(id: JobId): string | null {
     const watch = this.#watches.get(id);
     const job = this.#options.table.job(id);
@@ -237,7 +237,7 @@ export class Collector {
     this.#propose(watch, planner, { kind: 'master-failed', at: stamp(), job, epoch, error }, () => {});
   }
 
-  /** Calls `done` if the command was applied and not refused. */
+  /** Proposes a command, and calls `done` if it takes effect. A failure makes the planner back off. */
   #propose(watch: Watch, planner: CollectionPlanner, command: Command, done: (outcome: Outcome) => void): void {
     const { propose, log, clock } = this.#options;
     watch.busy = { cancel: null };

@@ -43,7 +43,7 @@ export const NOTICE_RETRY_MS_MAX = 60_000;
  */
 export const WEBHOOK_TIMEOUT_MS = 30_000;
 
-/** What a notice reports. */
+/** The event that a notice reports: the end of a run, or a pause. */
 interface Subject extends Pick<JobView, 'run' | 'state'> {
   /** The sequence number of the job's pause; null if the notice reports the end of a run. */
   readonly pause: number | null;
@@ -99,7 +99,7 @@ export class CompletionNotifier {
     this.#notices.set(id, { ...subject, job: id, webhook, left, tries: 0, failure: null, nextTryAt: 0, busy: false });
   }
 
-  /** Why the notice of a job is undelivered; null if it has none, or nothing has gone wrong yet. */
+  /** Returns why the notice of a job is undelivered; null if it has none, or nothing has gone wrong yet. */
   failureOf(job: JobId, rights: readonly HookRight[] = []): NoticeFailure | null {
     const notice = this.#notices.get(job);
     if (notice === undefined) return null;

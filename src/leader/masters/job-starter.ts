@@ -75,7 +75,7 @@ export class JobStarter {
     this.follow(job);
   }
 
-  /** Why a job whose time has come has not started; null if it does not await its Master. */
+  /** Describes why the job's Master has not started it yet; null if the job does not wait for its Master. */
   blockedReason(id: JobId): string | null {
     const job = this.#options.table.job(id);
     if (job === undefined || !awaitsStart(job)) return null;

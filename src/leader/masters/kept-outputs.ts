@@ -32,7 +32,7 @@ export class KeptOutputs {
     return this.#count;
   }
 
-  /** The number of collected rows, which merges do not change. */
+  /** The number of collected rows. Unlike the number of outputs, it is not affected by merges. */
   get rows(): number {
     return this.#rows;
   }

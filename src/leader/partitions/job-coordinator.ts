@@ -68,7 +68,7 @@ interface Holder {
   readonly incarnation: Incarnation;
   /** For each loaded partition, the ownership epoch under which it was loaded. */
   readonly loaded: Map<number, number>;
-  /** Unanswered orders. */
+  /** The orders that the worker has not answered yet, at most one of each type. */
   readonly orders: Map<Order['type'], Sent>;
   isCommitting: boolean;
   /** Whether the worker has completed a load, which shows that the job's code is running there. */
@@ -124,7 +124,7 @@ export class JobCoordinator {
     );
   }
 
-  /** Why partitions make no progress; null if they do. */
+  /** Returns why partitions make no progress; null if they do. */
   blockedReason(): string | null {
     const { job, view } = this;
     const failure = failureText(job, view);

@@ -70,7 +70,7 @@ export class PartitionScheduler {
     this.#options.send(from, { type: 'keep-partitions', incarnation: message.incarnation, jobs });
   }
 
-  /** Why partitions of a job make no progress; null if they do. */
+  /** Returns why partitions of a job make no progress; null if they do. */
   blockedReason(job: JobId): string | null {
     return this.#coordinators.get(job)?.blockedReason() ?? null;
   }

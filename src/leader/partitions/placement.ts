@@ -41,7 +41,7 @@ interface Account extends Candidate {
   readonly movable: number[];
 }
 
-/** @param candidates all workers that can run the job, and those that have partitions of it */
+/** Returns the moves to start now. `candidates` are the workers that can run the job or still own partitions of it. */
 export function planMoves(partitions: readonly Placed[], candidates: readonly Candidate[]): Move[] {
   const slotsOf = ({ availability, slots }: Candidate): number => (availability === 'leaving' ? 0 : slots);
   // Surpluses are scaled by the total number of slots, so one partition weighs `totalSlots`.

@@ -246,7 +246,7 @@ export class Node {
     return this.#inlineConsent.isUnanimous;
   }
 
-  /** Tests read the record that formed the cluster. It is null before the formation. */
+  /** The record that formed the cluster; null before the formation. It is exposed for tests. */
   get formation(): Formation | null {
     return this.#membership.formation;
   }

@@ -117,7 +117,7 @@ interface Lease<Order extends LeaseOrder> {
    * committed cursor.
    */
   claimed: Point;
-  /** This is null if the window always has `commitEvery` points. */
+  /** The task's adaptive window; null if its window is fixed at `commitEvery` points. */
   readonly window: MovingWindow | null;
   /** The exclusive end of the task. A split lowers it below the end of the order. */
   end: Point;
@@ -167,7 +167,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
   /** Tasks may run until this time. */
   #deadline = Number.NEGATIVE_INFINITY;
   #isFenced = false;
-  /** The leader has drained this worker, which lasts across sessions. */
+  /** Whether the leader has told this worker to drain. That outlasts the session. */
   #isDrained = false;
   /** The worker has decided to leave, which is permanent. */
   #isLeaving = false;
@@ -296,6 +296,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       const lease = this.#leases.get(epoch);
       if (lease?.phase !== 'running') continue;
       this.#actions.push({ type: 'retime', epoch, taskTimeoutMs });
+      // A task of a changed job may finish its calls in progress. It is then split at those, and not released.
       if (!mayFinishCalls || lease.isWhole) continue;
       finishing.add(epoch);
       if (!lease.isFinishing) this.#actions.push({ type: 'split', epoch, atBegun: true });
@@ -722,7 +723,7 @@ function windowShareOf({ order, phase, begun, committed, end, pending }: Lease<L
   return Math.min(commitEvery, (phase === 'ended' ? begun : end) - committed + pending.overtakenPoints) / commitEvery;
 }
 
-/** First point that may not be begun yet. */
+/** Returns the first point that the task may not begin yet. */
 function windowEndOf(lease: Lease<LeaseOrder>): Point {
   const { order, committed, claimed, end } = lease;
   // Clamp the claim, because it may have been committed before the task was split.

@@ -65,7 +65,7 @@ export class MovingWindow {
   #cpuGapMs = 0;
   #lastRoundTripMs = 0;
   #roundTripMs = 0;
-  /** The oldest claim that is not answered. */
+  /** The oldest unanswered claim and when it was sent, to measure the round trip. */
   #asked: { readonly claim: Point; readonly at: number } | null = null;
   /** Two samples from which the rate is measured. They are at least one report cycle apart. */
   #older: Sample;
@@ -98,6 +98,7 @@ export class MovingWindow {
     const callsPerMs = this.#pointsPerMs(begun - this.#width * this.#callPoints, now, this.gapMsMin) / this.#callPoints;
     const isQuick = callsPerMs > Math.min(this.#width / QUICK_CALL_MS, MANY_CALLS_PER_MS);
     this.#busySince = isBusy && this.hasOutputs ? (this.#busySince ?? now) : null;
+    // A task is also taken to be CPU-bound if it has a core to itself and the machine is still short of CPU.
     const computes = isQuick || (this.#busySince !== null && !sharesCores && this.#width === 1);
     const busyGapMs = Math.min(QUICK_GAP_MS, BUSY_GAP_SHARE * (now - (this.#busySince ?? now)));
     const roundGapMs = this.#width > 1 && callsPerMs > 0 ? Math.min(ROUND_GAP_MS_MAX, this.#width / callsPerMs) : 0;

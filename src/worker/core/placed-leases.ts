@@ -19,7 +19,7 @@ interface PlacedLease {
 export class PlacedLeases {
   readonly #leases = new Map<Epoch, PlacedLease>();
 
-  /** Translates an order of the leader into places. */
+  /** Translates the points in the leader's order into indexes, and remembers the mapping for this lease. */
   order(order: TaskOrder): TaskOrder {
     const selection = selectionOf(order);
     if (selection === null) return order;
@@ -29,7 +29,7 @@ export class PlacedLeases {
     return { ...order, start: 0, end: selection.points, cursor: placeOf(cursor), claimed: placeOf(claimed) };
   }
 
-  /** Translates an answer of the leader into places. */
+  /** Translates the points in the leader's answer into indexes. */
   result(result: ReportResult): ReportResult {
     const lease = this.#leases.get(result.epoch);
     if (lease === undefined) return result;
@@ -40,7 +40,7 @@ export class PlacedLeases {
     return { ...result, ...places, ...(overtaken && { overtaken }) };
   }
 
-  /** Translates a report to the leader into points. */
+  /** Translates the indexes in a report back into points, for the leader. */
   report(report: TaskReport): TaskReport {
     const lease = this.#leases.get(report.epoch);
     if (lease === undefined) return report;

@@ -335,6 +335,7 @@ export class Worker {
     done();
   }
 
+  /** Raises the report interval in an order or result to the executor's minimum. */
   #slowed<T extends Pick<TaskOrder, 'reportGapMs'>>(order: T): T {
     const { reportGapMsMin = 0 } = this.#options.env.executor;
     return (order.reportGapMs ?? reportGapMsMin) < reportGapMsMin ? { ...order, reportGapMs: reportGapMsMin } : order;

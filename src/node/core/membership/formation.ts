@@ -66,7 +66,7 @@ function emptyTable(): Uint8Array {
   return table.snapshot();
 }
 
-/** Whether the record binds the node id to this data directory. */
+/** Whether the formation record binds the node id to this data directory. */
 export function binds(formation: Formation, id: NodeId, instanceId: InstanceId): boolean {
   return formation.members.some((member) => member.id === id && member.instanceId === instanceId);
 }

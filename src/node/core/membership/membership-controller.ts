@@ -194,7 +194,7 @@ function hasCaughtUp({ match, recentActive, regressed }: MemberProgress, commit:
   return match > 0 && recentActive && !regressed && match + CAUGHT_UP_ENTRIES >= commit;
 }
 
-/** Why the cluster would have no quorum after the change, or null. */
+/** Returns why the cluster would have no quorum after the change, or null. */
 function quorumLost({ id: own, configuration, progress }: RaftStatus, changes: ConfChange['changes']): string | null {
   const voters = new Set(configuration.voters);
   for (const { kind, id } of changes) {

@@ -239,7 +239,9 @@ export class Replica {
     return this.#machine;
   }
 
-  /** Term of the last applied entry. When it equals the term of a leader, its no-op is applied. */
+  /**
+   * The term of the last applied entry. Once it equals a leader's term, that leader has applied all earlier entries.
+   */
   get appliedTerm(): Term {
     return this.#appliedTerm;
   }
@@ -294,7 +296,7 @@ export class Replica {
     return this.#proposeEntry(payload, done);
   }
 
-  /** Why the command cannot be proposed; null if it can. */
+  /** Returns why the command cannot be proposed; null if it can. */
   refusalOf(command: Command): PolarisError | null {
     const payload = this.#encoded(command);
     return payload instanceof PolarisError ? payload : null;
