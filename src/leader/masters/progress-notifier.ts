@@ -1,3 +1,10 @@
+/**
+ * ProgressNotifier: calls the Masters of jobs when their jobs progress. Runs on the leader only.
+ *
+ * A Master is called at most once per MASTER_PROGRESS_MS, one call at a time, and only if something changed. A failed
+ * call is not repeated, because the next report is more recent anyway. The end of a run is reported reliably, by
+ * completion-notifier.ts.
+ */
 import type { JobId } from '../../base/types.ts';
 import type { Executor } from '../../protocol/interfaces/env.ts';
 import type { LeaderContext } from '../../protocol/interfaces/leader-context.ts';
