@@ -95,7 +95,7 @@ export class LimitMeter {
 
   /**
    * Restores the debt that an earlier leader has logged. Hourly and daily rates also assume the largest possible
-   * unrecorded debt. Rates with a shorter period do not, because they would lose too much of it.
+   * unrecorded debt. Shorter rates do not, because that margin would take too much of their period.
    */
   inherit({ rates, debt }: NamedLimit, now: number, at: number): void {
     this.#update(now);

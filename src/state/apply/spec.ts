@@ -62,8 +62,8 @@ function start(job: Job, { at, plan, pauseAfter, placedPause }: CommandOf<'start
 }
 
 /**
- * Applies several changes atomically. All parts except the metadata are validated first. The metadata is then changed
- * first, because only that step can still be refused.
+ * Applies all changes or none. `setMetadata` validates and applies in one step, so it runs after the other parts are
+ * validated, and before any of them is applied.
  */
 function changeWhole(job: Job, command: CommandOf<'change-job'>, state: State): Outcome {
   const { at, metadata, settings, controls, annotations } = command;

@@ -45,8 +45,7 @@ export function splitFailedLease(
   const suspects = { start: cursor, end: suspectEnd, touched: begun, attempts, error, checkpoint: null };
   const isOne = points.count(cursor, suspectEnd) === 1 || beganNothing;
   if (nonRetryable && !isOne && maySplit && maxAttempts > 1) {
-    // Keep at least one attempt on each half, because a range without attempts would be treated as if it had never
-    // failed.
+    // Refund this attempt, but record at least one for each half, since 0 means that a range has never failed.
     return { back: [...halves(points, suspects, Math.max(attempts - 1, 1)), ...untouched], failed: null };
   }
   if (attempts < maxAttempts && !(nonRetryable && isOne)) return { back: [suspects, ...untouched], failed: null };

@@ -52,19 +52,26 @@ export function splitLostLease(
 ): LostLeaseSplit {
   const { start, cursor, end, attempts, checkpoint, deferral } = lease;
   const lostSessions = (lease.lostSessions ?? 0) + 1;
-  const former = attempts > 0 ? lease.error : '';
-  const rest: Returned = { start: cursor, end, touched, attempts, error: former, checkpoint, lostSessions };
+  const previousError = attempts > 0 ? lease.error : '';
+  const rest: Returned = { start: cursor, end, touched, attempts, error: previousError, checkpoint, lostSessions };
   const uncounted = (...back: readonly Returned[]): LostLeaseSplit => ({ back, failed: null, isAttempt: false });
-  if (!isSuspect(rest) && deferral !== undefined && cursor === start)
+  const wasSuspect = isSuspect(lease);
+  const isSuspectNow = isSuspect(rest);
+
+  // Points that a service has deferred stay deferred if the lease made no progress.
+  if (!isSuspectNow && deferral !== undefined && cursor === start)
     return uncounted({ ...rest, error: lease.error, deferral });
   // Do not blame a claiming lease that has finished all of its claimed points, since no point was in progress.
-  if (!isSuspect(rest) || !maySplit || (lease.isClaiming && touched === cursor)) return uncounted(rest);
-  const isExcused = !isSuspect(lease) || (isDoubtful && lostSessions <= DOUBTFUL_SESSIONS_MAX);
+  if (!isSuspectNow || !maySplit || (lease.isClaiming && touched === cursor)) return uncounted(rest);
+
+  const isExcused = !wasSuspect || (isDoubtful && lostSessions <= DOUBTFUL_SESSIONS_MAX);
+  // A checkpoint covers the whole range, so that range is retried without being halved.
   if (checkpoint !== null) {
     if (isExcused) return uncounted(rest);
     const { back, failed } = retryWhole(lease, touched, error, maxAttempts);
     return { back: back.map((range) => ({ ...range, lostSessions })), failed, isAttempt: true };
   }
+
   const suspects = { ...rest, end: touched };
   const untouched = touched < end ? [untried({ start: touched, end }, touched)] : [];
   if (points.count(cursor, touched) > 1) return uncounted(...halves(points, suspects, attempts), ...untouched);
@@ -74,7 +81,11 @@ export function splitLostLease(
   return { back: untouched, failed: tried, isAttempt: true };
 }
 
-/** Returns the error for an attempt that ended because its worker lost its session. */
+/**
+ * Returns the error for an attempt that ended because its worker lost its session.
+ *
+ * @param namesKills false while an older voter would store the shorter text
+ */
 export function lostSessionError(reason: string, namesKills: boolean): string {
   const cause = `${namesKills ? 'the worker was killed, or ' : ''}the code crashes or blocks its process`;
   return `its worker lost its session (${reason}) while it ran nothing else: ${cause}`;

@@ -43,6 +43,7 @@ export function checkTolerance(job: Job, worker: NodeId, error: string): void {
 function mayFailLocally(job: Job, reporter: NodeId, error: string): boolean {
   const failing = job.failingWorkers;
   if (failing.length === 0 || failing.length >= ASIDE_WORKERS_MAX) return false;
+  // A report without an error, from a worker that has not failed, shows that some workers may be healthy.
   if (error === '' && !failing.includes(reporter)) return true;
   return job.tasks.some(({ worker }) => worker !== reporter && !failing.includes(worker));
 }
@@ -72,6 +73,7 @@ export function countFailedTask(job: Job, point: Point): void {
   if (!(isRetried && job.supports('badRows') && hasBadRows(job.spec))) job.failureRecord.taskFailed();
 }
 
+/** Adds a failed call to the job's streak, or starts a new streak if its error is of another kind. */
 export function extendStreak(job: Job, lease: Lease, closing: LeaseEnd): void {
   const start = lease.cursor;
   const end = closing.touched;
@@ -92,7 +94,8 @@ export function extendStreak(job: Job, lease: Lease, closing: LeaseEnd): void {
 
 /**
  * Refunds the attempts of the streak's rows, so that they run again as if they had never failed. An at-most-once job
- * does this only if none of its failed rows had an effect.
+ * does this only if none of its failed rows had an effect. Excused ranges are refunded too. A failed range stays failed
+ * if the job has no room for another open range.
  */
 export function refundStreak(job: Job): void {
   const { streak, spec, wereRefused } = job;
@@ -116,6 +119,7 @@ export function noteRetried(job: Job, end: Point): void {
   if (job.supports('sharedFailures')) job.retriedEnd = Math.max(end, job.retriedEnd ?? end);
 }
 
+/** Resets the failure counts at a resume or retry. After a pause for a streak, the next one must be twice as long. */
 export function forgiveFailures(job: Job): void {
   if (job.isPausedForStreak) job.sharedCalls = Math.min(2 * job.sharedCalls, SHARED_CALLS_MAX);
   job.streak = null;
