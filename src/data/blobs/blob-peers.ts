@@ -8,15 +8,13 @@
  * against the hash that the log names.
  */
 
-import { Agent, type ClientRequest, type IncomingMessage, request as sendRequest } from 'node:http';
-import { pipeline } from 'node:stream/promises';
-import { splitAddress } from '../../base/address.ts';
-import { ERRORS, type ErrorCode, errorText, PolarisError } from '../../base/errors.ts';
+import { Agent, type IncomingMessage } from 'node:http';
+import { PolarisError } from '../../base/errors.ts';
 import { type BlobHash, isBlobHash } from '../../base/handle.ts';
-import { readAll } from '../../base/read-all.ts';
 import type { PeerTransport } from '../../base/tls/peer-tls.ts';
 import type { Address, ClusterId, LogIndex } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
+import { isSuccess, type PeerRequest, peerBytes, peerFailure, sendToPeer } from '../peer-request.ts';
 import { decodePack, encodePack, type SmallBlob } from './small/pack.ts';
 import type { BlobStat, ByteRange } from './store/blob-store.ts';
 
@@ -38,7 +36,6 @@ export const HASHES_PER_QUESTION_MAX = 4_096;
 /** A node that takes longer to send a pack is skipped, so that it does not delay the fetches from the others. */
 const FETCH_PACK_MS = 2_000;
 
-export const CLUSTER_HEADER = 'polaris-cluster';
 export const STAMP_HEADER = 'polaris-stamp';
 export const BYTES_HEADER = 'polaris-bytes';
 
@@ -79,15 +76,6 @@ export interface BlobPeers {
   close(): void;
 }
 
-interface PeerRequest {
-  readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST';
-  readonly path: string;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: AsyncIterable<Uint8Array> | Uint8Array;
-  readonly idleMs?: number;
-  readonly signal?: AbortSignal;
-}
-
 /** @param uploadIdleMs how long a peer may be silent while it stores an upload */
 export function createBlobPeers(
   findClusterId: () => ClusterId | null,
@@ -95,24 +83,23 @@ export function createBlobPeers(
   uploadIdleMs = BLOB_IDLE_TIMEOUT_MS,
 ): BlobPeers {
   // It never changes, and to find it takes as long as the rest of a small request.
-  let known: ClusterId | null = null;
-  const clusterId = (): ClusterId | null => {
-    known ??= findClusterId();
-    return known;
-  };
+  let clusterId: ClusterId | null = null;
   const agentFor = (maxSockets: number): Agent => {
     const options = { keepAlive: true, maxSockets, scheduling: 'lifo' } as const;
     return tls === null ? new Agent(options) : tls.agent(options);
   };
   const [agent, uploads, packs] = [agentFor(BLOB_SOCKETS_MAX), agentFor(UPLOAD_SOCKETS_MAX), agentFor(1)];
-  const send = (peer: Address, question: PeerRequest, through = agent) =>
-    sendToPeer({ agent: through, clusterId: clusterId(), tls }, peer, question);
-  const post = async (peer: Address, path: string, body: AsyncIterable<Uint8Array>): Promise<StoredBlob> => {
-    const headers = { 'content-type': 'application/octet-stream' };
-    const kept = await jsonOf(
-      peer,
-      await send(peer, { method: 'POST', path, headers, body, idleMs: uploadIdleMs }, uploads),
+  const send = (peer: Address, question: PeerRequest, through = agent): Promise<IncomingMessage> => {
+    clusterId ??= findClusterId();
+    const idleMs = through === uploads ? uploadIdleMs : BLOB_IDLE_TIMEOUT_MS;
+    return sendToPeer({ agent: through, clusterId, tls }, peer, question, (request) =>
+      request.setTimeout(idleMs, () => request.destroy(new Error(`no data for ${idleMs} ms`))),
     );
+  };
+  const post = async (peer: Address, path: string, body: PeerRequest['body'], through = agent): Promise<unknown> =>
+    jsonOf(peer, await send(peer, { method: 'POST', path, body }, through));
+  const upload = async (peer: Address, path: string, body: AsyncIterable<Uint8Array>): Promise<StoredBlob> => {
+    const kept = await post(peer, path, body, uploads);
     return { hash: hashIn(kept), bytes: numberOf(kept, 'bytes'), stamp: numberOf(kept, 'stamp') };
   };
   return {
@@ -120,7 +107,7 @@ export function createBlobPeers(
       const answer = await send(peer, { method: 'HEAD', path: pathOf(hash) });
       answer.resume();
       if (answer.statusCode === 404) return null;
-      if (answer.statusCode !== 200) throw failed(peer, `answered ${answer.statusCode} to HEAD of blob ${hash}`);
+      if (answer.statusCode !== 200) throw peerFailure(peer, `answered ${answer.statusCode} to HEAD of blob ${hash}`);
       return { bytes: numberIn(answer, BYTES_HEADER), stamp: numberIn(answer, STAMP_HEADER) };
     },
     async restamp(peer, hash) {
@@ -132,44 +119,42 @@ export function createBlobPeers(
       return numberOf(await jsonOf(peer, answer), 'stamp');
     },
     async push(peer, hash, source) {
-      const headers = { 'content-type': 'application/octet-stream' };
-      const answer = await send(peer, { method: 'PUT', path: pathOf(hash), headers, body: source });
+      const answer = await send(peer, { method: 'PUT', path: pathOf(hash), body: source });
       return numberOf(await jsonOf(peer, answer), 'stamp');
     },
-    copy: (peer, source, maxBytes) => post(peer, `/data/copies?max=${maxBytes}`, source),
+    copy: (peer, source, maxBytes) => upload(peer, `/data/copies?max=${maxBytes}`, source),
     async pack(peer, blobs) {
-      const headers = { 'content-type': 'application/octet-stream' };
-      const answer = await send(peer, { method: 'POST', path: '/data/packs', headers, body: encodePack(blobs) }, packs);
-      return numberOf(await jsonOf(peer, answer), 'stamp');
+      return numberOf(await post(peer, '/data/packs', encodePack(blobs), packs), 'stamp');
     },
     async fetchPack(peer, hashes) {
-      const body = Buffer.from(JSON.stringify({ hashes }));
-      const headers = { 'content-type': 'application/json' };
+      const body = JSON.stringify({ hashes });
       const signal = AbortSignal.timeout(FETCH_PACK_MS);
-      const answer = await send(peer, { method: 'POST', path: '/data/packs/fetch', headers, body, signal });
-      return decodePack(await bytesOf(await expectOk(peer, answer)));
+      const answer = await send(peer, { method: 'POST', path: '/data/packs/fetch', body, signal });
+      return decodePack(await peerBytes(peer, answer, BLOB_ANSWER_BYTES_MAX));
     },
-    store: (peer, source, maxBytes) => post(peer, `/data/blobs?max=${maxBytes}`, source),
+    store: (peer, source, maxBytes) => upload(peer, `/data/blobs?max=${maxBytes}`, source),
     async digests(peer, hash) {
-      return bytesOf(await expectOk(peer, await send(peer, { method: 'GET', path: `${pathOf(hash)}/digests` })));
+      return peerBytes(
+        peer,
+        await send(peer, { method: 'GET', path: `${pathOf(hash)}/digests` }),
+        BLOB_ANSWER_BYTES_MAX,
+      );
     },
     async *read(peer, hash, { start, end }) {
       const path = `${pathOf(hash)}?start=${start}&end=${end}`;
-      yield* await expectOk(peer, await send(peer, { method: 'GET', path }));
+      const answer = await send(peer, { method: 'GET', path });
+      // Reading a refusal throws the error that it reports.
+      if (!isSuccess(answer)) await jsonOf(peer, answer);
+      yield* answer;
     },
     async condemn(leader, hashes) {
-      const body = [Buffer.from(JSON.stringify({ hashes }))];
-      const headers = { 'content-type': 'application/json' };
-      const answer = await send(leader, { method: 'POST', path: '/data/condemn', headers, body: eachOf(body) });
-      await jsonOf(leader, answer);
+      await post(leader, '/data/condemn', JSON.stringify({ hashes }));
     },
     async lacking(peer) {
       return numberOf(await jsonOf(peer, await send(peer, { method: 'GET', path: '/data/standing' })), 'lacking');
     },
     async lackingOf(peer, hashes, fetches) {
-      const body = Buffer.from(JSON.stringify({ hashes, fetches }));
-      const headers = { 'content-type': 'application/json' };
-      const lacking = await jsonOf(peer, await send(peer, { method: 'POST', path: '/data/lacking', headers, body }));
+      const lacking = await post(peer, '/data/lacking', JSON.stringify({ hashes, fetches }));
       if (Array.isArray(lacking)) return lacking.map((hash) => hashIn({ hash }));
       throw new PolarisError('BAD_FRAME', "a peer's answer is not a list of hashes");
     },
@@ -183,92 +168,13 @@ function pathOf(hash: BlobHash): string {
   return `/data/blobs/${hash}`;
 }
 
-async function* eachOf(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
-  yield* chunks;
-}
-
-interface Sender {
-  readonly agent: Agent;
-  readonly clusterId: ClusterId | null;
-  readonly tls: PeerTransport | null;
-}
-
-/** Sends the request and resolves with the response as soon as its head has arrived. */
-async function sendToPeer(
-  { agent, clusterId, tls }: Sender,
-  peer: Address,
-  { method, path, headers = {}, body, idleMs = BLOB_IDLE_TIMEOUT_MS, signal }: PeerRequest,
-): Promise<IncomingMessage> {
-  const target = splitAddress(peer);
-  if (target === null) throw failed(peer, 'not an address');
-  const own = clusterId === null ? {} : { [CLUSTER_HEADER]: clusterId };
-  const isWhole = body === undefined ? method !== 'GET' && method !== 'HEAD' : body instanceof Uint8Array;
-  const length = isWhole ? { 'content-length': String(body instanceof Uint8Array ? body.length : 0) } : {};
-  const request = sendRequest({ ...target, agent, method, path, signal, headers: { ...headers, ...own, ...length } });
-  request.setTimeout(idleMs, () => request.destroy(new Error(`no data for ${idleMs} ms`)));
-  const answered = answerTo(request);
-  // The peer may refuse a body before it is complete, so the response is awaited while the body is sent.
-  answered.catch(() => {});
-  const proving = tls?.prove(request) ?? null;
-  if (proving !== null) await proving;
-  try {
-    if (body === undefined || body instanceof Uint8Array) request.end(body);
-    else await Promise.race([sendBody(request, body), answered]);
-    const answer = await answered;
-    // Answered before the body was complete: the peer refused it and does not read the rest.
-    if (!request.writableEnded) answer.once('close', () => request.destroy());
-    return answer;
-  } catch (cause) {
-    request.destroy();
-    if (cause instanceof PolarisError) throw cause;
-    throw failed(peer, errorText(cause), cause);
-  }
-}
-
-/** Rethrows errors of the source. A closed connection is reported by the response promise instead. */
-async function sendBody(request: ClientRequest, body: AsyncIterable<Uint8Array>): Promise<void> {
-  await pipeline(body, request).catch((cause: unknown) => {
-    if (cause instanceof PolarisError) throw cause;
-  });
-}
-
-function answerTo(request: ClientRequest): Promise<IncomingMessage> {
-  return new Promise((resolve, reject) => {
-    request.once('response', resolve);
-    request.on('error', reject);
-  });
-}
-
-async function expectOk(peer: Address, answer: IncomingMessage): Promise<IncomingMessage> {
-  if (answer.statusCode !== undefined && answer.statusCode < 300) return answer;
-  throw problemIn(peer, await bytesOf(answer), answer.statusCode ?? 0);
-}
-
 async function jsonOf(peer: Address, answer: IncomingMessage): Promise<unknown> {
-  const bytes = await bytesOf(await expectOk(peer, answer));
+  const bytes = await peerBytes(peer, answer, BLOB_ANSWER_BYTES_MAX);
   try {
     return JSON.parse(bytes.toString());
   } catch (cause) {
-    throw failed(peer, 'answered with a body that is not JSON', cause);
+    throw peerFailure(peer, 'answered with a body that is not JSON', cause);
   }
-}
-
-function bytesOf(answer: IncomingMessage): Promise<Buffer> {
-  return readAll(answer, BLOB_ANSWER_BYTES_MAX, () => {
-    answer.destroy();
-    return new PolarisError('BAD_FRAME', `a peer answered with more than ${BLOB_ANSWER_BYTES_MAX} bytes`);
-  });
-}
-
-/** The error that the peer reported, or UNREACHABLE when the body is not a problem document of a node. */
-function problemIn(peer: Address, bytes: Buffer, status: number): PolarisError {
-  try {
-    const { code, detail } = JSON.parse(bytes.toString()) as { readonly code?: string; readonly detail?: string };
-    if (code !== undefined && code in ERRORS) return new PolarisError(code as ErrorCode, `${peer}: ${detail}`);
-  } catch {
-    // Not a Polaris node: only the status can be reported.
-  }
-  return failed(peer, `answered ${status}`);
 }
 
 function numberOf(value: unknown, name: string): number {
@@ -285,8 +191,4 @@ function hashIn(value: unknown): BlobHash {
 
 function numberIn(answer: IncomingMessage, header: string): number {
   return numberOf({ [header]: Number(answer.headers[header] ?? Number.NaN) }, header);
-}
-
-function failed(peer: Address, detail: string, cause?: unknown): PolarisError {
-  return new PolarisError('UNREACHABLE', `${peer}: ${detail}`, { cause });
 }

@@ -8,12 +8,13 @@ import type { BlobReconciler } from '../../data/blobs/blob-reconciler.ts';
 import type { ReplicatedBlobStore } from '../../data/blobs/replicated-blob-store.ts';
 import type { BlobStore } from '../../data/blobs/store/blob-store.ts';
 import type { PieceCache } from '../../data/blobs/store/piece-cache.ts';
+import type { PeerSender } from '../../data/peer-request.ts';
 import type { TableLimits } from '../../data/table-limits.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import type { DiskWatch } from '../../raft/store/disk-watch.ts';
 import type { Planner } from '../../worker/jobhost/masters/master-planner.ts';
 import type { LiveState } from '../live/live-state.ts';
-import type { LeaderAgents } from './leader-agents.ts';
+import { type LeaderAgents, leaderAgents } from './leader-agents.ts';
 
 export interface HttpContext {
   readonly api: NodeApi;
@@ -71,4 +72,14 @@ export interface OwnCopies {
 
 export interface DataContext extends HttpContext {
   readonly data: DataPlane;
+}
+
+const PLAIN_AGENTS = leaderAgents();
+
+/** Returns this node as the sender of one kind of request to other nodes. */
+export function senderOf(
+  { api, tls = null, agents = PLAIN_AGENTS }: HttpContext,
+  kind: keyof LeaderAgents,
+): PeerSender {
+  return { agent: agents[kind], clusterId: api.status().id, tls };
 }

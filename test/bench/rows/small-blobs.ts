@@ -2,10 +2,11 @@
  * A blob of 8 KB on a majority of three nodes, as each small dataset, output or checkpoint needs it: the CPU time of all nodes,
  * without what they need when idle.
  */
+
 import { randomBytes } from 'node:crypto';
 import { Agent, type IncomingMessage, request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CLUSTER_HEADER } from '../../../src/data/blobs/blob-peers.ts';
+import { CLUSTER_HEADER } from '../../../src/data/peer-request.ts';
 import { always, type Benchmark, type Session } from '../benchmark.ts';
 import { cpuMs } from '../cpu-time.ts';
 import { startNodes } from '../nodes.ts';

@@ -1,6 +1,7 @@
 /** Routes of the role `node`: which senders they serve. */
+
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { CLUSTER_HEADER } from '../../../src/data/blobs/blob-peers.ts';
+import { CLUSTER_HEADER } from '../../../src/data/peer-request.ts';
 import { ROUTES } from '../../../src/http/routes.ts';
 import { jobId } from '../../state/fixtures.ts';
 import { ID_1 } from '../fake-node.ts';
