@@ -30,6 +30,7 @@ import { isForwarded } from './request/forward.ts';
 import { parseJsonBody } from './request/json-body.ts';
 import { leaderAgents } from './request/leader-agents.ts';
 import { claimsMaxOf, LongPollLimiter, processLimits } from './request/long-poll-limiter.ts';
+import { requireProtocol } from './request/node-calls.ts';
 import { checkOrigin } from './request/origin.ts';
 import { disconnected, endWith, isAbandoned, sendProblem, toPolarisError } from './request/problem.ts';
 import { ReadQueue } from './request/read-queue.ts';
@@ -164,8 +165,7 @@ function addRoutes(app: FastifyInstance, shared: RouteContext, guard: AccessGuar
     url,
     config: { access, streams },
     handler: (request, reply) => {
-      const refusal = since === undefined ? null : shared.api.refusalBefore(since);
-      if (refusal !== null) throw refusal;
+      requireProtocol(shared.api, since);
       // Fastify calls no parser for a request with neither a body nor a Content-Type.
       if (streams && request.body === undefined) throw new PolarisError('BAD_REQUEST', 'the request has no body');
       return handle(contextOf(guard.namespaceOf(request)), request, reply);

@@ -12,7 +12,7 @@ import { takeNamespace } from '../namespaces/choice.ts';
 import type { HttpContext } from '../request/context.ts';
 import { checkHost } from '../request/origin.ts';
 import { checkPeer, isFromPeer } from '../request/peers.ts';
-import { noteToken } from '../request/requester.ts';
+import { noteToken, tokenOf } from '../request/requester.ts';
 import type { Access } from '../route/route.ts';
 import { checkJobTypes } from './job-types.ts';
 import { OpenRequests } from './open-requests.ts';
@@ -50,7 +50,6 @@ export class AccessGuard {
   readonly #finder: TokenFinder;
   readonly #open: OpenRequests;
   readonly #rates = new RequestRates();
-  readonly #tokens = new WeakMap<FastifyRequest, TokenJson>();
   readonly #namespaces = new WeakMap<FastifyRequest, string>();
 
   constructor(context: HttpContext, finder: TokenFinder) {
@@ -76,7 +75,6 @@ export class AccessGuard {
       const refusal = refusalOf(token, need);
       if (refusal !== null) throw refusal;
       this.#count(request, token, need);
-      this.#tokens.set(request, token);
       noteToken(request, token);
     }
     this.#open.add(reply, token, (present) => refusalOf(present, need));
@@ -97,14 +95,14 @@ export class AccessGuard {
 
   /** Once the body is parsed. @throws PolarisError FORBIDDEN */
   checkBody(request: FastifyRequest): void {
-    const token = this.#tokens.get(request);
+    const token = tokenOf(request);
     if (token === undefined || accessOf(request)?.submits !== true) return;
     checkJobTypes(token, request.body, this.#context.api);
   }
 
   /** The answer as the token may see it: only from the role operate on with the passwords in the metadata of jobs. */
   visible(request: FastifyRequest, payload: unknown): unknown {
-    const token = this.#tokens.get(request);
+    const token = tokenOf(request);
     if (token === undefined || typeof payload !== 'string' || accessOf(request)?.showsMetadata !== true) return payload;
     return mayUse(token.role, 'operate') ? payload : withoutPasswordsInJson(payload);
   }

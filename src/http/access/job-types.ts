@@ -17,6 +17,7 @@ import { isOwnType, mustBeNamed } from '../../state/model/named-types.ts';
 import { requirementsOf } from '../../state/model/requirements.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { rulesOf } from '../jobs/bundled/bundled-rules.ts';
+import { peekTable } from '../request/node-calls.ts';
 
 /** A token may send code if this name is among its job types. */
 const CODE_RIGHT = 'code';
@@ -77,14 +78,12 @@ function checkType(token: TokenJson, name: string, metadata: unknown, isOwn: boo
 
 /** Until jobs can be marked, any node that has the bundled type may get them. A node without a state leaves that to the leader. */
 function isKeptFromBundled(name: string, api: NodeApi): boolean {
-  let isKept = true;
-  const look = (table: StateView): void => {
-    if (table.protocol >= SINCE.declaredTypes) return;
+  const look = (table: StateView): boolean => {
+    if (table.protocol >= SINCE.declaredTypes) return true;
     const declared = [...table.workers()].flatMap((worker) => requirementsOf(worker, name).isBundled ?? []);
-    isKept = declared.length > 0 && !declared.includes(true);
+    return declared.length > 0 && !declared.includes(true);
   };
-  api.read('local', look, () => {});
-  return isKept;
+  return peekTable(api, look) ?? true;
 }
 
 function submittedIn(body: unknown): readonly Submitted[] {

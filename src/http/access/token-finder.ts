@@ -16,7 +16,7 @@ import { tokenId } from '../../state/access/token.ts';
 import type { StateView } from '../../state/model/views.ts';
 import type { HttpContext } from '../request/context.ts';
 import { atLeader } from '../request/forward.ts';
-import { readTable } from '../request/node-calls.ts';
+import { peekTable, readTable } from '../request/node-calls.ts';
 import { FIRST_TOKEN } from './first-token.ts';
 import { bearerOf, hashOf } from './secret.ts';
 import { tokenJson } from './token-json.ts';
@@ -54,7 +54,7 @@ export class TokenFinder {
     const { api } = this.#context;
     const secret = bearerOf(request.headers.authorization);
     const hash = secret === null ? null : hashOf(secret);
-    const local = this.#look(hash);
+    const local = peekTable(api, (table) => this.#judge(table, hash));
     if (local?.isFinal === true) return accessOf(local);
     if (api.leads()) return accessOf(await readTable(api, 'linearizable', (table) => this.#judge(table, hash)));
     if (local !== null || this.#isProtected || api.leaderAddress() !== null) return this.#askLeader(request, hash);
@@ -73,23 +73,7 @@ export class TokenFinder {
 
   /** Hash of POLARIS_AUTH_TOKEN while the state of this node has no token yet; otherwise null. */
   get unclaimedHash(): string | null {
-    let isOpen = false;
-    const look = (table: StateView): void => {
-      isOpen = table.tokenCount === 0;
-    };
-    this.#context.api.read('local', look, () => {});
-    return isOpen ? this.#firstHash : null;
-  }
-
-  /** Null on a node without a state. */
-  #look(hash: string | null): Judgement | null {
-    let judged: Judgement | null = null;
-    const look = (table: StateView): void => {
-      judged = this.#judge(table, hash);
-    };
-    // Reads the local state in this turn.
-    this.#context.api.read('local', look, () => {});
-    return judged;
+    return peekTable(this.#context.api, (table) => (table.tokenCount === 0 ? this.#firstHash : null));
   }
 
   #judge(table: StateView | null, hash: string | null): Judgement {

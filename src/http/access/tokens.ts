@@ -23,7 +23,7 @@ import { json } from '../openapi/operation.ts';
 import { ref } from '../openapi/schema.ts';
 import type { HttpContext } from '../request/context.ts';
 import { onLeader } from '../request/forward.ts';
-import { change, readTable } from '../request/node-calls.ts';
+import { change, readTable, requireProtocol } from '../request/node-calls.ts';
 import { expectNothing, parse } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
 import type { ReadContext } from '../request/state-reads.ts';
@@ -81,8 +81,9 @@ export const TOKEN_ROUTES: readonly Route<ReadContext & FinderContext>[] = [
     async handle(context, request, reply) {
       expectNothing(request.query, 'the query');
       const token = parseToken(request.body, context.api.time());
-      const refusal = refusalOfVersion(context, token);
-      if (refusal !== null) throw refusal;
+      // An older leader would not enforce these limits.
+      if (token.role === 'worker' && token.jobTypes.length > 0) requireProtocol(context.api, SINCE.workerTypes);
+      if (token.requestsPerSecond !== null) requireProtocol(context.api, SINCE.tokenRates);
       // The first administrator must be the first token. Its node may not have added it yet.
       const { unclaimedHash } = context.finder;
       if (unclaimedHash !== null) await claimFirstToken(context, unclaimedHash);
@@ -105,12 +106,6 @@ export const TOKEN_ROUTES: readonly Route<ReadContext & FinderContext>[] = [
     },
   }),
 ];
-
-/** An older leader would not enforce these limits. */
-function refusalOfVersion({ api }: HttpContext, { role, jobTypes, requestsPerSecond }: TokenSpec): PolarisError | null {
-  if (role === 'worker' && jobTypes.length > 0) return api.refusalBefore(SINCE.workerTypes);
-  return requestsPerSecond === null ? null : api.refusalBefore(SINCE.tokenRates);
-}
 
 function show({ api }: HttpContext, id: string): Promise<object> {
   const look = (table: StateView): object => {

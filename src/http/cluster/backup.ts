@@ -2,14 +2,14 @@
  * /v1/cluster/backup: the state as one file, from the leader, and the blobs that it refers to and does not have, from any node.
  */
 import { z } from 'zod';
-import { BLOB_BYTES_MAX } from '../../base/limits.ts';
+import { BLOB_BYTES_MAX, READ_WAIT_MS } from '../../base/limits.ts';
 import { BYTES_HEADER } from '../../data/blobs/blob-peers.ts';
 import { checkHash } from '../../data/blobs/store/copy-name.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { BINARY } from '../openapi/operation.ts';
 import type { HttpContext } from '../request/context.ts';
 import { onLeader } from '../request/forward.ts';
-import { takeBackup } from '../request/node-calls.ts';
+import { callNode } from '../request/node-calls.ts';
 import { expectNothing, parse } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
 import { sendBytes } from '../request/send-bytes.ts';
@@ -30,7 +30,11 @@ export const BACKUP_ROUTES: readonly Route<HttpContext>[] = [
     async handle(context, request, reply) {
       expectNothing(request.query, 'the query');
       return onLeader(context, { request, reply, write: false }, async () => {
-        const backup = await takeBackup(context.api, requesterOf(context, request));
+        const backup = await callNode(
+          (done) => context.api.backup(done, requesterOf(context, request)),
+          READ_WAIT_MS,
+          'NO_LEADER',
+        );
         await context.data?.copies?.reconciler.backupTaken();
         return reply.type(BYTES_TYPE).send(backup);
       });

@@ -8,7 +8,7 @@ import type { ClusterStatus } from '../../protocol/api/cluster.ts';
 import type { MemberRequest } from '../../protocol/interfaces/node-api.ts';
 import type { Requester } from '../../state/model/requester.ts';
 import type { HttpContext } from '../request/context.ts';
-import { changeMembers } from '../request/node-calls.ts';
+import { callNode } from '../request/node-calls.ts';
 import { memberSchema, parseNodeId, transferSchema } from '../request/request-schema.ts';
 import type { ReadContext } from '../request/state-reads.ts';
 import { jsonBody } from '../route/body.ts';
@@ -62,6 +62,6 @@ export const MEMBER_ROUTES: readonly Route<ReadContext>[] = [
 ];
 
 async function commit({ api }: HttpContext, request: MemberRequest, by: Requester): Promise<ClusterStatus> {
-  await changeMembers(api, request, by);
+  await callNode((done) => api.changeMembers(request, done, by));
   return api.status();
 }

@@ -18,7 +18,7 @@ import { lastErrorOf } from '../jobs/schedules.ts';
 import { parseConsistency, readSchema } from '../request/query-parameters.ts';
 import { tokenOf } from '../request/requester.ts';
 import type { SharedAnswers } from '../request/shared-answers.ts';
-import { answerLook, JSON_TYPE, type ReadContext } from '../request/state-reads.ts';
+import { answerText, type ReadContext } from '../request/state-reads.ts';
 import { type Route, rawRoute } from '../route/route.ts';
 import { recentDisks } from './disks.ts';
 import { workerLook } from './workers.ts';
@@ -49,11 +49,7 @@ export const OVERVIEW_ROUTES: readonly Route<OverviewContext>[] = [
         context.answers.get({ key, consistency, index: table.appliedIndex }, () =>
           JSON.stringify(overviewOf(context, table, disks, rights)),
         );
-      return answerLook(
-        context,
-        { request, reply, consistency },
-        { look, send: (body) => reply.type(JSON_TYPE).send(body) },
-      );
+      return answerText(context, { request, reply, consistency }, look);
     },
   }),
 ];

@@ -16,7 +16,7 @@ import { installedVersions } from '../code/versions.ts';
 import { logTime } from '../jobs/job-speed.ts';
 import type { JobHistory } from '../live/history/job-history.ts';
 import type { HttpContext } from '../request/context.ts';
-import { drainWorker } from '../request/node-calls.ts';
+import { callNode } from '../request/node-calls.ts';
 import { parseWorkerId } from '../request/request-schema.ts';
 import type { ReadContext } from '../request/state-reads.ts';
 import { optionalBody } from '../route/body.ts';
@@ -42,7 +42,7 @@ export const WORKER_ROUTES: readonly Route<ReadContext>[] = [
     answer: 'WorkerJson',
     errors: ['NOT_FOUND'],
     async run({ context, params: { id }, body, by, read }) {
-      await drainWorker(context.api, id, body.draining, by);
+      await callNode((done) => context.api.drainWorker(id, body.draining, done, by));
       return read((table) => workerLook(context, table)(workerOf(table, id)));
     },
   }),

@@ -19,7 +19,7 @@ import type { HttpContext } from '../request/context.ts';
 import { findJob, JOB_ERRORS } from '../request/find-job.ts';
 import { atLeader, onLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
-import { readTable } from '../request/node-calls.ts';
+import { clientGone, readTable } from '../request/node-calls.ts';
 import { parse } from '../request/request-schema.ts';
 import { type Route, rawRoute } from '../route/route.ts';
 import type { EventStreams } from './event-streams.ts';
@@ -127,7 +127,7 @@ function readerFor(log: EventLog, table: StateView, { namespace, job, topic, sin
 /** For a node without a state. */
 async function relay(context: EventsContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
   const { signal: gone } = goneWith(reply);
-  if (gone.aborted) throw new PolarisError('OUTCOME_UNKNOWN', 'the client has disconnected');
+  if (gone.aborted) throw clientGone();
   gone.addEventListener('abort', context.events.relay(context), { once: true });
   const patient = { kind: 'events', waitMs: 0, gone } as const;
   return onLeader(context, { request, reply, write: false, patient }, async () => {

@@ -14,7 +14,7 @@ import { ref } from '../openapi/schema.ts';
 import type { HttpContext } from '../request/context.ts';
 import { findJob, isFullId, JOB_ERRORS, pathId } from '../request/find-job.ts';
 import { onLeader } from '../request/forward.ts';
-import { change, readTable } from '../request/node-calls.ts';
+import { change, readTable, requireProtocol } from '../request/node-calls.ts';
 import {
   expectNothing,
   parseRetry,
@@ -59,8 +59,7 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
         controls?.pauseAfter === undefined ? 0 : SINCE.trials,
         ['rate', 'limits', 'budget'].some((name) => Object.hasOwn(controls ?? {}, name)) ? SINCE.namedLimits : 0,
       );
-      const refusal = version === 0 ? null : context.api.refusalBefore(version);
-      if (refusal !== null) throw refusal;
+      requireProtocol(context.api, version);
       const options = (controls ?? settings) && { ...controls, ...settings };
       const body = { ...(options && { options }), ...(metadata && { metadata }), ...annotations };
       const warnings = passwordWarnings({ metadata });

@@ -31,7 +31,7 @@ import type { StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { proposeWithCode, typeOfJob } from '../code/sent-code.ts';
 import type { HttpContext } from '../request/context.ts';
-import { readTable, type SubmitOutcome, submitJob } from '../request/node-calls.ts';
+import { callNode, readTable, requireProtocol, type SubmitOutcome } from '../request/node-calls.ts';
 import {
   type CheckedJob,
   type CheckedSubmission,
@@ -64,8 +64,7 @@ export function readSubmission(context: HttpContext, body: unknown, idempotencyK
     ...(named && { named: { ...named } }),
   };
   if (named !== undefined) checkFeature(context.api, 'a named run', SINCE.namedRuns);
-  const refusal = namesReuse(reusing) ? context.api.refusalBefore(SINCE.reuse) : null;
-  if (refusal !== null) throw refusal;
+  if (namesReuse(reusing)) requireProtocol(context.api, SINCE.reuse);
   const sent = { id, ...requestBody(submission), ...reusing, ...(points && { points: points.text }) };
   const job = checkJob(submission);
   if (named !== undefined && job.spec.options.dryRun)
@@ -112,7 +111,9 @@ export async function submitOnLeader(
       ? await withReuse(context, request, placed, { ...submission, signal })
       : { spec: placed };
     const outcome = await proposeWithCode(context, job.sent, (stamp) =>
-      submitJob(context.api, reusing.spec, job.annotations, by, stamp ?? undefined, reusing.reused),
+      callNode<SubmitOutcome>((done) =>
+        context.api.submit(reusing.spec, done, by, job.annotations, stamp ?? undefined, reusing.reused),
+      ),
     );
     return { ...outcome, ...(reusing.warnings && { warnings: reusing.warnings }) };
   };
@@ -174,8 +175,7 @@ export function checkProtocol(api: NodeApi, { spec: { name, options }, metadata,
     (options.rate ?? options.budget ?? options.limits[0] ?? null) === null ? 0 : SINCE.namedLimits,
     needsHookSecrets(options) ? SINCE.hookSecrets : 0,
   );
-  const refusal = version === 0 ? null : api.refusalBefore(version);
-  if (refusal !== null) throw refusal;
+  requireProtocol(api, version);
 }
 
 /** @throws PolarisError NOT_UNDERSTOOD */
@@ -184,9 +184,7 @@ export function checkCodeProtocol(api: NodeApi): void {
 }
 
 function checkFeature(api: NodeApi, feature: string, version: number): void {
-  const refusal = api.refusalBefore(version);
-  if (refusal === null) return;
-  throw new PolarisError(refusal.code, `${feature} needs protocol version ${version}; ${refusal.detail}`);
+  requireProtocol(api, version, `${feature} needs protocol version ${version}; `);
 }
 
 function refuseEmpty(api: NodeApi): never {
@@ -257,9 +255,7 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
 function checkKeptOutputs(api: HttpContext['api'], name: string, isOverStream: boolean): void {
   const needs = `the Master of "${name}" needs state() and restore()`;
   if (isOverStream) throw new PolarisError('BAD_OPTION', `${needs}, because a job over a stream drops its outputs`);
-  const refusal = api.refusalBefore(SINCE.keptOutputs);
-  if (refusal !== null)
-    throw new PolarisError(refusal.code, `${needs} until all voters are upgraded; ${refusal.detail}`);
+  requireProtocol(api, SINCE.keptOutputs, `${needs} until all voters are upgraded; `);
 }
 
 /** What the Master must do when the job starts; null for nothing, and if the leader does not have the Master. */

@@ -13,8 +13,7 @@ import { PolarisError } from '../../base/errors.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { hasCause } from '../../state/model/reasons.ts';
 import type { HttpContext } from '../request/context.ts';
-import { atLeader } from '../request/forward.ts';
-import { readTable } from '../request/node-calls.ts';
+import { readAtLeader } from '../request/forward.ts';
 import { showJob } from './jobs.ts';
 
 /** A client that has vanished without closing its connection holds its place no longer than this. */
@@ -58,7 +57,9 @@ export async function untilEnded(
     await sleep(pauseMs, undefined, { signal: gone }).catch(() => {});
     if (gone.aborted) break;
     try {
-      job = await shownByLeader(context, request, job.id);
+      job = await readAtLeader(context, request, `/v1/jobs/${job.id}`, (table) =>
+        showJob(context, request, job.id, table),
+      );
     } catch (thrown) {
       if (!(thrown instanceof PolarisError)) throw thrown;
       if (!thrown.row.retry) break;
@@ -70,10 +71,4 @@ export async function untilEnded(
 /** A job that has paused itself continues only after a user has acted. */
 function isStalled({ state, reason }: JobJson): boolean {
   return state === 'paused' && !hasCause(reason, 'request', 'merge');
-}
-
-function shownByLeader(context: HttpContext, request: FastifyRequest, id: string): Promise<JobJson> {
-  return atLeader(context, { request, method: 'GET', path: `/v1/jobs/${id}`, write: false }, () =>
-    readTable(context.api, 'linearizable', (table) => showJob(context, request, id, table)),
-  );
 }

@@ -14,11 +14,11 @@ import { ANSWER_PIECE_CHARACTERS, FAILED_RANGES_MAX, PAGE_ITEMS_MAX } from '../.
 import { isRunner } from '../../base/runner-id.ts';
 import { withoutPasswords } from '../../base/secrets.ts';
 import type { Range } from '../../base/types.ts';
-import type { WorkerJson } from '../../protocol/api/cluster.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import { type OutputLineJson, outputText } from '../../protocol/api/output-lines.ts';
 import { firstOf } from '../../state/model/range-list.ts';
+import type { StateView } from '../../state/model/views.ts';
 import { evictedText } from '../../state/registries/ended-jobs.ts';
 import type { OutputOrder } from '../../worker/output/reads.ts';
 import { isGap, type OutputRecord } from '../../worker/output/record.ts';
@@ -34,9 +34,9 @@ import {
   TAIL_LINES_MAX,
 } from '../output/output-sources.ts';
 import { findJob, JOB_ERRORS, pathId } from '../request/find-job.ts';
-import { atLeader } from '../request/forward.ts';
+import { readAtLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
-import { readTable } from '../request/node-calls.ts';
+import { clientGone, peekTable, readTable } from '../request/node-calls.ts';
 import { flagSchema, rangeOf, rangeSchema } from '../request/query-parameters.ts';
 import { parse } from '../request/request-schema.ts';
 import { type Route, rawRoute } from '../route/route.ts';
@@ -69,6 +69,8 @@ interface Query {
   readonly tail: number | null;
 }
 
+type LoggedJob = Pick<JobJson, 'id' | 'state' | 'deleted'>;
+
 interface LogsContext extends OutputContext {
   readonly open: Pick<OpenResults, 'reading'>;
 }
@@ -94,11 +96,11 @@ export const LOGS_ROUTES: readonly Route<LogsContext>[] = [
       if (request.method === 'HEAD') return reply.send();
       context.open.reading.enter(context, reply);
       const { signal } = goneWith(reply);
-      if (signal.aborted) throw new PolarisError('OUTCOME_UNKNOWN', 'the client has disconnected');
+      if (signal.aborted) throw clientGone();
       const parts = new Logs(context, request, job, query, signal).parts();
       // A job may print nothing for hours, and a client or a proxy would give up waiting for the headers.
       if (query.follow) reply.raw.once('pipe', () => reply.raw.flushHeaders());
-      return reply.send(Readable.from(pieces(parts, asLines ? asJson : asText), { objectMode: false }));
+      return reply.send(Readable.from(pieces(parts, asLines ? JSON.stringify : outputText), { objectMode: false }));
     },
   }),
 ];
@@ -107,17 +109,11 @@ export const LOGS_ROUTES: readonly Route<LogsContext>[] = [
 class Logs {
   readonly #context: OutputContext;
   readonly #request: FastifyRequest;
-  readonly #job: Pick<JobJson, 'id' | 'state'>;
+  readonly #job: LoggedJob;
   readonly #query: Query;
   readonly #signal: AbortSignal;
 
-  constructor(
-    context: OutputContext,
-    request: FastifyRequest,
-    job: Pick<JobJson, 'id' | 'state'>,
-    query: Query,
-    signal: AbortSignal,
-  ) {
+  constructor(context: OutputContext, request: FastifyRequest, job: LoggedJob, query: Query, signal: AbortSignal) {
     this.#context = context;
     this.#request = request;
     this.#job = job;
@@ -129,7 +125,7 @@ class Logs {
   async *parts(): AsyncGenerator<OutputPart | null> {
     const { follow, ...wanted } = this.#query;
     const merge = new OutputMerge({ ...wanted, signal: this.#signal }, await this.#sources());
-    for (const node of await this.#lostWorkers()) {
+    for (const node of this.#lostWorkers()) {
       yield { node, notice: `${node} has left the cluster, and what tasks printed there is missing` };
     }
     if (wanted.tail !== 0) yield* merge.present();
@@ -164,7 +160,7 @@ class Logs {
   /** The state as this node has it, or the leader for a node without one. It may be late, never early. */
   async #look(): Promise<Pick<JobJson, 'state'>> {
     const { id } = this.#job;
-    const own = await readTable(this.#context.api, 'local', (table) => table.job(id)?.state ?? null).catch(() => null);
+    const own = peekTable(this.#context.api, (table) => table.job(id)?.state ?? null);
     if (own !== null) return { state: own };
     return findAtLeader(this.#context, this.#request).catch((thrown: unknown) => {
       if (thrown instanceof PolarisError && thrown.row.retry) return this.#job;
@@ -184,53 +180,41 @@ class Logs {
   }
 
   /** Workers that had tasks of the job, as far as this node knows, and that are not there any more. A node without state knows none. */
-  async #lostWorkers(): Promise<readonly string[]> {
+  #lostWorkers(): readonly string[] {
     const { api, live, hasAllOutput } = this.#context;
     if (hasAllOutput === true) return [];
     const members = new Set(api.status().members.map(({ id }) => id));
-    const look = () =>
-      readTable(api, 'local', (table) => {
-        const job = table.job(this.#job.id);
-        if (job === undefined) return [];
-        // Enough to name the workers of a job, and each costs time.
-        const failed = firstOf(job.failures, 10 * FAILED_RANGES_MAX);
-        const named = [...failed, ...job.uncertain, ...job.tasks].map(({ worker }) => worker);
-        const repeating = job.reexecuted.flatMap(({ workers }) => workers);
-        const all = new Set([...named, ...repeating, ...(live?.history.lostWorkers(this.#job.id) ?? [])]);
-        return [...all].filter((id) => !isRunner(id) && !members.has(id) && table.worker(id) === undefined);
-      });
-    return look().catch(() => []);
+    const lost = peekTable(api, (table) => {
+      const job = table.job(this.#job.id);
+      if (job === undefined) return [];
+      // Enough to name the workers of a job, and each costs time.
+      const failed = firstOf(job.failures, 10 * FAILED_RANGES_MAX);
+      const named = [...failed, ...job.uncertain, ...job.tasks].map(({ worker }) => worker);
+      const repeating = job.reexecuted.flatMap(({ workers }) => workers);
+      const all = new Set([...named, ...repeating, ...(live?.history.lostWorkers(this.#job.id) ?? [])]);
+      return [...all].filter((id) => !isRunner(id) && !members.has(id) && table.worker(id) === undefined);
+    });
+    return lost ?? [];
   }
 }
 
 /** @throws PolarisError JOB_NOT_FOUND, AMBIGUOUS_ID, NO_LEADER */
-async function findAtLeader(context: OutputContext, request: FastifyRequest): Promise<Pick<JobJson, 'id' | 'state'>> {
+async function findAtLeader(context: OutputContext, request: FastifyRequest): Promise<LoggedJob> {
   const id = pathId(request);
-  const question = { request, method: 'GET', path: `/v1/jobs/${encodeURIComponent(id)}`, write: false };
-  const job = await atLeader<Pick<JobJson, 'id' | 'state' | 'deleted'>>(context, question, () =>
-    readTable(context.api, 'linearizable', (table) => {
-      const { spec, state } = findJob(table, id);
-      return { id: spec.id, state };
-    }),
-  );
+  const job = await readAtLeader(context, request, `/v1/jobs/${encodeURIComponent(id)}`, (table): LoggedJob => {
+    const { spec, state } = findJob(table, id);
+    return { id: spec.id, state };
+  });
   if (job.deleted === true) throw new PolarisError('JOB_NOT_FOUND', evictedText(job.id, job.state as 'done'));
   return job;
 }
 
 async function workersOf(context: OutputContext, request: FastifyRequest): Promise<readonly Place[]> {
-  const local = () =>
-    readTable(context.api, 'local', (table) => [...table.workers()].map(({ id, address }) => ({ id, address })));
-  const atOther = async (): Promise<readonly Place[]> => {
-    const path = `/v1/workers?limit=${PAGE_ITEMS_MAX}`;
-    const question = { request, method: 'GET', path, write: false };
-    const { workers } = await atLeader<{ readonly workers: readonly (Place & Partial<WorkerJson>)[] }>(
-      context,
-      question,
-      async () => ({ workers: await local() }),
-    );
-    return workers;
-  };
-  return local().catch(atOther);
+  const look = (table: StateView) => ({ workers: Array.from(table.workers(), ({ id, address }) => ({ id, address })) });
+  const { workers } = await readTable(context.api, 'local', look).catch(() =>
+    readAtLeader(context, request, `/v1/workers?limit=${PAGE_ITEMS_MAX}`, look),
+  );
+  return workers;
 }
 
 /** @throws PolarisError BAD_REQUEST, BAD_RANGE */
@@ -283,12 +267,4 @@ function droppedText(record: OutputRecord): string {
 function timeOf(stamp: number): string {
   const microseconds = String(stamp % US_PER_MS).padStart(3, '0');
   return `${new Date(Math.floor(stamp / US_PER_MS)).toISOString().slice(0, -1)}${microseconds}Z`;
-}
-
-function asJson(line: OutputLineJson): string {
-  return JSON.stringify(line);
-}
-
-function asText(line: OutputLineJson): string {
-  return outputText(line);
 }

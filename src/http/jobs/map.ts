@@ -12,7 +12,7 @@ import { findJob, JOB_ERRORS, pathId } from '../request/find-job.ts';
 import { consistencySchema, countSchema } from '../request/query-parameters.ts';
 import { parse } from '../request/request-schema.ts';
 import type { SharedAnswers } from '../request/shared-answers.ts';
-import { answerLook, JSON_TYPE, type ReadContext } from '../request/state-reads.ts';
+import { answerText, type ReadContext } from '../request/state-reads.ts';
 import { type Route, rawRoute } from '../route/route.ts';
 import { jobMap } from './job-map.ts';
 import { logTime } from './job-speed.ts';
@@ -56,11 +56,7 @@ export const MAP_ROUTES: readonly Route<MapContext>[] = [
           JSON.stringify({ ...jobMap(job, view, buckets, record), ...speedsOf(context, table, job) }),
         );
       };
-      return answerLook(
-        context,
-        { request, reply, consistency },
-        { look, send: (body) => reply.type(JSON_TYPE).send(body) },
-      );
+      return answerText(context, { request, reply, consistency }, look);
     },
   }),
 ];

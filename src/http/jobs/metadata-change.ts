@@ -16,7 +16,7 @@ import { checkJobChange } from '../access/job-types.ts';
 import { checkMasterRuns, typeOfCode } from '../code/sent-code.ts';
 import type { HttpContext } from '../request/context.ts';
 import { findJob } from '../request/find-job.ts';
-import { readTable } from '../request/node-calls.ts';
+import { readTable, requireProtocol } from '../request/node-calls.ts';
 import type { JsonObject } from '../request/request-schema.ts';
 import { tokenOf } from '../request/requester.ts';
 import { newestFeature, rulesOf } from './bundled/bundled-rules.ts';
@@ -56,8 +56,7 @@ export async function checkedChange(
   await checkForType(type, { name, metadata, delivery: options.delivery, memoryMb: options.memoryMb });
   checkFunction(code, metadata, options);
   const since = rulesOf(type).checkChange?.(JSON.parse(spec.metadata), metadata) ?? null;
-  const refusal = since === null ? null : api.refusalBefore(since);
-  if (refusal !== null) throw refusal;
+  requireProtocol(api, since);
   if (type?.overseen === true) {
     if (code !== undefined) checkMasterRuns(api, type);
     const job = { job: id, name, namespace, metadata: changed.metadata, memoryMb: options.memoryMb };

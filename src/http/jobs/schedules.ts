@@ -17,7 +17,7 @@ import { codeJson, proposeWithCode, withCode } from '../code/sent-code.ts';
 import { JOB_FIELDS, json } from '../openapi/operation.ts';
 import { accepted, ref } from '../openapi/schema.ts';
 import { onLeader } from '../request/forward.ts';
-import { putSchedule, readTable } from '../request/node-calls.ts';
+import { callNode, readTable, requireProtocol } from '../request/node-calls.ts';
 import { expectNothing, jobSchema } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
 import { pathText, type ReadContext } from '../request/state-reads.ts';
@@ -65,8 +65,7 @@ export const SCHEDULE_ROUTES: readonly Route<ReadContext>[] = [
       const { cron, timeZone, job } = parsed;
       const checked = checkJob(job);
       checkProtocol(context.api, checked);
-      const refusal = job.range === null ? context.api.refusalBefore(SINCE.specChanges) : null;
-      if (refusal !== null) throw new PolarisError(refusal.code, `a schedule without start and end: ${refusal.detail}`);
+      if (job.range === null) requireProtocol(context.api, SINCE.specChanges, 'a schedule without start and end: ');
       checkTimes(parsed, checked.spec.options);
       const body = { cron, timeZone, job: requestBody(job) };
       return onLeader(context, { request, reply, write: true, body }, async () => {
@@ -78,7 +77,7 @@ export const SCHEDULE_ROUTES: readonly Route<ReadContext>[] = [
         const schedule = { key, cron, timeZone, spec, annotations: job.annotations };
         const by = requesterOf(context, request);
         await proposeWithCode(context, found.sent, (stamp) =>
-          putSchedule(context.api, schedule, by, stamp ?? undefined),
+          callNode((done) => context.api.putSchedule(schedule, done, by, stamp ?? undefined)),
         );
         if (isNew) reply.code(201).header('location', `/v1/schedules/${key}`);
         const stored = await readTable(context.api, 'local', (table) => scheduleJson(find(table, key), context.api));

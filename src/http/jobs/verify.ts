@@ -1,17 +1,22 @@
 /**
  * /v1/jobs/:id/verify: the proof that every point was worked. GET reads it from the state; POST asks the sink first.
  */
+import { COMMIT_WAIT_MS, MASTER_CALL_MS } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
+import type { Range } from '../../base/types.ts';
 import { findJob, JOB_ERRORS, parseGivenId, pathId } from '../request/find-job.ts';
 import { onLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
-import { INSPECTION_WAIT_MS, inspectSink, readTable } from '../request/node-calls.ts';
+import { callNode, readTable } from '../request/node-calls.ts';
 import { expectNothing } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
 import type { ReadContext } from '../request/state-reads.ts';
 import { type Route, rawRoute } from '../route/route.ts';
 import { readRoute } from '../route/state-routes.ts';
 import { verifyJson } from './job-json.ts';
+
+/** The call of the Master may wait for one other. */
+const INSPECTION_WAIT_MS = 2 * MASTER_CALL_MS + COMMIT_WAIT_MS;
 
 export const VERIFY_ROUTES: readonly Route<ReadContext>[] = [
   readRoute('GET /v1/jobs/:id/verify', {
@@ -37,7 +42,10 @@ export const VERIFY_ROUTES: readonly Route<ReadContext>[] = [
       const patient = { kind: 'plan', waitMs: INSPECTION_WAIT_MS, gone: goneWith(reply).signal } as const;
       return onLeader(context, { request, reply, write: true, patient }, async () => {
         const id = await readTable(context.api, 'linearizable', (table) => findJob(table, given).spec.id);
-        const held = await inspectSink(context.api, id, requesterOf(context, request));
+        const held = await callNode<readonly Range[]>(
+          (done) => context.api.inspectSink(id, done, requesterOf(context, request)),
+          INSPECTION_WAIT_MS,
+        );
         return reply.send(await readTable(context.api, 'local', (table) => verifyJson(findJob(table, id), held)));
       });
     },

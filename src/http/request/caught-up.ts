@@ -11,7 +11,7 @@ import type { Consistency } from '../../protocol/interfaces/node-api.ts';
 import type { JobView } from '../../state/model/views.ts';
 import type { HttpContext } from './context.ts';
 import { findJob, pathId } from './find-job.ts';
-import { atLeader } from './forward.ts';
+import { readAtLeader } from './forward.ts';
 import { readTable } from './node-calls.ts';
 import type { ReadContext } from './state-reads.ts';
 
@@ -30,10 +30,11 @@ export async function caughtUp(
 ): Promise<JobId> {
   const { api } = context;
   if (consistency === 'local') return readTable(api, 'local', (table) => findJob(table, id).spec.id);
-  const question = { request, method: 'GET', path: `/v1/jobs/${encodeURIComponent(id)}/result/info`, write: false };
-  const { job, index } = await atLeader<Pick<ResultInfoJson, 'job' | 'index'>>(context, question, () =>
-    readTable(api, 'linearizable', (table) => ({ job: findJob(table, id).spec.id, index: table.appliedIndex })),
-  );
+  const path = `/v1/jobs/${encodeURIComponent(id)}/result/info`;
+  const { job, index } = await readAtLeader<Pick<ResultInfoJson, 'job' | 'index'>>(context, request, path, (table) => ({
+    job: findJob(table, id).spec.id,
+    index: table.appliedIndex,
+  }));
   const deadline = performance.now() + READ_WAIT_MS;
   while ((await readTable(api, 'local', (table) => table.appliedIndex)) < index) {
     if (performance.now() >= deadline) {

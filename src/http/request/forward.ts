@@ -19,9 +19,11 @@ import { orNull } from '../../base/or-null.ts';
 import { whenConnected } from '../../base/tls/connected.ts';
 import type { Address, Json } from '../../base/types.ts';
 import { isSuccess, type PeerRequest, sendToPeer } from '../../data/peer-request.ts';
+import type { StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE, pathIn } from '../../state/namespaces/namespace.ts';
 import { type HttpContext, senderOf } from './context.ts';
 import type { LeaderAgents } from './leader-agents.ts';
+import { readTable } from './node-calls.ts';
 import { CODE_HEADER } from './problem.ts';
 import { addressOf, CLIENT_HEADER } from './requester.ts';
 import { arrivedBytes, sendFollowed } from './send-bytes.ts';
@@ -131,6 +133,18 @@ export async function atLeader<T>(context: HttpContext, own: LeaderRequest, hand
     headers: { ...clientHeaders(own.request, ['authorization']), ...own.headers },
   });
   return response === null ? handle() : ((await answerIn(response)) as T);
+}
+
+/** Returns what `look` finds in a linearizable read. A node that does not lead gets the same from `GET path` at the leader. */
+export function readAtLeader<T>(
+  context: HttpContext,
+  request: Requesting,
+  path: string,
+  look: (table: StateView) => T,
+): Promise<T> {
+  return atLeader(context, { request, method: 'GET', path, write: false }, () =>
+    readTable(context.api, 'linearizable', look),
+  );
 }
 
 /** A successful response in JSON. */

@@ -11,7 +11,7 @@ import type { Consistency } from '../../protocol/interfaces/node-api.ts';
 import type { StateView } from '../../state/model/views.ts';
 import type { HttpContext } from './context.ts';
 import { onLeader } from './forward.ts';
-import { readTable } from './node-calls.ts';
+import { clientGone, readTable } from './node-calls.ts';
 import type { ReadQueue } from './read-queue.ts';
 
 export const JSON_TYPE = 'application/json; charset=utf-8';
@@ -30,7 +30,7 @@ interface ReadRequest {
 export function answerText(
   context: ReadContext,
   read: ReadRequest,
-  look: (table: StateView) => string,
+  look: (table: StateView) => string | Buffer,
 ): Promise<FastifyReply> {
   return answerLook(context, read, { look, send: (text) => read.reply.type(JSON_TYPE).send(text) });
 }
@@ -41,38 +41,44 @@ export function answerText(
  */
 export async function answerSteps(
   context: ReadContext,
-  { request, reply, consistency }: ReadRequest,
+  read: ReadRequest,
   look: (table: StateView) => string | null,
 ): Promise<FastifyReply> {
   const answer = async () => {
     for (;;) {
       const text = await context.readQueue.run(() => readTable(context.api, 'local', look));
-      if (text !== null) return reply.type(JSON_TYPE).send(text);
-      if (reply.raw.destroyed) throw new PolarisError('OUTCOME_UNKNOWN', 'the client has disconnected');
+      if (text !== null) return read.reply.type(JSON_TYPE).send(text);
+      if (read.reply.raw.destroyed) throw clientGone();
     }
   };
-  if (consistency === 'local') return answer();
-  return onLeader(context, { request, reply, write: false }, async () => {
-    await readTable(context.api, 'linearizable', () => null);
-    return answer();
-  });
+  if (read.consistency === 'local') return answer();
+  return afterHeartbeat(context, read, answer);
 }
 
 /** `look` runs while the state is read, and may only return what never changes. `send` may take longer. */
 export async function answerLook<T>(
   context: ReadContext,
-  { request, reply, consistency }: ReadRequest,
+  read: ReadRequest,
   { look, send }: { readonly look: (table: StateView) => T; readonly send: (looked: T) => FastifyReply },
 ): Promise<FastifyReply> {
   const answer = async () => send(await context.readQueue.run(() => readTable(context.api, 'local', look)));
-  if (consistency === 'local') {
+  if (read.consistency === 'local') {
     return answer().catch((thrown: unknown) => {
       // A node with the worker role has no state. The leader answers without a round of heartbeats.
       if (!(thrown instanceof PolarisError) || thrown.code !== 'NO_LEADER') throw thrown;
-      return onLeader(context, { request, reply, write: false }, answer);
+      return onLeader(context, { ...read, write: false }, answer);
     });
   }
-  return onLeader(context, { request, reply, write: false }, async () => {
+  return afterHeartbeat(context, read, answer);
+}
+
+/** Runs `answer` on the leader, once a heartbeat round has confirmed that it still leads. */
+function afterHeartbeat(
+  context: ReadContext,
+  read: ReadRequest,
+  answer: () => Promise<FastifyReply>,
+): Promise<FastifyReply> {
+  return onLeader(context, { ...read, write: false }, async () => {
     await readTable(context.api, 'linearizable', () => null);
     return answer();
   });

@@ -8,8 +8,7 @@ import { STREAM_HEADER, type StreamJson } from '../../protocol/api/streams.ts';
 import type { StreamView } from '../../state/model/stream-types.ts';
 import type { StateView } from '../../state/model/views.ts';
 import type { HttpContext } from '../request/context.ts';
-import { atLeader } from '../request/forward.ts';
-import { readTable } from '../request/node-calls.ts';
+import { readAtLeader } from '../request/forward.ts';
 
 export function streamJson(stream: StreamView): StreamJson {
   const { name, createdAt, isSealed, start, end, bytes, chunks, maxAgeMs, maxBytes, jobs, readers, neededBy } = stream;
@@ -53,8 +52,5 @@ export function requireSameStream(
 
 /** As the leader knows it, with every append that was acknowledged before. @throws PolarisError NOT_FOUND, NO_LEADER */
 export function streamAtLeader(context: HttpContext, request: FastifyRequest, name: string): Promise<StreamJson> {
-  const question = { request, method: 'GET', path: `/v1/streams/${name}/info`, write: false };
-  return atLeader(context, question, () =>
-    readTable(context.api, 'linearizable', (table) => streamJson(findStream(table, name))),
-  );
+  return readAtLeader(context, request, `/v1/streams/${name}/info`, (table) => streamJson(findStream(table, name)));
 }

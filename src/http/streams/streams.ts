@@ -10,7 +10,7 @@ import type { Change } from '../../state/commands/table.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { TABLE } from '../openapi/operation.ts';
 import { onLeader } from '../request/forward.ts';
-import { change, readTable } from '../request/node-calls.ts';
+import { change, readTable, requireProtocol } from '../request/node-calls.ts';
 import { expectNothing } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
 import { pathText, type ReadContext } from '../request/state-reads.ts';
@@ -85,8 +85,7 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
       const command = { kind: 'set-stream', name, changes, create: true, seal: false } as const;
       if (wanted.length === 0) return changeStream(context, request, reply, command);
       // An older leader would answer that there is no such field.
-      const refusal = context.api.refusalBefore(SINCE.columnChanges);
-      if (refusal !== null) throw refusal;
+      requireProtocol(context.api, SINCE.columnChanges);
       return changeBy(context, request, reply, async (commit) => {
         const { addColumns } = await import('./add-columns.ts');
         await addColumns(await appendingOf(context), request, {

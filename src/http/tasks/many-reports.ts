@@ -13,7 +13,7 @@ import type { ReportResultJson, ReportsJson } from '../../protocol/api/tasks.ts'
 import type { HttpContext } from '../request/context.ts';
 import { onLeader } from '../request/forward.ts';
 import { whenGone } from '../request/long-poll-limiter.ts';
-import { askRunner } from '../request/node-calls.ts';
+import { callForRunner } from '../request/node-calls.ts';
 import { problemOf } from '../request/problem.ts';
 import { expectNothing } from '../request/request-schema.ts';
 import { tokenOf } from '../request/requester.ts';
@@ -45,7 +45,10 @@ export async function takeReports(
         reports.map(async (report) => {
           try {
             const checked = await checkOutputs(report);
-            return await askRunner(context.api, { ...checked, token: tokenOf(request) }, { waitMs: 0, watch });
+            return await callForRunner<RunnerAnswer>(
+              (done) => context.api.runner({ ...checked, token: tokenOf(request) }, done),
+              { waitMs: 0, watch },
+            );
           } catch (thrown) {
             return errorOfTask(thrown);
           }

@@ -18,8 +18,7 @@ import type { Epoch, Range } from '../../base/types.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
 import { ANY_TABLE } from '../../data/table-limits.ts';
 import { streamRowsFor } from '../../leader/lease-notifier.ts';
-import type { LeaseJson, OutputTicket } from '../../protocol/api/tasks.ts';
-import { INLINE_HEADER } from '../../protocol/api/tasks.ts';
+import { INLINE_HEADER, type LeaseJson, type OutputTicket } from '../../protocol/api/tasks.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { refusalOfWork } from '../../state/model/worker-rights.ts';
 import { slicesOf } from '../../state/streams/slices.ts';
@@ -28,7 +27,7 @@ import type { Part } from '../datasets/table-bytes.ts';
 import { json, SENT_TABLE, TABLE } from '../openapi/operation.ts';
 import { ref } from '../openapi/schema.ts';
 import type { HttpContext } from '../request/context.ts';
-import { atLeader, onLeader } from '../request/forward.ts';
+import { onLeader, readAtLeader } from '../request/forward.ts';
 import { readTable } from '../request/node-calls.ts';
 import { expectNothing } from '../request/request-schema.ts';
 import { tokenOf } from '../request/requester.ts';
@@ -177,10 +176,7 @@ function resultColumns({ job, output }: LeaseJson): Parts {
 /** The lease, according to the leader. @throws PolarisError STALE_EPOCH, FORBIDDEN */
 export function leaseOf(context: HttpContext, request: FastifyRequest): Promise<LeaseJson> {
   const epoch = epochOf(request);
-  const question = { request, method: 'GET', path: `/v1/tasks/${epoch}`, write: false };
-  return atLeader(context, question, () =>
-    readTable(context.api, 'linearizable', (table) => leaseJson(table, epoch, request)),
-  );
+  return readAtLeader(context, request, `/v1/tasks/${epoch}`, (table) => leaseJson(table, epoch, request));
 }
 
 function leaseJson(table: StateView, epoch: Epoch, request: FastifyRequest): LeaseJson {

@@ -15,7 +15,7 @@ import { accepted, listOf } from '../openapi/schema.ts';
 import type { HttpContext } from '../request/context.ts';
 import { onLeader } from '../request/forward.ts';
 import { type LongPollLimiter, whenGone } from '../request/long-poll-limiter.ts';
-import { askAdmission, askRunner } from '../request/node-calls.ts';
+import { callForRunner } from '../request/node-calls.ts';
 import { expectNothing } from '../request/request-schema.ts';
 import { tokenOf } from '../request/requester.ts';
 import { JSON_TYPE, pathText } from '../request/state-reads.ts';
@@ -52,7 +52,11 @@ export const TASK_ROUTES: readonly Route<TaskContext>[] = [
       const question = { ...parseClaim(request.body), token: tokenOf(request) };
       const waitMs = question.kind === 'claim' ? question.waitMs : 0;
       return longPoll(context, request, reply, waitMs, async (watch) => {
-        return answer(context, reply, await askRunner(context.api, question, { waitMs, watch }));
+        return answer(
+          context,
+          reply,
+          await callForRunner((done) => context.api.runner(question, done), { waitMs, watch }),
+        );
       });
     },
   }),
@@ -68,7 +72,7 @@ export const TASK_ROUTES: readonly Route<TaskContext>[] = [
       const question = { ...parseDemand(pathText(request, 'epoch'), request.body), token: tokenOf(request) };
       const { waitMs } = question;
       return longPoll(context, request, reply, waitMs, async (watch) => {
-        return reply.send(await askAdmission(context.api, question, { waitMs, watch }));
+        return reply.send(await callForRunner((done) => context.api.demand(question, done), { waitMs, watch }));
       });
     },
   }),
@@ -140,7 +144,11 @@ async function report(
     async () => {
       const checked = await checkTickets(context, question);
       const watch = (leave: () => void) => whenGone(reply, leave);
-      return answer(context, reply, await askRunner(context.api, checked, { waitMs: 0, watch }));
+      return answer(
+        context,
+        reply,
+        await callForRunner((done) => context.api.runner(checked, done), { waitMs: 0, watch }),
+      );
     },
   );
 }

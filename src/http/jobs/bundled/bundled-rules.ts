@@ -7,6 +7,7 @@ import { PLAN_TABLES } from '../../../data/duckdb/plan-tables.ts';
 import type { NodeApi } from '../../../protocol/interfaces/node-api.ts';
 import type { JobTypeInfo } from '../../../state/model/job-type.ts';
 import { FUNCTION_DESCRIPTION } from '../../../worker/jobhost/function/description.ts';
+import { requireProtocol } from '../../request/node-calls.ts';
 import type { JsonObject } from '../../request/request-schema.ts';
 import { EXEC } from './exec.ts';
 import { HTTP } from './http.ts';
@@ -57,10 +58,7 @@ export function rulesOf(type: (Pick<JobTypeInfo, 'name' | 'isBundled'> & Partial
  */
 export function checkUnderstood(api: Pick<NodeApi, 'refusalBefore'>, type: JobTypeInfo, metadata: JsonObject): void {
   for (const { what, since } of featuresOf(type, metadata)) {
-    const refusal = api.refusalBefore(since);
-    if (refusal === null) continue;
-    const need = `${what} of the job type "${type.name}" needs protocol version ${since}`;
-    throw new PolarisError(refusal.code, `${need}; ${refusal.detail}`);
+    requireProtocol(api, since, `${what} of the job type "${type.name}" needs protocol version ${since}; `);
   }
 }
 
