@@ -14,6 +14,7 @@ import { InvariantError } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
 import { BLOB_BYTES_MAX, BODY_BYTES_MAX, CONNECTION_SILENCE_MS } from '../base/limits.ts';
 import { KIB } from '../base/units.ts';
+import { DEFAULT_NAMESPACE } from '../state/namespaces/namespace.ts';
 import { AccessGuard } from './access/access-guard.ts';
 import { acceptCookie } from './access/cookie.ts';
 import { announceFirstToken } from './access/first-token.ts';
@@ -58,7 +59,7 @@ const ALLOW_AT_MOST = 'GET, HEAD, POST, PUT, PATCH, DELETE';
 const NO_SCHEMAS = { compilersFactory: { buildValidator: noSchema, buildSerializer: noSchema } };
 
 /** Tests leave out parts, and the server then lacks the routes that need them. */
-export type ServerContext = HttpContext &
+export type ServerContext = Omit<HttpContext, 'namespace'> &
   Pick<RouteContext, 'queries' | 'metrics' | 'output' | 'firstTokenHash'> & {
     /** With it, the server answers only requests that have this secret. */
     readonly ownerSecret?: string | undefined;
@@ -71,7 +72,8 @@ export type ServerContext = HttpContext &
 /** A server that does not listen yet. Its `server` is that of Node, which peers use for their upgrades. */
 export function createHttpServer(options: ServerContext): FastifyInstance {
   const { tls = null } = options;
-  const context = tls === null ? options : { ...options, agents: leaderAgents((agent) => tls.agent(agent)) };
+  const secured = tls && { agents: leaderAgents((agent) => tls.agent(agent)) };
+  const context = { ...options, ...secured, namespace: DEFAULT_NAMESPACE };
   const gate = options.ownerSecret === undefined ? null : new OwnerGate(options.ownerSecret);
   const app = fastify({
     logger: false,

@@ -23,7 +23,7 @@ async function slowNode() {
   api.types = api.types.map((type) => ({ ...type, overseen: true, preflights: true }));
   const running: ((returned: MasterReturn) => void)[] = [];
   const planner = new MasterPlanner(() => new Promise((resolve) => running.push(resolve)), '');
-  const context = { api, planner, log: SILENT, prng: createPrng(1) };
+  const context = { api, planner, namespace: 'default', log: SILENT, prng: createPrng(1) };
   const check = async (number: number): Promise<PreflightOutcome | undefined> => {
     const submission = readSubmission(context, { id: jobId(number), name: MAIL, start: 0, end: 1 }, undefined);
     return (await withPreflight(context, submission, true)).preflight;

@@ -163,7 +163,14 @@ describe('a result through a worker', () => {
 
 test('a worker relays a limited number of results until another connection closes', async () => {
   const data = { copies: null } as DataPlane;
-  const context = { api: new FakeNode(), log: SILENT, prng: createPrng(1), data, open: requestPools().open };
+  const context = {
+    api: new FakeNode(),
+    namespace: 'default',
+    log: SILENT,
+    prng: createPrng(1),
+    data,
+    open: requestPools().open,
+  };
   const request = { headers: {}, raw: { socket: {} } } as FastifyRequest;
   const through = (raw: EventEmitter): Promise<FastifyReply> => {
     const reply = { raw } as unknown as FastifyReply;

@@ -11,7 +11,6 @@ import type { OverviewJson } from '../../protocol/api/overview.ts';
 import { type HookRight, hookRights } from '../../state/model/hook-rights.ts';
 import type { JobState } from '../../state/model/job-types.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
-import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { acknowledgedAt, examinedJob } from '../jobs/acknowledgements.ts';
 import { jobReasons, undeliveredOf } from '../jobs/job-reasons.ts';
 import { lastErrorOf } from '../jobs/schedules.ts';
@@ -44,7 +43,7 @@ export const OVERVIEW_ROUTES: readonly Route<OverviewContext>[] = [
       const disks = await recentDisks(context);
       const consistency = parseConsistency(request.query);
       const rights = hookRights(tokenOf(request));
-      const key = `overview ${context.namespace ?? DEFAULT_NAMESPACE} ${rights.join()}`;
+      const key = `overview ${context.namespace} ${rights.join()}`;
       const look = (table: StateView): Buffer =>
         context.answers.get({ key, consistency, index: table.appliedIndex }, () =>
           JSON.stringify(overviewOf(context, table, disks, rights)),

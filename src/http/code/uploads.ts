@@ -17,7 +17,6 @@ import { ARCHIVE_BYTES_MAX, CODE_BYTES_MAX } from '../../jobtype/code/archive.ts
 import { codeHandle } from '../../jobtype/code/code-blob.ts';
 import type { CodeManifest } from '../../jobtype/code/manifest.ts';
 import type { CodeReferenceJson } from '../../protocol/api/code.ts';
-import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import type { DataContext, DataPlane } from '../request/context.ts';
 import { RequestPool } from '../request/request-pool.ts';
 
@@ -106,7 +105,7 @@ async function withArchive<T>(
   source: ByteSource,
   use: (examined: Examined, archive: Uint8Array) => Promise<T>,
 ): Promise<T> {
-  const hmac = createHmac('sha256', context.namespace ?? DEFAULT_NAMESPACE);
+  const hmac = createHmac('sha256', context.namespace);
   const chunks: Uint8Array[] = [];
   let bytes = 0;
   let release: (() => void) | null = null;
@@ -128,7 +127,7 @@ async function withArchive<T>(
   }
 }
 
-function keyOf({ namespace = DEFAULT_NAMESPACE }: DataContext, hash: BlobHash): string {
+function keyOf({ namespace }: DataContext, hash: BlobHash): string {
   return `${namespace} ${hash}`;
 }
 

@@ -10,7 +10,6 @@ import type { LogIndex } from '../../base/types.ts';
 import type { ClusterStatus } from '../../protocol/api/cluster.ts';
 import { TOPICS, type Topic } from '../../protocol/api/events.ts';
 import type { StateView } from '../../state/model/views.ts';
-import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import type { EventLog } from '../live/events/event-log.ts';
 import { EventReader } from '../live/events/event-reader.ts';
 import { textOf } from '../openapi/operation.ts';
@@ -68,7 +67,7 @@ async function follow(context: EventsContext, request: FastifyRequest, reply: Fa
   const since = last === undefined ? query.since : parse(index, last, 'Last-Event-ID');
   const { live } = context;
   if (live === undefined || context.api.status().protocol === null) return relay(context, request, reply);
-  const wanted = { namespace: context.namespace ?? DEFAULT_NAMESPACE, job, topic, since };
+  const wanted = { namespace: context.namespace, job, topic, since };
   const open = () => readTable(context.api, 'local', (table) => readerFor(live.events, table, wanted));
   const reader = await open().catch(async (thrown: unknown) => {
     if (job === undefined || !(thrown instanceof PolarisError) || thrown.code !== 'JOB_NOT_FOUND') throw thrown;

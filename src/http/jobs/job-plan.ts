@@ -21,7 +21,6 @@ import type { JobSpec } from '../../state/model/job-types.ts';
 import { plannedRange, rangeWithin } from '../../state/model/planned-range.ts';
 import { mustBeApproved } from '../../state/model/requirements.ts';
 import { OPEN_END, type StreamView } from '../../state/model/stream-types.ts';
-import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { typeOfJob } from '../code/sent-code.ts';
 import { findResult } from '../datasets/result-table.ts';
 import type { DataPlane, HttpContext } from '../request/context.ts';
@@ -48,7 +47,7 @@ export async function withPlan(
   submission: CheckedSubmission,
 ): Promise<CheckedSubmission> {
   const { id, job, body } = submission;
-  const { planner, api, namespace = DEFAULT_NAMESPACE } = context;
+  const { planner, api, namespace } = context;
   const { name, code, metadata, options } = job.spec;
   const type = typeOfJob(api, job);
   if (!needsPlan(submission) || planner === undefined || type?.plans !== true) return submission;

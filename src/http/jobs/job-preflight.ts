@@ -11,7 +11,6 @@ import { CLIENT_TIMEOUT_MS, CLIENT_TRY_MS } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { JobId } from '../../base/types.ts';
 import type { PreflightOrder } from '../../protocol/interfaces/env.ts';
-import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { passingCause } from '../../worker/jobhost/masters/master-answers.ts';
 import type { Planner } from '../../worker/jobhost/masters/master-planner.ts';
 import { typeOfJob } from '../code/sent-code.ts';
@@ -36,7 +35,7 @@ const recent = new WeakMap<Planner, Map<string, Promise<PreflightOutcome>>>();
  * @throws PolarisError BAD_PLAN, OVERLOADED, and as `checkTyped`
  */
 export async function withPreflight(
-  { api, planner, namespace = DEFAULT_NAMESPACE }: HttpContext,
+  { api, planner, namespace }: HttpContext,
   { id, job }: { readonly id: JobId; readonly job: CheckedJob },
   mayPostpone: boolean,
 ): Promise<CheckedJob> {

@@ -240,7 +240,7 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
     checkKeptOutputs(context.api, spec.name, 'stream' in points && points.stream !== undefined);
   const workerProtocol = workerProtocolOf(type, known.protocol, metadata);
   if (points.start === points.end && known.protocol < SINCE.emptyJobs) refuseEmpty(context.api);
-  const { namespace = DEFAULT_NAMESPACE } = context;
+  const { namespace } = context;
   return {
     ...typed,
     ...points,

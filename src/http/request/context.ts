@@ -18,8 +18,8 @@ import { type LeaderAgents, leaderAgents } from './leader-agents.ts';
 
 export interface HttpContext {
   readonly api: NodeApi;
-  /** That of the requests; `default` if it is absent. */
-  readonly namespace?: string;
+  /** The namespace of the requests. Those that the node makes for itself have `default`. */
+  readonly namespace: string;
   readonly log: Logger;
   /** What this node sees happen. Absent on a node without a state, and in tests. */
   readonly live?: LiveState;

@@ -124,7 +124,7 @@ export async function onLeader(
  * @throws PolarisError with the leader's code, NO_LEADER, OUTCOME_UNKNOWN
  */
 export async function atLeader<T>(context: HttpContext, own: LeaderRequest, handle: () => Promise<T>): Promise<T> {
-  const { namespace = DEFAULT_NAMESPACE } = context;
+  const { namespace } = context;
   // An older leader knows only `default`, and no such parameter.
   const path = namespace === DEFAULT_NAMESPACE ? own.path : pathIn(namespace, own.path);
   const response = await requestLeader(context, {

@@ -12,7 +12,6 @@ import { PolarisError } from '../../base/errors.ts';
 import { CLAIMS_WAITING_MAX } from '../../base/limits.ts';
 import { Pool, totalOf } from '../../base/pool.ts';
 import { MIB } from '../../base/units.ts';
-import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { type InNamespace, RequestPool } from './request-pool.ts';
 
 /** Tasks in responses that are not yet read: 30 of the longest responses. */
@@ -69,7 +68,7 @@ export class LongPollLimiter {
     reply: FastifyReply,
     waitMs: number,
   ): { readonly gone: AbortSignal; readonly leave: () => void } {
-    const unread = this.#bytes.refusal(context.namespace ?? DEFAULT_NAMESPACE, 'bytes of responses');
+    const unread = this.#bytes.refusal(context.namespace, 'bytes of responses');
     if (unread !== null) throw new PolarisError('OVERLOADED', `${unread} that runners have not yet read`);
     const release = waitMs > 0 ? this.#claims.take(context) : null;
     const control = new AbortController();
@@ -83,7 +82,7 @@ export class LongPollLimiter {
   }
 
   /** Counts a response until it is read. */
-  answered({ namespace = DEFAULT_NAMESPACE }: InNamespace, reply: FastifyReply, bytes: number): void {
+  answered({ namespace }: InNamespace, reply: FastifyReply, bytes: number): void {
     if (reply.raw.destroyed) return;
     this.#bytes.add(namespace, bytes);
     reply.raw.once('close', () => this.#bytes.add(namespace, -bytes));

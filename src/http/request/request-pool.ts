@@ -7,7 +7,6 @@
 import type { FastifyReply } from 'fastify';
 import { PolarisError } from '../../base/errors.ts';
 import { Pool } from '../../base/pool.ts';
-import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import type { HttpContext } from './context.ts';
 
 /**
@@ -39,7 +38,7 @@ export class RequestPool {
   }
 
   /** Counts one until the returned function is called. @throws PolarisError OVERLOADED */
-  take({ namespace = DEFAULT_NAMESPACE }: InNamespace): () => void {
+  take({ namespace }: InNamespace): () => void {
     const full = this.#pool.refusal(namespace, this.#noun);
     if (full !== null) throw new PolarisError('OVERLOADED', `${full} on this node; try again or use another node`);
     this.#pool.add(namespace, 1);

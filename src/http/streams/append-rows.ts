@@ -118,7 +118,7 @@ export class StreamAppends {
 
   /** A node proves that it is one; the client's token was checked by this node. */
   #atLeader(group: AppendGroup): Promise<readonly AppendOutcome[]> {
-    const { namespace = DEFAULT_NAMESPACE, api } = this.#context;
+    const { namespace, api } = this.#context;
     const forwarded = {
       request: { headers: {} },
       method: 'POST',

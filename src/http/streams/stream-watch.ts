@@ -2,7 +2,7 @@
  * StreamWatch: reads a stream in this node's replica, and again after each change, until it has what is awaited.
  */
 import type { StreamView } from '../../state/model/stream-types.ts';
-import { DEFAULT_NAMESPACE, qualified } from '../../state/namespaces/namespace.ts';
+import { qualified } from '../../state/namespaces/namespace.ts';
 import { readTable } from '../request/node-calls.ts';
 import type { ReadContext } from '../request/state-reads.ts';
 
@@ -31,7 +31,7 @@ export class StreamWatch {
     look: (stream: StreamView | undefined) => T | null,
     { waitMs, gone }: Patience,
   ): Promise<T | null> {
-    const { api, readQueue, live, namespace = DEFAULT_NAMESPACE } = this.#context;
+    const { api, readQueue, live, namespace } = this.#context;
     const deadline = performance.now() + waitMs;
     for (;;) {
       const leftMs = deadline - performance.now();
