@@ -9,15 +9,14 @@ import type { AuditRecord } from '../../state/model/requester.ts';
 import { pageOf } from '../openapi/operation.ts';
 import { pageText } from '../request/page.ts';
 import { pageSchema } from '../request/query-parameters.ts';
-import { parse } from '../request/request-schema.ts';
+import { parameterSchema, parse } from '../request/request-schema.ts';
 import { answerText, type ReadContext } from '../request/state-reads.ts';
 import { type Route, rawRoute } from '../route/route.ts';
 
-const once = (lengthMax: number) => z.string('may be given only once').min(1, 'is empty').max(lengthMax, 'is too long');
+const once = (lengthMax: number) => parameterSchema.min(1, 'is empty').max(lengthMax, 'is too long');
 
 const auditSchema = pageSchema.extend({
-  after: z
-    .string('may be given only once')
+  after: parameterSchema
     .regex(/^\d{1,16}$/, 'must be "next" of the previous page')
     .transform(Number)
     .optional(),

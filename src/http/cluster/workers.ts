@@ -17,7 +17,7 @@ import { logTime } from '../jobs/job-speed.ts';
 import type { JobHistory } from '../live/history/job-history.ts';
 import type { HttpContext } from '../request/context.ts';
 import { callNode } from '../request/node-calls.ts';
-import { parseWorkerId } from '../request/request-schema.ts';
+import { booleanSchema, parseWorkerId } from '../request/request-schema.ts';
 import type { ReadContext } from '../request/state-reads.ts';
 import { optionalBody } from '../route/body.ts';
 import type { Route } from '../route/route.ts';
@@ -38,7 +38,7 @@ export const WORKER_ROUTES: readonly Route<ReadContext>[] = [
     summary: 'Drains a worker, so that it gets no new tasks, or ends the drain',
     access: { role: 'operate', namespace: 'request', showsMetadata: false },
     params: { id: parseWorkerId },
-    body: optionalBody(z.strictObject({ draining: z.boolean('must be true or false').default(true) })),
+    body: optionalBody(z.strictObject({ draining: booleanSchema.default(true) })),
     answer: 'WorkerJson',
     errors: ['NOT_FOUND'],
     async run({ context, params: { id }, body, by, read }) {

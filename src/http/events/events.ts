@@ -8,7 +8,7 @@ import { z } from 'zod';
 import { PolarisError } from '../../base/errors.ts';
 import type { LogIndex } from '../../base/types.ts';
 import type { ClusterStatus } from '../../protocol/api/cluster.ts';
-import { TOPICS, type Topic } from '../../protocol/api/events.ts';
+import { TOPICS } from '../../protocol/api/events.ts';
 import type { StateView } from '../../state/model/views.ts';
 import type { EventLog } from '../live/events/event-log.ts';
 import { EventReader } from '../live/events/event-reader.ts';
@@ -19,7 +19,7 @@ import { findJob, JOB_ERRORS } from '../request/find-job.ts';
 import { atLeader, onLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { clientGone, readTable } from '../request/node-calls.ts';
-import { parse } from '../request/request-schema.ts';
+import { parameterSchema, parse } from '../request/request-schema.ts';
 import { type Route, rawRoute } from '../route/route.ts';
 import type { EventStreams } from './event-streams.ts';
 
@@ -27,17 +27,15 @@ import type { EventStreams } from './event-streams.ts';
 const ASK_AGAIN_MS = 500;
 
 const INDEX_RULE = 'must be an index of the log';
-const index = z
-  .string('may be given only once')
+const index = parameterSchema
   .regex(/^\d{1,16}$/, INDEX_RULE)
   .transform(Number)
   .refine(Number.isSafeInteger, INDEX_RULE);
 const TOPIC_RULE = `must be some of ${TOPICS.join(',')}`;
 const querySchema = z.strictObject({
   since: index.optional(),
-  job: z.string('may be given only once').optional(),
-  topic: z
-    .string('may be given only once')
+  job: parameterSchema.optional(),
+  topic: parameterSchema
     .transform((text) => text.split(','))
     .pipe(z.array(z.enum(TOPICS, TOPIC_RULE)))
     .optional(),
@@ -106,12 +104,7 @@ async function leaderIndex(
   return null;
 }
 
-interface Wanted {
-  readonly namespace: string;
-  readonly job: string | undefined;
-  readonly topic: readonly Topic[] | undefined;
-  readonly since: LogIndex | undefined;
-}
+type Wanted = z.infer<typeof querySchema> & { readonly namespace: string };
 
 /** @throws PolarisError JOB_NOT_FOUND, AMBIGUOUS_ID */
 function readerFor(log: EventLog, table: StateView, { namespace, job, topic, since }: Wanted): EventReader {

@@ -19,16 +19,16 @@ import {
 } from '../../protocol/api/job-actions.ts';
 import { JOBS_PER_REQUEST_MAX } from '../../protocol/api/jobs.ts';
 import type { Change } from '../../state/commands/table.ts';
-import { countComplaint, type Labels } from '../../state/model/annotations.ts';
+import type { Labels } from '../../state/model/annotations.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { findJob } from '../request/find-job.ts';
 import { readTable } from '../request/node-calls.ts';
 import { problemOf } from '../request/problem.ts';
-import { checkLabel, parse } from '../request/request-schema.ts';
+import { booleanSchema, checkLabels, parse, refuseLabel } from '../request/request-schema.ts';
 import type { ReadContext } from '../request/state-reads.ts';
 import { jsonBody } from '../route/body.ts';
 import type { Route } from '../route/route.ts';
-import { leaderRoute } from '../route/state-routes.ts';
+import { type LeaderState, leaderRoute } from '../route/state-routes.ts';
 import { deletionOf } from './deletion.ts';
 import { summaryJson } from './partitions.ts';
 
@@ -40,14 +40,9 @@ const actionsSchema = z.strictObject({
     .max(JOBS_PER_REQUEST_MAX, `may have ${JOBS_PER_REQUEST_MAX} ids`)
     .optional(),
   labels: z.record(z.string(), z.string('must be a text'), 'must be an object of texts').optional(),
-  uncertain: z.boolean('must be true or false').default(false),
+  uncertain: booleanSchema.default(false),
 });
 type ActionsRequest = z.infer<typeof actionsSchema>;
-
-interface Leader {
-  readonly change: (command: Change) => Promise<unknown>;
-  readonly read: <T>(look: (table: StateView) => T) => Promise<T>;
-}
 
 export const BULK_ACTION_ROUTES: readonly Route<ReadContext>[] = [
   leaderRoute('POST /v1/jobs/actions', {
@@ -81,9 +76,8 @@ function parseActions(body: unknown): ActionsRequest {
   if (uncertain && action !== 'retry') throw new PolarisError('BAD_REQUEST', 'uncertain is for the action retry');
   if (labels === undefined) return request;
   const entries = Object.entries(labels);
-  const complaint = entries.length === 0 ? 'labels is empty' : countComplaint(entries.length);
-  if (complaint !== null) throw new PolarisError('BAD_LABEL', complaint);
-  for (const [key, value] of entries) checkLabel(key, value);
+  if (entries.length === 0) refuseLabel('labels is empty');
+  checkLabels(entries);
   return request;
 }
 
@@ -102,7 +96,11 @@ function labelled(table: StateView, labels: Labels, { action, uncertain }: Actio
   return inOrderOf(action, selected).map(({ spec }) => spec.id);
 }
 
-async function actOnOne({ change, read }: Leader, request: ActionsRequest, given: string): Promise<ActionResultJson> {
+async function actOnOne(
+  { change, read }: LeaderState,
+  request: ActionsRequest,
+  given: string,
+): Promise<ActionResultJson> {
   let id = given.toLowerCase();
   try {
     const command = await read((table) => {

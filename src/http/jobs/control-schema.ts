@@ -3,7 +3,7 @@
  */
 import { z } from 'zod';
 import { PolarisError } from '../../base/errors.ts';
-import { type AnnotationChanges, LABEL_CHANGES_MAX } from '../../state/model/annotations.ts';
+import { type AnnotationChanges, LABEL_CHANGES_MAX, labelComplaint } from '../../state/model/annotations.ts';
 import {
   CONTROLS,
   type Controls,
@@ -15,13 +15,13 @@ import {
 } from '../../state/model/job-types.ts';
 import { fillOptions } from '../../state/model/options.ts';
 import {
-  checkLabel,
   checkTitle,
   type JsonObject,
   jsonObject,
   type ParsedJob,
   parse,
   parseJob,
+  refuseLabel,
   TITLE,
 } from '../request/request-schema.ts';
 
@@ -69,7 +69,7 @@ function checkLabels(labels: { readonly [key: string]: string | null }): void {
   if (entries.length > LABEL_CHANGES_MAX) {
     throw new PolarisError('BAD_LABEL', `one request may change ${LABEL_CHANGES_MAX} labels, not ${entries.length}`);
   }
-  for (const [key, value] of entries) checkLabel(key, value ?? 'none');
+  for (const [key, value] of entries) refuseLabel(labelComplaint(key, value ?? 'none'));
 }
 
 function optionsIn(options: JsonObject): Pick<JobChanges, 'controls' | 'settings'> {

@@ -29,7 +29,7 @@ import { ref } from '../openapi/schema.ts';
 import { caughtUp, readJob } from '../request/caught-up.ts';
 import { findJob, JOB_ERRORS, pathId } from '../request/find-job.ts';
 import { countSchema, flagSchema, rangeOf, rangeSchema, readSchema } from '../request/query-parameters.ts';
-import { parse } from '../request/request-schema.ts';
+import { parameterSchema, parse } from '../request/request-schema.ts';
 import { answerLook, JSON_TYPE, type ReadContext } from '../request/state-reads.ts';
 import { onReplica } from '../results/result-relay.ts';
 import { hasInput } from '../results/result-shape.ts';
@@ -50,13 +50,7 @@ interface Failures extends Pick<JobView, 'spec' | 'uncertain' | 'tried' | 'parti
   readonly next?: Point | undefined;
 }
 
-interface FailuresWish {
-  readonly range: Range | null;
-  readonly from: Point | undefined;
-  readonly count: number | undefined;
-  readonly groups: boolean;
-  readonly reexecuted: boolean;
-}
+type FailuresWish = Omit<z.infer<typeof failuresSchema>, 'range'> & { readonly range: Range | null };
 
 /** A node without data sends no input. */
 type FailuresContext = ReadContext &
@@ -73,8 +67,7 @@ const failuresSchema = readSchema.extend({
   count: countSchema(9_999)
     .optional()
     .describe('At most so many failed ranges. In JSON, `next` says where the others begin.'),
-  from: z
-    .string('may be given only once')
+  from: parameterSchema
     .regex(/^-?\d{1,16}$/, FROM_RULE)
     .transform(Number)
     .optional()
@@ -107,19 +100,10 @@ export const FAILURES_ROUTES: readonly Route<FailuresContext>[] = [
     errors: JOB_ERRORS,
     async handle(context, request, reply) {
       const id = pathId(request);
-      const {
-        consistency,
-        format,
-        input,
-        limit = Infinity,
-        range: text,
-        count,
-        from,
-        groups,
-        reexecuted,
-      } = parse(failuresSchema, request.query, 'the query');
+      const query = parse(failuresSchema, request.query, 'the query');
+      const { consistency, format, input, limit = Infinity, groups } = query;
       const asCsv = (format ?? wantedForm(request)) === 'csv';
-      const wish = { range: rangeOf(text), from, count, groups, reexecuted };
+      const wish = { ...query, range: rangeOf(query.range) };
       const { data, live } = context;
       const form = { asCsv, groups, history: live?.history };
       if (input === 'false' || data === undefined) {

@@ -11,7 +11,6 @@ import { headOf } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { NAME_LENGTH_MAX } from '../../base/limits.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
-import type { Consistency } from '../../protocol/interfaces/node-api.ts';
 import {
   type Annotations,
   countComplaint,
@@ -24,7 +23,7 @@ import { undeliveredPause } from '../../state/model/pause-notices.ts';
 import type { JobQuery, JobView, StateView } from '../../state/model/views.ts';
 import { Page } from '../request/page.ts';
 import { pageSchema } from '../request/query-parameters.ts';
-import { parse } from '../request/request-schema.ts';
+import { parameterSchema, refuseLabel } from '../request/request-schema.ts';
 
 /** Jobs that are compared in one turn of the event loop: about a millisecond. */
 export const SEARCHED_PER_TURN = 1_000;
@@ -32,85 +31,53 @@ export const SEARCHED_PER_TURN = 1_000;
 const SEARCH_LENGTH_MAX = 128;
 
 const STATES = ['pending', 'running', 'paused', 'done', 'failed', 'cancelled'] as const satisfies readonly JobState[];
-const ONCE = 'may be given only once';
 const STATE = z.enum(STATES, `must be one of ${STATES.join(', ')}, or several with commas`);
 const TIME = z.iso.datetime({ offset: true, error: 'must be a time such as 2030-01-31T00:00:00Z' });
 
 export const searchSchema = pageSchema.extend({
-  name: z.string(ONCE).max(NAME_LENGTH_MAX, `may have ${NAME_LENGTH_MAX} characters`).optional(),
+  name: parameterSchema.max(NAME_LENGTH_MAX, `may have ${NAME_LENGTH_MAX} characters`).optional(),
   label: z.union([z.string().transform((one) => [one]), z.array(z.string())]).default([]),
-  state: z
-    .string(ONCE)
+  state: parameterSchema
     .transform((text) => text.split(','))
     .pipe(z.array(STATE))
     .optional(),
   since: TIME.transform(Date.parse).optional(),
   until: TIME.transform(Date.parse).optional(),
-  search: z.string(ONCE).max(SEARCH_LENGTH_MAX, `may have ${SEARCH_LENGTH_MAX} characters`).default(''),
+  search: parameterSchema.max(SEARCH_LENGTH_MAX, `may have ${SEARCH_LENGTH_MAX} characters`).default(''),
   notices: z.literal('undelivered', 'must be undelivered').optional(),
 });
 
-export interface JobSearch {
-  readonly limit: number;
-  readonly after: string | undefined;
-  readonly consistency: Consistency;
-  readonly query: JobQuery;
-  /** Epoch ms of the submit: not before `since`, and before `until`. */
-  readonly since: number;
-  readonly until: number;
-  /** In lower case. Each is in the id, the job type, the title or a label. */
-  readonly words: readonly string[];
-  /** Only jobs whose Master or webhook has yet to accept a notice. */
-  readonly isUndelivered: boolean;
-}
-
-/** The query of `GET /v1/jobs`. @throws PolarisError BAD_REQUEST, BAD_LABEL */
-export function parseSearch(query: unknown): JobSearch {
-  const { limit, after, consistency, name, label, state, since, until, search, notices } = parse(
-    searchSchema,
-    query,
-    'the query',
-  );
-  return {
-    limit,
-    after,
-    consistency,
-    query: { name, states: state, labels: labelsOf(labelsIn(label)) },
-    since: since ?? Number.NEGATIVE_INFINITY,
-    until: until ?? Number.POSITIVE_INFINITY,
-    isUndelivered: notices === 'undelivered',
-    words: search
-      .toLowerCase()
-      .split(/\s+/)
-      .filter((word) => word !== ''),
-  };
-}
+/** The query of `GET /v1/jobs`. A job must be submitted at or after `since`, and before `until`. */
+type JobSearch = z.infer<typeof searchSchema>;
 
 function labelsIn(words: readonly string[]): readonly (readonly [string, string])[] {
-  const excess = countComplaint(words.length);
-  if (excess !== null) throw new PolarisError('BAD_LABEL', excess);
+  refuseLabel(countComplaint(words.length));
   const labels = words.map((word) => {
     const equals = word.indexOf('=');
     if (equals < 0) throw new PolarisError('BAD_LABEL', `label must be key=value, not "${headOf(word, 64)}"`);
     const label = [word.slice(0, equals), word.slice(equals + 1)] as const;
-    const complaint = labelComplaint(...label);
-    if (complaint !== null) throw new PolarisError('BAD_LABEL', complaint);
+    refuseLabel(labelComplaint(...label));
     return label;
   });
-  const repetition = repetitionComplaint(labels);
-  if (repetition !== null) throw new PolarisError('BAD_LABEL', repetition);
+  refuseLabel(repetitionComplaint(labels));
   return labels;
 }
 
 export class SearchedPage {
   readonly #search: JobSearch;
+  readonly #query: JobQuery;
+  /** Each of these lower-case words must be in the id, the job type, the title or a label. */
+  readonly #words: readonly string[];
   readonly #page: Page;
   /** Of the last job that earlier turns looked at. */
   #cursor: string | undefined;
   /** Of the last job on the page. */
   #shown: string | null = null;
 
+  /** @throws PolarisError BAD_LABEL */
   constructor(search: JobSearch) {
+    this.#query = { name: search.name, states: search.state, labels: labelsOf(labelsIn(search.label)) };
+    this.#words = search.search.toLowerCase().match(/\S+/g) ?? [];
     this.#search = search;
     this.#page = new Page(search.limit);
     this.#cursor = search.after;
@@ -121,12 +88,12 @@ export class SearchedPage {
     let view: ((job: JobView) => JobJson) | null = null;
     let last: JobView | null = null;
     let looked = 0;
-    for (const job of newestAfter(table, this.#cursor, this.#search.query)) {
+    for (const job of newestAfter(table, this.#cursor, this.#query)) {
       if (last !== null && looked === SEARCHED_PER_TURN) {
         this.#cursor = cursorOf(last);
         return null;
       }
-      if (isWanted(job, this.#search)) {
+      if (isWanted(job, this.#search, this.#words)) {
         if (this.#page.isFull) return this.#page.text('jobs', this.#shown);
         view ??= viewer();
         this.#page.add(view(job));
@@ -139,8 +106,12 @@ export class SearchedPage {
   }
 }
 
-function isWanted(job: JobView, { since, until, words, isUndelivered }: JobSearch): boolean {
-  if (isUndelivered && job.untold.length === 0 && undeliveredPause(job) === null) return false;
+function isWanted(
+  job: JobView,
+  { since = -Infinity, until = Infinity, notices }: JobSearch,
+  words: readonly string[],
+): boolean {
+  if (notices === 'undelivered' && job.untold.length === 0 && undeliveredPause(job) === null) return false;
   if (job.createdAt < since || job.createdAt >= until) return false;
   return words.every((word) => {
     const { id, name } = job.spec;

@@ -14,6 +14,7 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import { hasCause } from '../../state/model/reasons.ts';
 import type { HttpContext } from '../request/context.ts';
 import { readAtLeader } from '../request/forward.ts';
+import { parameterSchema } from '../request/request-schema.ts';
 import { showJob } from './jobs.ts';
 
 /** A client that has vanished without closing its connection holds its place no longer than this. */
@@ -26,8 +27,7 @@ const POLL_MS = { first: 5, last: 250, shareOfElapsed: 0.1 };
 const WAIT_RULE = `must be an integer from 1 to ${SUBMIT_WAIT_MS_MAX}`;
 
 export const waitSchema = z.strictObject({
-  waitMs: z
-    .string('may be given only once')
+  waitMs: parameterSchema
     .regex(/^[1-9]\d{0,6}$/, WAIT_RULE)
     .transform(Number)
     .refine((waitMs) => waitMs <= SUBMIT_WAIT_MS_MAX, WAIT_RULE)

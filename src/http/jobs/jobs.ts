@@ -20,7 +20,7 @@ import { readRoute } from '../route/state-routes.ts';
 import { acknowledgedAt } from './acknowledgements.ts';
 import { evictedJson, jobJson, rangesJson } from './job-json.ts';
 import { jobReasons, undeliveredOf } from './job-reasons.ts';
-import { parseSearch, SearchedPage, searchSchema } from './job-search.ts';
+import { SearchedPage, searchSchema } from './job-search.ts';
 import { jobSpeeds, logTime } from './job-speed.ts';
 
 const rangesSchema = readSchema.extend({ range: rangeSchema.describe('Only the ranges with some of these points.') });
@@ -33,7 +33,7 @@ export const JOB_ROUTES: readonly Route<ReadContext>[] = [
     query: searchSchema,
     answer: pageOf('jobs', 'JobJson'),
     async handle(context, request, reply) {
-      const search = parseSearch(request.query);
+      const search = parse(searchSchema, request.query, 'the query');
       const page = new SearchedPage(search);
       const { consistency } = search;
       return answerSteps(context, { request, reply, consistency }, (table) =>

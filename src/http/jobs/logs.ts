@@ -13,22 +13,20 @@ import { PolarisError } from '../../base/errors.ts';
 import { ANSWER_PIECE_CHARACTERS, FAILED_RANGES_MAX, PAGE_ITEMS_MAX } from '../../base/limits.ts';
 import { isRunner } from '../../base/runner-id.ts';
 import { withoutPasswords } from '../../base/secrets.ts';
-import type { Range } from '../../base/types.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import { type OutputLineJson, outputText } from '../../protocol/api/output-lines.ts';
+import type { Place } from '../../protocol/wire/messages.ts';
 import { firstOf } from '../../state/model/range-list.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { evictedText } from '../../state/registries/ended-jobs.ts';
-import type { OutputOrder } from '../../worker/output/reads.ts';
 import { isGap, type OutputRecord } from '../../worker/output/record.ts';
 import type { OpenResults } from '../datasets/dataset-context.ts';
 import { PLAIN_TEXT, textOf } from '../openapi/operation.ts';
-import { OutputMerge, type OutputPart } from '../output/output-merge.ts';
+import { type MergeRequest, OutputMerge, type OutputPart } from '../output/output-merge.ts';
 import {
   type OutputContext,
   type OutputSource,
-  type Place,
   sourceAt,
   sourceHere,
   TAIL_LINES_MAX,
@@ -38,7 +36,7 @@ import { readAtLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { clientGone, peekTable, readTable } from '../request/node-calls.ts';
 import { flagSchema, rangeOf, rangeSchema } from '../request/query-parameters.ts';
-import { parse } from '../request/request-schema.ts';
+import { parameterSchema, parse } from '../request/request-schema.ts';
 import { type Route, rawRoute } from '../route/route.ts';
 
 const TEXT_TYPE = 'text/plain; charset=utf-8';
@@ -53,21 +51,14 @@ const logsSchema = z.strictObject({
   follow: flagSchema,
   range: rangeSchema,
   since: z.iso.datetime({ offset: true, error: 'must be a time such as 2026-01-31T00:00:00Z' }).optional(),
-  tail: z
-    .string('may be given only once')
+  tail: parameterSchema
     .regex(/^\d{1,5}$/, `must be an integer from 0 to ${TAIL_LINES_MAX}`)
     .transform(Number)
     .refine((lines) => lines <= TAIL_LINES_MAX, `must be an integer from 0 to ${TAIL_LINES_MAX}`)
     .optional(),
 });
 
-interface Query {
-  readonly order: OutputOrder;
-  readonly follow: boolean;
-  readonly range: Range | null;
-  readonly since: number;
-  readonly tail: number | null;
-}
+type Query = Omit<MergeRequest, 'signal'> & { readonly follow: boolean };
 
 type LoggedJob = Pick<JobJson, 'id' | 'state' | 'deleted'>;
 

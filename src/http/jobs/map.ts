@@ -10,7 +10,7 @@ import { type JobMapJson, MAP_BUCKETS_MAX } from '../../protocol/api/job-map.ts'
 import type { JobView, StateView } from '../../state/model/views.ts';
 import { findJob, JOB_ERRORS, pathId } from '../request/find-job.ts';
 import { consistencySchema, countSchema } from '../request/query-parameters.ts';
-import { parse } from '../request/request-schema.ts';
+import { parameterSchema, parse, SAFE_RULE } from '../request/request-schema.ts';
 import type { SharedAnswers } from '../request/shared-answers.ts';
 import { answerText, type ReadContext } from '../request/state-reads.ts';
 import { type Route, rawRoute } from '../route/route.ts';
@@ -20,11 +20,10 @@ import { logTime } from './job-speed.ts';
 /** Without `buckets`. */
 const BUCKETS_DEFAULT = 500;
 
-const point = z
-  .string('may be given only once')
+const point = parameterSchema
   .regex(/^-?\d{1,16}$/, 'must be an integer')
   .transform(Number)
-  .refine(Number.isSafeInteger, 'must be an integer within ±(2^53-1)')
+  .refine(Number.isSafeInteger, SAFE_RULE)
   .optional();
 const mapSchema = z.strictObject({
   consistency: consistencySchema,

@@ -2,14 +2,14 @@
  * Where the output of a job is: on this node and on all others, each of which answers pages of its own part.
  */
 import { z } from 'zod';
-import { PolarisError } from '../../base/errors.ts';
-import { rangeText } from '../../base/range-text.ts';
-import type { Address, JobId, NodeId, Range } from '../../base/types.ts';
+import type { JobId, NodeId } from '../../base/types.ts';
 import { KIB, MIB } from '../../base/units.ts';
+import type { Place } from '../../protocol/wire/messages.ts';
 import type { OutputStore } from '../../worker/output/output-store.ts';
 import { type OutputPage, type OutputQuery, readPage, readTail } from '../../worker/output/reads.ts';
 import type { HttpContext } from '../request/context.ts';
 import { askPeer } from '../request/peers.ts';
+import { rangeOf, rangeSchema } from '../request/query-parameters.ts';
 import { parse } from '../request/request-schema.ts';
 
 /** A node that answers later counts as unreachable. */
@@ -66,11 +66,6 @@ export function sourceAt(context: HttpContext, { id, address }: Place, job: JobI
   };
 }
 
-export interface Place {
-  readonly id: NodeId;
-  readonly address: Address;
-}
-
 // ---- the request between nodes --------------------------------------------------------------------------------------
 
 const integer = z
@@ -85,7 +80,7 @@ const pair = z
 const pageSchema = z.object({
   order: z.enum(['time', 'failure', 'range']).default('time'),
   after: pair.optional(),
-  range: pair.optional(),
+  range: rangeSchema,
   since: integer.default(0),
   size: integer.default(256 * KIB).transform((size) => Math.min(Math.max(size, 1), MIB)),
   tail: integer
@@ -100,17 +95,12 @@ export function parsePageRequest(query: unknown): PageRequest {
   return {
     order,
     after,
-    range: range === undefined ? null : rangeOf(range),
+    range: rangeOf(range),
     since,
     charactersMax: size,
     tail,
     waitMs: wait,
   };
-}
-
-function rangeOf([start, end]: readonly [number, number]): Range {
-  if (Number.isSafeInteger(start) && Number.isSafeInteger(end) && start < end) return { start, end };
-  throw new PolarisError('BAD_RANGE', `range ${rangeText(start, end)} must be A:B with A < B, both within ±(2^53-1)`);
 }
 
 function queryOf({ order, after, range, since, charactersMax, tail, waitMs }: PageRequest): URLSearchParams {

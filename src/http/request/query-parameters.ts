@@ -7,7 +7,7 @@ import { DATASET_NAME_LENGTH_MAX, PAGE_ITEMS_DEFAULT, PAGE_ITEMS_MAX } from '../
 import type { Range } from '../../base/types.ts';
 import type { Consistency } from '../../protocol/interfaces/node-api.ts';
 import { NAMESPACE_LENGTH_MAX } from '../../state/namespaces/namespace.ts';
-import { parse } from './request-schema.ts';
+import { parameterSchema, parse } from './request-schema.ts';
 
 /** The longest cursor is the name of a dataset with its namespace. */
 const CURSOR = new RegExp(`^[A-Za-z0-9@/._-]{1,${NAMESPACE_LENGTH_MAX + 1 + DATASET_NAME_LENGTH_MAX}}$`);
@@ -16,7 +16,7 @@ export const consistencySchema = z
   .default('linearizable');
 export const pageSchema = z.strictObject({
   limit: countSchema(PAGE_ITEMS_MAX).default(PAGE_ITEMS_DEFAULT),
-  after: z.string('may be given only once').regex(CURSOR, 'must be "next" of the previous page').optional(),
+  after: parameterSchema.regex(CURSOR, 'must be "next" of the previous page').optional(),
   consistency: consistencySchema,
 });
 
@@ -36,15 +36,13 @@ export const flagSchema = z
 /** An integer from 1 to `max`, which has at most four digits. */
 export function countSchema(max: number): z.ZodType<number, string> {
   const rule = `must be an integer from 1 to ${max}`;
-  return z
-    .string('may be given only once')
+  return parameterSchema
     .regex(/^[1-9]\d{0,3}$/, rule)
     .transform(Number)
     .refine((count) => count <= max, rule);
 }
 
-export const rangeSchema = z
-  .string('may be given only once')
+export const rangeSchema = parameterSchema
   .regex(/^-?\d{1,16}:-?\d{1,16}$/, 'must be START:END, such as 0:100')
   .optional();
 

@@ -14,8 +14,7 @@ import { ADDRESS_LENGTH_MAX, DATASET_NAME_LENGTH_MAX, NAME_LENGTH_MAX } from '..
 import { isRunner, RUNNER_NAME } from '../../base/runner-id.ts';
 import type { JobId, Json, LogIndex, NodeId, Point, Range } from '../../base/types.ts';
 import { CODE_VERSION, type CodeReferenceJson } from '../../protocol/api/code.ts';
-import type { NamedRequest } from '../../protocol/api/jobs.ts';
-import { JOBS_PER_REQUEST_MAX } from '../../protocol/api/jobs.ts';
+import { JOBS_PER_REQUEST_MAX, type NamedRequest } from '../../protocol/api/jobs.ts';
 import { isRunName, RUN_NAME_RULE } from '../../protocol/api/named-run.ts';
 import { type PointList, readPointList } from '../../protocol/api/point-list.ts';
 import {
@@ -109,6 +108,14 @@ export interface CheckedSubmission extends ReuseFields {
   readonly body: JsonObject;
 }
 
+export const booleanSchema = z.boolean('must be true or false');
+export const naturalSchema = z.number('must be a number').int().min(0).max(Number.MAX_SAFE_INTEGER);
+export const SAFE_RULE = 'must be an integer within ±(2^53-1)';
+const POINT = z.number().refine(Number.isSafeInteger, SAFE_RULE);
+
+/** A query parameter arrives as a list if it is repeated. */
+export const parameterSchema = z.string('may be given only once');
+
 export const jsonObject = z.custom<JsonObject>(
   (value) => typeof value === 'object' && value !== null && !Array.isArray(value),
   'must be a JSON object',
@@ -119,22 +126,24 @@ export const TITLE = z.string('must be a text').nullable();
 
 /** @throws PolarisError BAD_LABEL */
 export function checkTitle(title: string | null): void {
-  const complaint = title === null ? null : titleComplaint(title);
+  if (title !== null) refuseLabel(titleComplaint(title));
+}
+
+/** Throws the complaint about a title or labels, if there is one. @throws PolarisError BAD_LABEL */
+export function refuseLabel(complaint: string | null): void {
   if (complaint !== null) throw new PolarisError('BAD_LABEL', complaint);
 }
 
 /** @throws PolarisError BAD_LABEL */
-export function checkLabel(key: string, value: string): void {
-  const complaint = labelComplaint(key, value);
-  if (complaint !== null) throw new PolarisError('BAD_LABEL', complaint);
+export function checkLabels(entries: readonly (readonly [string, string])[]): void {
+  refuseLabel(countComplaint(entries.length));
+  for (const [key, value] of entries) refuseLabel(labelComplaint(key, value));
 }
 
 function annotationsOf(title: string | null, labels: { readonly [key: string]: string }): Annotations {
   checkTitle(title);
   const entries = Object.entries(labels);
-  const excess = countComplaint(entries.length);
-  if (excess !== null) throw new PolarisError('BAD_LABEL', excess);
-  for (const [key, value] of entries) checkLabel(key, value);
+  checkLabels(entries);
   return { title, labels: labelsOf(entries) };
 }
 
@@ -170,7 +179,6 @@ export const jobSchema = z.strictObject({
   title: TITLE.optional(),
   labels: z.record(z.string(), z.string('must have texts as values'), 'must be an object of texts').optional(),
 });
-const POINT = z.number().refine(Number.isSafeInteger, 'must be an integer within ±(2^53-1)');
 const planSchema = z.strictObject({
   input: z.strictObject({ name: z.string(), version: z.number() }).nullable(),
   start: POINT.nullable(),
@@ -187,8 +195,8 @@ const namedSchema = z.strictObject({
   name: z.string(RUN_NAME_RULE).refine(isRunName, RUN_NAME_RULE),
   rows: z.string(RUN_NAME_RULE).refine(isRunName, RUN_NAME_RULE),
   previous: z.string('must be the id of a job, or null').nullable(),
-  again: z.boolean('must be true or false').exactOptional(),
-  amend: z.boolean('must be true or false').exactOptional(),
+  again: booleanSchema.exactOptional(),
+  amend: booleanSchema.exactOptional(),
 });
 
 export const submissionSchema = jobSchema.extend({
@@ -197,7 +205,7 @@ export const submissionSchema = jobSchema.extend({
   input: z.string('must be the name of a dataset or a stream').refine(isDatasetName, NAME_RULE).optional(),
   reuse: z.string('must be the id of a job').optional(),
   files: datasetName.optional(),
-  loose: z.boolean('must be true or false').optional(),
+  loose: booleanSchema.optional(),
   named: namedSchema.optional(),
   from: z
     .union([z.literal(['first', 'end']), POINT.refine((row) => row >= 0)], 'must be first, end or the number of a row')
@@ -305,7 +313,7 @@ export const memberSchema = z.strictObject({
     .string('must be HOST:PORT')
     .max(ADDRESS_LENGTH_MAX, `may have ${ADDRESS_LENGTH_MAX} characters`)
     .regex(/^(\[[0-9A-Fa-f:.]+\]|[^\s:[\]/]+):\d{1,5}$/, 'must be HOST:PORT'),
-  promote: z.boolean('must be true or false').default(true),
+  promote: booleanSchema.default(true),
 });
 
 export const transferSchema = z.strictObject({ to: NODE_ID });
@@ -313,7 +321,7 @@ export const transferSchema = z.strictObject({ to: NODE_ID });
 /** The id of a node, or of a runner with its `@`. @throws PolarisError BAD_REQUEST */
 export function parseWorkerId(text: unknown): NodeId {
   if (typeof text === 'string' && isRunner(text) && RUNNER_NAME.test(partsOf(text.slice(1)).name)) return text;
-  return parse(NODE_ID, text, 'the id');
+  return parseNodeId(text);
 }
 
 /** @throws PolarisError BAD_REQUEST */
@@ -323,7 +331,7 @@ export function parseNodeId(text: unknown): NodeId {
 
 export const retrySchema = z.strictObject({
   range: z.tuple([z.unknown(), z.unknown()], 'must be [start, end]').optional(),
-  uncertain: z.boolean('must be true or false').default(false),
+  uncertain: booleanSchema.default(false),
   code: codeSchema.optional(),
 });
 

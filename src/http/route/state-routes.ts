@@ -83,10 +83,13 @@ export function pageRoute<T extends object>(name: RouteName, declared: PageDecla
   });
 }
 
-interface LeaderCall<P, Q, B> extends Call<P> {
+interface LeaderCall<P, Q, B> extends Call<P>, LeaderState {
   readonly query: Q;
   readonly body: B;
   readonly by: Requester;
+}
+
+export interface LeaderState {
   /** Commits a command in the name of the requester. */
   readonly change: (command: Change) => Promise<Outcome>;
   /** Reads the leader's own state, which has every change that it has committed. */

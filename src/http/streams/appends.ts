@@ -21,7 +21,7 @@ import { peerRoute, type Route, rawRoute } from '../route/route.ts';
 import type { StreamAppends } from './append-rows.ts';
 import type { KnownColumns } from './known-columns.ts';
 import type { StreamColumns } from './stream-columns.ts';
-import { APPEND_BYTES_SMALL, appendQuerySchema, parseGroup, parseProducer, parseStreamName } from './stream-schema.ts';
+import { APPEND_BYTES_SMALL, appendQuerySchema, groupSchema, parseProducer, parseStreamName } from './stream-schema.ts';
 
 /** Refusals that other columns of the stream may explain. None of them has stored a row. */
 const MISFITS: readonly PolarisError['code'][] = ['BAD_DATA', 'BAD_SCHEMA', 'SCHEMA_CONFLICT'];
@@ -56,7 +56,8 @@ export const APPEND_ROUTES: readonly Route<DatasetContext>[] = [
   }),
   peerRoute('POST /data/rows', {
     since: SINCE.streams,
-    handle: async ({ api }, request, reply) => reply.send(await appendRows(api, parseGroup(request.body))),
+    handle: async ({ api }, request, reply) =>
+      reply.send(await appendRows(api, parse(groupSchema, request.body, 'the body'))),
   }),
 ];
 

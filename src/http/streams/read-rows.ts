@@ -19,11 +19,12 @@ import { STREAM_HEADER, type StreamJson } from '../../protocol/api/streams.ts';
 import type { StreamView } from '../../state/model/stream-types.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
+import { parse } from '../request/request-schema.ts';
 import { sendBytes, sendFollowed } from '../request/send-bytes.ts';
 import { pathText } from '../request/state-reads.ts';
 import { requireSameStream, streamAtLeader, streamJson, streamTag } from './stream-json.ts';
 import { rowsOf } from './stream-rows.ts';
-import { parseReadQuery, parseStreamName, type ReadRowsQuery } from './stream-schema.ts';
+import { parseStreamName, type ReadRowsQuery, readQuerySchema } from './stream-schema.ts';
 import { StreamWatch } from './stream-watch.ts';
 
 /** Clients that follow streams on one node: each has a connection, and reads the state after each entry with rows. */
@@ -43,7 +44,7 @@ export async function readRows(
   reply: FastifyReply,
 ): Promise<FastifyReply> {
   const name = parseStreamName(pathText(request, 'name'));
-  const query = parseReadQuery(request.query);
+  const query = parse(readQuerySchema, request.query, 'the query');
   const follow = query.follow && request.method !== 'HEAD';
   const { signal: gone } = goneWith(reply);
   const watch = new StreamWatch(context);

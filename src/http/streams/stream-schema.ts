@@ -7,10 +7,8 @@ import { z } from 'zod';
 import { PolarisError } from '../../base/errors.ts';
 import { ID_LENGTH_MAX } from '../../base/limits.ts';
 import { MIB } from '../../base/units.ts';
-import type { Consistency } from '../../protocol/interfaces/node-api.ts';
 import {
   type Append,
-  type AppendGroup,
   COLUMN_CHANGES_MAX,
   COLUMN_NAME_BYTES_MAX,
   COLUMN_TYPES,
@@ -19,7 +17,7 @@ import {
 } from '../../state/model/stream-types.ts';
 import { handleSchema, nameSchema, READING_FIELDS } from '../datasets/dataset-schema.ts';
 import { consistencySchema, flagSchema } from '../request/query-parameters.ts';
-import { parse } from '../request/request-schema.ts';
+import { naturalSchema as natural, parameterSchema, parse } from '../request/request-schema.ts';
 
 /** Appends up to this size are held in memory, and share a blob with others. */
 export const APPEND_BYTES_SMALL = 1 * MIB;
@@ -27,7 +25,6 @@ export const APPEND_BYTES_SMALL = 1 * MIB;
 const ID_RULE = `must have 1 to ${ID_LENGTH_MAX} of A-Z a-z 0-9 . _ -`;
 const ID = new RegExp(`^[A-Za-z0-9._-]{1,${ID_LENGTH_MAX}}$`);
 const idSchema = z.string('must be a string').regex(ID, ID_RULE);
-const natural = z.number('must be a number').int().min(0).max(Number.MAX_SAFE_INTEGER);
 const ROW = /^\d{1,16}$/;
 
 /** @throws PolarisError BAD_REQUEST */
@@ -66,33 +63,17 @@ export const groupSchema = z.strictObject({
   appends: z.array(z.strictObject({ producer: idSchema.nullable(), sequence: natural, rows: natural })).min(1),
 });
 
-/** @throws PolarisError BAD_REQUEST */
-export function parseGroup(body: unknown): AppendGroup {
-  return parse(groupSchema, body, 'the body');
-}
-
 export const readQuerySchema = z.strictObject({
   consistency: consistencySchema,
-  from: z
-    .string('may be given only once')
+  from: parameterSchema
     .refine((text) => text === 'first' || text === 'end' || ROW.test(text), 'must be first, end or the number of a row')
     .optional(),
   follow: flagSchema,
   reader: idSchema.optional(),
 });
 
-export interface ReadRowsQuery {
-  readonly consistency: Consistency;
-  /** The row, `first`, `end`, or undefined for where the reader is. */
-  readonly from?: string | undefined;
-  readonly follow: boolean;
-  readonly reader?: string | undefined;
-}
-
-/** @throws PolarisError BAD_REQUEST */
-export function parseReadQuery(query: unknown): ReadRowsQuery {
-  return parse(readQuerySchema, query, 'the query');
-}
+/** Without `from`, a read begins where its reader is. */
+export type ReadRowsQuery = z.infer<typeof readQuerySchema>;
 
 const limit = natural.min(1).nullable().optional();
 const columnName = z
@@ -130,8 +111,3 @@ export function parseChanges(body: unknown): StreamChanges {
 }
 
 export const positionSchema = z.strictObject({ row: natural });
-
-/** @throws PolarisError BAD_REQUEST */
-export function parsePosition(body: unknown): number {
-  return parse(positionSchema, body, 'the body').row;
-}

@@ -11,7 +11,7 @@ import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { TABLE } from '../openapi/operation.ts';
 import { onLeader } from '../request/forward.ts';
 import { change, readTable, requireProtocol } from '../request/node-calls.ts';
-import { expectNothing } from '../request/request-schema.ts';
+import { expectNothing, parse } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
 import { pathText, type ReadContext } from '../request/state-reads.ts';
 import { onReplica } from '../results/result-relay.ts';
@@ -23,7 +23,6 @@ import { readRows } from './read-rows.ts';
 import { findStream, requireSameStream, streamJson } from './stream-json.ts';
 import {
   parseChanges,
-  parsePosition,
   parseReaderName,
   parseStreamName,
   positionSchema,
@@ -139,7 +138,7 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
     answer: 'StreamJson',
     errors: ['NOT_FOUND', 'ROWS_DROPPED'],
     async handle(context, request, reply) {
-      const position = parsePosition(request.body);
+      const { row: position } = parse(positionSchema, request.body, 'the body');
       const [name, reader] = [nameOf(request), readerOf(request)];
       return changeBy(context, request, reply, async (commit) => {
         if (STREAM_HEADER in request.headers) {

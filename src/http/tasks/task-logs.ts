@@ -3,20 +3,17 @@
  * tasks.
  */
 import { z } from 'zod';
-import { PolarisError } from '../../base/errors.ts';
-import { rangeText } from '../../base/range-text.ts';
-import type { LeaseJson } from '../../protocol/api/tasks.ts';
 import { ANY_OBJECT } from '../openapi/operation.ts';
 import type { OutputContext } from '../output/output-sources.ts';
-import { expectNothing, parse } from '../request/request-schema.ts';
+import { expectNothing, parse, SAFE_RULE } from '../request/request-schema.ts';
 import { jsonBody } from '../route/body.ts';
 import { type Route, rawRoute } from '../route/route.ts';
-import { leaseOf } from './task-tables.ts';
+import { checkWithin, leaseOf } from './task-tables.ts';
 
 /** Lines of one request; each may have more within its text. */
 const LINES_MAX = 1_000;
 
-const point = z.number('must be an integer').refine(Number.isSafeInteger, 'must be an integer within ±(2^53-1)');
+const point = z.number('must be an integer').refine(Number.isSafeInteger, SAFE_RULE);
 const logsSchema = z.strictObject({
   lines: z
     .array(
@@ -49,7 +46,9 @@ export const TASK_LOGS_ROUTES: readonly Route<OutputContext>[] = [
       const { output } = context;
       const { job, epoch, worker, attempts = 0 } = lease;
       const own = { epoch, attempt: attempts + 1, worker, isOutside: true };
-      for (const { text, stream, dropped, ...points } of lines.map((line) => ({ ...line, ...rangeOf(line, lease) }))) {
+      const placed = lines.map(({ start = lease.cursor, end = lease.end, ...line }) => ({ ...line, start, end }));
+      for (const line of placed) checkWithin(lease, line);
+      for (const { text, stream, dropped, ...points } of placed) {
         output.print(job, { ...own, ...points, kind: stream, text: text.replace(/\r?\n$/, ''), dropped });
       }
       if (ended !== undefined) output.ended(job, epoch, ended);
@@ -57,13 +56,3 @@ export const TASK_LOGS_ROUTES: readonly Route<OutputContext>[] = [
     },
   }),
 ];
-
-/** @throws PolarisError BAD_REQUEST */
-function rangeOf(
-  line: { readonly start?: number | undefined; readonly end?: number | undefined },
-  { cursor, start: first, end: last }: LeaseJson,
-) {
-  const { start = cursor, end = last } = line;
-  if (start >= first && start <= end && end <= last) return { start, end };
-  throw new PolarisError('BAD_REQUEST', `${rangeText(start, end)} is outside of the task ${rangeText(first, last)}`);
-}

@@ -18,27 +18,26 @@ import {
   SLOTS_MAX,
   STAGES_MAX,
 } from '../../base/limits.ts';
-import { rangeText } from '../../base/range-text.ts';
 import { RETRY_AFTER_MS_MAX, retryAfterText } from '../../base/retry-after.ts';
 import { RUNNER_NAME, runnerId } from '../../base/runner-id.ts';
 import { byUnit, readUnits } from '../../base/spending.ts';
-import type { Epoch, Point, Range } from '../../base/types.ts';
+import type { Epoch } from '../../base/types.ts';
 import type { RunnerAnswer, RunnerClaim, RunnerJoin, RunnerReport } from '../../protocol/api/runner-api.ts';
-import type { OutputTicket, RunnerJson, TaskJson } from '../../protocol/api/tasks.ts';
+import type { RunnerJson, TaskJson } from '../../protocol/api/tasks.ts';
 import type { RunnerDemand } from '../../protocol/interfaces/node-api.ts';
 import { CALLS_WAITING_MAX, type TaskOrder } from '../../protocol/wire/messages.ts';
 import { windowEnd } from '../../state/job/lease.ts';
 import { isSentType } from '../../state/model/job-code.ts';
 import { readWorkerLabels } from '../../state/model/worker-labels.ts';
 import { handleSchema } from '../datasets/dataset-schema.ts';
-import { parse, UUID_V4 } from '../request/request-schema.ts';
+import { booleanSchema, naturalSchema as natural, parse, SAFE_RULE, UUID_V4 } from '../request/request-schema.ts';
 
 /** The reports about one task. */
 export type ReportKind = 'progress' | 'complete' | 'release' | 'fail';
 
 const point = z
   .number('must be an integer')
-  .refine((value) => Number.isSafeInteger(value), 'must be an integer within ±(2^53-1)')
+  .refine(Number.isSafeInteger, SAFE_RULE)
   // The log has no minus zero.
   .transform((value) => value + 0);
 const index = z
@@ -54,7 +53,7 @@ const sender = {
     .regex(UUID_V4, 'must be a UUIDv4, in lower case, and a new one for each process'),
 };
 const epochs = z.array(index, 'must be a list of epochs').max(SLOTS_MAX, `may have ${SLOTS_MAX} epochs`);
-const withinSession = { ...sender, session: index, draining: z.boolean('must be true or false').default(false) };
+const withinSession = { ...sender, session: index, draining: booleanSchema.default(false) };
 
 export const joinSchema = z.strictObject({
   ...sender,
@@ -94,10 +93,9 @@ export const claimSchema = z.strictObject({
     .refine((value) => Number.isInteger(value) && value >= 0 && value <= SLOTS_MAX, `must be from 0 to ${SLOTS_MAX}`)
     .default(SLOTS_MAX),
   waitMs,
-  movingWindows: z.boolean('must be true or false').optional(),
+  movingWindows: booleanSchema.optional(),
 });
 
-const natural = z.number('must be a number').int().min(0).max(Number.MAX_SAFE_INTEGER);
 /** A ticket, as POST …/output returned it. */
 const ticket = z
   .strictObject({
@@ -173,7 +171,7 @@ const FIELDS = {
     ...position,
     begun: point.optional(),
     error: z.string('must be the text of the error').min(1, 'must say what went wrong'),
-    nonRetryable: z.boolean('must be true or false').optional(),
+    nonRetryable: booleanSchema.optional(),
   },
 };
 const ALONE = { ...withinSession, epochs: epochs.optional() };
@@ -239,7 +237,7 @@ const pointText = z
   .string('may be given once')
   .regex(/^-?\d{1,16}$/, 'must be an integer')
   .transform((text) => Number(text) + 0)
-  .refine((value) => Number.isSafeInteger(value), 'must be an integer within ±(2^53-1)');
+  .refine(Number.isSafeInteger, SAFE_RULE);
 export const inputQuery = z.strictObject({
   from: pointText.optional(),
   to: pointText.optional(),
@@ -251,46 +249,18 @@ export const outputQuery = z.strictObject({
   types: z.string('may be given once').optional(),
 });
 
-export interface InputQuery {
-  /** Null: the cursor. */
-  readonly from: Point | null;
-  /** Null: the end of the task. */
-  readonly to: Point | null;
-  /** The rows of a checkpoint count from 0, and all are meant by default. `columns` are those of the result, without rows. */
-  readonly of: 'input' | 'checkpoint' | 'columns';
-}
+/**
+ * By default, the input is read from the cursor to the end of the task. The rows of a checkpoint count from 0, and all are read by
+ * default. `columns` are those of the result, without rows.
+ */
+export type InputQuery = z.infer<typeof inputQuery>;
 
-/** @throws PolarisError BAD_REQUEST */
-export function parseInputQuery(query: unknown): InputQuery {
-  const { from = null, to = null, of = 'input' } = parse(inputQuery, query, 'the query');
-  return { from, to, of };
-}
+type FieldsOf<Kind extends ReportKind> = Omit<z.infer<(typeof aloneSchemas)[Kind]>, 'epochs'>;
 
-export interface OutputQuery extends Range {
-  /** Types of columns for formats that carry none: `column:type,…`. */
-  readonly types: string | null;
-}
-
-/** @throws PolarisError BAD_REQUEST, BAD_RANGE */
-export function parseOutputQuery(query: unknown): OutputQuery {
-  const { start, end, types = null } = parse(outputQuery, query, 'the query');
-  if (start < end) return { start, end, types };
-  throw new PolarisError('BAD_RANGE', `an output needs start < end, not ${rangeText(start, end)}`);
-}
-
-interface ReportFields extends Pick<RunnerReport, 'worker' | 'session' | 'draining' | 'epochs' | 'epoch' | 'cursor'> {
-  readonly kind: ReportKind;
-  readonly instance: string;
-  readonly outputs: readonly OutputTicket[];
-  readonly checkpoint?: RunnerReport['checkpoint'];
-  readonly spent?: RunnerReport['spent'];
-  readonly begun?: Point | undefined;
-  readonly claimed?: Point | undefined;
-  readonly keep?: Point | undefined;
-  readonly error?: string | undefined;
-  readonly retryAfterMs?: number | undefined;
-  readonly nonRetryable?: boolean | undefined;
-}
+/** Every report has the fields of `complete`, and may have those of another kind. */
+type ReportFields = FieldsOf<'complete'> &
+  Partial<FieldsOf<'progress'> & FieldsOf<'release'> & FieldsOf<'fail'>> &
+  Pick<RunnerReport, 'epoch' | 'epochs'> & { readonly kind: ReportKind };
 
 function reportOf({ kind, instance, retryAfterMs, ...fields }: ReportFields): RunnerReport {
   const { cursor, begun = null, claimed = null, keep = null, error = '' } = fields;

@@ -29,20 +29,13 @@ import { ref } from '../openapi/schema.ts';
 import type { HttpContext } from '../request/context.ts';
 import { onLeader, readAtLeader } from '../request/forward.ts';
 import { readTable } from '../request/node-calls.ts';
-import { expectNothing } from '../request/request-schema.ts';
+import { expectNothing, parse } from '../request/request-schema.ts';
 import { tokenOf } from '../request/requester.ts';
 import { sendBytes } from '../request/send-bytes.ts';
 import { pathText } from '../request/state-reads.ts';
 import { perNamespace } from '../route/per-namespace.ts';
 import { type Route, rawRoute } from '../route/route.ts';
-import {
-  type InputQuery,
-  inputQuery,
-  outputQuery,
-  parseEpoch,
-  parseInputQuery,
-  parseOutputQuery,
-} from './task-schema.ts';
+import { type InputQuery, inputQuery, outputQuery, parseEpoch } from './task-schema.ts';
 
 /** Uploads of one task to one node at the same time: a runner sends one after the other, but a retry may overlap. */
 export const RUNNER_UPLOADS_MAX = 4;
@@ -73,9 +66,9 @@ export const TASK_DATA_ROUTES: readonly Route<DatasetContext>[] = [
     answer: { 200: TABLE },
     errors: ['STALE_EPOCH', 'NOT_FOUND', 'BAD_RANGE'],
     async handle(context, request, reply) {
-      const query = parseInputQuery(request.query);
+      const query = parse(inputQuery, request.query, 'the query');
       const lease = await leaseOf(context, request);
-      const parts = PARTS[query.of](lease, query);
+      const parts = PARTS[query.of ?? 'input'](lease, query);
       const [first, ...rest] = parts;
       const { giveOut } = await import('../datasets/table-bytes.ts');
       const wish = { first, ...(rest.length > 0 && { rest }) };
@@ -102,7 +95,9 @@ export const TASK_DATA_ROUTES: readonly Route<DatasetContext>[] = [
     errors: ['STALE_EPOCH', 'BAD_RANGE', 'BAD_DATA'],
     async handle(context, request, reply) {
       context.streams.enter(context, reply);
-      const { types, ...range } = parseOutputQuery(request.query);
+      const { types, ...range } = parse(outputQuery, request.query, 'the query');
+      if (range.start >= range.end)
+        throw new PolarisError('BAD_RANGE', `an output needs start < end, not ${rangeText(range.start, range.end)}`);
       const lease = await leaseOf(context, request);
       checkWithin(lease, range);
       const leave = enter(uploadsOf(context), lease.epoch);
@@ -111,7 +106,7 @@ export const TASK_DATA_ROUTES: readonly Route<DatasetContext>[] = [
         const body = request.body as ByteSource;
         const origins = request.headers[ORIGINS_HEADER]?.toString();
         const options = {
-          types: types ?? undefined,
+          types,
           // A program has written it, and its author is not there to be asked.
           header: true,
           origins,
@@ -206,8 +201,9 @@ function leaseJson(table: StateView, epoch: Epoch, request: FastifyRequest): Lea
   };
 }
 
-function checkWithin(lease: LeaseJson, { start, end }: Range): void {
-  if (start >= lease.start && end <= lease.end) return;
+/** @throws PolarisError BAD_REQUEST */
+export function checkWithin(lease: LeaseJson, { start, end }: Range): void {
+  if (lease.start <= start && start <= end && end <= lease.end) return;
   const detail = `${rangeText(start, end)} is outside of the task ${rangeText(lease.start, lease.end)}`;
   throw new PolarisError('BAD_REQUEST', detail);
 }
