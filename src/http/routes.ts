@@ -4,7 +4,6 @@
  * `/openapi.json` has this order, and the header `Allow` names the methods of a path in it.
  */
 
-import type { FastifyReply, FastifyRequest } from 'fastify';
 import { assert } from '../base/assert.ts';
 import { OWN_TOKEN_ROUTES } from './access/cookie.ts';
 import { FIRST_TOKEN_ROUTES } from './access/first-token.ts';
@@ -49,13 +48,12 @@ import { NODE_OUTPUT_ROUTES } from './output/node-output.ts';
 import type { OutputContext } from './output/output-sources.ts';
 import type { HttpContext } from './request/context.ts';
 import type { LongPollLimiter } from './request/long-poll-limiter.ts';
-import { expectNothing } from './request/request-schema.ts';
 import type { SharedAnswers } from './request/shared-answers.ts';
 import { JSON_TYPE } from './request/state-reads.ts';
 import { KEYS_ROUTES } from './results/keys.ts';
 import { RESULT_PAGE_ROUTES } from './results/result-pages.ts';
 import { RESULT_ROUTES } from './results/results.ts';
-import { type Route, rawRoute } from './route/route.ts';
+import { checkedRoute, PUBLIC, type Route } from './route/route.ts';
 import { STREAM_ROUTES } from './streams/streams.ts';
 import { TASK_LOGS_ROUTES } from './tasks/task-logs.ts';
 import { TASK_DATA_ROUTES } from './tasks/task-tables.ts';
@@ -83,12 +81,19 @@ export interface NodeRoute extends Route<RouteContext> {
   readonly isServed?: (context: RouteContext) => boolean;
 }
 
-const OPENAPI_ROUTE = rawRoute('GET /openapi.json', {
+/** Until the first request, a node has neither the document nor the code that makes it in memory. */
+let document: string | null = null;
+
+const OPENAPI_ROUTE: NodeRoute = checkedRoute('GET /openapi.json', {
   id: 'getOpenapi',
   summary: 'Returns the OpenAPI document',
-  access: { role: 'none', namespace: 'all', showsMetadata: false },
+  access: PUBLIC,
   answer: { 200: ANY_OBJECT },
-  handle: sendDocument,
+  async handle({ reply }) {
+    const { openapiDocument } = await import('./openapi/document.ts');
+    document ??= JSON.stringify(openapiDocument(ROUTES));
+    return reply.type(JSON_TYPE).send(document);
+  },
 });
 
 export const ROUTES: readonly NodeRoute[] = [
@@ -136,16 +141,6 @@ export const ROUTES: readonly NodeRoute[] = [
   ...where(keepsCopies, BLOB_ROUTES),
   ...where(hasOutput, NODE_OUTPUT_ROUTES),
 ];
-
-let document: string | null = null;
-
-/** Until the first request, a node has neither the document nor the code that makes it in memory. */
-async function sendDocument(_context: unknown, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
-  expectNothing(request.query, 'the query');
-  const { openapiDocument } = await import('./openapi/document.ts');
-  document ??= JSON.stringify(openapiDocument(ROUTES));
-  return reply.type(JSON_TYPE).send(document);
-}
 
 function tagged(tag: Tag, routes: readonly NodeRoute[]): readonly NodeRoute[] {
   return routes.map((route) => ({ ...route, tag }));

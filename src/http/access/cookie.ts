@@ -13,7 +13,7 @@ import { TOKEN_COOKIE } from '../../protocol/api/tokens.ts';
 import { ANY_OBJECT } from '../openapi/operation.ts';
 import { expectNothing, parse } from '../request/request-schema.ts';
 import { jsonBody } from '../route/body.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, PUBLIC, type Route, rawRoute } from '../route/route.ts';
 import { SECRET_LENGTH_MAX } from './secret.ts';
 import type { FinderContext } from './token-finder.ts';
 
@@ -32,7 +32,7 @@ export const OWN_TOKEN_ROUTES: readonly Route<FinderContext>[] = [
     id: 'getAccess',
     summary: 'Returns the name and role of the token that you sent',
     // Answers with what the token of the request may do, or why it is refused.
-    access: { role: 'none', namespace: 'all', showsMetadata: false },
+    access: PUBLIC,
     answer: 'AccessJson',
     errors: ['UNAUTHORIZED'],
     handle: async ({ finder }, request, reply) => reply.send(await finder.findAnew(request)),
@@ -41,7 +41,7 @@ export const OWN_TOKEN_ROUTES: readonly Route<FinderContext>[] = [
     id: 'setCookie',
     summary: 'Sets an access token as the cookie of the web page',
     // Checks the token in its body.
-    access: { role: 'none', namespace: 'all', showsMetadata: false },
+    access: PUBLIC,
     body: jsonBody(bodySchema),
     answer: 'AccessJson',
     errors: ['UNAUTHORIZED'],
@@ -58,14 +58,12 @@ export const OWN_TOKEN_ROUTES: readonly Route<FinderContext>[] = [
       return reply.header('set-cookie', cookieOf(request, encodeURIComponent(secret), seconds)).send(access);
     },
   }),
-  rawRoute('DELETE /v1/access/cookie', {
+  checkedRoute('DELETE /v1/access/cookie', {
     id: 'deleteCookie',
     summary: 'Deletes the login cookie',
-    access: { role: 'none', namespace: 'all', showsMetadata: false },
+    access: PUBLIC,
     answer: { 200: ANY_OBJECT },
-    async handle(_context, request, reply) {
-      expectNothing(request.query, 'the query');
-      expectNothing(request.body ?? undefined, 'the body');
+    async handle({ request, reply }) {
       return reply.header('set-cookie', cookieOf(request, '', 0)).send({});
     },
   }),

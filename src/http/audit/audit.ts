@@ -9,9 +9,9 @@ import type { AuditRecord } from '../../state/model/requester.ts';
 import { pageOf } from '../openapi/operation.ts';
 import { pageText } from '../request/page.ts';
 import { pageSchema } from '../request/query-parameters.ts';
-import { parameterSchema, parse } from '../request/request-schema.ts';
+import { parameterSchema } from '../request/request-schema.ts';
 import { answerText, type ReadContext } from '../request/state-reads.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route } from '../route/route.ts';
 
 const once = (lengthMax: number) => parameterSchema.min(1, 'is empty').max(lengthMax, 'is too long');
 
@@ -28,14 +28,13 @@ const auditSchema = pageSchema.extend({
 type AuditQuery = z.infer<typeof auditSchema>;
 
 export const AUDIT_ROUTES: readonly Route<ReadContext>[] = [
-  rawRoute('GET /v1/audit', {
+  checkedRoute('GET /v1/audit', {
     id: 'listChanges',
     summary: 'Lists who changed what, the newest change first',
     access: { role: 'admin', namespace: 'request', showsMetadata: false },
     query: auditSchema,
     answer: pageOf('audit', 'AuditJson'),
-    async handle(context, request, reply) {
-      const query = parse(auditSchema, request.query, 'the query');
+    async handle({ context, request, reply, query }) {
       const { limit, consistency } = query;
       return answerText(context, { request, reply, consistency }, (table) => {
         const items = matching(table.auditRecords(), query);

@@ -10,25 +10,24 @@ import { BINARY } from '../openapi/operation.ts';
 import type { HttpContext } from '../request/context.ts';
 import { onLeader } from '../request/forward.ts';
 import { callNode } from '../request/node-calls.ts';
-import { expectNothing, parse } from '../request/request-schema.ts';
+import { parse } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
 import { sendBytes } from '../request/send-bytes.ts';
 import { pathText } from '../request/state-reads.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route, rawRoute } from '../route/route.ts';
 
 const BYTES_TYPE = 'application/octet-stream';
 
 const querySchema = z.strictObject({ start: z.coerce.number().int().min(0).max(BLOB_BYTES_MAX).default(0) });
 
 export const BACKUP_ROUTES: readonly Route<HttpContext>[] = [
-  rawRoute('GET /v1/cluster/backup', {
+  checkedRoute('GET /v1/cluster/backup', {
     id: 'readBackup',
     summary: 'Streams a backup of the cluster',
     access: { role: 'admin', namespace: 'request', showsMetadata: false },
     answer: { 200: { [BYTES_TYPE]: BINARY } },
     /** Contains every write that was acknowledged before the request. A follower streams the leader's answer. */
-    async handle(context, request, reply) {
-      expectNothing(request.query, 'the query');
+    async handle({ context, request, reply }) {
       return onLeader(context, { request, reply, write: false }, async () => {
         const backup = await callNode(
           (done) => context.api.backup(done, requesterOf(context, request)),

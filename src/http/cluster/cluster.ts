@@ -10,8 +10,7 @@ import { PLAIN_TEXT } from '../openapi/operation.ts';
 import type { DataContext, HttpContext } from '../request/context.ts';
 import { onLeader } from '../request/forward.ts';
 import { parseConsistency, readSchema } from '../request/query-parameters.ts';
-import { expectNothing } from '../request/request-schema.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, PUBLIC, type Route, rawRoute } from '../route/route.ts';
 
 const fromLeader = z.literal('leader').describe('`leader`: as the leader sees the cluster.').optional();
 
@@ -43,13 +42,12 @@ export const STATUS_ROUTES: readonly Route<HttpContext>[] = [
 
 /** The cache has pieces of blobs that are stored on other nodes or in S3. */
 export const CACHE_ROUTES: readonly Route<DataContext>[] = [
-  rawRoute('GET /v1/cache', {
+  checkedRoute('GET /v1/cache', {
     id: 'getCache',
     summary: "Returns the hit and miss counts of this node's data cache",
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     answer: 'CacheJson',
-    async handle({ data }, request, reply) {
-      expectNothing(request.query, 'the query');
+    async handle({ context: { data }, reply }) {
       const { counts } = data.cache;
       const reads = counts.hits + counts.misses;
       return reply.send({ ...counts, hitRate: reads === 0 ? null : counts.hits / reads } satisfies CacheJson);
@@ -61,7 +59,7 @@ export const HEALTH_ROUTES: readonly Route<HttpContext>[] = [
   rawRoute('GET /livez', {
     id: 'isAlive',
     summary: 'Answers while the process runs',
-    access: { role: 'none', namespace: 'all', showsMetadata: false },
+    access: PUBLIC,
     answer: { 200: PLAIN_TEXT },
     // It must not depend on a quorum: Kubernetes would restart the nodes that are left.
     handle: async (_context, _request, reply) => reply.type('text/plain').send('ok\n'),
@@ -69,7 +67,7 @@ export const HEALTH_ROUTES: readonly Route<HttpContext>[] = [
   rawRoute('GET /readyz', {
     id: 'isReady',
     summary: 'Returns 200 if the node is ready, and otherwise 503 with the reasons',
-    access: { role: 'none', namespace: 'all', showsMetadata: false },
+    access: PUBLIC,
     query: z.object({ verbose: z.string().optional() }),
     answer: { 200: PLAIN_TEXT, 503: PLAIN_TEXT },
     /** Requests may be sent to this node. The text has the format of the Kubernetes API server. */

@@ -11,9 +11,8 @@ import type { DiskJson } from '../../protocol/api/cluster.ts';
 import type { HttpContext } from '../request/context.ts';
 import { readTable } from '../request/node-calls.ts';
 import { askPeer } from '../request/peers.ts';
-import { expectNothing } from '../request/request-schema.ts';
 import { perNamespace } from '../route/per-namespace.ts';
-import { peerRoute, type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, peerRoute, type Route } from '../route/route.ts';
 
 const OWN_DISK = '/data/disk';
 /** The answer comes from memory. */
@@ -34,13 +33,12 @@ const reportSchema = spaceSchema.extend({ refusesJobs: z.boolean().optional(), b
 type DiskReport = z.infer<typeof reportSchema>;
 
 export const DISK_ROUTES: readonly Route<HttpContext>[] = [
-  rawRoute('GET /v1/cluster/disks', {
+  checkedRoute('GET /v1/cluster/disks', {
     id: 'listDisks',
     summary: 'Returns how full the disks of the nodes are',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     answer: 'DisksJson',
-    async handle(context, request, reply) {
-      expectNothing(request.query, 'the query');
+    async handle({ context, reply }) {
       return reply.send({ disks: await collectDisks(context) });
     },
   }),

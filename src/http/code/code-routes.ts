@@ -18,7 +18,7 @@ import { readTable } from '../request/node-calls.ts';
 import { expectNothing } from '../request/request-schema.ts';
 import { tokenOf } from '../request/requester.ts';
 import { pathText } from '../request/state-reads.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route, rawRoute } from '../route/route.ts';
 import { codeJson, typeOfCode } from './sent-code.ts';
 import { storeUpload } from './uploads.ts';
 
@@ -40,16 +40,15 @@ export const CODE_ROUTES: readonly Route<DataContext>[] = [
       return reply.send(await storeUpload(context, version, request.body as ByteSource));
     },
   }),
-  rawRoute('GET /v1/code/:version', {
+  checkedRoute('GET /v1/code/:version', {
     id: 'getCode',
     summary: 'Describes a code archive that a job or schedule uses, including its parameters',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     since: SINCE.code,
     answer: 'CodeInfoJson',
     errors: ['NOT_FOUND'],
-    async handle(context, request, reply) {
-      expectNothing(request.query, 'the query');
-      const version = parseVersion(pathText(request, 'version'));
+    params: { version: parseVersion },
+    async handle({ context, request, reply, params: { version } }) {
       return onLeader(context, { request, reply, write: false }, async () => {
         const code = await readTable(context.api, 'linearizable', (table) => table.code(version));
         if (code === undefined) throw new PolarisError('NOT_FOUND', `no job and no schedule has the code ${version}`);

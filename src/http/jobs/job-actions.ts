@@ -40,13 +40,14 @@ const RESUME_BODY = optionalBody(resumeSchema);
 /** Of new code that does not fit the job. */
 const CHANGE_ERRORS = [...CODE_ERRORS, 'BAD_METADATA', 'BAD_OPTION'] as const;
 
+const ACTION = { access: { role: 'operate', namespace: 'request', showsMetadata: true }, answer: 'JobJson' } as const;
+
 export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
   rawRoute('PATCH /v1/jobs/:id', {
     id: 'changeJob',
     summary: 'Changes the options, metadata, title or labels of a job',
-    access: { role: 'operate', namespace: 'request', showsMetadata: true },
+    ...ACTION,
     body: jsonBody(changesSchema, { options: ref('ChangedOptions'), metadata: METADATA }),
-    answer: 'JobJson',
     errors: [...JOB_ERRORS, 'BAD_OPTION', 'BAD_METADATA', 'BAD_LABEL', 'BAD_PLAN', 'NOT_FOUND', 'WRONG_STATE'],
     async handle(context, request, reply) {
       const changes = parseChanges(request.body);
@@ -88,9 +89,8 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
   rawRoute('POST /v1/jobs/:id/resume', {
     id: 'resumeJob',
     summary: 'Resumes a paused job',
-    access: { role: 'operate', namespace: 'request', showsMetadata: true },
+    ...ACTION,
     body: RESUME_BODY,
-    answer: 'JobJson',
     errors: [...JOB_ERRORS, 'WRONG_STATE', ...CHANGE_ERRORS],
     handle(context, request, reply) {
       const { code: reference } = RESUME_BODY.read(request.body);
@@ -107,9 +107,8 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
   rawRoute('POST /v1/jobs/:id/acknowledge', {
     id: 'acknowledgeJob',
     summary: 'Hides a job from `polaris doctor` until something new goes wrong',
-    access: { role: 'operate', namespace: 'request', showsMetadata: true },
+    ...ACTION,
     since: SINCE.acknowledgements,
-    answer: 'JobJson',
     errors: JOB_ERRORS,
     handle(context, request, reply) {
       expectNothing(request.body, 'the body');
@@ -125,9 +124,8 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
   rawRoute('POST /v1/jobs/:id/retry', {
     id: 'retryJob',
     summary: 'Runs failed points again',
-    access: { role: 'operate', namespace: 'request', showsMetadata: true },
+    ...ACTION,
     body: optionalBody(retrySchema, { range: RANGE }),
-    answer: 'JobJson',
     errors: [...JOB_ERRORS, 'BAD_RANGE', 'WRONG_STATE', ...CHANGE_ERRORS],
     async handle(context, request, reply) {
       const { range, uncertain, code: reference } = parseRetry(request.body);
@@ -155,10 +153,9 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
   rawRoute('POST /v1/jobs/:id/skip', {
     id: 'skipRows',
     summary: 'Permanently skips the failed rows of a stream job or partitioned job',
-    access: { role: 'operate', namespace: 'request', showsMetadata: true },
+    ...ACTION,
     since: SINCE.partitions,
     body: optionalBody(skipSchema, { range: RANGE }),
-    answer: 'JobJson',
     errors: [...JOB_ERRORS, 'BAD_RANGE', 'WRONG_STATE'],
     async handle(context, request, reply) {
       const range = parseSkip(request.body);
@@ -172,8 +169,7 @@ function controlRoute(action: 'pause' | 'cancel' | 'approve', summary: string): 
   return rawRoute(`POST /v1/jobs/:id/${action}`, {
     id: `${action}Job`,
     summary,
-    access: { role: 'operate', namespace: 'request', showsMetadata: true },
-    answer: 'JobJson',
+    ...ACTION,
     errors: [...JOB_ERRORS, 'WRONG_STATE'],
     handle: (context, request, reply) => {
       expectNothing(request.body, 'the body');
@@ -195,7 +191,7 @@ async function act(
 ): Promise<FastifyReply> {
   expectNothing(request.query, 'the query');
   const given = pathId(request);
-  return onLeader(context, { request, reply, write: true, ...(body === undefined ? {} : { body }) }, async () => {
+  return onLeader(context, { request, reply, write: true, body }, async () => {
     // A complete id needs no read: the state machine rejects unknown ones.
     const id = isFullId(given)
       ? given.toLowerCase()

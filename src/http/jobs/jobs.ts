@@ -15,7 +15,7 @@ import { rangeOf, rangeSchema, readSchema } from '../request/query-parameters.ts
 import { parse } from '../request/request-schema.ts';
 import { tokenOf } from '../request/requester.ts';
 import { answerSteps, answerText, type ReadContext } from '../request/state-reads.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route, rawRoute } from '../route/route.ts';
 import { readRoute } from '../route/state-routes.ts';
 import { acknowledgedAt } from './acknowledgements.ts';
 import { evictedJson, jobJson, rangesJson } from './job-json.ts';
@@ -26,14 +26,13 @@ import { jobSpeeds, logTime } from './job-speed.ts';
 const rangesSchema = readSchema.extend({ range: rangeSchema.describe('Only the ranges with some of these points.') });
 
 export const JOB_ROUTES: readonly Route<ReadContext>[] = [
-  rawRoute('GET /v1/jobs', {
+  checkedRoute('GET /v1/jobs', {
     id: 'listJobs',
     summary: 'Lists jobs, the newest first',
     access: { role: 'read', namespace: 'request', showsMetadata: true },
     query: searchSchema,
     answer: pageOf('jobs', 'JobJson'),
-    async handle(context, request, reply) {
-      const search = parse(searchSchema, request.query, 'the query');
+    async handle({ context, request, reply, query: search }) {
       const page = new SearchedPage(search);
       const { consistency } = search;
       return answerSteps(context, { request, reply, consistency }, (table) =>

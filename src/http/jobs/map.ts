@@ -10,10 +10,10 @@ import { type JobMapJson, MAP_BUCKETS_MAX } from '../../protocol/api/job-map.ts'
 import type { JobView, StateView } from '../../state/model/views.ts';
 import { findJob, JOB_ERRORS, pathId } from '../request/find-job.ts';
 import { consistencySchema, countSchema } from '../request/query-parameters.ts';
-import { parameterSchema, parse, SAFE_RULE } from '../request/request-schema.ts';
+import { parameterSchema, SAFE_RULE } from '../request/request-schema.ts';
 import type { SharedAnswers } from '../request/shared-answers.ts';
 import { answerText, type ReadContext } from '../request/state-reads.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route } from '../route/route.ts';
 import { jobMap } from './job-map.ts';
 import { logTime } from './job-speed.ts';
 
@@ -37,15 +37,14 @@ export interface MapContext extends ReadContext {
 }
 
 export const MAP_ROUTES: readonly Route<MapContext>[] = [
-  rawRoute('GET /v1/jobs/:id/map', {
+  checkedRoute('GET /v1/jobs/:id/map', {
     id: 'getMap',
     summary: 'Splits the range of a job into equal parts, and returns the progress of each part',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     query: mapSchema,
     answer: 'JobMapJson',
     errors: [...JOB_ERRORS, 'BAD_RANGE'],
-    async handle(context, request, reply) {
-      const { consistency, start, end, buckets } = parse(mapSchema, request.query, 'the query');
+    async handle({ context, request, reply, query: { consistency, start, end, buckets } }) {
       const look = (table: StateView): Buffer => {
         const job = findJob(table, pathId(request));
         const view = viewOf(job, start, end);

@@ -33,33 +33,30 @@ import { findJob, JOB_ERRORS, pathId } from '../request/find-job.ts';
 import { onLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { change, readTable } from '../request/node-calls.ts';
-import { datasetName, expectNothing, type ReuseFields } from '../request/request-schema.ts';
+import { datasetName, type ReuseFields } from '../request/request-schema.ts';
 import { requesterOf, tokenOf } from '../request/requester.ts';
 import { jsonBody } from '../route/body.ts';
 import { perNamespace } from '../route/per-namespace.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route } from '../route/route.ts';
 import { findDataset } from './job-plan.ts';
 
 /** Comparisons of one namespace at a time. Each takes a core of the leader, and memory for its rows. */
 export const COMPARISONS_MAX = 2;
 
 const comparisonsOf = perNamespace(() => ({ count: 0 }));
-const COMPARE_BODY = jsonBody(
-  z.strictObject({ input: datasetName, files: datasetName.exactOptional(), loose: z.boolean().exactOptional() }),
-);
 
 export const REUSE_ROUTES: readonly Route<HttpContext>[] = [
-  rawRoute('POST /v1/jobs/:id/compare', {
+  checkedRoute('POST /v1/jobs/:id/compare', {
     id: 'compareRows',
     summary: 'Reports which rows of a dataset a new job could reuse from this job',
     access: { role: 'submit', namespace: 'request', showsMetadata: false },
     since: SINCE.reuse,
-    body: COMPARE_BODY,
+    body: jsonBody(
+      z.strictObject({ input: datasetName, files: datasetName.exactOptional(), loose: z.boolean().exactOptional() }),
+    ),
     answer: 'ComparisonJson',
     errors: [...JOB_ERRORS, 'NOT_FOUND', 'WRONG_STATE'],
-    handle(context, request, reply) {
-      expectNothing(request.query, 'the query');
-      const body = COMPARE_BODY.read(request.body);
+    handle({ context, request, reply, body }) {
       const signal = untilGone(reply);
       const patient = { kind: 'plan', waitMs: REUSE_WAIT_MS, gone: signal } as const;
       return onLeader(context, { request, reply, write: false, patient }, async () => {

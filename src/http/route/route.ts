@@ -4,8 +4,12 @@
  * Routes are constants. A handler gets all that belongs to a node or a namespace in its context.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { z } from 'zod';
 import type { Role } from '../../state/access/token.ts';
 import type { Operation } from '../openapi/operation.ts';
+import { expectNothing, parse } from '../request/request-schema.ts';
+import { pathText } from '../request/state-reads.ts';
+import type { Body } from './body.ts';
 
 type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
 /** Such as `GET /v1/jobs/:id`. */
@@ -66,10 +70,10 @@ export function rawRoute<C>(name: RouteName, declared: Declaration<C> & Operatio
 }
 
 /** A route that `/openapi.json` leaves out: a file, or a request between nodes. */
-export function unlistedRoute<C>(name: RouteName, { access, streams, since, handle }: Declaration<C>): Route<C> {
+export function unlistedRoute<C>(name: RouteName, declared: Declaration<C>): Route<C> {
   // As the type of the name says.
   const [method, url] = name.split(' ') as [Method, string];
-  return { method, url, access, ...(streams && { streams }), ...(since && { since }), operation: null, handle };
+  return { ...declared, method, url, operation: null };
 }
 
 /** A route that only nodes of this cluster may use. */
@@ -82,4 +86,51 @@ export function peerRoute<C>(
     ...declared,
     access: { role: 'node', namespace: 'all', showsMetadata: false, ...older },
   });
+}
+
+/** The access of a route that needs no token. */
+export const PUBLIC: Access = { showsMetadata: false, role: 'none', namespace: 'all' };
+
+/** A parser for each parameter of the path. */
+export type Parsers<P> = { readonly [Name in keyof P]: (text: string) => P[Name] };
+
+export interface CheckedDeclaration<P, Q, B> extends Pick<Declaration<never>, 'access' | 'since'>, Operation {
+  /** Without a schema, the request must have no query; the same holds for the body. */
+  readonly query?: z.ZodObject & z.ZodType<Q>;
+  readonly params?: Parsers<P>;
+  readonly body?: Body<B>;
+}
+
+/** A request with its validated input. */
+export interface CheckedCall<C, P, Q, B> {
+  readonly context: C;
+  readonly request: FastifyRequest;
+  readonly reply: FastifyReply;
+  readonly query: Q;
+  readonly params: P;
+  readonly body: B;
+}
+
+/** A route whose input is validated as it is declared, and whose handler sends the answer. */
+export function checkedRoute<C, P, Q, B>(
+  name: RouteName,
+  declared: CheckedDeclaration<P, Q, B> & { readonly handle: (call: CheckedCall<C, P, Q, B>) => Promise<FastifyReply> },
+): Route<C> {
+  return rawRoute(name, {
+    ...declared,
+    async handle(context, request, reply) {
+      // The order decides which of two mistakes is reported. Without a schema, Q and B are `unknown`.
+      if (declared.query === undefined) expectNothing(request.query, 'the query');
+      const query = (declared.query && parse<Q>(declared.query, request.query, 'the query')) as Q;
+      if (declared.body === undefined) expectNothing(request.body ?? undefined, 'the body');
+      const params = parseParams(declared.params, request);
+      return declared.handle({ context, request, reply, query, params, body: declared.body?.read(request.body) as B });
+    },
+  });
+}
+
+export function parseParams<P>(parsers: Parsers<P> | undefined, request: FastifyRequest): P {
+  const entries = Object.entries<(text: string) => unknown>(parsers ?? {});
+  // `fromEntries` forgets which key has which type.
+  return Object.fromEntries(entries.map(([name, read]) => [name, read(pathText(request, name))])) as P;
 }

@@ -1,42 +1,38 @@
 /**
  * The three common kinds of route, which read or change the replicated state and answer with JSON.
  *
- * Each validates the request on the node that receives it. A route that would need a further option here is a `rawRoute`.
+ * Each validates the request on the node that receives it. A route that would need a further option here is a `checkedRoute`.
  */
-import type { FastifyRequest } from 'fastify';
-import type { z } from 'zod';
 import type { Json } from '../../base/types.ts';
 import type { Change } from '../../state/commands/table.ts';
 import type { Outcome } from '../../state/model/outcomes.ts';
 import type { Requester } from '../../state/model/requester.ts';
 import type { StateView } from '../../state/model/views.ts';
-import { type Operation, pageOf } from '../openapi/operation.ts';
+import { pageOf } from '../openapi/operation.ts';
 import type { SchemaName } from '../openapi/schema.ts';
 import { onLeader } from '../request/forward.ts';
 import { change, readTable } from '../request/node-calls.ts';
 import { pageText } from '../request/page.ts';
 import { pageSchema, parseConsistency, readSchema } from '../request/query-parameters.ts';
-import { expectNothing, parse } from '../request/request-schema.ts';
+import { parse } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
-import { answerText, pathText, type ReadContext } from '../request/state-reads.ts';
-import type { Body } from './body.ts';
-import { type Declaration, type Route, type RouteName, rawRoute } from './route.ts';
+import { answerText, type ReadContext } from '../request/state-reads.ts';
+import {
+  type CheckedCall,
+  type CheckedDeclaration,
+  checkedRoute,
+  parseParams,
+  type Route,
+  type RouteName,
+  rawRoute,
+} from './route.ts';
 
-type Common = Pick<Declaration<ReadContext>, 'access' | 'since'> & Omit<Operation, 'query' | 'body'>;
-
-/** A parser for each parameter of the path. */
-type Parsers<P> = { readonly [Name in keyof P]: (text: string) => P[Name] };
-
-interface Call<P> {
-  readonly context: ReadContext;
-  readonly request: FastifyRequest;
-  readonly params: P;
-}
-
-interface ReadDeclaration<P> extends Common {
-  readonly params?: Parsers<P>;
+interface ReadDeclaration<P> extends Omit<CheckedDeclaration<P, never, never>, 'query' | 'body'> {
   /** Runs while the state is read, and returns the answer. */
-  readonly look: (table: StateView, call: Call<P>) => object;
+  readonly look: (
+    table: StateView,
+    call: Pick<LeaderCall<P, never, never>, 'context' | 'request' | 'params'>,
+  ) => object;
 }
 
 /** Answers from the state, with the consistency that the query asks for. */
@@ -52,7 +48,7 @@ export function readRoute<P>(name: RouteName, declared: ReadDeclaration<P>): Rou
   });
 }
 
-interface PageDeclaration<T> extends Common {
+interface PageDeclaration<T> extends Omit<ReadDeclaration<never>, 'look' | 'params'> {
   /** Key of the list in the answer. */
   readonly list: string;
   /** The type of one item. */
@@ -83,9 +79,7 @@ export function pageRoute<T extends object>(name: RouteName, declared: PageDecla
   });
 }
 
-interface LeaderCall<P, Q, B> extends Call<P>, LeaderState {
-  readonly query: Q;
-  readonly body: B;
+interface LeaderCall<P, Q, B> extends Omit<CheckedCall<ReadContext, P, Q, B>, 'reply'>, LeaderState {
   readonly by: Requester;
 }
 
@@ -96,29 +90,23 @@ export interface LeaderState {
   readonly read: <T>(look: (table: StateView) => T) => Promise<T>;
 }
 
-interface LeaderDeclaration<P, Q, B> extends Common {
-  /** Without a schema, the request must have no query; the same holds for the body. */
-  readonly query?: z.ZodObject & z.ZodType<Q>;
-  readonly params?: Parsers<P>;
-  readonly body?: Body<B>;
+interface LeaderDeclaration<P, Q, B> extends CheckedDeclaration<P, Q, B> {
   /** Runs on the leader, and returns the answer. */
   readonly run: (call: LeaderCall<P, Q, B>) => Promise<object>;
 }
 
 /** Changes the state. A node that does not lead forwards the request once it is valid. */
 export function leaderRoute<P, Q, B>(name: RouteName, declared: LeaderDeclaration<P, Q, B>): Route<ReadContext> {
-  return rawRoute(name, {
+  return checkedRoute<ReadContext, P, Q, B>(name, {
     ...declared,
-    handle: (context, request, reply) => {
-      const input = parseInput(declared, request);
+    handle: (call) => {
+      const { context, request, reply } = call;
       // An optional body is forwarded with its defaults written out. It was parsed from JSON.
-      const forwarded = declared.body?.isOptional && { body: input.body as Json };
+      const forwarded = declared.body?.isOptional && { body: call.body as Json };
       return onLeader(context, { request, reply, write: true, ...forwarded }, async () => {
         const by = requesterOf(context, request);
         const answer = await declared.run({
-          ...input,
-          context,
-          request,
+          ...call,
           by,
           change: (command) => change(context.api, command, by),
           read: (look) => readTable(context.api, 'local', look),
@@ -127,23 +115,4 @@ export function leaderRoute<P, Q, B>(name: RouteName, declared: LeaderDeclaratio
       });
     },
   });
-}
-
-/** The order decides which of two mistakes is reported. @throws PolarisError */
-function parseInput<P, Q, B>(
-  declared: LeaderDeclaration<P, Q, B>,
-  request: FastifyRequest,
-): Pick<LeaderCall<P, Q, B>, 'query' | 'params' | 'body'> {
-  if (declared.query === undefined) expectNothing(request.query, 'the query');
-  const query = declared.query && parse<Q>(declared.query, request.query, 'the query');
-  if (declared.body === undefined) expectNothing(request.body ?? undefined, 'the body');
-  const params = parseParams(declared.params, request);
-  // Without a schema, Q and B are `unknown`.
-  return { query: query as Q, params, body: declared.body?.read(request.body) as B };
-}
-
-function parseParams<P>(parsers: Parsers<P> | undefined, request: FastifyRequest): P {
-  const entries = Object.entries<(text: string) => unknown>(parsers ?? {});
-  // `fromEntries` forgets which key has which type.
-  return Object.fromEntries(entries.map(([name, read]) => [name, read(pathText(request, name))])) as P;
 }

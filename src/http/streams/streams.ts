@@ -3,21 +3,20 @@
  * their rows through the node that got the request, and only numbers and handles go to the leader.
  */
 
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyRequest } from 'fastify';
 import { SINCE } from '../../base/protocol.ts';
 import { STREAM_HEADER } from '../../protocol/api/streams.ts';
-import type { Change } from '../../state/commands/table.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
-import { TABLE } from '../openapi/operation.ts';
+import { type Operation, TABLE } from '../openapi/operation.ts';
 import { onLeader } from '../request/forward.ts';
 import { change, readTable, requireProtocol } from '../request/node-calls.ts';
 import { expectNothing, parse } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
-import { pathText, type ReadContext } from '../request/state-reads.ts';
+import { pathText } from '../request/state-reads.ts';
 import { onReplica } from '../results/result-relay.ts';
 import { jsonBody, optionalBody } from '../route/body.ts';
-import { type Route, rawRoute } from '../route/route.ts';
-import { leaderRoute, pageRoute, readRoute } from '../route/state-routes.ts';
+import { type Access, type Route, type RouteName, rawRoute } from '../route/route.ts';
+import { type LeaderState, leaderRoute, pageRoute, readRoute } from '../route/state-routes.ts';
 import { APPEND_ROUTES, appendingOf } from './appends.ts';
 import { readRows } from './read-rows.ts';
 import { findStream, requireSameStream, streamJson } from './stream-json.ts';
@@ -69,48 +68,45 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
       return streamJson(stream);
     },
   }),
-  rawRoute('PATCH /v1/streams/:name', {
+  changeRoute('PATCH /v1/streams/:name', {
     id: 'changeStream',
     summary: 'Changes the columns of a stream, or how long it keeps rows. Creates the stream if there is none',
     access: { role: 'operate', namespace: 'request', showsMetadata: false },
-    since: SINCE.streams,
     body: optionalBody(streamChangesSchema),
-    answer: 'StreamJson',
     errors: ['NAME_TAKEN', 'BAD_SCHEMA', 'STREAM_SEALED', 'WRONG_STATE'],
     /** Creates the stream if there is none, so that a job can wait for its first row. */
-    async handle(context, request, reply) {
+    prepare(request, context) {
       const { retention: changes, columns: wanted } = parseChanges(request.body);
       const name = nameOf(request);
       const command = { kind: 'set-stream', name, changes, create: true, seal: false } as const;
-      if (wanted.length === 0) return changeStream(context, request, reply, command);
+      if (wanted.length === 0) return (commit) => commit(command);
       // An older leader would answer that there is no such field.
       requireProtocol(context.api, SINCE.columnChanges);
-      return changeBy(context, request, reply, async (commit) => {
+      return async (commit) => {
         const { addColumns } = await import('./add-columns.ts');
         await addColumns(await appendingOf(context), request, {
           ...{ name, wanted },
           commit: (columns) => commit({ ...command, ...(columns !== null && { columns }) }),
         });
-      });
+      };
     },
   }),
-  rawRoute('POST /v1/streams/:name/seal', {
+  changeRoute('POST /v1/streams/:name/seal', {
     id: 'sealStream',
     summary: 'Seals a stream: it gets no more rows, and its jobs can end',
     access: { role: 'submit', namespace: 'request', showsMetadata: false },
-    since: SINCE.streams,
-    answer: 'StreamJson',
     errors: ['NOT_FOUND'],
-    async handle(context, request, reply) {
+    prepare(request) {
       expectNothing(request.body ?? undefined, 'the body');
       const name = nameOf(request);
-      return changeStream(context, request, reply, {
-        kind: 'set-stream',
-        name,
-        changes: {},
-        create: false,
-        seal: true,
-      });
+      return (commit) =>
+        commit({
+          kind: 'set-stream',
+          name,
+          changes: {},
+          create: false,
+          seal: true,
+        });
     },
   }),
   leaderRoute('DELETE /v1/streams/:name', {
@@ -127,69 +123,69 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
       return before;
     },
   }),
-  rawRoute('PUT /v1/streams/:name/readers/:reader', {
+  changeRoute('PUT /v1/streams/:name/readers/:reader', {
     id: 'setReader',
     summary: 'Saves your read position under the name `:reader`. The stream keeps the rows from there on',
     // A reader keeps rows from being dropped.
     access: { role: 'submit', namespace: 'request', showsMetadata: false },
-    since: SINCE.streams,
     headers: ['polaris-stream'],
     body: jsonBody(positionSchema),
-    answer: 'StreamJson',
     errors: ['NOT_FOUND', 'ROWS_DROPPED'],
-    async handle(context, request, reply) {
+    prepare(request, context) {
       const { row: position } = parse(positionSchema, request.body, 'the body');
       const [name, reader] = [nameOf(request), readerOf(request)];
-      return changeBy(context, request, reply, async (commit) => {
+      return async (commit) => {
         if (STREAM_HEADER in request.headers) {
           await readTable(context.api, 'linearizable', (table) =>
             requireSameStream(context, request, findStream(table, name)),
           );
         }
         await commit({ kind: 'set-reader', name, reader, position });
-      });
+      };
     },
   }),
-  rawRoute('DELETE /v1/streams/:name/readers/:reader', {
+  changeRoute('DELETE /v1/streams/:name/readers/:reader', {
     id: 'deleteReader',
     summary: 'Removes a saved read position, so that unread rows may be dropped',
     access: { role: 'submit', namespace: 'request', showsMetadata: false },
-    since: SINCE.streams,
-    answer: 'StreamJson',
     errors: ['NOT_FOUND'],
-    async handle(context, request, reply) {
+    prepare(request) {
       expectNothing(request.body ?? undefined, 'the body');
       const reader = readerOf(request);
-      return changeStream(context, request, reply, {
-        kind: 'set-reader',
-        name: nameOf(request),
-        reader,
-        position: null,
-      });
+      const name = nameOf(request);
+      return (commit) =>
+        commit({
+          kind: 'set-reader',
+          name,
+          reader,
+          position: null,
+        });
     },
   }),
 ];
 
-function changeStream(
-  context: ReadContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
-  command: Change,
-): Promise<FastifyReply> {
-  return changeBy(context, request, reply, (commit) => commit(command));
+interface ChangeDeclaration extends Omit<Operation, 'answer'> {
+  readonly access: Access;
+  /** Validates the request where it arrives, and returns the part that runs on the leader. */
+  prepare(request: FastifyRequest, context: DatasetContext): (commit: LeaderState['change']) => Promise<unknown>;
 }
 
-/** Runs `make` on the leader, and responds with the stream as it is after that. */
-function changeBy(
-  context: ReadContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
-  make: (commit: (command: Change) => Promise<unknown>) => Promise<unknown>,
-): Promise<FastifyReply> {
-  expectNothing(request.query, 'the query');
-  return onLeader(context, { request, reply, write: true }, async () => {
-    await make((command) => change(context.api, command, requesterOf(context, request)));
-    return reply.send(await readTable(context.api, 'local', (table) => streamJson(findStream(table, nameOf(request)))));
+/** Changes a stream, and responds with the stream as it is after that. */
+function changeRoute(name: RouteName, declared: ChangeDeclaration): Route<DatasetContext> {
+  return rawRoute(name, {
+    ...declared,
+    since: SINCE.streams,
+    answer: 'StreamJson',
+    async handle(context, request, reply) {
+      const make = declared.prepare(request, context);
+      expectNothing(request.query, 'the query');
+      return onLeader(context, { request, reply, write: true }, async () => {
+        await make((command) => change(context.api, command, requesterOf(context, request)));
+        return reply.send(
+          await readTable(context.api, 'local', (table) => streamJson(findStream(table, nameOf(request)))),
+        );
+      });
+    },
   });
 }
 

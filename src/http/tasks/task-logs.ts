@@ -5,9 +5,9 @@
 import { z } from 'zod';
 import { ANY_OBJECT } from '../openapi/operation.ts';
 import type { OutputContext } from '../output/output-sources.ts';
-import { expectNothing, parse, SAFE_RULE } from '../request/request-schema.ts';
+import { SAFE_RULE } from '../request/request-schema.ts';
 import { jsonBody } from '../route/body.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route } from '../route/route.ts';
 import { checkWithin, leaseOf } from './task-tables.ts';
 
 /** Lines of one request; each may have more within its text. */
@@ -32,16 +32,14 @@ const logsSchema = z.strictObject({
 });
 
 export const TASK_LOGS_ROUTES: readonly Route<OutputContext>[] = [
-  rawRoute('POST /v1/tasks/:epoch/logs', {
+  checkedRoute('POST /v1/tasks/:epoch/logs', {
     id: 'storeLogs',
     summary: 'Stores lines that a task printed',
     access: { role: 'worker', namespace: 'request', showsMetadata: false },
     body: jsonBody(logsSchema),
     answer: { 200: ANY_OBJECT },
     errors: ['STALE_EPOCH'],
-    async handle(context, request, reply) {
-      expectNothing(request.query, 'the query');
-      const { lines, ended } = parse(logsSchema, request.body, 'the body');
+    async handle({ context, request, reply, body: { lines, ended } }) {
       const lease = await leaseOf(context, request);
       const { output } = context;
       const { job, epoch, worker, attempts = 0 } = lease;

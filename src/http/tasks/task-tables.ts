@@ -29,12 +29,12 @@ import { ref } from '../openapi/schema.ts';
 import type { HttpContext } from '../request/context.ts';
 import { onLeader, readAtLeader } from '../request/forward.ts';
 import { readTable } from '../request/node-calls.ts';
-import { expectNothing, parse } from '../request/request-schema.ts';
+import { parse } from '../request/request-schema.ts';
 import { tokenOf } from '../request/requester.ts';
 import { sendBytes } from '../request/send-bytes.ts';
 import { pathText } from '../request/state-reads.ts';
 import { perNamespace } from '../route/per-namespace.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route, rawRoute } from '../route/route.ts';
 import { type InputQuery, inputQuery, outputQuery, parseEpoch } from './task-schema.ts';
 
 /** Uploads of one task to one node at the same time: a runner sends one after the other, but a retry may overlap. */
@@ -44,14 +44,13 @@ export const RUNNER_UPLOADS_MAX = 4;
 const uploadsOf = perNamespace(() => new Map<Epoch, number>());
 
 export const TASK_DATA_ROUTES: readonly Route<DatasetContext>[] = [
-  rawRoute('GET /v1/tasks/:epoch', {
+  checkedRoute('GET /v1/tasks/:epoch', {
     id: 'getTask',
     summary: 'Returns a task, unless its lease has ended',
     access: { role: 'worker', namespace: 'request', showsMetadata: false },
     answer: 'LeaseJson',
     errors: ['STALE_EPOCH'],
-    async handle(context, request, reply) {
-      expectNothing(request.query, 'the query');
+    async handle({ context, request, reply }) {
       const epoch = epochOf(request);
       return onLeader(context, { request, reply, write: false }, async () =>
         reply.send(await readTable(context.api, 'linearizable', (table) => leaseJson(table, epoch, request))),

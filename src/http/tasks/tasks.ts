@@ -125,32 +125,28 @@ function reportRoute(kind: ReportKind, summary: string): Route<TaskContext> {
     body: jsonBody<unknown>(aloneSchemas[kind]),
     answer: 'RunnerJson',
     errors: ['STALE_EPOCH', 'SESSION_ENDED'],
-    handle: (context, request, reply) => report(context, kind, request, reply),
-  });
-}
-
-async function report(
-  context: TaskContext,
-  kind: ReportKind,
-  request: FastifyRequest,
-  reply: FastifyReply,
-): Promise<FastifyReply> {
-  expectNothing(request.query, 'the query');
-  const question = { ...parseReport(kind, pathText(request, 'epoch'), request.body), token: tokenOf(request) };
-  nameLeader(context, reply);
-  return onLeader(
-    context,
-    { request, reply, write: true, redirects: redirectsOf(request, reply), body: request.body as Json },
-    async () => {
-      const checked = await checkTickets(context, question);
-      const watch = (leave: () => void) => whenGone(reply, leave);
-      return answer(
-        context,
+    async handle(context, request, reply) {
+      expectNothing(request.query, 'the query');
+      const question = { ...parseReport(kind, pathText(request, 'epoch'), request.body), token: tokenOf(request) };
+      nameLeader(context, reply);
+      const forward = {
+        request,
         reply,
-        await callForRunner((done) => context.api.runner(checked, done), { waitMs: 0, watch }),
-      );
+        write: true,
+        redirects: redirectsOf(request, reply),
+        body: request.body as Json,
+      };
+      return onLeader(context, forward, async () => {
+        const checked = await checkTickets(context, question);
+        const watch = (leave: () => void) => whenGone(reply, leave);
+        return answer(
+          context,
+          reply,
+          await callForRunner((done) => context.api.runner(checked, done), { waitMs: 0, watch }),
+        );
+      });
     },
-  );
+  });
 }
 
 /** A runner that knows this address can spare the cluster the forwarding, which costs as much as the request itself. */

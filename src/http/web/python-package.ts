@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { PACKAGE_DIR, packageVersion } from '../../base/package.ts';
 import { expectNothing } from '../request/request-schema.ts';
-import { type Route, unlistedRoute } from '../route/route.ts';
+import { PUBLIC, type Route, unlistedRoute } from '../route/route.ts';
 
 export const PYTHON_DIR = join(PACKAGE_DIR, 'src/client/python');
 const FILE = /^[\w./-]+\.(py|toml|typed)$/;
@@ -17,7 +17,7 @@ const BLOCK_BYTES = 512;
 
 export const PYTHON_ROUTES: readonly Route<unknown>[] = [
   unlistedRoute('GET /python.tar.gz', {
-    access: { role: 'none', namespace: 'all', showsMetadata: false },
+    access: PUBLIC,
     async handle(_context, request, reply) {
       expectNothing(request.query, 'the query');
       // Some 10 kB that are asked for once per machine.

@@ -11,7 +11,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { PolarisError } from '../../base/errors.ts';
 import { builtPath } from '../../base/package.ts';
 import { pathText } from '../request/state-reads.ts';
-import { type Route, unlistedRoute } from '../route/route.ts';
+import { PUBLIC, type Route, unlistedRoute } from '../route/route.ts';
 
 const PAGE = 'page.html';
 const TYPES: ReadonlyMap<string, string> = new Map([
@@ -47,11 +47,11 @@ interface WebFile {
 
 export const WEB_ROUTES: readonly Route<unknown>[] = [
   unlistedRoute('GET /', {
-    access: { role: 'none', namespace: 'all', showsMetadata: false },
+    access: PUBLIC,
     handle: (_context, request, reply) => answer(PAGE, request, reply),
   }),
   unlistedRoute('GET /web/:file', {
-    access: { role: 'none', namespace: 'all', showsMetadata: false },
+    access: PUBLIC,
     handle: (_context, request, reply) => answer(pathText(request, 'file'), request, reply),
   }),
 ];
