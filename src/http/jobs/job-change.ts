@@ -1,26 +1,47 @@
 /**
- * Checks all parts of a change of a job, before any of them is committed.
+ * Checks all parts of a change of a job, before any of them is committed: its metadata, its settings or its code.
+ *
+ * Invariant: the requester could have submitted the changed job. A bad value would fail all its tasks.
  */
 import type { FastifyRequest } from 'fastify';
+import { PolarisError } from '../../base/errors.ts';
 import { SINCE } from '../../base/protocol.ts';
-import type { JobId } from '../../base/types.ts';
+import type { JobId, Json } from '../../base/types.ts';
+import type { CodeReferenceJson } from '../../protocol/api/code.ts';
 import type { Change } from '../../state/commands/table.ts';
+import type { StampedCode } from '../../state/model/job-code.ts';
+import { canonicalJson } from '../../state/model/job-spec.ts';
+import { traitsOf } from '../../state/model/job-traits.ts';
+import type { JobTypeInfo } from '../../state/model/job-type.ts';
+import type { JobSpec, Settings } from '../../state/model/job-types.ts';
+import { fillOptions, settingsOf } from '../../state/model/options.ts';
+import { exclusionOf } from '../../state/model/requirements.ts';
 import { withFields } from '../../state/model/spec-changes.ts';
+import { clipText } from '../../state/model/text.ts';
+import { checkJobChange } from '../access/job-types.ts';
+import { checkMasterRuns, findCode, proposeWithCode, typeOfCode } from '../code/sent-code.ts';
 import type { HttpContext } from '../request/context.ts';
 import { findJob } from '../request/find-job.ts';
-import { readTable } from '../request/node-calls.ts';
-import type { parseChanges } from './control-schema.ts';
+import { readTable, requireProtocol } from '../request/node-calls.ts';
+import type { JsonObject } from '../request/request-schema.ts';
+import { tokenOf } from '../request/requester.ts';
+import { newestFeature, rulesOf } from './bundled/bundled-rules.ts';
+import { CHANGEABLE_OPTIONS, type JobChanges } from './control-schema.ts';
 import { checkRowRate } from './job-rows.ts';
-import { checkedChange } from './metadata-change.ts';
 import { placedPauseOf } from './pause-place.ts';
-import { checkSettings } from './settings-change.ts';
+import { checkForType, checkFunction, checkMemory } from './type-check.ts';
+
+/** An error shows so many characters of a field's name. */
+const SHOWN_LENGTH_MAX = 64;
+/** A name has at most so many steps below its field. A longer name is refused like an unknown one. */
+const PATH_STEPS = 8;
 
 /** This runs on the leader. Returns one command, or one for each part while a voter has an older version. */
 export async function changesOf(
   context: HttpContext,
   request: FastifyRequest,
   id: JobId,
-  given: ReturnType<typeof parseChanges>,
+  given: JobChanges,
 ): Promise<readonly Change[]> {
   const { api } = context;
   const metadata = given.metadata && (await checkedChange(context, request, id, given.metadata));
@@ -43,4 +64,148 @@ export async function changesOf(
   if (parts.length < 2 || api.refusalBefore(SINCE.wholeChanges) !== null) return parts;
   const ofSpec = { ...(metadata && { metadata }), ...(settings && { settings }) };
   return [{ kind: 'change-job', id, ...ofSpec, ...(controls && { controls }), ...(annotations && { annotations }) }];
+}
+
+/** This runs on the leader. @throws PolarisError JOB_NOT_FOUND, FORBIDDEN, BAD_OPTION, BAD_METADATA, METADATA_TOO_LARGE */
+async function checkedChange(
+  context: HttpContext,
+  request: FastifyRequest,
+  id: JobId,
+  given: JsonObject,
+): Promise<Pick<Change<'set-metadata'>, 'fields' | 'workerProtocol'>> {
+  const { api, planner } = context;
+  const { spec, type } = await changedJob(context, request, id);
+  const { name, namespace, code, options } = spec;
+  const token = tokenOf(request);
+  const settable = type?.settable ?? [];
+  const changes = withWholeFields(given, JSON.parse(spec.metadata), settable);
+  const fixed = Object.keys(changes).find((field) => !settable.includes(field));
+  if (fixed !== undefined) {
+    const others = [...CHANGEABLE_OPTIONS, ...settable].join(', ');
+    const hint = type === undefined ? `; the leader does not have the job type "${name}"` : '';
+    const shown = clipText(fixed, SHOWN_LENGTH_MAX);
+    throw new PolarisError('BAD_OPTION', `${shown} cannot change after the submit; ${others} can${hint}`);
+  }
+  const fields = canonicalJson(changes);
+  const changed = withFields(spec, fields);
+  // A new field may need a right that the job did not.
+  if (token !== undefined) checkJobChange(token, changed, api);
+  const metadata = withoutPlannedFields(changed, settable);
+  await checkForType(type, { ...options, name, metadata });
+  checkFunction(code, metadata, options);
+  const since = rulesOf(type).checkChange?.(JSON.parse(spec.metadata), metadata) ?? null;
+  requireProtocol(api, since);
+  if (type?.overseen === true) {
+    if (code !== undefined) checkMasterRuns(api, type);
+    const job = { job: id, name, namespace, metadata: changed.metadata, memoryMb: options.memoryMb };
+    const change = { before: spec.metadata, delivery: options.delivery, start: spec.start, end: spec.end };
+    await planner?.validate({ ...job, change, ...(code && { code }) });
+  }
+  const workerProtocol = Math.max(since ?? 0, newestFeature(type, metadata) ?? 0) || null;
+  return { fields, workerProtocol };
+}
+
+/** Returns a job and its type, if the requester could have submitted it. @throws PolarisError JOB_NOT_FOUND, FORBIDDEN */
+async function changedJob(
+  context: HttpContext,
+  request: FastifyRequest,
+  id: JobId,
+): Promise<{ readonly spec: JobSpec; readonly type: JobTypeInfo | undefined }> {
+  const { api } = context;
+  const spec = await readTable(api, 'local', (table) => findJob(table, id).spec);
+  const { name, code } = spec;
+  const token = tokenOf(request);
+  if (token !== undefined) checkJobChange(token, spec, api);
+  // The leader's Master must not see a job that excludes its code.
+  const installed = api.types.find((candidate) => candidate.name === name && exclusionOf(spec, candidate) === null);
+  return { spec, type: (code && (await typeOfCode(context, code, name))) ?? installed };
+}
+
+/** A name such as `spend.tokens` changes that part of its field, and keeps the rest. */
+function withWholeFields(given: JsonObject, present: JsonObject, settable: readonly string[]): JsonObject {
+  let changes: JsonObject = {};
+  for (const [name, value] of Object.entries(given)) {
+    const [field = '', ...path] = name.split('.');
+    const isPart = !settable.includes(name) && settable.includes(field) && path.length <= PATH_STEPS;
+    const before = Object.hasOwn(changes, field) ? changes[field] : present[field];
+    changes = { ...changes, ...(isPart ? { [field]: withPart(before, path, value) } : { [name]: value }) };
+  }
+  return changes;
+}
+
+/** Null removes the part. */
+function withPart(whole: Json | undefined, [step, ...rest]: readonly string[], value: Json): Json {
+  if (step === undefined) return value;
+  if (Array.isArray(whole)) throw new PolarisError('BAD_OPTION', 'a list can only change as a whole');
+  const parts = new Map(Object.entries(typeof whole === 'object' ? (whole ?? {}) : {}));
+  const part = withPart(parts.get(step), rest, value);
+  if (part === null) parts.delete(step);
+  else parts.set(step, part);
+  return Object.fromEntries(parts);
+}
+
+/** What a submit with the present values of the settable fields would have said. */
+function withoutPlannedFields({ metadata, submittedMetadata }: JobSpec, settable: readonly string[]): JsonObject {
+  const present: JsonObject = JSON.parse(metadata);
+  const submitted = Object.entries<JsonObject[string]>(JSON.parse(submittedMetadata ?? metadata));
+  return Object.fromEntries([
+    ...submitted.filter(([field]) => !settable.includes(field)),
+    ...Object.entries(present).filter(([field]) => settable.includes(field)),
+  ]);
+}
+
+/** This runs on the leader. @param fields of the metadata that change with them @throws PolarisError JOB_NOT_FOUND, FORBIDDEN, BAD_OPTION */
+async function checkSettings(
+  context: HttpContext,
+  request: FastifyRequest,
+  id: JobId,
+  changes: Partial<Settings>,
+  fields?: string,
+): Promise<void> {
+  const { spec: present, type } = await changedJob(context, request, id);
+  const spec = fields === undefined ? present : withFields(present, fields);
+  // The owner of a partition gets the settings only once.
+  if (spec.partitions !== undefined) {
+    throw new PolarisError('BAD_OPTION', `${Object.keys(changes).join(', ')} cannot change in a job with partitions`);
+  }
+  const settings: Settings = fillOptions({ ...settingsOf(spec.options), ...changes });
+  checkMemory(type, { name: spec.name, memoryMb: settings.memoryMb });
+  checkFunction(spec.code, JSON.parse(spec.metadata), settings);
+  checkChunkEdges(spec, settings);
+}
+
+/** A chunk ends at the edge of its task or window, and its idempotency key names its edges. */
+function checkChunkEdges(spec: JobSpec, settings: Settings): void {
+  const { sendsRequests, callPoints } = traitsOf(spec);
+  const moved = (['taskSize', 'commitEvery'] as const).find((name) => settings[name] !== spec.options[name]);
+  if (!sendsRequests || callPoints === 1 || moved === undefined) return;
+  throw new PolarisError('BAD_OPTION', `${moved} cannot change, since the idempotency keys of the chunks depend on it`);
+}
+
+/**
+ * On the leader: calls `commit` with the field `code` of a command, which is absent without a reference.
+ *
+ * @throws PolarisError FORBIDDEN, BAD_METADATA, BAD_OPTION; as `findCode`
+ */
+export async function commitWithCode(
+  context: HttpContext,
+  request: FastifyRequest,
+  { id, reference }: { readonly id: JobId; readonly reference: CodeReferenceJson | undefined },
+  commit: (field: { readonly code?: StampedCode }) => Promise<unknown>,
+): Promise<unknown> {
+  if (reference === undefined) return commit({});
+  const spec = await readTable(context.api, 'linearizable', (table) => findJob(table, id).spec);
+  const { name, options } = spec;
+  if (spec.code === undefined) {
+    throw new PolarisError('BAD_CODE', `job ${id} was submitted without code, and runs the installed type "${name}"`);
+  }
+  const token = tokenOf(request);
+  if (token !== undefined) checkJobChange(token, spec, context.api);
+  const sent = await findCode(context, reference, name);
+  if (sent.type !== undefined) {
+    const metadata = withoutPlannedFields(spec, sent.type.settable ?? []);
+    await checkForType(sent.type, { ...options, name, metadata });
+    checkFunction(sent.code, metadata, options);
+  }
+  return proposeWithCode(context, sent, (stamp) => commit({ code: { ...sent.code, stamp } }));
 }
