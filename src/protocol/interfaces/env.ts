@@ -224,8 +224,7 @@ export interface MasterCall {
 }
 
 /** Asks a Master what the sink of a job with this range holds. */
-export interface SinkQuestion extends Range, Pick<MasterCall, 'name' | 'namespace' | 'code' | 'metadata' | 'memoryMb'> {
-  readonly job: JobId;
+export interface SinkQuestion extends Range, MasterJob {
   /** Whether the answer confirms the job. Otherwise only its count is used. */
   readonly isFinal: boolean;
 }
@@ -242,12 +241,8 @@ export type Inspection =
   | { readonly kind: 'failed'; readonly isOutage: boolean; readonly error: string };
 
 /** A job, as far as a call of its Master needs it. */
-export interface MasterJob extends Pick<MasterCall, 'namespace' | 'code'> {
+export interface MasterJob extends Omit<MasterCall, 'kind' | 'report'> {
   readonly job: JobId;
-  readonly name: string;
-  /** Canonical JSON of an object. */
-  readonly metadata: string;
-  readonly memoryMb: number | null;
 }
 
 export interface PreflightOrder extends MasterJob {
@@ -288,12 +283,7 @@ export type StartResult =
   | { readonly kind: 'failed'; readonly error: string };
 
 /** Outputs for a Master to collect. */
-export interface CollectOrder extends Pick<MasterCall, 'namespace' | 'code'> {
-  readonly job: JobId;
-  readonly name: string;
-  /** Canonical JSON of an object. */
-  readonly metadata: string;
-  readonly memoryMb: number | null;
+export interface CollectOrder extends MasterJob {
   /** The Master has this epoch, and its older instances are fenced off. */
   readonly epoch: LogIndex;
   /** The state after all previously collected outputs. */

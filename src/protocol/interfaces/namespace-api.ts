@@ -9,36 +9,17 @@ import { assert } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { ID_LENGTH_MAX } from '../../base/limits.ts';
 import { runnerId } from '../../base/runner-id.ts';
-import type { Address, InstanceId, JobId, LogIndex, NodeId, Range } from '../../base/types.ts';
+import type { Address, InstanceId, JobId, NodeId } from '../../base/types.ts';
 import type { Scope } from '../../state/commands/row.ts';
 import { type Change, COMMANDS } from '../../state/commands/table.ts';
-import type { Annotations } from '../../state/model/annotations.ts';
-import type { HookRight } from '../../state/model/hook-rights.ts';
-import type { BrokenType, JobTypeInfo } from '../../state/model/job-type.ts';
-import type { JobSpec, ScheduleSpec } from '../../state/model/job-types.ts';
-import type { AppendOutcome, Outcome } from '../../state/model/outcomes.ts';
+import type { Outcome } from '../../state/model/outcomes.ts';
 import type { Requester } from '../../state/model/requester.ts';
-import type { ReusedRows } from '../../state/model/reuse.ts';
-import type { AppendGroup } from '../../state/model/stream-types.ts';
-import type { JobView, StateView } from '../../state/model/views.ts';
+import type { StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE, namespaceOfWorker, qualified, servesNamespace } from '../../state/namespaces/namespace.ts';
 import { NamespaceView } from '../../state/namespaces/namespace-view.ts';
 import { evictedText } from '../../state/registries/ended-jobs.ts';
 import type { ClusterStatus } from '../api/cluster.ts';
-import type { RunnerAnswer, RunnerRequest } from '../api/runner-api.ts';
-import type { Admission } from '../wire/messages.ts';
-import type {
-  Consistency,
-  Done,
-  JobPace,
-  LimitUse,
-  MemberRequest,
-  NodeApi,
-  NoticeFailure,
-  RunnerDemand,
-  ScheduleError,
-  WorkerStatus,
-} from './node-api.ts';
+import type { Consistency, Done, NodeApi, WorkerStatus } from './node-api.ts';
 
 export class NamespaceApi implements NodeApi {
   readonly #all: NodeApi;
@@ -55,17 +36,10 @@ export class NamespaceApi implements NodeApi {
     this.#all.read(consistency, (table) => look(new NamespaceView(table, this.#namespace)), done);
   }
 
-  submit(
-    spec: JobSpec,
-    done: Done<Extract<Outcome, { kind: 'created' | 'exists' }>>,
-    by?: Requester,
-    annotations?: Annotations,
-    codeStamp?: LogIndex,
-    reused?: ReusedRows,
-  ): void {
+  readonly submit: NodeApi['submit'] = (spec, ...rest) => {
     assert(spec.namespace === this.#namespace, 'a job is submitted to the namespace of its client');
-    this.#all.submit(spec, done, by, annotations, codeStamp, reused);
-  }
+    this.#all.submit(spec, ...rest);
+  };
 
   change(change: Change, done: Done<Outcome>, by?: Requester): void {
     const scope: Scope = COMMANDS[change.kind].scope;
@@ -79,37 +53,33 @@ export class NamespaceApi implements NodeApi {
     this.#all.change({ ...change, [scope.name]: qualified(this.#namespace, name) }, named, by);
   }
 
-  inspectSink(id: JobId, done: Done<readonly Range[]>, by?: Requester): void {
+  readonly inspectSink: NodeApi['inspectSink'] = (id, done, by) =>
     this.#ofJob(id, done, () => this.#all.inspectSink(id, done, by));
-  }
 
-  putSchedule(schedule: ScheduleSpec, done: Done<void>, by?: Requester, codeStamp?: LogIndex): void {
-    this.#all.putSchedule({ ...schedule, key: qualified(this.#namespace, schedule.key) }, done, by, codeStamp);
-  }
+  readonly putSchedule: NodeApi['putSchedule'] = (schedule, ...rest) =>
+    this.#all.putSchedule({ ...schedule, key: qualified(this.#namespace, schedule.key) }, ...rest);
 
-  appendRows(group: AppendGroup, done: Done<readonly AppendOutcome[]>): void {
+  readonly appendRows: NodeApi['appendRows'] = (group, done) =>
     this.#all.appendRows({ ...group, stream: qualified(this.#namespace, group.stream) }, done);
-  }
 
-  runner(request: RunnerRequest, done: Done<RunnerAnswer>): () => void {
+  readonly runner: NodeApi['runner'] = (request, done) => {
     const worker = this.#runnerId(request.worker);
     if (worker.length <= ID_LENGTH_MAX) return this.#all.runner({ ...request, worker }, done);
     const detail = `the runner's name is too long for its namespace: ${worker} may have ${ID_LENGTH_MAX} characters`;
     done({ ok: false, error: new PolarisError('BAD_REQUEST', detail) });
     return () => {};
-  }
+  };
 
-  demand(request: RunnerDemand, done: Done<Admission>): () => void {
-    return this.#all.demand({ ...request, worker: this.#runnerId(request.worker) }, done);
-  }
+  readonly demand: NodeApi['demand'] = (request, done) =>
+    this.#all.demand({ ...request, worker: this.#runnerId(request.worker) }, done);
 
   #runnerId(plain: NodeId): NodeId {
     return runnerId(qualified(this.#namespace, plain.slice(runnerId('').length)));
   }
 
-  limitUse(name: string): LimitUse | null {
-    return this.#all.limitUse(qualified(this.#namespace, name));
-  }
+  readonly limitUse: NodeApi['limitUse'] = (name) => this.#all.limitUse(qualified(this.#namespace, name));
+
+  readonly scheduleError: NodeApi['scheduleError'] = (key) => this.#all.scheduleError(qualified(this.#namespace, key));
 
   status(): ClusterStatus {
     const status = this.#all.status();
@@ -172,11 +142,11 @@ export class NamespaceApi implements NodeApi {
     return this.#all.instanceId;
   }
 
-  get types(): readonly JobTypeInfo[] {
+  get types(): NodeApi['types'] {
     return this.#all.types;
   }
 
-  get brokenTypes(): readonly BrokenType[] {
+  get brokenTypes(): NodeApi['brokenTypes'] {
     return this.#all.brokenTypes;
   }
 
@@ -184,57 +154,19 @@ export class NamespaceApi implements NodeApi {
     return this.#all.takesCode === true;
   }
 
-  leads(): boolean {
-    return this.#all.leads();
-  }
+  readonly leads: NodeApi['leads'] = () => this.#all.leads();
+  readonly time: NodeApi['time'] = () => this.#all.time();
+  readonly leaderAddress: NodeApi['leaderAddress'] = () => this.#all.leaderAddress();
+  readonly awaitLeader: NodeApi['awaitLeader'] = (waitMs, done) => this.#all.awaitLeader(waitMs, done);
+  readonly changeMembers: NodeApi['changeMembers'] = (request, done, by) => this.#all.changeMembers(request, done, by);
+  readonly backup: NodeApi['backup'] = (done, by) => this.#all.backup(done, by);
+  readonly refusalBefore: NodeApi['refusalBefore'] = (version) => this.#all.refusalBefore(version);
+  readonly pace: NodeApi['pace'] = (job) => this.#all.pace(job);
+  readonly isHeld: NodeApi['isHeld'] = (job) => this.#all.isHeld(job);
+  readonly blockedReason: NodeApi['blockedReason'] = (id, rights) => this.#all.blockedReason(id, rights);
+  readonly noticeFailure: NodeApi['noticeFailure'] = (id, rights) => this.#all.noticeFailure(id, rights);
 
-  time(): number {
-    return this.#all.time();
-  }
-
-  leaderAddress(): Address | null {
-    return this.#all.leaderAddress();
-  }
-
-  awaitLeader(waitMs: number, done: (found: boolean) => void): void {
-    this.#all.awaitLeader(waitMs, done);
-  }
-
-  changeMembers(request: MemberRequest, done: Done<void>, by?: Requester): void {
-    this.#all.changeMembers(request, done, by);
-  }
-
-  backup(done: Done<Uint8Array>, by?: Requester): void {
-    this.#all.backup(done, by);
-  }
-
-  refusalBefore(version: number): PolarisError | null {
-    return this.#all.refusalBefore(version);
-  }
-
-  pace(job: JobView): JobPace | null {
-    return this.#all.pace(job);
-  }
-
-  isHeld(job: JobView): boolean {
-    return this.#all.isHeld(job);
-  }
-
-  blockedReason(id: JobId, rights?: readonly HookRight[]): string | null {
-    return this.#all.blockedReason(id, rights);
-  }
-
-  noticeFailure(id: JobId, rights?: readonly HookRight[]): NoticeFailure | null {
-    return this.#all.noticeFailure(id, rights);
-  }
-
-  scheduleError(key: string): ScheduleError | null {
-    return this.#all.scheduleError(qualified(this.#namespace, key));
-  }
-
-  readiness(): readonly { readonly name: string; readonly ok: boolean }[] {
-    return this.#all.readiness();
-  }
+  readonly readiness: NodeApi['readiness'] = () => this.#all.readiness();
 }
 
 function textOf(change: Change, field: string): string {

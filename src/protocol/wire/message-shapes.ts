@@ -63,18 +63,21 @@ import { isTolerance } from '../../state/model/options.ts';
 import type { Slice } from '../../state/model/stream-types.ts';
 import { clipText } from '../../state/model/text.ts';
 import { CHUNKS_MAX } from '../../state/streams/stream-registry.ts';
-import type {
-  Hello,
-  LeaseOffer,
-  Place,
-  Refusal,
-  ReportResult,
-  TaskOrder,
-  TaskReport,
-  WireMessage,
-  WorkerTypes,
+import {
+  type Admission,
+  CALLS_WAITING_MAX,
+  type ChangedTask,
+  type Demand,
+  type Hello,
+  type LeaseOffer,
+  type Place,
+  type Refusal,
+  type ReportResult,
+  type TaskOrder,
+  type TaskReport,
+  type WireMessage,
+  type WorkerTypes,
 } from './messages.ts';
-import { type Admission, CALLS_WAITING_MAX, type ChangedTask, type Demand } from './messages.ts';
 import { partitionMessages } from './partition-messages.ts';
 
 /** The first frames of a connection have numbers of their own. */
@@ -216,9 +219,9 @@ const ofTask: Fields<Omit<TaskOrder, keyof typeof ofJob>> = {
   reportGapMs: since(SINCE.movingWindows, optional(natural), undefined),
 };
 
-/** Before version 2, each order had all its fields. */
-const singleOrders = list(
-  struct<TaskOrder>({
+/** In version 1, each order had all its fields. */
+const singleOrders: Shape<readonly TaskOrder[]> = list(
+  struct({
     epoch: ofTask.epoch,
     job: ofJob.job,
     name: ofJob.name,
@@ -231,27 +234,6 @@ const singleOrders = list(
     attempts: ofTask.attempts,
     input: ofJob.input,
     checkpoint: ofTask.checkpoint,
-    pointsMax: since(SINCE.taskBudgets, ofTask.pointsMax, undefined),
-    traceparent: since(SINCE.traces, ofJob.traceparent, undefined),
-    points: ofTask.points,
-    slices: ofTask.slices,
-    partitions: ofTask.partitions,
-    routing: ofTask.routing,
-    columns: ofTask.columns,
-    services: ofTask.services,
-    namespace: ofJob.namespace,
-    width,
-    sharesSlot,
-    code,
-    metered: ofTask.metered,
-    keptKeys: ofTask.keptKeys,
-    mayOvertake: lateBit,
-    sharedCalls: ofTask.sharedCalls,
-    keepsKinds: ofTask.keepsKinds,
-    hasDoneGaps: ofTask.hasDoneGaps,
-    hasConsecutiveChunks: ofTask.hasConsecutiveChunks,
-    isClaiming: ofTask.isClaiming,
-    reportGapMs: ofTask.reportGapMs,
   }),
   limits.ORDERS_PER_MESSAGE_MAX,
 );

@@ -55,11 +55,9 @@ export function createPeers(options: PeersOptions): Peers {
 
 class WebSocketPeers implements Peers, ConnectionEvents {
   readonly #log: Logger;
-  readonly #prng: Prng;
-  readonly #address: Address;
+  readonly #options: PeersOptions;
   readonly #rejectUpgrade: (socket: Duplex, error: PolarisError) => void;
   readonly #tls: PeerTransport | null;
-  readonly #onlyFrom: WeakSet<object> | undefined;
   readonly #acceptor = new WebSocketServer({ ...SOCKET_OPTIONS, noServer: true, clientTracking: false });
   readonly #diallers = new Map<Address, Dialler>();
   /** All connections that have not ended, in any state. */
@@ -82,11 +80,9 @@ class WebSocketPeers implements Peers, ConnectionEvents {
 
   constructor(options: PeersOptions) {
     this.#log = options.log;
-    this.#prng = options.prng;
-    this.#address = options.address;
+    this.#options = options;
     this.#rejectUpgrade = options.rejectUpgrade ?? rejectUpgrade;
     this.#tls = options.tls ?? null;
-    this.#onlyFrom = options.onlyFrom;
     this.#acceptor.on('wsClientError', (error, socket) => {
       this.#rejectUpgrade(
         socket,
@@ -110,10 +106,10 @@ class WebSocketPeers implements Peers, ConnectionEvents {
   }
 
   dial(address: Address): void {
-    if (this.#closed || address === this.#address || this.#diallers.has(address)) return;
+    if (this.#closed || address === this.#options.address || this.#diallers.has(address)) return;
     const opened = (webSocket: WebSocket, socket: Socket) =>
       this.#adopt('dialled', 'control', address, webSocket, socket);
-    const dialler = new Dialler({ address, prng: this.#prng, tls: this.#tls, opened });
+    const dialler = new Dialler({ address, prng: this.#options.prng, tls: this.#tls, opened });
     this.#diallers.set(address, dialler);
     if (this.#handler !== null) dialler.start();
   }
@@ -178,9 +174,7 @@ class WebSocketPeers implements Peers, ConnectionEvents {
     });
   }
 
-  sameHost(address: Address): boolean {
-    return sameHost(address);
-  }
+  readonly sameHost = sameHost;
 
   async close(): Promise<void> {
     if (this.#closed) return;
@@ -298,7 +292,7 @@ class WebSocketPeers implements Peers, ConnectionEvents {
   readonly #upgrade = (request: IncomingMessage, socket: Duplex, head: Buffer): void => {
     const path = request.url?.split('?', 1)[0];
     const channel = request.url === BULK_PATH ? 'bulk' : 'control';
-    if (path !== RAFT_PATH || this.#onlyFrom?.has(socket) === false)
+    if (path !== RAFT_PATH || this.#options.onlyFrom?.has(socket) === false)
       return this.#rejectUpgrade(socket, new PolarisError('NOT_FOUND', 'there is no WebSocket at this path'));
     // Only browsers send an origin, and no web page may connect.
     if (request.headers.origin !== undefined) return this.#rejectUpgrade(socket, new PolarisError('FOREIGN_ORIGIN'));
