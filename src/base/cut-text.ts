@@ -32,3 +32,9 @@ export function decodeCut(bytes: Uint8Array): string {
 function splitsPair(text: string, at: number): boolean {
   return (text.codePointAt(at - 1) ?? 0) > 0xffff;
 }
+
+/** Lists the first names and counts the others, as in `a, b and 3 more`. */
+export function abridgedList(names: readonly string[], countMax: number): string {
+  const more = names.length - countMax;
+  return names.slice(0, countMax).join(', ') + (more > 0 ? ` and ${more} more` : '');
+}

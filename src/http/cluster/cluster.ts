@@ -80,7 +80,9 @@ export const HEALTH_ROUTES: readonly Route<HttpContext>[] = [
       }
       const isReady = checks.every((check) => check.ok);
       const verbose = (request.query as { verbose?: string }).verbose !== undefined;
-      const lines = checks.map((check) => (check.ok ? `[+]${check.name} ok` : failedLine(check)));
+      const lines = checks.map(({ name, ok, reason }) =>
+        ok ? `[+]${name} ok` : `[-]${name} failed${reason ? `: ${reason}` : ''}`,
+      );
       const text = isReady && !verbose ? 'ok' : [...lines, `readyz check ${isReady ? 'passed' : 'failed'}`].join('\n');
       return reply
         .code(isReady ? 200 : 503)
@@ -94,8 +96,4 @@ interface ReadinessCheck {
   readonly name: string;
   readonly ok: boolean;
   readonly reason?: string | null;
-}
-
-function failedLine({ name, reason }: ReadinessCheck): string {
-  return `[-]${name} failed${reason ? `: ${reason}` : ''}`;
 }

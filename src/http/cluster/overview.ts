@@ -83,7 +83,7 @@ function countJobs(
   now: number,
 ): Pick<OverviewJson, 'jobs'> & { readonly examined: readonly JobView[] } {
   const jobs = { pending: 0, running: 0, paused: 0, done: 0, failed: 0, cancelled: 0 };
-  const examined = { pending: 0, running: 0, paused: 0, done: 0, failed: 0, cancelled: 0 };
+  const examined = { ...jobs };
   const found: JobView[] = [];
   for (const job of table.newestJobs(null)) {
     const { state } = job;

@@ -59,22 +59,26 @@ export function workerLook({ api, live }: HttpContext, table: StateView): (worke
   const statuses = new Map<string, WorkerStatus>(api.workers()?.map((status) => [status.id, status]));
   const now = logTime(api, table);
   const aside = asideJobs(table, api.time(), live?.history);
-  return ({ id, address, slots, epochs, offers, labels }) => ({
-    id,
-    address,
-    slots,
-    busy: epochs.length,
-    ...ownedBy(statuses.get(id)),
-    draining: statuses.get(id)?.draining ?? null,
-    jobTypes: offers.map(({ name }) => name).filter((name) => !isSentType(name)),
-    ...installedVersions({ id, offers }),
-    takesCode: takesCode({ id, offers }),
-    labels,
-    brokenTypes: statuses.get(id)?.types?.broken ?? null,
-    pointsPerSecond: live?.history.worker(id, now)?.pointsPerSecond ?? null,
-    failedAttempts: live?.history.worker(id, now)?.failedAttempts ?? null,
-    ...(aside.has(id) && { asideFor: aside.get(id) ?? [] }),
-  });
+  return ({ id, address, slots, epochs, offers, labels }) => {
+    const { partitions = 0, draining = null, types } = statuses.get(id) ?? {};
+    const { pointsPerSecond = null, failedAttempts = null } = live?.history.worker(id, now) ?? {};
+    return {
+      id,
+      address,
+      slots,
+      busy: epochs.length,
+      ...(partitions > 0 && { partitions }),
+      draining,
+      jobTypes: offers.map(({ name }) => name).filter((name) => !isSentType(name)),
+      ...installedVersions({ id, offers }),
+      takesCode: takesCode({ id, offers }),
+      labels,
+      brokenTypes: types?.broken ?? null,
+      pointsPerSecond,
+      failedAttempts,
+      ...(aside.has(id) && { asideFor: aside.get(id) ?? [] }),
+    };
+  };
 }
 
 /** A short job has ended before anybody looks, and the worker is most likely still broken unless it was restarted or has succeeded since. */
@@ -95,9 +99,4 @@ function asideJobs(table: StateView, now: number, history?: JobHistory): Readonl
     }
   }
   return byWorker;
-}
-
-function ownedBy(status: WorkerStatus | undefined): Pick<WorkerJson, 'partitions'> {
-  const partitions = status?.partitions ?? 0;
-  return partitions > 0 ? { partitions } : {};
 }

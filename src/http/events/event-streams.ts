@@ -11,14 +11,12 @@ import { isoTime } from '../../base/iso-time.ts';
 import { EVENT_STREAMS_MAX } from '../../base/limits.ts';
 import { KIB } from '../../base/units.ts';
 import type { JobEvent, StreamEvent } from '../../protocol/api/events.ts';
-import type { ProgressJson } from '../../protocol/api/jobs.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { progressJson } from '../jobs/job-json.ts';
 import { jobSpeeds, logTime } from '../jobs/job-speed.ts';
-import type { EventReader } from '../live/events/event-reader.ts';
-import { eventText } from '../live/events/event-reader.ts';
+import { type EventReader, eventText } from '../live/events/event-reader.ts';
 import type { LiveState } from '../live/live-state.ts';
 import { lagOf } from '../metrics/stream-lag.ts';
 import { type InNamespace, RequestPool } from '../request/request-pool.ts';
@@ -143,14 +141,26 @@ export class EventStreams {
     const look = (table: StateView): void => {
       const speedOf = jobSpeeds(this.#api, table, this.#live.history);
       const now = logTime(this.#api, table);
-      const progressOf = (job: JobView) => ({ ...progressJson(job, speedOf(job)), ...lagOf(job, table, now) });
       const at = isoTime(this.#api.time());
+      const eventOf = (job: JobView): JobEvent => {
+        const { id, name, namespace } = job.spec;
+        return {
+          event: 'job-progress',
+          index: table.appliedIndex,
+          at,
+          ...(namespace !== DEFAULT_NAMESPACE && { namespace }),
+          job: id,
+          name,
+          state: job.state,
+          progress: { ...progressJson(job, speedOf(job)), ...lagOf(job, table, now) },
+        };
+      };
       let count = 0;
       for (const id of moved) {
         if (++count > PROGRESS_JOBS_MAX) break;
         moved.delete(id);
         const job = table.job(id);
-        if (job !== undefined) this.#sendJob(job, () => eventOf(job, { index: table.appliedIndex, at, progressOf }));
+        if (job !== undefined) this.#sendJob(job, () => eventOf(job));
       }
     };
     this.#api.read('local', look, () => {});
@@ -175,24 +185,4 @@ export class EventStreams {
       if (output.writable && !output.writableNeedDrain) output.write(isCurrent ? `id: ${appliedIndex}\n\n` : ':\n\n');
     }
   }
-}
-
-interface Look {
-  readonly index: number;
-  readonly at: string;
-  readonly progressOf: (job: JobView) => ProgressJson;
-}
-
-function eventOf(job: JobView, { index, at, progressOf }: Look): JobEvent {
-  const { id, name, namespace } = job.spec;
-  return {
-    event: 'job-progress',
-    index,
-    at,
-    ...(namespace === DEFAULT_NAMESPACE ? {} : { namespace }),
-    job: id,
-    name,
-    state: job.state,
-    progress: progressOf(job),
-  };
 }

@@ -32,8 +32,7 @@ import { deletionOf } from './deletion.ts';
 import { changesOf, commitWithCode } from './job-change.ts';
 import { checkCodeProtocol } from './job-submission.ts';
 import { showJob } from './jobs.ts';
-import { parallelWarnings } from './parallel-warnings.ts';
-import { passwordWarnings } from './submit-warnings.ts';
+import { parallelWarnings, passwordWarnings } from './submit-warnings.ts';
 
 const RESUME_BODY = optionalBody(resumeSchema);
 /** Of new code that does not fit the job. */

@@ -73,11 +73,6 @@ export function withForwardedPreflight(job: CheckedJob, request: FastifyRequest)
   return told === undefined ? job : { ...job, preflight: { isPostponed: told !== 'passed', warnings: [] } };
 }
 
-/** The field of an answer. */
-export function warningsOf({ preflight }: CheckedJob): { readonly warnings?: readonly string[] } {
-  return preflight === undefined || preflight.warnings.length === 0 ? {} : { warnings: preflight.warnings };
-}
-
 /** A client repeats its request after CLIENT_TRY_MS, and would never get the answer of a slower check that starts again each time. */
 function joined(
   planner: Planner,

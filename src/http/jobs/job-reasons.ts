@@ -2,21 +2,24 @@
  * Why jobs are paused, failed or make no progress, as far as this node knows.
  */
 
+import { abridgedList } from '../../base/cut-text.ts';
 import { isoTime } from '../../base/iso-time.ts';
+import { BROKEN_REASON_MAX, CANDIDATES_MAX } from '../../base/limits.ts';
+import type { NodeId } from '../../base/types.ts';
 import type { UndeliveredJson } from '../../protocol/api/jobs.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { mergesOutputs, nextOutputMerge } from '../../state/job/output-merge-plan.ts';
 import { firstWithLate } from '../../state/job/outputs.ts';
 import type { HookRight } from '../../state/model/hook-rights.ts';
+import type { BrokenType } from '../../state/model/job-type.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { hasCause, REASONS } from '../../state/model/reasons.ts';
 import { exclusionFrom } from '../../state/model/requirements.ts';
 import { countPoints } from '../../state/model/selection.ts';
-import { shownClipped } from '../../state/model/text.ts';
+import { clipText, shownClipped } from '../../state/model/text.ts';
 import type { JobView, StateView, WorkerView } from '../../state/model/views.ts';
 import { hasLabels } from '../../state/model/worker-labels.ts';
 import { offersFor, qualified } from '../../state/namespaces/namespace.ts';
-import { loadFailures } from './load-failures.ts';
 
 /** The reason is null if there is nothing to say about the job. */
 export type JobReasons = (job: JobView) => string | null;
@@ -86,4 +89,26 @@ export function undeliveredOf(api: NodeApi, { spec }: JobView, rights: readonly 
   if (failure === null) return null;
   const { waitMs, ...rest } = failure;
   return { ...rest, nextAttemptAt: isoTime(Math.round(api.time() + waitMs)) };
+}
+
+/** Which nodes cannot load the job type, and why. Null when there are none, or this node does not lead. */
+export function loadFailures(api: NodeApi, name: string): string | null {
+  const broken = new Map<NodeId, readonly BrokenType[]>(
+    (api.workers() ?? []).map(({ id, types }) => [id, types?.broken ?? []]),
+  );
+  // A leader without slots is no worker.
+  if (api.leads()) broken.set(api.id, api.brokenTypes);
+  // Usually all nodes have the same reason.
+  const nodesOf = new Map<string, NodeId[]>();
+  for (const [id, types] of broken) {
+    const reason = types.find((type) => type.name === name)?.reason;
+    if (reason === undefined) continue;
+    const text = clipText(reason, BROKEN_REASON_MAX);
+    nodesOf.set(text, [...(nodesOf.get(text) ?? []), id]);
+  }
+  if (nodesOf.size === 0) return null;
+  const texts = [...nodesOf]
+    .slice(0, CANDIDATES_MAX)
+    .map(([reason, ids]) => `${abridgedList(ids, CANDIDATES_MAX)} cannot load it: ${reason}`);
+  return texts.join('; ');
 }

@@ -30,9 +30,8 @@ export function jobSpeeds(
     const pointsPerSecond = pace?.pointsPerSecond ?? seen?.pointsPerSecond ?? 0;
     const left = countPoints(job).open;
     const etaSeconds = pace?.etaSeconds ?? (pointsPerSecond > 0 && left > 0 ? left / pointsPerSecond : null);
-    if (etaSeconds === null) return { ...pace, pointsPerSecond, etaSeconds, etaLowSeconds: null, etaHighSeconds: null };
     // The history counts all points of the range.
-    if (job.spec.points !== undefined)
+    if (etaSeconds === null || job.spec.points !== undefined)
       return { ...pace, pointsPerSecond, etaSeconds, etaLowSeconds: null, etaHighSeconds: null };
     return {
       ...pace,

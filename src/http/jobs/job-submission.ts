@@ -11,6 +11,7 @@
 
 import type { FastifyRequest } from 'fastify';
 import { v4 } from 'uuid';
+import { abridgedList } from '../../base/cut-text.ts';
 import { derivedId } from '../../base/derived-id.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { CANDIDATES_MAX } from '../../base/limits.ts';
@@ -43,8 +44,8 @@ import {
 import { requesterOf } from '../request/requester.ts';
 import { checkUnderstood, rulesOf, workerProtocolOf } from './bundled/bundled-rules.ts';
 import { resolvePoints, startsLater } from './job-plan.ts';
+import { loadFailures } from './job-reasons.ts';
 import { checkRowRate } from './job-rows.ts';
-import { loadFailures } from './load-failures.ts';
 import { placedPauseOf } from './pause-place.ts';
 import { type Reusing, withReuse } from './reuse.ts';
 import { checkJob, type KnownType, specForType } from './submit-check.ts';
@@ -199,7 +200,7 @@ export function requestBody(job: ParsedJob): JsonObject {
   return {
     name,
     ...(code && { code: { ...code } }),
-    ...(range === null ? {} : { start: range.start, end: range.end }),
+    ...range,
     ...(input === null ? {} : { input }),
     ...(from === null ? {} : { from }),
     ...(planned === null ? {} : { planned }),
@@ -277,9 +278,7 @@ async function awaitedStep(
 function unknownType(api: NodeApi, name: string): PolarisError {
   const names = api.types.map((candidate) => candidate.name);
   const nearest = nearestName(name, names);
-  const more = names.length > CANDIDATES_MAX ? ` and ${names.length - CANDIDATES_MAX} more` : '';
-  const listed =
-    names.length === 0 ? null : `the leader itself has ${names.slice(0, CANDIDATES_MAX).join(', ')}${more}`;
+  const listed = names.length === 0 ? null : `the leader itself has ${abridgedList(names, CANDIDATES_MAX)}`;
   const others = nearest === null ? listed : `did you mean "${nearest}"?`;
   const parts = [`no worker has offered the job type "${name}"`, loadFailures(api, name) ?? others];
   return new PolarisError('UNKNOWN_JOB_TYPE', parts.filter((part) => part !== null).join('; '));

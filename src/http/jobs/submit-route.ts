@@ -5,7 +5,7 @@
  * known to the leader alone. A job that exists is neither checked nor planned again.
  */
 
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { PolarisError } from '../../base/errors.ts';
 import { MASTER_CALL_MS } from '../../base/limits.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
@@ -17,26 +17,21 @@ import { accepted, ref, type Schema } from '../openapi/schema.ts';
 import { answerOfLeader, type ForwardOptions, type JsonAnswer, onLeader } from '../request/forward.ts';
 import { goneWith, type LongPollLimiter } from '../request/long-poll-limiter.ts';
 import { readTable } from '../request/node-calls.ts';
-import { type CheckedSubmission, parse, parseSubmission, submissionSchema } from '../request/request-schema.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { type CheckedSubmission, parseSubmission, submissionSchema } from '../request/request-schema.ts';
+import { type CheckedCall, checkedRoute, type Route } from '../route/route.ts';
 import { isKnown, needsPlan, type SubmitContext, startsLater, withPlan } from './job-plan.ts';
 import { preflightHeaders, withForwardedPreflight, withPreflight } from './job-preflight.ts';
 import { readSubmission, submitOnLeader } from './job-submission.ts';
 import { untilEnded, waitSchema } from './job-wait.ts';
 import { showJob } from './jobs.ts';
-import { parallelWarnings } from './parallel-warnings.ts';
 import { untilGone } from './reuse.ts';
-import { commaWarnings, submitWarnings } from './submit-warnings.ts';
+import { commaWarnings, parallelWarnings, submitWarnings } from './submit-warnings.ts';
 
 const PLANNED_EARLY = 'the job is planned now and not when it starts, because the leader does not have its Master';
 
 type WaitingContext = SubmitContext & { readonly longPolls: LongPollLimiter; readonly open: OpenResults };
 
-interface Submit {
-  readonly context: WaitingContext;
-  readonly request: FastifyRequest;
-  readonly reply: FastifyReply;
-}
+type Submit = CheckedCall<WaitingContext, unknown, { readonly waitMs?: number | undefined }, unknown>;
 
 /** Those of each route that checks a job as a submit does. */
 export const SUBMIT_ERRORS = [
@@ -49,16 +44,16 @@ export const SUBMIT_ERRORS = [
 ] as const;
 
 export const SUBMIT_ROUTES: readonly Route<WaitingContext>[] = [
-  rawRoute('POST /v1/jobs', {
+  checkedRoute('POST /v1/jobs', {
     id: 'submitJob',
     summary: 'Submits a job, and optionally waits for it to end',
     access: { role: 'submit', namespace: 'request', showsMetadata: true, submits: true },
     headers: ['Idempotency-Key', 'traceparent'],
     query: waitSchema,
-    body: { media: () => json(describeSubmission()) },
+    body: { media: () => json(describeSubmission()), read: (given) => given },
     answer: { 200: json(ref('JobJson')), 201: json(ref('JobJson')), 202: json(ref('JobJson')) },
     errors: [...SUBMIT_ERRORS, 'BAD_RANGE', 'BAD_PLAN', 'SPEC_CONFLICT', 'JOB_NOT_FOUND', 'WRONG_STATE', 'BAD_SCHEMA'],
-    handle: (context, request, reply) => handle({ context, request, reply }),
+    handle,
   }),
 ];
 
@@ -69,7 +64,7 @@ export function describeSubmission(): Schema {
 
 async function handle(submit: Submit): Promise<FastifyReply> {
   const { context, request, reply } = submit;
-  const { waitMs } = parse(waitSchema, request.query, 'the query');
+  const { waitMs } = submit.query;
   const read = readSubmission(context, request.body, request.headers['idempotency-key']);
   if (waitMs !== undefined) return submitAndWait(submit, read, waitMs);
   const send = ({ status, body }: JsonAnswer<JobJson>): FastifyReply => {
@@ -184,12 +179,12 @@ async function commit(submit: Submit, submission: CheckedSubmission): Promise<Js
   const signal = submission.reuse === undefined ? undefined : untilGone(submit.reply);
   const outcome = isEvicted ? null : await submitOnLeader(context, request, submission, signal);
   // The leader has applied the submit, so a local read includes it.
-  const body = await readTable(api, 'local', (table) => showJob(context, request, submission.id, table));
-  const ofParallel = await readTable(api, 'local', (table) => parallelWarnings(table, submission.id));
-  const ofInput = await commaWarnings(
-    context,
-    await readTable(api, 'local', (table) => table.job(submission.id)?.spec),
-  );
+  const { body, ofParallel, spec } = await readTable(api, 'local', (table) => ({
+    body: showJob(context, request, submission.id, table),
+    ofParallel: parallelWarnings(table, submission.id),
+    spec: table.job(submission.id)?.spec,
+  }));
+  const ofInput = await commaWarnings(context, spec);
   const warnings = [...(outcome?.warnings ?? []), ...ofParallel, ...ofInput];
   return {
     status: outcome?.kind === 'created' ? 201 : 200,

@@ -1,18 +1,23 @@
 /**
  * The warnings in the answer to a request that stores a job: about a password that it has in clear, about a secret that it
- * names in vain, about numbers that a function may take for text, and from its preflight.
+ * names in vain, about numbers that a function may take for text, about a `parallel` that it cannot reach, and from its preflight.
  */
 
-import { headOf } from '../../base/cut-text.ts';
+import { abridgedList, headOf } from '../../base/cut-text.ts';
+import { isRunner } from '../../base/runner-id.ts';
 import { programPlaceholderWarnings } from '../../base/secrets/placeholders.ts';
 import { withoutPasswordFields } from '../../base/secrets.ts';
 import { shellLine } from '../../base/shell.ts';
+import type { JobId } from '../../base/types.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
+import type { StateView } from '../../state/model/views.ts';
+import { mayShareSlots, SHARING_LEASES_MAX, widthMax } from '../../state/model/width.ts';
+import { hasLabels } from '../../state/model/worker-labels.ts';
+import { offersFor } from '../../state/namespaces/namespace.ts';
 import type { HttpContext } from '../request/context.ts';
 import type { CheckedJob } from '../request/request-schema.ts';
-import { warningsOf } from './job-preflight.ts';
 
 type Warned = { readonly warnings?: readonly string[] };
 
@@ -25,7 +30,7 @@ const ADVICE =
 export function submitWarnings(job: CheckedJob, more: readonly string[] = []): Warned {
   const own = passwordWarnings({ metadata: job.metadata, options: job.spec.options });
   const unreplaced = traitsOf(job.spec).runsPrograms ? programPlaceholderWarnings(job.metadata) : [];
-  const warnings = new Set([...own, ...unreplaced, ...(warningsOf(job).warnings ?? []), ...more]);
+  const warnings = new Set([...own, ...unreplaced, ...(job.preflight?.warnings ?? []), ...more]);
   return warnings.size === 0 ? {} : { warnings: [...warnings] };
 }
 
@@ -54,6 +59,35 @@ export function passwordWarnings(fields: {
   const paths = new Set<string>();
   withoutPasswordFields(fields, (path) => paths.add(headOf(path.join('.'), PATH_CHARACTERS_SHOWN)));
   if (paths.size === 0) return [];
-  const more = paths.size > FIELDS_SHOWN ? ` and ${paths.size - FIELDS_SHOWN} more` : '';
-  return [`there seems to be a password in ${[...paths].slice(0, FIELDS_SHOWN).join(', ')}${more}. ${ADVICE}`];
+  return [`there seems to be a password in ${abridgedList([...paths], FIELDS_SHOWN)}. ${ADVICE}`];
+}
+
+/** Returns at most one warning, and none without workers: the job then says what it waits for. */
+export function parallelWarnings(table: StateView, id: JobId): readonly string[] {
+  const job = table.job(id);
+  const parallel = job?.controls.parallel ?? null;
+  if (job === undefined || parallel === null || job.spec.options.dryRun) return [];
+  const { spec, controls } = job;
+  const workers = [...table.workers()].filter(
+    (worker) => offersFor(worker, spec) && hasLabels(worker.labels, spec.options.requires),
+  );
+  const slots = workers.reduce((sum, worker) => sum + worker.slots, 0);
+  const quota = table.namespace(spec.namespace).quotas.slots;
+  const nodes = workers.filter((worker) => !isRunner(worker.id)).length;
+  const sharing = mayShareSlots(job) ? nodes * SHARING_LEASES_MAX : 0;
+  const room = slots + sharing;
+  const tasks = Math.min(room, quota ?? room, controls.maxConcurrency ?? room);
+  const isWide = traitsOf(spec).callPoints !== null && nodes > 0;
+  const width = isWide ? widthMax(spec) : 1;
+  if (tasks === 0 || tasks * width >= parallel) return [];
+  const limit =
+    tasks === room
+      ? `its workers have ${slots} slots`
+      : `${tasks === quota ? 'the quota of slots' : 'maxConcurrency'} is ${tasks}`;
+  const { commitEvery, taskSize } = spec.options;
+  const option = taskSize !== null && taskSize < commitEvery ? `taskSize=${taskSize}` : `commitEvery=${commitEvery}`;
+  const alone =
+    sharing > 0 && tasks === room ? `a worker runs ${SHARING_LEASES_MAX} beyond its slots` : 'each needs a slot';
+  const each = isWide ? `${option} allows ${width} in a slot` : alone;
+  return [`only ${tasks * width} will run at a time, not ${parallel}: ${each}, and ${limit}`];
 }

@@ -9,8 +9,7 @@ import type { StateView } from '../../state/model/views.ts';
 import { EventLog } from './events/event-log.ts';
 import { loggedEvent, nodeEvent } from './events/logged-events.ts';
 import { JobHistory } from './history/job-history.ts';
-import { ResultChanges } from './result-changes.ts';
-import { StreamChanges } from './stream-changes.ts';
+import { ResultChanges, StreamChanges } from './wakeups.ts';
 
 export class LiveState {
   readonly history = new JobHistory();

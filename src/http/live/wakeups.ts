@@ -3,6 +3,13 @@
  *
  * A reader waits for one change at a time, and then reads the state. So a slow one costs no memory, however many changes it misses.
  */
+import type { StateEvent } from '../../state/model/events.ts';
+export interface Patience {
+  readonly waitMs: number;
+  /** Aborts when the client has disconnected. */
+  readonly gone: AbortSignal;
+}
+
 export class Wakeups {
   readonly #waiting = new Map<string, Set<() => void>>();
 
@@ -14,7 +21,7 @@ export class Wakeups {
   /**
    * Resolves at the next change, after `waitMs`, or when `gone` aborts. Called before the state is read, it misses none.
    */
-  next(name: string, { waitMs, gone }: { readonly waitMs: number; readonly gone: AbortSignal }): Promise<void> {
+  next(name: string, { waitMs, gone }: Patience): Promise<void> {
     return new Promise((resolve) => {
       if (gone.aborted) return resolve();
       const waiting = this.#waiting.get(name) ?? new Set();
@@ -34,5 +41,28 @@ export class Wakeups {
 
   protected wake(name: string): void {
     for (const end of [...(this.#waiting.get(name) ?? [])]) end();
+  }
+}
+
+/** Wakes the readers of a stream, by the name that the state knows, as soon as this node has applied its rows. */
+export class StreamChanges extends Wakeups {
+  applied(event: StateEvent): void {
+    if (event.kind !== 'rows-appended' && event.kind !== 'stream-changed' && event.kind !== 'stream-dropped') return;
+    this.wake(event.stream);
+  }
+}
+
+/** Wakes the followers of a job, by its id, when its result may have grown or ended. */
+export class ResultChanges extends Wakeups {
+  applied(event: StateEvent): void {
+    switch (event.kind) {
+      case 'partitions-changed':
+      case 'task-progressed':
+      case 'range-failed':
+      case 'range-uncertain':
+      case 'job-state':
+      case 'job-evicted':
+        this.wake(event.job);
+    }
   }
 }

@@ -11,7 +11,7 @@ import { jobTypeLabel } from './job-type-label.ts';
 /** Of one job type. Each is a time series. */
 export const SPENT_UNITS_MAX = 16;
 
-interface Sample {
+export interface Sample {
   readonly labels: Readonly<Record<string, string>>;
   readonly value: number;
 }

@@ -16,14 +16,9 @@ import { partsOf } from '../../state/namespaces/namespace.ts';
 import { isDue } from './due-jobs.ts';
 import { jobTakers } from './job-takers.ts';
 import { jobTypeLabel } from './job-type-label.ts';
-import { ofLimits, ofLimitUse, ratesPerSecond, spentByType } from './limit-readings.ts';
+import { ofLimits, ofLimitUse, ratesPerSecond, type Sample, spentByType } from './limit-readings.ts';
 import { type Lag, lagOf } from './stream-lag.ts';
 import { wantedWorkers } from './wanted-workers.ts';
-
-export interface Sample {
-  readonly labels: Readonly<Record<string, string>>;
-  readonly value: number;
-}
 
 export interface MetricSpec {
   readonly name: string;
@@ -236,12 +231,27 @@ function selfPausedJobs({ table }: Reading): Sample[] {
 }
 
 function countJobs(table: StateView | null, counts: (job: JobView) => boolean): Sample[] {
-  const types = new Map<string, number>();
-  for (const job of table?.jobs() ?? []) {
-    const type = jobTypeLabel(table, job);
-    types.set(type, (types.get(type) ?? 0) + Number(counts(job)));
+  return totals(
+    'job_type',
+    table?.jobs() ?? [],
+    (job) => jobTypeLabel(table, job),
+    (sum, job) => sum + Number(counts(job)),
+  );
+}
+
+/** Returns one sample for each value of the label. By default it counts the items with that value. */
+function totals<T>(
+  label: string,
+  items: Iterable<T>,
+  keyOf: (item: T) => string,
+  add: (total: number, item: T) => number = (total) => total + 1,
+): Sample[] {
+  const byKey = new Map<string, number>();
+  for (const item of items) {
+    const key = keyOf(item);
+    byKey.set(key, add(byKey.get(key) ?? 0, item));
   }
-  return Array.from(types, ([job_type, value]) => ({ labels: { job_type }, value }));
+  return Array.from(byKey, ([key, value]) => ({ labels: { [label]: key }, value }));
 }
 
 function addPoints(sums: typeof NO_POINTS, job: JobView): void {
@@ -264,32 +274,30 @@ function addPartitions(sums: typeof NO_PARTITIONS, { partitions }: JobView): voi
 }
 
 function ownedPartitions({ table }: Reading): Sample[] {
-  const counts = new Map<string, number>();
-  for (const { partitions } of keyedJobs(table)) {
-    for (const { owner } of partitions?.list ?? []) if (owner !== null) counts.set(owner, (counts.get(owner) ?? 0) + 1);
-  }
-  return Array.from(counts, ([worker, value]) => ({ labels: { worker }, value }));
+  const all = [...keyedJobs(table)].flatMap(({ partitions }) => partitions?.list ?? []);
+  return totals(
+    'worker',
+    all.flatMap(({ owner }) => owner ?? []),
+    String,
+  );
 }
 
 function asideJobs({ table }: Reading): Sample[] {
-  const counts = new Map<string, number>();
-  for (const { asideWorkers, state } of table?.jobs() ?? []) {
-    for (const { worker, isAside } of asideWorkers) {
-      if (isAside && !isFinished(state) && table?.worker(worker)) counts.set(worker, (counts.get(worker) ?? 0) + 1);
-    }
-  }
-  return Array.from(counts, ([worker, value]) => ({ labels: { worker }, value }));
+  const listed = [...(table?.jobs() ?? [])].flatMap((job) => (isFinished(job.state) ? [] : job.asideWorkers));
+  const aside = listed.filter(({ worker, isAside }) => isAside && table?.worker(worker));
+  return totals('worker', aside, ({ worker }) => worker);
 }
 
 /** Of the open jobs over streams, by job type. */
 function largestLags({ table, api }: Reading, measure: (lag: Lag) => number): Sample[] {
   if (table === null) return [];
-  const largest = new Map<string, number>();
-  for (const id of [...table.streams()].flatMap(({ jobs }) => [...jobs])) {
-    const job = must(table.job(id), 'a stream lists open jobs');
-    const type = jobTypeLabel(table, job);
-    const lag = lagOf(job, table, api.time() - table.clock.shiftMs);
-    largest.set(type, Math.max(largest.get(type) ?? 0, measure(lag ?? {})));
-  }
-  return Array.from(largest, ([job_type, value]) => ({ labels: { job_type }, value }));
+  const now = api.time() - table.clock.shiftMs;
+  const ids = [...table.streams()].flatMap(({ jobs }) => [...jobs]);
+  const jobs = ids.map((id) => must(table.job(id), 'a stream lists open jobs'));
+  return totals(
+    'job_type',
+    jobs,
+    (job) => jobTypeLabel(table, job),
+    (largest, job) => Math.max(largest, measure(lagOf(job, table, now) ?? {})),
+  );
 }

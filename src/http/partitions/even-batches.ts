@@ -5,6 +5,7 @@
  */
 import type { RecordBatch } from 'apache-arrow';
 import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
+import { firstIndex } from '../../base/search.ts';
 import { batchBytes, sliceRows } from '../../data/arrow/batch-cutter.ts';
 import { concatBatches } from '../../data/arrow/row-copies.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
@@ -39,11 +40,8 @@ export async function* evenBatches(source: BatchSource | Iterable<RecordBatch>):
 /** How many of the first rows fit into a batch: at least one. */
 function fittingRows(batch: RecordBatch): number {
   if (batchBytes(batch) <= BATCH_BYTES_TARGET) return batch.numRows;
-  let [low, high] = [1, batch.numRows - 1];
-  while (low < high) {
-    const middle = (low + high + 1) >> 1;
-    if (batchBytes(batch.slice(0, middle)) <= BATCH_BYTES_TARGET) low = middle;
-    else high = middle - 1;
-  }
-  return low;
+  return Math.max(
+    1,
+    firstIndex(batch.numRows - 1, (at) => batchBytes(batch.slice(0, at + 1)) > BATCH_BYTES_TARGET),
+  );
 }

@@ -3,15 +3,9 @@
  */
 import type { StreamView } from '../../state/model/stream-types.ts';
 import { qualified } from '../../state/namespaces/namespace.ts';
+import type { Patience } from '../live/wakeups.ts';
 import { readTable } from '../request/node-calls.ts';
 import type { ReadContext } from '../request/state-reads.ts';
-
-export interface Patience {
-  /** 0: reads once. */
-  readonly waitMs: number;
-  /** Aborts when the client has disconnected. */
-  readonly gone: AbortSignal;
-}
 
 export class StreamWatch {
   readonly #context: ReadContext;

@@ -2,6 +2,7 @@
  * What keeps a cluster from working as it should, as sentences, each with the next step.
  */
 
+import { abridgedList } from '../../base/cut-text.ts';
 import { type DiskSpace, freeText, isLow, roomBytes } from '../../base/disk-space.ts';
 import { PROTOCOL } from '../../base/protocol.ts';
 import { operandWords, shellLine } from '../../base/shell.ts';
@@ -240,17 +241,15 @@ function versionFindings(workers: readonly WorkerJson[]): readonly Finding[] {
   }
   return [...types].flatMap(([name, holders]) => {
     if (holders.size < 2) return [];
-    const places = Array.from(holders, ([version, ids]) => `${shortVersion(version)} on ${namesOf(ids)}`);
+    const places = Array.from(
+      holders,
+      ([version, ids]) => `${shortVersion(version)} on ${abridgedList(ids, WORKERS_SHOWN)}`,
+    );
     const problem = `Workers have different code for the job type ${name}, and its jobs may run on each: ${places.join('; ')}.`;
     const next =
       'give all the same folder and start them again, or drain those with the wrong one: polaris worker drain ID';
     return [finding('job-type-differs', problem, next)];
   });
-}
-
-function namesOf(ids: readonly NodeId[]): string {
-  const more = ids.length - WORKERS_SHOWN;
-  return `${ids.slice(0, WORKERS_SHOWN).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
 }
 
 export function scheduleFindings(schedules: readonly Pick<ScheduleJson, 'key' | 'lastError'>[]): readonly Finding[] {

@@ -5,12 +5,12 @@
 import { amountOf, parseRate, perSecond, type Units } from '../../base/spending.ts';
 import type { JobJson } from './jobs.ts';
 import type { LimitUseJson, NamedLimitJson } from './limits.ts';
-import { aboutOf, shownProgress } from './point-names.ts';
+import { aboutOf, countOf, shownProgress } from './point-names.ts';
 
 /** With commas between thousands, and three digits of a fraction that matter. */
 function amountText(amount: number): string {
   if (amount < 100) return String(Number(amount.toPrecision(3)));
-  return String(Math.round(amount)).replace(/\B(?=(\d{3})+$)/g, ',');
+  return countOf(Math.round(amount));
 }
 
 /** `1,200 requests, 5,000 of 50,000 tokens` */

@@ -12,7 +12,7 @@
  */
 import { appendFile, readFile, rename, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Epoch, JobId, Point } from '../../base/types.ts';
+import type { Epoch, JobId } from '../../base/types.ts';
 import { KIB } from '../../base/units.ts';
 import {
   type AttemptEnd,
@@ -42,14 +42,8 @@ export interface Segment {
 }
 
 /** What an attempt printed: one or more complete lines. */
-export interface Printed {
-  readonly epoch: Epoch;
-  readonly attempt: number;
-  readonly start: Point | null;
-  readonly end: Point | null;
-  readonly worker: string;
+export interface Printed extends Omit<OutputRecord, 'stamp' | 'offset'> {
   readonly kind: Extract<RecordKind, 'stdout' | 'stderr' | 'log'>;
-  readonly text: string;
   /** Lines before these that were dropped, since there were too many at a time. */
   readonly dropped: number;
   /** Printed by a runner, which may end without a word. */

@@ -85,20 +85,15 @@ function recordOf(line: string, text: string): OutputRecord | null {
   const kind = KINDS.get(fields[0] ?? '');
   if (kind === undefined || fields.length !== FIELDS) return null;
   const [, stamp, epoch, attempt, start, end, worker = '', offset] = fields;
-  const numbers = [stamp, epoch, attempt, offset].map(Number);
-  const range = [start, end].map((point) => (point === NONE ? null : Number(point)));
-  if (![...numbers, ...range].every((number) => number === null || Number.isSafeInteger(number))) return null;
-  const [stampNumber = 0, epochNumber = 0, attemptNumber = 0, offsetNumber = 0] = numbers;
-  const [first = null, last = null] = range;
-  return {
-    kind,
-    stamp: stampNumber,
-    epoch: epochNumber,
-    attempt: attemptNumber,
-    start: first,
-    end: last,
-    worker,
-    offset: offsetNumber,
-    text,
+  const pointOf = (field: string | undefined): Point | null => (field === NONE ? null : Number(field));
+  const numbers = {
+    stamp: Number(stamp),
+    epoch: Number(epoch),
+    attempt: Number(attempt),
+    start: pointOf(start),
+    end: pointOf(end),
+    offset: Number(offset),
   };
+  const isValid = Object.values(numbers).every((number) => number === null || Number.isSafeInteger(number));
+  return isValid ? { kind, ...numbers, worker, text } : null;
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { StreamChanges } from '../../../src/http/live/stream-changes.ts';
+import { StreamChanges } from '../../../src/http/live/wakeups.ts';
 
 const PATIENCE = { waitMs: 600_000, gone: new AbortController().signal };
 const appended = (stream: string) => ({ kind: 'rows-appended', stream, from: 0, to: 1 }) as const;
