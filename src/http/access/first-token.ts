@@ -46,11 +46,7 @@ export const FIRST_TOKEN_ROUTES: readonly Route<FirstTokenContext>[] = [
     async handle(context, request, reply) {
       const { hash } = parse(firstSchema, request.body, 'the body');
       return onLeader(context, { request, reply, write: true }, async () => {
-        await putFirst(context, {
-          hash,
-          ownHash: context.firstTokenHash ?? null,
-          from: requesterOf(context, request).from,
-        });
+        await putFirst(context, hash, context.firstTokenHash ?? null, requesterOf(context, request).from);
         return reply.send({});
       });
     },
@@ -83,14 +79,11 @@ async function announce(context: HttpContext, hash: string, signal: AbortSignal)
 /** Resolves when the token of this node is in the replicated state. @throws PolarisError TOKEN_CONFLICT; NO_LEADER and others to retry */
 export async function claimFirstToken(context: HttpContext, hash: string): Promise<void> {
   const question = { request: { headers: {} }, method: 'POST', path: PATH, write: true, body: { hash } };
-  await atLeader(context, question, () => putFirst(context, { hash, ownHash: hash, from: THIS_NODE }));
+  await atLeader(context, question, () => putFirst(context, hash, hash, THIS_NODE));
 }
 
 /** On the leader. @throws PolarisError TOKEN_CONFLICT */
-async function putFirst(
-  context: HttpContext,
-  { hash, ownHash, from }: { readonly hash: string; readonly ownHash: string | null; readonly from: string },
-): Promise<void> {
+async function putFirst(context: HttpContext, hash: string, ownHash: string | null, from: string): Promise<void> {
   const id = tokenId({ hash });
   const { token, count } = await readTable(context.api, 'local', (table) => ({
     token: table.token(id),

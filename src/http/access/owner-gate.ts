@@ -6,9 +6,9 @@
  *
  * Invariant: without the secret no route runs, whatever access it declares, but those of the page's files, which have no data.
  */
-import { timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { PolarisError } from '../../base/errors.ts';
+import { isSameSecret } from './secret.ts';
 
 /** The page removes the secret from its address, and must still load again. */
 const PAGE_FILE = /^\/(web\/\w+\.\w+)?$/;
@@ -23,7 +23,7 @@ export class OwnerGate {
   /** The URL for the routes. A secret in the path moves into the header, so that no log or answer quotes it. */
   withoutPrefix({ url = '/', headers }: IncomingMessage): string {
     const prefix = `/run-${this.#secret}/`;
-    if (!isSame(url.slice(0, prefix.length), prefix)) return url;
+    if (!isSameSecret(url.slice(0, prefix.length), prefix)) return url;
     headers.authorization = `Bearer ${this.#secret}`;
     return url.slice(prefix.length - 1);
   }
@@ -31,13 +31,7 @@ export class OwnerGate {
   /** @throws PolarisError UNAUTHORIZED */
   check({ method, url = '', headers }: IncomingMessage): void {
     if (method === 'GET' && PAGE_FILE.test(url)) return;
-    if (isSame(headers.authorization ?? '', `Bearer ${this.#secret}`)) return;
+    if (isSameSecret(headers.authorization ?? '', `Bearer ${this.#secret}`)) return;
     throw new PolarisError('UNAUTHORIZED', 'this node belongs to one `polaris run`; use the address that it printed');
   }
-}
-
-/** Compares in constant time. */
-function isSame(given: string, expected: string): boolean {
-  const [left, right] = [Buffer.from(given), Buffer.from(expected)];
-  return left.length === right.length && timingSafeEqual(left, right);
 }

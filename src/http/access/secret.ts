@@ -1,7 +1,7 @@
 /**
  * Secrets of access tokens, as they arrive: in the header of a request, or in the environment of a node.
  */
-import { createHash } from 'node:crypto';
+import { createHash, timingSafeEqual } from 'node:crypto';
 import { PolarisError } from '../../base/errors.ts';
 
 /** Shorter texts could be guessed from their hash. */
@@ -35,4 +35,10 @@ export function hashOfSetting(text: string): string {
     'USAGE',
     `POLARIS_AUTH_TOKEN must have ${SECRET_LENGTH_MIN} to ${SECRET_LENGTH_MAX} characters without spaces; make one with: openssl rand -hex 32`,
   );
+}
+
+/** Compares in constant time. */
+export function isSameSecret(given: string, expected: string): boolean {
+  const [left, right] = [Buffer.from(given), Buffer.from(expected)];
+  return left.length === right.length && timingSafeEqual(left, right);
 }

@@ -6,7 +6,6 @@
  *
  * POLARIS_AUTH_TOKEN protects its node from the start: until the cluster has tokens, it is the only one.
  */
-import { timingSafeEqual } from 'node:crypto';
 import type { FastifyRequest } from 'fastify';
 import { LRUCache } from 'lru-cache';
 import { PolarisError } from '../../base/errors.ts';
@@ -18,7 +17,7 @@ import type { HttpContext } from '../request/context.ts';
 import { atLeader } from '../request/forward.ts';
 import { peekTable, readTable } from '../request/node-calls.ts';
 import { FIRST_TOKEN } from './first-token.ts';
-import { bearerOf, hashOf } from './secret.ts';
+import { bearerOf, hashOf, isSameSecret } from './secret.ts';
 import { tokenJson } from './token-json.ts';
 
 /** How long an answer of the leader is relied on: a revocation reaches a node without a state that much later. */
@@ -81,12 +80,12 @@ export class TokenFinder {
     if (isOpen && this.#firstHash === null) return { isFinal: true, access: OPEN };
     if (hash === null) return { isFinal: true, refusal: 'the request has no access token' };
     const now = this.#context.api.time();
-    if (isOpen && isSame(hash, this.#firstHash)) {
+    if (isOpen && isSameSecret(hash, this.#firstHash ?? '')) {
       const first = { ...FIRST_TOKEN, hash, createdAt: now, revokedAt: null };
       return { isFinal: true, access: { required: true, token: tokenJson(first, now) } };
     }
     const token = table?.token(tokenId({ hash }));
-    if (token === undefined || !isSame(hash, token.hash)) {
+    if (token === undefined || !isSameSecret(hash, token.hash)) {
       return { isFinal: false, refusal: 'the access token is unknown' };
     }
     const { expiresAt, revokedAt, name } = token;
@@ -114,11 +113,6 @@ export class TokenFinder {
       throw thrown;
     }
   }
-}
-
-/** Compares in constant time. */
-function isSame(hash: string, other: string | null): boolean {
-  return other !== null && timingSafeEqual(Buffer.from(hash, 'hex'), Buffer.from(other, 'hex'));
 }
 
 function accessOf(judged: Judgement): AccessJson {

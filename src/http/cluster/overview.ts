@@ -16,8 +16,8 @@ import { jobReasons, undeliveredOf } from '../jobs/job-reasons.ts';
 import { lastErrorOf } from '../jobs/schedules.ts';
 import { parseConsistency, readSchema } from '../request/query-parameters.ts';
 import { tokenOf } from '../request/requester.ts';
-import type { SharedAnswers } from '../request/shared-answers.ts';
-import { answerText, type ReadContext } from '../request/state-reads.ts';
+import type { SharingContext } from '../request/shared-answers.ts';
+import { answerText } from '../request/state-reads.ts';
 import { type Route, rawRoute } from '../route/route.ts';
 import { recentDisks } from './disks.ts';
 import { workerLook } from './workers.ts';
@@ -28,11 +28,7 @@ const ENDED_LATELY_MS = 24 * 3_600_000;
 const EXAMINED_MAX = 100;
 const EXAMINED: readonly JobState[] = ['running', 'pending', 'paused', 'failed'];
 
-export interface OverviewContext extends ReadContext {
-  readonly answers: SharedAnswers;
-}
-
-export const OVERVIEW_ROUTES: readonly Route<OverviewContext>[] = [
+export const OVERVIEW_ROUTES: readonly Route<SharingContext>[] = [
   rawRoute('GET /v1/overview', {
     id: 'getOverview',
     summary: 'Returns the number of jobs per state, and problems that need an operator',
@@ -54,7 +50,7 @@ export const OVERVIEW_ROUTES: readonly Route<OverviewContext>[] = [
 ];
 
 function overviewOf(
-  context: OverviewContext,
+  context: SharingContext,
   table: StateView,
   disks: readonly DiskJson[],
   rights: readonly HookRight[],
@@ -97,7 +93,7 @@ function countJobs(
 }
 
 /** The newest, in any state and of any age. */
-function undeliveredJobs(api: OverviewContext['api'], table: StateView): readonly JobView[] {
+function undeliveredJobs(api: SharingContext['api'], table: StateView): readonly JobView[] {
   const found: JobView[] = [];
   for (const job of table.newestJobs(null)) {
     if (api.noticeFailure(job.spec.id) !== null) found.push(job);

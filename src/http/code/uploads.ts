@@ -6,7 +6,7 @@
  *
  * Invariants: a receipt is accepted only from a client that had the content · all that a node says of code is from its bytes.
  */
-import { createHmac, timingSafeEqual } from 'node:crypto';
+import { createHmac } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
 import { PolarisError } from '../../base/errors.ts';
 import type { BlobHash, Handle } from '../../base/handle.ts';
@@ -17,6 +17,7 @@ import { ARCHIVE_BYTES_MAX, CODE_BYTES_MAX } from '../../jobtype/code/archive.ts
 import { codeHandle } from '../../jobtype/code/code-blob.ts';
 import type { CodeManifest } from '../../jobtype/code/manifest.ts';
 import type { CodeReferenceJson } from '../../protocol/api/code.ts';
+import { isSameSecret } from '../access/secret.ts';
 import type { DataContext, DataPlane } from '../request/context.ts';
 import { RequestPool } from '../request/request-pool.ts';
 
@@ -67,7 +68,7 @@ export async function findUpload(context: DataContext, version: string, receipt:
   const [, hash, hmac] = RECEIPT.exec(receipt) ?? [];
   if (hash === undefined || hmac === undefined) return null;
   const examined = await examine(context, hash);
-  const isProven = examined?.version === version && timingSafeEqual(Buffer.from(examined.hmac), Buffer.from(hmac));
+  const isProven = examined?.version === version && isSameSecret(examined.hmac, hmac);
   return isProven ? storedCode(hash, examined) : null;
 }
 

@@ -18,10 +18,9 @@ import {
   failuresCsvWithInput,
   inputText,
 } from '../../protocol/api/failures-csv.ts';
-import type { RetryingJson } from '../../protocol/api/jobs.ts';
 import { EVERYWHERE, firstOf } from '../../state/model/range-list.ts';
 import { pointsOf as pointsOfJob } from '../../state/model/selection.ts';
-import type { JobView, Returned } from '../../state/model/views.ts';
+import type { JobView } from '../../state/model/views.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import type { JobHistory } from '../live/history/job-history.ts';
 import { json, TEXT } from '../openapi/operation.ts';
@@ -53,8 +52,7 @@ interface Failures extends Pick<JobView, 'spec' | 'uncertain' | 'tried' | 'parti
 type FailuresWish = Omit<z.infer<typeof failuresSchema>, 'range'> & { readonly range: Range | null };
 
 /** A node without data sends no input. */
-type FailuresContext = ReadContext &
-  Omit<DatasetContext, 'data'> & { readonly data?: DatasetContext['data'] | undefined };
+type FailuresContext = ReadContext & Omit<DatasetContext, 'data'>;
 
 const failuresSchema = readSchema.extend({
   format: z.enum(['json', 'csv'], 'must be json or csv').optional(),
@@ -180,16 +178,14 @@ function listsOf({ failed, uncertain, tried, partitions, reexecuted }: Failures)
   return {
     failed: each(failed, (range) => (range.group ? { ...failedJson(range), group: range.group } : failedJson(range))),
     uncertain: each(uncertain, uncertainJson),
-    ...(retrying.length > 0 && { retrying: each(retrying, retryingJson) }),
+    ...(retrying.length > 0 && {
+      retrying: each(retrying, ({ start, end, attempts, error }) => ({ start, end, attempts, error })),
+    }),
     ...(reexecuted && {
       reexecuted: each(reexecuted, ({ start, end, times, workers }) => ({ start, end, times, workers })),
     }),
     ...partitionFailuresJson(partitions),
   };
-}
-
-function retryingJson({ start, end, attempts, error }: Returned): RetryingJson {
-  return { start, end, attempts, error };
 }
 
 async function* csvParts(failures: Failures, wish: InputWish | null): AsyncGenerator<string> {

@@ -23,7 +23,7 @@ import { mustBeApproved } from '../../state/model/requirements.ts';
 import { OPEN_END, type StreamView } from '../../state/model/stream-types.ts';
 import { typeOfJob } from '../code/sent-code.ts';
 import { findResult } from '../datasets/result-table.ts';
-import type { DataPlane, HttpContext } from '../request/context.ts';
+import type { HttpContext } from '../request/context.ts';
 import { atLeader } from '../request/forward.ts';
 import { readTable } from '../request/node-calls.ts';
 import type { CheckedJob, CheckedSubmission, JobPlan } from '../request/request-schema.ts';
@@ -31,8 +31,6 @@ import type { ReadContext } from '../request/state-reads.ts';
 import { checkTyped } from './type-check.ts';
 
 type JobPoints = Pick<JobSpec, 'start' | 'end' | 'input' | 'inputName' | 'stream' | 'columnChangeCount'>;
-/** Without `data`, a Master cannot plan rows of its own. */
-export type SubmitContext = ReadContext & { readonly data?: DataPlane | undefined };
 type DatasetVersion = Pick<DatasetJson, 'version' | 'handle'>;
 
 /**
@@ -42,7 +40,7 @@ type DatasetVersion = Pick<DatasetJson, 'version' | 'handle'>;
  * @throws PolarisError BAD_METADATA, BAD_PLAN, OVERLOADED, NOT_FOUND for a dataset, NO_LEADER, NOT_UNDERSTOOD
  */
 export async function withPlan(
-  context: SubmitContext,
+  context: ReadContext,
   request: FastifyRequest,
   submission: CheckedSubmission,
 ): Promise<CheckedSubmission> {

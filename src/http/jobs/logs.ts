@@ -88,7 +88,7 @@ export const LOGS_ROUTES: readonly Route<LogsContext>[] = [
       context.open.reading.enter(context, reply);
       const { signal } = goneWith(reply);
       if (signal.aborted) throw clientGone();
-      const parts = new Logs(context, request, job, query, signal).parts();
+      const parts = logParts({ context, request, job, signal }, query);
       // A job may print nothing for hours, and a client or a proxy would give up waiting for the headers.
       if (query.follow) reply.raw.once('pipe', () => reply.raw.flushHeaders());
       return reply.send(Readable.from(pieces(parts, asLines ? JSON.stringify : outputText), { objectMode: false }));
@@ -96,97 +96,85 @@ export const LOGS_ROUTES: readonly Route<LogsContext>[] = [
   }),
 ];
 
-/** The output of one job for one client. */
-class Logs {
-  readonly #context: OutputContext;
-  readonly #request: FastifyRequest;
-  readonly #job: LoggedJob;
-  readonly #query: Query;
-  readonly #signal: AbortSignal;
+/** One client's read of the output of a job. */
+interface LogRead {
+  readonly context: OutputContext;
+  readonly request: FastifyRequest;
+  readonly job: LoggedJob;
+  readonly signal: AbortSignal;
+}
 
-  constructor(context: OutputContext, request: FastifyRequest, job: LoggedJob, query: Query, signal: AbortSignal) {
-    this.#context = context;
-    this.#request = request;
-    this.#job = job;
-    this.#query = query;
-    this.#signal = signal;
+/** Null where the reader should get what it has by now. */
+async function* logParts(read: LogRead, { follow, ...wanted }: Query): AsyncGenerator<OutputPart | null> {
+  const merge = new OutputMerge({ ...wanted, signal: read.signal }, await sourcesOf(read));
+  for (const node of lostWorkers(read)) {
+    yield { node, notice: `${node} has left the cluster, and what tasks printed there is missing` };
   }
-
-  /** Null where the reader should get what it has by now. */
-  async *parts(): AsyncGenerator<OutputPart | null> {
-    const { follow, ...wanted } = this.#query;
-    const merge = new OutputMerge({ ...wanted, signal: this.#signal }, await this.#sources());
-    for (const node of this.#lostWorkers()) {
-      yield { node, notice: `${node} has left the cluster, and what tasks printed there is missing` };
-    }
-    if (wanted.tail !== 0) yield* merge.present();
-    if (!follow) return;
+  if (wanted.tail !== 0) yield* merge.present();
+  if (!follow) return;
+  yield null;
+  const over = new AbortController();
+  const watching = watchJob(read, merge, over);
+  for await (const part of merge.following(() => over.signal.aborted, over.signal)) {
+    yield part;
     yield null;
-    const over = new AbortController();
-    const watching = this.#watch(merge, over);
-    for await (const part of merge.following(() => over.signal.aborted, over.signal)) {
-      yield part;
-      yield null;
+  }
+  const failure = await watching;
+  if (failure !== null) throw failure;
+}
+
+/** Until the job has ended. Adds workers that join meanwhile. Returns why it gave up before that, such as a revoked token. */
+async function watchJob(read: LogRead, merge: OutputMerge, over: AbortController): Promise<unknown> {
+  try {
+    for (let { state } = read.job; !FINISHED.includes(state); { state } = await latestState(read)) {
+      await sleep(LOOK_MS, undefined, { signal: read.signal });
+      merge.add(await sourcesOf(read));
     }
-    const failure = await watching;
-    if (failure !== null) throw failure;
+    return null;
+  } catch (thrown) {
+    const isGone = thrown instanceof PolarisError && thrown.code === 'JOB_NOT_FOUND';
+    return isGone || read.signal.aborted ? null : thrown;
+  } finally {
+    over.abort();
   }
+}
 
-  /** Until the job has ended. Adds workers that join meanwhile. Returns why it gave up before that, such as a revoked token. */
-  async #watch(merge: OutputMerge, over: AbortController): Promise<unknown> {
-    try {
-      for (let { state } = this.#job; !FINISHED.includes(state); { state } = await this.#look()) {
-        await sleep(LOOK_MS, undefined, { signal: this.#signal });
-        merge.add(await this.#sources());
-      }
-      return null;
-    } catch (thrown) {
-      const isGone = thrown instanceof PolarisError && thrown.code === 'JOB_NOT_FOUND';
-      return isGone || this.#signal.aborted ? null : thrown;
-    } finally {
-      over.abort();
-    }
-  }
+/** The state as this node has it, or the leader for a node without one. It may be late, never early. */
+async function latestState({ context, request, job }: LogRead): Promise<Pick<JobJson, 'state'>> {
+  const { id } = job;
+  const own = peekTable(context.api, (table) => table.job(id)?.state ?? null);
+  if (own !== null) return { state: own };
+  return findAtLeader(context, request).catch((thrown: unknown) => {
+    if (thrown instanceof PolarisError && thrown.row.retry) return job;
+    throw thrown;
+  });
+}
 
-  /** The state as this node has it, or the leader for a node without one. It may be late, never early. */
-  async #look(): Promise<Pick<JobJson, 'state'>> {
-    const { id } = this.#job;
-    const own = peekTable(this.#context.api, (table) => table.job(id)?.state ?? null);
-    if (own !== null) return { state: own };
-    return findAtLeader(this.#context, this.#request).catch((thrown: unknown) => {
-      if (thrown instanceof PolarisError && thrown.row.retry) return this.#job;
-      throw thrown;
-    });
-  }
+async function sourcesOf({ context, request, job: { id } }: LogRead): Promise<readonly OutputSource[]> {
+  if (context.hasAllOutput === true) return [sourceHere(context, id)];
+  const places = new Map<string, Place>(context.api.status().members.map((member) => [member.id, member]));
+  for (const worker of await workersOf(context, request)) places.set(worker.id, worker);
+  places.delete(context.api.id);
+  const others = [...places.values()].filter((place) => !isRunner(place.id));
+  return [sourceHere(context, id), ...others.map((place) => sourceAt(context, place, id))];
+}
 
-  async #sources(): Promise<readonly OutputSource[]> {
-    const { id } = this.#job;
-    const context = this.#context;
-    if (context.hasAllOutput === true) return [sourceHere(context, id)];
-    const places = new Map<string, Place>(context.api.status().members.map((member) => [member.id, member]));
-    for (const worker of await workersOf(context, this.#request)) places.set(worker.id, worker);
-    places.delete(context.api.id);
-    const others = [...places.values()].filter((place) => !isRunner(place.id));
-    return [sourceHere(context, id), ...others.map((place) => sourceAt(context, place, id))];
-  }
-
-  /** Workers that had tasks of the job, as far as this node knows, and that are not there any more. A node without state knows none. */
-  #lostWorkers(): readonly string[] {
-    const { api, live, hasAllOutput } = this.#context;
-    if (hasAllOutput === true) return [];
-    const members = new Set(api.status().members.map(({ id }) => id));
-    const lost = peekTable(api, (table) => {
-      const job = table.job(this.#job.id);
-      if (job === undefined) return [];
-      // Enough to name the workers of a job, and each costs time.
-      const failed = firstOf(job.failures, 10 * FAILED_RANGES_MAX);
-      const named = [...failed, ...job.uncertain, ...job.tasks].map(({ worker }) => worker);
-      const repeating = job.reexecuted.flatMap(({ workers }) => workers);
-      const all = new Set([...named, ...repeating, ...(live?.history.lostWorkers(this.#job.id) ?? [])]);
-      return [...all].filter((id) => !isRunner(id) && !members.has(id) && table.worker(id) === undefined);
-    });
-    return lost ?? [];
-  }
+/** Workers that had tasks of the job, as far as this node knows, and that are not there any more. A node without state knows none. */
+function lostWorkers({ context, job: { id: jobId } }: LogRead): readonly string[] {
+  const { api, live, hasAllOutput } = context;
+  if (hasAllOutput === true) return [];
+  const members = new Set(api.status().members.map(({ id }) => id));
+  const lost = peekTable(api, (table) => {
+    const job = table.job(jobId);
+    if (job === undefined) return [];
+    // Enough to name the workers of a job, and each costs time.
+    const failed = firstOf(job.failures, 10 * FAILED_RANGES_MAX);
+    const named = [...failed, ...job.uncertain, ...job.tasks].map(({ worker }) => worker);
+    const repeating = job.reexecuted.flatMap(({ workers }) => workers);
+    const all = new Set([...named, ...repeating, ...(live?.history.lostWorkers(jobId) ?? [])]);
+    return [...all].filter((id) => !isRunner(id) && !members.has(id) && table.worker(id) === undefined);
+  });
+  return lost ?? [];
 }
 
 /** @throws PolarisError JOB_NOT_FOUND, AMBIGUOUS_ID, NO_LEADER */

@@ -11,8 +11,8 @@ import type { JobView, StateView } from '../../state/model/views.ts';
 import { findJob, JOB_ERRORS, pathId } from '../request/find-job.ts';
 import { consistencySchema, countSchema } from '../request/query-parameters.ts';
 import { parameterSchema, SAFE_RULE } from '../request/request-schema.ts';
-import type { SharedAnswers } from '../request/shared-answers.ts';
-import { answerText, type ReadContext } from '../request/state-reads.ts';
+import type { SharingContext } from '../request/shared-answers.ts';
+import { answerText } from '../request/state-reads.ts';
 import { checkedRoute, type Route } from '../route/route.ts';
 import { jobMap } from './job-map.ts';
 import { logTime } from './job-speed.ts';
@@ -32,11 +32,7 @@ const mapSchema = z.strictObject({
   buckets: countSchema(MAP_BUCKETS_MAX).default(BUCKETS_DEFAULT),
 });
 
-export interface MapContext extends ReadContext {
-  readonly answers: SharedAnswers;
-}
-
-export const MAP_ROUTES: readonly Route<MapContext>[] = [
+export const MAP_ROUTES: readonly Route<SharingContext>[] = [
   checkedRoute('GET /v1/jobs/:id/map', {
     id: 'getMap',
     summary: 'Splits the range of a job into equal parts, and returns the progress of each part',
@@ -59,7 +55,7 @@ export const MAP_ROUTES: readonly Route<MapContext>[] = [
   }),
 ];
 
-function speedsOf({ api, live }: MapContext, table: StateView, job: JobView): Pick<JobMapJson, 'speeds'> {
+function speedsOf({ api, live }: SharingContext, table: StateView, job: JobView): Pick<JobMapJson, 'speeds'> {
   const seen = live?.history.speeds(job, logTime(api, table)) ?? null;
   if (seen === null) return {};
   const pointsPerSecond = seen.pointsPerSecond.map((rate) => Number(rate.toPrecision(3)));

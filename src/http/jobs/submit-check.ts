@@ -34,8 +34,8 @@ export type TypedSpec = CheckedJob['spec'] & Pick<JobSpec, 'exposure' | 'oversee
 
 /** @throws PolarisError METADATA_TOO_LARGE, BAD_METADATA, BAD_OPTION */
 export function checkJob(job: ParsedJob): CheckedJob {
-  const { name, code, range, input, from, planned, metadata, options, annotations } = job;
-  const text = canonicalJson(metadata);
+  const { name, options, ...rest } = job;
+  const text = canonicalJson(job.metadata);
   const bytes = Buffer.byteLength(text);
   if (bytes > METADATA_BYTES_MAX) {
     throw new PolarisError(
@@ -46,18 +46,7 @@ export function checkJob(job: ParsedJob): CheckedJob {
   const spec = { name, metadata: text, options: fillOptions(options) };
   const hasCommitEvery = options['commitEvery'] !== undefined;
   const hasDelivery = options['delivery'] !== undefined;
-  return {
-    spec,
-    hasCommitEvery,
-    hasDelivery,
-    range,
-    input,
-    from,
-    planned,
-    metadata,
-    annotations,
-    ...(code && { code }),
-  };
+  return { ...rest, spec, hasCommitEvery, hasDelivery };
 }
 
 /** @throws PolarisError BAD_METADATA, BAD_OPTION, BAD_PLAN, NOT_UNDERSTOOD */

@@ -14,12 +14,14 @@ import { CODE_ERRORS, typeOfJob, withCode } from '../code/sent-code.ts';
 import type { OpenResults } from '../datasets/dataset-context.ts';
 import { JOB_FIELDS, json } from '../openapi/operation.ts';
 import { accepted, ref, type Schema } from '../openapi/schema.ts';
+import type { HttpContext } from '../request/context.ts';
 import { answerOfLeader, type ForwardOptions, type JsonAnswer, onLeader } from '../request/forward.ts';
 import { goneWith, type LongPollLimiter } from '../request/long-poll-limiter.ts';
 import { readTable } from '../request/node-calls.ts';
 import { type CheckedSubmission, parseSubmission, submissionSchema } from '../request/request-schema.ts';
+import type { ReadContext } from '../request/state-reads.ts';
 import { type CheckedCall, checkedRoute, type Route } from '../route/route.ts';
-import { isKnown, needsPlan, type SubmitContext, startsLater, withPlan } from './job-plan.ts';
+import { isKnown, needsPlan, startsLater, withPlan } from './job-plan.ts';
 import { preflightHeaders, withForwardedPreflight, withPreflight } from './job-preflight.ts';
 import { readSubmission, submitOnLeader } from './job-submission.ts';
 import { untilEnded, waitSchema } from './job-wait.ts';
@@ -29,7 +31,7 @@ import { commaWarnings, parallelWarnings, submitWarnings } from './submit-warnin
 
 const PLANNED_EARLY = 'the job is planned now and not when it starts, because the leader does not have its Master';
 
-type WaitingContext = SubmitContext & { readonly longPolls: LongPollLimiter; readonly open: OpenResults };
+type WaitingContext = ReadContext & { readonly longPolls: LongPollLimiter; readonly open: OpenResults };
 
 type Submit = CheckedCall<WaitingContext, unknown, { readonly waitMs?: number | undefined }, unknown>;
 
@@ -98,7 +100,7 @@ async function submitAndWait(submit: Submit, read: CheckedSubmission, waitMs: nu
   }
 }
 
-function runsMasterHere(context: SubmitContext, read: CheckedSubmission): boolean {
+function runsMasterHere(context: HttpContext, read: CheckedSubmission): boolean {
   return read.job.code === undefined && hasMaster(context, read);
 }
 
@@ -134,7 +136,7 @@ function answerOf(
 }
 
 /** Whether this node has a Master that checks or plans the job. */
-function hasMaster({ api, planner }: SubmitContext, { job }: CheckedSubmission): boolean {
+function hasMaster({ api, planner }: HttpContext, { job }: CheckedSubmission): boolean {
   const type = typeOfJob(api, job);
   return planner !== undefined && (type?.preflights === true || (type?.plans === true && needsPlan({ job })));
 }

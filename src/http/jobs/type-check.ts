@@ -36,12 +36,7 @@ export async function checkTyped(api: NodeApi, type: JobTypeInfo, job: CheckedJo
   checkUnderstood(api, type, job.metadata);
   rulesOf(type).checkInput?.(job);
   rulesOf(type).checkCode?.(job);
-  await checkForType(type, {
-    name,
-    metadata: job.metadata,
-    delivery: deliveryOf(type, job),
-    memoryMb: options.memoryMb,
-  });
+  await checkForType(type, { ...options, name, metadata: job.metadata, delivery: deliveryOf(type, job) });
 }
 
 /** What the schema of functions cannot say. The metadata matches it. @throws PolarisError BAD_METADATA, BAD_OPTION */
@@ -68,8 +63,7 @@ export function deliveryOf(type: JobTypeInfo | undefined, { hasDelivery, spec, m
 
 /** The daemon checks the jobs of its schedules with this function. */
 export const checkScheduled: NonNullable<Env['checkScheduled']> = (type, { name, metadata, options }, done) => {
-  const { delivery, memoryMb } = options;
-  checkForType(type, { name, metadata: JSON.parse(metadata), delivery, memoryMb }).then(
+  checkForType(type, { ...options, name, metadata: JSON.parse(metadata) }).then(
     () => done(null),
     (thrown: unknown) => done(thrown instanceof PolarisError ? thrown.detail : errorText(thrown)),
   );

@@ -1,12 +1,16 @@
 /**
- * The workers that may get tasks of a job, as metrics count them. A worker for other types, labels or namespaces is none of them.
+ * Which jobs are due, and which workers may get their tasks, as metrics count them.
+ *
+ * A job is due if progress is expected from it now. The others need no worker, and raise no alert by standing still.
+ * A worker for other types, labels or namespaces cannot take a job.
  */
 import { isRunner } from '../../base/runner-id.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { exclusionFrom } from '../../state/model/requirements.ts';
-import type { StateView, WorkerView } from '../../state/model/views.ts';
+import type { JobView, StateView, WorkerView } from '../../state/model/views.ts';
 import { hasLabels } from '../../state/model/worker-labels.ts';
 import { offersFor } from '../../state/namespaces/namespace.ts';
+import { pointsLeft } from './stream-lag.ts';
 
 export type WorkerKind = 'node' | 'runner';
 
@@ -45,4 +49,11 @@ function summaryOf(workers: readonly WorkerView[]): Takers | null {
     meanSlots: counted.reduce((sum, { slots }) => sum + slots, 0) / counted.length,
     hasFreeSlot: workers.some(({ slots, leaseCount, sharingCount }) => leaseCount - sharingCount < slots),
   };
+}
+
+/** False while a job waits for its start time, another job or rows of its stream. @param now the time of the cluster */
+export function isDue(job: JobView, now: number): boolean {
+  if (job.state !== 'pending' && job.state !== 'running') return false;
+  if (job.waitsFor !== null || (job.spec.options.at ?? now) > now) return false;
+  return !job.isOpenEnded || pointsLeft(job) > 0;
 }

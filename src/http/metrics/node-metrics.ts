@@ -68,9 +68,9 @@ export class NodeMetrics implements NodeObserver {
     registers: [this.#registry],
   });
   /** Those of `READINGS`, in their order. */
-  readonly #readings = READINGS.map(({ name, help, labelNames }) => {
+  readonly #readings = READINGS.map(({ name, help, labelNames, read }) => {
     const Kind = name.endsWith('_total') ? Counter : Gauge;
-    return new Kind({ name, help, labelNames, registers: [this.#registry] });
+    return { metric: new Kind({ name, help, labelNames, registers: [this.#registry] }), read };
   });
 
   #hasDefaults = false;
@@ -89,10 +89,9 @@ export class NodeMetrics implements NodeObserver {
     // After a busy period, these may show some 50 MB that V8 leaves uncollected for up to two minutes.
     if (!this.#hasDefaults) collectDefaultMetrics({ register: this.#registry });
     this.#hasDefaults = true;
-    for (const [place, { read }] of READINGS.entries()) {
-      const metric = this.#readings[place];
-      metric?.reset();
-      for (const { labels, value } of read(reading)) metric?.inc(labels, value);
+    for (const { metric, read } of this.#readings) {
+      metric.reset();
+      for (const { labels, value } of read(reading)) metric.inc(labels, value);
     }
     const failures = reading.table === null ? [] : this.#failures.read(reading.table);
     for (const [job_type, at] of failures) this.#failedAt.set({ job_type }, at / 1_000);

@@ -9,8 +9,7 @@
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { pointRateOf } from '../../state/model/metering.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
-import { isDue } from './due-jobs.ts';
-import { jobTakers, type Takers, type WorkerKind } from './job-takers.ts';
+import { isDue, jobTakers, type Takers, type WorkerKind } from './job-takers.ts';
 import { pointsLeft } from './stream-lag.ts';
 
 /** Ten minutes: several times what a machine takes to start. */

@@ -8,6 +8,7 @@ import { LRUCache } from 'lru-cache';
 import type { LogIndex } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
 import type { Consistency } from '../../protocol/interfaces/node-api.ts';
+import type { ReadContext } from './state-reads.ts';
 
 /** A page asks again each second. */
 const AGE_MS = 1_000;
@@ -46,4 +47,8 @@ export class SharedAnswers {
     this.#answers.set(key, { index, body }, { ttl });
     return body;
   }
+}
+
+export interface SharingContext extends ReadContext {
+  readonly answers: SharedAnswers;
 }

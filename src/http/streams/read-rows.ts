@@ -98,15 +98,8 @@ async function findStream(
     const { readers } = atLeader ?? streamJson(stream);
     const position = readers.find((reader) => reader.name === query.reader)?.row ?? null;
     const hash = stream.chunks.at(-1)?.handle.hash ?? null;
-    return {
-      id: stream.id,
-      name,
-      start: stream.start,
-      end: stream.end,
-      columnChanges: stream.columnChanges,
-      hash,
-      position,
-    };
+    const { id, start, end, columnChanges } = stream;
+    return { id, name, start, end, columnChanges, hash, position };
   };
   const found = await watch.until(name, look, { waitMs: isLocal ? 0 : READ_WAIT_MS, gone });
   if (found !== null) return found;

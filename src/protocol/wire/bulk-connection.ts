@@ -6,24 +6,18 @@
  *
  * Invariants: messages keep their order · the queue before it opens is bounded · `ended` is called exactly once.
  */
-import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import { SOCKET_QUEUE_BYTES_MAX } from '../../base/limits.ts';
-import type { PeerTransport } from '../../base/tls/peer-tls.ts';
 import type { Address } from '../../base/types.ts';
 import type { Connection } from './connection.ts';
-import { BULK_PATH, openSocket } from './dialler.ts';
+import { BULK_PATH, openSocket, type SocketOptions } from './dialler.ts';
 
 /** Messages that wait for the connection to open: more than SNAPSHOT_WINDOW_CHUNKS, which a sender keeps in flight. */
 export const BULK_WAITING_MESSAGES_MAX = 16;
 /** An idle connection is closed after this time, because snapshots are rare. */
 export const BULK_IDLE_MS = 10_000;
 
-export interface BulkConnectionOptions {
-  readonly address: Address;
-  readonly tls: PeerTransport | null;
-  /** Called in the turn in which the socket opens. Creates the connection, on which both sides then send their hello. */
-  readonly connect: (webSocket: WebSocket, socket: Socket) => void;
+export interface BulkConnectionOptions extends SocketOptions {
   readonly ended: (connection: BulkConnection) => void;
 }
 
@@ -39,7 +33,7 @@ export class BulkConnection {
   constructor(options: BulkConnectionOptions) {
     this.address = options.address;
     this.#ended = options.ended;
-    this.#webSocket = openSocket(BULK_PATH, { ...options, opened: options.connect });
+    this.#webSocket = openSocket(BULK_PATH, options);
     this.#webSocket?.on('close', () => this.#end());
     if (this.#webSocket === null) process.nextTick(() => this.#end());
   }

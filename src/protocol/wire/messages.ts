@@ -267,7 +267,7 @@ export type LeaderMessage =
       readonly incarnation: Incarnation;
       readonly sessionTtlMs: number;
     }
-  | { readonly type: 'join-refused'; readonly nonce: number; readonly code: string; readonly detail: string }
+  | ({ readonly type: 'join-refused'; readonly nonce: number } & Refusal)
   /**
    * Response to a keep-alive (`sequence` > 0), or a push after a grant (`sequence` 0, which does not extend the session).
    * `epochs` are all live leases of the worker. A lease that the worker holds with an epoch up to `appliedIndex` and that is
@@ -328,9 +328,9 @@ export type EnlistMessage =
    * connected to before, until they answer with 'formed'.
    */
   | { readonly type: 'enlisted'; readonly id: NodeId; readonly clusterId: ClusterId }
-  | { readonly type: 'enlist-refused'; readonly code: string; readonly detail: string }
+  | ({ readonly type: 'enlist-refused' } & Refusal)
   /** The leader sends this to a member that must stop, because it was removed or has lost data. `id` is its member id. */
-  | { readonly type: 'expelled'; readonly code: string; readonly detail: string; readonly id?: NodeId }
+  | ({ readonly type: 'expelled'; readonly id?: NodeId } & Refusal)
   /** The sender stops, because the leader lacks entries that it has committed. `commit` is the last of them. */
   | { readonly type: 'contradicted'; readonly commit: LogIndex };
 

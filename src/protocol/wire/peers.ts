@@ -42,18 +42,11 @@ export interface PeersOptions {
   readonly onlyFrom?: WeakSet<object> | undefined;
 }
 
-export interface Peers extends Network {
-  /** Accepts WebSocket upgrades of this server. */
-  attach(server: Server): void;
-  /** Sends what is queued, then closes all connections and timers. */
-  close(): Promise<void>;
-}
-
 export function createPeers(options: PeersOptions): Peers {
-  return new WebSocketPeers(options);
+  return new Peers(options);
 }
 
-class WebSocketPeers implements Peers, ConnectionEvents {
+export class Peers implements Network, ConnectionEvents {
   readonly #log: Logger;
   readonly #options: PeersOptions;
   readonly #rejectUpgrade: (socket: Duplex, error: PolarisError) => void;
@@ -100,6 +93,7 @@ class WebSocketPeers implements Peers, ConnectionEvents {
     for (const dialler of this.#diallers.values()) dialler.start();
   }
 
+  /** Accepts WebSocket upgrades of this server. */
   attach(server: Server): void {
     this.#servers.push(server);
     server.on('upgrade', this.#upgrade);
@@ -149,7 +143,7 @@ class WebSocketPeers implements Peers, ConnectionEvents {
       bulk = new BulkConnection({
         address,
         tls: this.#tls,
-        connect: (webSocket, socket) => this.#adopt('dialled', 'bulk', address, webSocket, socket),
+        opened: (webSocket, socket) => this.#adopt('dialled', 'bulk', address, webSocket, socket),
         ended: (one) => {
           if (this.#bulkConnections.get(to) === one) this.#bulkConnections.delete(to);
         },
@@ -176,6 +170,7 @@ class WebSocketPeers implements Peers, ConnectionEvents {
 
   readonly sameHost = sameHost;
 
+  /** Sends what is queued, then closes all connections and timers. */
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
