@@ -5,7 +5,7 @@
  */
 import { type Data, DataType, Field, type RecordBatch, Schema } from 'apache-arrow';
 import type { ColumnRule, ColumnType } from '../state/model/stream-types.ts';
-import { batchOf, dataOf } from './arrow/column-builder.ts';
+import { batchOf, dataOf, nullColumn } from './arrow/column-builder.ts';
 import { typeText } from './arrow/column-type.ts';
 import { valuesOf } from './arrow/column-values.ts';
 import type { BatchSource } from './arrow/sources.ts';
@@ -46,7 +46,7 @@ function batchWithRules({ schema: stored, data, numRows }: RecordBatch, rules: r
   const byName = new Map(stored.fields.map(({ name }, at) => [name, data.children[at]]));
   const columns = schema.fields.map(({ name, type }) => {
     const [column, wanted] = [byName.get(name), types.get(name)];
-    if (column === undefined) return dataOf(type, new Array<null>(numRows).fill(null));
+    if (column === undefined) return nullColumn(type, numRows);
     return wanted == null ? column : widened(column, wanted);
   });
   return batchOf(schema, columns, numRows);

@@ -4,7 +4,7 @@
  */
 import { Field, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
 import { PolarisError } from '../base/errors.ts';
-import { batchOf, dataOf, emptyBatch } from './arrow/column-builder.ts';
+import { batchOf, emptyBatch, nullColumn } from './arrow/column-builder.ts';
 import { type BatchSource, type ByteSource, bytesOf, sourceOf } from './arrow/sources.ts';
 import { sameSchema } from './arrow/table-schema.ts';
 import { fitted } from './rows/row-batches.ts';
@@ -55,11 +55,11 @@ export async function* writeFollowedCsv(batches: BatchSource, style?: CsvStyle):
 function withNames(batch: RecordBatch, wanted: Schema): RecordBatch {
   const { schema, data, numRows } = batch;
   if (sameSchema(wanted, schema)) return batch;
-  const further = schema.fields.find(({ name }) => !wanted.fields.some((field) => field.name === name));
+  const further = schema.fields.find(({ name }) => !wanted.names.includes(name));
   if (further !== undefined) throw changed(`the further column "${further.name}"`);
-  const places = wanted.fields.map(({ name }) => schema.fields.findIndex((field) => field.name === name));
+  const places = wanted.fields.map(({ name }) => schema.names.indexOf(name));
   const fields = wanted.fields.map(({ name }, at) => schema.fields[places[at]!] ?? new Field(name, new Utf8(), true));
-  const columns = places.map((at) => data.children[at] ?? dataOf(new Utf8(), new Array<null>(numRows).fill(null)));
+  const columns = places.map((at) => data.children[at] ?? nullColumn(new Utf8(), numRows));
   return batchOf(new Schema(fields), columns, numRows);
 }
 

@@ -4,14 +4,11 @@
  * Invariant: a value is converted exactly, or not at all.
  */
 import { type Data, DataType, Decimal, Field, Float64, Int64, List, Struct, Timestamp, Utf8 } from 'apache-arrow';
-import { dataOf } from '../../data/arrow/column-builder.ts';
+import { castColumn, exactlyAs } from '../../data/arrow/column-casts.ts';
 import { kindOf, typeText } from '../../data/arrow/column-type.ts';
-import { valuesOf } from '../../data/arrow/column-values.ts';
 import { canWiden } from '../../data/changed-columns.ts';
-import { exactlyAs } from '../../http/streams/exact-conversion.ts';
 
 const DECIMAL_DIGITS = 38;
-const DAY_SECONDS = 86_400n;
 
 /** Null if there is none. */
 export function commonType(one: DataType, other: DataType): DataType | null {
@@ -58,10 +55,5 @@ function scaleOf(type: DataType): number {
 /** @param type common to that of the column and others. @returns null if it lacks one of the values */
 export function converted(column: Data, type: DataType): Data | null {
   if (typeText(column.type) === typeText(type)) return column;
-  if (!DataType.isDecimal(type) && !DataType.isTimestamp(type)) return exactlyAs(column, type);
-  const factor =
-    10n ** BigInt(scaleOf(type) - scaleOf(column.type)) * (DataType.isDate(column.type) ? DAY_SECONDS : 1n);
-  const limit = DataType.isDecimal(type) ? 10n ** BigInt(DECIMAL_DIGITS) : 2n ** 63n;
-  const values = valuesOf(column).map((value) => (value === null ? null : BigInt(value as bigint) * factor));
-  return values.every((value) => value === null || (value < limit && value > -limit)) ? dataOf(type, values) : null;
+  return DataType.isDecimal(type) || DataType.isTimestamp(type) ? castColumn(column, type) : exactlyAs(column, type);
 }

@@ -1,11 +1,14 @@
 /**
  * Gives a column another type, if its values stay the same.
  *
- * Invariant: only a cast to a float rounds.
+ * The answer of a query may take any type that has its values (`castColumn`). Rows that join a stored table follow stricter rules for
+ * numbers, and match the fields of structs by name (`exactlyAs`).
+ *
+ * Invariant: only `castColumn` rounds, and only to a float.
  */
 import {
   type Data,
-  type DataType,
+  DataType,
   DateDay,
   Decimal,
   Duration,
@@ -28,15 +31,27 @@ type Cast = (value: Value) => Value;
 /** A value does not fit the type. */
 class Misfit extends Error {}
 
-const NANOS = { s: 1_000_000_000n, ms: 1_000_000n, us: 1_000n, ns: 1n } as const;
-const DAY_NANOS = 86_400n * NANOS.s;
+export const NS_PER_UNIT = { s: 1_000_000_000n, ms: 1_000_000n, us: 1_000n, ns: 1n } as const;
+export const DAY_NS = 86_400n * NS_PER_UNIT.s;
 const FAMILIES = { int: 'number', decimal: 'number', date: 'instant', timestamp: 'instant' } as const;
 
 /** Null if a value does not fit the type. */
 export function castColumn(data: Data, to: DataType): Data | null {
-  if (typeText(data.type) === typeText(to)) return data;
+  return typeText(data.type) === typeText(to) ? data : castValues(data, to, castOf(data.type, to));
+}
+
+/**
+ * Converts between the types that producers choose for the same values: `10` and `10.0`, a column of nulls, the large texts of pandas.
+ * Returns null unless both types have all values of the column.
+ */
+export function exactlyAs(data: Data, to: DataType): Data | null {
+  return castValues(data, to, exactCastOf(data.type, to));
+}
+
+/** Nulls fit any type, so only a value makes a cast fail. */
+function castValues(data: Data, to: DataType, cast: Cast): Data | null {
   try {
-    return dataOf(to, valuesOf(data).map(orNull(castOf(data.type, to))));
+    return dataOf(to, valuesOf(data).map(orNull(cast)));
   } catch (thrown) {
     if (thrown instanceof Misfit) return null;
     throw thrown;
@@ -58,7 +73,7 @@ export function commonNumber(one: DataType, other: DataType): DataType {
 export function flatTypeOf(text: string): DataType | null {
   const [, kind, bits, first = '', second] =
     /^([a-z]+)(16|32|64|128|8)?(?:\((\w+)(?:, "?([^"]+)"?)?\))?$/.exec(text) ?? [];
-  const unit = Math.max(0, Object.keys(NANOS).indexOf(first));
+  const unit = Math.max(0, Object.keys(NS_PER_UNIT).indexOf(first));
   const type = {
     int: () => new Int(true, Number(bits) as 8),
     uint: () => new Int(false, Number(bits) as 8),
@@ -90,7 +105,13 @@ function castOf(from: DataType, to: DataType): Cast {
     const cast = orNull(castOf(elementOf(from).type, elementOf(to).type));
     return (value) => (size === null || size === (value as Value[]).length ? (value as Value[]).map(cast) : misfit());
   }
-  if (source === 'struct') return target === 'struct' ? structCast(from.children, to.children) : misfit;
+  if (source === 'struct') {
+    const hasSameFields =
+      target === 'struct' &&
+      from.children.length === to.children.length &&
+      from.children.every(({ name }, at) => name === to.children[at]?.name);
+    return hasSameFields ? structCast(from.children, to.children, castOf) : misfit;
+  }
   if (target === 'float') {
     if (source === 'decimal') return (value) => Number(`${value}e-${(from as Decimal).scale}`);
     return source === 'int' || source === 'float' ? Number : misfit;
@@ -99,17 +120,43 @@ function castOf(from: DataType, to: DataType): Cast {
   if (typeText(from) === 'int64' && typeText(to) === 'duration(ns)') return (value) => value;
   if (source === 'float' && target === 'int') {
     const cast = scaledCast(new Int(true, 64), to);
-    return (value) => (Number.isSafeInteger(value) ? cast(value) : misfit());
+    return (value) => cast(safeInteger(value));
   }
   const family = (kind: string | null) => FAMILIES[kind as keyof typeof FAMILIES] ?? kind;
   return family(source) === family(target) && stepOf(from) !== null ? scaledCast(from, to) : misfit;
 }
 
-function structCast(from: readonly Field[], to: readonly Field[]): Cast {
-  if (from.length !== to.length || from.some(({ name }, at) => name !== to[at]?.name)) return misfit;
+function exactCastOf(from: DataType, to: DataType): Cast {
+  const [source, target] = [typeText(from), typeText(to)];
+  if (source === target || (kindOf(from) === 'utf8' && kindOf(to) === 'utf8')) return (value) => value;
+  if (DataType.isInt(from) || DataType.isFloat(from)) {
+    if (target === 'float64') return DataType.isInt(from) ? safeInteger : Number;
+    if (target === 'int64') return (value) => BigInt(safeInteger(value));
+  }
+  if (DataType.isList(from) && DataType.isList(to)) {
+    const cast = orNull(exactCastOf(from.valueType, to.valueType));
+    return (value) => (value as Value[]).map(cast);
+  }
+  return DataType.isStruct(from) && DataType.isStruct(to)
+    ? structCast(from.children, to.children, exactCastOf)
+    : misfit;
+}
+
+function safeInteger(value: Value): number {
+  return Number.isSafeInteger(Number(value)) ? Number(value) : misfit();
+}
+
+/** A missing field becomes null, and a field that is null may be left out. */
+function structCast(from: readonly Field[], to: readonly Field[], fieldCast: typeof castOf): Cast {
   const names = to.map(({ name }) => name);
-  const casts = from.map(({ type }, at) => orNull(castOf(type, to[at]!.type)));
-  return (value) => structOf(names, (at) => casts[at]!((value as StructValue)[names[at]!]!));
+  const others = from.filter(({ name }) => !names.includes(name));
+  const types = new Map(from.map(({ name, type }) => [name, type]));
+  const casts = to.map(({ name, type }) => orNull(fieldCast(types.get(name) ?? type, type)));
+  return (value) => {
+    const struct = value as StructValue;
+    if (others.some(({ name }) => struct[name] !== null)) misfit();
+    return structOf(names, (at) => casts[at]!(struct[names[at]!] ?? null));
+  };
 }
 
 /** Between types whose values are integers that count steps. */
@@ -136,11 +183,11 @@ function stepOf(type: DataType): bigint | null {
     case 'decimal':
       return 10n ** BigInt(76 - (type as Decimal).scale);
     case 'date':
-      return bitsOf(type) === 32 ? DAY_NANOS : NANOS.ms;
+      return bitsOf(type) === 32 ? DAY_NS : NS_PER_UNIT.ms;
     case 'time':
     case 'timestamp':
     case 'duration':
-      return NANOS[unitOf(type)];
+      return NS_PER_UNIT[unitOf(type)];
     default:
       return null;
   }

@@ -6,6 +6,7 @@
  */
 import type { DataType, Decimal, Field, FixedSizeBinary, FixedSizeList, Int, Timestamp } from 'apache-arrow';
 import { numberToHalf } from '../arrow/column-builder.ts';
+import { DAY_NS, NS_PER_UNIT } from '../arrow/column-casts.ts';
 import { bitsOf, elementOf, kindOf, unitOf } from '../arrow/column-type.ts';
 import { halfToNumber, type StructValue, structOf, type Value } from '../arrow/column-values.ts';
 import { unscaled } from '../text/spelled/numbers.ts';
@@ -107,9 +108,7 @@ function decimalConverter(type: Decimal): ExactValue {
   };
 }
 
-const NS_PER_UNIT = { s: 1_000_000_000n, ms: 1_000_000n, us: 1_000n, ns: 1n } as const;
 const DAY_MS = 86_400_000;
-const DAY_NS = BigInt(DAY_MS) * NS_PER_UNIT.ms;
 const MOMENT = /^(\d{4}|[+-]\d{6,12})-(\d\d)-(\d\d)(?:T([\d:.]+)(Z|[+-]\d\d:\d\d)?)?$/;
 const CLOCK = /^(\d\d?):([0-5]\d):([0-5]\d)(?:\.(\d{1,9}))?$/;
 /** The calendar repeats after 400 years, so any year can be moved to where `Date` works. */

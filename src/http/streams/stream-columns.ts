@@ -6,6 +6,7 @@
 import { type Data, DataType, type RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { batchOf, dataOf, emptyBatch } from '../../data/arrow/column-builder.ts';
+import { exactlyAs } from '../../data/arrow/column-casts.ts';
 import { kindOf, typeText } from '../../data/arrow/column-type.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
 import { checkSchema, describeSchema, schemaHash } from '../../data/arrow/table-schema.ts';
@@ -20,7 +21,6 @@ import {
 } from '../../data/text/text-cells.ts';
 import type { ColumnChange, ColumnRule, SchemaChange } from '../../state/model/stream-types.ts';
 import { type GivenOut, writerFor } from '../datasets/table-bytes.ts';
-import { exactlyAs } from './exact-conversion.ts';
 import type { StreamChanges } from './stream-schema.ts';
 
 export interface StreamColumns {
