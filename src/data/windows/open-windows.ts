@@ -11,6 +11,7 @@
 
 import { assert, must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { IndexedHeap } from '../../base/indexed-heap.ts';
 import { firstAfter, firstFrom } from '../../base/search.ts';
 import { MIB } from '../../base/units.ts';
 import type { Accumulator } from './accumulators.ts';
@@ -34,10 +35,8 @@ export interface OpenWindow {
   late: Layer | null;
   /** The first result was emitted. */
   emitted: boolean;
-  /** The window is closed or was merged into another session. */
-  removed: boolean;
-  /** The window has an entry in the due queue. */
-  queued: boolean;
+  /** The rank in the due queue, or null outside of it. A growing session keeps its rank, so it may be due later. */
+  queuedFor: number | null;
 }
 
 export interface Group {
@@ -73,6 +72,7 @@ export class OpenWindows {
   readonly #aggregates: readonly PlannedAggregate[];
   readonly #openMax: number;
   readonly #groups = new Map<string, Group>();
+  readonly #dueQueue = new IndexedHeap<OpenWindow>((one, other) => one.queuedFor! < other.queuedFor!);
   #count = 0;
   #keyCharacters = 0;
 
@@ -109,7 +109,7 @@ export class OpenWindows {
     for (const other of group.windows.splice(from + 1, to - from - 1)) {
       session.end = other.end;
       this.mergeLayer(session, 'main', must(other.main, 'a session has rows'));
-      other.removed = true;
+      this.#dueQueue.delete(other);
       this.#count--;
     }
     session.start = Math.min(session.start, start);
@@ -132,12 +132,26 @@ export class OpenWindows {
     }
   }
 
+  enqueue(window: OpenWindow, watermark: number): void {
+    window.queuedFor = watermark;
+    this.#dueQueue.set(window);
+  }
+
+  /** Takes the earliest window out of the due queue, if the watermark has reached its rank. */
+  dequeue(watermark: number): OpenWindow | null {
+    const window = this.#dueQueue.first;
+    if (window === undefined || window.queuedFor! > watermark) return null;
+    this.#dueQueue.delete(window);
+    window.queuedFor = null;
+    return window;
+  }
+
+  /** Removes a window that has left the due queue. */
   remove(window: OpenWindow): void {
     const { windows, text } = window.group;
     const index = firstFrom(windows, window.start);
-    assert(windows[index] === window && !window.removed, 'the window is open');
+    assert(windows[index] === window, 'the window is open');
     windows.splice(index, 1);
-    window.removed = true;
     this.#count--;
     if (windows.length > 0) return;
     this.#groups.delete(text);
@@ -165,7 +179,7 @@ export class OpenWindows {
       );
     }
     this.#count++;
-    const window = { group, start, end, main: null, late: null, emitted: false, removed: false, queued: false };
+    const window = { group, start, end, main: null, late: null, emitted: false, queuedFor: null };
     group.windows.splice(index, 0, window);
     return window;
   }

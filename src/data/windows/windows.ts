@@ -30,11 +30,9 @@
 import type { RecordBatch, Schema } from 'apache-arrow';
 import { assert, must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { DueQueue } from './due-queue.ts';
 import { EmittedWindows } from './emitted-windows.ts';
 import { keyText, type Layer, type OpenWindow, OpenWindows } from './open-windows.ts';
-import type { Cell, ReadCell } from './window-columns.ts';
-import { cellReader, columnOf, presenceReader, timeReader } from './window-columns.ts';
+import { type Cell, cellReader, columnOf, presenceReader, type ReadCell, timeReader } from './window-columns.ts';
 import { planWindows, type WindowsPlan } from './window-plan.ts';
 import type { FixedShape, SessionShape, WindowsSpec } from './window-spec.ts';
 import { type Counts, decodeState, encodeState, type SavedWindow } from './window-state.ts';
@@ -79,7 +77,6 @@ export class Windows {
   readonly #plan: WindowsPlan;
   readonly #partial: boolean;
   readonly #open: OpenWindows;
-  readonly #dueQueue = new DueQueue();
   readonly #emitted: EmittedWindows;
   #lateRows: RecordBatch[] = [];
   #watermark = Number.NEGATIVE_INFINITY;
@@ -302,24 +299,21 @@ export class Windows {
   }
 
   #enqueue(window: OpenWindow): void {
-    if (!window.queued && !this.#partial) this.#dueQueue.push(this.#dueAt(window), window);
+    if (window.queuedFor === null && !this.#partial) this.#open.enqueue(window, this.#dueAt(window));
   }
 
   /** Raises the watermark and emits the windows that are due. */
   #advanceWatermark(watermark: number): void {
     this.#watermark = Math.max(this.#watermark, watermark);
-    if (this.#partial) return;
     for (
-      let window = this.#dueQueue.pop(this.#watermark);
+      let window = this.#open.dequeue(this.#watermark);
       window !== null;
-      window = this.#dueQueue.pop(this.#watermark)
+      window = this.#open.dequeue(this.#watermark)
     ) {
-      if (window.removed) continue;
       if (this.#dueAt(window) <= this.#watermark) this.#emit(window);
-      if (!window.removed) this.#enqueue(window);
+      else this.#enqueue(window);
     }
     this.#emitted.endStep();
-    this.#dueQueue.sweep(this.#open.count);
   }
 
   #emit(window: OpenWindow): void {
@@ -334,6 +328,7 @@ export class Windows {
       this.#emitted.emit({ ...result, late: true }, main === null ? [late] : [main, late]);
     }
     if (isLast) this.#open.remove(window);
+    else this.#enqueue(window);
   }
 
   #attempt<T>(action: () => T): T {
