@@ -3,8 +3,9 @@
  */
 import { type RecordBatch, Type } from 'apache-arrow';
 import { must } from '../../src/base/assert.ts';
-import { batchOf, dataOf } from '../../src/data/arrow/column-builder.ts';
-import { batchValues, type Value } from '../../src/data/arrow/column-values.ts';
+import { batchValues, valuesOf } from '../../src/data/arrow/column-values.ts';
+import { takeRows } from '../../src/data/arrow/row-copies.ts';
+import { batchOfValues } from '../../src/data/arrow/value-batch.ts';
 
 /** Trims all texts. Empty ones become null if the column allows it. */
 export function trim(batch: RecordBatch): RecordBatch {
@@ -17,15 +18,11 @@ export function trim(batch: RecordBatch): RecordBatch {
 
 /** Keeps the rows that have a value in each of these columns. */
 export function complete(batch: RecordBatch, required: readonly string[]): RecordBatch {
-  const columns = batchValues(batch);
-  const needed = required.map((name) => columns[indexOfColumn(batch, name)] ?? []);
+  const needed = required.map((name) => valuesOf(batch.data.children[indexOfColumn(batch, name)]!));
   const rows = Array.from({ length: batch.numRows }, (_, row) => row).filter((row) =>
     needed.every((column) => column[row] !== null),
   );
-  return build(
-    batch,
-    columns.map((column) => rows.map((row) => column[row] ?? null)),
-  );
+  return takeRows(batch, rows);
 }
 
 /** Converts these text columns to lower case. */
@@ -48,16 +45,11 @@ function mapTexts(
     if (typeId !== Type.Utf8 || !isSelected(name)) return values;
     return values.map((value) => (typeof value === 'string' ? (change(value) ?? (nullable ? null : '')) : value));
   });
-  return build(batch, columns);
+  return batchOfValues(batch.schema, columns);
 }
 
 function indexOfColumn({ schema }: RecordBatch, name: string): number {
-  const at = schema.fields.findIndex((field) => field.name === name);
+  const at = schema.names.indexOf(name);
   if (at < 0) throw new Error(`the dataset has no column "${name}"`);
   return at;
-}
-
-function build({ schema }: RecordBatch, columns: readonly Value[][]): RecordBatch {
-  const data = schema.fields.map(({ type }, at) => dataOf(type, columns[at] ?? []));
-  return batchOf(schema, data, columns[0]?.length ?? 0);
 }

@@ -2,7 +2,7 @@
  * The output of the job type hash-files: one file as a batch of one row.
  */
 import { Field, Int64, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
-import { batchOf, dataOf } from '../../src/data/arrow/column-builder.ts';
+import { batchOfValues } from '../../src/data/arrow/value-batch.ts';
 
 const SCHEMA = new Schema([
   new Field('path', new Utf8(), false),
@@ -17,6 +17,5 @@ export interface HashedFile {
 }
 
 export function hashedBatch({ path, bytes, sha256 }: HashedFile): RecordBatch {
-  const columns = [dataOf(new Utf8(), [path]), dataOf(new Int64(), [bytes]), dataOf(new Utf8(), [sha256])];
-  return batchOf(SCHEMA, columns);
+  return batchOfValues(SCHEMA, [[path], [bytes], [sha256]]);
 }

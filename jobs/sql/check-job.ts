@@ -6,11 +6,11 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Field, Schema, Utf8 } from 'apache-arrow';
+import { Utf8 } from 'apache-arrow';
 import { must } from '../../src/base/assert.ts';
 import { headOf } from '../../src/base/cut-text.ts';
 import { errorText, PolarisError } from '../../src/base/errors.ts';
-import { batchOf, dataOf } from '../../src/data/arrow/column-builder.ts';
+import { batchFrom } from '../../src/data/keyed/named-columns.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
 import { BatchSize } from './batch-size.ts';
 import { Batches, takePoints } from './batches.ts';
@@ -151,8 +151,6 @@ class Checker {
     const names = Object.keys(rows[0] ?? {});
     const textOf = (value: string | null = null) => (this.#hasKey || value === null ? value : headOf(value, VALUE_MAX));
     const columnOf = (name: string) => rows.map((row) => textOf(row[name]));
-    const schema = new Schema(names.map((name) => new Field(name, new Utf8(), true)));
-    const columns = names.map((name) => dataOf(new Utf8(), columnOf(name)));
-    return this.#task.emit(batchOf(schema, columns));
+    return this.#task.emit(batchFrom(Object.fromEntries(names.map((name) => [name, [new Utf8(), columnOf(name)]]))));
   }
 }

@@ -42,12 +42,10 @@ export const ORDER_SCHEMA = new Schema([
 export function generateOrders(seed: number, point: number): RecordBatch {
   const prng = prngOf(seed, point);
   const count = prng.integer(ORDERS_MIN, ORDERS_MAX + 1);
-  const columns: Cell[][] = ORDER_SCHEMA.fields.map(() => []);
-  for (let at = 0; at < count; at++) {
-    const order = generateOrder(prng, point, at);
-    for (const [column, cell] of order.entries()) columns[column]?.push(cell);
-  }
-  return buildBatch(ORDER_SCHEMA, columns, count);
+  return buildBatch(
+    ORDER_SCHEMA,
+    Array.from({ length: count }, (_, at) => generateOrder(prng, point, at)),
+  );
 }
 
 function generateOrder(prng: Prng, point: number, at: number): Cell[] {

@@ -5,7 +5,7 @@
  */
 import { Field, Int64, type RecordBatch, Schema } from 'apache-arrow';
 import { must } from '../../src/base/assert.ts';
-import { buildBatch, type Cell, cellReader } from '../../src/data/windows/window-columns.ts';
+import { buildBatch, type Cell, rowsOf } from '../../src/data/windows/window-columns.ts';
 import { CURRENCIES, ORDER_SCHEMA, REGIONS } from './generate.ts';
 
 /** Exchange rates in millionths of a euro cent for the smallest unit of each currency. */
@@ -25,19 +25,19 @@ export const ENRICHED_SCHEMA = new Schema([...VALID_SCHEMA.fields, new Field('eu
 
 /** Drops orders with missing or unknown values. */
 export function validate(orders: RecordBatch): RecordBatch {
-  const rows = rowsOf(orders).filter(isValid);
-  return batchOf(VALID_SCHEMA, rows);
+  const rows = [...rowsOf(orders)].filter(isValid);
+  return buildBatch(VALID_SCHEMA, rows);
 }
 
 /** Adds the value of each order in euro cents, rounded half up. */
 export function enrich(orders: RecordBatch): RecordBatch {
-  const rows = rowsOf(orders).map((row) => {
+  const rows = [...rowsOf(orders)].map((row) => {
     const currency = CURRENCIES.find((each) => each === row[COLUMN.currency]);
     const rate = RATES[must(currency, 'a valid order has a known currency')];
     const minor = BigInt(Number(row[COLUMN.quantity])) * BigInt(String(row[COLUMN.price]));
     return [...row, (minor * rate + MILLION / 2n) / MILLION];
   });
-  return batchOf(ENRICHED_SCHEMA, rows);
+  return buildBatch(ENRICHED_SCHEMA, rows);
 }
 
 function isValid(row: readonly Cell[]): boolean {
@@ -45,16 +45,4 @@ function isValid(row: readonly Cell[]): boolean {
   const isKnown =
     REGIONS.some((each) => each === row[COLUMN.region]) && CURRENCIES.some((each) => each === row[COLUMN.currency]);
   return isKnown && Number(row[COLUMN.quantity]) > 0 && Number(row[COLUMN.price]) > 0;
-}
-
-function rowsOf(batch: RecordBatch): Cell[][] {
-  const read = batch.schema.fields.map((_field, at) =>
-    cellReader(must(batch.getChildAt(at), 'every field has a column')),
-  );
-  return Array.from({ length: batch.numRows }, (_, row) => read.map((cell) => cell(row)));
-}
-
-function batchOf(schema: Schema, rows: readonly (readonly Cell[])[]): RecordBatch {
-  const columns = schema.fields.map((_field, at) => rows.map((row) => row[at] ?? null));
-  return buildBatch(schema, columns, rows.length);
 }

@@ -8,7 +8,7 @@
 import { Field, Float64, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
 import { must } from '../../../src/base/assert.ts';
 import type { Point, Range } from '../../../src/base/types.ts';
-import { batchOf, dataOf } from '../../../src/data/arrow/column-builder.ts';
+import { batchOfValues } from '../../../src/data/arrow/value-batch.ts';
 import { nullOn } from '../connection/failures.ts';
 import type { Session } from '../connection/session.ts';
 import { reading } from '../preflight/subject.ts';
@@ -68,11 +68,7 @@ export async function* readKeys(session: Session, table: Table, options: Reading
 function batchAt(point: Point, cuts: readonly string[]): RecordBatch {
   const starts = cuts.slice(0, -1);
   const points = starts.map((_, at) => point + at);
-  return batchOf(SCHEMA, [
-    dataOf(new Float64(), points),
-    dataOf(new Utf8(), starts),
-    dataOf(new Utf8(), cuts.slice(1)),
-  ]);
+  return batchOfValues(SCHEMA, [points, starts, cuts.slice(1)]);
 }
 
 /** The cuts of each batch, which is the form in which a plan is stored. */

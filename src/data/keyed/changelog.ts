@@ -8,9 +8,9 @@ import { Field, Float64, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
 import type { Point } from '../../base/types.ts';
-import { batchOf, dataOf } from '../arrow/column-builder.ts';
 import { batchValues } from '../arrow/column-values.ts';
 import { sameSchema } from '../arrow/table-schema.ts';
+import { batchOfValues } from '../arrow/value-batch.ts';
 
 export const DELETED = '';
 
@@ -32,13 +32,8 @@ export function* changelogBatches(changes: readonly Change[]): Generator<RecordB
       length += (changes[end]!.key?.length ?? 0) + changes[end]!.value.length;
     }
     const rows = changes.slice(start, end);
-    const columns = CHANGELOG_SCHEMA.fields.map(({ name, type }) =>
-      dataOf(
-        type,
-        rows.map((row) => row[name as keyof Change]),
-      ),
-    );
-    yield batchOf(CHANGELOG_SCHEMA, columns);
+    const columns = CHANGELOG_SCHEMA.fields.map(({ name }) => rows.map((row) => row[name as keyof Change]));
+    yield batchOfValues(CHANGELOG_SCHEMA, columns);
   }
 }
 

@@ -23,7 +23,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { cutBatch } from '../arrow/batch-cutter.ts';
 import { emptyBatch } from '../arrow/column-builder.ts';
 import { concatenate, LateRowsTable } from './late-rows.ts';
-import { buildBatch, type Cell, cellReader } from './window-columns.ts';
+import { buildBatch, type Cell, rowsOf } from './window-columns.ts';
 import type { WindowsSpec } from './window-spec.ts';
 import { createPartialWindows, createWindows, restoreWindows, type Windows } from './windows.ts';
 
@@ -127,16 +127,12 @@ export class CollectedWindows {
   /** One batch with the latest result of each window, ordered by their first results. */
   #latestWindows(schema: Schema): RecordBatch[] {
     if (this.#emitted.length === 0) return [];
-    const at = (name: string) => schema.fields.findIndex((field) => field.name === name);
+    const at = (name: string) => schema.names.indexOf(name);
     const keyColumns = ['window_start', 'window_end', ...(this.#spec.keys ?? [])].map(at);
     const alone = at('alone');
     const latest = new Map<string, Cell[]>();
     for (const batch of this.#emitted) {
-      const read = schema.fields.map((_field, column) => {
-        return cellReader(must(batch.getChildAt(column), 'all emitted windows have the same columns'));
-      });
-      for (let row = 0; row < batch.numRows; row++) {
-        const cells = read.map((cell) => cell(row));
+      for (const cells of rowsOf(batch)) {
         const isAlone = alone >= 0 && cells[alone] === true;
         latest.set(
           isAlone ? `alone ${latest.size}` : JSON.stringify(keyColumns.map((column) => cellText(cells[column]))),
@@ -144,9 +140,7 @@ export class CollectedWindows {
         );
       }
     }
-    const rows = [...latest.values()];
-    const columns = schema.fields.map((_field, column) => rows.map((row) => row[column] ?? null));
-    return [buildBatch(schema, columns, rows.length)];
+    return [buildBatch(schema, [...latest.values()])];
   }
 }
 

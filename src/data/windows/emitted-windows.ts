@@ -60,17 +60,16 @@ export class EmittedWindows {
   }
 
   take(): RecordBatch {
-    const emitted = this.#emitted;
+    // Only the policy `fire` has a column for `alone`.
+    const rows = this.#emitted.map(({ start, end, keys, results, late, alone }) => [
+      start,
+      end,
+      ...keys,
+      ...results,
+      late,
+      alone,
+    ]);
     this.#emitted = [];
-    const { keys, aggregates, late, output } = this.#plan;
-    const columns: Cell[][] = [
-      emitted.map(({ start }) => start),
-      emitted.map(({ end }) => end),
-      ...keys.map((_key, at) => emitted.map((each) => each.keys[at] ?? null)),
-      ...aggregates.map((_aggregate, at) => emitted.map((each) => each.results[at] ?? null)),
-      emitted.map((each) => each.late),
-      ...(late === 'fire' ? [emitted.map(({ alone }) => alone)] : []),
-    ];
-    return buildBatch(output, columns, emitted.length);
+    return buildBatch(this.#plan.output, rows);
   }
 }

@@ -4,10 +4,10 @@
  * A result has one schema, but rows have other columns than windows. So the table has both sets of columns, with nulls
  * in the unused set, and the column `aside` is true for rows.
  */
-import { Bool, type Data, type DataType, Field, type RecordBatch, Schema } from 'apache-arrow';
+import { Bool, type Data, Field, type RecordBatch, Schema } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { batchOf, dataOf } from '../arrow/column-builder.ts';
+import { batchOf, dataOf, nullColumn } from '../arrow/column-builder.ts';
 import { valuesOf } from '../arrow/column-values.ts';
 
 const ASIDE = 'aside';
@@ -27,26 +27,18 @@ export class LateRowsTable {
       new Field(ASIDE, new Bool(), false),
       ...rows.fields.map(({ name, type }) => new Field(`${ROW_PREFIX}${name}`, type, true)),
     ]);
-    const names = this.#schema.fields.map(({ name }) => name);
+    const { names } = this.#schema;
     const duplicate = names.find((name, at) => names.indexOf(name) < at);
     if (duplicate === undefined) return;
-    throw new PolarisError('BAD_WINDOWS', `the result would have two columns "${duplicate}"; rename one`);
+    throw new PolarisError('BAD_WINDOWS', `the result would have two columns "${String(duplicate)}"; rename one`);
   }
 
   windows({ data, numRows }: RecordBatch): RecordBatch {
-    return this.#batch([...data.children, all(new Bool(), numRows, false), ...this.#none(this.#rows, numRows)]);
+    return batchOf(this.#schema, [...data.children, flags(false, numRows), ...nulls(this.#rows, numRows)]);
   }
 
   rows({ data, numRows }: RecordBatch): RecordBatch {
-    return this.#batch([...this.#none(this.#windows, numRows), all(new Bool(), numRows, true), ...data.children]);
-  }
-
-  #none(schema: Schema, length: number): Data[] {
-    return schema.fields.map(({ type }) => all(type, length, null));
-  }
-
-  #batch(columns: Data[]): RecordBatch {
-    return batchOf(this.#schema, columns);
+    return batchOf(this.#schema, [...nulls(this.#windows, numRows), flags(true, numRows), ...data.children]);
   }
 }
 
@@ -59,6 +51,10 @@ export function concatenate(schema: Schema, batches: readonly RecordBatch[]): Re
   return batchOf(schema, columns);
 }
 
-function all(type: DataType, length: number, value: boolean | null): Data {
-  return dataOf(type, new Array<boolean | null>(length).fill(value));
+function nulls({ fields }: Schema, length: number): Data[] {
+  return fields.map(({ type }) => nullColumn(type, length));
+}
+
+function flags(value: boolean, length: number): Data {
+  return dataOf(new Bool(), new Array(length).fill(value));
 }

@@ -5,10 +5,10 @@
  * batches are canonical: null slots are zero, NaN has one bit pattern, and buffers have no padding. So equal cells give
  * equal bytes.
  */
-import { Data, DataType, DateUnit, RecordBatch, type Schema, Struct, TimeUnit, type Vector } from 'apache-arrow';
+import { DataType, DateUnit, type RecordBatch, type Schema, TimeUnit, type Vector } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { setBit } from '../arrow/bits.ts';
+import { batchOfValues } from '../arrow/value-batch.ts';
 import type { WindowsSpec } from './window-spec.ts';
 
 /** Largest distance of an event time from 1970, in milliseconds: the range of `Date`. */
@@ -131,51 +131,24 @@ function floorDivide(value: bigint, by: bigint): number {
   return Number(value < 0n && quotient * by !== value ? quotient - 1n : quotient);
 }
 
-/** Builds a batch from the cells of each column. */
-export function buildBatch(schema: Schema, columns: readonly (readonly Cell[])[], rows: number): RecordBatch {
-  const children = schema.fields.map((field, at) =>
-    buildColumn(field.type, must(columns[at], 'every field has cells')),
+/** The cells of each row. */
+export function* rowsOf(batch: RecordBatch): Generator<Cell[]> {
+  const columns = batch.schema.fields.map((_field, at) =>
+    cellReader(must(batch.getChildAt(at), 'every field has a column')),
   );
-  return new RecordBatch(schema, new Data(new Struct(schema.fields), 0, rows, 0, undefined, children));
+  for (let row = 0; row < batch.numRows; row++) yield columns.map((read) => read(row));
 }
 
-function buildColumn(type: DataType, cells: readonly Cell[]): Data {
-  const bitmap = new Uint8Array(Math.ceil(cells.length / 8));
-  let nulls = 0;
-  cells.forEach((cell, row) => {
-    if (cell === null) nulls++;
-    else setBit(bitmap, row);
+/** The inverse of `rowsOf`. A missing cell is null, and a number may stand for a bigint. */
+export function buildBatch(schema: Schema, rows: readonly (readonly Cell[])[]): RecordBatch {
+  const columns = schema.fields.map(({ type }, at) => {
+    const isWide = type.ArrayType === BigInt64Array || type.ArrayType === BigUint64Array;
+    return rows.map((row) => {
+      const cell = row[at] ?? null;
+      if (isWide && typeof cell === 'number') return BigInt(cell);
+      // NaN has many bit patterns, of which the constant is the canonical one.
+      return Number.isNaN(cell) ? Number.NaN : cell;
+    });
   });
-  const valid = nulls === 0 ? {} : { 2: bitmap };
-  if (DataType.isUtf8(type)) return new Data(type, 0, cells.length, nulls, { ...textBuffers(cells), ...valid });
-  const values = DataType.isBool(type) ? bits(cells) : numbers(type, cells);
-  return new Data(type, 0, cells.length, nulls, { 1: values, ...valid });
-}
-
-function textBuffers(cells: readonly Cell[]): { readonly 0: Int32Array; readonly 1: Uint8Array } {
-  const texts = cells.map((cell) => Buffer.from(typeof cell === 'string' ? cell : ''));
-  const offsets = new Int32Array(cells.length + 1);
-  texts.forEach((text, row) => {
-    offsets[row + 1] = (offsets[row] ?? 0) + text.length;
-  });
-  return { 0: offsets, 1: new Uint8Array(Buffer.concat(texts)) };
-}
-
-function bits(cells: readonly Cell[]): Uint8Array {
-  const bitmap = new Uint8Array(Math.ceil(cells.length / 8));
-  cells.forEach((cell, row) => {
-    if (cell === true) setBit(bitmap, row);
-  });
-  return bitmap;
-}
-
-function numbers(type: DataType, cells: readonly Cell[]): ArrayLike<number | bigint> {
-  const values = new type.ArrayType(cells.length);
-  const wide = values instanceof BigInt64Array || values instanceof BigUint64Array;
-  cells.forEach((cell, row) => {
-    if (typeof cell !== 'number' && typeof cell !== 'bigint') return;
-    // Replaces any NaN by the canonical one.
-    values[row] = wide ? BigInt(cell) : Number.isNaN(cell) ? Number.NaN : Number(cell);
-  });
-  return values;
+  return batchOfValues(schema, columns);
 }

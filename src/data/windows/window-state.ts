@@ -8,11 +8,10 @@
  * Invariant: equal windows give equal bytes.
  */
 import { Bool, Field, Int64, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
-import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { integerOf, invalidState } from './accumulators.ts';
 import { compareKeys, keyText, type Layer, type OpenWindow } from './open-windows.ts';
-import { buildBatch, type Cell, cellReader } from './window-columns.ts';
+import { buildBatch, type Cell, rowsOf } from './window-columns.ts';
 import type { WindowsPlan } from './window-plan.ts';
 
 const VERSION = 1;
@@ -48,19 +47,17 @@ export function encodeState(plan: WindowsPlan, header: StateHeader, windows: rea
   const sorted = [...windows].sort(
     (left, right) => compareKeys(left.group.keys, right.group.keys) || left.start - right.start,
   );
-  const schema = stateSchema(plan);
-  const columns: Cell[][] = schema.fields.map((_field, at) => [at === 0 ? headerText(plan, header) : null]);
+  const rows: Cell[][] = [[headerText(plan, header)]];
   for (const window of sorted) {
     for (const name of ['main', 'late'] as const) {
       const layer = window[name];
       if (layer === null) continue;
       const { group, start, end, emitted } = window;
       const saved = layer.accumulators.flatMap((accumulator) => accumulator.saved());
-      const cells = [null, start, end, name === 'late', emitted, layer.count, ...group.keys, ...saved];
-      for (const [at, column] of columns.entries()) column.push(cells[at] ?? null);
+      rows.push([null, start, end, name === 'late', emitted, layer.count, ...group.keys, ...saved]);
     }
   }
-  return buildBatch(schema, columns, must(columns[0], 'a state has columns').length);
+  return buildBatch(stateSchema(plan), rows);
 }
 
 /**
@@ -71,7 +68,7 @@ export function decodeState(
   plan: WindowsPlan,
   ...pieces: readonly RecordBatch[]
 ): { readonly header: StateHeader; readonly windows: readonly SavedWindow[] } {
-  const rows = rowsOf(plan, pieces);
+  const rows = stateRows(plan, pieces);
   const [first] = rows.next().value ?? [];
   const header = decodeHeader(plan, first ?? null);
   const windows = new Map<string, SavedWindow>();
@@ -89,14 +86,13 @@ export function decodeState(
 }
 
 /** Yields the rows of all pieces. */
-function* rowsOf(plan: WindowsPlan, pieces: readonly RecordBatch[]): Generator<Cell[], undefined> {
+function* stateRows(plan: WindowsPlan, pieces: readonly RecordBatch[]): Generator<Cell[], undefined> {
   const schema = stateSchema(plan);
   for (const piece of pieces) {
     if (schemaText(piece.schema) !== schemaText(schema)) {
       throw new PolarisError('BAD_WINDOWS', 'the saved state has other columns than this specification requires');
     }
-    const read = schema.fields.map((_field, at) => cellReader(must(piece.getChildAt(at), 'the schema was compared')));
-    for (let row = 0; row < piece.numRows; row++) yield read.map((each) => each(row));
+    yield* rowsOf(piece);
   }
 }
 

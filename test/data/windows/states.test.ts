@@ -48,12 +48,7 @@ describe('states', () => {
     expectRefusal('BAD_WINDOWS', /is damaged/, () => restoreWindows(specOf(), PLAIN, state.slice(0, 0)));
     expectRefusal('BAD_WINDOWS', /is damaged/, () => restoreWindows(specOf(), PLAIN, state.slice(1, 2)));
     const header = String(cellReader(state.getChildAt(0)!)(0));
-    const changed = (text: string) =>
-      buildBatch(
-        state.schema,
-        state.schema.fields.map((_field, at) => [at === 0 ? text : null]),
-        1,
-      );
+    const changed = (text: string) => buildBatch(state.schema, [[text]]);
     expectRefusal('BAD_WINDOWS', /another version/, () =>
       restoreWindows(specOf(), PLAIN, changed(header.replace('[1,', '[2,'))),
     );

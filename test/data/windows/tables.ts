@@ -16,8 +16,7 @@ export function schemaOf(at: DataType, value: DataType = new Int32()): Schema {
 export const PLAIN = schemaOf(new TimestampMillisecond());
 
 export function batchOf(schema: Schema, rows: readonly (readonly Cell[])[]): RecordBatch {
-  const columns = schema.fields.map((_field, at) => rows.map((row) => row[at] ?? null));
-  return buildBatch(schema, columns, rows.length);
+  return buildBatch(schema, rows);
 }
 
 export function specOf(changes: Partial<WindowsSpec> = {}): WindowsSpec {
