@@ -10,11 +10,11 @@
  * Invariants: `combine` is associative and commutative, and an empty accumulator is neutral · equal contents give equal
  * `saved` cells.
  */
-import { type DataType, Field, Float64, Int32, Int64, Utf8 } from 'apache-arrow';
+import { DataType, Field, Float64, Int32, Int64, Utf8 } from 'apache-arrow';
 import { assert } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { ExactSum } from './exact-sum.ts';
-import { type Cell, isFloatType, isIntegerType, isOrderedType } from './window-columns.ts';
+import { type Cell, isFloatType, isTimeType } from './window-columns.ts';
 import type { AggregateFunction } from './window-spec.ts';
 
 export interface Accumulator {
@@ -36,9 +36,6 @@ export interface AccumulatorKind {
   restore(cells: readonly Cell[]): Accumulator;
 }
 
-const INT64_MIN = -(2n ** 63n);
-const INT64_MAX = 2n ** 63n - 1n;
-
 /**
  * @param type type of the input column; null for a count of rows.
  * @throws PolarisError BAD_WINDOWS when the function does not support the type.
@@ -46,11 +43,9 @@ const INT64_MAX = 2n ** 63n - 1n;
 export function accumulatorKind(fn: AggregateFunction, as: string, type: DataType | null): AccumulatorKind {
   if (fn === 'count' || type === null) return countKind(as);
   if (fn === 'min' || fn === 'max') {
-    if (isOrderedType(type)) return extremeKind(fn, as, type);
-  } else if (isIntegerType(type)) {
-    return fn === 'sum' ? integerSumKind(as) : meanKind(as);
-  } else if (isFloatType(type)) {
-    return fn === 'sum' ? floatSumKind(as) : meanKind(as);
+    if (isTimeType(type)) return extremeKind(fn, as, type);
+  } else if (DataType.isInt(type) || isFloatType(type)) {
+    return fn === 'sum' && DataType.isInt(type) ? integerSumKind(as) : floatAggregateKind(as, fn);
   }
   throw new PolarisError(
     'BAD_WINDOWS',
@@ -122,7 +117,7 @@ class IntegerSum implements Accumulator {
 
   result(): Cell {
     const sum = this.#flush();
-    if (sum === null || (sum >= INT64_MIN && sum <= INT64_MAX)) return sum;
+    if (sum === null || BigInt.asIntN(64, sum) === sum) return sum;
     throw new PolarisError(
       'SUM_OVERFLOW',
       `the sum "${this.#as}" is ${sum}, which exceeds 64 bits; cast the column to float64`,
@@ -204,14 +199,6 @@ function floatAggregateKind(as: string, result: 'sum' | 'mean'): AccumulatorKind
   };
 }
 
-function floatSumKind(as: string): AccumulatorKind {
-  return floatAggregateKind(as, 'sum');
-}
-
-function meanKind(as: string): AccumulatorKind {
-  return floatAggregateKind(as, 'mean');
-}
-
 class Extreme implements Accumulator {
   readonly #fn: 'min' | 'max';
   #value: number | bigint | null;
@@ -256,7 +243,7 @@ function extremeKind(fn: 'min' | 'max', as: string, type: DataType): Accumulator
 }
 
 /** Reads an integer from a saved state. */
-export function integerOf(cell: Cell | undefined): number {
+export function integerOf(cell: unknown): number {
   const whole = typeof cell === 'bigint' ? Number(cell) : cell;
   if (typeof whole === 'number' && Number.isSafeInteger(whole)) return whole;
   throw invalidState();

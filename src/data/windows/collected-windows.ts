@@ -58,12 +58,9 @@ export class CollectedWindows {
   /** Adds the next rows or packed partial. @throws PolarisError as `Windows.add` and `Windows.merge`. */
   add(batch: RecordBatch): void {
     const parts = unpack(batch);
-    if (parts === null) this.#windowsFor(batch.schema).add(batch);
-    else {
-      const windows = this.#windowsFor(partOf(parts, 'columns').schema);
-      for (const partial of piecesOf(parts, 'partial')) windows.merge(partial);
-    }
-    const { windows } = must(this.#open, 'the windows are open');
+    const windows = this.#windowsFor((parts === null ? batch : partOf(parts, 'columns')).schema);
+    if (parts === null) windows.add(batch);
+    else for (const partial of piecesOf(parts, 'partial')) windows.merge(partial);
     this.#collectEmitted(windows.advance());
     this.#lateRows.push(...windows.late());
   }
@@ -80,10 +77,9 @@ export class CollectedWindows {
       ['told', this.#emitted],
       ['aside', this.#lateRows],
     ];
-    const pieces = whole.flatMap(([part, batches]) => {
-      return batches.flatMap((batch) => [...cutBatch(batch)].map((piece): [Part, RecordBatch] => [part, piece]));
-    });
-    return pieces.map((piece) => pack([piece]));
+    return whole.flatMap(([part, batches]) =>
+      batches.flatMap((batch) => Array.from(cutBatch(batch), (piece) => pack([[part, piece]]))),
+    );
   }
 
   restore(batches: readonly RecordBatch[]): void {

@@ -4,11 +4,11 @@
  * A result has one schema, but rows have other columns than windows. So the table has both sets of columns, with nulls
  * in the unused set, and the column `aside` is true for rows.
  */
-import { Bool, type Data, Field, type RecordBatch, Schema } from 'apache-arrow';
+import { Bool, type Data, Field, type RecordBatch, type Schema } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
-import { PolarisError } from '../../base/errors.ts';
 import { batchOf, dataOf, nullColumn } from '../arrow/column-builder.ts';
 import { valuesOf } from '../arrow/column-values.ts';
+import { resultSchema } from './window-plan.ts';
 
 const ASIDE = 'aside';
 const ROW_PREFIX = 'row.';
@@ -22,15 +22,11 @@ export class LateRowsTable {
   constructor(windows: Schema, rows: Schema) {
     this.#windows = windows;
     this.#rows = rows;
-    this.#schema = new Schema([
+    this.#schema = resultSchema([
       ...windows.fields.map(({ name, type }) => new Field(name, type, true)),
       new Field(ASIDE, new Bool(), false),
       ...rows.fields.map(({ name, type }) => new Field(`${ROW_PREFIX}${name}`, type, true)),
     ]);
-    const { names } = this.#schema;
-    const duplicate = names.find((name, at) => names.indexOf(name) < at);
-    if (duplicate === undefined) return;
-    throw new PolarisError('BAD_WINDOWS', `the result would have two columns "${String(duplicate)}"; rename one`);
   }
 
   windows({ data, numRows }: RecordBatch): RecordBatch {

@@ -5,9 +5,11 @@
  * batches are canonical: null slots are zero, NaN has one bit pattern, and buffers have no padding. So equal cells give
  * equal bytes.
  */
-import { DataType, DateUnit, type RecordBatch, type Schema, TimeUnit, type Vector } from 'apache-arrow';
+import { DataType, DateUnit, type RecordBatch, type Schema, type Vector } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { NS_PER_UNIT } from '../arrow/column-casts.ts';
+import { bitsOf, unitOf } from '../arrow/column-type.ts';
 import { batchOfValues } from '../arrow/value-batch.ts';
 import type { WindowsSpec } from './window-spec.ts';
 
@@ -29,27 +31,19 @@ export function valueTypeOf(type: DataType): DataType {
   return DataType.isDictionary(type) ? type.dictionary : type;
 }
 
-export function isIntegerType(type: DataType): boolean {
-  return DataType.isInt(type);
-}
-
 /** `float32` and `float64`. The buffers of `float16` are not numbers in JavaScript. */
 export function isFloatType(type: DataType): boolean {
-  return DataType.isFloat(type) && (type.ArrayType === Float32Array || type.ArrayType === Float64Array);
+  return DataType.isFloat(type) && bitsOf(type) > 16;
 }
 
+/** The types of event times. They also support `min` and `max`. */
 export function isTimeType(type: DataType): boolean {
-  return isMomentType(type) || isIntegerType(type) || isFloatType(type);
+  return isMomentType(type) || DataType.isInt(type) || isFloatType(type);
 }
 
 /** Floats are excluded, because rounding errors and NaN make unreliable keys. */
 export function isKeyType(type: DataType): boolean {
-  return DataType.isUtf8(type) || DataType.isBool(type) || isIntegerType(type) || isMomentType(type);
-}
-
-/** Types that support `min` and `max`. */
-export function isOrderedType(type: DataType): boolean {
-  return isTimeType(type);
+  return DataType.isUtf8(type) || DataType.isBool(type) || DataType.isInt(type) || isMomentType(type);
 }
 
 function isMomentType(type: DataType): boolean {
@@ -75,7 +69,7 @@ export function cellReader(column: Vector): ReadCell {
 
 function getReader(column: Vector): ReadCell {
   const type = valueTypeOf(column.type);
-  if (DataType.isUtf8(type) || DataType.isBool(type) || isIntegerType(type)) return (row) => column.get(row);
+  if (DataType.isUtf8(type) || DataType.isBool(type) || DataType.isInt(type)) return (row) => column.get(row);
   throw new PolarisError('BAD_WINDOWS', `dictionary columns of ${type} are not supported; cast the column to ${type}`);
 }
 
@@ -113,16 +107,10 @@ export function numberAsTime(time: number, unit: WindowsSpec['timeUnit']): numbe
 function millisecondsOf(type: DataType, unit: WindowsSpec['timeUnit']): (cell: number | bigint) => number {
   if (DataType.isDate(type)) return type.unit === DateUnit.DAY ? (cell) => Number(cell) * DAY_MS : Number;
   if (!DataType.isTimestamp(type)) return (cell) => numberAsTime(Number(cell), unit);
-  switch (type.unit) {
-    case TimeUnit.SECOND:
-      return (cell) => Number(cell) * 1_000;
-    case TimeUnit.MILLISECOND:
-      return Number;
-    case TimeUnit.MICROSECOND:
-      return (cell) => floorDivide(BigInt(cell), 1_000n);
-    case TimeUnit.NANOSECOND:
-      return (cell) => floorDivide(BigInt(cell), 1_000_000n);
-  }
+  const unitNs = NS_PER_UNIT[unitOf(type)];
+  const unitMs = Number(unitNs / NS_PER_UNIT.ms);
+  const perMs = NS_PER_UNIT.ms / unitNs;
+  return unitMs > 0 ? (cell) => Number(cell) * unitMs : (cell) => floorDivide(BigInt(cell), perMs);
 }
 
 /** Rounds towards minus infinity, also for times before 1970. */

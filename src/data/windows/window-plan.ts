@@ -9,7 +9,6 @@ import { type AccumulatorKind, accumulatorKind } from './accumulators.ts';
 import { isKeyType, isTimeType, valueTypeOf } from './window-columns.ts';
 import {
   AGGREGATE_FUNCTIONS,
-  type Aggregate,
   type AggregateFunction,
   LATE_POLICIES,
   type LatePolicy,
@@ -56,12 +55,9 @@ export function planWindows(spec: WindowsSpec, schema: Schema): WindowsPlan {
   const openMax = spec.openMax ?? WINDOWS_OPEN_MAX;
   checkShape(shape);
   check([undefined, 's', 'ms'].includes(timeUnit), `timeUnit must be s or ms, not "${timeUnit}"`);
-  check(
-    isIntegerIn(latenessMs, 0, WINDOW_MS_MAX),
-    `allowedLatenessMs must be 0 to ${WINDOW_MS_MAX}, not ${latenessMs}`,
-  );
+  checkRange('allowedLatenessMs', latenessMs, 0, WINDOW_MS_MAX);
   check(LATE_POLICIES.includes(late), `late must be one of ${LATE_POLICIES.join(', ')}, not "${late}"`);
-  check(isIntegerIn(openMax, 1, WINDOWS_OPEN_MAX), `openMax must be 1 to ${WINDOWS_OPEN_MAX}, not ${openMax}`);
+  checkRange('openMax', openMax, 1, WINDOWS_OPEN_MAX);
   checkCount('keys', keys.length, 0);
   checkCount('aggregates', spec.aggregates.length, 1);
   const types = new Map<string, DataType>();
@@ -98,7 +94,7 @@ export function planWindows(spec: WindowsSpec, schema: Schema): WindowsPlan {
     time,
     keys,
     identityOf(shape),
-    spec.aggregates.map(aggregateIdentity),
+    spec.aggregates.map(({ fn, column, as }) => [fn, column ?? null, as]),
     latenessMs,
     late,
     texts,
@@ -108,23 +104,15 @@ export function planWindows(spec: WindowsSpec, schema: Schema): WindowsPlan {
 }
 
 function checkShape(shape: WindowShape): void {
-  if (shape.type === 'session') {
-    check(
-      isIntegerIn(shape.gapMs, 1, WINDOW_MS_MAX),
-      `the gap of a session must be 1 to ${WINDOW_MS_MAX} ms, not ${shape.gapMs}`,
-    );
-    return;
-  }
+  const checkDuration = (what: string, ms: number) => checkRange(what, ms, 1, WINDOW_MS_MAX, ' ms');
+  if (shape.type === 'session') return checkDuration('the gap of a session', shape.gapMs);
   const { type, sizeMs, slideMs, offsetMs } = shape;
   check(
     type === 'tumbling' || type === 'sliding',
     `the window type "${type}" is unknown; use tumbling, sliding or session`,
   );
-  check(isIntegerIn(sizeMs, 1, WINDOW_MS_MAX), `the size of a window must be 1 to ${WINDOW_MS_MAX} ms, not ${sizeMs}`);
-  check(
-    isIntegerIn(slideMs, 1, WINDOW_MS_MAX),
-    `the slide of a window must be 1 to ${WINDOW_MS_MAX} ms, not ${slideMs}`,
-  );
+  checkDuration('the size of a window', sizeMs);
+  checkDuration('the slide of a window', slideMs);
   check(
     isIntegerIn(Math.abs(offsetMs), 0, WINDOW_MS_MAX),
     `the offset of a window must be at most ${WINDOW_MS_MAX} ms, not ${offsetMs}`,
@@ -142,15 +130,11 @@ function checkCount(what: string, count: number, min: number): void {
 
 function typeOf(schema: Schema, name: string): DataType {
   const fields = schema.fields.filter((field) => field.name === name);
-  const [field] = fields;
-  if (field === undefined || fields.length > 1) {
-    const known = schema.fields.map((each) => each.name).join(', ');
-    throw new PolarisError(
-      'BAD_WINDOWS',
-      `the input must have one column "${name}", not ${fields.length}; its columns are ${known}`,
-    );
-  }
-  return valueTypeOf(field.type);
+  check(
+    fields.length === 1,
+    `the input must have one column "${name}", not ${fields.length}; its columns are ${schema.names.join(', ')}`,
+  );
+  return valueTypeOf(fields[0]!.type);
 }
 
 function outputSchema(timeType: DataType, keys: Field[], aggregates: PlannedAggregate[], late: LatePolicy): Schema {
@@ -163,6 +147,11 @@ function outputSchema(timeType: DataType, keys: Field[], aggregates: PlannedAggr
     new Field('late', new Bool(), false),
     ...(late === 'fire' ? [new Field('alone', new Bool(), false)] : []),
   ];
+  return resultSchema(fields);
+}
+
+/** @throws PolarisError BAD_WINDOWS when two columns have one name. */
+export function resultSchema(fields: Field[]): Schema {
   const names = new Set<string>();
   for (const { name } of fields) {
     check(!names.has(name), `the result would have two columns "${name}"; rename one`);
@@ -179,8 +168,8 @@ function identityOf(shape: WindowShape): readonly (string | number)[] {
   return ['fixed', sizeMs, slideMs, shift < 0 ? shift + slideMs : shift + 0];
 }
 
-function aggregateIdentity({ fn, column, as }: Aggregate): readonly (string | null)[] {
-  return [fn, column ?? null, as];
+function checkRange(what: string, value: number, min: number, max: number, unit = ''): void {
+  check(isIntegerIn(value, min, max), `${what} must be ${min} to ${max}${unit}, not ${value}`);
 }
 
 function isIntegerIn(value: number, min: number, max: number): boolean {

@@ -9,6 +9,7 @@
  */
 import { Bool, Field, Int64, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
+import { orNull } from '../../base/or-null.ts';
 import { integerOf, invalidState } from './accumulators.ts';
 import { compareKeys, keyText, type Layer, type OpenWindow } from './open-windows.ts';
 import { buildBatch, type Cell, rowsOf } from './window-columns.ts';
@@ -34,13 +35,8 @@ export interface StateHeader {
   readonly counts: Counts;
 }
 
-export interface SavedWindow {
+export interface SavedWindow extends Omit<OpenWindow, 'group' | 'queuedFor'> {
   readonly keys: readonly Cell[];
-  readonly start: number;
-  readonly end: number;
-  readonly emitted: boolean;
-  main: Layer | null;
-  late: Layer | null;
 }
 
 export function encodeState(plan: WindowsPlan, header: StateHeader, windows: readonly OpenWindow[]): RecordBatch {
@@ -130,27 +126,18 @@ function headerText(plan: WindowsPlan, { partial, watermark, counts }: StateHead
 }
 
 function decodeHeader(plan: WindowsPlan, text: Cell): StateHeader {
-  const [version, identity, partial, watermark, ...counts] = parseHeader(text);
+  const header: unknown = orNull(() => JSON.parse(String(text)));
+  if (!Array.isArray(header)) throw invalidState();
+  const [version, identity, partial, watermark, ...counts]: unknown[] = header;
   if (version !== VERSION) throw new PolarisError('BAD_WINDOWS', 'the state was saved by another version of Polaris');
   if (identity !== plan.identity) {
     throw new PolarisError('BAD_WINDOWS', 'the state was saved with another specification of windows');
   }
-  const [rows, late, untimed, outside] = counts.map((count) => integerOf(typeof count === 'number' ? count : null));
+  const [rows, late, untimed, outside] = counts.map(integerOf);
   if (typeof partial !== 'boolean' || outside === undefined) throw invalidState();
   return {
     partial,
-    watermark:
-      watermark === null ? Number.NEGATIVE_INFINITY : integerOf(typeof watermark === 'number' ? watermark : null),
+    watermark: watermark === null ? Number.NEGATIVE_INFINITY : integerOf(watermark),
     counts: { rows: rows ?? 0, late: late ?? 0, untimed: untimed ?? 0, outside },
   };
-}
-
-function parseHeader(text: Cell): readonly unknown[] {
-  try {
-    const header: unknown = JSON.parse(String(text));
-    if (Array.isArray(header)) return header;
-  } catch {
-    // Reported below, like any other invalid header.
-  }
-  throw invalidState();
 }

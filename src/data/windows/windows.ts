@@ -34,7 +34,7 @@ import { EmittedWindows } from './emitted-windows.ts';
 import { keyText, type Layer, type OpenWindow, OpenWindows } from './open-windows.ts';
 import { type Cell, cellReader, columnOf, presenceReader, type ReadCell, timeReader } from './window-columns.ts';
 import { planWindows, type WindowsPlan } from './window-plan.ts';
-import type { FixedShape, SessionShape, WindowsSpec } from './window-spec.ts';
+import type { FixedShape, WindowsSpec } from './window-spec.ts';
 import { type Counts, decodeState, encodeState, type SavedWindow } from './window-state.ts';
 
 /** Windows over rows of this schema. @throws PolarisError BAD_WINDOWS when the specification does not fit it. */
@@ -114,10 +114,10 @@ export class Windows {
   /** Adds the next rows. @throws PolarisError BAD_WINDOWS, TOO_MANY_WINDOWS, SUM_OVERFLOW. */
   add(batch: RecordBatch): void {
     this.#attempt(() => {
-      const { readTime, readRow } = this.#readers(batch);
+      const readRow = this.#rowReader(batch);
       let lateFrom = -1;
       for (let row = 0; row < batch.numRows; row++) {
-        const isLate = this.#addRow(readTime(row), row, readRow);
+        const isLate = this.#addRow(readRow(row));
         if (isLate && lateFrom < 0) lateFrom = row;
         if (!isLate && lateFrom >= 0) {
           this.#lateRows.push(batch.slice(lateFrom, row));
@@ -193,7 +193,7 @@ export class Windows {
     }
   }
 
-  #readers(batch: RecordBatch): { readTime: (row: number) => number; readRow: (row: number) => Omit<Row, 'time'> } {
+  #rowReader(batch: RecordBatch): (row: number) => Row {
     const { time, timeUnit, keys, aggregates, types } = this.#plan;
     const column = (name: string) => columnOf(batch, name, must(types.get(name), 'every column has its type'));
     const readKeys = keys.map((name) => cellReader(column(name)));
@@ -201,25 +201,24 @@ export class Windows {
       if (name === null) return () => 1;
       return fn === 'count' ? presenceReader(column(name)) : cellReader(column(name));
     });
-    return {
-      readTime: timeReader(column(time), timeUnit),
-      readRow: (row) => {
-        const cells = readKeys.map((read) => read(row));
-        return { keys: cells, text: keyText(cells), values: readValues.map((read) => read(row)) };
-      },
+    const readTime = timeReader(column(time), timeUnit);
+    return (row) => {
+      const cells = readKeys.map((read) => read(row));
+      return { time: readTime(row), keys: cells, text: keyText(cells), values: readValues.map((read) => read(row)) };
     };
   }
 
   /** Adds one row. @returns whether `late` must return it. */
-  #addRow(time: number, index: number, readRow: (row: number) => Omit<Row, 'time'>): boolean {
+  #addRow(row: Row): boolean {
+    const { time } = row;
     this.#counts.rows++;
     if (Number.isNaN(time)) {
       this.#counts.untimed++;
       return this.#plan.late === 'side';
     }
-    const row = { time, ...readRow(index) };
     const { shape } = this.#plan;
-    const outcome = shape.type === 'session' ? this.#addToSession(shape, row) : this.#addToFixed(shape, row);
+    const outcome =
+      shape.type === 'session' ? this.#addToWindow(row, time, time + shape.gapMs) : this.#addToFixed(shape, row);
     if (outcome === 'outside') this.#counts.outside++;
     this.#emitted.endStep();
     if (time > this.#watermark) this.#advanceWatermark(time);
@@ -230,36 +229,32 @@ export class Windows {
   #addToFixed({ sizeMs, slideMs, offsetMs }: FixedShape, row: Row): RowOutcome {
     let outcome: RowOutcome = 'outside';
     for (let start = lastStart(row.time, slideMs, offsetMs); start + sizeMs > row.time; start -= slideMs) {
-      const end = start + sizeMs;
-      if (this.#isTooLate(end)) {
-        this.#countLate(row, start, end);
-        if (outcome === 'outside') outcome = 'late';
-        continue;
-      }
-      outcome = 'added';
-      const window = this.#open.getOrCreate(row.keys, row.text, start, end);
-      addToLayer(this.#open.layer(window, end <= this.#watermark ? 'late' : 'main'), row);
-      this.#enqueue(window);
+      if (this.#addToWindow(row, start, start + sizeMs) === 'added') outcome = 'added';
+      else if (outcome === 'outside') outcome = 'late';
     }
     return outcome;
   }
 
-  #addToSession({ gapMs }: SessionShape, row: Row): RowOutcome {
-    const end = row.time + gapMs;
+  #addToWindow(row: Row, start: number, end: number): RowOutcome {
     if (this.#isTooLate(end)) {
-      this.#countLate(row, row.time, end);
+      this.#countLate(row, start, end);
       return 'late';
     }
-    const window = this.#session(row.keys, row.text, row.time, end);
-    addToLayer(this.#open.layer(window, 'main'), row);
+    const window = this.#windowFor(row.keys, row.text, start, end);
+    addToLayer(this.#open.layer(window, this.#layerFor(end)), row);
     this.#enqueue(window);
     return 'added';
   }
 
-  #session(keys: readonly Cell[], text: string, start: number, end: number): OpenWindow {
-    return this.#partial
-      ? this.#open.getOrCreate(keys, text, start, end)
-      : this.#open.joinSessions(keys, text, start, end);
+  #windowFor(keys: readonly Cell[], text: string, start: number, end: number): OpenWindow {
+    return this.#plan.shape.type === 'session' && !this.#partial
+      ? this.#open.joinSessions(keys, text, start, end)
+      : this.#open.getOrCreate(keys, text, start, end);
+  }
+
+  /** The layer that takes the next rows of a window with this end. */
+  #layerFor(end: number): 'main' | 'late' {
+    return this.#plan.shape.type !== 'session' && end <= this.#watermark ? 'late' : 'main';
   }
 
   #isTooLate(end: number): boolean {
@@ -275,20 +270,14 @@ export class Windows {
   }
 
   #mergeWindow({ keys, start, end, main, late }: SavedWindow): void {
-    const layers = { main, late };
     if (this.#isTooLate(end)) {
       this.#counts.late += (main?.count ?? 0) + (late?.count ?? 0);
       return;
     }
-    const text = keyText(keys);
-    const isSession = this.#plan.shape.type === 'session';
-    const window = isSession ? this.#session(keys, text, start, end) : this.#open.getOrCreate(keys, text, start, end);
+    const window = this.#windowFor(keys, keyText(keys), start, end);
     // If the window had closed before the rows of the partial, all of them are late.
-    const isClosed = !isSession && end <= this.#watermark;
-    for (const name of ['main', 'late'] as const) {
-      const layer = layers[name];
-      if (layer !== null) this.#open.mergeLayer(window, isClosed ? 'late' : name, layer);
-    }
+    if (main !== null) this.#open.mergeLayer(window, this.#layerFor(end), main);
+    if (late !== null) this.#open.mergeLayer(window, 'late', late);
     this.#enqueue(window);
   }
 
