@@ -1,5 +1,5 @@
 /** A job of type `trades`, and its expected result, computed in one loop. */
-import { naiveTurnover, type Turnover } from '../../jobs/trades/naive.ts';
+import { naiveTurnover, type Turnover } from '../jobs/naive-turnover.ts';
 import type { Submission } from './harness.ts';
 
 const SEED = 11;

@@ -3,8 +3,8 @@
  */
 import { expect, test } from 'vitest';
 import { Trades, Turnover } from '../../jobs/trades/index.ts';
-import { naiveTurnover } from '../../jobs/trades/naive.ts';
 import { batchesOf, emittedBy, rowsIn, splitAt } from './memory-task.ts';
+import { naiveTurnover } from './naive-turnover.ts';
 
 const SEED = 7;
 const SECONDS = 150;

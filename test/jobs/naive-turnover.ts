@@ -3,8 +3,8 @@
  *
  * It shares only the generator and the exchange rates with the stages, but no batches, windows or watermarks.
  */
-import { type CURRENCIES, generateOrders, REGIONS } from './generate.ts';
-import { RATES } from './stages.ts';
+import { type CURRENCIES, generateOrders, REGIONS } from '../../jobs/trades/generate.ts';
+import { RATES } from '../../jobs/trades/stages.ts';
 
 const MINUTE_MS = 60_000;
 
