@@ -19,9 +19,7 @@ export async function openTable(task: AppendTask, address: string): Promise<Appe
     const opened = await sink.open(task, task.epoch);
     return {
       points: fencedPoints(task, opened),
-      append: async (point, line) => {
-        await opened.push(point, line);
-      },
+      append: opened.push,
       close: () => pool.end(),
     };
   } catch (thrown) {
@@ -32,11 +30,7 @@ export async function openTable(task: AppendTask, address: string): Promise<Appe
 
 export async function inspectTable(job: string, address: string): Promise<FenceContents> {
   const { pool, sink } = sinkAt(job, address);
-  try {
-    return await sink.contents();
-  } finally {
-    await pool.end();
-  }
+  return sink.contents().finally(() => pool.end());
 }
 
 /** The caller ends the pool. */
@@ -47,15 +41,12 @@ function sinkAt(job: string, address: string): { pool: Pool; table: string; sink
     throw new Error(`the sink ${address} is not postgres://USER@HOST:PORT/DB?table=NAME`);
   }
   url.search = '';
-  const connectionString = url.href;
   const pool = new Pool({
-    connectionString,
+    connectionString: url.href,
     max: 1,
     connectionTimeoutMillis: SINK_REPLY_MS,
     query_timeout: SINK_REPLY_MS,
   });
-  // The next push replaces an idle connection that breaks.
-  pool.on('error', () => {});
   const sink = new PostgresSink<string>({
     pool,
     job,

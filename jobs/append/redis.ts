@@ -38,9 +38,7 @@ export async function openList(task: AppendTask, address: string): Promise<Appen
     const opened = await sink.open(task, task.epoch);
     return {
       points: fencedPoints(task, opened),
-      append: async (point, line) => {
-        await opened.push(point, line);
-      },
+      append: opened.push,
       close,
     };
   } catch (thrown) {

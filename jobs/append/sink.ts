@@ -5,6 +5,7 @@ import { writeSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Point, Range } from '../../src/base/types.ts';
+import { syncDirectory } from '../../src/jobtype/sinks/file.ts';
 
 /** Lines that are written to a file between two syncs: writing them takes as long as one sync. */
 const APPEND_SYNC_POINTS_MAX = 1_000;
@@ -25,7 +26,7 @@ export interface AppendSink {
    * Writes one line. When it resolves for the last point of a range that is acknowledged together, all its lines are
    * durable.
    */
-  append(point: Point, line: string): Promise<void>;
+  append(point: Point, line: string): Promise<unknown>;
   close(): Promise<void>;
 }
 
@@ -75,15 +76,6 @@ async function prepareFile(file: FileHandle, path: string): Promise<boolean> {
   } catch (thrown) {
     await file.close();
     throw thrown;
-  }
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, 'r');
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
   }
 }
 

@@ -58,13 +58,7 @@ export class FileSink {
   static async open(path: string, epoch: Epoch): Promise<FileSink> {
     checkEpoch(epoch);
     const file = await open(path, 'a');
-    // The name of a new file is durable only after a sync of its directory.
-    const directory = await open(dirname(path), 'r');
-    try {
-      await directory.sync();
-    } finally {
-      await directory.close();
-    }
+    await syncDirectory(dirname(path));
     return new FileSink(file, path, epoch);
   }
 
@@ -134,4 +128,14 @@ function readLine(line: string): ({ readonly point: Point } & FileRecord) | null
 
 function checksum(text: string): string {
   return crc32(text).toString(16).padStart(8, '0');
+}
+
+/** The name of a new file is durable only after a sync of its directory. */
+export async function syncDirectory(path: string): Promise<void> {
+  const directory = await open(path, 'r');
+  try {
+    await directory.sync();
+  } finally {
+    await directory.close();
+  }
 }

@@ -48,7 +48,8 @@ export class MemorySink<V> implements FencedSink<V> {
   }
 
   async drop(): Promise<void> {
-    await this.#store.drop();
+    this.#segments = [];
+    this.#floor = this.#newest;
   }
 
   // Each function runs without an await, and is therefore atomic.
@@ -67,10 +68,6 @@ export class MemorySink<V> implements FencedSink<V> {
         if (pushed.fresh.some(({ start, end }) => start <= point && point < end)) this.effects.push({ point, value });
       }
       return pushed.fresh.reduce((sum, { start, end }) => sum + (end - start), 0);
-    },
-    drop: async () => {
-      this.#segments = [];
-      this.#floor = this.#newest;
     },
   };
 }

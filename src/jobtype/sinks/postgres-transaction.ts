@@ -113,7 +113,7 @@ async function commit(client: PoolClient): Promise<void> {
 /** @param lost why the session ended; undefined if it is usable. */
 async function isAway(pool: Pool, failure: unknown, lost: Error | undefined): Promise<boolean> {
   // Errors without an SQLSTATE may be of another service that the author's code uses.
-  if (lost === undefined) return errorCodeOf(failure) !== undefined && OUTAGES.test(String(errorCodeOf(failure)));
+  if (lost === undefined) return OUTAGES.test(String(errorCodeOf(failure)));
   if (lost.message !== NO_ANSWER) return isOutage(lost);
   // Either the statement is too slow, or the server hangs.
   return pool.query('SELECT 1').then(

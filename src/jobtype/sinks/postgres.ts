@@ -65,12 +65,17 @@ export interface PostgresSinkOptions<V> {
  * ```
  */
 export class PostgresSink<V> implements FencedSink<V> {
-  readonly #store: PostgresFence<V>;
+  readonly #options: PostgresSinkOptions<V>;
+  readonly #store: FenceStore<V> = {
+    open: (range, epoch) => this.#open(range, epoch),
+    push: (first, values, epoch) =>
+      transaction(this.#options.pool, (client) => this.#pushWithin(client, first, values, epoch)),
+  };
 
   /** @throws PolarisError BAD_OPTION for an invalid job id. */
   constructor(options: PostgresSinkOptions<V>) {
     checkJob(options.job);
-    this.#store = new PostgresFence(options);
+    this.#options = options;
   }
 
   /**
@@ -96,54 +101,38 @@ export class PostgresSink<V> implements FencedSink<V> {
    *
    * @throws PolarisError SERVICE_UNAVAILABLE, also on a standby; SINK_UNREADABLE after `drop`.
    */
-  contents(): Promise<FenceContents> {
-    return this.#store.contents();
+  async contents(): Promise<FenceContents> {
+    const { pool, job } = this.#options;
+    return transaction(pool, async (client) => {
+      // A standby refuses to assign a transaction id.
+      const { rows } = await client.query(
+        "SELECT txid_current(), to_regclass('polaris_fence_job') IS NULL AS is_missing",
+      );
+      if (rows[0]?.is_missing === true) return { held: [] };
+      await client.query(DURABLE_COMMIT);
+      // The commit of this write flushes all earlier ones.
+      const written = await client.query('UPDATE polaris_fence_job SET floor = floor WHERE job = $1 RETURNING floor', [
+        job,
+      ]);
+      if (Number(written.rows[0]?.floor ?? 0) > 0) throw noEvidence();
+      return { held: heldBy(await selectSegments(client, 'job = $1', '', [job])) };
+    });
   }
 
-  drop(): Promise<void> {
-    return this.#store.drop();
-  }
-}
-
-/** The tables of the fence. The job type `sql` uses them too. */
-export const FENCE_TABLES = `
-  CREATE TABLE IF NOT EXISTS polaris_fence_job (
-    job text PRIMARY KEY,
-    newest bigint NOT NULL,
-    floor bigint NOT NULL
-  );
-  CREATE TABLE IF NOT EXISTS polaris_fence_segment (
-    job text NOT NULL REFERENCES polaris_fence_job,
-    start_point bigint NOT NULL,
-    cursor_point bigint NOT NULL,
-    end_point bigint NOT NULL,
-    epoch bigint NOT NULL,
-    PRIMARY KEY (job, end_point),
-    CHECK (start_point <= cursor_point AND cursor_point <= end_point AND start_point < end_point)
-  )`;
-
-/** `remote_apply` is the only setting that waits for more. */
-const DURABLE_COMMIT =
-  "SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') <> 'remote_apply'";
-
-const COLUMNS = 'start_point, cursor_point, end_point, epoch';
-
-class PostgresFence<V> implements FenceStore<V> {
-  readonly #options: PostgresSinkOptions<V>;
-
-  constructor(options: PostgresSinkOptions<V>) {
-    this.#options = options;
+  async drop(): Promise<void> {
+    const { pool, job } = this.#options;
+    await transaction(pool, async (client) => {
+      await client.query('UPDATE polaris_fence_job SET floor = newest WHERE job = $1', [job]);
+      await selectSegments(client, 'job = $1', 'FOR UPDATE', [job]);
+      await client.query('DELETE FROM polaris_fence_segment WHERE job = $1', [job]);
+    });
   }
 
-  async open(range: Range, epoch: Epoch): Promise<readonly Range[]> {
+  async #open(range: Range, epoch: Epoch): Promise<readonly Range[]> {
     const { pool, job } = this.#options;
     return transaction(pool, async (client) => {
       await this.#lockJob(client, epoch);
-      const held = await selectSegments(client, 'job = $1 AND end_point > $2 AND start_point < $3', 'FOR UPDATE', [
-        job,
-        range.start,
-        range.end,
-      ]);
+      const held = await selectSegments(client, OVERLAPPING, 'FOR UPDATE', [job, range.start, range.end]);
       const opened = openRange(held, range, epoch);
       await this.#replace(client, held, opened);
       await client.query('UPDATE polaris_fence_job SET newest = greatest(newest, $2) WHERE job = $1', [job, epoch]);
@@ -189,16 +178,11 @@ class PostgresFence<V> implements FenceStore<V> {
     );
   }
 
-  async push(first: Point, values: readonly V[], epoch: Epoch): Promise<number> {
-    return transaction(this.#options.pool, (client) => this.#pushWithin(client, first, values, epoch));
-  }
-
   async #pushWithin(client: PoolClient, first: Point, values: readonly V[], epoch: Epoch): Promise<number> {
     const { job, effect } = this.#options;
     const points = { start: first, end: first + values.length };
-    const where = 'job = $1 AND end_point > $2 AND start_point < $3';
     const { fresh } = pushPoints(
-      await selectSegments(client, where, '', [job, points.start, points.end]),
+      await selectSegments(client, OVERLAPPING, '', [job, points.start, points.end]),
       points,
       epoch,
     );
@@ -218,34 +202,31 @@ class PostgresFence<V> implements FenceStore<V> {
     if (taken.length > 0) await effect(client, taken);
     return taken.length;
   }
-
-  async contents(): Promise<FenceContents> {
-    const { pool, job } = this.#options;
-    return transaction(pool, async (client) => {
-      // A standby refuses to assign a transaction id.
-      const { rows } = await client.query(
-        "SELECT txid_current(), to_regclass('polaris_fence_job') IS NULL AS is_missing",
-      );
-      if (rows[0]?.is_missing === true) return { held: [] };
-      await client.query(DURABLE_COMMIT);
-      // The commit of this write flushes all earlier ones.
-      const written = await client.query('UPDATE polaris_fence_job SET floor = floor WHERE job = $1 RETURNING floor', [
-        job,
-      ]);
-      if (Number(written.rows[0]?.floor ?? 0) > 0) throw noEvidence();
-      return { held: heldBy(await selectSegments(client, 'job = $1', '', [job])) };
-    });
-  }
-
-  async drop(): Promise<void> {
-    const { pool, job } = this.#options;
-    await transaction(pool, async (client) => {
-      await client.query('UPDATE polaris_fence_job SET floor = newest WHERE job = $1', [job]);
-      await selectSegments(client, 'job = $1', 'FOR UPDATE', [job]);
-      await client.query('DELETE FROM polaris_fence_segment WHERE job = $1', [job]);
-    });
-  }
 }
+
+/** The tables of the fence. The job type `sql` uses them too. */
+export const FENCE_TABLES = `
+  CREATE TABLE IF NOT EXISTS polaris_fence_job (
+    job text PRIMARY KEY,
+    newest bigint NOT NULL,
+    floor bigint NOT NULL
+  );
+  CREATE TABLE IF NOT EXISTS polaris_fence_segment (
+    job text NOT NULL REFERENCES polaris_fence_job,
+    start_point bigint NOT NULL,
+    cursor_point bigint NOT NULL,
+    end_point bigint NOT NULL,
+    epoch bigint NOT NULL,
+    PRIMARY KEY (job, end_point),
+    CHECK (start_point <= cursor_point AND cursor_point <= end_point AND start_point < end_point)
+  )`;
+
+/** `remote_apply` is the only setting that waits for more. */
+const DURABLE_COMMIT =
+  "SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') <> 'remote_apply'";
+
+const COLUMNS = 'start_point, cursor_point, end_point, epoch';
+const OVERLAPPING = 'job = $1 AND end_point > $2 AND start_point < $3';
 
 /** Ordered by end, the order in which all transactions lock segments. */
 async function selectSegments(client: PoolClient, where: string, lock: string, values: unknown[]): Promise<Segments> {

@@ -51,7 +51,8 @@ end
 `;
 
 /**
- * ARGV: start, end, epoch. Returns 'done' and the done ranges, or 'stale' or 'dropped' and the epoch that prevents it.
+ * ARGV: start, end, epoch. Returns 'done' and start and cursor of each segment in the range,
+ * or 'stale' or 'dropped' and the epoch that prevents it.
  */
 export const OPEN_SCRIPT = `${PRELUDE}
 local start, last, epoch = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3])
@@ -90,16 +91,12 @@ for _, segment in ipairs(touched) do
   cut(beyond, segment, last, math.huge, segment.epoch)
 end
 fill(last)
-local ranges, from, to = { 'done' }, nil, nil
+local reply = { 'done' }
 for _, segment in ipairs(inner) do
-  if segment.start < segment.cursor then
-    if to == segment.start then to = segment.cursor else
-      if from then ranges[#ranges + 1] = text(from); ranges[#ranges + 1] = text(to) end
-      from, to = segment.start, segment.cursor
-    end
-  end
+  reply[#reply + 1] = text(segment.start)
+  reply[#reply + 1] = text(segment.cursor)
 end
-if from then ranges[#ranges + 1] = text(from); ranges[#ranges + 1] = text(to) end
+
 local pieces = {}
 for _, part in ipairs({ before, inner, beyond }) do
   for _, segment in ipairs(part) do pieces[#pieces + 1] = segment end
@@ -108,7 +105,7 @@ for _, segment in ipairs(touched) do remove(segment) end
 for _, segment in ipairs(join(pieces)) do write(segment) end
 local newest = tonumber(redis.call('HGET', fields, 'newest') or '0')
 redis.call('HSET', fields, 'newest', text(math.max(newest, epoch)))
-return ranges
+return reply
 `;
 
 /**

@@ -50,17 +50,15 @@ export interface RedisSinkOptions {
  */
 export class RedisSink implements FencedSink<string> {
   readonly #options: RedisSinkOptions;
-  readonly #store: FenceStore<string>;
 
   /** @throws PolarisError BAD_OPTION for an invalid job id. */
   constructor(options: RedisSinkOptions) {
     checkJob(options.job);
     this.#options = options;
-    this.#store = createStore(options);
   }
 
   open(range: Range, epoch: Epoch): Promise<FencedTask<string>> {
-    return openTask(this.#store, range, epoch);
+    return openTask(createStore(this.#options), range, epoch);
   }
 
   /**
@@ -73,11 +71,11 @@ export class RedisSink implements FencedSink<string> {
     const [status, ...numbers] = await runScript(redis, CONTENTS, keysOf(this.#options), []);
     if (status !== 'held') throw noEvidence();
     await awaitSync(redis);
-    return { held: heldBy(rangesOf(numbers).map(({ start, end }) => ({ start, cursor: end, end, epoch: 0 }))) };
+    return { held: rangesOf(numbers) };
   }
 
-  drop(): Promise<void> {
-    return this.#store.drop();
+  async drop(): Promise<void> {
+    await runScript(this.#options.redis, DROP, keysOf(this.#options), []);
   }
 }
 
@@ -85,11 +83,14 @@ function keysOf({ job, prefix = 'polaris' }: RedisSinkOptions): readonly string[
   return [`${prefix}:{${job}}:ends`, `${prefix}:{${job}}:fence`];
 }
 
+/** The done ranges, from the start and the cursor of each segment. */
 function rangesOf(numbers: readonly string[]): readonly Range[] {
   assert(numbers.length % 2 === 0, 'the script returns pairs');
-  return Array.from({ length: numbers.length / 2 }, (_, at) => {
-    return { start: Number(numbers[2 * at]), end: Number(numbers[2 * at + 1]) };
-  });
+  const segments = Array.from({ length: numbers.length / 2 }, (_, at) => ({
+    start: Number(numbers[2 * at]),
+    cursor: Number(numbers[2 * at + 1]),
+  }));
+  return heldBy(segments.map((segment) => ({ ...segment, end: segment.cursor, epoch: 0 })));
 }
 
 /** `appendfsync everysec` can postpone a sync for two seconds. */
@@ -126,9 +127,6 @@ function createStore(options: RedisSinkOptions): FenceStore<string> {
       const [status, ...numbers] = await runScript(redis, PUSH, [...keys, key], [command, first, epoch, ...values]);
       if (status !== 'pushed') throw errorOf(status, numbers, epoch);
       return Number(numbers[0]);
-    },
-    async drop() {
-      await runScript(redis, DROP, keys, []);
     },
   };
 }

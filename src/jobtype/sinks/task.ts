@@ -17,7 +17,6 @@ export interface FenceStore<V> {
   open(range: Range, epoch: Epoch): Promise<readonly Range[]>;
   /** @param values at most SINK_BATCH_POINTS_MAX. @returns the number of points that took effect by this call. */
   push(first: Point, values: readonly V[], epoch: Epoch): Promise<number>;
-  drop(): Promise<void>;
 }
 
 /** A range, which may be a running task. */
