@@ -15,9 +15,9 @@ import { fieldText } from '../arrow/column-type.ts';
 import { takeRows } from '../arrow/row-copies.ts';
 import type { BatchSource } from '../arrow/sources.ts';
 import { batchesOf, storeRows } from '../blobs/task-blobs.ts';
-import { type NewRows, runSteps, spoolPath } from './match-tables.ts';
-import { type Calls, planReuse, STEP_COST, STEP_ROWS } from './reuse-plan.ts';
-import { reusedOutputs } from './reused-outputs.ts';
+import { type NewRows, runSteps } from './match-tables.ts';
+import { type Calls, STEP_COST, STEP_ROWS } from './reuse-plan.ts';
+import { reuseRows } from './reused-outputs.ts';
 import { BEGUN, DONE, UNCERTAIN } from './row-states.ts';
 import type { PlacedTable, RunRows } from './run-rows.ts';
 
@@ -25,7 +25,7 @@ import type { PlacedTable, RunRows } from './run-rows.ts';
  * Returns null if no row is absent.
  *
  * @param unpaired the states of the rows of the run, with LEFT for those that the new input has
- * @throws PolarisError WRONG_STATE, and as `reusedOutputs`
+ * @throws PolarisError WRONG_STATE, and as `reuseRows`
  */
 export async function storeAbsentRows(
   run: RunRows,
@@ -42,8 +42,12 @@ export async function storeAbsentRows(
   if (groups.length === 0) return null;
 
   const { sources, begun } = await runSteps(numberRows(groups.flat(), run.states, isAbsent), rows);
-  const plan = await runSteps(planReuse({ states: run.states, sources }, { ...run, returned: [] }, calls), rows);
-  const outputs = await reusedOutputs(run, plan, { ...rows, spoolPath: spoolPath(rows) });
+  const { outputs, uncertain, keys } = await reuseRows(
+    { states: run.states, sources },
+    { ...run, returned: [] },
+    calls,
+    rows,
+  );
   const stamps = outputs.map(({ stamp }) => stamp);
   const store = async (group: readonly PlacedTable[], part: keyof RowTable): Promise<Handle> => {
     const batches = joinBatches(selectedRows(run, group, part, isAbsent, rows.signal));
@@ -59,9 +63,9 @@ export async function storeAbsentRows(
   return {
     tables,
     outputs: outputs.map(({ start, end, handle }) => ({ start, end, handle })),
-    uncertain: plan.uncertain,
+    uncertain,
     begun,
-    keys: plan.keys,
+    keys,
     stamp: Math.min(...stamps),
   };
 }

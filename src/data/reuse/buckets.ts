@@ -59,13 +59,8 @@ export class Buckets implements AsyncDisposable {
     this.#buckets.delete(number);
     const read = this.#file && rangeReader(this.#file);
     const pieces = [...(await Promise.all(spilled.map(({ start, end }) => bytesOf(read!(start, end))))), ...held];
-    const all = new Uint8Array(pieces.reduce((sum, { length }) => sum + length, 0));
-    let at = 0;
-    for (const piece of pieces) {
-      all.set(piece, at);
-      at += piece.length;
-    }
-    return all;
+    // A small result of `Buffer.concat` is a view of a shared pool.
+    return new Uint8Array(Buffer.concat(pieces));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

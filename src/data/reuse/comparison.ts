@@ -10,22 +10,14 @@ import { partOf } from '../../protocol/api/job-fields.ts';
 import { type ComparisonJson, hasEffects } from '../../protocol/api/reuse.ts';
 import { maySpanHoles } from '../../state/model/done-gaps.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
-import type { AbsentRows, JobSpec, RowTable, StampedOutput } from '../../state/model/job-types.ts';
+import type { AbsentRows, JobSpec, RowTable } from '../../state/model/job-types.ts';
 import { hasRowsLeft } from '../../state/model/reuse.ts';
 import type { JobView } from '../../state/model/views.ts';
 import { changeOfColumns, formerTextColumns, listed, unpairedColumns } from './column-changes.ts';
 import { NO_ROW } from './match-rows.ts';
-import {
-  digesterFor,
-  matchTables,
-  type NewRows,
-  type Readable,
-  runSteps,
-  type StoredTable,
-  spoolPath,
-} from './match-tables.ts';
-import { type Calls, differenceOf, type Matched, planReuse, type ReusePlan } from './reuse-plan.ts';
-import { reusedOutputs } from './reused-outputs.ts';
+import { digesterFor, matchTables, type NewRows, type Readable, runSteps, type StoredTable } from './match-tables.ts';
+import { type Calls, differenceOf, type Matched } from './reuse-plan.ts';
+import { type Reused, reuseRows } from './reused-outputs.ts';
 import type { RowDigester } from './row-digests.ts';
 import { rowStates } from './row-states.ts';
 
@@ -35,8 +27,7 @@ export interface EarlierJob {
   readonly blobStore: Readable;
 }
 
-export interface Taken extends Omit<ReusePlan, 'targets'> {
-  readonly outputs: readonly StampedOutput[];
+export interface Taken extends Reused {
   readonly warnings: readonly string[];
   /** Only the job of a named run has these. */
   readonly absent?: AbsentRows;
@@ -79,15 +70,11 @@ export async function takeRows(earlier: EarlierJob, rows: NewRows): Promise<Take
       `only one of this input and that of job ${id} has ${listed(unpaired)}, so no row is equal, and all would take effect again. Nothing ran`,
     );
   }
-  const { targets, ...plan } = await runSteps(planReuse(matched, job, callsOf(job.spec)), rows);
-  const answers = { blobStore: earlier.blobStore, outputs: job.outputs, pointColumns };
-  const outputs = await reusedOutputs(
-    answers,
-    { targets, done: plan.done },
-    { ...rows, spoolPath: spoolPath(rows), spansHoles: maySpanHoles(job.spec) },
-  );
+  const { spec, uncertain, returned, outputs } = job;
+  const answers = { spec, uncertain, returned, outputs, pointColumns, blobStore: earlier.blobStore };
+  const plan = await reuseRows(matched, answers, callsOf(spec), rows, maySpanHoles(spec));
   const isStale = change !== null && plan.done.length > 0;
-  return { ...plan, outputs, warnings: isStale ? [`${change} since job ${id}, whose rows keep their answers`] : [] };
+  return { ...plan, warnings: isStale ? [`${change} since job ${id}, whose rows keep their answers`] : [] };
 }
 
 export function callingOf({ name, metadata, options }: JobSpec): Parameters<typeof hasEffects>[0] {

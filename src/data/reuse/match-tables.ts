@@ -2,10 +2,10 @@
  * Reads a stored table and a new input side by side, and pairs their equal rows.
  */
 
-import { randomBytes, randomUUID } from 'node:crypto';
+import { randomFillSync, randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { RecordBatch } from 'apache-arrow';
+import type { RecordBatch, Schema } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Handle } from '../../base/handle.ts';
@@ -31,6 +31,8 @@ export interface StoredTable extends RowTable {
   readonly blobStore: Readable;
 }
 
+type Input = Pick<StoredTable, 'blobStore' | 'input'>;
+
 export interface NewRows {
   readonly input: Handle;
   /** Without this handle, the content of files does not count, whatever the earlier job has. */
@@ -50,34 +52,26 @@ export function checkRowCount(count: number): void {
 
 export async function digesterFor(earlier: StoredTable, rows: NewRows): Promise<RowDigester> {
   checkRowCount(Math.max(earlier.input.rows, rows.input.rows));
-  const [before, after] = await Promise.all([
-    footerOf(earlier.blobStore, earlier.input, rows.signal),
-    footerOf(rows.blobStore, rows.input, rows.signal),
-  ]);
-  const key = new Int32Array(Uint8Array.from(randomBytes(4 * DIGEST_WORDS)).buffer);
+  const schemas = await Promise.all([schemaOf(earlier, rows.signal), schemaOf(rows, rows.signal)]);
+  const key = randomFillSync(new Int32Array(DIGEST_WORDS));
   const samples =
-    rows.loose === true
-      ? await Promise.all([
-          sampleOf(earlier.blobStore, earlier.input, rows.signal),
-          sampleOf(rows.blobStore, rows.input, rows.signal),
-        ])
-      : null;
-  return new RowDigester([before.schema, after.schema], key, samples);
+    rows.loose === true ? await Promise.all([sampleOf(earlier, rows.signal), sampleOf(rows, rows.signal)]) : null;
+  return new RowDigester(schemas, key, samples);
 }
 
-async function sampleOf(blobStore: Readable, handle: Handle, signal: AbortSignal): Promise<RecordBatch | undefined> {
+async function sampleOf({ blobStore, input: handle }: Input, signal: AbortSignal): Promise<RecordBatch | undefined> {
   for await (const batch of batchesOf(blobStore, { handle, start: 0, end: Math.min(handle.rows, SAMPLE_ROWS) }, signal))
     return batch;
   return undefined;
 }
 
-export async function footerOf(blobStore: Readable, handle: Handle, signal: AbortSignal): Promise<ArrowFile> {
+export async function schemaOf({ blobStore, input: handle }: Input, signal: AbortSignal): Promise<Schema> {
   let footer: ArrowFile | undefined;
   const opened = (file: ArrowFile): void => {
     footer = file;
   };
   for await (const _ of batchesOf(blobStore, { handle, start: 0, end: 0 }, signal, opened));
-  return must(footer, 'a table that was read has a footer');
+  return must(footer, 'a table that was read has a footer').schema;
 }
 
 /** Returns, for each new row, the stored row that it equals, or NO_ROW. */

@@ -15,17 +15,8 @@ import { storeAbsentRows } from './absent-rows.ts';
 import { changeOfColumns, type Schemas, unpairedColumns } from './column-changes.ts';
 import { callingOf, callsOf, type EarlierJob, type Taken } from './comparison.ts';
 import { NO_ROW } from './match-rows.ts';
-import {
-  checkRowCount,
-  digesterFor,
-  footerOf,
-  matchTables,
-  type NewRows,
-  runSteps,
-  spoolPath,
-} from './match-tables.ts';
-import { planReuse } from './reuse-plan.ts';
-import { reusedOutputs } from './reused-outputs.ts';
+import { checkRowCount, digesterFor, matchTables, type NewRows, schemaOf } from './match-tables.ts';
+import { reuseRows } from './reused-outputs.ts';
 import { BEGUN, DONE, LEFT, UNCERTAIN } from './row-states.ts';
 import { type PlacedTable, type RunRows, runRowsOf } from './run-rows.ts';
 
@@ -43,20 +34,15 @@ export async function takeNamedRows(earlier: EarlierJob, rows: NewRows, amend: b
   const run = await runRowsOf(earlier, rows.signal);
   const { sources, unpaired, warnings } = await pairRows(run, rows, amend);
   const calls = { ...callsOf(spec), isNamed: true };
-  const { targets, ...plan } = await runSteps(planReuse({ states: run.states, sources }, run, calls), rows);
-  const outputs = await reusedOutputs(
-    run,
-    { targets, done: plan.done },
-    { ...rows, spoolPath: spoolPath(rows), spansHoles: maySpanHoles(spec) },
-  );
+  const plan = await reuseRows({ states: run.states, sources }, run, calls, rows, maySpanHoles(spec));
   const absent = await storeAbsentRows(run, unpaired, calls, rows);
-  const taken = { ...plan, outputs, warnings, ...(absent && { absent }) };
+  const taken = { ...plan, warnings, ...(absent && { absent }) };
   checkEntrySize(taken);
   return taken;
 }
 
 async function pairRows(run: RunRows, rows: NewRows, amend: boolean): Promise<Pairs & Pick<Taken, 'warnings'>> {
-  const { schema } = await footerOf(rows.blobStore, rows.input, rows.signal);
+  const schema = await schemaOf(rows, rows.signal);
   const none = { sources: new Int32Array(rows.input.rows).fill(NO_ROW), unpaired: run.states };
   let pairs = await withEqualRows(none, run, run.tables, { ...rows, loose: false });
   const warnings = new Set<string>();

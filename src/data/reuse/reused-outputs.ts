@@ -26,13 +26,13 @@ import { reader } from '../arrow/column-values.ts';
 import { concatBatches, takeRows } from '../arrow/row-copies.ts';
 import { bytesOf, sourceOf } from '../arrow/sources.ts';
 import { commonColumns } from '../blobs/common-columns.ts';
-import type { ReplicatedBlobStore } from '../blobs/replicated-blob-store.ts';
 import { batchesOf, storeRows } from '../blobs/task-blobs.ts';
 import { isNumeric } from '../rows/replaced-column.ts';
 import { fitted, narrowed } from '../rows/row-batches.ts';
 import { Buckets } from './buckets.ts';
 import { NO_ROW } from './match-rows.ts';
-import type { ReusePlan } from './reuse-plan.ts';
+import { type NewRows, type Readable, runSteps, spoolPath } from './match-tables.ts';
+import { type Calls, type Earlier, type Matched, planReuse, type ReusePlan } from './reuse-plan.ts';
 
 /** A part is sorted in memory, and its origins must fit into a footer. */
 const PART_POINTS = 8 * BATCH_ROWS;
@@ -44,31 +44,36 @@ const STORES_AT_ONCE = 4;
 /** Before the columns of an answer in a bucket: its new points. */
 const PLACE_FIELDS = ['start', 'end'].map((name) => new Field(`polaris.${name}`, new Float64(), false));
 
-export interface EarlierAnswers {
-  readonly blobStore: Pick<ReplicatedBlobStore, 'open'>;
+export interface EarlierAnswers extends Earlier {
+  readonly blobStore: Readable;
   /** The target of the point p of an output is at `offset + p`. */
   readonly outputs: readonly (Output & { readonly offset?: Point })[];
   /** The columns that name the points of a row: none, its point, or the start and the end of its chunk. */
   readonly pointColumns: readonly string[];
 }
 
-export interface OutputOptions {
-  readonly blobStore: Pick<ReplicatedBlobStore, 'store'>;
-  readonly spoolPath: string;
-  readonly signal: AbortSignal;
-  /** One task can work all holes within an output. Absent: each hole is a task, with a late output of its own. */
-  readonly spansHoles?: boolean;
+export interface Reused extends Omit<ReusePlan, 'targets'> {
+  readonly outputs: readonly StampedOutput[];
 }
 
-/** @throws PolarisError WRONG_STATE, BLOB_MISSING, TOO_FEW_COPIES */
-export async function reusedOutputs(
+/**
+ * Plans what the new rows take over, and stores their answers.
+ *
+ * @param spansHoles one task can work all holes within an output. Otherwise each hole is a task, with a late output of its own.
+ * @throws PolarisError WRONG_STATE, BLOB_MISSING, TOO_FEW_COPIES
+ */
+export async function reuseRows(
+  matched: Matched,
   earlier: EarlierAnswers,
-  { targets, done }: Pick<ReusePlan, 'targets' | 'done'>,
-  { blobStore, spoolPath, signal, spansHoles = false }: OutputOptions,
-): Promise<readonly StampedOutput[]> {
-  if (done.length === 0) return [];
-  const parts = partsOf(done, earlier.outputs, spansHoles);
-  await using buckets = new Buckets(`${spoolPath}.answers`);
+  calls: Calls,
+  rows: NewRows,
+  spansHoles = false,
+): Promise<Reused> {
+  const { blobStore, signal } = rows;
+  const { targets, ...plan } = await runSteps(planReuse(matched, earlier, calls), rows);
+  if (plan.done.length === 0) return { ...plan, outputs: [] };
+  const parts = partsOf(plan.done, earlier.outputs, spansHoles);
+  await using buckets = new Buckets(`${spoolPath(rows)}.answers`);
   const common = await commonColumns(
     earlier.blobStore,
     earlier.outputs.map(({ handle }) => handle),
@@ -99,7 +104,7 @@ export async function reusedOutputs(
     await Promise.allSettled(storing);
     outputs.push(...(await Promise.all(storing)));
   }
-  return outputs.filter((output) => output !== null);
+  return { ...plan, outputs: outputs.filter((output) => output !== null) };
 }
 
 /** Ascending ranges that contain all done points. */
@@ -260,7 +265,7 @@ async function piecesIn(bytes: Uint8Array): Promise<RecordBatch[]> {
 
 /** Null for a part without rows. @param arePlain their columns were inferred from plain rows */
 async function storePart(
-  blobStore: OutputOptions['blobStore'],
+  blobStore: NewRows['blobStore'],
   pieces: readonly RecordBatch[],
   arePlain: boolean,
 ): Promise<StampedOutput | null> {

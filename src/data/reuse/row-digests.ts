@@ -9,7 +9,7 @@
  */
 import type { Data, Field, RecordBatch } from 'apache-arrow';
 import { fieldText, isLarge, kindOf } from '../arrow/column-type.ts';
-import { reader } from '../arrow/column-values.ts';
+import { reader, valuesOf } from '../arrow/column-values.ts';
 import { plainReader } from '../rows/input-values.ts';
 import { hasWrittenJson, hasWrittenNumbers } from '../text/as-written.ts';
 import { cellWriter } from '../text/csv-writer.ts';
@@ -114,10 +114,8 @@ function columnsIn({ schema, data }: RecordBatch): (name: string) => Column | un
 }
 
 function hasIsoDate(batch: RecordBatch | undefined, name: string): boolean {
-  const at = batch && columnsOf(batch.schema).get(name)?.at;
-  if (batch === undefined || at === undefined) return false;
-  const read = reader(batch.data.children[at]!);
-  return Array.from({ length: batch.numRows }, (_, row) => read(row)).some(isIsoDate);
+  const column = batch && columnsIn(batch)(name);
+  return column !== undefined && valuesOf(column.data).some(isIsoDate);
 }
 
 function comparedBy(one: Field, other: Field, isLoose: boolean): PairedColumn['by'] {

@@ -7,8 +7,7 @@ import { traitsOf } from '../../state/model/job-traits.ts';
 import type { RowTable } from '../../state/model/job-types.ts';
 import { absentRowCount } from '../../state/model/named-run.ts';
 import { type EarlierJob, tableOf } from './comparison.ts';
-import { footerOf } from './match-tables.ts';
-import type { Earlier } from './reuse-plan.ts';
+import { schemaOf } from './match-tables.ts';
 import type { EarlierAnswers } from './reused-outputs.ts';
 import { BEGUN, DONE, LEFT, rowStates, UNCERTAIN } from './row-states.ts';
 
@@ -17,7 +16,7 @@ export interface PlacedTable extends RowTable, Range {
   readonly schema: Schema;
 }
 
-export interface RunRows extends Earlier, EarlierAnswers {
+export interface RunRows extends EarlierAnswers {
   readonly tables: readonly PlacedTable[];
   readonly states: Uint8Array;
 }
@@ -28,7 +27,7 @@ export async function runRowsOf({ job, blobStore }: EarlierJob, signal: AbortSig
   const tables: PlacedTable[] = [];
   for (const table of [tableOf(spec), ...(absent?.tables ?? [])]) {
     const start = tables.at(-1)?.end ?? 0;
-    const { schema } = await footerOf(blobStore, table.input, signal);
+    const schema = await schemaOf({ ...table, blobStore }, signal);
     tables.push({ ...table, schema, start, end: start + table.input.rows });
   }
   const uncertain = [...job.uncertain, ...shifted(absent?.uncertain, spec.end)];
