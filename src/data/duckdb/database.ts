@@ -8,7 +8,7 @@ import { KIB, MIB } from '../../base/units.ts';
 import { adapt, CREATE_MACROS } from './syntax/dialect.ts';
 import { hasKeywordAlias, respelled, withQuotedWord } from './syntax/respelling.ts';
 import { checkStatement, NOT_A_QUERY, QUERY_DEPTH_MAX, type Statement, TOO_DEEP } from './syntax/statement.ts';
-import { fromJson, type Node, quotedText, toJson } from './syntax/tree.ts';
+import { fromJson, type Node, quotedText, select, toJson } from './syntax/tree.ts';
 import { duckdb } from './vectors/binding.ts';
 
 /** Length of a query in characters; long reports have a few thousand. */
@@ -38,7 +38,6 @@ const SETTINGS = {
 
 interface Parsed {
   readonly statements?: readonly { readonly node: Node }[];
-  readonly error_type?: string;
   readonly error_message?: string;
   /** In bytes. */
   readonly position?: string;
@@ -105,6 +104,11 @@ export class Database {
   /** The text of a query. */
   sqlOf(node: Node): Promise<string> {
     return this.#call('json_deserialize_sql', toJson({ statements: [{ node }] }));
+  }
+
+  /** The text of an expression. */
+  async expressionOf(node: Node): Promise<string> {
+    return (await this.sqlOf(select([node]))).slice('SELECT '.length);
   }
 
   async #respell(sql: string): Promise<{ readonly text: string; readonly parsed: Parsed }> {

@@ -17,7 +17,7 @@ import { type LoadedTable, LoadedTables, selectFrom, type TableRows } from './lo
 import { markNames, marksFor, unmarked, usedColumns } from './syntax/column-names.ts';
 import { zoneName } from './syntax/dialect.ts';
 import type { Statement } from './syntax/statement.ts';
-import { argumentsOf, type Node, nameOf, nodesOf, select } from './syntax/tree.ts';
+import { argumentsOf, type Node, nameOf, nodesOf } from './syntax/tree.ts';
 import { duckdb } from './vectors/binding.ts';
 
 /** Columns listed in an error about a wrong column name. */
@@ -121,7 +121,7 @@ export class Engine {
       if (item.alias || item.class === 'STAR' || !nodesOf(item).some(({ type }) => type === 'BASE_TABLE')) continue;
       const written = structuredClone(item);
       for (const node of nodesOf(written)) if (node.alias === node.qualified_name?.path[0]) node.alias = '';
-      item.alias = (await this.database.sqlOf(select([written]))).slice('SELECT '.length);
+      item.alias = await this.database.expressionOf(written);
     }
   }
 }

@@ -32,6 +32,7 @@ import {
   type Node,
   nameOf,
   nodesOf,
+  orderKeys,
   receiverOf,
   replace,
   select,
@@ -260,15 +261,14 @@ class Planner {
 
   /** Whatever the query selects or is ordered by. @throws NotSplittable */
   async #requireRowWise(query: Node): Promise<void> {
-    const keys = query.modifiers!.flatMap(({ orders = [] }) => orders.map(({ expression }) => expression));
-    const values = [...query.select_list!, ...keys].flatMap((item) =>
+    const values = [...query.select_list!, ...orderKeys(query)].flatMap((item) =>
       item.class === 'STAR' ? childrenOf(item) : item,
     );
     for (const value of values.filter((one) => nodesOf(one).some((node) => node.class === 'FUNCTION'))) {
       const where_clause = { class: 'OPERATOR', type: 'OPERATOR_IS_NULL', children: [{ ...value, alias: '' }] };
       await this.#describe({ ...query, modifiers: [], where_clause }).catch(async () => {
-        const text = await this.#engine.database.sqlOf(select([{ ...value, alias: '' }]));
-        throw new NotSplittable(`${text.slice('SELECT '.length)} does not give one value for each row`);
+        const text = await this.#engine.database.expressionOf({ ...value, alias: '' });
+        throw new NotSplittable(`${text} does not give one value for each row`);
       });
     }
   }

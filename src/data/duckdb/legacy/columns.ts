@@ -5,7 +5,17 @@
  * The names are never given as aliases in their own query, where they would hide the columns of its tables.
  */
 import type { Schema } from 'apache-arrow';
-import { childrenOf, column, constant, identityOf, type Node, nameOf, nodesOf, replace } from '../syntax/tree.ts';
+import {
+  childrenOf,
+  column,
+  constant,
+  identityOf,
+  type Node,
+  nameOf,
+  nodesOf,
+  orderKeys,
+  replace,
+} from '../syntax/tree.ts';
 import { AGGREGATES, type Scope, typed } from './expressions.ts';
 import { is, NotLegacy, readType, type Typed } from './types.ts';
 
@@ -100,10 +110,6 @@ function selected(query: Node, tables: Tables, options: Options): readonly Typed
 
 function refuse(): never {
   throw new NotLegacy();
-}
-
-function orderKeys({ modifiers = [] }: Node): Node[] {
-  return modifiers.flatMap(({ orders = [] }) => orders.map(({ expression }) => expression));
 }
 
 function isAggregate(node: Node): boolean {

@@ -99,6 +99,10 @@ export function typed(node: Node, scope: Scope): Typed {
   throw new NotLegacy();
 }
 
+function castTo(node: Node, type: string): void {
+  replace(node, (old) => cast(old, type));
+}
+
 function epoch(): Node {
   return cast(constant('1970-01-01'), 'DATE');
 }
@@ -117,7 +121,7 @@ function mixed(nodes: readonly Node[], scope: Scope): Typed {
   const values = nodes.map((node) => typed(node, scope));
   const isText = (value: Typed, at: number) => is(value, 'utf8') && !/^-?[\d.]+$/.test(nodes[at]?.literal?.text ?? '');
   if (!values.some(isText) || !values.some((value) => is(value, 'int', 'float'))) return values.reduce(common);
-  for (const node of nodes) replace(node, (old) => cast(old, 'VARCHAR'));
+  for (const node of nodes) castTo(node, 'VARCHAR');
   return { name: values[0]!.name, type: TEXT };
 }
 
@@ -156,7 +160,7 @@ function typedCall(node: Node, values: readonly Typed[], scope: Scope): Typed {
   if (name === 'date_part') return datePart(node, second!, scope);
   if (name === 'strftime') inOwnZone(nodes[0]!, first, scope);
   if (name === 'strftime' && is(first, 'time')) replace(nodes[0]!, (old) => call('+', epoch(), old));
-  if (name === 'avg' && is(first, 'bool')) replace(nodes[0]!, (old) => cast(old, 'INTEGER'));
+  if (name === 'avg' && is(first, 'bool')) castTo(nodes[0]!, 'INTEGER');
   if (name === 'octet_length' && is(first, 'utf8')) node.qualified_name = { path: ['strlen'] };
   if (name === '<=>') replace(node, () => isNotDistinct(nodes[0]!, nodes[1]!));
   if (name === 'sum' && is(first, 'duration')) {
@@ -164,7 +168,7 @@ function typedCall(node: Node, values: readonly Typed[], scope: Scope): Typed {
     replace(node, (old) => call('to_microseconds', cast(old, 'BIGINT')));
   }
   // DuckDB's median of decimals has no more digits than they have.
-  if (/^(median|quantile_cont)$/.test(name) && is(first, 'decimal')) replace(nodes[0]!, (old) => cast(old, 'DOUBLE'));
+  if (/^(median|quantile_cont)$/.test(name) && is(first, 'decimal')) castTo(nodes[0]!, 'DOUBLE');
   if (name.endsWith('rank')) return { name: order?.name ?? LITERAL, type: UINT32 };
   if (order !== undefined && first.name === 'len' && name.startsWith('count')) return as(INT64);
   if (name === 'concat_ws') return { name: second?.name ?? LITERAL, type: TEXT };
@@ -222,7 +226,7 @@ function inOwnZone(node: Node, value: Typed, { zone }: Scope): void {
 /** DuckDB has few functions for nanoseconds with a zone. */
 function inMicroseconds(node: Node, value: Typed): void {
   const isFine = is(value, 'timestamp') && (value.type as Timestamp).timezone && unitOf(value.type!) === 'ns';
-  if (isFine) replace(node, (old) => cast(old, 'TIMESTAMPTZ'));
+  if (isFine) castTo(node, 'TIMESTAMPTZ');
 }
 
 /** DuckDB would round these to microseconds when it computes with them. With a zone, it refuses to. */
@@ -250,16 +254,16 @@ function arithmetic(node: Node, left: Typed, right: Typed | undefined): Typed {
   }
   if (name === '+' && is(left, 'utf8') && is(right, 'utf8')) node.qualified_name = { path: ['||'] };
   const operand = (one: Node, value: Typed): Typed => {
-    if (is(value, 'bool')) replace(one, (old) => cast(old, 'INTEGER'));
+    if (is(value, 'bool')) castTo(one, 'INTEGER');
     if (one.class === 'FUNCTION' && nameOf(one).startsWith('count')) return { ...value, type: INT64 };
     return is(value, 'bool') ? { ...value, type: UINT32 } : value;
   };
   const result = common(operand(first, left), operand(second, right));
   if (name.startsWith('pow')) return is(left, 'int') && is(right, 'int') ? left : { ...result, type: floatType(left) };
   // Only the answer must fit the type, not each step.
-  if (isSmallInt(left) && is(right, 'int')) replace(first, (old) => cast(old, 'BIGINT'));
+  if (isSmallInt(left) && is(right, 'int')) castTo(first, 'BIGINT');
   if (is(result, 'float') && bitsOf(result.type!) === 64 && [left, right].some(isFloat32)) {
-    replace(first, (old) => cast(old, 'DOUBLE'));
+    castTo(first, 'DOUBLE');
   }
   // The operator answers NULL for a division by zero and takes no interval; the function answers infinity.
   if (name === '//' && is(result, 'float', 'duration')) replace(node, () => call('/', first, second));

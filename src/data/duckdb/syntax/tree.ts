@@ -18,7 +18,6 @@ export interface Node {
   column_names?: string[];
   literal?: { kind: string; text?: string };
   arguments?: { expression: Node }[];
-  is_operator?: boolean;
   distinct?: boolean;
   filter?: Node | null;
   filter_expr?: Node | null;
@@ -28,7 +27,6 @@ export interface Node {
   left?: Node;
   right?: Node;
   type_expr?: Node;
-  try_cast?: boolean;
   case_checks?: { when_expr: Node; then_expr: Node }[];
   else_expr?: Node;
   subquery_type?: string;
@@ -113,6 +111,10 @@ export function nameOf({ qualified_name }: Node): string {
 /** What stands before the name of a function: its schema, or its first argument as in `name.upper()`. */
 export function receiverOf(node: Node): string[] {
   return node.arguments === undefined ? [] : (node.qualified_name?.path.slice(0, -1) ?? []);
+}
+
+export function orderKeys({ modifiers = [] }: Node): Node[] {
+  return modifiers.flatMap(({ orders = [] }) => orders.map(({ expression }) => expression));
 }
 
 export function argumentsOf(node: Node): Node[] {

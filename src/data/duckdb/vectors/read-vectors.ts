@@ -30,7 +30,7 @@ import {
 } from 'apache-arrow';
 import { PolarisError } from '../../../base/errors.ts';
 import { isBitSet, setBit } from '../../arrow/bits.ts';
-import { dataOf, makeColumn } from '../../arrow/column-builder.ts';
+import { dataOf, makeColumn, nullColumn } from '../../arrow/column-builder.ts';
 import { bitsOf, elementOf, kindOf, unitOf } from '../../arrow/column-type.ts';
 import { reader, type StructValue } from '../../arrow/column-values.ts';
 import { decimalBytes, duckdb, maskBytes, native, STRING } from './binding.ts';
@@ -104,7 +104,7 @@ export function arrowType(type: DuckDBType, zone: string): DataType | null {
  * @throws PolarisError BAD_QUERY with the rest of a sentence about the column
  */
 export function readVector(vector: Vector, source: DuckDBType, type: DataType, length: number): Data {
-  if (length === 0 || kindOf(type) === 'null') return dataOf(type, new Array(length).fill(null));
+  if (length === 0 || kindOf(type) === 'null') return nullColumn(type, length);
   const mask: Uint8Array | null = native.vector_get_validity(vector, maskBytes(length));
   const nullBitmap = mask?.byteLength ? new Uint8Array(mask) : null;
   const isValid = (row: number): boolean => nullBitmap === null || isBitSet(nullBitmap, row);
