@@ -62,15 +62,15 @@ async function describeBatches(task: Task, subject: Subject): Promise<void> {
   const fate = canRollBack ? 'was rolled back' : 'was not run, because a rollback would not undo it';
   task.log(settings.statements.length === 0 ? 'The first batch:' : `The first batch, which ${fate}:`);
   const queries = settings.statements.length === 0 ? subject.queries : subject.statements;
-  for (const { statement } of queries) task.log(shown(statement, table, first.bounds).trim());
+  for (const statement of queries) task.log(shown(statement, table, first.bounds).trim());
   if (!canRollBack) return;
   // Before the trials, whose dead rows PostgreSQL would count.
   const total = await estimatedRowsWithin(session, table, await walk.batches.boundsOf(session, task));
   let batch: Step = first;
   let trial = await tryBatch(subject, first.bounds);
   for (const line of outcomeOf(subject, trial)) task.log(line);
-  for (const { label, statement } of queries) {
-    if (queries.length > 1) task.log(`The plan of ${label}:`);
+  for (const statement of queries) {
+    if (queries.length > 1) task.log(`The plan of ${statement.label}:`);
     for (const line of await planOf(subject, statement, first.bounds)) task.log(`  ${line}`);
   }
   if (first.isLast) return;

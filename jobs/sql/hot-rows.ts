@@ -100,8 +100,7 @@ export async function lockingWrittenRows(
 ): Promise<LockFirst | null> {
   const targets = new Map<string, Target>();
   const idOf = ({ path, columns }: Write): string => JSON.stringify([path, columns]);
-  for (const { source } of statements) {
-    const terms = termsOf(source, 'postgres');
+  for (const { terms } of statements) {
     const writes = writesOf(terms);
     const write = writes.find(({ verb }) => verb !== 'insert');
     if (write === undefined) continue;

@@ -19,9 +19,9 @@ import { type PlannedPoints, planScale, scaleOf } from './keys/points.ts';
 import { findTable, type Table } from './keys/table.ts';
 import { movingKeyWarning } from './preflight/moving-key.ts';
 import { tableToPlan } from './preflight/range-key.ts';
-import { readSettings, type Settings, type SqlMetadata } from './settings.ts';
+import { queriesOf, readSettings, type Settings, type SqlMetadata } from './settings.ts';
 import { shown } from './syntax/statement.ts';
-import { isSameName, termsOf } from './syntax/syntax.ts';
+import { isSameName } from './syntax/syntax.ts';
 import { type Write, writesOf } from './syntax/writes.ts';
 
 /** Less than a call of a Master may take, so that the error names the cause. */
@@ -109,13 +109,13 @@ export async function checkLastBatch(metadata: SqlMetadata): Promise<void> {
 }
 
 /** A statement that cannot take the bounds of the last batch is refused before it gets there. */
-function checkBounds({ select, statements, check }: Settings, table: Table, bounds: Bounds): void {
-  for (const statement of [select, ...statements, check]) if (statement !== null) shown(statement, table, bounds);
+function checkBounds(settings: Settings, table: Table, bounds: Bounds): void {
+  for (const statement of queriesOf(settings)) shown(statement, table, bounds);
 }
 
 /** A round of `--catch-up` could not tell the rows that the job has made from those of the application. */
-function checkNoOwnRows({ statements }: Settings, { dialect, path, columns, name }: Table): void {
-  const writes = statements.flatMap(({ source }) => writesOf(termsOf(source, dialect)));
+function checkNoOwnRows({ statements }: Settings, { path, columns, name }: Table): void {
+  const writes = statements.flatMap(({ terms }) => writesOf(terms));
   const isKey = (column: string) => columns.some((one) => isSameName(one.name, column));
   const isOwn = (write: Write) =>
     write.path.slice(-2).every((part, at, all) => isSameName(part, path.at(at - all.length) ?? part));

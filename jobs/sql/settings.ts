@@ -102,3 +102,8 @@ export function readSettings(metadata: SqlMetadata): Settings {
     guards: readGuards(metadata, address),
   };
 }
+
+/** The select, the statements and the check. */
+export function queriesOf({ select, statements, check }: Settings): readonly Statement[] {
+  return [select, ...statements, check].filter((query) => query !== null);
+}

@@ -15,7 +15,7 @@ export async function collated(session: Session, statement: Statement, reference
   const terms = levelsOf(termsOf(reference.comparison ?? '', 'mysql')).flat();
   if (has(terms, /^(COLLATE|BINARY|CONVERT)$/)) return null;
   const conversions = new Set<string>();
-  for (const { term, alias } of levelsOf(termsOf(statement.source, 'mysql')).flatMap(tablesOf)) {
+  for (const { term, alias } of levelsOf(statement.terms).flatMap(tablesOf)) {
     for (const { path } of terms) {
       if (term.path.length === 0 || path.length === 0 || !isSameName(path.at(-2) ?? alias, alias)) continue;
       const column = await describeOrNone(session, quoted(term.path, 'mysql'), path.at(-1)!);

@@ -9,7 +9,7 @@
 import { ask, type Session } from '../connection/session.ts';
 import { quoted } from '../keys/names.ts';
 import { ROWS, type Statement } from '../syntax/statement.ts';
-import { has, isSameName, levelsOf, splitAt, type Terms, termsOf } from '../syntax/syntax.ts';
+import { has, isSameName, levelsOf, splitAt, type Terms } from '../syntax/syntax.ts';
 import { callsOf, writesOf } from '../syntax/writes.ts';
 import { clausesOf, equalitiesOf, tablesOf } from './clauses.ts';
 
@@ -35,7 +35,7 @@ interface Reader {
 
 /** @param names those of the columns of `:rows` */
 export async function pairingOf(session: Session, statement: Statement, names: readonly string[]): Promise<Pairing> {
-  const terms = termsOf(statement.source, session.dialect);
+  const { terms } = statement;
   const readers = levelsOf(terms).flatMap((query) => readerOf(query, names) ?? []);
   const choices = [];
   for (const reader of readers) choices.push(...(await choicesOf(session, reader, terms)));

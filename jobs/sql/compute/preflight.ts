@@ -14,7 +14,7 @@ import { TRIAL } from '../preflight/trial.ts';
 import type { Settings, SqlMetadata } from '../settings.ts';
 import { rowsUseOf } from '../syntax/rows.ts';
 import { ROWS, type Statement, usesRows } from '../syntax/statement.ts';
-import { has, levelsOf, termsOf } from '../syntax/syntax.ts';
+import { has, levelsOf } from '../syntax/syntax.ts';
 import { describe } from './columns.ts';
 import { Relation } from './relation.ts';
 import { Source, unbounded } from './source.ts';
@@ -91,7 +91,7 @@ export async function checkFixedCost(subject: Subject, { source, relation }: Row
 
 /** The select runs in a read-only transaction, in which the servers allow different locks. */
 async function checkLocks(session: Session, table: Table, select: Statement): Promise<void> {
-  const words = levelsOf(termsOf(select.source, table.dialect)).flatMap((level) => level.map(({ word }) => word));
+  const words = levelsOf(select.terms).flatMap((level) => level.map(({ word }) => word));
   const [lock] = /\bFOR (NO KEY |KEY )?(UPDATE|SHARE)\b/.exec(words.join(' ')) ?? [];
   if (lock === undefined) return;
   const limits = { lockMs: 3_000, statementMs: 5_000, readOnly: true };

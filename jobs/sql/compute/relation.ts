@@ -17,10 +17,9 @@ import type { Session } from '../connection/session.ts';
 import { quoted } from '../keys/names.ts';
 import type { Table } from '../keys/table.ts';
 import { reading } from '../preflight/subject.ts';
-import type { Dialect } from '../syntax/dialect.ts';
 import { type Reference, type RowsUse, rowsUseOf } from '../syntax/rows.ts';
 import { type BoundRows, ROWS, type Statement, usesRows } from '../syntax/statement.ts';
-import { isSameName, termsOf } from '../syntax/syntax.ts';
+import { type Dialect, isSameName } from '../syntax/syntax.ts';
 import { collated } from './collations.ts';
 import { type Column, describeOrNone, mysqlCarrier, postgresTypes, textType, type ValueType } from './columns.ts';
 import { type Pairing, pairingOf } from './pairing.ts';
@@ -83,8 +82,7 @@ export class Relation {
       one.selected === null && isSameType(one, textType(session)) ? [one.name] : [],
     );
     for (const { statement, references } of uses) {
-      const terms = termsOf(statement.source, session.dialect);
-      for (const name of orderedAsText(terms, texts)) relation.#orderedAsText.add(name);
+      for (const name of orderedAsText(statement.terms, texts)) relation.#orderedAsText.add(name);
       relation.#pairings.set(statement, await pairingOf(session, statement, names));
       for (const reference of session.dialect === 'mysql' ? references : []) {
         const isText = relation.#columns[relation.#computedAt(reference)]?.fromCell === '?' && !reference.isJson;

@@ -16,7 +16,7 @@ import type { Bounds } from '../keys/keys.ts';
 import type { Table } from '../keys/table.ts';
 import type { Settings, SqlMetadata } from '../settings.ts';
 import { bind, type Statement, usesRows } from '../syntax/statement.ts';
-import { isSameName, termsOf } from '../syntax/syntax.ts';
+import { isSameName } from '../syntax/syntax.ts';
 import { writesOf } from '../syntax/writes.ts';
 import type { Column, ValueKind } from './columns.ts';
 import type { Pairing } from './pairing.ts';
@@ -203,8 +203,8 @@ export class Statements implements Target<RelationRow> {
   }
 }
 
-function writesOnly({ source }: Statement, { dialect, path }: Table): boolean {
-  return writesOf(termsOf(source, dialect)).every((write) => isSameName(write.path.at(-1), path.at(-1)));
+function writesOnly({ terms }: Statement, { path }: Table): boolean {
+  return writesOf(terms).every((write) => isSameName(write.path.at(-1), path.at(-1)));
 }
 
 function valuesOf({ fields }: RelationRow, columns: readonly number[]): string {

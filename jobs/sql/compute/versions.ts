@@ -12,7 +12,7 @@ import { quoted } from '../keys/names.ts';
 import type { CheckName } from '../preflight/fields.ts';
 import { reading } from '../preflight/subject.ts';
 import { type Statement, usesRows } from '../syntax/statement.ts';
-import { isSameName, levelsOf, namesIn, splitAt, type Terms, termsOf } from '../syntax/syntax.ts';
+import { isSameName, levelsOf, namesIn, splitAt, type Terms } from '../syntax/syntax.ts';
 import { type Write, writesOf } from '../syntax/writes.ts';
 import { tablesOf } from './clauses.ts';
 import { type Column, describeOrNone, textType } from './columns.ts';
@@ -48,10 +48,10 @@ export class Versions {
   /** Outside of a transaction. @returns null if no column is watched */
   static async open(session: Session, options: Options, warn: (text: string) => void): Promise<Versions | null> {
     if (options.allow?.includes('overwrite')) return null;
-    const select = termsOf(options.select.source, session.dialect);
+    const select = options.select.terms;
     const watches: Watch[] = [];
     for (const [at, statement] of options.statements.entries()) {
-      const terms = usesRows(statement) ? termsOf(statement.source, session.dialect) : [];
+      const terms = usesRows(statement) ? statement.terms : [];
       for (const write of writesOf(terms)) {
         const isOwn = isSameName(write.path.at(-1), options.table.path.at(-1));
         // The select may read the job's table through a view.

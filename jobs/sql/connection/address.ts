@@ -2,7 +2,7 @@
  * The address of a database: where it is, how to connect, and which settings its sessions get.
  */
 
-import type { Dialect } from '../syntax/dialect.ts';
+import type { Dialect } from '../syntax/syntax.ts';
 import type { Setting } from './session-settings.ts';
 import type { TlsSettings } from './tls.ts';
 

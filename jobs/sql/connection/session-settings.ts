@@ -2,7 +2,7 @@
  * The field `session` of the metadata: settings of the server that the user adds to those of the database.
  */
 
-import type { Dialect } from '../syntax/dialect.ts';
+import type { Dialect } from '../syntax/syntax.ts';
 import type { ConnectionMetadata } from './fields.ts';
 
 export interface Setting {

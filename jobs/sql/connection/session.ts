@@ -4,7 +4,7 @@
  * Values are texts in both directions, so that no driver rounds a large integer.
  */
 import { errorText, PolarisError } from '../../../src/base/errors.ts';
-import type { Dialect } from '../syntax/dialect.ts';
+import type { Dialect } from '../syntax/syntax.ts';
 import { type Address, placeOf } from './address.ts';
 import type { Failure } from './failures.ts';
 

@@ -9,7 +9,7 @@ import { errorText } from '../../../src/base/errors.ts';
 import { NOT_AWAY, nullOn } from '../connection/failures.ts';
 import { ask, codeOf, type Session } from '../connection/session.ts';
 import { parseName, quoted } from '../keys/names.ts';
-import type { Dialect } from '../syntax/dialect.ts';
+import type { Dialect } from '../syntax/syntax.ts';
 
 /** The part of the settings that says where the tables are. */
 export interface FencePlace {

@@ -7,7 +7,7 @@
  * Invariant: the comparisons with both bounds together select the same rows as two row comparisons.
  */
 
-import type { Dialect } from '../syntax/dialect.ts';
+import type { Dialect } from '../syntax/syntax.ts';
 import type { Bounds, KeyKind } from './keys.ts';
 
 export type Operator = '<' | '<=' | '>' | '>=';

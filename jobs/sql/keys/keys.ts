@@ -5,7 +5,7 @@
  *
  * Invariant: a greater value never has a smaller ordinal, in the order of the server.
  */
-import type { Dialect } from '../syntax/dialect.ts';
+import type { Dialect } from '../syntax/syntax.ts';
 
 /** The values of the columns of a key. As a bound it may have only the first ones. */
 export type Key = readonly string[];

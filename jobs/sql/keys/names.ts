@@ -3,7 +3,7 @@
  *
  * A name without quotes is taken as it is if the database has it, and otherwise in lower case, as PostgreSQL folds it.
  */
-import type { Dialect } from '../syntax/dialect.ts';
+import type { Dialect } from '../syntax/syntax.ts';
 
 export interface NamePart {
   readonly text: string;

@@ -4,7 +4,7 @@
 
 import { ask, type Row, type Session } from '../connection/session.ts';
 import type { Settings } from '../settings.ts';
-import type { Dialect } from '../syntax/dialect.ts';
+import type { Dialect } from '../syntax/syntax.ts';
 import { type KeyKind, kindOf } from './keys.ts';
 import { parseName, quoted, spellings } from './names.ts';
 import type { PlannedColumn } from './points.ts';

@@ -4,7 +4,8 @@
  * That holds if rows that meet, in a group, a join or a written row, are always in one batch: the columns in which they agree must
  * determine those that have the range. Only the text and the catalog are read, so the verdict does not depend on today's rows.
  */
-import { has, levelsOf, type Terms } from '../syntax/syntax.ts';
+import type { Statement } from '../syntax/statement.ts';
+import { has, levelsOf } from '../syntax/syntax.ts';
 import type { Block, Grouping } from './block.ts';
 import { cascadedRead, foreignRead } from './foreign-reads.ts';
 import { BlockReader, type Catalog, TooManyBlocks } from './read-blocks.ts';
@@ -12,11 +13,7 @@ import { redrawn } from './redrawn.ts';
 import { repeatedWrite } from './repeated-writes.ts';
 import { isUpsert, judgeTarget, type Mistake, movedRow, storeFirst, type Target, targetsOf } from './targets.ts';
 
-export interface Judged {
-  /** Such as `statement 2`. */
-  readonly label: string;
-  readonly terms: Terms;
-}
+export type Judged = Pick<Statement, 'label' | 'terms'>;
 
 /** These functions give each statement of a transaction another value. */
 const UNSTEADY = /^(SYSDATE|CLOCK_TIMESTAMP|STATEMENT_TIMESTAMP|TIMEOFDAY)$/;

@@ -4,8 +4,9 @@
  */
 
 import { type Answer, ask, type Session } from '../connection/session.ts';
+import type { Statement } from '../syntax/statement.ts';
 import { ownWrites } from './statements.ts';
-import type { Query, Subject } from './subject.ts';
+import type { Subject } from './subject.ts';
 import { FAMILY } from './written-tables.ts';
 
 /** Rows of the table of the job. */
@@ -31,7 +32,7 @@ export async function rowsWritten(session: Session): Promise<number> {
 }
 
 /** The rows that a query returns are not changes. */
-export function changedBy({ statement: { verb } }: Query, { rows, count }: Answer): number {
+export function changedBy({ verb }: Statement, { rows, count }: Answer): number {
   return verb === 'SELECT' || verb === 'CALL' || (verb === 'WITH' && rows.length > 0) ? 0 : count;
 }
 
@@ -42,7 +43,7 @@ export async function postgresWritten({ session, table }: Subject): Promise<Writ
 }
 
 /** From the text, since a trigger of MySQL cannot write other rows of its table. */
-export function mysqlWritten(subject: Subject, queries: readonly Query[], counts: readonly number[]): Written {
+export function mysqlWritten(subject: Subject, queries: readonly Statement[], counts: readonly number[]): Written {
   const rowsOf = (verbs: RegExp) =>
     queries.reduce(
       (sum, query, at) =>

@@ -54,8 +54,7 @@ const AGGREGATES = `SELECT DISTINCT lower(proname) AS name FROM pg_proc
 
 /** Why batches would give another result than the whole statements; null if they give the same. */
 export async function otherMeaning(subject: Subject): Promise<string | null> {
-  const { session, settings, table, queries, statements } = subject;
-  const select = queries.find(({ statement }) => statement === settings.select) ?? null;
+  const { session, settings, table, statements } = subject;
   const judged: Judged[] = [];
   for (const query of statements) {
     judged.push(query);
@@ -75,7 +74,7 @@ export async function otherMeaning(subject: Subject): Promise<string | null> {
       if (!relations.has(id)) missing.set(id, path);
       return relations.get(id) ?? unknown(path);
     };
-    const verdict = judge(select, judged, { table: table.path, key, aggregates, relation });
+    const verdict = judge(settings.select, judged, { table: table.path, key, aggregates, relation });
     if (missing.size === 0 || round === ROUNDS_MAX) return verdict;
     for (const [id, path] of missing) relations.set(id, await relationOf(session, path));
   }
@@ -85,9 +84,7 @@ export async function otherMeaning(subject: Subject): Promise<string | null> {
 export async function warnOfMeaning(task: TaskContext<SqlMetadata>): Promise<void> {
   const { metadata } = task;
   const settings = readSettings(metadata);
-  const { dialect } = settings.address;
-  const statements = settings.statements.map(({ source }) => ({ label: '', terms: readable({ dialect }, source) }));
-  const select = settings.select && { label: '', terms: readable({ dialect }, settings.select.source) };
+  const { select, statements } = settings;
   // Most statements are right whatever the catalog says, and need no connection.
   const needsIndexes = statements.some(
     ({ terms }) => terms[0]?.word === 'REPLACE' || has(terms, /^(CONFLICT|DUPLICATE|IGNORE)$/),

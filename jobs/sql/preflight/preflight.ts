@@ -15,7 +15,6 @@ import { Guards } from '../guards/guards.ts';
 import { findTable, MissingName } from '../keys/table.ts';
 import { readSettings, type Settings, type SqlMetadata } from '../settings.ts';
 import { cutMistake } from '../syntax/range.ts';
-import { termsOf } from '../syntax/syntax.ts';
 import { checkDurability, checkFence } from './fence.ts';
 import { checkNullKeys, checkPaddedKeys, checkRepeatedKeys } from './keys.ts';
 import { continuesText, otherMeaning } from './meaning.ts';
@@ -92,11 +91,11 @@ async function inspectUntil(deadline: number, settings: Settings, job: CheckedJo
 
 /** What can be checked without the database, for `job set`. @throws Error with the cause */
 export function checkChange(metadata: SqlMetadata): void {
-  const { guards, select, statements, rowsMax, address } = readSettings(metadata);
+  const { guards, select, statements, rowsMax } = readSettings(metadata);
   if (guards.problem !== null) throw new Error(guards.problem);
   if (metadata.allow?.includes('range')) return;
-  for (const { source } of select === null ? statements : [select, ...statements]) {
-    const cut = cutMistake(termsOf(source, address.dialect), rowsMax);
+  for (const { terms } of select === null ? statements : [select, ...statements]) {
+    const cut = cutMistake(terms, rowsMax);
     if (cut !== null) throw new Error(`with batchRows ${rowsMax}, ${cut}`);
   }
 }

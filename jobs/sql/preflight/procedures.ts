@@ -4,7 +4,7 @@
  * PostgreSQL raises an error at such a statement. MySQL commits silently, also in a trial, so there all of the text must be known.
  */
 import { ask } from '../connection/session.ts';
-import type { Term } from '../syntax/syntax.ts';
+import type { Terms } from '../syntax/syntax.ts';
 import { swallowedTimeout } from './routines.ts';
 import type { Subject } from './subject.ts';
 import { POSTGRES_BODY, readable } from './written-tables.ts';
@@ -27,13 +27,13 @@ const ENDING = {
 /** @throws Error with the cause and the fix */
 export async function checkProcedures({ session, statements, refuse }: Subject): Promise<void> {
   const called = new Map<string, readonly [name: string, schema: string | null]>();
-  const note = (terms: readonly Term[], schema: string | null): void => {
+  const note = (terms: Terms, schema: string | null): void => {
     for (const { path } of terms.filter((_, at) => terms[at - 1]?.word === 'CALL')) {
       const place = [path.at(-1) ?? '', path.at(-2) ?? schema] as const;
       called.set(place.join(), place);
     }
   };
-  for (const { statement, terms } of statements) if (statement.verb === 'CALL') note(terms, null);
+  for (const { verb, terms } of statements) if (verb === 'CALL') note(terms, null);
   for (const [name, schema] of called.values()) {
     if (called.size > PROCEDURES_MAX) throw new Error(`the job calls more than ${PROCEDURES_MAX} procedures`);
     const { rows } = await ask(session, BODIES[session.dialect], [name, schema]);

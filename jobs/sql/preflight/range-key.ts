@@ -5,19 +5,18 @@
  */
 import { codeOf, type Session } from '../connection/session.ts';
 import { findTable, type Table } from '../keys/table.ts';
-import type { Settings } from '../settings.ts';
+import { queriesOf, type Settings } from '../settings.ts';
 import { rangeColumns } from '../syntax/range.ts';
-import { isSameName, termsOf } from '../syntax/syntax.ts';
+import { isSameName } from '../syntax/syntax.ts';
 import type { PreflightMetadata } from './fields.ts';
 import { strayRange } from './statements.ts';
 
 /** @throws Error as `findTable` does for the primary key */
 export async function tableToPlan(session: Session, settings: Settings, { allow }: PreflightMetadata): Promise<Table> {
-  const { key, plannedKey, select, statements, check } = settings;
+  const { key, plannedKey } = settings;
   if ((key ?? plannedKey) !== null || allow?.includes('range')) return findTable(session, settings);
-  const queries = [select ?? [], statements, check ?? []]
-    .flat()
-    .map(({ source }) => termsOf(source, session.dialect))
+  const queries = queriesOf(settings)
+    .map(({ terms }) => terms)
     .filter((terms) => rangeColumns(terms)?.length !== 0);
   const [columns = [], ...others] = queries.flatMap((terms) => rangeColumns(terms) ?? [[]]);
   if (columns.length === 0 || others.some((other) => !isSameName(other.join(), columns.join())))

@@ -9,9 +9,9 @@ import { outerKeys } from '../keys/key-queries.ts';
 import type { Table } from '../keys/table.ts';
 import { cutMistake, rangeColumns, rangeMistakes, roundsKey, shiftsKey } from '../syntax/range.ts';
 import { bind, type Statement, usesRows } from '../syntax/statement.ts';
-import { isSameName, levelsOf, namesIn, type Term, termsOf } from '../syntax/syntax.ts';
+import { isSameName, levelsOf, namesIn, type Terms, termsOf } from '../syntax/syntax.ts';
 import { keepsColumn, readsOthers, type Write, writesOf } from '../syntax/writes.ts';
-import { fromCheck, type Query, reading, rightRange, type Subject } from './subject.ts';
+import { fromCheck, reading, rightRange, type Subject } from './subject.ts';
 import { writtenTables } from './written-tables.ts';
 
 /** Names in one query of the catalog. */
@@ -71,9 +71,9 @@ export async function checkSyntax(subject: Subject): Promise<void> {
   const [least] = (await reading(session, () => outerKeys(session, table))) ?? [];
   const key = least ?? table.columns.map(() => '');
   // No server explains a CALL, so the trials find its mistakes.
-  for (const query of queries.filter(({ statement }) => statement.verb !== 'CALL')) {
-    const { text, values } = bind(query.statement, table, { start: key, end: key });
-    const whole = query.statement === subject.settings.check ? fromCheck('count(*)', text) : text;
+  for (const query of queries.filter(({ verb }) => verb !== 'CALL')) {
+    const { text, values } = bind(query, table, { start: key, end: key });
+    const whole = query === subject.settings.check ? fromCheck('count(*)', text) : text;
     try {
       await reading(session, () =>
         session.query(`EXPLAIN ${whole}`, least ? values : values.map((value) => value || null)),
@@ -109,7 +109,8 @@ async function returnsAlways({ session, table }: Subject, query: Statement | nul
 }
 
 /** The error for a query that the server does not take; or the same error, if it is about the state of the server. */
-export function refusalOf({ session }: Subject, { label, statement }: Query, thrown: unknown): unknown {
+export function refusalOf({ session }: Subject, statement: Statement, thrown: unknown): unknown {
+  const { label } = statement;
   if (!/^(wrong|rows)$/.test(session.failureOf(thrown))) return thrown;
   const isHidden = thrown instanceof Error && 'routine' in thrown && thrown.routine === 'check_enable_rls';
   const fix = isHidden ? `; ${SEE_ALL_ROWS}. To run it anyway, add "allow": ["row-security"]` : '';
@@ -139,7 +140,7 @@ export async function checkTexts(subject: Subject): Promise<void> {
     }
     // `batchRows` says nothing about the rows of other tables.
     const cut = cutMistake(query.terms, readsOthers(query.terms, table.path.at(-1)) ? Infinity : settings.rowsMax);
-    if (cut !== null && query.statement !== settings.check) {
+    if (cut !== null && query !== settings.check) {
       refuse('range', `in ${query.label}, ${cut}; write ${rightRange(table)}`);
     }
     // One wrong row is enough to roll back a batch.
@@ -150,7 +151,7 @@ export async function checkTexts(subject: Subject): Promise<void> {
   await checkAssignments(subject);
 }
 
-async function checkRangeColumn({ session, table, refuse }: Subject, { label, terms }: Query): Promise<void> {
+async function checkRangeColumn({ session, table, refuse }: Subject, { label, terms }: Statement): Promise<void> {
   const columns = await strayRange(session, table, terms);
   if (columns === null) return;
   const named = JSON.stringify(columns.length === 1 ? columns[0] : columns);
@@ -159,11 +160,7 @@ async function checkRangeColumn({ session, table, refuse }: Subject, { label, te
 }
 
 /** The columns of the table that have the range in place of its key. Null also if it may be on another table, as on a foreign key. */
-export async function strayRange(
-  session: Session,
-  table: Table,
-  terms: readonly Term[],
-): Promise<readonly string[] | null> {
+export async function strayRange(session: Session, table: Table, terms: Terms): Promise<readonly string[] | null> {
   const compared = rangeColumns(terms);
   const key = table.columns.map(({ name }) => name).join(', ');
   if (compared === null || compared.length === 0) return null;
@@ -187,7 +184,7 @@ export async function strayRange(
 }
 
 /** Whether the terms have `column = key` for one of the columns, or the reverse. */
-function isJoinedOn(terms: readonly Term[], columns: readonly string[], key: string): boolean {
+function isJoinedOn(terms: Terms, columns: readonly string[], key: string): boolean {
   return terms.some(({ word }, at) => {
     const sides = word === '=' ? [terms[at - 1], terms[at + 1]].map((term) => term?.path.at(-1)) : [];
     const has = (name: string) => sides.some((side) => isSameName(side, name));
@@ -196,7 +193,7 @@ function isJoinedOn(terms: readonly Term[], columns: readonly string[], key: str
 }
 
 /** What the statements write to the table of the job. */
-export function ownWrites({ table }: Pick<Subject, 'table'>, { terms }: Pick<Query, 'terms'>): readonly Write[] {
+export function ownWrites({ table }: Pick<Subject, 'table'>, { terms }: Pick<Statement, 'terms'>): readonly Write[] {
   const isOwn = ({ path }: Write) =>
     isSameName(path.at(-1), table.path.at(-1)) &&
     (path.length === 1 ? table.isVisible : isSameName(path.at(-2), table.schema));

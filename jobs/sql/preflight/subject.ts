@@ -6,26 +6,17 @@ import type { Limits, Session } from '../connection/session.ts';
 import type { Bounds } from '../keys/keys.ts';
 import { givenBounds, scaleOf } from '../keys/points.ts';
 import type { Table } from '../keys/table.ts';
-import type { Settings, SqlMetadata } from '../settings.ts';
+import { queriesOf, type Settings, type SqlMetadata } from '../settings.ts';
 import { bind, type Statement } from '../syntax/statement.ts';
-import { type Term, termsOf } from '../syntax/syntax.ts';
 import type { CheckName } from './fields.ts';
-
-/** A statement, the select or the check. */
-export interface Query {
-  /** For texts: `the statement`, `statement 2` or `the check`. */
-  readonly label: string;
-  readonly statement: Statement;
-  readonly terms: readonly Term[];
-}
 
 export interface Subject {
   readonly session: Session;
   readonly settings: Settings;
   readonly table: Table;
-  readonly statements: readonly Query[];
+  readonly statements: readonly Statement[];
   /** The select, the statements and the check. */
-  readonly queries: readonly Query[];
+  readonly queries: readonly Statement[];
   /** The keys of the range of the submit; null for the whole table. */
   readonly bounds: Bounds | null;
   readonly isExactlyOnce: boolean;
@@ -51,12 +42,6 @@ export function subjectOf(
   job: Pick<StartingJob<SqlMetadata>, 'metadata' | 'delivery' | 'range' | 'startsLater' | 'warn'>,
 ): Subject {
   const { metadata, range } = job;
-  const queryOf = (statement: Statement, label: string): Query => {
-    return { label, statement, terms: termsOf(statement.source, session.dialect) };
-  };
-  const statements = settings.statements.map((statement, at, all) =>
-    queryOf(statement, all.length === 1 ? 'the statement' : `statement ${at + 1}`),
-  );
   const kinds = table.columns.map(({ kind }) => kind);
   const isExactlyOnce = job.delivery === 'exactly-once';
   const allowed = new Set(metadata.allow);
@@ -68,12 +53,8 @@ export function subjectOf(
     session,
     settings,
     table,
-    statements,
-    queries: [
-      ...(settings.select === null ? [] : [queryOf(settings.select, 'the select')]),
-      ...statements,
-      ...(settings.check === null ? [] : [queryOf(settings.check, 'the check')]),
-    ],
+    statements: settings.statements,
+    queries: queriesOf(settings),
     bounds:
       range === null || range.start >= range.end
         ? null

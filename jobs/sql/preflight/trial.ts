@@ -15,12 +15,12 @@ import type { Limits, Session } from '../connection/session.ts';
 import { countWithin, keysOf, keyText, outerBounds, outerKeys } from '../keys/key-queries.ts';
 import type { Bounds, Key } from '../keys/keys.ts';
 import { rangeColumns } from '../syntax/range.ts';
-import { bind } from '../syntax/statement.ts';
+import { bind, type Statement } from '../syntax/statement.ts';
 import { namesIn } from '../syntax/syntax.ts';
 import { writesOf } from '../syntax/writes.ts';
 import { changedBy, mysqlWritten, postgresWritten, rowsWritten, type Written } from './counts.ts';
 import { movesKey, refusalOf } from './statements.ts';
-import { type Query, reading, rightRange, type Subject } from './subject.ts';
+import { reading, rightRange, type Subject } from './subject.ts';
 
 /** Three keys that exist, ascending, and the keys from the first on that are watched. */
 interface Sample {
@@ -122,7 +122,7 @@ class Trials {
   readonly #subject: Subject;
   #deadline: number;
   /** Statements whose syntax does not allow `STOP`. */
-  readonly #unstoppable = new Set<Query>();
+  readonly #unstoppable = new Set<Statement>();
 
   constructor(subject: Subject, deadline: number) {
     this.#subject = subject;
@@ -145,7 +145,7 @@ class Trials {
   /** An empty range shows nothing in a table that only the job fills, so it is tried again after a batch. */
   async reachesWritten({ first, middle, last }: Sample): Promise<void> {
     const { statements, isOpen, refuse } = this.#subject;
-    const isPlain = statements.length === 1 && !/^(MERGE|WITH)$/.test(statements[0]!.statement.verb);
+    const isPlain = statements.length === 1 && !/^(MERGE|WITH)$/.test(statements[0]!.verb);
     if (isPlain || !isOpen('range')) return;
     const { counts } = await this.#trial(async () => {
       await this.#runAll({ start: first, end: last });
@@ -256,8 +256,8 @@ class Trials {
     };
     const once = await measure();
     // An upsert counts a row differently when it meets it again.
-    const isCounted = ({ terms }: Query) => writesOf(terms).every(({ verb }) => verb !== 'upsert');
-    const updates = ({ terms }: Query) => writesOf(terms).some(({ verb }) => verb === 'update');
+    const isCounted = ({ terms }: Statement) => writesOf(terms).every(({ verb }) => verb !== 'upsert');
+    const updates = ({ terms }: Statement) => writesOf(terms).some(({ verb }) => verb === 'update');
     const at = statements.findIndex((query, index) => {
       const [whole, parts] = once[index]!;
       return isCounted(query) && (parts < whole || (parts > whole && updates(query)));
@@ -274,10 +274,10 @@ class Trials {
     warn(`${why}, so several batches change the same row; to change it once, name its table as "table"`);
   }
 
-  async #changesAny(query: Query, bounds: Bounds): Promise<boolean> {
+  async #changesAny(query: Statement, bounds: Bounds): Promise<boolean> {
     const { session, table } = this.#subject;
-    if (!/^(SELECT|CALL)$/.test(query.statement.verb) && !this.#unstoppable.has(query)) {
-      const { text, values } = bind(query.statement, table, bounds);
+    if (!/^(SELECT|CALL)$/.test(query.verb) && !this.#unstoppable.has(query)) {
+      const { text, values } = bind(query, table, bounds);
       const found = await this.#trial(() =>
         nullOn(
           ['wrong', 'rows'],
@@ -288,7 +288,7 @@ class Trials {
         ),
       );
       // The parts of a WITH that come before its last are not stopped.
-      if (found === true || (found === false && query.statement.verb !== 'WITH')) return found;
+      if (found === true || (found === false && query.verb !== 'WITH')) return found;
       this.#unstoppable.add(query);
     }
     return this.#trial(async () => {
@@ -310,11 +310,10 @@ class Trials {
    * A function or a WITH can write other tables without saying so. It may also write a row per batch, so the empty range is compared
    * with one that ends before its start.
    */
-  async #writesMore(query: Query, empty: Bounds, later: Key): Promise<boolean> {
+  async #writesMore(query: Statement, empty: Bounds, later: Key): Promise<boolean> {
     const { session } = this.#subject;
     const isCounted = isWriteCounted(session, query);
-    if (!/^(SELECT|WITH|CALL)$/.test(query.statement.verb) || !isCounted || keyText(later) === keyText(empty.end))
-      return false;
+    if (!/^(SELECT|WITH|CALL)$/.test(query.verb) || !isCounted || keyText(later) === keyText(empty.end)) return false;
     const written = (bounds: Bounds) =>
       this.#trial(async () => {
         const before = await rowsWritten(session);
@@ -332,8 +331,8 @@ class Trials {
     const before = session.dialect === 'postgres' ? await postgresWritten(subject) : null;
     const counts: number[] = [];
     for (const query of queries) {
-      const { text, values } = bind(query.statement, table, bounds);
-      const isHidden = before !== null && /^(SELECT|WITH|CALL)$/.test(query.statement.verb);
+      const { text, values } = bind(query, table, bounds);
+      const isHidden = before !== null && /^(SELECT|WITH|CALL)$/.test(query.verb);
       const earlier = isHidden ? await postgresWritten(subject) : null;
       const answer = await session.query(text, values).catch((thrown) => {
         throw session.failureOf(thrown) === 'wrong'
@@ -385,7 +384,7 @@ class Trials {
 type Counts = [before: number, during: number, after: number];
 
 /** MySQL counts the rows of a GROUP BY as updates too. */
-function isWriteCounted({ dialect }: Session, { terms }: Query): boolean {
+function isWriteCounted({ dialect }: Session, { terms }: Statement): boolean {
   return dialect === 'postgres' || !namesIn(terms).includes('group');
 }
 

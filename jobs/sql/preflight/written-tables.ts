@@ -8,7 +8,7 @@
 import { orNull } from '../../../src/base/or-null.ts';
 import { ask, type Row, type Session } from '../connection/session.ts';
 import { quoted, spellings } from '../keys/names.ts';
-import { isSameName, type Term, termsOf } from '../syntax/syntax.ts';
+import { isSameName, type Terms, termsOf } from '../syntax/syntax.ts';
 import { callsOf, viewedTables, type Write, writesOf } from '../syntax/writes.ts';
 
 export interface WrittenTable {
@@ -74,10 +74,7 @@ const MYSQL_TRIGGERS = `SELECT concat('the trigger ', trigger_name) AS through, 
 const MYSQL_ROUTINES = `SELECT concat('the routine ', routine_name) AS through, routine_definition AS \`body\`,
   routine_schema AS place, routine_name AS name FROM information_schema.routines WHERE lower(routine_name) IN`;
 
-export async function writtenTables(
-  session: Session,
-  statements: readonly (readonly Term[])[],
-): Promise<readonly WrittenTable[]> {
+export async function writtenTables(session: Session, statements: readonly Terms[]): Promise<readonly WrittenTable[]> {
   const bodies: Body[] = statements.map((terms) => bodyOf(terms, null, null));
   const seen = new Set<string>();
   const isNew = (what: unknown): boolean => seen.size < seen.add(JSON.stringify(what)).size;
@@ -170,11 +167,11 @@ function storedBody(session: Session, { body, through = null, place = null }: Ro
   return bodyOf(readable(session, body ?? ''), through, place);
 }
 
-function bodyOf(terms: readonly Term[], through: string | null, schema: string | null): Body {
+function bodyOf(terms: Terms, through: string | null, schema: string | null): Body {
   return { writes: writesOf(terms), calls: callsOf(terms), through, schema };
 }
 
 /** A body in another language than SQL has no terms. */
-export function readable({ dialect }: Pick<Session, 'dialect'>, source: string): readonly Term[] {
+export function readable({ dialect }: Pick<Session, 'dialect'>, source: string): Terms {
   return orNull(() => termsOf(source, dialect)) ?? [];
 }

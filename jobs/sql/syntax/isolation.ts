@@ -8,16 +8,15 @@
  * On PostgreSQL the wait does not help a statement with a join or a subquery. It gets the new version of the busy row, and the old
  * versions of all others. So it would overwrite the row with an outdated value, or skip it if it searches by `ctid`.
  */
-import type { Dialect } from './dialect.ts';
 import { type Statement, usesRows } from './statement.ts';
-import { has, isSameName, levelsOf, namesIn, type Term, termsOf } from './syntax.ts';
+import { type Dialect, has, isSameName, levelsOf, namesIn, type Terms } from './syntax.ts';
 import { tablesRead, type Write, writesOf } from './writes.ts';
 
 /** True if rows may be read without a lock, and changed afterwards. */
 export function needsRepeatableRead(statements: readonly Statement[], dialect: Dialect, callsReader = false): boolean {
   // A procedure may have any statements.
   if (statements.some(({ verb }) => verb === 'CALL')) return true;
-  const all = statements.map(({ source }) => termsOf(source, dialect));
+  const all = statements.map(({ terms }) => terms);
   if (dialect === 'mysql' && (callsReader || all.some(writesSelected))) return true;
   return all.some(
     (terms, at) => copiesBesideChange(terms) || all.slice(at + 1).some((later) => readsBefore(terms, later)),
@@ -35,7 +34,7 @@ export function joinedWrites(
   const locked: Pick<Write, 'path'>[] = [];
   const isOpen = (write: Write) => !locked.some(({ path }) => isSameName(path.at(-1), write.path.at(-1)));
   for (const statement of statements) {
-    const terms = termsOf(statement.source, dialect);
+    const { terms } = statement;
     if (writesOf(terms).length === 0 && has(terms, /^UPDATE$/) && !has(terms, /^SKIP$/))
       locked.push(...tablesRead(terms));
     const changes = writesOf(terms).filter(({ verb }) => verb !== 'insert');
@@ -46,7 +45,7 @@ export function joinedWrites(
   return joined;
 }
 
-function readsBefore(terms: readonly Term[], later: readonly Term[]): boolean {
+function readsBefore(terms: Terms, later: Terms): boolean {
   const writes = writesOf(terms);
   // It only locks rows.
   if (writes.length === 0 && has(terms, /^FOR$/)) return false;
@@ -62,8 +61,8 @@ function readsBefore(terms: readonly Term[], later: readonly Term[]): boolean {
 }
 
 /** One part of a WITH inserts, and another changes rows without handing them over by RETURNING. */
-function copiesBesideChange(terms: readonly Term[]): boolean {
-  const changes = (level: readonly Term[]): boolean =>
+function copiesBesideChange(terms: Terms): boolean {
+  const changes = (level: Terms): boolean =>
     writesOf(level.map((term) => ({ ...term, inner: [] }))).some((write) => !isInsert(write));
   return (
     writesOf(terms).some(isInsert) && levelsOf(terms).some((level) => changes(level) && !has(level, /^RETURNING$/))
@@ -71,15 +70,15 @@ function copiesBesideChange(terms: readonly Term[]): boolean {
 }
 
 /** A SELECT without a lock is of use only for the functions that it calls. */
-function isCall(terms: readonly Term[]): boolean {
+function isCall(terms: Terms): boolean {
   return writesOf(terms).length === 0 && !has(terms, /^FOR$/);
 }
 
-function writesSelected(terms: readonly Term[]): boolean {
+function writesSelected(terms: Terms): boolean {
   return writesOf(terms).length > 0 && levelsOf(terms).some((level) => has(level, /^SELECT$/));
 }
 
-function isCopy(terms: readonly Term[]): boolean {
+function isCopy(terms: Terms): boolean {
   return writesOf(terms).some(isInsert) && writesSelected(terms);
 }
 

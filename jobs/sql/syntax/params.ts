@@ -5,8 +5,7 @@
  *
  * Invariant: a text is one literal under every `sql_mode` and `standard_conforming_strings`.
  */
-import type { Dialect } from './dialect.ts';
-import { tokensOf } from './statement.ts';
+import { type Dialect, tokensOf } from './syntax.ts';
 
 /** @throws Error for a value that SQL has no literal for */
 export function withParams(source: string, dialect: Dialect, params: Readonly<Record<string, unknown>> = {}): string {

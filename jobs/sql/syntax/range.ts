@@ -5,7 +5,7 @@
  * the rows are. A use that is not understood, such as an argument of a function, counts as right.
  */
 
-import { isSameName, levelsOf, splitAt, type Term } from './syntax.ts';
+import { has, isSameName, levelsOf, splitAt, type Term, type Terms } from './syntax.ts';
 import { writesOf } from './writes.ts';
 
 export interface RangeMistake {
@@ -30,7 +30,7 @@ const MIRRORED: Readonly<Record<string, string>> = { '<': '>', '<=': '>=', '>': 
 const BOUNDARY = /^([A-Z_]+|,|;)$/;
 const CLAUSE = /^(SELECT|SET|FROM|JOIN|ON|WHERE|GROUP|HAVING|ORDER|LIMIT|RETURNING|WHEN|THEN|ELSE|END|,)$/;
 
-export function rangeMistakes(terms: readonly Term[]): readonly RangeMistake[] {
+export function rangeMistakes(terms: Terms): readonly RangeMistake[] {
   const mistakes: RangeMistake[] = [];
   const isAlways = (parameter: Parameter, operator: RegExp): boolean => {
     const uses = usesOf(terms, parameter);
@@ -54,7 +54,7 @@ export function rangeMistakes(terms: readonly Term[]): readonly RangeMistake[] {
 }
 
 /** Whether the range rounds the key or its end, as in `date(at) >= :start` or `at < :end::date`. */
-export function roundsKey(terms: readonly Term[], key: string): boolean {
+export function roundsKey(terms: Terms, key: string): boolean {
   return levelsOf(terms).some((level) =>
     level.some(({ inner }, at) => {
       const word = (offset: number): string => level[at + offset]?.word ?? ';';
@@ -70,44 +70,44 @@ export function roundsKey(terms: readonly Term[], key: string): boolean {
 }
 
 /** Whether the range is on a time that is computed from the key, as in `at AT TIME ZONE 'UTC' >= :start`. */
-export function shiftsKey(terms: readonly Term[], key: string): boolean {
+export function shiftsKey(terms: Terms, key: string): boolean {
   return levelsOf(terms)
     .flatMap((level) => splitAt(level, /^(WHERE|ON|AND|OR)$/))
     .some((condition) => {
       const at = condition.findIndex(({ word }) => word === ':start');
       const operand = condition[at - 1]?.word === '>=' ? levelsOf(condition.slice(0, at)).flat() : [];
       return (
-        operand.some(({ word }) => /^(ZONE|TIMEZONE|CONVERT_TZ|INTERVAL|[-+])$/.test(word)) &&
+        has(operand, /^(ZONE|TIMEZONE|CONVERT_TZ|INTERVAL|[-+])$/) &&
         operand.some(({ path }) => isSameName(path.at(-1), key))
       );
     });
 }
 
 /** Why a query takes only some of the `rowsMax` rows of a batch; null if it takes all. */
-export function cutMistake(terms: readonly Term[], rowsMax: number): string | null {
+export function cutMistake(terms: Terms, rowsMax: number): string | null {
   const cut = cutOf(terms, rowsMax) ?? null;
   return cut === null ? null : `${cut} leaves out rows of a batch, which runs only once`;
 }
 
 /** The columns that the parameters are compared with; null if they have any other use. */
-export function rangeColumns(terms: readonly Term[]): readonly (readonly string[])[] | null {
+export function rangeColumns(terms: Terms): readonly (readonly string[])[] | null {
   const uses = [...usesOf(terms, ':start'), ...usesOf(terms, ':end')];
   return uses.every((use) => use !== null) ? uses.map(({ columns }) => columns) : null;
 }
 
 /** For each comparison with `:start` outside of brackets, its columns with their qualifiers. */
-export function startPaths(terms: readonly Term[]): readonly Comparison['paths'][] {
+export function startPaths(terms: Terms): readonly Comparison['paths'][] {
   const uses = terms.map(({ word }, at) => (word === ':start' ? comparisonAt(terms, at) : null));
   return uses.filter((use) => use !== null).map(({ paths }) => paths);
 }
 
-function usesOf(terms: readonly Term[], parameter: Parameter): readonly (Comparison | null)[] {
+function usesOf(terms: Terms, parameter: Parameter): readonly (Comparison | null)[] {
   return levelsOf(terms).flatMap((level) =>
     level.flatMap(({ word }, at) => (word === parameter ? [comparisonAt(level, at)] : [])),
   );
 }
 
-function comparisonAt(terms: readonly Term[], at: number): Comparison | null {
+function comparisonAt(terms: Terms, at: number): Comparison | null {
   const word = (offset: number): string => terms[at + offset]?.word ?? ';';
   // Behind the parameter and its cast.
   const next = word(1) === '::' ? 3 : 1;
@@ -132,7 +132,7 @@ function comparisonAt(terms: readonly Term[], at: number): Comparison | null {
 }
 
 /** Whether some clause has the parameter in each of its alternatives. */
-function isBounded(terms: readonly Term[], parameter: Parameter): boolean {
+function isBounded(terms: Terms, parameter: Parameter): boolean {
   const bounds = ({ word, inner }: Term): boolean =>
     word === parameter || (word === '(' && isBounded(inner, parameter));
   return splitAt(terms, CLAUSE).some((clause) => splitAt(clause, /^X?OR$/).every((part) => part.some(bounds)));
@@ -142,7 +142,7 @@ function isBounded(terms: readonly Term[], parameter: Parameter): boolean {
 type Cut = string | null | undefined;
 
 /** `LIMIT 100` or `SKIP LOCKED`, if the range passes one on each of its ways through subqueries and named queries. */
-function cutOf(terms: readonly Term[], rowsMax: number, named = new Map<string, Cut>()): Cut {
+function cutOf(terms: Terms, rowsMax: number, named = new Map<string, Cut>()): Cut {
   const cuts = terms.map(({ word, path, inner }, at): Cut => {
     if (word === ':start') return null;
     if (word !== '(') return named.get(path[0]?.toLowerCase() ?? '');
@@ -158,7 +158,7 @@ function cutOf(terms: readonly Term[], rowsMax: number, named = new Map<string, 
   return ownCut(terms, rowsMax) ?? (found.includes(null) ? null : found[0]);
 }
 
-function ownCut(terms: readonly Term[], rowsMax: number): string | null {
+function ownCut(terms: Terms, rowsMax: number): string | null {
   const words = terms.map(({ word }) => (word.startsWith("'") ? "'" : word)).join(' ');
   if (/ SKIP LOCKED\b/.test(words)) return 'SKIP LOCKED';
   if (/ FETCH (FIRST|NEXT) ROWS? /.test(words)) return 'LIMIT 1';

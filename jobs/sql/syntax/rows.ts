@@ -1,8 +1,8 @@
 /**
  * How statements use `:rows`, as far as their text shows it: which columns they name, and where a column is a whole value.
  */
-import type { Dialect } from './dialect.ts';
-import { isSpace, ROWS, type Statement } from './statement.ts';
+import { ROWS, type Statement } from './statement.ts';
+import { type Dialect, isSpace } from './syntax.ts';
 
 /** `r.vector`, where `r` is the name of `:rows`. */
 export interface Reference {

@@ -2,8 +2,8 @@
  * `SET LOCAL` before the statements of a job. It becomes a setting of the job's sessions, so that it also holds in the preflight,
  * and costs a batch no round trip. A `BEGIN` and a `COMMIT` around all statements are dropped, since each batch is a transaction.
  */
-import type { Dialect } from './dialect.ts';
-import { isSpace, split } from './statement.ts';
+import { split } from './statement.ts';
+import { type Dialect, isSpace } from './syntax.ts';
 
 export interface Locals {
   /** The texts without SET LOCAL. */

@@ -9,14 +9,17 @@
 import { must } from '../../../src/base/assert.ts';
 import { type Comparison, compareRow, type Operator } from '../keys/comparison.ts';
 import type { Bounds, KeyKind } from '../keys/keys.ts';
-import type { Dialect } from './dialect.ts';
+import { type Dialect, isSpace, type Terms, termsOf, tokensOf } from './syntax.ts';
 
 export interface Statement {
+  /** Its name in messages: `the statement`, `statement 2`, `the select` or `the check`. */
+  readonly label: string;
   /** Its first word, in capitals. */
   readonly verb: string;
   /** As it was written, without a semicolon. */
   readonly source: string;
   readonly tokens: readonly string[];
+  readonly terms: Terms;
   /** What `:rows` stands for. It is needed to bind a statement that uses them. */
   readonly rows?: BoundRows;
 }
@@ -50,14 +53,6 @@ const VERBS: { readonly [dialect in Dialect]: readonly string[] } = {
   mysql: ['UPDATE', 'DELETE', 'INSERT', 'REPLACE', 'WITH', 'SELECT', 'CALL'],
 };
 
-/** Each alternative is one token. What none matches is a single character. */
-const TOKENS: { readonly [dialect in Dialect]: RegExp } = {
-  postgres:
-    /--[^\n]*|[eE]'(?:[^'\\]|''|\\.)*'|'(?:[^']|'')*'|"(?:[^"]|"")*"|(\$(?:[A-Za-z_\u0080-\uffff][\w\u0080-\uffff]*)?\$).*?\1|\$\d+|::|:=|:[A-Za-z_]\w*|[A-Za-z_\u0080-\uffff][\w$\u0080-\uffff]*|\s+/sy,
-  mysql:
-    /#[^\n]*|--(?=\s|$)[^\n]*|\/\*.*?\*\/|'(?:[^'\\]|''|\\.)*'|"(?:[^"\\]|""|\\.)*"|`(?:[^`]|``)*`|:=|:[A-Za-z_]\w*|\d*[A-Za-z_$\u0080-\uffff][\w$\u0080-\uffff]*|\s+/sy,
-};
-
 /**
  * Each text may have several statements, separated by semicolons.
  *
@@ -84,8 +79,7 @@ export function parseStatements(
         `${which} cannot run in the transaction that records the progress; there are ${known.join(', ')}`,
       );
     }
-    checkParameters(tokens, dialect, all.length === 1 ? 'the statement' : `statement ${at + 1}`, hasRows);
-    return { verb, source: tokens.join(''), tokens };
+    return statementOf(tokens, dialect, all.length === 1 ? 'the statement' : `statement ${at + 1}`, hasRows);
   });
 }
 
@@ -101,8 +95,13 @@ export function parseQuery(source: string, dialect: Dialect, what: 'the select' 
     const returned = what === 'the check' ? 'the rows that are wrong' : 'the rows of a batch';
     throw new Error(`${what} must be one SELECT, which returns ${returned}`);
   }
-  checkParameters(tokens, dialect, what, false);
-  return { verb, source: tokens.join(''), tokens };
+  return statementOf(tokens, dialect, what, false);
+}
+
+function statementOf(tokens: readonly string[], dialect: Dialect, label: string, hasRows: boolean): Statement {
+  checkParameters(tokens, dialect, label, hasRows);
+  const source = tokens.join('');
+  return { label, verb: verbOf(tokens, dialect) ?? '', source, tokens, terms: termsOf(source, dialect) };
 }
 
 /** At least one list of tokens. What has only comments is no statement of its own. */
@@ -146,11 +145,6 @@ function checkParameters(tokens: readonly string[], dialect: Dialect, what: stri
 
 function isParameter(token: string): boolean {
   return token === ':start' || token === ':end';
-}
-
-/** White space or a comment. */
-export function isSpace(token: string, dialect: Dialect): boolean {
-  return /^(\s|--|\/\*)/.test(token) || (dialect === 'mysql' && token.startsWith('#'));
 }
 
 /** The parameters of one query, in the order in which its text is put together. */
@@ -265,34 +259,4 @@ function rowBefore(
   }
   const word = tokens.slice(0, open).findLastIndex((token) => !isSpace(token, dialect));
   return { operands, rest: tokens.slice(0, tokens[word]?.toUpperCase() === 'ROW' ? word : open) };
-}
-
-export function* tokensOf(source: string, dialect: Dialect): Generator<string> {
-  const pattern = new RegExp(TOKENS[dialect]);
-  for (let at = 0; at < source.length; ) {
-    pattern.lastIndex = at;
-    const isNested = dialect === 'postgres' && source.startsWith('/*', at);
-    const token = isNested ? nestedComment(source, at) : (pattern.exec(source)?.[0] ?? source.charAt(at));
-    if (/^['"`]$/.test(token)) {
-      const isEscaped = dialect === 'mysql' && source.includes(`\\${token}`);
-      const fix = isEscaped
-        ? '; a backslash escapes it in every sql_mode, so write CHAR(92) for one at the end of a text'
-        : '';
-      throw new Error(`the statement has a ${token} without its end${fix}`);
-    }
-    yield token;
-    at += token.length;
-  }
-}
-
-/** Comments of PostgreSQL can contain comments. */
-function nestedComment(source: string, from: number): string {
-  const pattern = /\/\*|\*\//g;
-  pattern.lastIndex = from;
-  let depth = 0;
-  for (let match = pattern.exec(source); match !== null; match = pattern.exec(source)) {
-    depth += match[0] === '/*' ? 1 : -1;
-    if (depth === 0) return source.slice(from, pattern.lastIndex);
-  }
-  throw new Error('the statement has a comment without its end');
 }

@@ -1,9 +1,10 @@
 /**
- * SQL as a tree of brackets, which is as much of its syntax as the preflight needs: for statements of the user, and for the
+ * SQL as tokens and as a tree of brackets, which is as much of its syntax as the preflight needs: for statements of the user, and for the
  * bodies of triggers, routines and views.
  */
-import type { Dialect } from './dialect.ts';
-import { isSpace, tokensOf } from './statement.ts';
+
+/** The kinds of SQL that the job type speaks. MariaDB has that of MySQL. */
+export type Dialect = 'postgres' | 'mysql';
 
 /** A name with its qualifiers, a pair of brackets, or any other token. */
 export interface Term {
@@ -12,16 +13,24 @@ export interface Term {
   /** The parts of a name, without quotes. Keywords count as names. */
   readonly path: readonly string[];
   /** What is in the brackets. */
-  readonly inner: readonly Term[];
+  readonly inner: Terms;
 }
 
 export type Terms = readonly Term[];
+
+/** Each alternative is one token. What none matches is a single character. */
+const TOKENS: { readonly [dialect in Dialect]: RegExp } = {
+  postgres:
+    /--[^\n]*|[eE]'(?:[^'\\]|''|\\.)*'|'(?:[^']|'')*'|"(?:[^"]|"")*"|(\$(?:[A-Za-z_\u0080-\uffff][\w\u0080-\uffff]*)?\$).*?\1|\$\d+|::|:=|:[A-Za-z_]\w*|[A-Za-z_\u0080-\uffff][\w$\u0080-\uffff]*|\s+/sy,
+  mysql:
+    /#[^\n]*|--(?=\s|$)[^\n]*|\/\*.*?\*\/|'(?:[^'\\]|''|\\.)*'|"(?:[^"\\]|""|\\.)*"|`(?:[^`]|``)*`|:=|:[A-Za-z_]\w*|\d*[A-Za-z_$\u0080-\uffff][\w$\u0080-\uffff]*|\s+/sy,
+};
 
 const WORD = /^\d*[A-Za-z_\u0080-\uffff][\w$\u0080-\uffff]*$/;
 const COMPARISON = /^[<>=!]+$/;
 
 /** @throws Error for a quote or a comment without its end */
-export function termsOf(source: string, dialect: Dialect): readonly Term[] {
+export function termsOf(source: string, dialect: Dialect): Terms {
   const outer: Term[][] = [];
   let terms: Term[] = [];
   for (const token of tokensOf(source, dialect)) {
@@ -55,7 +64,7 @@ function symbol(word: string): Term {
 }
 
 /** The terms themselves, and the contents of all their brackets. */
-export function levelsOf(terms: readonly Term[]): readonly (readonly Term[])[] {
+export function levelsOf(terms: Terms): readonly Terms[] {
   const levels = [terms];
   for (const level of levels) for (const { word, inner } of level) if (word === '(') levels.push(inner);
   return levels;
@@ -66,7 +75,7 @@ export function has(terms: Terms, wanted: RegExp): boolean {
 }
 
 /** The runs of terms between those whose word matches. */
-export function splitAt(terms: readonly Term[], separator: RegExp): readonly (readonly Term[])[] {
+export function splitAt(terms: Terms, separator: RegExp): readonly Terms[] {
   const runs: Term[][] = [[]];
   for (const term of terms) {
     if (separator.test(term.word)) runs.push([]);
@@ -76,7 +85,7 @@ export function splitAt(terms: readonly Term[], separator: RegExp): readonly (re
 }
 
 /** The last part of each name, in lower case and without repetitions. */
-export function namesIn(terms: readonly Term[]): readonly string[] {
+export function namesIn(terms: Terms): readonly string[] {
   const names = levelsOf(terms).flatMap((level) => level.flatMap(({ path }) => path.slice(-1)));
   return [...new Set(names.map((name) => name.toLowerCase()))];
 }
@@ -84,4 +93,39 @@ export function namesIn(terms: readonly Term[]): readonly string[] {
 /** Whether two names are the same, as far as that can be said without the server's rules for capitals. */
 export function isSameName(left: string | undefined, right: string | undefined): boolean {
   return left !== undefined && left.toLowerCase() === right?.toLowerCase();
+}
+
+/** White space or a comment. */
+export function isSpace(token: string, dialect: Dialect): boolean {
+  return /^(\s|--|\/\*)/.test(token) || (dialect === 'mysql' && token.startsWith('#'));
+}
+
+export function* tokensOf(source: string, dialect: Dialect): Generator<string> {
+  const pattern = new RegExp(TOKENS[dialect]);
+  for (let at = 0; at < source.length; ) {
+    pattern.lastIndex = at;
+    const isNested = dialect === 'postgres' && source.startsWith('/*', at);
+    const token = isNested ? nestedComment(source, at) : (pattern.exec(source)?.[0] ?? source.charAt(at));
+    if (/^['"`]$/.test(token)) {
+      const isEscaped = dialect === 'mysql' && source.includes(`\\${token}`);
+      const fix = isEscaped
+        ? '; a backslash escapes it in every sql_mode, so write CHAR(92) for one at the end of a text'
+        : '';
+      throw new Error(`the statement has a ${token} without its end${fix}`);
+    }
+    yield token;
+    at += token.length;
+  }
+}
+
+/** Comments of PostgreSQL can contain comments. */
+function nestedComment(source: string, from: number): string {
+  const pattern = /\/\*|\*\//g;
+  pattern.lastIndex = from;
+  let depth = 0;
+  for (let match = pattern.exec(source); match !== null; match = pattern.exec(source)) {
+    depth += match[0] === '/*' ? 1 : -1;
+    if (depth === 0) return source.slice(from, pattern.lastIndex);
+  }
+  throw new Error('the statement has a comment without its end');
 }

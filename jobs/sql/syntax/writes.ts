@@ -1,7 +1,7 @@
 /**
  * Which tables a text of SQL writes, and which routines it calls. The names are as written; the catalog says what they mean.
  */
-import { isSameName, levelsOf, splitAt, type Term } from './syntax.ts';
+import { has, isSameName, levelsOf, splitAt, type Terms } from './syntax.ts';
 
 export interface Write {
   /** `upsert` inserts rows, or changes or replaces existing ones. */
@@ -26,25 +26,25 @@ const CLAUSE = /^(WHERE|ORDER|LIMIT|RETURNING|WHEN)$/;
 /** Before an UPDATE that does not begin a statement. */
 const NOT_STATEMENT = /^(FOR|KEY|DO)$/;
 
-export function writesOf(terms: readonly Term[]): readonly Write[] {
+export function writesOf(terms: Terms): readonly Write[] {
   return levelsOf(terms)
     .flatMap((level) => splitAt(level, /^;$/))
     .flatMap((statement) => statement.flatMap((_, at) => writesAt(statement, at)));
 }
 
 /** Whether a query may take rows from another table than this one. */
-export function readsOthers(terms: readonly Term[], table: string | undefined): boolean {
+export function readsOthers(terms: Terms, table: string | undefined): boolean {
   return tablesRead(terms).some(({ path }) => !isSameName(table, path.at(-1)));
 }
 
 /** Each use of a table in a FROM, or as the target of an UPDATE. Named queries are no tables. */
-export function tablesRead(terms: readonly Term[]): readonly Source[] {
+export function tablesRead(terms: Terms): readonly Source[] {
   // The FROM of a function such as `extract` is in no query.
-  const queries = levelsOf(terms).filter((level) => level.some(({ word }) => /^(SELECT|UPDATE|DELETE)$/.test(word)));
+  const queries = levelsOf(terms).filter((level) => has(level, /^(SELECT|UPDATE|DELETE)$/));
   const named = queries.flatMap((level) =>
     level.filter((_, at) => level[at + 1]?.word === 'AS' && /^(\(|NOT|MATERIALIZED)$/.test(level[at + 2]?.word ?? '')),
   );
-  const sourcesAt = (level: readonly Term[], at: number): readonly Source[] => {
+  const sourcesAt = (level: Terms, at: number): readonly Source[] => {
     if (!/^(FROM|UPDATE)$/.test(level[at]?.word ?? '') || /^(FOR|KEY|DO|DISTINCT)$/.test(level[at - 1]?.word ?? ''))
       return [];
     const [list = []] = splitAt(level.slice(at + 1), /^(WHERE|SET|GROUP|ORDER|LIMIT|RETURNING)$/);
@@ -57,7 +57,7 @@ export function tablesRead(terms: readonly Term[]): readonly Source[] {
 }
 
 /** Whether an UPDATE has `SET column = column`. */
-export function keepsColumn(terms: readonly Term[], column: string): boolean {
+export function keepsColumn(terms: Terms, column: string): boolean {
   const [, ...tails] = splitAt(terms, /^SET$/);
   return tails
     .flatMap((tail) => splitAt(splitAt(tail, CLAUSE)[0] ?? [], /^,$/))
@@ -68,21 +68,21 @@ export function keepsColumn(terms: readonly Term[], column: string): boolean {
 }
 
 /** Names before brackets, or behind CALL. Most are built-in functions and keywords. */
-export function callsOf(terms: readonly Term[]): readonly (readonly string[])[] {
-  const isCall = (level: readonly Term[], at: number) => level[at + 1]?.word === '(' || level[at - 1]?.word === 'CALL';
+export function callsOf(terms: Terms): readonly (readonly string[])[] {
+  const isCall = (level: Terms, at: number) => level[at + 1]?.word === '(' || level[at - 1]?.word === 'CALL';
   return levelsOf(terms).flatMap((level) =>
     level.filter(({ path }, at) => path.length > 0 && isCall(level, at)).map(({ path }) => path),
   );
 }
 
 /** The tables in the FROM of the definition of a view. */
-export function viewedTables(terms: readonly Term[]): readonly (readonly string[])[] {
+export function viewedTables(terms: Terms): readonly (readonly string[])[] {
   const [query = []] = splitAt(terms, CLAUSE);
   const [, ...from] = splitAt(query, /^FROM$/);
   return sourcesOf(from.at(-1) ?? []).map(({ path }) => path);
 }
 
-function writesAt(terms: readonly Term[], at: number): readonly Write[] {
+function writesAt(terms: Terms, at: number): readonly Write[] {
   const word = terms[at]?.word ?? '';
   if (!/^(INSERT|REPLACE|MERGE|UPDATE|DELETE|TRUNCATE)$/.test(word)) return [];
   const rest = withoutModifiers(terms.slice(at + 1));
@@ -101,7 +101,7 @@ function writesAt(terms: readonly Term[], at: number): readonly Write[] {
   return [{ verb, path, columns: assigned.flatMap((column) => column.slice(-1)), isCertain: true }];
 }
 
-function updatesOf(terms: readonly Term[]): readonly Write[] {
+function updatesOf(terms: Terms): readonly Write[] {
   const setAt = terms.findIndex(({ word }) => word === 'SET');
   if (setAt < 0) return [];
   const sources = sourcesOf(terms.slice(0, setAt));
@@ -117,7 +117,7 @@ function updatesOf(terms: readonly Term[]): readonly Write[] {
 }
 
 /** `FROM t`, `FROM a, b USING …` or `a, b FROM …`; the last two name aliases. */
-function deletesOf(terms: readonly Term[]): readonly Write[] {
+function deletesOf(terms: Terms): readonly Write[] {
   const [head = []] = splitAt(terms, CLAUSE);
   const [targets = [], ...rest] =
     head[0]?.word === 'FROM' ? splitAt(head.slice(1), /^USING$/) : splitAt(head, /^FROM$/);
@@ -129,7 +129,7 @@ function deletesOf(terms: readonly Term[]): readonly Write[] {
 }
 
 /** The tables of a list with joins, without subqueries. */
-function sourcesOf(terms: readonly Term[]): readonly Source[] {
+function sourcesOf(terms: Terms): readonly Source[] {
   return splitAt(terms, JOIN).flatMap((run) => {
     const [first, ...rest] = withoutModifiers(run);
     if (first?.word === '(') return /^(SELECT|WITH)$/.test(first.inner[0]?.word ?? '') ? [] : sourcesOf(first.inner);
@@ -142,7 +142,7 @@ function sourcesOf(terms: readonly Term[]): readonly Source[] {
 }
 
 /** The columns on the left of `a = …, (b, c) = …`, unless they are assigned to themselves. */
-function assignedIn(terms: readonly Term[]): readonly (readonly string[])[] {
+function assignedIn(terms: Terms): readonly (readonly string[])[] {
   const end = terms.findIndex(
     ({ word }, at) => /^(WHERE|ORDER|RETURNING)$/.test(word) || (word === 'FROM' && terms[at - 1]?.word !== 'DISTINCT'),
   );
@@ -154,7 +154,7 @@ function assignedIn(terms: readonly Term[]): readonly (readonly string[])[] {
   });
 }
 
-function withoutModifiers(terms: readonly Term[]): readonly Term[] {
+function withoutModifiers(terms: Terms): Terms {
   const first = terms.findIndex(({ word }) => !MODIFIER.test(word));
   return first < 0 ? [] : terms.slice(first);
 }

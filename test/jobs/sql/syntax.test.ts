@@ -5,11 +5,10 @@
 import { expect, test } from 'vitest';
 import { Sql } from '../../../jobs/sql/index.ts';
 import { judge } from '../../../jobs/sql/meaning/judge.ts';
-import type { Dialect } from '../../../jobs/sql/syntax/dialect.ts';
 import { withParams } from '../../../jobs/sql/syntax/params.ts';
 import { cutMistake, rangeColumns, rangeMistakes } from '../../../jobs/sql/syntax/range.ts';
 import { readLocals } from '../../../jobs/sql/syntax/set-local.ts';
-import { termsOf } from '../../../jobs/sql/syntax/syntax.ts';
+import { type Dialect, termsOf } from '../../../jobs/sql/syntax/syntax.ts';
 import { readsOthers, viewedTables, writesOf } from '../../../jobs/sql/syntax/writes.ts';
 import { withFields } from '../../../src/cli/job/request/fields.ts';
 

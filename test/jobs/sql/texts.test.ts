@@ -6,8 +6,8 @@ import { BatchSize } from '../../../jobs/sql/batch-size.ts';
 import { parseWindow, secondsUntilOpen } from '../../../jobs/sql/guards/time-window.ts';
 import { kindOf } from '../../../jobs/sql/keys/keys.ts';
 import { parseName, quoted, spellings } from '../../../jobs/sql/keys/names.ts';
-import type { Dialect } from '../../../jobs/sql/syntax/dialect.ts';
 import { bind, parseStatements } from '../../../jobs/sql/syntax/statement.ts';
+import type { Dialect } from '../../../jobs/sql/syntax/syntax.ts';
 import { must } from '../../../src/base/assert.ts';
 
 const RANGE = 'id >= :start AND id < :end';
