@@ -2,11 +2,12 @@
  * What runs in the transaction of one batch: the statements of the user, and then the check.
  */
 
+import { nullOn } from './connection/failures.ts';
 import type { Session } from './connection/session.ts';
 import type { Bounds } from './keys/keys.ts';
 import type { Table } from './keys/table.ts';
 import type { Settings } from './settings.ts';
-import { bind } from './syntax/statement.ts';
+import { bind, fromCheck } from './syntax/statement.ts';
 
 export interface BatchRun {
   /** As the server reports them for each statement. */
@@ -52,8 +53,7 @@ export async function runBatch(
   if (defers) await session.query('SET CONSTRAINTS ALL IMMEDIATE');
   if (check !== null) {
     const { text, values } = bind(check, table, bounds);
-    // The line break ends a comment.
-    const { rows } = await session.query(`SELECT count(*) AS wrong FROM (${text}\n) AS wrong_rows`, values);
+    const { rows } = await session.query(fromCheck('count(*) AS wrong', text), values);
     const wrong = Number(rows[0]?.['wrong']);
     if (wrong !== 0)
       throw new WrongRows(wrong === 1 ? 1 : ((await distinctKeys(session, table, text, values)) ?? wrong));
@@ -70,11 +70,7 @@ async function distinctKeys(
   values: readonly string[],
 ): Promise<number | null> {
   const key = table.columns.map(({ quoted }) => quoted).join(', ');
-  const text = `SELECT count(*) AS wrong FROM (SELECT DISTINCT ${key} FROM (${check}\n) AS wrong_rows) AS wrong_keys`;
-  try {
-    return Math.max(1, Number((await session.query(text, values)).rows[0]?.['wrong']));
-  } catch (thrown) {
-    if (session.failureOf(thrown) === 'wrong') return null;
-    throw thrown;
-  }
+  const text = `SELECT count(*) AS wrong FROM (${fromCheck(`DISTINCT ${key}`, check)}) AS wrong_keys`;
+  const answer = await nullOn(['wrong'], session.query(text, values));
+  return answer && Math.max(1, Number(answer.rows[0]?.['wrong']));
 }

@@ -11,9 +11,9 @@ import type { Point, Range } from '../../src/base/types.ts';
 import type { BundledTask } from '../../src/jobtype/calls/task-window.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
 import type { Session } from './connection/session.ts';
-import { countWithin, crowdedError, FIRST, keysOf, keyText, LAST } from './keys/key-queries.ts';
+import { countWithin, crowdedError, FIRST, keysOf, LAST } from './keys/key-queries.ts';
 import type { KeyRows } from './keys/key-rows.ts';
-import type { Bounds, Key } from './keys/keys.ts';
+import { type Bounds, type Key, keyText } from './keys/keys.ts';
 import { plannedBounds } from './keys/planned-keys.ts';
 import { type Scale, scaleOf } from './keys/points.ts';
 import type { Table } from './keys/table.ts';
@@ -70,8 +70,7 @@ export class Batches {
   constructor(table: Table, task: BatchedTask) {
     this.#table = table;
     this.#task = task;
-    const kinds = table.columns.map(({ kind }) => kind);
-    this.#scale = scaleOf(kinds, task.metadata.planned ?? null, task);
+    this.#scale = scaleOf(table.kinds, task.metadata.planned ?? null, task);
   }
 
   /** The keys of some points, at least one. */

@@ -16,15 +16,14 @@ import { BatchSize } from './batch-size.ts';
 import { Batches, takePoints } from './batches.ts';
 import { connect } from './connection/connect.ts';
 import { nullOn, withoutStack } from './connection/failures.ts';
-import { databaseAway, type Row, type Session } from './connection/session.ts';
+import { databaseAway, type Row, reading, type Session } from './connection/session.ts';
 import { Guards } from './guards/guards.ts';
 import { rowsText } from './keys/key-queries.ts';
 import type { Bounds } from './keys/keys.ts';
 import { findTable, type Table } from './keys/table.ts';
-import { fromCheck, reading } from './preflight/subject.ts';
 import { awaitRows, countRows, rowsAtOnce } from './row-meter.ts';
 import { ROW_MS_MAX, readSettings, type Settings, type SqlMetadata } from './settings.ts';
-import { bind } from './syntax/statement.ts';
+import { bind, fromCheck } from './syntax/statement.ts';
 
 /** Rows of one batch: all of them can be wrong, and their keys are in memory. */
 const ROWS_MAX = 50_000;

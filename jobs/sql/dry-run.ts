@@ -6,14 +6,14 @@ import type { TaskContext } from '../../src/jobtype/client.ts';
 import { runBatch } from './batch-run.ts';
 import { BatchSize } from './batch-size.ts';
 import { connect } from './connection/connect.ts';
-import type { Row } from './connection/session.ts';
+import { type Row, reading } from './connection/session.ts';
 import { Guards } from './guards/guards.ts';
 import { countWithin, estimatedRowsWithin } from './keys/key-queries.ts';
 import { KeyWalk, type Step } from './keys/key-walk.ts';
 import type { Bounds } from './keys/keys.ts';
 import { findTable } from './keys/table.ts';
 import { checkTransactions } from './preflight/statements.ts';
-import { countWrong, reading, type Subject, subjectOf } from './preflight/subject.ts';
+import { countWrong, type Subject, subjectOf } from './preflight/subject.ts';
 import { readSettings, type SqlMetadata } from './settings.ts';
 import { bind, type Statement, shown } from './syntax/statement.ts';
 

@@ -12,7 +12,7 @@ import { withFailure } from './connection/failures.ts';
 import { ask, type Limits, type Session } from './connection/session.ts';
 import { rowsWithin } from './keys/key-queries.ts';
 import type { Bounds } from './keys/keys.ts';
-import { quoted, spellings } from './keys/names.ts';
+import { pathSpellings, quoted } from './keys/names.ts';
 import type { Table } from './keys/table.ts';
 import { Parameters, type Statement } from './syntax/statement.ts';
 import { has, type Terms, termsOf } from './syntax/syntax.ts';
@@ -132,7 +132,7 @@ export async function lockingWrittenRows(
 
 async function targetOf(session: Session, { path, columns }: Write): Promise<Target | null> {
   const assigned = columns.map((name) => name.toLowerCase());
-  for (const spelling of spellings(path.slice(-2).map((text) => ({ text, isQuoted: false })))) {
+  for (const spelling of pathSpellings(path)) {
     for (const row of (await ask(session, UNIQUE_KEYS, [quoted(spelling, 'postgres')])).rows) {
       const key = JSON.parse(row['key'] ?? '[]') as Target['key'];
       if (key.some(({ name }) => assigned.includes(name.toLowerCase()))) continue;

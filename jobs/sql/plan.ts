@@ -60,7 +60,7 @@ export async function planRange(
     checkBounds(settings, table, bounds);
     if (metadata.batchRows !== undefined || rows > settings.rowsMax) await checkCrowds(session, table, settings);
     const key = table.columns.map(({ name, order }) => ({ name, order }));
-    const kinds = table.columns.map(({ kind }) => kind);
+    const { kinds } = table;
     const warning = movingKeyWarning(table, metadata);
     const census =
       rows > CENSUS_ROWS ? undefined : await nullOn(['slow', 'locked'], takeCensus(session, table, bounds));

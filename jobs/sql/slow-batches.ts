@@ -8,11 +8,10 @@
 import { runBatch } from './batch-run.ts';
 import type { Batches } from './batches.ts';
 import { NOT_AWAY, nullOn } from './connection/failures.ts';
-import type { Limits, Session } from './connection/session.ts';
+import { type Limits, reading, type Session } from './connection/session.ts';
 import { countWithin } from './keys/key-queries.ts';
 import type { Bounds } from './keys/keys.ts';
 import type { Table } from './keys/table.ts';
-import { reading } from './preflight/subject.ts';
 import { ROWS_MAX, type Settings } from './settings.ts';
 
 /** The rows of the large sample, and so of each batch with a fixed cost. A table that has fewer left ends within minutes even row by row. */

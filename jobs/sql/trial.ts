@@ -36,8 +36,7 @@ export async function placePause(job: JobInTrial<SqlMetadata>): Promise<PlacedPa
 
 async function place(session: Session, table: Table, job: JobInTrial<SqlMetadata>): Promise<PlacedPause> {
   const { start, end, metadata, pauseAfter } = job;
-  const kinds = table.columns.map(({ kind }) => kind);
-  const scale = scaleOf(kinds, metadata.planned ?? null, job);
+  const scale = scaleOf(table.kinds, metadata.planned ?? null, job);
   const bounds = scale?.boundsOf(job) ?? (await outerBounds(session, table));
   if (bounds === null) return { point: end, total: 0 };
   const counted = await countWithin(session, table, bounds, COUNTED_ROWS);

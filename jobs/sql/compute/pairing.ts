@@ -9,7 +9,7 @@
 import { ask, type Session } from '../connection/session.ts';
 import { quoted } from '../keys/names.ts';
 import { ROWS, type Statement } from '../syntax/statement.ts';
-import { has, isSameName, levelsOf, splitAt, type Terms } from '../syntax/syntax.ts';
+import { has, isSameName, levelsOf, splitAt, type Terms, until } from '../syntax/syntax.ts';
 import { callsOf, writesOf } from '../syntax/writes.ts';
 import { clausesOf, equalitiesOf, tablesOf } from './clauses.ts';
 
@@ -93,7 +93,7 @@ async function choicesOf(session: Session, reader: Reader, statement: Terms): Pr
 /** For each unique index that an INSERT fills: the columns of `:rows` that make its values. */
 async function conflictsOf(session: Session, reader: Reader, path: readonly string[]): Promise<readonly Columns[]> {
   const { query, usedIn } = reader;
-  const [head = []] = splitAt(query, /^SELECT$/);
+  const head = until(query, /^SELECT$/);
   const listed = head.at(-1)?.inner.flatMap((term) => term.path) ?? [];
   const items = splitAt(clausesOf(query, /^SELECT$/)[0] ?? [], /^,$/).flatMap((item): (Columns | undefined)[] => {
     if (item.at(-1)?.word === '*') return usedIn(item).map((at) => [at]);

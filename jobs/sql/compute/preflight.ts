@@ -5,11 +5,11 @@
 import { errorText, PolarisError } from '../../../src/base/errors.ts';
 import { keyColumn } from '../../../src/jobtype/calls/answer-matching.ts';
 import { runBatch } from '../batch-run.ts';
-import type { Session } from '../connection/session.ts';
+import { reading, type Session } from '../connection/session.ts';
 import { FIRST, keysOf } from '../keys/key-queries.ts';
 import type { Table } from '../keys/table.ts';
 import { storeFirst } from '../meaning/targets.ts';
-import { reading, type Subject } from '../preflight/subject.ts';
+import type { Subject } from '../preflight/subject.ts';
 import { TRIAL } from '../preflight/trial.ts';
 import type { Settings, SqlMetadata } from '../settings.ts';
 import { rowsUseOf } from '../syntax/rows.ts';
@@ -48,7 +48,7 @@ export async function openRows(
   });
   await checkLocks(session, table, select);
   const { http, command, transform } = metadata;
-  const names = source.columns.map(({ name }) => name);
+  const { names } = source;
   const matched = keyColumn(metadata.match, names);
   if (matched !== null && !names.includes(matched))
     throw new Error(`the select returns no column "${matched}" for "match"; there are ${names.join(', ')}`);

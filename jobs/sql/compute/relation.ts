@@ -13,10 +13,9 @@ import { abridged } from '../../../src/base/cut-text.ts';
 import { NonRetryableError } from '../../../src/base/non-retryable.ts';
 import { orNull } from '../../../src/base/or-null.ts';
 import { nullOn } from '../connection/failures.ts';
-import type { Session } from '../connection/session.ts';
+import { reading, type Session } from '../connection/session.ts';
 import { quoted } from '../keys/names.ts';
 import type { Table } from '../keys/table.ts';
-import { reading } from '../preflight/subject.ts';
 import { type Reference, type RowsUse, rowsUseOf } from '../syntax/rows.ts';
 import { type BoundRows, ROWS, type Statement, usesRows } from '../syntax/statement.ts';
 import { type Dialect, isSameName } from '../syntax/syntax.ts';
@@ -217,7 +216,7 @@ export class Relation {
       return `"${replacement === undefined ? 'c' : 'a'}${at}":${this.#jsonOf(name, replacement ?? column, value)}${twin}`;
     });
     for (const field of unused) {
-      const at = source.columns.findIndex(({ name }) => name === field);
+      const at = source.names.indexOf(field);
       if (at >= 0 && isEcho(answer[field], source.columns[at]!.kind, cells[at] ?? null)) continue;
       // The preflight has reported the fields of a service.
       this.#unused(field, kept, computed === null ? warn : () => {});
@@ -398,7 +397,7 @@ function columnsOf(uses: readonly Use[], { table, source, computed }: RelationOp
   for (const name of [...referenced, ...declared]) {
     if (columns.some((column) => isSameName(column.name, name))) continue;
     if (computed !== null && !computed.some((one) => isSameName(one, name))) {
-      const known = [...source.columns.map((column) => column.name), ...computed].join(', ');
+      const known = [...source.names, ...computed].join(', ');
       throw new Error(`${ROWS} has no column "${name}"; there are ${known}`);
     }
     columns.push({ ...textType(table), name, selected: null });

@@ -8,12 +8,11 @@
  */
 
 import { MIB } from '../../../src/base/units.ts';
-import type { Limits, Session } from '../connection/session.ts';
+import { type Limits, reading, type Session } from '../connection/session.ts';
 import { checkSnapshot } from '../connection/snapshot.ts';
 import type { Bounds } from '../keys/keys.ts';
 import { quoted } from '../keys/names.ts';
 import type { Table } from '../keys/table.ts';
-import { reading } from '../preflight/subject.ts';
 import { bind, type Statement } from '../syntax/statement.ts';
 import { isSameName } from '../syntax/syntax.ts';
 import { type Column, describe, type Query } from './columns.ts';
@@ -43,6 +42,7 @@ export class TooMuch extends Error {
 
 export class Source {
   readonly columns: readonly Column[];
+  readonly names: readonly string[];
   /** The places of the columns of the table's key; none unless the select returns them all. */
   readonly key: readonly number[];
   readonly #select: Statement;
@@ -57,7 +57,8 @@ export class Source {
     this.#select = select;
     this.#table = table;
     this.columns = columns;
-    const key = table.columns.map(({ name }) => columns.findIndex((column) => isSameName(column.name, name)));
+    this.names = columns.map(({ name }) => name);
+    const key = table.keyNames.map((name) => this.names.findIndex((own) => isSameName(own, name)));
     this.key = key.includes(-1) ? [] : key;
   }
 

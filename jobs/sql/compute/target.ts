@@ -195,7 +195,7 @@ export class Statements implements Target<RelationRow> {
     if (count <= given || hasRange(statement) || !table.isUnique || this.#task.metadata.allow?.includes('range'))
       return;
     if (!writesOnly(statement, table) || !/^(UPDATE|DELETE)$/.test(statement.verb)) return;
-    const key = table.columns.map(({ name }) => name).join(', ');
+    const key = table.keyNames.join(', ');
     throw new ForeignRows(
       `the statement changes ${count} rows of ${this.#settings.table} for ${given} of :rows, and was rolled back; ` +
         `join them by ${key}. To run it anyway, add "allow": ["range"]`,

@@ -7,12 +7,11 @@
  * Invariants: a version is read in the snapshot of its row · it is compared under a lock that lasts until the write commits.
  */
 import { nullOn } from '../connection/failures.ts';
-import type { Session } from '../connection/session.ts';
+import { reading, type Session } from '../connection/session.ts';
 import { quoted } from '../keys/names.ts';
 import type { CheckName } from '../preflight/fields.ts';
-import { reading } from '../preflight/subject.ts';
 import { type Statement, usesRows } from '../syntax/statement.ts';
-import { isSameName, levelsOf, namesIn, splitAt, type Terms } from '../syntax/syntax.ts';
+import { isSameName, levelsOf, namesIn, splitAt, type Terms, until } from '../syntax/syntax.ts';
 import { type Write, writesOf } from '../syntax/writes.ts';
 import { tablesOf } from './clauses.ts';
 import { type Column, describeOrNone, textType } from './columns.ts';
@@ -59,10 +58,9 @@ export class Versions {
         const names = write.columns.filter((name) => mayRead(select, name) && !isStamped(terms, name));
         const { path, columns } = await describeWritten(session, write, names);
         if (columns.length === 0) continue;
-        const selected = options.source.columns.map(({ name }) => name);
         const own = options.source.key.map((place, index) => ({ name: options.table.columns[index]!.name, place }));
         const keys = [
-          ...(await joinedKeysOf(session, terms, path, selected)),
+          ...(await joinedKeysOf(session, terms, path, options.source.names)),
           ...(isOwn && own.length > 0 ? [own] : []),
         ];
         const found = await firstUsable(session, keys, (key) => queryOf(options, path, columns, key));
@@ -136,7 +134,7 @@ function mayRead(select: Terms, column: string): boolean {
 function isStamped(statement: Terms, column: string): boolean {
   const values = levelsOf(statement)
     .flatMap((level) => splitAt(level, /^SET$/).slice(1))
-    .flatMap((tail) => splitAt(splitAt(tail, /^(FROM|WHERE|RETURNING|WHEN)$/)[0] ?? [], /^,$/))
+    .flatMap((tail) => splitAt(until(tail, /^(FROM|WHERE|RETURNING|WHEN)$/), /^,$/))
     .filter(([left]) => left?.word === '(' || isSameName(left?.path.at(-1), column))
     .map((assignment) => assignment.slice(2));
   const isStamp = ([name, brackets, ...more]: Terms): boolean =>

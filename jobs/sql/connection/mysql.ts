@@ -104,8 +104,7 @@ class MysqlSession implements Session {
     this.#outside = { ...OUTSIDE, idleMs: Number(facts['idle_seconds']) * 1_000 };
     this.#limits = this.#outside;
     const watched = {
-      bytesRead: link.bytesRead,
-      close: link.close,
+      ...link,
       mayBeWorking: () => this.#mayBeWorking(),
       terminate: () => this.#kill('CONNECTION'),
     };

@@ -84,8 +84,7 @@ class PostgresSession implements Session {
     const isNamed = address.applicationName === APPLICATION_NAME && !hasSetting(address, 'application_name');
     this.#mark = isNamed ? '' : `${MARK} `;
     const watched = {
-      bytesRead: link.bytesRead,
-      close: link.close,
+      ...link,
       mayBeWorking: () => this.#mayBeWorking(),
       terminate: () => this.#terminate(),
     };

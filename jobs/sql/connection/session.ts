@@ -3,7 +3,8 @@
  *
  * Values are texts in both directions, so that no driver rounds a large integer.
  */
-import { errorText, PolarisError } from '../../../src/base/errors.ts';
+import type { PolarisError } from '../../../src/base/errors.ts';
+import { unavailable } from '../../../src/jobtype/sinks/unavailable.ts';
 import type { Dialect } from '../syntax/syntax.ts';
 import { type Address, placeOf } from './address.ts';
 import type { Failure } from './failures.ts';
@@ -107,11 +108,23 @@ export function ask(session: Session, text: string, values: readonly (string | n
   );
 }
 
+/** For the catalog and for searches of the index. They wait only for DDL. */
+const READING: Limits = { lockMs: 3_000, statementMs: 5_000 };
+
+/** Runs queries in a transaction that is rolled back. */
+export async function reading<T>(session: Session, body: () => Promise<T>, limits = READING): Promise<T> {
+  await session.begin(limits);
+  try {
+    return await body();
+  } finally {
+    // If the connection is lost, the next query says so.
+    await session.rollback().catch(() => {});
+  }
+}
+
 /** The error for a task that cannot reach its database: the job waits, and no attempt is lost. */
 export function databaseAway(address: Address, cause: unknown): PolarisError {
-  return new PolarisError('SERVICE_UNAVAILABLE', `${placeOf(address)} is not available: ${errorText(cause)}`, {
-    cause,
-  });
+  return unavailable(placeOf(address), cause);
 }
 
 export function codeOf(thrown: unknown): unknown {

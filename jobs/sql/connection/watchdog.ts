@@ -96,11 +96,15 @@ export class Watchdog {
   }
 }
 
-/** Rejects, as failure `away`, if the work takes longer; the caller then has to end it. */
-export async function within<T>(ms: number, work: Promise<T>): Promise<T> {
+/** Rejects, by default as failure `away`, if the work takes longer; the caller then has to end it. */
+export async function within<T>(
+  ms: number,
+  work: Promise<T>,
+  lateError = () => withFailure(new Error(`no answer within ${ms / 1_000} s`), 'away'),
+): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(withFailure(new Error(`no answer within ${ms / 1_000} s`), 'away')), ms);
+    timer = setTimeout(() => reject(lateError()), ms);
   });
   return Promise.race([work, late]).finally(() => clearTimeout(timer));
 }

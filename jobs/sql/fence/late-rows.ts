@@ -6,14 +6,14 @@
 import { abridged } from '../../../src/base/cut-text.ts';
 import { countOf } from '../../../src/protocol/api/point-names.ts';
 import { KEYS_LENGTH_MAX, type SinkDetails } from '../../../src/state/model/sink-types.ts';
-import type { Session } from '../connection/session.ts';
+import { reading, type Session } from '../connection/session.ts';
 import { countWithin, type Search } from '../keys/key-queries.ts';
 import type { Key } from '../keys/keys.ts';
 import { beforeEdge, COUNTED_ROWS, censusOf, rowsBeyond } from '../keys/plan-edge.ts';
 import type { Planned } from '../keys/points.ts';
 import type { Table } from '../keys/table.ts';
 import { ownWrites } from '../preflight/statements.ts';
-import { countWrong, reading } from '../preflight/subject.ts';
+import { countWrong } from '../preflight/subject.ts';
 import type { Settings } from '../settings.ts';
 import { termsOf } from '../syntax/syntax.ts';
 import { writesOf } from '../syntax/writes.ts';

@@ -8,10 +8,9 @@
 import type { JobId } from '../../../src/base/types.ts';
 import { countOf } from '../../../src/protocol/api/point-names.ts';
 import { nullOn } from '../connection/failures.ts';
-import type { Session } from '../connection/session.ts';
+import { reading, type Session } from '../connection/session.ts';
 import { quoted } from '../keys/names.ts';
 import { resolvedName } from '../keys/table.ts';
-import { reading } from '../preflight/subject.ts';
 import type { Settings } from '../settings.ts';
 import { termsOf } from '../syntax/syntax.ts';
 import { writesOf } from '../syntax/writes.ts';

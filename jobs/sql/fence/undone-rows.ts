@@ -8,12 +8,11 @@
  * The sample runs no statement of the job, since a rollback would not undo all its effects.
  */
 import { NOT_AWAY, nullOn } from '../connection/failures.ts';
-import type { Session } from '../connection/session.ts';
+import { reading, type Session } from '../connection/session.ts';
 import { keysOf, rowsWithin } from '../keys/key-queries.ts';
 import type { Bounds } from '../keys/keys.ts';
 import { findTable, type Table } from '../keys/table.ts';
 import { ownWrites } from '../preflight/statements.ts';
-import { reading } from '../preflight/subject.ts';
 import type { Settings } from '../settings.ts';
 import { Parameters } from '../syntax/statement.ts';
 import { termsOf } from '../syntax/syntax.ts';

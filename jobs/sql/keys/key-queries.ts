@@ -5,7 +5,7 @@
 import type { Row, Session } from '../connection/session.ts';
 import { Parameters } from '../syntax/statement.ts';
 import { compareRow } from './comparison.ts';
-import type { Bounds, Key } from './keys.ts';
+import { type Bounds, type Key, keyText } from './keys.ts';
 import type { Table } from './table.ts';
 
 /** Some rows in the order of the key. */
@@ -25,10 +25,10 @@ export interface Search extends Bounds {
 
 /** `FROM … WHERE …` for the rows within bounds, or for all that have a key. */
 export function rowsWithin(table: Table, bounds: Search | null, { add }: Parameters): string {
-  const { dialect, columns } = table;
+  const { dialect, columns, kinds } = table;
   const terms = columns.filter(({ isNullable }) => isNullable).map(({ quoted }) => `${quoted} IS NOT NULL`);
   if (bounds !== null) {
-    const [operands, kinds] = [columns.map(({ quoted }) => quoted), columns.map(({ kind }) => kind)];
+    const operands = columns.map(({ quoted }) => quoted);
     const row = { dialect, operands, kinds, bounds, place: add };
     terms.push(compareRow({ ...row, side: 'start', operator: bounds.isStartExcluded ? '>' : '>=' }));
     terms.push(compareRow({ ...row, side: 'end', operator: bounds.isEndIncluded ? '<=' : '<' }));
@@ -120,7 +120,7 @@ export async function crowdedKey(session: Session, table: Table, rows: number): 
 }
 
 export function crowdedError(table: Table, key: Key, rowsMax: number): Error {
-  const names = table.columns.map(({ name }) => name);
+  const names = table.keyNames;
   const others = table.primary.filter((name) => !names.includes(name));
   const better = others.length === 0 ? 'a unique key' : `"key": ${JSON.stringify([...names, ...others])}`;
   const form = `(${[...names, ...others].join(', ')})`;
@@ -128,11 +128,6 @@ export function crowdedError(table: Table, key: Key, rowsMax: number): Error {
   return new Error(
     `${table.label} = ${keyText(key)} has more rows than batchRows (${rowsMax}), and a statement cannot take a part of them; use ${better}${how}`,
   );
-}
-
-/** `6`, or `(1, 6)`. */
-export function keyText(key: Key): string {
-  return key.length === 1 ? key.join() : `(${key.join(', ')})`;
 }
 
 /** `users.id = 6`, or `users.id from 1 to 9`, with the keys that exist. */

@@ -52,6 +52,11 @@ export interface ColumnType {
   readonly lastSecond?: string | null;
 }
 
+/** `6`, or `(1, 6)`. */
+export function keyText(key: Key): string {
+  return key.length === 1 ? key.join() : `(${key.join(', ')})`;
+}
+
 /** The kind of a column; null if it cannot be part of a key. */
 export function kindOf(column: ColumnType, dialect: Dialect): KeyKind | null {
   return dialect === 'postgres' ? postgresKind(column) : mysqlKind(column);

@@ -42,3 +42,13 @@ export function quoted(names: readonly string[], dialect: Dialect): string {
   const mark = dialect === 'postgres' ? '"' : '`';
   return names.map((name) => mark + name.replaceAll(mark, mark + mark) + mark).join('.');
 }
+
+/** The spellings of a table in a statement, whose terms have lost their quotes. */
+export function pathSpellings(path: readonly string[]): readonly (readonly string[])[] {
+  return spellings(path.slice(-2).map((text) => ({ text, isQuoted: false })));
+}
+
+/** The values that name a table in the catalog: the argument of `to_regclass`, or on MySQL its schema and its name. */
+export function catalogName(path: readonly string[], dialect: Dialect): readonly (string | null)[] {
+  return dialect === 'postgres' ? [quoted(path, dialect)] : [path.at(-2) ?? null, path.at(-1) ?? ''];
+}

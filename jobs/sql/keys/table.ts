@@ -5,8 +5,8 @@
 import { ask, type Row, type Session } from '../connection/session.ts';
 import type { Settings } from '../settings.ts';
 import type { Dialect } from '../syntax/syntax.ts';
-import { type KeyKind, kindOf } from './keys.ts';
-import { parseName, quoted, spellings } from './names.ts';
+import { type KeyKind, keyText, kindOf } from './keys.ts';
+import { catalogName, parseName, quoted, spellings } from './names.ts';
 import type { PlannedColumn } from './points.ts';
 
 export interface KeyColumn {
@@ -34,6 +34,9 @@ export interface Table {
   readonly isView: boolean;
   /** Of the key: at least one. */
   readonly columns: readonly KeyColumn[];
+  /** The names and the kinds of these columns. */
+  readonly keyNames: readonly string[];
+  readonly kinds: readonly KeyKind[];
   /** The key in messages: `users.id` or `orders.(tenant, id)`. */
   readonly label: string;
   /** Whether an index allows only one row per key. */
@@ -163,7 +166,9 @@ export async function findTable(
     isVisible: rows[0]?.['is_visible'] === '1',
     isView: /^(v|VIEW)$/.test(kind),
     columns,
-    label: `${table}.${names.length === 1 ? names[0] : `(${names.join(', ')})`}`,
+    keyNames: names,
+    kinds: columns.map(({ kind }) => kind),
+    label: `${table}.${keyText(names)}`,
     // An index does not cover the tables that inherit from its own.
     isUnique: !hasHeirs && own.some((index) => index.isUnique && index.columns.every(isOfKey)),
     primary,
@@ -219,8 +224,7 @@ async function columnsOf(
 }
 
 async function askCatalog(session: Session, text: string, path: readonly string[]): Promise<readonly Row[]> {
-  const values = session.dialect === 'postgres' ? [quoted(path, 'postgres')] : [path.at(-2) ?? null, path.at(-1) ?? ''];
-  return (await ask(session, text, values)).rows;
+  return (await ask(session, text, catalogName(path, session.dialect))).rows;
 }
 
 async function indexesOf(session: Session, text: string, path: readonly string[]): Promise<readonly Index[]> {

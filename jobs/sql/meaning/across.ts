@@ -2,9 +2,9 @@
  * What a SELECT returns, and what it computes across rows. The server sees one batch at a time, so such a computation is right only
  * among rows that are never in two batches.
  */
-import { has, type Terms } from '../syntax/syntax.ts';
+import { has, type Terms, until } from '../syntax/syntax.ts';
 import { AGGREGATE, type Block, type Grouping } from './block.ts';
-import { behind, expressionsOf, listOf, nameOf, textOf, until } from './clauses.ts';
+import { behind, expressionsOf, listOf, nameOf, textOf } from './clauses.ts';
 
 /** Adds the items of SELECT or RETURNING to the block. */
 export function readOutputs(block: Block): void {

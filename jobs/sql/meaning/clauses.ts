@@ -60,10 +60,6 @@ export function behind(terms: Terms, ...words: readonly string[]): Terms | undef
   return start < 0 ? undefined : terms.slice(start + words.length);
 }
 
-export function until(terms: Terms, end: RegExp): Terms {
-  return splitAt(terms, end)[0] ?? [];
-}
-
 /** The terms themselves, and the contents of their brackets, without subqueries. */
 export function expressionsOf(terms: Terms): readonly Terms[] {
   return [terms, ...terms.flatMap(({ word, inner }) => (word === '(' && !isQuery(inner) ? expressionsOf(inner) : []))];

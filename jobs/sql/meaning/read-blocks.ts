@@ -5,7 +5,7 @@
  */
 import { startPaths } from '../syntax/range.ts';
 import { ROWS } from '../syntax/statement.ts';
-import { has, splitAt, type Term, type Terms, termsOf } from '../syntax/syntax.ts';
+import { has, splitAt, type Term, type Terms, termsOf, until } from '../syntax/syntax.ts';
 import { cutsOf, groupingsOf, readOutputs } from './across.ts';
 import { Block, type Relation } from './block.ts';
 import {
@@ -18,7 +18,6 @@ import {
   nameOf,
   namesOf,
   textOf,
-  until,
   verbAt,
   withoutModifiers,
 } from './clauses.ts';

@@ -1,9 +1,9 @@
 /**
  * The tables that a block writes, and whether a row that several batches write ends as the whole statement would leave it.
  */
-import { has, type Terms } from '../syntax/syntax.ts';
+import { has, type Terms, until } from '../syntax/syntax.ts';
 import type { Block, Grouping, Source } from './block.ts';
-import { behind, expressionsOf, listOf, nameOf, namesOf, textOf, until } from './clauses.ts';
+import { behind, expressionsOf, listOf, nameOf, namesOf, textOf } from './clauses.ts';
 import type { Column } from './dependencies.ts';
 
 export interface Target {

@@ -3,10 +3,10 @@
  * that commits can be made durable.
  */
 
-import { ask, codeOf } from '../connection/session.ts';
+import { ask, codeOf, reading } from '../connection/session.ts';
 import { type FenceState, fenceDdl, fenceNames, fenceState, mustCreate, PARTS } from '../fence/fence-tables.ts';
 import { quoted } from '../keys/names.ts';
-import { reading, type Subject } from './subject.ts';
+import type { Subject } from './subject.ts';
 
 const RIGHTS = ['SELECT', 'INSERT', 'UPDATE', 'DELETE'];
 const PURPOSE = 'which hold the progress of the job';

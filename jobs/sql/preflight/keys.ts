@@ -3,9 +3,9 @@
  */
 
 import { nullOn } from '../connection/failures.ts';
-import type { Limits } from '../connection/session.ts';
+import { type Limits, reading } from '../connection/session.ts';
 import { crowdedError, crowdedKey, estimatedRows } from '../keys/key-queries.ts';
-import { reading, type Subject } from './subject.ts';
+import type { Subject } from './subject.ts';
 
 /** These queries can read a whole index. What they do not find in this time is left to the job. */
 const SEARCH: Limits = { lockMs: 1_000, statementMs: 2_000 };

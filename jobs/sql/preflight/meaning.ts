@@ -3,16 +3,16 @@
  */
 
 import type { TaskContext } from '../../../src/jobtype/client.ts';
-import { ask, type Session } from '../connection/session.ts';
+import { ask, reading, type Session } from '../connection/session.ts';
 import { withSession } from '../fence/master-session.ts';
-import { quoted, spellings } from '../keys/names.ts';
+import { catalogName, pathSpellings } from '../keys/names.ts';
 import { findTable, type Table } from '../keys/table.ts';
 import type { Relation } from '../meaning/block.ts';
 import { type Judged, judge } from '../meaning/judge.ts';
 import { readSettings, type SqlMetadata } from '../settings.ts';
 import { has } from '../syntax/syntax.ts';
 import { calledWithRange, routineMistake, statementsOf } from './routines.ts';
-import { reading, type Subject, subjectOf } from './subject.ts';
+import { type Subject, subjectOf } from './subject.ts';
 import { MYSQL_VIEW, readable } from './written-tables.ts';
 
 /** Each round reads the tables of one more level of views. Deeper ones count as unknown tables. */
@@ -65,7 +65,7 @@ export async function otherMeaning(subject: Subject): Promise<string | null> {
     }
   }
   const defined = session.dialect === 'postgres' ? (await session.query(AGGREGATES)).rows : [];
-  const [key, aggregates] = [table.columns.map(({ name }) => name), defined.map(({ name }) => name ?? '')];
+  const aggregates = defined.map(({ name }) => name ?? '');
   const relations = new Map<string, Relation>();
   for (let round = 1; ; round++) {
     const missing = new Map<string, readonly string[]>();
@@ -74,7 +74,7 @@ export async function otherMeaning(subject: Subject): Promise<string | null> {
       if (!relations.has(id)) missing.set(id, path);
       return relations.get(id) ?? unknown(path);
     };
-    const verdict = judge(settings.select, judged, { table: table.path, key, aggregates, relation });
+    const verdict = judge(settings.select, judged, { table: table.path, key: table.keyNames, aggregates, relation });
     if (missing.size === 0 || round === ROUNDS_MAX) return verdict;
     for (const [id, path] of missing) relations.set(id, await relationOf(session, path));
   }
@@ -122,9 +122,9 @@ function unknown(path: readonly string[]): Relation {
 
 async function relationOf(session: Session, path: readonly string[]): Promise<Relation> {
   const { dialect } = session;
-  for (const spelt of path.length === 0 ? [] : spellings(path.slice(-2).map((text) => ({ text, isQuoted: false })))) {
+  for (const spelt of path.length === 0 ? [] : pathSpellings(path)) {
     if (dialect === 'postgres' && spelt.length > 1 && (await ask(session, USABLE, [spelt[0]!])).count === 0) continue;
-    const place = dialect === 'postgres' ? [quoted(spelt, dialect)] : [spelt.at(-2) ?? null, spelt.at(-1) ?? ''];
+    const place = catalogName(spelt, dialect);
     const { rows } = await ask(session, COLUMNS[dialect], place);
     if (rows.length === 0) continue;
     const uniques = new Map<unknown, readonly string[]>(dialect === 'postgres' ? [['', ['ctid']]] : []);

@@ -10,7 +10,8 @@ import { errorText, PolarisError } from '../../../src/base/errors.ts';
 import type { StartingJob } from '../../../src/jobtype/master.ts';
 import { checkFixedCost, openRows, type Rows } from '../compute/preflight.ts';
 import { connect } from '../connection/connect.ts';
-import { codeOf, databaseAway, type Session } from '../connection/session.ts';
+import { codeOf, databaseAway, reading, type Session } from '../connection/session.ts';
+import { within } from '../connection/watchdog.ts';
 import { Guards } from '../guards/guards.ts';
 import { findTable, MissingName } from '../keys/table.ts';
 import { readSettings, type Settings, type SqlMetadata } from '../settings.ts';
@@ -22,7 +23,7 @@ import { movingKeyWarning } from './moving-key.ts';
 import { checkProcedures } from './procedures.ts';
 import { tableToPlan } from './range-key.ts';
 import { checkEmptyRange, checkRowSecurity, checkSyntax, checkTexts, checkTransactions } from './statements.ts';
-import { reading, type Subject, subjectOf } from './subject.ts';
+import { type Subject, subjectOf } from './subject.ts';
 import { tryStatements } from './trial.ts';
 
 interface CheckedJob extends StartingJob<SqlMetadata> {
@@ -75,15 +76,13 @@ function checkNoColumns({ select = '', statement = '', check = '' }: SqlMetadata
 /** @returns the error if the connection was lost */
 async function inspectUntil(deadline: number, settings: Settings, job: CheckedJob): Promise<Error | null> {
   const connecting = connect(settings.address);
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_, reject) => {
-    const why = new Error(`the checks before the job did not end within ${PREFLIGHT_MS / 1_000} s`);
-    timer = setTimeout(() => reject(databaseAway(settings.address, why)), Math.max(0, deadline - performance.now()));
-  });
+  const inspecting = connecting.then((session) => inspect(session, settings, job));
+  const why = new Error(`the checks before the job did not end within ${PREFLIGHT_MS / 1_000} s`);
   try {
-    return await Promise.race([connecting.then((session) => inspect(session, settings, job)), late]);
+    return await within(Math.max(0, deadline - performance.now()), inspecting, () =>
+      databaseAway(settings.address, why),
+    );
   } finally {
-    clearTimeout(timer);
     // This also rolls back a trial that is late.
     connecting.then((session) => session.close()).catch(() => {});
   }

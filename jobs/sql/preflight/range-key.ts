@@ -28,7 +28,7 @@ export async function tableToPlan(session: Session, settings: Settings, { allow 
       return null;
     });
   const usual = await tableBy(null);
-  if (usual !== null && isSameName(usual.columns.map(({ name }) => name).join(), columns.join())) return usual;
+  if (usual !== null && isSameName(usual.keyNames.join(), columns.join())) return usual;
   const ranged = await tableBy(columns);
   if (ranged?.unindexed !== null) return usual ?? findTable(session, settings);
   for (const terms of queries) {

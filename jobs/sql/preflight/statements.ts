@@ -4,14 +4,15 @@
 
 import { errorText } from '../../../src/base/errors.ts';
 import { NOT_AWAY, nullOn } from '../connection/failures.ts';
-import { ask, codeOf, type Session } from '../connection/session.ts';
+import { ask, codeOf, reading, type Session } from '../connection/session.ts';
 import { outerKeys } from '../keys/key-queries.ts';
+import { catalogName } from '../keys/names.ts';
 import type { Table } from '../keys/table.ts';
 import { cutMistake, rangeColumns, rangeMistakes, roundsKey, shiftsKey } from '../syntax/range.ts';
-import { bind, type Statement, usesRows } from '../syntax/statement.ts';
+import { bind, fromCheck, type Statement, usesRows } from '../syntax/statement.ts';
 import { isSameName, levelsOf, namesIn, type Terms, termsOf } from '../syntax/syntax.ts';
 import { keepsColumn, readsOthers, type Write, writesOf } from '../syntax/writes.ts';
-import { fromCheck, reading, rightRange, type Subject } from './subject.ts';
+import { rightRange, type Subject } from './subject.ts';
 import { writtenTables } from './written-tables.ts';
 
 /** Names in one query of the catalog. */
@@ -162,7 +163,7 @@ async function checkRangeColumn({ session, table, refuse }: Subject, { label, te
 /** The columns of the table that have the range in place of its key. Null also if it may be on another table, as on a foreign key. */
 export async function strayRange(session: Session, table: Table, terms: Terms): Promise<readonly string[] | null> {
   const compared = rangeColumns(terms);
-  const key = table.columns.map(({ name }) => name).join(', ');
+  const key = table.keyNames.join(', ');
   if (compared === null || compared.length === 0) return null;
   if (compared.some((columns) => isSameName(columns.join(', '), key))) return null;
   const own = table.path.at(-1)?.toLowerCase() ?? '';
@@ -210,8 +211,7 @@ async function checkAssignments(subject: Subject): Promise<void> {
   const assigned = writes.flatMap(({ columns }) => columns);
   if (assigned.length === 0) return;
   const isAssigned = (name: string) => assigned.some((column) => isSameName(column, name));
-  const place = session.dialect === 'postgres' ? [table.name] : [table.path.at(-2) ?? null, table.path.at(-1) ?? ''];
-  const { rows } = await ask(session, COMPUTED[session.dialect], place);
+  const { rows } = await ask(session, COMPUTED[session.dialect], catalogName(table.path, session.dialect));
   for (const { name } of table.columns) {
     if (isAssigned(name)) return movesKey(subject, `the job assigns ${name}`);
     const expression = rows.find((row) => row['name'] === name)?.['expression'];

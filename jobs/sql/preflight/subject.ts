@@ -2,12 +2,12 @@
  * What the checks of the preflight share: the job that they look at, and what becomes of their findings.
  */
 import type { StartingJob } from '../../../src/jobtype/master.ts';
-import type { Limits, Session } from '../connection/session.ts';
-import type { Bounds } from '../keys/keys.ts';
+import type { Session } from '../connection/session.ts';
+import { type Bounds, keyText } from '../keys/keys.ts';
 import { givenBounds, scaleOf } from '../keys/points.ts';
 import type { Table } from '../keys/table.ts';
 import { queriesOf, type Settings, type SqlMetadata } from '../settings.ts';
-import { bind, type Statement } from '../syntax/statement.ts';
+import { bind, fromCheck, type Statement } from '../syntax/statement.ts';
 import type { CheckName } from './fields.ts';
 
 export interface Subject {
@@ -31,9 +31,6 @@ export interface Subject {
   warn(text: string): void;
 }
 
-/** For the catalog and for searches of the index. They wait only for DDL. */
-const READING: Limits = { lockMs: 3_000, statementMs: 5_000 };
-
 /** @throws Error if the job has a range, and its key allows none */
 export function subjectOf(
   session: Session,
@@ -42,7 +39,7 @@ export function subjectOf(
   job: Pick<StartingJob<SqlMetadata>, 'metadata' | 'delivery' | 'range' | 'startsLater' | 'warn'>,
 ): Subject {
   const { metadata, range } = job;
-  const kinds = table.columns.map(({ kind }) => kind);
+  const { kinds } = table;
   const isExactlyOnce = job.delivery === 'exactly-once';
   const allowed = new Set(metadata.allow);
   const warned = new Set<CheckName>();
@@ -74,27 +71,10 @@ export function subjectOf(
   };
 }
 
-/** Runs queries in a transaction that is rolled back. */
-export async function reading<T>(session: Session, body: () => Promise<T>, limits = READING): Promise<T> {
-  await session.begin(limits);
-  try {
-    return await body();
-  } finally {
-    // If the connection is lost, the next query says so.
-    await session.rollback().catch(() => {});
-  }
-}
-
 /** `WHERE id >= :start AND id < :end`, for the key of a table. */
-export function rightRange({ columns }: Table): string {
-  const names = columns.map(({ name }) => name).join(', ');
-  const key = columns.length === 1 ? names : `(${names})`;
+export function rightRange({ keyNames }: Table): string {
+  const key = keyText(keyNames);
   return `WHERE ${key} >= :start AND ${key} < :end`;
-}
-
-/** A query over the rows that the check selects. The line break ends a comment. */
-export function fromCheck(columns: string, check: string): string {
-  return `SELECT ${columns} FROM (${check}\n) AS wrong_rows`;
 }
 
 /** The rows that the check selects now. */

@@ -11,16 +11,16 @@
 import { errorText } from '../../../src/base/errors.ts';
 import { SLOW_FIX } from '../batch-size.ts';
 import { nullOn } from '../connection/failures.ts';
-import type { Limits, Session } from '../connection/session.ts';
-import { countWithin, keysOf, keyText, outerBounds, outerKeys } from '../keys/key-queries.ts';
-import type { Bounds, Key } from '../keys/keys.ts';
+import { type Limits, reading, type Session } from '../connection/session.ts';
+import { countWithin, keysOf, outerBounds, outerKeys } from '../keys/key-queries.ts';
+import { type Bounds, type Key, keyText } from '../keys/keys.ts';
 import { rangeColumns } from '../syntax/range.ts';
 import { bind, type Statement } from '../syntax/statement.ts';
 import { namesIn } from '../syntax/syntax.ts';
 import { writesOf } from '../syntax/writes.ts';
 import { changedBy, mysqlWritten, postgresWritten, rowsWritten, type Written } from './counts.ts';
 import { movesKey, refusalOf } from './statements.ts';
-import { reading, rightRange, type Subject } from './subject.ts';
+import { rightRange, type Subject } from './subject.ts';
 
 /** Three keys that exist, ascending, and the keys from the first on that are watched. */
 interface Sample {
@@ -227,9 +227,9 @@ class Trials {
       return { ...done, during: await look() };
     });
     const after = await reading(session, look);
-    const rowsOf = (key: string) => [before, during, after].map(({ keys }) => keys.get(key) ?? 0) as Counts;
-    const added = [...during.keys.keys()].filter((key) => isAdded(rowsOf(key)));
-    const gone = [...before.keys.keys()].filter((key) => isGone(rowsOf(key)));
+    const outside = (key: string) => [before, after].map(({ keys }) => keys.get(key) ?? 0);
+    const added = [...during.keys.keys()].filter((key) => during.keys.get(key)! > Math.max(...outside(key)));
+    const gone = [...before.keys.keys()].filter((key) => (during.keys.get(key) ?? 0) < Math.min(...outside(key)));
     // A row that goes to another partition is deleted and inserted.
     const growth = written.inserted - written.deleted;
     // A planned job ends behind the greatest key that there is now; a given range may go further.
@@ -380,9 +380,6 @@ class Trials {
   }
 }
 
-/** Rows of one key before a trial, in it, and after its rollback. */
-type Counts = [before: number, during: number, after: number];
-
 /** MySQL counts the rows of a GROUP BY as updates too. */
 function isWriteCounted({ dialect }: Session, { terms }: Statement): boolean {
   return dialect === 'postgres' || !namesIn(terms).includes('group');
@@ -390,14 +387,6 @@ function isWriteCounted({ dialect }: Session, { terms }: Statement): boolean {
 
 function totalOf({ inserted, updated, deleted }: Written): number {
   return inserted + updated + deleted;
-}
-
-function isAdded([before, during, after]: Counts): boolean {
-  return during > Math.max(before, after);
-}
-
-function isGone([before, during, after]: Counts): boolean {
-  return during < Math.min(before, after);
 }
 
 function tally(keys: readonly Key[]): ReadonlyMap<string, number> {

@@ -7,7 +7,7 @@
 
 import { orNull } from '../../../src/base/or-null.ts';
 import { ask, type Row, type Session } from '../connection/session.ts';
-import { quoted, spellings } from '../keys/names.ts';
+import { pathSpellings, quoted } from '../keys/names.ts';
 import { isSameName, type Terms, termsOf } from '../syntax/syntax.ts';
 import { callsOf, viewedTables, type Write, writesOf } from '../syntax/writes.ts';
 
@@ -99,7 +99,7 @@ interface Found {
 const NOTHING: Found = { tables: [], bodies: [] };
 
 async function postgresTables(session: Session, write: Write, { through }: Body): Promise<Found> {
-  for (const path of spellings(write.path.slice(-2).map((text) => ({ text, isQuoted: false })))) {
+  for (const path of pathSpellings(write.path)) {
     const name = quoted(path, 'postgres');
     const { rows } = await ask(session, POSTGRES_TABLES, [name]);
     if (rows.length === 0) continue;

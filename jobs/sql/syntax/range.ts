@@ -18,9 +18,7 @@ type Parameter = ':start' | ':end';
 
 /** `column operator parameter`, whichever way it was written. */
 interface Comparison {
-  /** One, or those of a list in brackets. */
-  readonly columns: readonly string[];
-  /** The same with their qualifiers. */
+  /** One column or those of a list in brackets, with their qualifiers. */
   readonly paths: readonly (readonly string[])[];
   readonly operator: string;
 }
@@ -92,7 +90,7 @@ export function cutMistake(terms: Terms, rowsMax: number): string | null {
 /** The columns that the parameters are compared with; null if they have any other use. */
 export function rangeColumns(terms: Terms): readonly (readonly string[])[] | null {
   const uses = [...usesOf(terms, ':start'), ...usesOf(terms, ':end')];
-  return uses.every((use) => use !== null) ? uses.map(({ columns }) => columns) : null;
+  return uses.every((use) => use !== null) ? uses.map(({ paths }) => paths.flatMap((path) => path.slice(-1))) : null;
 }
 
 /** For each comparison with `:start` outside of brackets, its columns with their qualifiers. */
@@ -116,12 +114,10 @@ function comparisonAt(terms: Terms, at: number): Comparison | null {
     const beyond = word(offset + Math.sign(offset));
     if (operand === undefined || beyond === 'NOT' || !BOUNDARY.test(beyond)) return null;
     const names = operand.word === '(' ? splitAt(operand.inner, /^,$/) : [[operand]];
-    const columns = names.flatMap(([name, ...more]) => (more.length > 0 ? [] : (name?.path.slice(-1) ?? [])));
+    const paths = names.map(([name, ...more]) => (more.length > 0 ? [] : (name?.path ?? [])));
     // A name before brackets is a function.
     const isCall = operand.word === '(' && !/^(WHERE|AND|OR|ON|ROW|;)$/.test(beyond);
-    return columns.length === names.length && !isCall
-      ? { columns, paths: names.map(([name]) => name?.path ?? []), operator }
-      : null;
+    return paths.every((path) => path.length > 0) && !isCall ? { paths, operator } : null;
   };
   const mirrored = MIRRORED[word(next)];
   if (mirrored !== undefined) return BOUNDARY.test(word(-1)) ? comparison(next + 1, mirrored) : null;

@@ -183,6 +183,11 @@ export function bind(statement: Statement, table: Keyed, bounds: Bounds): BoundS
   return { text: written(statement, table, bounds, add, rows), values };
 }
 
+/** A query over the rows that the check selects. The line break ends a comment. */
+export function fromCheck(columns: string, check: string): string {
+  return `SELECT ${columns} FROM (${check}\n) AS wrong_rows`;
+}
+
 /** The statement as a reader would write it for one batch. */
 export function shown(statement: Statement, table: Keyed, bounds: Bounds): string {
   const place = ({ literal }: KeyKind, value: string) => literal.replace('?', () => value.replaceAll("'", "''"));

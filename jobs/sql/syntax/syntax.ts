@@ -84,6 +84,11 @@ export function splitAt(terms: Terms, separator: RegExp): readonly Terms[] {
   return runs;
 }
 
+/** The terms before the first one whose word matches. */
+export function until(terms: Terms, end: RegExp): Terms {
+  return splitAt(terms, end)[0] ?? [];
+}
+
 /** The last part of each name, in lower case and without repetitions. */
 export function namesIn(terms: Terms): readonly string[] {
   const names = levelsOf(terms).flatMap((level) => level.flatMap(({ path }) => path.slice(-1)));

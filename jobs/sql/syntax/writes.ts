@@ -1,7 +1,7 @@
 /**
  * Which tables a text of SQL writes, and which routines it calls. The names are as written; the catalog says what they mean.
  */
-import { has, isSameName, levelsOf, splitAt, type Terms } from './syntax.ts';
+import { has, isSameName, levelsOf, splitAt, type Terms, until } from './syntax.ts';
 
 export interface Write {
   /** `upsert` inserts rows, or changes or replaces existing ones. */
@@ -47,7 +47,7 @@ export function tablesRead(terms: Terms): readonly Source[] {
   const sourcesAt = (level: Terms, at: number): readonly Source[] => {
     if (!/^(FROM|UPDATE)$/.test(level[at]?.word ?? '') || /^(FOR|KEY|DO|DISTINCT)$/.test(level[at - 1]?.word ?? ''))
       return [];
-    const [list = []] = splitAt(level.slice(at + 1), /^(WHERE|SET|GROUP|ORDER|LIMIT|RETURNING)$/);
+    const list = until(level.slice(at + 1), /^(WHERE|SET|GROUP|ORDER|LIMIT|RETURNING)$/);
     const using = level[at - 1]?.word === 'DELETE' ? list.findIndex(({ word }) => word === 'USING') : -1;
     return using < 0 ? sourcesOf(list) : [list.slice(0, using), list.slice(using + 1)].flatMap(sourcesOf);
   };
@@ -60,7 +60,7 @@ export function tablesRead(terms: Terms): readonly Source[] {
 export function keepsColumn(terms: Terms, column: string): boolean {
   const [, ...tails] = splitAt(terms, /^SET$/);
   return tails
-    .flatMap((tail) => splitAt(splitAt(tail, CLAUSE)[0] ?? [], /^,$/))
+    .flatMap((tail) => splitAt(until(tail, CLAUSE), /^,$/))
     .some(
       ([left, , right, ...more]) =>
         more.length === 0 && [left, right].every((side) => isSameName(side?.path.at(-1), column)),
@@ -77,7 +77,7 @@ export function callsOf(terms: Terms): readonly (readonly string[])[] {
 
 /** The tables in the FROM of the definition of a view. */
 export function viewedTables(terms: Terms): readonly (readonly string[])[] {
-  const [query = []] = splitAt(terms, CLAUSE);
+  const query = until(terms, CLAUSE);
   const [, ...from] = splitAt(query, /^FROM$/);
   return sourcesOf(from.at(-1) ?? []).map(({ path }) => path);
 }
@@ -118,7 +118,7 @@ function updatesOf(terms: Terms): readonly Write[] {
 
 /** `FROM t`, `FROM a, b USING …` or `a, b FROM …`; the last two name aliases. */
 function deletesOf(terms: Terms): readonly Write[] {
-  const [head = []] = splitAt(terms, CLAUSE);
+  const head = until(terms, CLAUSE);
   const [targets = [], ...rest] =
     head[0]?.word === 'FROM' ? splitAt(head.slice(1), /^USING$/) : splitAt(head, /^FROM$/);
   const sources = sourcesOf(rest.flat());
