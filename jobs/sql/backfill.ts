@@ -26,13 +26,12 @@ import type { PointRest } from './fence/point-rest.ts';
 import { FenceMoved } from './fence/range-fence.ts';
 import { recordSample } from './fence/stored-plan.ts';
 import type { Effect, TaskProgress } from './fence/task-progress.ts';
-import { type Handover, handOver, takeOver } from './handover.ts';
 import { countWithin, outerKeys, rowsText } from './keys/key-queries.ts';
 import type { Bounds } from './keys/keys.ts';
 import { awaitRows, countRows, rowsAtOnce } from './row-meter.ts';
-import { readSettings, type Settings, type SqlMetadata } from './settings.ts';
+import type { SqlMetadata } from './settings.ts';
 import { FIXED_ROWS, fixedCostText } from './slow-batches.ts';
-import { type Ready, TaskLink } from './task-link.ts';
+import type { Ready, TaskLink } from './task-link.ts';
 
 /** A stopped task gets a second. A statement that is not done by then ends with its connection. */
 const STOP_GRACE_MS = 700;
@@ -44,40 +43,32 @@ const WRONG_ROWS_MAX = 9;
 /** The last job of this thread whose log has the warning about slow rows. */
 let stuckJob: string | null = null;
 
-export async function work(task: TaskContext<SqlMetadata>): Promise<void> {
-  const settings = readSettings(task.metadata);
-  const handover = takeOver(task, settings);
-  const link = new TaskLink(task, settings, handover);
-  const backfill = new Backfill(task, settings, handover, link);
+export async function work(link: TaskLink): Promise<void> {
+  const { task, settings } = link;
+  const hadConnection = link.connected !== null;
   let grace: NodeJS.Timeout | undefined;
   const stop = () => {
     grace = setTimeout(() => link.disconnect(), STOP_GRACE_MS).unref();
   };
   task.signal.addEventListener('abort', stop);
   try {
-    await backfill.run();
+    await new Backfill(link).run();
     // A batch that was committed after the signal is done as well.
     task.acknowledge();
     const { connected } = link;
     // The first task of a job has the first rows, and no connection from an earlier task.
-    if (connected !== null && handover.connected === null && !task.signal.aborted) {
+    if (connected !== null && !hadConnection && !task.signal.aborted) {
       await recordSample(connected.session, connected.table, settings, { id: task.job, metadata: task.metadata });
     }
-  } catch (thrown) {
-    link.disconnect();
-    throw thrown;
   } finally {
     task.signal.removeEventListener('abort', stop);
     clearTimeout(grace);
     if (task.signal.aborted) link.disconnect();
-    handOver({ ...handover, connected: link.connected });
   }
 }
 
 class Backfill {
   readonly #task: TaskContext<SqlMetadata>;
-  readonly #settings: Settings;
-  readonly #pace: Omit<Handover, 'connected'>;
   readonly #link: TaskLink;
   /** The task has got the points below this one. */
   #taken: Point;
@@ -94,10 +85,9 @@ class Backfill {
   /** During a search, one of the open points below `end` has a bad row. */
   #search: { readonly end: Point; readonly isDense: boolean } | null = null;
 
-  constructor(task: TaskContext<SqlMetadata>, settings: Settings, handover: Handover, link: TaskLink) {
+  constructor(link: TaskLink) {
+    const { task } = link;
     this.#task = task;
-    this.#settings = settings;
-    this.#pace = handover;
     this.#link = link;
     this.#taken = task.start;
     this.#reached = task.start;
@@ -136,7 +126,7 @@ class Backfill {
     const isTaken = first.start < this.#taken;
     if (!isTaken) task.acknowledge();
     await this.#link.awaitTurn(session);
-    if (this.#pace.slow.isDue) await this.#measure(ready, first.start);
+    if (this.#link.pace.slow.isDue) await this.#measure(ready, first.start);
     if (this.#rest !== null) {
       await this.#workWithin(ready, this.#rest);
       return true;
@@ -162,7 +152,7 @@ class Backfill {
 
   /** No batch has more points than a task may take at once. */
   get #rows(): number {
-    return Math.min(this.#pace.size.rows, this.#task.commitEvery, rowsAtOnce(this.#task));
+    return Math.min(this.#link.pace.size.rows, this.#task.commitEvery, rowsAtOnce(this.#task));
   }
 
   /** The next batch of a search. Its rows need no count if each point has one, which spares a query. */
@@ -175,13 +165,13 @@ class Backfill {
   }
 
   #limits(bounds: Bounds): Limits {
-    return this.#link.limits(this.#pace.size.rows === 1, bounds);
+    return this.#link.limits(this.#link.pace.size.rows === 1, bounds);
   }
 
   /** Takes the points of this batch, and those expected for the batches up to the next durable commit. */
   async #take({ start, end, isFull, isCrowded }: Batch): Promise<boolean> {
     const task = this.#task;
-    const { batchMs, pauseMs } = this.#settings;
+    const { batchMs, pauseMs } = this.#link.settings;
     const isSteady = task.delivery === 'exactly-once' && task.attempts === 0 && isFull && !isCrowded;
     const count =
       isSteady && !Number.isFinite(rowsAtOnce(task)) ? Math.max(1, Math.floor(SYNC_MS / (batchMs + pauseMs))) : 1;
@@ -199,7 +189,7 @@ class Backfill {
 
   /** Marks points without rows as done. */
   #pass(progress: TaskProgress, points: Range): Promise<void> {
-    return progress.commit({ points, rowsEnd: points.start + 1, taken: this.#taken }, this.#settings, null);
+    return progress.commit({ points, rowsEnd: points.start + 1, taken: this.#taken }, this.#link.settings, null);
   }
 
   async #work(ready: Ready, batch: Batch): Promise<void> {
@@ -222,7 +212,7 @@ class Backfill {
   #committed(rows: number): void {
     countRows(this.#task, rows);
     if (rows > 0) this.#failedInRow = 0;
-    this.#pace.pause.begin();
+    this.#link.pace.pause.begin();
   }
 
   /** After a batch with a bad row, the next one is its first half. A single row fails. */
@@ -235,7 +225,7 @@ class Backfill {
     if (isWhole || isLast) await this.#checkExtent(ready, bounds, thrown, isLast);
     this.#search = { end, isDense: ready.table.isUnique && rows === end - start };
     // Batches settle at about the distance between bad rows, which keeps the searches short.
-    if (isWhole) this.#pace.size.shrink();
+    if (isWhole) this.#link.pace.size.shrink();
     if (isLast)
       await this.#fail(ready.progress, start, await failureText(ready, bounds, thrown), dependsOnOtherRows(thrown));
   }
@@ -271,10 +261,10 @@ class Backfill {
     const { session, table, batches, progress } = ready;
     if (rest.next === null) return this.#fail(progress, rest.point, rest.error.message, rest.mayRetry);
     const rows = Math.min(this.#rows, rest.rowsMax);
-    const cut = await batches.cut(session, rest.next, rows, this.#settings.rowsMax);
+    const cut = await batches.cut(session, rest.next, rows, this.#link.settings.rowsMax);
     const left = rest.after(cut);
     const isKnown = table.isUnique && cut.rest !== null;
-    const inCut = isKnown ? rows : await countWithin(session, table, cut.bounds, this.#settings.rowsMax);
+    const inCut = isKnown ? rows : await countWithin(session, table, cut.bounds, this.#link.settings.rowsMax);
     await awaitRows(this.#task, async () => inCut);
     try {
       const isFull = cut.rest !== null && rows === this.#rows;
@@ -295,18 +285,18 @@ class Backfill {
   }
 
   async #run({ session, table }: Ready, bounds: Bounds, isFull: boolean): ReturnType<Effect> {
-    const { changed, counts, ms } = await runBatch(session, this.#settings, table, bounds).catch((thrown) => {
-      if (session.failureOf(thrown) === 'slow' && blockerOf(thrown) === null) this.#pace.slow.took(Infinity);
+    const { changed, counts, ms } = await runBatch(session, this.#link.settings, table, bounds).catch((thrown) => {
+      if (session.failureOf(thrown) === 'slow' && blockerOf(thrown) === null) this.#link.pace.slow.took(Infinity);
       throw thrown;
     });
-    this.#pace.slow.took(ms);
+    this.#link.pace.slow.took(ms);
     // A batch that the rate has kept small does not show that a larger one would be in time.
-    this.#pace.size.took(ms, isFull && this.#pace.size.rows <= rowsAtOnce(this.#task));
-    if (isFull && this.#pace.size.isStuck && stuckJob !== this.#task.job) {
+    this.#link.pace.size.took(ms, isFull && this.#link.pace.size.rows <= rowsAtOnce(this.#task));
+    if (isFull && this.#link.pace.size.isStuck && stuckJob !== this.#task.job) {
       stuckJob = this.#task.job;
       this.#task.log(`a batch of one row takes ${Math.round(ms)} ms, so batches do not grow; ${SLOW_FIX}`);
     }
-    if (changed > 0) this.#pace.streak.wrongRows = 0;
+    if (changed > 0) this.#link.pace.streak.wrongRows = 0;
     return { changed, counts };
   }
 
@@ -320,13 +310,13 @@ class Backfill {
     // Slow tasks have few rows. A job with a plan also has those behind them.
     const [, greatest] = (planned === undefined ? null : await outerKeys(session, table)) ?? [];
     const bounds = greatest === undefined ? own : { start: own.start, end: greatest, isEndIncluded: true };
-    const cost = await this.#pace.slow.measure(ready, this.#rest?.next ?? bounds, this.#link.limits(false));
+    const cost = await this.#link.pace.slow.measure(ready, this.#rest?.next ?? bounds, this.#link.limits(false));
     // Only a single row gets the time that it needs, and halving would use up the tries of the batch.
-    if (cost.kind === 'per-row') this.#pace.size.keepAtLeast(1);
+    if (cost.kind === 'per-row') this.#link.pace.size.keepAtLeast(1);
     if (cost.kind !== 'fixed') return;
     if (!cost.isAffordable) throw this.#task.pauseJob(fixedCostText(cost.ms));
     this.#task.log(fixedCostText(cost.ms));
-    this.#pace.size.keepAtLeast(FIXED_ROWS);
+    this.#link.pace.size.keepAtLeast(FIXED_ROWS);
   }
 
   /**
@@ -335,7 +325,7 @@ class Backfill {
    */
   async #checkExtent({ session, table }: Ready, bounds: Bounds, thrown: unknown, isLast: boolean): Promise<void> {
     if (!(thrown instanceof WrongRows) || this.#task.attempts > 0) return;
-    const { streak } = this.#pace;
+    const { streak } = this.#link.pace;
     const rows = await countWithin(session, table, bounds, 2 * thrown.count);
     const wrongRows = rows < 2 * thrown.count ? streak.wrongRows + thrown.count : 0;
     if (isLast || wrongRows === 0) streak.wrongRows = wrongRows;
@@ -358,7 +348,7 @@ class Backfill {
   #isFinal(session: Session, thrown: unknown): boolean {
     if (thrown instanceof PolarisError || thrown instanceof FenceMoved || this.#task.signal.aborted) return false;
     const failure = session.failureOf(thrown);
-    return failure === 'wrong' || (failure === 'slow' && this.#pace.size.rows === 1);
+    return failure === 'wrong' || (failure === 'slow' && this.#link.pace.size.rows === 1);
   }
 }
 

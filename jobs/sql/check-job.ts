@@ -40,7 +40,7 @@ export async function checkRows(task: TaskContext<SqlMetadata>): Promise<void> {
   const stop = () => session.close();
   task.signal.addEventListener('abort', stop);
   try {
-    await new Checker(task, settings, session, await findTable(session, settings), guards).run();
+    await new Checker(task, settings, session, await findTable(session, settings)).run(guards);
   } catch (thrown) {
     const isPassing = !(thrown instanceof PolarisError) && /^(away|locked|conflict)$/.test(session.failureOf(thrown));
     throw isPassing ? databaseAway(settings.address, thrown) : thrown;
@@ -56,18 +56,16 @@ class Checker {
   readonly #settings: Settings;
   readonly #session: Session;
   readonly #table: Table;
-  readonly #guards: Guards;
   readonly #batches: Batches;
   readonly #size: BatchSize;
   /** Whether the check returns the columns of the key; null before the first batch. */
   #hasKey: boolean | null = null;
 
-  constructor(task: TaskContext<SqlMetadata>, settings: Settings, session: Session, table: Table, guards: Guards) {
+  constructor(task: TaskContext<SqlMetadata>, settings: Settings, session: Session, table: Table) {
     this.#task = task;
     this.#settings = settings;
     this.#session = session;
     this.#table = table;
-    this.#guards = guards;
     this.#batches = new Batches(table, task);
     this.#size = new BatchSize({
       targetMs: settings.batchMs,
@@ -76,10 +74,10 @@ class Checker {
     });
   }
 
-  async run(): Promise<void> {
+  async run(guards: Guards): Promise<void> {
     const [task, session] = [this.#task, this.#session];
     for (let start = task.start; start < task.end; ) {
-      const hold = await this.#guards.holds(session);
+      const hold = await guards.holds(session);
       if (hold !== null) throw task.retryAfter(hold.seconds, hold.reason);
       const batch = await this.#batches.next(
         session,

@@ -42,9 +42,10 @@ export async function describeRun(task: Task): Promise<void> {
     const table = await findTable(session, settings);
     // The preflight has given its warnings.
     const job = { metadata: task.metadata, delivery: task.delivery, range: null, warn: () => {} };
+    const subject = subjectOf(session, settings, table, job);
     const hold = await guards.holds(session);
-    if (settings.select === null) await describeBatches(task, subjectOf(session, settings, table, job));
-    else await (await import('./compute/dry-run.ts')).describeRows(task, { session, table, settings }, settings.select);
+    if (settings.select === null) await describeBatches(task, subject);
+    else await (await import('./compute/dry-run.ts')).describeRows(task, subject, settings.select);
     if (hold !== null) task.log(`The job would wait now: ${hold.reason}.`);
   } finally {
     guards.close();

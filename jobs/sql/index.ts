@@ -130,10 +130,10 @@ export class Sql extends Client<SqlMetadata> {
   override async work(task: TaskContext<SqlMetadata>): Promise<void> {
     if (task.dryRun) return (await import('./dry-run.ts')).describeRun(task);
     await warnOnce(task);
-    if (task.metadata.select !== undefined) return (await import('./compute/computed-task.ts')).work(task);
-    if (task.metadata.statement === undefined) return (await import('./check-job.ts')).checkRows(task);
-    const { work } = await import('./backfill.ts');
-    await work(task);
+    const { select, statement } = task.metadata;
+    if ((select ?? statement) === undefined) return (await import('./check-job.ts')).checkRows(task);
+    const { work } = await (select === undefined ? import('./backfill.ts') : import('./compute/computed-task.ts'));
+    await (await import('./task-link.ts')).withLink(task, work);
   }
 }
 

@@ -16,14 +16,14 @@ import { databaseAway, type Limits, type Session } from './connection/session.ts
 import { FenceMoved } from './fence/range-fence.ts';
 import { recordEmptied } from './fence/stored-plan.ts';
 import { fenceOf, TaskProgress, transaction } from './fence/task-progress.ts';
-import type { Connected, Handover } from './handover.ts';
+import { type Connected, type Handover, handOver, takeOver } from './handover.ts';
 import { HotRow, type Isolation, lockingOwnRows, lockingWrittenRows } from './hot-rows.ts';
 import { outerKeys, rowsText } from './keys/key-queries.ts';
 import { type Bounds, keyText } from './keys/keys.ts';
 import { parseName } from './keys/names.ts';
 import { findTable } from './keys/table.ts';
 import { callsReader } from './preflight/routines.ts';
-import { ROW_MS_MAX, type Settings, type SqlMetadata } from './settings.ts';
+import { ROW_MS_MAX, readSettings, type Settings, type SqlMetadata } from './settings.ts';
 import { joinedWrites, needsRepeatableRead } from './syntax/isolation.ts';
 import { isSameName } from './syntax/syntax.ts';
 import type { Write } from './syntax/writes.ts';
@@ -58,10 +58,23 @@ export interface Position {
   readonly taken: Point;
 }
 
+/** Runs a task with what the previous one has handed over. A failure may leave a transaction open, so it ends the connection. */
+export async function withLink(task: TaskContext<SqlMetadata>, body: (link: TaskLink) => Promise<void>): Promise<void> {
+  const link = new TaskLink(task);
+  try {
+    await body(link);
+  } catch (thrown) {
+    link.disconnect();
+    throw thrown;
+  } finally {
+    handOver({ ...link.pace, connected: link.connected });
+  }
+}
+
 export class TaskLink {
-  readonly #task: TaskContext<SqlMetadata>;
-  readonly #settings: Settings;
-  readonly #pace: Omit<Handover, 'connected'>;
+  readonly task: TaskContext<SqlMetadata>;
+  readonly settings: Settings;
+  readonly pace: Omit<Handover, 'connected'>;
   #isRepeatable = false;
   #joined: readonly Write[] = [];
   #session: Session | null;
@@ -74,10 +87,11 @@ export class TaskLink {
   /** When the first try of the current step failed. */
   #failedAt = 0;
 
-  constructor(task: TaskContext<SqlMetadata>, settings: Settings, handover: Handover) {
-    this.#task = task;
-    this.#settings = settings;
-    this.#pace = handover;
+  constructor(task: TaskContext<SqlMetadata>) {
+    this.task = task;
+    this.settings = readSettings(task.metadata);
+    const handover = takeOver(task, this.settings);
+    this.pace = handover;
     this.#connected = handover.connected;
     this.#session = handover.connected?.session ?? null;
   }
@@ -92,7 +106,7 @@ export class TaskLink {
   }
 
   async prepare({ start, reached, taken }: Position): Promise<Ready> {
-    const [task, settings] = [this.#task, this.#settings];
+    const { task, settings } = this;
     this.#session ??= await connect(settings.address);
     const session = this.#session;
     this.#connected ??= await this.#open(session);
@@ -107,7 +121,8 @@ export class TaskLink {
   }
 
   async #open(session: Session): Promise<Connected> {
-    const [{ job: id, metadata, delivery }, settings] = [this.#task, this.#settings];
+    const { task, settings } = this;
+    const { job: id, metadata, delivery } = task;
     const table = await findTable(session, settings);
     const fence = delivery === 'exactly-once' ? await fenceOf(session, settings, id) : null;
     if (fence !== null) await recordEmptied(session, settings, { id, metadata }, fence);
@@ -116,7 +131,7 @@ export class TaskLink {
 
   disconnect(): void {
     this.#session?.close();
-    this.#pace.guards.close();
+    this.pace.guards.close();
     this.#session = null;
     this.#forgetProgress();
   }
@@ -124,14 +139,14 @@ export class TaskLink {
   /** The limits for the transaction of the next batch. The status names its bounds if it is blocked. */
   limits(isSingleRow: boolean, bounds: Bounds | null = null): Limits {
     this.#batch = { isSingleRow, bounds };
-    const { lockMs, statements, check } = this.#settings;
+    const { lockMs, statements, check } = this.settings;
     const statementCount = statements.length + (check === null ? 0 : 1);
     return {
       lockMs,
-      batch: { hasDefaultLock: this.#settings.hasDefaultLock, isSingleRow },
+      batch: { hasDefaultLock: this.settings.hasDefaultLock, isSingleRow },
       statementCount,
       ...this.#isolation(isSingleRow ? bounds : null),
-      statementMs: isSingleRow ? ROW_MS_MAX : this.#pace.slow.statementMs,
+      statementMs: isSingleRow ? ROW_MS_MAX : this.pace.slow.statementMs,
     };
   }
 
@@ -145,17 +160,17 @@ export class TaskLink {
   }
 
   get #updatesOwnRows(): boolean {
-    const own = parseName(this.#settings.table, 'table').at(-1)?.text;
+    const own = parseName(this.settings.table, 'table').at(-1)?.text;
     return this.#joined.every(({ verb, path }) => verb !== 'delete' && isSameName(own, path.at(-1)));
   }
 
   /** Before a batch. @throws PolarisError SERVICE_UNAVAILABLE while a guard holds the job */
   async awaitTurn(session: Session): Promise<void> {
-    const task = this.#task;
+    const task = this.task;
     task.signal.throwIfAborted();
     this.#batch = NO_BATCH;
-    await this.#pace.pause.wait(task.signal);
-    const hold = await this.#pace.guards.holds(session);
+    await this.pace.pause.wait(task.signal);
+    const hold = await this.pace.guards.holds(session);
     // Not `task.retryAfter`, which would also hold the other jobs of its named limits.
     if (hold !== null) throw new PolarisError('SERVICE_UNAVAILABLE', retryAfterText(1_000 * hold.seconds, hold.reason));
   }
@@ -163,12 +178,12 @@ export class TaskLink {
   /** Resolves when the step can be tried again. @throws PolarisError SERVICE_UNAVAILABLE, or the error if trying again is vain */
   async recover(thrown: unknown, tries: number): Promise<void> {
     const session = this.#session;
-    if (session === null || thrown instanceof PolarisError || this.#task.signal.aborted) throw withoutStack(thrown);
+    if (session === null || thrown instanceof PolarisError || this.task.signal.aborted) throw withoutStack(thrown);
     if (tries === 1) this.#failedAt = performance.now();
     const failure = thrown instanceof FenceMoved ? 'moved' : session.failureOf(thrown);
     if (failure === 'rows' || failure === 'wrong') throw withoutStack(thrown);
     if (failure === 'away' || failure === 'moved') {
-      if (tries > LOSSES_MAX) throw databaseAway(this.#settings.address, thrown);
+      if (tries > LOSSES_MAX) throw databaseAway(this.settings.address, thrown);
       return failure === 'away' ? this.disconnect() : this.#forgetProgress();
     }
     const isLocked = failure === 'locked' || blockerOf(thrown) !== null;
@@ -179,11 +194,11 @@ export class TaskLink {
       throw new PolarisError('SERVICE_UNAVAILABLE', await this.#blockedText(session, thrown), { cause: thrown });
     }
     if (tries >= BATCH_TRIES_MAX) {
-      const why = `${this.#settings.table} is busy or locked: ${errorText(thrown)}`;
+      const why = `${this.settings.table} is busy or locked: ${errorText(thrown)}`;
       throw new PolarisError('SERVICE_UNAVAILABLE', why, { cause: thrown });
     }
     if (failure === 'conflict') await this.#noteConflict(session);
-    const { size } = this.#pace;
+    const { size } = this.pace;
     // Batches that grow from one row reach a locked or busy row with fewer waits than batches that are halved.
     const isBusy = isLocked || (failure === 'conflict' && tries >= BATCH_TRIES_MAX / 2);
     do size.shrink();
@@ -197,7 +212,7 @@ export class TaskLink {
     const start = keyText(bounds.start);
     if (this.#hot?.start === start) return this.#hot.noteConflict();
     // If the connection is lost, the next try says so.
-    const rows = this.#isRepeatable ? null : lockingWrittenRows(session, this.#settings.statements).catch(() => null);
+    const rows = this.#isRepeatable ? null : lockingWrittenRows(session, this.settings.statements).catch(() => null);
     this.#hot = new HotRow(session, start, await rows);
   }
 
@@ -205,7 +220,7 @@ export class TaskLink {
     const text = (subject: string, blocker: string | null) =>
       `${subject} waits for a lock held by ${blocker ?? UNSEEN[session.dialect]}`;
     const [table, { bounds }] = [this.#connected?.table, this.#batch];
-    const whole = `the backfill of ${this.#settings.table}`;
+    const whole = `the backfill of ${this.settings.table}`;
     if (table === undefined) return text(whole, blockerOf(thrown));
     // If the whole table is locked, this query fails, and shows who holds it.
     const read = async () =>

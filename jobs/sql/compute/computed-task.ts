@@ -17,7 +17,6 @@ import { assert, must } from '../../../src/base/assert.ts';
 import { errorText, PolarisError, waitReason } from '../../../src/base/errors.ts';
 import type { Point, Range } from '../../../src/base/types.ts';
 import type { FailedRow } from '../../../src/jobtype/calls/call-rows.ts';
-import type { TaskContext } from '../../../src/jobtype/client.ts';
 import type { SetAside } from '../../../src/state/model/set-aside.ts';
 import { nodeStop } from '../../../src/worker/jobhost/protocol/node-stop.ts';
 import { WrongRows } from '../batch-run.ts';
@@ -27,12 +26,10 @@ import type { Session } from '../connection/session.ts';
 import type { PointRest } from '../fence/point-rest.ts';
 import { FenceMoved } from '../fence/range-fence.ts';
 import type { Effect } from '../fence/task-progress.ts';
-import { type Handover, handOver, takeOver } from '../handover.ts';
 import { countWithin, rowsText } from '../keys/key-queries.ts';
 import type { Bounds } from '../keys/keys.ts';
 import { awaitRows, countRows, rowsAtOnce } from '../row-meter.ts';
-import { readSettings, type SqlMetadata } from '../settings.ts';
-import { type Ready, TaskLink } from '../task-link.ts';
+import type { Ready, TaskLink } from '../task-link.ts';
 import { hasStep } from './fields.ts';
 import { Flow, type FlowOptions } from './flow.ts';
 import type { HeldRow } from './held-rows.ts';
@@ -46,31 +43,18 @@ const HOLDING_PAUSE_MS = 250;
 /** So many rows that all have the same error fail together, with the points between them. */
 const FAILED_TOGETHER_MIN = 8;
 
-export async function work(context: TaskContext<SqlMetadata>): Promise<void> {
-  const task = context as StepTask;
-  const read = readSettings(task.metadata);
-  const settings = { ...read, select: must(read.select, 'the job has a select') };
-  if (!('openWindow' in context)) throw task.pauseJob('a job with "select" runs only on nodes');
-  const window = task.openWindow();
-  const handover = takeOver(task, settings);
-  const link = new TaskLink(task, settings, handover);
+export async function work(link: TaskLink): Promise<void> {
+  if (!('openWindow' in link.task)) throw link.task.pauseJob('a job with "select" runs only on nodes');
+  const task = link.task as StepTask;
   const cutOff = new AbortController();
-  const running = new ComputedTask({ task, settings, pace: handover, window, cutOff: cutOff.signal }, link).run();
+  const running = new ComputedTask({ task, link, window: task.openWindow(), cutOff: cutOff.signal }).run();
   // A thread is otherwise ended together with its calls, and the answers that it holds would be paid for again.
   const close = async () => {
     cutOff.abort();
     await running.catch(() => {});
   };
   const forget = hasStep(task.metadata) ? nodeStop.keep({ close }) : null;
-  try {
-    await running;
-  } catch (thrown) {
-    link.disconnect();
-    throw thrown;
-  } finally {
-    forget?.();
-    handOver({ ...handover, connected: link.connected });
-  }
+  await running.finally(forget);
 }
 
 /** Rows that are delivered together: those of whole points, or some of one point. */
@@ -82,10 +66,10 @@ interface Part {
   readonly span: number;
 }
 
-type Rows = readonly HeldRow<unknown>[];
+type Rows = readonly HeldRow[];
 
 class ComputedTask {
-  readonly #options: FlowOptions & { readonly pace: Pick<Handover, 'pause'> };
+  readonly #options: FlowOptions;
   readonly #task: StepTask;
   readonly #link: TaskLink;
   #opened: Flow | null = null;
@@ -104,10 +88,10 @@ class ComputedTask {
   #repeated: Range | null = null;
   #progressAt = performance.now();
 
-  constructor(options: FlowOptions & { readonly pace: Pick<Handover, 'pause'> }, link: TaskLink) {
+  constructor(options: FlowOptions) {
     this.#options = options;
     this.#task = options.task;
-    this.#link = link;
+    this.#link = options.link;
     this.#taken = options.task.start;
     this.#settled = options.task.start;
   }
@@ -222,7 +206,7 @@ class ComputedTask {
   async #pass({ progress }: Ready, points: Range): Promise<true> {
     const unwritten = this.#vanished(points.end, []);
     const effect = unwritten === 0 ? null : async () => ({ changed: 0, unwritten });
-    await progress.commit({ points, rowsEnd: points.start + 1, taken: points.start }, this.#options.settings, effect);
+    await progress.commit({ points, rowsEnd: points.start + 1, taken: points.start }, this.#link.settings, effect);
     return true;
   }
 
@@ -253,7 +237,7 @@ class ComputedTask {
       });
     }
     const span = this.#span;
-    const cut = await ready.batches.cut(ready.session, rest.next, span, this.#options.settings.rowsMax);
+    const cut = await ready.batches.cut(ready.session, rest.next, span, this.#link.settings.rowsMax);
     if (this.#flow.held.count === 0)
       await awaitRows(this.#task, () => countWithin(ready.session, ready.table, cut.bounds, span));
     const batch = { ...points, next: points.end, isFull: cut.rest !== null, isCrowded: true };
@@ -315,7 +299,7 @@ class ComputedTask {
     within?.rest.committed(within.cut);
     if (left.length === 0) this.#rest = null;
     this.#hasDeliveredOfRest = true;
-    this.#options.pace.pause.begin();
+    this.#link.pace.pause.begin();
     this.#ended(rows, span * Math.min(2, room));
   }
 

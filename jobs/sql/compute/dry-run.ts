@@ -3,11 +3,10 @@
  */
 import { abridged } from '../../../src/base/cut-text.ts';
 import type { TaskContext } from '../../../src/jobtype/client.ts';
-import type { Session } from '../connection/session.ts';
 import { estimatedRowsWithin } from '../keys/key-queries.ts';
 import { KeyWalk } from '../keys/key-walk.ts';
-import type { Table } from '../keys/table.ts';
-import type { Settings, SqlMetadata } from '../settings.ts';
+import type { Subject } from '../preflight/subject.ts';
+import type { SqlMetadata } from '../settings.ts';
 import { type Statement, shown } from '../syntax/statement.ts';
 import { openStep } from './open-step.ts';
 import { Source, TooMuch } from './source.ts';
@@ -19,7 +18,7 @@ const LINE_LENGTH_MAX = 2_000;
 
 export async function describeRows(
   task: TaskContext<SqlMetadata>,
-  { session, table, settings }: { readonly session: Session; readonly table: Table; readonly settings: Settings },
+  { session, table, settings }: Subject,
   select: Statement,
 ): Promise<void> {
   const source = await Source.open(session, table, select);

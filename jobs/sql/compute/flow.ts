@@ -1,14 +1,14 @@
 /**
  * Flow: the source, the step and the target of a task, and the rows that are held between them.
  */
+import { must } from '../../../src/base/assert.ts';
 import { errorText } from '../../../src/base/errors.ts';
 import type { ThreadWindow } from '../../../src/jobtype/calls/task-window.ts';
 import type { Limits, Session } from '../connection/session.ts';
 import type { Connected, Handover } from '../handover.ts';
 import type { Bounds } from '../keys/keys.ts';
 import type { Table } from '../keys/table.ts';
-import type { Settings } from '../settings.ts';
-import type { Statement } from '../syntax/statement.ts';
+import type { TaskLink } from '../task-link.ts';
 import { hasStep } from './fields.ts';
 import { type HeldRow, HeldRows } from './held-rows.ts';
 import { openStep } from './open-step.ts';
@@ -23,8 +23,7 @@ import { Versions } from './versions.ts';
 
 export interface FlowOptions {
   readonly task: StepTask;
-  readonly settings: Settings & { readonly select: Statement };
-  readonly pace: Pick<Handover, 'size'>;
+  readonly link: TaskLink;
   readonly window: ThreadWindow;
   /** Aborts when the calls in progress have had their time after a stop. */
   readonly cutOff: AbortSignal;
@@ -46,7 +45,7 @@ const described = new WeakMap<Table, Described>();
 const sizes = new WeakMap<Handover['size'], ReadSize>();
 
 export class Flow {
-  readonly held = new HeldRows<unknown>();
+  readonly held = new HeldRows();
   readonly size: ReadSize;
   readonly target: Target<unknown>;
   /** What ends the task once the rows are delivered that have their answers. No further call is made. */
@@ -56,35 +55,36 @@ export class Flow {
   readonly #options: FlowOptions;
 
   static async open({ session, table }: Connected, flow: FlowOptions): Promise<Flow> {
-    const { task, settings, pace, window } = flow;
-    const { select, statements, rowsMax, batchMs } = settings;
-    const known = described.get(table);
-    const source = known?.source ?? (await Source.open(session, table, select));
+    const { task, link } = flow;
+    const select = must(link.settings.select, 'the job has a select');
+    const { statements } = link.settings;
+    let parts = described.get(table);
+    const source = parts?.source ?? (await Source.open(session, table, select));
     const step = await openStep(task, source.columns);
-    const options = { table, source, statements, computed: step.columns };
-    const relation = statements.length === 0 ? null : (known?.relation ?? (await Relation.open(session, options)));
-    // The preflight has given the warnings.
-    const watched = { ...options, select, allow: task.metadata.allow };
-    const versions = known ? known.versions : await Versions.open(session, watched, () => {});
-    const parts = { source, relation, versions };
+    const options = { table, source, statements, select, computed: step.columns, allow: task.metadata.allow };
+    parts ??= {
+      source,
+      relation: statements.length === 0 ? null : await Relation.open(session, options),
+      // The preflight has given the warnings.
+      versions: await Versions.open(session, options, () => {}),
+    };
     described.set(table, parts);
-    const spanMax = Math.min(rowsMax, task.commitEvery);
-    const size =
-      sizes.get(pace.size) ?? new ReadSize({ roundRows: step.roundRows, spanMax, readMs: READ_TARGETS * batchMs });
-    sizes.set(pace.size, size);
-    const target =
-      relation === null
-        ? new Result(source.columns, window)
-        : new Statements(task, settings, relation, versions, pace.size);
-    return new Flow(parts, step, target, size, flow);
+    return new Flow(parts, step, flow);
   }
 
-  private constructor(parts: Described, step: Step, target: Target<unknown>, size: ReadSize, options: FlowOptions) {
+  private constructor(parts: Described, step: Step, options: FlowOptions) {
     this.#options = options;
     this.#parts = parts;
     this.#step = step;
-    this.target = target;
-    this.size = size;
+    const { source, relation, versions } = parts;
+    const { link, window } = options;
+    const { task, settings, pace } = link;
+    this.target = relation === null ? new Result(source.columns, window) : new Statements(link, relation, versions);
+    const spanMax = Math.min(settings.rowsMax, task.commitEvery);
+    this.size =
+      sizes.get(pace.size) ??
+      new ReadSize({ roundRows: step.roundRows, spanMax, readMs: READ_TARGETS * settings.batchMs });
+    sizes.set(pace.size, this.size);
   }
 
   /**
@@ -93,12 +93,7 @@ export class Flow {
    * @param span the rows of the table within the bounds; null if that is not known
    * @throws TooMuch, and errors of the server
    */
-  async rowsOf(
-    session: Session,
-    bounds: Bounds,
-    limits: Limits,
-    span: number | null,
-  ): Promise<readonly HeldRow<unknown>[]> {
+  async rowsOf(session: Session, bounds: Bounds, limits: Limits, span: number | null): Promise<readonly HeldRow[]> {
     const begunAt = performance.now();
     const { source, versions } = this.#parts;
     const record = versions === null ? undefined : (rows: readonly Cells[]) => versions.record(session, rows);
@@ -116,7 +111,7 @@ export class Flow {
   }
 
   /** Discards the answers of rows that have changed. The next read computes them again, or finds them failed. */
-  discard(rows: readonly HeldRow<unknown>[]): void {
+  discard(rows: readonly HeldRow[]): void {
     const error = `the row was changed each of the ${RECOMPUTES_MAX + 1} times that it was computed, and keeps its newest value; to write it anyway, put overwrite into allow`;
     for (const row of rows) {
       row.conflicts += 1;
@@ -125,7 +120,7 @@ export class Flow {
     }
   }
 
-  async #call(rows: readonly HeldRow<unknown>[]): Promise<void> {
+  async #call(rows: readonly HeldRow[]): Promise<void> {
     const receiver: Receiver = {
       answered: (at, answers) => {
         const row = rows[at]!;

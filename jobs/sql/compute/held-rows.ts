@@ -9,19 +9,19 @@
 import type { FailedRow } from '../../../src/jobtype/calls/call-rows.ts';
 import type { Cells } from './source.ts';
 
-export interface HeldRow<Output> {
+export interface HeldRow {
   /** As they were when the call was made. */
   cells: Cells;
   /** Null until it is answered. */
-  outcome: { readonly outputs: readonly Output[] } | FailedRow | null;
+  outcome: { readonly outputs: readonly unknown[] } | FailedRow | null;
   /** A call that gave it no answer may have had its effect. With an answer, its call was therefore repeated. */
   mayHaveRun: boolean;
   /** How often its answer was discarded, since the application had changed the row. */
   conflicts: number;
 }
 
-export class HeldRows<Output> {
-  readonly #rows = new Set<HeldRow<Output>>();
+export class HeldRows {
+  readonly #rows = new Set<HeldRow>();
 
   get count(): number {
     return this.#rows.size;
@@ -37,10 +37,10 @@ export class HeldRows<Output> {
    *
    * @param key the places of the key among the cells
    */
-  match(selected: readonly Cells[], key: readonly number[]): readonly HeldRow<Output>[] {
-    const found: (HeldRow<Output> | undefined)[] = selected.map(() => undefined);
+  match(selected: readonly Cells[], key: readonly number[]): readonly HeldRow[] {
+    const found: (HeldRow | undefined)[] = selected.map(() => undefined);
     const free = new Set(this.#rows);
-    const pair = (nameOf: (cells: Cells) => string, rowsMax: number, among: Iterable<HeldRow<Output>> = free): void => {
+    const pair = (nameOf: (cells: Cells) => string, rowsMax: number, among: Iterable<HeldRow> = free): void => {
       if (free.size === 0) return;
       const open = [...selected.keys()].filter((at) => found[at] === undefined);
       const held = groupsOf(among, ({ cells }) => nameOf(cells));
@@ -71,7 +71,7 @@ export class HeldRows<Output> {
   }
 
   /** They are written, or have failed. */
-  release(rows: readonly HeldRow<Output>[]): void {
+  release(rows: readonly HeldRow[]): void {
     for (const row of rows) this.#rows.delete(row);
   }
 
@@ -80,7 +80,7 @@ export class HeldRows<Output> {
   }
 }
 
-function isDiscarded({ conflicts, outcome }: HeldRow<unknown>): boolean {
+function isDiscarded({ conflicts, outcome }: HeldRow): boolean {
   return conflicts > 0 && (outcome === null || 'error' in outcome);
 }
 

@@ -6,18 +6,16 @@ import { errorText } from '../../../src/base/errors.ts';
 import type { Range } from '../../../src/base/types.ts';
 import { MIB } from '../../../src/base/units.ts';
 import type { ThreadWindow } from '../../../src/jobtype/calls/task-window.ts';
-import type { TaskContext } from '../../../src/jobtype/client.ts';
 import { unwrittenText } from '../../../src/protocol/api/sink-text.ts';
 import { runBatch } from '../batch-run.ts';
-import type { BatchSize } from '../batch-size.ts';
 import type { Effect } from '../fence/task-progress.ts';
 import type { Connected } from '../handover.ts';
 import type { Bounds } from '../keys/keys.ts';
 import type { Table } from '../keys/table.ts';
-import type { Settings, SqlMetadata } from '../settings.ts';
 import { bind, type Statement, usesRows } from '../syntax/statement.ts';
 import { isSameName } from '../syntax/syntax.ts';
 import { writesOf } from '../syntax/writes.ts';
+import type { TaskLink } from '../task-link.ts';
 import type { Column, ValueKind } from './columns.ts';
 import type { Pairing } from './pairing.ts';
 import type { Relation, RelationRow } from './relation.ts';
@@ -87,32 +85,22 @@ export class NotEmitted extends Error {}
 
 export class Statements implements Target<RelationRow> {
   readonly keepsParts = true;
-  readonly #task: TaskContext<SqlMetadata>;
-  readonly #settings: Settings;
+  readonly #link: TaskLink;
   readonly #relation: Relation;
   readonly #versions: Versions | null;
-  readonly #size: BatchSize;
 
-  constructor(
-    task: TaskContext<SqlMetadata>,
-    settings: Settings,
-    relation: Relation,
-    versions: Versions | null,
-    size: BatchSize,
-  ) {
-    this.#task = task;
-    this.#settings = settings;
+  constructor(link: TaskLink, relation: Relation, versions: Versions | null) {
+    this.#link = link;
     this.#relation = relation;
     this.#versions = versions;
-    this.#size = size;
   }
 
   get rows(): number {
-    return this.#size.rows;
+    return this.#link.pace.size.rows;
   }
 
   outputOf(cells: Cells, answer: Answer): RelationRow {
-    return this.#relation.rowOf(cells, answer, (text) => this.#task.log(text));
+    return this.#relation.rowOf(cells, answer, (text) => this.#link.task.log(text));
   }
 
   room(outputs: readonly RelationRow[]): number {
@@ -126,7 +114,7 @@ export class Statements implements Target<RelationRow> {
     { outputs, bounds, answered, dropped, commit }: Delivery<RelationRow>,
   ): Promise<void> {
     const { session, table, fence } = connected;
-    const { check } = this.#settings;
+    const { check } = this.#link.settings;
     const { pairings, key } = this.#relation;
     if (pairings.some((pairing) => pairing !== null && hasRivals(pairing, outputs, key))) throw new RivalAnswers();
     const all = this.#relation.statements(outputs);
@@ -140,7 +128,7 @@ export class Statements implements Target<RelationRow> {
       const { changed, counts: ran, ms } = await runBatch(session, { statements, check }, table, bounds);
       // The time that a write of the intended size would take. Fewer rows show mostly its fixed cost.
       const isFull = 2 * outputs.length >= this.rows;
-      this.#size.took(isFull ? (ms * this.rows) / outputs.length : ms, isFull);
+      this.#link.pace.size.took(isFull ? (ms * this.rows) / outputs.length : ms, isFull);
       const counts = all.map((statement) => ran[statements.indexOf(statement)] ?? 0);
       const left = all.flatMap((statement, at) => {
         const [pairing = null, count = 0] = [pairings[at], counts[at]];
@@ -153,7 +141,7 @@ export class Statements implements Target<RelationRow> {
       unwritten = lacking === null || others.length > 0 ? null : dropped + lacking;
       return { changed, counts, unwritten };
     });
-    if (fence === null && unwritten !== 0) this.#task.log(unwrittenText(unwritten));
+    if (fence === null && unwritten !== 0) this.#link.task.log(unwrittenText(unwritten));
   }
 
   /** @throws StaleRows, unless the statements have a guard of their own that leaves the changed rows alone */
@@ -176,7 +164,7 @@ export class Statements implements Target<RelationRow> {
       outputs.map(({ cells }) => cells),
     );
     if (stale.size === 0) return;
-    if (this.#task.metadata.allow?.includes('no-transactions')) throw new StaleRows(stale);
+    if (this.#link.task.metadata.allow?.includes('no-transactions')) throw new StaleRows(stale);
     // Only the server can tell what a guard means, so the statements are tried on the changed rows.
     await session.query('SAVEPOINT polaris_stale');
     const counts: number[] = [];
@@ -192,12 +180,12 @@ export class Statements implements Target<RelationRow> {
 
   /** @throws ForeignRows */
   #checkOwn(table: Table, statement: Statement, count: number, given: number): void {
-    if (count <= given || hasRange(statement) || !table.isUnique || this.#task.metadata.allow?.includes('range'))
+    if (count <= given || hasRange(statement) || !table.isUnique || this.#link.task.metadata.allow?.includes('range'))
       return;
     if (!writesOnly(statement, table) || !/^(UPDATE|DELETE)$/.test(statement.verb)) return;
     const key = table.keyNames.join(', ');
     throw new ForeignRows(
-      `the statement changes ${count} rows of ${this.#settings.table} for ${given} of :rows, and was rolled back; ` +
+      `the statement changes ${count} rows of ${this.#link.settings.table} for ${given} of :rows, and was rolled back; ` +
         `join them by ${key}. To run it anyway, add "allow": ["range"]`,
     );
   }
