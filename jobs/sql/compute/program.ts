@@ -10,6 +10,7 @@ import { orNull } from '../../../src/base/or-null.ts';
 import { parseJson, writtenValues } from '../../../src/data/text/json-parser.ts';
 import { UnpairedAnswer, valueColumn } from '../../../src/jobtype/calls/answers.ts';
 import { CUT_OFF, type Outcome, outcomeOf } from '../../../src/jobtype/calls/outcome.ts';
+import { membersOf } from '../../http/json-slices.ts';
 import { ANSWERED, type CodeCall, callsOf } from './code-calls.ts';
 import type { Column } from './columns.ts';
 import { CutOff, LineProgram, NotStarted } from './line-program.ts';
@@ -92,20 +93,5 @@ function answersOf(item: string, valueName: string): readonly Answer[] {
 
 /** The items of a valid JSON list, as they are written. */
 function itemsOf(list: string): readonly string[] {
-  const items: string[] = [];
-  let [depth, from, isQuoted] = [0, 1, false];
-  for (let at = 1; at < list.length; at++) {
-    const sign = list[at];
-    if (isQuoted) {
-      if (sign === '\\') at++;
-      isQuoted = sign !== '"';
-    } else if (sign === '"') isQuoted = true;
-    else if (sign === '[' || sign === '{') depth++;
-    else if (depth > 0) depth -= sign === ']' || sign === '}' ? 1 : 0;
-    else if (sign === ',' || sign === ']') {
-      items.push(list.slice(from, at).trim());
-      from = at + 1;
-    }
-  }
-  return items.filter((item) => item !== '');
+  return membersOf(list).map(({ text }) => text);
 }
