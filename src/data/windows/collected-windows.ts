@@ -22,7 +22,7 @@ import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { cutBatch } from '../arrow/batch-cutter.ts';
 import { emptyBatch } from '../arrow/column-builder.ts';
-import { concatenate, LateRowsTable } from './late-rows.ts';
+import { concatenate, lateRowsSchema, withLateRows } from './late-rows.ts';
 import { buildBatch, type Cell, rowsOf } from './window-columns.ts';
 import type { WindowsSpec } from './window-spec.ts';
 import { createPartialWindows, createWindows, restoreWindows, type Windows } from './windows.ts';
@@ -102,16 +102,14 @@ export class CollectedWindows {
     this.#collectEmitted(windows.close());
     const [latest] = this.#latestWindows(windows.schema);
     const result = latest ?? emptyBatch(windows.schema);
-    if (this.#spec.late !== 'side') return [result];
-    const table = new LateRowsTable(windows.schema, schema);
-    return [table.windows(result), table.rows(concatenate(schema, this.#lateRows))];
+    return this.#spec.late === 'side' ? withLateRows(result, concatenate(schema, this.#lateRows)) : [result];
   }
 
   #windowsFor(schema: Schema): Windows {
     if (this.#open !== null) return this.#open.windows;
     const windows = createWindows(this.#spec, schema);
     // Checks the column names of the result now, instead of at the end.
-    if (this.#spec.late === 'side') new LateRowsTable(windows.schema, schema);
+    if (this.#spec.late === 'side') lateRowsSchema(windows.schema, schema);
     this.#open = { schema, windows };
     return windows;
   }

@@ -1,5 +1,5 @@
 /**
- * LateRowsTable: windows and the rows that were too late for them, in one table.
+ * Windows and the rows that were too late for them, in one table.
  *
  * A result has one schema, but rows have other columns than windows. So the table has both sets of columns, with nulls
  * in the unused set, and the column `aside` is true for rows.
@@ -13,29 +13,21 @@ import { resultSchema } from './window-plan.ts';
 const ASIDE = 'aside';
 const ROW_PREFIX = 'row.';
 
-export class LateRowsTable {
-  readonly #windows: Schema;
-  readonly #rows: Schema;
-  readonly #schema: Schema;
+/** @throws PolarisError BAD_WINDOWS when two columns would have one name. */
+export function lateRowsSchema(windows: Schema, rows: Schema): Schema {
+  return resultSchema([
+    ...windows.fields.map(({ name, type }) => new Field(name, type, true)),
+    new Field(ASIDE, new Bool(), false),
+    ...rows.fields.map(({ name, type }) => new Field(`${ROW_PREFIX}${name}`, type, true)),
+  ]);
+}
 
-  /** @throws PolarisError BAD_WINDOWS when two columns would have one name. */
-  constructor(windows: Schema, rows: Schema) {
-    this.#windows = windows;
-    this.#rows = rows;
-    this.#schema = resultSchema([
-      ...windows.fields.map(({ name, type }) => new Field(name, type, true)),
-      new Field(ASIDE, new Bool(), false),
-      ...rows.fields.map(({ name, type }) => new Field(`${ROW_PREFIX}${name}`, type, true)),
-    ]);
-  }
-
-  windows({ data, numRows }: RecordBatch): RecordBatch {
-    return batchOf(this.#schema, [...data.children, flags(false, numRows), ...nulls(this.#rows, numRows)]);
-  }
-
-  rows({ data, numRows }: RecordBatch): RecordBatch {
-    return batchOf(this.#schema, [...nulls(this.#windows, numRows), flags(true, numRows), ...data.children]);
-  }
+export function withLateRows(windows: RecordBatch, rows: RecordBatch): RecordBatch[] {
+  const schema = lateRowsSchema(windows.schema, rows.schema);
+  return [
+    batchOf(schema, [...windows.data.children, flags(false, windows.numRows), ...nulls(rows.schema, windows.numRows)]),
+    batchOf(schema, [...nulls(windows.schema, rows.numRows), flags(true, rows.numRows), ...rows.data.children]),
+  ];
 }
 
 /** Joins many small batches into one. */
