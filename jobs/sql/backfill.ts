@@ -285,18 +285,19 @@ class Backfill {
   }
 
   async #run({ session, table }: Ready, bounds: Bounds, isFull: boolean): ReturnType<Effect> {
+    const { size, slow, streak } = this.#link.pace;
     const { changed, counts, ms } = await runBatch(session, this.#link.settings, table, bounds).catch((thrown) => {
-      if (session.failureOf(thrown) === 'slow' && blockerOf(thrown) === null) this.#link.pace.slow.took(Infinity);
+      if (session.failureOf(thrown) === 'slow' && blockerOf(thrown) === null) slow.took(Infinity);
       throw thrown;
     });
-    this.#link.pace.slow.took(ms);
+    slow.took(ms);
     // A batch that the rate has kept small does not show that a larger one would be in time.
-    this.#link.pace.size.took(ms, isFull && this.#link.pace.size.rows <= rowsAtOnce(this.#task));
-    if (isFull && this.#link.pace.size.isStuck && stuckJob !== this.#task.job) {
+    size.took(ms, isFull && size.rows <= rowsAtOnce(this.#task));
+    if (isFull && size.isStuck && stuckJob !== this.#task.job) {
       stuckJob = this.#task.job;
       this.#task.log(`a batch of one row takes ${Math.round(ms)} ms, so batches do not grow; ${SLOW_FIX}`);
     }
-    if (changed > 0) this.#link.pace.streak.wrongRows = 0;
+    if (changed > 0) streak.wrongRows = 0;
     return { changed, counts };
   }
 

@@ -166,7 +166,7 @@ export class TaskLink {
 
   /** Before a batch. @throws PolarisError SERVICE_UNAVAILABLE while a guard holds the job */
   async awaitTurn(session: Session): Promise<void> {
-    const task = this.task;
+    const { task } = this;
     task.signal.throwIfAborted();
     this.#batch = NO_BATCH;
     await this.pace.pause.wait(task.signal);
