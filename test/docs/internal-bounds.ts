@@ -62,7 +62,7 @@ export const INTERNAL_NAMES: readonly string[] = [
   // Of the replicated state: how often it is measured, the jobs that one entry shrinks, and the terms that a snapshot lists.
   'MEASURE_EVERY_MS_MAX SHRUNK_JOBS_MAX TERM_STARTS_MAX',
   // Properties of number types and of foreign formats.
-  `BITS_MAX COPY_BYTES_MAX DECIMAL_DIGITS_MAX DIGITS_MAX EVENT_TIME_MS_MAX EXACT_FLOAT_MAX EXPONENT_MAX INT64_MAX
+  `BITS_MAX COPY_BYTES_MAX DECIMAL_DIGITS_MAX DIGITS_MAX EVENT_TIME_MS_MAX EXACT_FLOAT_MAX EXPONENT_MAX
   INT64_MAX MARK_BYTES_MAX PORT_MAX TAIL_BYTES_MAX TICKET_MAX UINT64_MAX UUID_MAX VERSION_MAX
   SPELLED_CHARACTERS_MAX`,
   // Sizes of batches, messages and buffers: more takes another one, or waits.
