@@ -55,6 +55,7 @@ import {
   tables,
   valuesOfAll,
 } from './arbitrary.ts';
+import { ArrowEncoder } from '../../src/data/arrow/arrow-writer.ts';
 
 const PROPERTY = { seed: SEED, numRuns: runsOfTier(30) };
 
@@ -174,6 +175,8 @@ describe('files', () => {
     const rows = starts.at(-1)! + sizes.at(-1)!;
     const batches = sizes.map((size, at) => numbers(starts[at]!, size));
     const bytes = await fileOf(...batches);
+    const encoder = ArrowEncoder.stream(batches[0]!.schema);
+    encoder.start();
     for (let from = 0; from <= rows; from++) {
       for (let to = from; to <= rows; to++) {
         const { read, ranges } = rangesOf(bytes);
@@ -181,10 +184,11 @@ describe('files', () => {
         ranges.length = 0;
         const expected: Value[] = Array.from({ length: to - from }, (_, at) => from + at);
         expect(await valuesOfAll(file.batches(from, to))).toEqual([expected]);
-        const touched = sizes.filter(
-          (size, at) => from < to && starts[at]! < to && starts[at]! + size > from && size > 0,
+        const touched = batches.filter(
+          ({ numRows }, at) => from < to && starts[at]! < to && starts[at]! + numRows > from && numRows > 0,
         );
-        expect(ranges.length).toBe(touched.length);
+        const messages = touched.flatMap((batch) => encoder.batch(batch));
+        expect(Buffer.concat(ranges.map((range) => bytes.subarray(...range)))).toEqual(Buffer.concat(messages));
       }
     }
   });

@@ -9,7 +9,7 @@
  */
 import { PolarisError } from '../../base/errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
-import { cutPieces, DigestList, digestOf, hashOfDigests } from '../../data/blobs/store/pieces.ts';
+import { borrowPieces, cutPieces, DigestList, digestOf, hashOfDigests } from '../../data/blobs/store/pieces.ts';
 import { type Backup, decodeBackup, tableOf } from '../../node/core/backup.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { type ArchivedBlob, archiveEnd, archiveHead, LOST_BLOB } from './blob-archive.ts';
@@ -106,8 +106,9 @@ export class ArchiveSource {
   /** @throws PolarisError BAD_BACKUP after the last piece, if they do not have the hash */
   async *#pieces(hash: BlobHash, gone: Set<BlobHash>): AsyncGenerator<Uint8Array> {
     const digests = new DigestList();
+    using memory = borrowPieces();
     try {
-      for await (const piece of cutPieces(this.#receive(hash), this.state.chosen.get(hash) ?? 0)) {
+      for await (const piece of cutPieces(this.#receive(hash), this.state.chosen.get(hash) ?? 0, memory.bytes)) {
         digests.add(await digestOf(piece));
         // Copied, since the next piece uses the same buffer and a pipe may still hold this one.
         yield new Uint8Array(piece);

@@ -7,6 +7,7 @@ import type { RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import type { FollowEnd, ResultFollowOptions } from '../../client/result-pages.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
+import { resumed } from '../../data/arrow/sources.ts';
 import { takingTurns } from '../../data/conversion/taking-turns.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { stdoutOf } from '../../protocol/api/program-result.ts';
@@ -186,7 +187,7 @@ export class ResultFollower {
       const first = await batches.next();
       if (first.done === true) return;
       this.hasBatch = true;
-      yield* takingTurns(form(startingWith(first.value, batches)));
+      yield* takingTurns(form(resumed([first.value], batches)));
     } finally {
       await batches.return();
     }
@@ -202,9 +203,4 @@ export class ResultFollower {
       yield batch;
     }
   }
-}
-
-async function* startingWith(first: RecordBatch, rest: BatchSource): BatchSource {
-  yield first;
-  yield* rest;
 }

@@ -10,25 +10,35 @@
  * from the index is an error.
  */
 
+import type { FileHandle } from 'node:fs/promises';
 import { Schema } from 'apache-arrow';
 import { assert } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { WHOLE_BATCH_BYTES_MAX } from '../../base/limits.ts';
+import { BATCH_BYTES_MAX, WHOLE_BATCH_BYTES_MAX } from '../../base/limits.ts';
 import { ORIGINS_KEY, ORIGINS_LENGTH_MAX } from '../../base/row-origins.ts';
 import { firstIndex } from '../../base/search.ts';
+import type { Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
+import { rangeReader } from '../spool.ts';
 import { BatchReader } from './arrow-batch.ts';
-import { type ArrowMessage, CONTINUATION, readMessage, requireMetadataBytes } from './arrow-message.ts';
-import { readSchema } from './arrow-schema.ts';
+import {
+  ARROW_METADATA_BYTES_MAX,
+  type ArrowMessage,
+  CONTINUATION,
+  readMessage,
+  requireMetadataBytes,
+} from './arrow-message.ts';
+import { readSchema, type WireColumn } from './arrow-schema.ts';
 import { ArrowEncoder, joinSmall, parseRowCounts, ROW_COUNTS_KEY } from './arrow-writer.ts';
 import { cutBatch, sliceRows } from './batch-cutter.ts';
-import { rowsOf } from './batch-parts.ts';
+import { isCompressed, rowsOf } from './batch-parts.ts';
+import { BorrowedBuffer } from './buffer-pool.ts';
 import { emptyBatch } from './column-builder.ts';
 import { FILLED_KEY, parseFilled } from './filled-counts.ts';
 import { FlatBuffer } from './flatbuffer.ts';
 import { readLargeBatch } from './large-batches.ts';
 import { plainBatch } from './plain-columns.ts';
-import { type BatchSource, type ByteSource, type RangeRead, readRange } from './sources.ts';
+import { type BatchSource, ByteReader, type ByteSource, type RangeRead, readRange, sourceOf } from './sources.ts';
 import { requireSameSchema } from './table-schema.ts';
 
 /** 24 bytes per batch, so more than a million batches. */
@@ -43,8 +53,15 @@ export interface ArrowFile {
   readonly origins: string | null;
   /** A large output of plain rows says how many cells of each column have a value. Other files have null. */
   readonly filled: readonly number[] | null;
-  /** Yields the rows `[from, to)`; all by default. */
-  batches(from?: number, to?: number): BatchSource;
+  /** Yields the rows `[from, to)`; all by default. With `lends`, a batch is valid only until the next one is requested. */
+  batches(from?: number, to?: number, lends?: boolean): BatchSource;
+  /**
+   * Lends the bytes of a file that ArrowEncoder has written, and validates each batch on the way. The bytes are those that were
+   * validated, even if the file changes meanwhile. @throws PolarisError BAD_ARROW, also for any other layout
+   */
+  validatedBytes(): ByteSource;
+  /** In a file that ArrowEncoder has written, this range of bytes has the batches and the end marker of a stream. */
+  readonly streamRange: Range;
 }
 
 export interface ArrowFileInfo {
@@ -110,6 +127,9 @@ const START_BYTES = 8;
 export const FIRST_READ_BYTES = 64 * 1024;
 const FOOTER = { schema: 1, dictionaries: 2, batches: 3 } as const;
 const BLOCK_BYTES = 24;
+/** A message begins with CONTINUATION and the length of its metadata. A length of 0 ends a stream. */
+const PREFIX_BYTES = 8;
+const END_MARKER = new Uint8Array(Uint32Array.of(CONTINUATION, 0).buffer);
 
 interface Block {
   readonly start: number;
@@ -117,8 +137,20 @@ interface Block {
   readonly bodyBytes: number;
 }
 
+export function readArrowBytes(file: Uint8Array): Promise<ArrowFile> {
+  return readArrowFile((start, end) => sourceOf(file.subarray(start, end)), file.length);
+}
+
+/** The caller closes the handle after the last batch. */
+export async function readArrowHandle(file: FileHandle): Promise<ArrowFile> {
+  return readArrowFile(rangeReader(file, true), (await file.stat()).size);
+}
+
+/** @param read may lend its chunks */
 export async function readArrowFile(read: RangeRead, bytes: number): Promise<ArrowFile> {
-  const { footer, end } = await readFooter(read, bytes);
+  const tail = await readTail(read, bytes);
+  const end = bytes - tail.length;
+  const footer = new FlatBuffer(tail.subarray(0, -TRAILER_BYTES), 'The footer of the file');
   const { root } = footer;
   const schemaTable = root.table(FOOTER.schema);
   if (schemaTable === null) throw footer.error('it has no schema');
@@ -126,92 +158,121 @@ export async function readArrowFile(read: RangeRead, bytes: number): Promise<Arr
   const schema = withoutIndexes(wire.schema);
   const reader = new BatchReader({ schema, columns: wire.columns });
   for (const block of readBlocks(footer, FOOTER.dictionaries, end)) {
-    const { message, body } = await readBlock(read, block);
+    const stored = await readPart(read, block.start, endOf(block), nameOf(block));
+    const message = messageOf(block, stored);
     if (message.kind !== 'dictionary') throw message.header.buffer.error('it is not a dictionary');
-    reader.readDictionary(message, body);
+    reader.readDictionary(message, stored.subarray(block.metadataBytes));
   }
   const blocks = readBlocks(footer, FOOTER.batches, end);
   const index = wire.schema.metadata.get(ROW_COUNTS_KEY) ?? '-';
   const rowsOfBatches = parseRowCounts(index, blocks.length) ?? (await readRowCounts(read, blocks));
-  const text = wire.schema.metadata.get(ORIGINS_KEY);
-  const origins = text === undefined || text.length > ORIGINS_LENGTH_MAX ? null : text;
-  return new OpenFile({ read, reader, blocks, rowsOfBatches, origins, filled: wire.schema.metadata.get(FILLED_KEY) });
+  const rows = rowsOfBatches.reduce((sum, count) => sum + count, 0);
+  const origins = wire.schema.metadata.get(ORIGINS_KEY);
+  const stored = new StoredBatches(read, reader, blocks, rowsOfBatches);
+  return {
+    schema,
+    rows,
+    rowsOfBatches,
+    origins: origins === undefined || origins.length > ORIGINS_LENGTH_MAX ? null : origins,
+    filled: parseFilled(wire.schema.metadata.get(FILLED_KEY), rows, schema.fields.length),
+    streamRange: { start: START_BYTES, end },
+    batches: (from = 0, to = rows, lends = false) => stored.rows(from, to, lends),
+    async *validatedBytes() {
+      if (!wire.columns.every(isPlain)) throw footer.error('its columns are not plain');
+      yield Buffer.from(MAGIC.padEnd(START_BYTES, '\0'));
+      yield* stored.validatedMessages();
+      yield Buffer.concat([END_MARKER, tail]);
+    },
+  };
 }
 
-interface Opened {
-  readonly read: RangeRead;
-  readonly reader: BatchReader;
-  readonly blocks: readonly Block[];
-  readonly rowsOfBatches: readonly number[];
-  readonly origins: string | null;
-  readonly filled: string | undefined;
-}
-
-class OpenFile implements ArrowFile {
-  readonly schema: Schema;
-  readonly rows: number;
-  readonly rowsOfBatches: readonly number[];
-  readonly origins: string | null;
-  readonly filled: readonly number[] | null;
-  readonly #opened: Opened;
+class StoredBatches {
+  readonly #read: RangeRead;
+  readonly #reader: BatchReader;
+  readonly #blocks: readonly Block[];
   /** Index of the first row of each batch, followed by the total. */
-  readonly #starts: Float64Array;
+  readonly #starts = [0];
 
-  constructor(opened: Opened) {
-    this.#opened = opened;
-    this.rowsOfBatches = opened.rowsOfBatches;
-    this.origins = opened.origins;
-    this.schema = opened.reader.wire.schema;
-    this.#starts = new Float64Array(opened.blocks.length + 1);
-    opened.rowsOfBatches.forEach((rows, at) => {
-      this.#starts[at + 1] = this.#starts[at]! + rows;
-    });
-    this.rows = this.#starts.at(-1) ?? 0;
-    this.filled = parseFilled(opened.filled, this.rows, this.schema.fields.length);
+  constructor(read: RangeRead, reader: BatchReader, blocks: readonly Block[], rowsOfBatches: readonly number[]) {
+    this.#read = read;
+    this.#reader = reader;
+    this.#blocks = blocks;
+    for (const rows of rowsOfBatches) this.#starts.push(this.#starts.at(-1)! + rows);
   }
 
-  async *batches(from = 0, to = this.rows): BatchSource {
-    assert(from >= 0 && from <= to && to <= this.rows, 'the requested rows are in the file');
-    let hasYielded = false;
-    const first = from < to ? this.#batchOf(from) : this.#opened.blocks.length;
-    for (let at = first; at < this.#opened.blocks.length && this.#starts[at]! < to; at++) {
-      const [start, rows] = [this.#starts[at]!, this.rowsOfBatches[at]!];
-      for await (const batch of this.#readBatch(at, Math.max(from - start, 0), Math.min(to - start, rows))) {
-        if (batch.numRows === 0) continue;
-        hasYielded = true;
-        yield batch;
+  async *rows(from: number, to: number, lends: boolean): BatchSource {
+    const starts = this.#starts;
+    assert(from >= 0 && from <= to && to <= starts.at(-1)!, 'the requested rows are in the file');
+    if (from === to) return yield emptyBatch(this.#reader.wire.schema);
+    const first = firstIndex(this.#blocks.length, (at) => starts[at + 1]! > from);
+    const end = firstIndex(this.#blocks.length, (at) => starts[at]! >= to);
+    for await (const { at, block, message, bytes } of this.#messages(first, end, WHOLE_BATCH_BYTES_MAX, lends)) {
+      const wanted = [Math.max(from - starts[at]!, 0), Math.min(to, starts[at + 1]!) - starts[at]!] as const;
+      if (block.bodyBytes > WHOLE_BATCH_BYTES_MAX) {
+        const body = block.start + block.metadataBytes;
+        const read = (start: number, stop: number) => readPart(this.#read, body + start, body + stop, message.what);
+        if (wanted[1] > 0) yield* readLargeBatch(this.#reader, message, { bytes: block.bodyBytes, read }, wanted);
+        continue;
+      }
+      const batch = this.#reader.readBatch(message, bytes.subarray(block.metadataBytes));
+      if (batch.numRows > 0) yield* cutBatch(sliceRows(batch, ...wanted));
+    }
+  }
+
+  /** Clients get these bytes as a stream, so each message must follow the last one, with the prefix and padding of a stream. */
+  async *validatedMessages(): ByteSource {
+    // The padding of the buffers is smaller than their metadata.
+    const bodyBytesMax = BATCH_BYTES_MAX + ARROW_METADATA_BYTES_MAX;
+    let position = START_BYTES;
+    for await (const { block, message, bytes } of this.#messages(0, this.#blocks.length, bodyBytesMax, true)) {
+      const { start, metadataBytes, bodyBytes } = block;
+      if (bodyBytes > bodyBytesMax)
+        throw new PolarisError('BATCH_TOO_LARGE', `${message.what} has ${bodyBytes} bytes.`);
+      const [marker, length] = new Uint32Array(bytes.buffer, bytes.byteOffset, 2);
+      const hasPrefix = marker === CONTINUATION && length === metadataBytes - PREFIX_BYTES;
+      const isPadded = metadataBytes % 8 === 0 && bodyBytes % 8 === 0;
+      if (start !== position || !hasPrefix || !isPadded || isCompressed(message.header))
+        throw message.header.buffer.error('it does not continue an uncompressed stream');
+      this.#reader.readBatch(message, bytes.subarray(metadataBytes));
+      position += bytes.length;
+      yield bytes;
+    }
+  }
+
+  /** Yields the messages `[first, end)`, without any body above `bodyBytesMax`. Adjacent messages share one read. */
+  async *#messages(first: number, end: number, bodyBytesMax: number, lends: boolean) {
+    const blocks = this.#blocks;
+    const readEnd = (block: Block): number => endOf(block) - (block.bodyBytes > bodyBytesMax ? block.bodyBytes : 0);
+    for (let at = first; at < end; ) {
+      let last = at;
+      while (last + 1 < end && blocks[last + 1]!.start === readEnd(blocks[last]!)) last++;
+      const source = new ByteReader(this.#read(blocks[at]!.start, readEnd(blocks[last]!)));
+      try {
+        for (; at <= last; at++) {
+          const block = blocks[at]!;
+          const length = readEnd(block) - block.start;
+          using memory = lends ? new BorrowedBuffer(length) : null;
+          const bytes = await source.take(length, memory?.bytes);
+          if (bytes.length < length) throw truncated(nameOf(block), bytes.length, length, block.start);
+          const message = messageOf(block, bytes);
+          const [rows, indexed] = [batchRows(message), this.#starts[at + 1]! - this.#starts[at]!];
+          if (rows !== indexed) throw message.header.buffer.error(`it has ${rows} rows, but the index says ${indexed}`);
+          yield { at, block, message, bytes };
+        }
+      } finally {
+        await source.close();
       }
     }
-    if (!hasYielded) yield emptyBatch(this.schema);
-  }
-
-  /** Index of the batch that contains this row. */
-  #batchOf(row: number): number {
-    return firstIndex(this.#opened.blocks.length, (at) => this.#starts[at + 1]! > row);
-  }
-
-  /** Yields the rows `[from, to)` of a batch. */
-  async *#readBatch(at: number, from: number, to: number): BatchSource {
-    const { read, reader, blocks, rowsOfBatches } = this.#opened;
-    const block = blocks[at]!;
-    const isLarge = block.bodyBytes > WHOLE_BATCH_BYTES_MAX;
-    const { message, body } = await readBlock(read, isLarge ? { ...block, bodyBytes: 0 } : block, block.bodyBytes);
-    if (message.kind !== 'batch') throw message.header.buffer.error('it is not a batch');
-    const rows = rowsOf(message.header, block.bodyBytes);
-    if (rows !== rowsOfBatches[at])
-      throw message.header.buffer.error(`it has ${rows} rows, but the index says ${rowsOfBatches[at]}`);
-    if (!isLarge) {
-      yield* cutBatch(sliceRows(reader.readBatch(message, body), from, to));
-      return;
-    }
-    const bodyStart = block.start + block.metadataBytes;
-    const readBody = (start: number, end: number) =>
-      readPart(read, bodyStart + start, bodyStart + end, `The message at byte ${block.start}`);
-    yield* readLargeBatch(reader, message, { bytes: block.bodyBytes, read: readBody }, [from, to]);
   }
 }
 
-async function readFooter(read: RangeRead, bytes: number): Promise<{ footer: FlatBuffer; end: number }> {
+/** Returns true if the column is stored as its field says. */
+function isPlain({ layout, narrowBits, isUuid, children }: WireColumn): boolean {
+  return layout === 'plain' && narrowBits === null && !isUuid && children.every(isPlain);
+}
+
+/** Returns the footer and the trailer. */
+async function readTail(read: RangeRead, bytes: number): Promise<Uint8Array> {
   const tail = await readPart(read, Math.max(0, bytes - FIRST_READ_BYTES), bytes, 'The end of the file');
   const magic = Buffer.from(tail.buffer, tail.byteOffset, tail.byteLength).toString('latin1', tail.byteLength - 6);
   if (bytes < START_BYTES + TRAILER_BYTES || magic !== MAGIC) {
@@ -222,12 +283,7 @@ async function readFooter(read: RangeRead, bytes: number): Promise<{ footer: Fla
   if (length <= 0 || length > ARROW_FOOTER_BYTES_MAX || end < START_BYTES) {
     throw new PolarisError('BAD_ARROW', `The footer of the file has an invalid length: ${length} of ${bytes} bytes.`);
   }
-  const footerStart = tail.byteLength - TRAILER_BYTES - length;
-  const footer =
-    footerStart >= 0
-      ? tail.subarray(footerStart, footerStart + length)
-      : await readPart(read, end, end + length, 'The footer');
-  return { footer: new FlatBuffer(footer, 'The footer of the file'), end };
+  return bytes - end <= tail.length ? tail.subarray(end - bytes) : readPart(read, end, bytes, 'The footer');
 }
 
 /** Positions of the batches or dictionaries, which must be in ascending order, without overlap, before the footer. */
@@ -256,22 +312,18 @@ function readBlocks(footer: FlatBuffer, slot: number, end: number): Block[] {
   });
 }
 
-/** @param expected size of the body, of which the first `bodyBytes` are read */
-async function readBlock(
-  read: RangeRead,
-  { start, metadataBytes, bodyBytes }: Block,
-  expected: number = bodyBytes,
-): Promise<{ message: ArrowMessage; body: Uint8Array }> {
-  const what = `The message at byte ${start}`;
-  const bytes = await readPart(read, start, start + metadataBytes + bodyBytes, what);
-  const message = blockMessage(bytes.subarray(0, metadataBytes), what);
-  if (message.bodyBytes !== expected)
-    throw message.header.buffer.error('its body has another length than the footer says');
-  return { message, body: bytes.subarray(metadataBytes) };
+function endOf({ start, metadataBytes, bodyBytes }: Block): number {
+  return start + metadataBytes + bodyBytes;
+}
+
+function nameOf({ start }: Block): string {
+  return `The message at byte ${start}`;
 }
 
 /** The metadata follows its length and, since Arrow 0.15, a continuation marker. */
-function blockMessage(bytes: Uint8Array, what: string): ArrowMessage {
+function messageOf(block: Block, stored: Uint8Array): ArrowMessage {
+  const what = nameOf(block);
+  const bytes = stored.subarray(0, block.metadataBytes);
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const prefix = bytes.byteLength >= 8 && view.getUint32(0, true) === CONTINUATION ? 8 : 4;
   const length = bytes.byteLength >= prefix ? view.getInt32(prefix - 4, true) : -1;
@@ -281,24 +333,33 @@ function blockMessage(bytes: Uint8Array, what: string): ArrowMessage {
       `${what}: its metadata has an invalid length: ${length} of ${bytes.byteLength} bytes.`,
     );
   }
-  return readMessage(bytes.subarray(prefix, prefix + length), what, Number.POSITIVE_INFINITY);
+  const message = readMessage(bytes.subarray(prefix, prefix + length), what, Number.POSITIVE_INFINITY);
+  if (message.bodyBytes === block.bodyBytes) return message;
+  throw message.header.buffer.error('its body has another length than the footer says');
+}
+
+function batchRows({ kind, header, bodyBytes }: ArrowMessage): number {
+  if (kind !== 'batch') throw header.buffer.error('it is not a batch');
+  return rowsOf(header, bodyBytes);
 }
 
 /** Reads the number of rows from the header of each batch, for files without row counts. */
 async function readRowCounts(read: RangeRead, blocks: readonly Block[]): Promise<number[]> {
   const rows: number[] = [];
-  for (const { start, metadataBytes, bodyBytes } of blocks) {
-    const what = `The message at byte ${start}`;
-    const { header, kind } = blockMessage(await readPart(read, start, start + metadataBytes, what), what);
-    if (kind !== 'batch') throw header.buffer.error('it is not a batch');
-    rows.push(rowsOf(header, bodyBytes));
+  for (const block of blocks) {
+    const metadata = await readPart(read, block.start, block.start + block.metadataBytes, nameOf(block));
+    rows.push(batchRows(messageOf(block, metadata)));
   }
   return rows;
 }
 
 function readPart(read: RangeRead, start: number, end: number, what: string): Promise<Uint8Array> {
-  return readRange(read, start, end, (bytesRead) => {
-    const missing = `${bytesRead} of ${end - start} bytes could be read at byte ${start}`;
-    return new PolarisError('BAD_ARROW', `${what} is truncated: ${missing}.`);
-  });
+  return readRange(read, start, end, (found) => truncated(what, found, end - start, start));
+}
+
+function truncated(what: string, found: number, length: number, start: number): PolarisError {
+  return new PolarisError(
+    'BAD_ARROW',
+    `${what} is truncated: ${found} of ${length} bytes could be read at byte ${start}.`,
+  );
 }

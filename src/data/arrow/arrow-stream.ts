@@ -17,10 +17,19 @@ import { readSchema } from './arrow-schema.ts';
 import { ArrowEncoder, joinSmall } from './arrow-writer.ts';
 import { batchBytes, cutBatch } from './batch-cutter.ts';
 import { plainBytesOf } from './batch-parts.ts';
+import { BorrowedBuffer } from './buffer-pool.ts';
 import { emptyBatch } from './column-builder.ts';
 import { readLargeBatch } from './large-batches.ts';
 import { plainBatch } from './plain-columns.ts';
-import { type BatchSource, ByteReader, type ByteSource, type RangeRead, readRange } from './sources.ts';
+import {
+  type BatchSource,
+  ByteReader,
+  type ByteSource,
+  joinInto,
+  type RangeRead,
+  readRange,
+  sizeOf,
+} from './sources.ts';
 import { requireSameSchema } from './table-schema.ts';
 
 /** A larger batch is written as views of its buffers. */
@@ -36,6 +45,8 @@ export interface StreamOptions {
 interface WriteOptions extends Pick<StreamOptions, 'keepsEmpty'> {
   /** Even a large batch is copied into one chunk. Default: false. */
   readonly keepsWhole?: boolean;
+  /** A chunk is valid only until the next one is requested, so the batches may be lent too. Default: false. */
+  readonly lends?: boolean;
 }
 
 interface SpooledBody extends AsyncDisposable {
@@ -160,7 +171,7 @@ function truncated(what: string, found: number, length: number, start: number): 
 export async function* writeArrowStream(
   batches: BatchSource,
   schema?: Schema,
-  { keepsEmpty = false, keepsWhole = false }: WriteOptions = {},
+  { keepsEmpty = false, keepsWhole = false, lends = false }: WriteOptions = {},
 ): ByteSource {
   let encoder: ArrowEncoder | null = null;
   let written: Schema | null = null;
@@ -177,9 +188,15 @@ export async function* writeArrowStream(
     if (batch.numRows === 0 && !keepsEmpty) continue;
     for (const part of cutBatch(batch)) {
       const chunks = encoder!.batch(part);
-      yield* keepsWhole || batchBytes(part) <= COPIED_BATCH_BYTES ? [Buffer.concat(chunks)] : joinSmall(chunks);
+      if (!keepsWhole && batchBytes(part) > COPIED_BATCH_BYTES) yield* joinSmall(chunks);
+      else yield* lends ? lendJoined(chunks) : [Buffer.concat(chunks)];
     }
   }
   if (encoder === null) throw new PolarisError('BAD_SCHEMA', 'There is no batch, so the columns are unknown.');
   yield Buffer.concat((encoder as ArrowEncoder).end());
+}
+
+function* lendJoined(chunks: readonly Uint8Array[]): Generator<Uint8Array> {
+  using joined = new BorrowedBuffer(sizeOf(chunks));
+  yield joinInto(joined.bytes, chunks);
 }

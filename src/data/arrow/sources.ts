@@ -10,6 +10,7 @@
 import type { RecordBatch } from 'apache-arrow';
 import { assert } from '../../base/assert.ts';
 import type { PolarisError } from '../../base/errors.ts';
+import { isLent } from './buffer-pool.ts';
 
 export type ByteSource = AsyncIterable<Uint8Array>;
 export type BatchSource = AsyncIterable<RecordBatch>;
@@ -37,14 +38,17 @@ export class ByteReader {
 
   /**
    * Returns the next `bytes` bytes, or fewer at the end of the source. The result is a view of the received piece if it
-   * is aligned and contains all of them, and otherwise a copy: columns need contiguous, aligned memory.
+   * is aligned and contains all of them, and otherwise a copy: columns need contiguous, aligned memory. A lent piece is copied, too.
+   *
+   * @param into memory for the copy. If that is lent, so is the result, until the next call.
    */
-  async take(bytes: number): Promise<Uint8Array> {
+  async take(bytes: number, into?: Uint8Array): Promise<Uint8Array> {
     assert(Number.isSafeInteger(bytes) && bytes >= 0, 'the number of bytes is not negative');
     if (this.#rest.byteLength === 0 && bytes > 0) await this.#next();
-    if (this.#rest.byteLength >= bytes && this.#rest.byteOffset % ALIGNMENT === 0) return this.#cut(bytes);
+    const isInPiece = this.#rest.byteLength >= bytes && this.#rest.byteOffset % ALIGNMENT === 0;
+    if (isInPiece && (!isLent(this.#rest) || (into !== undefined && isLent(into)))) return this.#cut(bytes);
     // Untouched pages take no memory, so a header that claims too many bytes costs nothing.
-    const whole = Buffer.allocUnsafeSlow(bytes);
+    const whole = into ?? Buffer.allocUnsafeSlow(bytes);
     let filled = 0;
     while (filled < bytes) {
       if (this.#rest.byteLength === 0 && !(await this.#next())) break;
@@ -52,7 +56,7 @@ export class ByteReader {
       whole.set(piece, filled);
       filled += piece.byteLength;
     }
-    return new Uint8Array(whole.buffer, 0, filled);
+    return new Uint8Array(whole.buffer, whole.byteOffset, filled);
   }
 
   /** Returns the next received bytes without a copy, at most `bytesMax`; null at the end of the source. */
@@ -122,10 +126,18 @@ export async function readRange(
 /** Reads a small source into memory. */
 export async function bytesOf(source: ByteSource): Promise<Uint8Array> {
   const pieces: Uint8Array[] = [];
-  for await (const piece of source) pieces.push(piece);
+  for await (const piece of source) pieces.push(isLent(piece) ? new Uint8Array(piece) : piece);
   if (pieces.length === 1) return pieces[0]!;
   // A small result of `Buffer.concat` is a view of a shared pool, and a copy of a large one would double its memory.
-  const whole = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0));
+  return joinInto(new Uint8Array(sizeOf(pieces)), pieces);
+}
+
+export function sizeOf(pieces: readonly Uint8Array[]): number {
+  return pieces.reduce((sum, { length }) => sum + length, 0);
+}
+
+/** Copies the pieces into `whole`, and returns it. */
+export function joinInto(whole: Uint8Array, pieces: readonly Uint8Array[]): Uint8Array {
   let filled = 0;
   for (const piece of pieces) {
     whole.set(piece, filled);
@@ -137,4 +149,21 @@ export async function bytesOf(source: ByteSource): Promise<Uint8Array> {
 /** A source that yields these items. */
 export async function* sourceOf<T>(...items: T[]): AsyncGenerator<T> {
   yield* items;
+}
+
+/** Reads the first item now, so that its error is thrown here. Returns all items, or null if there is none. */
+export async function begun<T>(source: AsyncIterable<T>): Promise<AsyncIterable<T> | null> {
+  const rest = source[Symbol.asyncIterator]();
+  const first = await rest.next();
+  return first.done === true ? null : resumed([first.value], rest);
+}
+
+/** Yields the items that were taken from a source, and then its rest. Empties `taken`, so that each item can be freed. */
+export async function* resumed<T>(taken: T[], rest: AsyncIterator<T>): AsyncGenerator<T> {
+  try {
+    while (taken.length > 0) yield taken.shift()!;
+    for (let next = await rest.next(); next.done !== true; next = await rest.next()) yield next.value;
+  } finally {
+    await rest.return?.();
+  }
 }

@@ -9,7 +9,6 @@
  */
 
 import { Agent, type ClientRequest, type IncomingMessage, request as sendRequest } from 'node:http';
-import { pipeline } from 'node:stream/promises';
 import { splitAddress } from '../../base/address.ts';
 import { ERRORS, type ErrorCode, errorText, PolarisError } from '../../base/errors.ts';
 import { type BlobHash, isBlobHash } from '../../base/handle.ts';
@@ -17,6 +16,7 @@ import { readAll } from '../../base/read-all.ts';
 import type { PeerTransport } from '../../base/tls/peer-tls.ts';
 import type { Address, ClusterId, LogIndex } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
+import { sendChunks } from '../send-chunks.ts';
 import { decodePack, encodePack, type SmallBlob } from './small/pack.ts';
 import type { BlobStat, ByteRange } from './store/blob-store.ts';
 
@@ -50,7 +50,7 @@ export interface StoredBlob {
   readonly stamp: LogIndex;
 }
 
-/** Requests about blobs from one node to another. Each call fails with a PolarisError, usually UNREACHABLE. */
+/** Requests about blobs from one node to another. Each call fails with a PolarisError, usually UNREACHABLE. A source may lend its chunks. */
 export interface BlobPeers {
   /** Null when the peer has no copy. */
   stat(peer: Address, hash: BlobHash): Promise<BlobStat | null>;
@@ -158,9 +158,9 @@ export function createBlobPeers(
       yield* await expectOk(peer, await send(peer, { method: 'GET', path }));
     },
     async condemn(leader, hashes) {
-      const body = [Buffer.from(JSON.stringify({ hashes }))];
+      const body = Buffer.from(JSON.stringify({ hashes }));
       const headers = { 'content-type': 'application/json' };
-      const answer = await send(leader, { method: 'POST', path: '/data/condemn', headers, body: eachOf(body) });
+      const answer = await send(leader, { method: 'POST', path: '/data/condemn', headers, body });
       await jsonOf(leader, answer);
     },
     async lacking(peer) {
@@ -181,10 +181,6 @@ export function createBlobPeers(
 
 function pathOf(hash: BlobHash): string {
   return `/data/blobs/${hash}`;
-}
-
-async function* eachOf(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
-  yield* chunks;
 }
 
 interface Sender {
@@ -227,7 +223,7 @@ async function sendToPeer(
 
 /** Rethrows errors of the source. A closed connection is reported by the response promise instead. */
 async function sendBody(request: ClientRequest, body: AsyncIterable<Uint8Array>): Promise<void> {
-  await pipeline(body, request).catch((cause: unknown) => {
+  await sendChunks(request, body).catch((cause: unknown) => {
     if (cause instanceof PolarisError) throw cause;
   });
 }

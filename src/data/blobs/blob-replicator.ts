@@ -155,7 +155,7 @@ export class BlobReplicator {
 
   async #copyTo({ address }: Peer, hash: BlobHash): Promise<LogIndex> {
     const { peers, store } = this.#options;
-    return (await peers.restamp(address, hash)) ?? (await peers.push(address, hash, store.read(hash)));
+    return (await peers.restamp(address, hash)) ?? (await peers.push(address, hash, store.read(hash, undefined, true)));
   }
 
   /** Null when it fails: then another voter gets a copy. */

@@ -34,18 +34,22 @@ export async function openWithRetry(
   size?: number,
 ): Promise<OpenBlob> {
   const blob = await withRetry(signal, () => blobStore.open(hash, size));
-  return { bytes: blob.bytes, read: (range = { start: 0, end: blob.bytes }) => readWithRetry(blob, range, signal) };
+  return {
+    bytes: blob.bytes,
+    read: (range = { start: 0, end: blob.bytes }, lends) => readWithRetry(blob, range, signal, lends),
+  };
 }
 
 async function* readWithRetry(
   blob: OpenBlob,
   { start, end }: ByteRange,
   signal: AbortSignal,
+  lends?: boolean,
 ): AsyncGenerator<Uint8Array> {
   let position = start;
   let source: AsyncIterator<Uint8Array> | null = null;
   const step = async (): Promise<IteratorResult<Uint8Array>> => {
-    source ??= blob.read({ start: position, end })[Symbol.asyncIterator]();
+    source ??= blob.read({ start: position, end }, lends)[Symbol.asyncIterator]();
     try {
       return await source.next();
     } catch (thrown) {

@@ -6,12 +6,11 @@
 
 import type { Schema } from 'apache-arrow';
 import type { BlobHash } from '../../base/handle.ts';
-import { readArrowFile } from '../arrow/arrow-file.ts';
 import { isInferred } from '../rows/row-batches.ts';
 import { RowShape } from '../rows/row-shape.ts';
-import { AdjacentReads } from './adjacent-reads.ts';
 import { BLOB_SOCKETS_MAX } from './blob-peers.ts';
 import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
+import { arrowFileOf } from './stored-table.ts';
 
 type Blobs = Pick<ReplicatedBlobStore, 'open'>;
 
@@ -42,11 +41,5 @@ export async function commonColumns(
 }
 
 async function schemaOf(blobStore: Blobs, { hash, bytes }: Stored): Promise<Schema> {
-  const blob = await blobStore.open(hash, bytes);
-  const reads = new AdjacentReads(blob);
-  try {
-    return (await readArrowFile((start, end) => reads.read(start, end), blob.bytes)).schema;
-  } finally {
-    await reads.close();
-  }
+  return (await arrowFileOf(await blobStore.open(hash, bytes))).schema;
 }

@@ -4,28 +4,23 @@
  *
  * The slowest reader sets the pace. One that ends early, as a connection that breaks off, no longer counts.
  *
- * Invariants: each reader gets all chunks, or an error · at most FORK_BYTES_MAX and one chunk wait for a reader.
+ * Invariants: each reader gets all chunks, or an error · the next chunk is requested only when all readers are done with the last
+ * one, so the source may lend its chunks. The buffers of the sockets keep the connections busy meanwhile.
  */
-import { MIB } from '../../base/units.ts';
-
-/** A few pieces: enough that neither a disk nor a connection pauses while the other one is busy. */
-export const FORK_BYTES_MAX = 4 * MIB;
 
 /** One more reader of a fork. */
 export class Branch implements AsyncIterable<Uint8Array> {
-  readonly #waiting: Uint8Array[] = [];
-  #waitingBytes = 0;
+  #chunk: Uint8Array | null = null;
   #state: 'open' | 'ended' | 'left' = 'open';
   #failure: Error | null = null;
   #wake: () => void = () => {};
 
-  /** Resolves when the reader has room for more. */
+  /** Resolves when the reader is done with the chunk. */
   async add(chunk: Uint8Array): Promise<void> {
     if (this.#state !== 'open') return;
-    this.#waiting.push(chunk);
-    this.#waitingBytes += chunk.length;
+    this.#chunk = chunk;
     this.#wake();
-    while (this.#state === 'open' && this.#waitingBytes > FORK_BYTES_MAX) await this.#changed();
+    while (this.#state === 'open' && this.#chunk !== null) await this.#changed();
   }
 
   /** @param failure why the source ended before all of it was read. */
@@ -39,7 +34,8 @@ export class Branch implements AsyncIterable<Uint8Array> {
   /** For the reader, if it cannot begin. */
   leave(): void {
     this.#state = 'left';
-    this.#waiting.length = 0;
+    this.#failure ??= new Error('the reader has left');
+    this.#chunk = null;
     this.#wake();
   }
 
@@ -47,11 +43,10 @@ export class Branch implements AsyncIterable<Uint8Array> {
     try {
       for (;;) {
         if (this.#failure !== null) throw this.#failure;
-        const chunk = this.#waiting.shift();
-        if (chunk !== undefined) {
-          this.#waitingBytes -= chunk.length;
+        if (this.#chunk !== null) {
+          yield this.#chunk;
+          this.#chunk = null;
           this.#wake();
-          yield chunk;
         } else if (this.#state === 'open') await this.#changed();
         else return;
       }
@@ -60,7 +55,7 @@ export class Branch implements AsyncIterable<Uint8Array> {
     }
   }
 
-  /** The source and the reader never wait at the same time: one of them waits for bytes, the other for room. */
+  /** The source and the reader never wait at the same time: one of them waits for a chunk, the other for its return. */
   #changed(): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
@@ -68,7 +63,7 @@ export class Branch implements AsyncIterable<Uint8Array> {
   }
 }
 
-/** The chunks of the source, which the branches get as well. It must not write to them afterwards. */
+/** The chunks of the source, which the branches get as well. */
 export async function* forked(
   source: AsyncIterable<Uint8Array>,
   branches: readonly Branch[],

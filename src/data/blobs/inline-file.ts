@@ -5,14 +5,13 @@
  */
 
 import type { Handle } from '../../base/handle.ts';
-import { readArrowFile } from '../arrow/arrow-file.ts';
-import { sourceOf } from '../arrow/sources.ts';
+import { readArrowBytes } from '../arrow/arrow-file.ts';
 import { schemaHash } from '../arrow/table-schema.ts';
 import { hashOfSmall } from './small/small-blob-store.ts';
 
 /** @throws PolarisError BAD_ARROW, BAD_SCHEMA */
 export async function handleOfInline(content: Uint8Array): Promise<Handle> {
-  const file = await readArrowFile((start, end) => sourceOf(content.subarray(start, end)), content.length);
+  const file = await readArrowBytes(content);
   let rows = 0;
   for await (const { numRows } of file.batches()) rows += numRows;
   return { hash: hashOfSmall(content), bytes: content.length, rows, schema: schemaHash(file.schema) };

@@ -10,6 +10,7 @@ import type { RecordBatch } from 'apache-arrow';
 import { LRUCache } from 'lru-cache';
 import type { BlobHash } from '../../base/handle.ts';
 import type { BlobRows } from '../../protocol/interfaces/env.ts';
+import { hasLent } from '../arrow/buffer-pool.ts';
 import type { BatchSource } from '../arrow/sources.ts';
 
 /** The inputs of so many jobs have a batch here, each of about BATCH_BYTES_TARGET at most. */
@@ -18,7 +19,7 @@ const BLOBS_MAX = 4;
 export class LastBatches {
   readonly #rests = new LRUCache<BlobHash, { readonly start: number; readonly batch: RecordBatch }>({ max: BLOBS_MAX });
 
-  /** @param fromBlob must read no batch before it is asked for, since it is given all rows up to the end of the blob. */
+  /** @param fromBlob may lend. It must read no batch before it is asked for, since it is given all rows up to the end of the blob. */
   async *read({ handle, start, end }: BlobRows, fromBlob: (rows: BlobRows) => BatchSource): BatchSource {
     const rest = this.#rests.get(handle.hash);
     if (rest !== undefined && rest.start <= start && end <= rest.start + rest.batch.numRows) {
@@ -28,7 +29,8 @@ export class LastBatches {
     let at = start;
     for await (const batch of fromBlob({ handle, start, end: Math.max(end, handle.rows) })) {
       if (at + batch.numRows > end) {
-        this.#rests.set(handle.hash, { start: at, batch });
+        const { concatBatches } = await import('../arrow/row-copies.ts');
+        this.#rests.set(handle.hash, { start: at, batch: hasLent(batch.data) ? concatBatches([batch]) : batch });
         yield batch.slice(0, end - at);
         return;
       }

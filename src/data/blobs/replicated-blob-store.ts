@@ -27,7 +27,7 @@ import { readHead } from './small/head.ts';
 import { hashOfSmall, putSmall, SMALL_BLOB_BYTES_MAX } from './small/small-blob-store.ts';
 import type { BlobStore, ByteRange } from './store/blob-store.ts';
 import { type PieceCache, readThrough } from './store/piece-cache.ts';
-import { checkDigests, checkPiece, cutPieces, digestOf } from './store/pieces.ts';
+import { borrowPieces, checkDigests, checkPiece, cutPieces, digestOf } from './store/pieces.ts';
 
 /**
  * A blob during whose transfer so many entries were applied gets a new stamp. On a cluster that is so busy, more blobs may have been
@@ -90,7 +90,7 @@ export class ReplicatedBlobStore {
   }
 
   /**
-   * Stores the content here and copies it to as many voters as are required.
+   * Stores the content here and copies it to as many voters as are required. The source may lend its chunks.
    *
    * @param isForLeader the leader is about to read the blob, so it gets one of the copies
    * @throws errors of the source; PolarisError BLOB_TOO_LARGE, BLOB_STORE_FULL, TOO_FEW_COPIES when voters are
@@ -359,7 +359,7 @@ export class ReplicatedBlobStore {
   }
 
   /**
-   * Complete pieces from other nodes, each valid until the next but one. When a holder fails, another one continues with the same
+   * Complete pieces from other nodes, in lent memory. When a holder fails, another one continues with the same
    * piece.
    */
   async *#receive(
@@ -369,12 +369,13 @@ export class ReplicatedBlobStore {
   ): AsyncGenerator<Uint8Array> {
     const tried: FailedHolders = new Map();
     let holder: Holder | null = null;
+    using memory = borrowPieces();
     for (let position = start; position < end; ) {
       holder ??= await this.#digestsFrom(hash, bytes, tried);
       const begun = position;
       try {
         const source = this.#options.peers.read(holder.address, hash, { start: position, end });
-        for await (const piece of cutPieces(source, end - position)) {
+        for await (const piece of cutPieces(source, end - position, memory.bytes)) {
           const index = position / BLOB_PIECE_BYTES;
           checkPiece(hash, index, await digestOf(piece), holder.digests);
           position += piece.length;

@@ -6,7 +6,8 @@
  */
 import type { KeyValue } from 'hyparquet';
 import { must } from '../../base/assert.ts';
-import { type Page, sizeOf } from './large-cells.ts';
+import { sizeOf } from '../arrow/sources.ts';
+import type { Page } from './large-cells.ts';
 import {
   integerField,
   integerOf,

@@ -7,6 +7,7 @@
 import type { Data, Field } from 'apache-arrow';
 import { MIB } from '../../base/units.ts';
 import { elementOf, kindOf, typeText } from '../arrow/column-type.ts';
+import { sizeOf } from '../arrow/sources.ts';
 import { integerField, structField, type ThriftField, varintOf } from './thrift.ts';
 
 /** The copies of a smaller cell do not matter. */
@@ -43,10 +44,6 @@ export function largePage(field: Field, column: Data): Page | null {
   if (defined > 0) definitions.add(defined, end - start);
   const body = [...repetitions.parts(), ...definitions.parts(), ...values];
   return { parts: [headerOf(sizeOf(body), end - start), ...body], count: end - start };
-}
-
-export function sizeOf(parts: readonly Uint8Array[]): number {
-  return parts.reduce((sum, { length }) => sum + length, 0);
 }
 
 function plainBytes({ type, values, valueOffsets }: Data): Uint8Array[] {

@@ -5,7 +5,6 @@
  * response.
  */
 
-import { Readable } from 'node:stream';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import { PolarisError } from '../../base/errors.ts';
@@ -13,14 +12,15 @@ import { type BlobHash, isBlobHash } from '../../base/handle.ts';
 import { BLOB_BYTES_MAX, CONDEMNED_PER_ENTRY_MAX } from '../../base/limits.ts';
 import { readAll } from '../../base/read-all.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
+import { sourceOf } from '../../data/arrow/sources.ts';
 import { BYTES_HEADER, HASHES_PER_QUESTION_MAX, STAMP_HEADER } from '../../data/blobs/blob-peers.ts';
 import { readLocalState } from '../../data/blobs/local-state.ts';
-import { eachOf } from '../../data/blobs/small/head.ts';
 import { decodePack, encodePack, PACK_BYTES_MAX, type SmallBlob } from '../../data/blobs/small/pack.ts';
 import { SmallBlobStore } from '../../data/blobs/small/small-blob-store.ts';
 import type { DataContext, DataPlane, OwnCopies } from '../request/context.ts';
 import { change } from '../request/node-calls.ts';
 import { parse } from '../request/request-schema.ts';
+import { sendBytes } from '../request/send-bytes.ts';
 import { pathText } from '../request/state-reads.ts';
 import { peerRoute, type Route } from '../route/route.ts';
 
@@ -63,9 +63,8 @@ async function read({ data }: CopiesContext, request: FastifyRequest, reply: Fas
   const { start = 0, end = stat.bytes } = parse(rangeSchema, request.query, 'the query');
   reply.header(BYTES_HEADER, String(stat.bytes)).header(STAMP_HEADER, String(stat.stamp)).type(BYTES_TYPE);
   if (request.method === 'HEAD') return reply.send();
-  return reply
-    .header('content-length', String(end - start))
-    .send(Readable.from(data.copies.store.read(hash, { start, end }), { objectMode: false }));
+  reply.header('content-length', String(end - start));
+  return sendBytes(data, reply, [], async (lends) => data.copies.store.read(hash, { start, end }, lends));
 }
 
 async function take({ api, data }: CopiesContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
@@ -100,7 +99,7 @@ async function takePack(
   const stamp = await readLocalState(api, ({ appliedIndex }) => appliedIndex);
   const { store } = data.copies;
   const put = ({ hash, content }: SmallBlob) =>
-    store.put(eachOf([content]), { stamp, maxBytes: content.length, expected: hash });
+    store.put(sourceOf(content), { stamp, maxBytes: content.length, expected: hash });
   await Promise.all(blobs.map(put));
   return reply.code(201).send({ stamp });
 }

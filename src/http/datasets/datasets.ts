@@ -30,6 +30,7 @@ import { change, readTable } from '../request/node-calls.ts';
 import { parseConsistency, readSchema } from '../request/query-parameters.ts';
 import { expectNothing } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
+import { sendBytes } from '../request/send-bytes.ts';
 import { pathText, type ReadContext } from '../request/state-reads.ts';
 import { optionalBody } from '../route/body.ts';
 import { type Route, rawRoute } from '../route/route.ts';
@@ -47,7 +48,6 @@ import {
   putQuerySchema,
 } from './dataset-schema.ts';
 import { runQuery } from './query.ts';
-import { sendLent } from './send-lent.ts';
 import type { TakenIn } from './table-bytes.ts';
 import { UploadProgress } from './upload-progress.ts';
 
@@ -87,9 +87,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
       reply.type(contentType).header('vary', 'accept').header('polaris-rows', String(handle.rows));
       if (request.method === 'HEAD') return reply.send();
       context.streams.enter(context, reply);
-      // Until the response is sent: the dataset may be replaced meanwhile.
-      if (!reply.raw.destroyed) reply.raw.once('close', data.blobStore.retain([handle.hash]));
-      return sendLent(reply, await open(true));
+      return sendBytes(data, reply, [handle.hash], open);
     },
   }),
   rawRoute('PUT /v1/datasets/:name', {

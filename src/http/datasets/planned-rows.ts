@@ -15,15 +15,13 @@ export async function storePlannedRows(
   request: FastifyRequest,
   { name, path }: { readonly name: string; readonly path: string },
 ): Promise<DatasetJson> {
-  const [{ storeBatches }, { readArrowFile }, { rangeReader }] = await Promise.all([
+  const [{ storeBatches }, { readArrowHandle }] = await Promise.all([
     import('./table-bytes.ts'),
     import('../../data/arrow/arrow-file.ts'),
-    import('../../data/spool.ts'),
   ]);
   const handle = await open(path, 'r');
   try {
-    const { size } = await handle.stat();
-    const file = await readArrowFile(rangeReader(handle), size);
+    const file = await readArrowHandle(handle);
     const stored = await storeBatches(context.data, file.batches());
     return await commitDataset(context, request, name, { ...stored, expected: null, ttlMs: TTL_MS, pinned: false });
   } finally {

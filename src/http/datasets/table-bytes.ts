@@ -12,16 +12,18 @@ import { PolarisError } from '../../base/errors.ts';
 import type { BlobHash, Handle } from '../../base/handle.ts';
 import { INLINE_BYTES_MAX } from '../../base/limits.ts';
 import type { LogIndex } from '../../base/types.ts';
-import { type ArrowFile, readArrowFile, writeArrowFile } from '../../data/arrow/arrow-file.ts';
+import type { ArrowFile } from '../../data/arrow/arrow-file.ts';
 import { writeArrowStream } from '../../data/arrow/arrow-stream.ts';
+import { ArrowEncoder } from '../../data/arrow/arrow-writer.ts';
 import { emptyBatch } from '../../data/arrow/column-builder.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
-import { schemaHash } from '../../data/arrow/table-schema.ts';
-import { AdjacentReads } from '../../data/blobs/adjacent-reads.ts';
 import type { StoredBlob } from '../../data/blobs/blob-peers.ts';
 import { commonColumns } from '../../data/blobs/common-columns.ts';
+import type { OpenBlob } from '../../data/blobs/replicated-blob-store.ts';
 import { readHead } from '../../data/blobs/small/head.ts';
 import { hashOfSmall } from '../../data/blobs/small/small-blob-store.ts';
+import { arrowFileOf } from '../../data/blobs/stored-table.ts';
+import { storeRows } from '../../data/blobs/task-blobs.ts';
 import { schemaWithRules, withColumnRules } from '../../data/changed-columns.ts';
 import { readUpload, writeTable } from '../../data/conversion/large-tables.ts';
 import type { Warned } from '../../data/conversion/read-body.ts';
@@ -36,7 +38,6 @@ import type { ColumnJson } from '../../protocol/api/datasets.ts';
 import type { TableReading } from '../../protocol/api/table-reading.ts';
 import type { ColumnRule } from '../../state/model/stream-types.ts';
 import type { DataPlane } from '../request/context.ts';
-import { type OpenTable, storedStream } from './stored-stream.ts';
 import type { UploadProgress } from './upload-progress.ts';
 
 /** Data that is on enough disks to be committed. */
@@ -57,6 +58,8 @@ export interface Part {
   readonly to?: number;
   /** For rows of a stream whose columns have changed. */
   readonly columns?: readonly ColumnRule[] | undefined;
+  /** The reader needs a batch only until it requests the next one. */
+  readonly lends?: boolean;
 }
 
 /** Parts of one table. All have the columns of the first, unless they were made of plain rows. */
@@ -133,10 +136,7 @@ export async function storeBatches(
   batches: BatchSource,
   origins: string | null = null,
 ): Promise<TakenIn> {
-  const file = writeArrowFile(withinLimits(batches, limits), () => origins);
-  const { hash, stamp } = await blobStore.store(file, limits.bytes);
-  const { schema, rows, bytes } = file.result();
-  return { handle: { hash, bytes, rows, schema: schemaHash(schema) }, stamp };
+  return storeRows(blobStore, withinLimits(batches, limits), () => origins, limits.bytes);
 }
 
 /** @throws PolarisError NOT_ACCEPTABLE */
@@ -151,20 +151,18 @@ export function giveOut(
     contentType,
     async open(lends = false) {
       // Opened before the response begins, so that missing data is an error response and not a broken one.
-      const table = await openTable(blobStore, first);
-      if (isInferred(table.file.schema)) {
-        await table.reads.close();
+      const blob = await blobStore.open(first.hash, first.bytes);
+      const file = await arrowFileOf(blob);
+      if (isInferred(file.schema)) {
         const known = wanted.known ?? (Symbol.iterator in rest ? rest : []);
         const common = await commonColumns(blobStore, [first, ...known]);
-        return write(
-          fittedBatches(blobStore, [[first], rest], asOrdinary(common ?? table.file.schema), name === 'jsonl'),
-        );
+        return write(fittedBatches(blobStore, [[first], rest], asOrdinary(common ?? file.schema), name === 'jsonl'));
       }
-      if (isWhole(wanted, table)) {
-        if (name === 'arrow') return storedStream(table, lends);
-        if (name === 'arrow-file') return closing(table, table.blob.read(undefined, lends));
+      if (isWhole(wanted, file)) {
+        if (name === 'arrow') return storedStream(blob, file, lends);
+        if (name === 'arrow-file') return blob.read(undefined, lends);
       }
-      return write(batchesOf(blobStore, { table, ...first }, rest));
+      return write(batchesOf(blobStore, { file, ...first }, rest));
     },
   };
 }
@@ -208,19 +206,23 @@ function storedBytesOf({ first, rest = [] }: TableParts): number {
 }
 
 /** Whether a response is one complete blob, which need not be decoded. */
-function isWhole({ first: { from = 0, to, columns = [] }, rest }: TableParts, { file }: OpenTable): boolean {
+function isWhole({ first: { from = 0, to, columns = [] }, rest }: TableParts, file: ArrowFile): boolean {
   return rest === undefined && columns.length === 0 && from === 0 && (to ?? file.rows) === file.rows;
+}
+
+async function* storedStream(blob: OpenBlob, { schema, streamRange }: ArrowFile, lends: boolean): ByteSource {
+  yield Buffer.concat(ArrowEncoder.stream(schema).start());
+  yield* blob.read(streamRange, lends);
 }
 
 async function* batchesOf(
   blobStore: BlobOpener,
-  { table, from, to, columns = [] }: Part & { readonly table: OpenTable },
+  { file, from, to, columns = [] }: Part & { readonly file: ArrowFile },
   rest: NonNullable<TableParts['rest']>,
 ): BatchSource {
-  yield* withColumnRules(closing(table, table.file.batches(from, to)), columns);
+  yield* withColumnRules(file.batches(from, to), columns);
   for await (const part of rest) {
-    if (part === null)
-      yield emptyBatch(columns.length === 0 ? table.file.schema : schemaWithRules(table.file.schema, columns));
+    if (part === null) yield emptyBatch(columns.length === 0 ? file.schema : schemaWithRules(file.schema, columns));
     else yield* readPart(blobStore, part);
   }
 }
@@ -263,32 +265,11 @@ async function* fittedBatches(
 
 /** @throws PolarisError BLOB_MISSING, BAD_ARROW */
 export async function* readPart(blobStore: BlobOpener, part: Part): BatchSource {
-  const table = await openTable(blobStore, part);
-  yield* withColumnRules(closing(table, table.file.batches(part.from, part.to)), part.columns);
-}
-
-async function* closing<T>({ reads }: OpenTable, items: AsyncIterable<T>): AsyncGenerator<T> {
-  try {
-    yield* items;
-  } finally {
-    await reads.close();
-  }
+  const file = await openFile(blobStore, part);
+  yield* withColumnRules(file.batches(part.from, part.to, part.lends), part.columns);
 }
 
 /** Reads only the footer. @throws PolarisError BLOB_MISSING, BAD_ARROW */
-export async function openFile(blobStore: BlobOpener, part: Part): Promise<ArrowFile> {
-  const { file, reads } = await openTable(blobStore, part);
-  await reads.close();
-  return file;
-}
-
-async function openTable(blobStore: BlobOpener, { hash, bytes }: Part): Promise<OpenTable> {
-  const blob = await blobStore.open(hash, bytes);
-  const reads = new AdjacentReads(blob);
-  try {
-    return { blob, reads, file: await readArrowFile((start, end) => reads.read(start, end), blob.bytes) };
-  } catch (thrown) {
-    await reads.close();
-    throw thrown;
-  }
+export async function openFile(blobStore: BlobOpener, { hash, bytes }: Part): Promise<ArrowFile> {
+  return arrowFileOf(await blobStore.open(hash, bytes));
 }

@@ -15,11 +15,10 @@ import type { BlobHash, Handle } from '../../base/handle.ts';
 import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
 import type { Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
-import { readArrowFile } from '../../data/arrow/arrow-file.ts';
 import { batchBytes, sliceRows } from '../../data/arrow/batch-cutter.ts';
 import { emptyBatch } from '../../data/arrow/column-builder.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
-import { AdjacentReads } from '../../data/blobs/adjacent-reads.ts';
+import { arrowFileOf } from '../../data/blobs/stored-table.ts';
 import type { LogChunk, PartitionLogView, Run } from '../../state/model/partition-types.ts';
 import { slicesOfPartition } from '../../state/partitions/partition-log.ts';
 import type { DataPlane } from '../request/context.ts';
@@ -170,10 +169,5 @@ export class LogReader {
 
 /** Without retries: while a node is down, a deleted blob looks like one that will be back. */
 async function* batchesFrom(blobStore: LogSource['blobStore'], { hash, bytes }: Handle, row: number): BatchSource {
-  const reads = new AdjacentReads(await blobStore.open(hash, bytes));
-  try {
-    yield* (await readArrowFile((start, end) => reads.read(start, end), bytes)).batches(row);
-  } finally {
-    await reads.close();
-  }
+  yield* (await arrowFileOf(await blobStore.open(hash, bytes))).batches(row);
 }

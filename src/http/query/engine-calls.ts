@@ -8,14 +8,13 @@ import type { Schema } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { GIB, KIB } from '../../base/units.ts';
-import { type ArrowFile, readArrowFile, writeArrowFile } from '../../data/arrow/arrow-file.ts';
+import { type ArrowFile, readArrowHandle, writeArrowFile } from '../../data/arrow/arrow-file.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
 import { Engine, queryError } from '../../data/duckdb/engine.ts';
 import type { LoadedTable, TableRows } from '../../data/duckdb/loaded-tables.ts';
 import { planQuery } from '../../data/duckdb/query-plan.ts';
 import type { Statement } from '../../data/duckdb/syntax/statement.ts';
 import { nodesOf } from '../../data/duckdb/syntax/tree.ts';
-import { rangeReader } from '../../data/spool.ts';
 import type { EngineCalls, EngineSettings, EngineTable } from './engine-messages.ts';
 import { requireAllSpellings, unitedSchema } from './united-schema.ts';
 
@@ -103,7 +102,7 @@ async function rowsOf({ name: pattern, files = [] }: EngineTable): Promise<Table
     async *batches() {
       for (const { path } of files) {
         await using handle = await open(path);
-        yield* (await readArrowFile(rangeReader(handle), (await handle.stat()).size)).batches();
+        yield* (await readArrowHandle(handle)).batches();
       }
     },
   };
@@ -111,5 +110,5 @@ async function rowsOf({ name: pattern, files = [] }: EngineTable): Promise<Table
 
 async function withFile<T>(path: string, use: (file: ArrowFile) => Promise<T>): Promise<T> {
   await using handle = await open(path);
-  return await use(await readArrowFile(rangeReader(handle), (await handle.stat()).size));
+  return await use(await readArrowHandle(handle));
 }

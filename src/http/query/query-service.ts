@@ -18,7 +18,6 @@ import { QUERY_ENGINES_MAX, QUERY_MS_MAX } from '../../base/limits.ts';
 import type { Logger } from '../../base/logger.ts';
 import { GIB } from '../../base/units.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
-import { rangeReader } from '../../data/spool.ts';
 import type { PlanJson } from '../../protocol/api/datasets.ts';
 import { isPattern } from './dataset-patterns.ts';
 import { type EngineLimits, EngineProcess } from './engine-process.ts';
@@ -252,17 +251,12 @@ export class QueryService {
       // Removed before the result is read, because they can be large.
       for (const { path } of given.flatMap(({ files = [] }) => files)) await rm(path);
     }
-    const { readArrowFile } = await import('../../data/arrow/arrow-file.ts');
+    const { readArrowBytes, readArrowHandle } = await import('../../data/arrow/arrow-file.ts');
     const { result: small } = reply;
-    if (small !== undefined) {
-      const read = async function* (start: number, end: number) {
-        yield small.subarray(start, end);
-      };
-      return { tables, file: null, result: await readArrowFile(read, small.length) };
-    }
+    if (small !== undefined) return { tables, file: null, result: await readArrowBytes(small) };
     const file = await open(resultPath);
     try {
-      return { tables, file, result: await readArrowFile(rangeReader(file), (await file.stat()).size) };
+      return { tables, file, result: await readArrowHandle(file) };
     } catch (thrown) {
       await file.close();
       throw thrown;

@@ -6,9 +6,9 @@
 import { open } from 'node:fs/promises';
 import type { Handle } from '../../base/handle.ts';
 import { GIB } from '../../base/units.ts';
-import type { ArrowFile } from '../../data/arrow/arrow-file.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
-import type { OpenBlob, ReplicatedBlobStore } from '../../data/blobs/replicated-blob-store.ts';
+import type { ReplicatedBlobStore } from '../../data/blobs/replicated-blob-store.ts';
+import { arrowFileOf } from '../../data/blobs/stored-table.ts';
 import { spool, writeAll } from '../../data/spool.ts';
 import type { EngineTable } from './engine-messages.ts';
 
@@ -72,12 +72,6 @@ export async function writeTable(
 export async function writeColumns(blobs: Blobs, { hash }: Handle, path: string, signal: AbortSignal): Promise<void> {
   const { writeArrowFile } = await import('../../data/arrow/arrow-file.ts');
   await writeFile(path, writeArrowFile((await arrowFileOf(await blobs.open(hash))).batches(0, 0)), signal);
-}
-
-/** Opens a dataset as an Arrow file. */
-export async function arrowFileOf(blob: OpenBlob): Promise<ArrowFile> {
-  const { readArrowFile } = await import('../../data/arrow/arrow-file.ts');
-  return readArrowFile((start, end) => blob.read({ start, end }), blob.bytes);
 }
 
 async function writeFile(path: string, source: ByteSource, signal: AbortSignal): Promise<void> {

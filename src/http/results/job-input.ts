@@ -26,12 +26,15 @@ export type InputContext = Pick<DatasetContext, 'api' | 'readQueue' | 'data'>;
 export class JobInput {
   readonly #context: InputContext;
   readonly #id: JobId;
+  readonly #lends: boolean;
   #batches: AsyncIterator<RecordBatch> | null = null;
   #last: InputBatch | null = null;
 
-  constructor(context: InputContext, id: JobId) {
+  /** With `lends`, a batch is valid only until another one is requested. */
+  constructor(context: InputContext, id: JobId, lends = false) {
     this.#context = context;
     this.#id = id;
+    this.#lends = lends;
   }
 
   /** The batch with the row of this point. Ascending points read each batch once. @throws PolarisError ROWS_DROPPED, BLOB_MISSING */
@@ -56,7 +59,7 @@ export class JobInput {
     await this.close();
     const { api, readQueue, data } = this.#context;
     const part = await readQueue.run(() => readTable(api, 'local', (table) => partFrom(table, this.#id, point)));
-    this.#batches = readPart(data.blobStore, part)[Symbol.asyncIterator]();
+    this.#batches = readPart(data.blobStore, { ...part, lends: this.#lends })[Symbol.asyncIterator]();
     return (await this.#batches.next()).value;
   }
 }

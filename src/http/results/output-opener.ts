@@ -48,7 +48,7 @@ function keepingEnd(blob: OpenBlob, hash: BlobHash, ends: Ends): OpenBlob {
     async *read(range, lends) {
       if (range?.start !== start || range.end !== bytes) return yield* blob.read(range, lends);
       // The copy does not keep the rest of its piece in memory.
-      const end = ends.get(hash) ?? new Uint8Array(await bytesOf(blob.read(range)));
+      const end = ends.get(hash) ?? new Uint8Array(await bytesOf(blob.read(range, true)));
       ends.set(hash, end);
       yield end;
     },

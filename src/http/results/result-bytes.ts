@@ -7,6 +7,7 @@ import type { RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { emptyBatch } from '../../data/arrow/column-builder.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
+import { begun } from '../../data/arrow/sources.ts';
 import { pairedFor } from '../../data/paired-text.ts';
 import { stdoutBytes } from '../../data/program-output.ts';
 import { withCleared } from '../../data/rows/row-batches.ts';
@@ -40,14 +41,16 @@ export function giveResult(
   const beats = Symbol.asyncIterator in rest;
   if (wantsRaw(shape, accept)) {
     const batches = () => batchesOf(parts, (part) => readPart(context.data.blobStore, part));
-    return { contentType: RAW_TYPE, open: async () => stdoutBytes(await begun(batches())) };
+    return { contentType: RAW_TYPE, open: async () => stdoutBytes(await withRows(batches())) };
   }
   if (pairing === null) return giveOut(context.data, { first, rest, known, beats }, accept);
   const { name, contentType, write } = writerFor(accept, beats, parts);
-  const open = async (): Promise<ByteSource> => {
+  const open = async (lendsBytes = false): Promise<ByteSource> => {
+    // The writers of other formats keep batches.
+    const lends = lendsBytes && name === 'arrow';
     const blobStore = outputOpener(context.data.blobStore);
     await checkPoints(blobStore, beats ? [first] : firstParts([first, ...rest]), pairing);
-    const rows = await begun(pairedBatches(context, { id: shape.id, pairing, blobStore }, parts));
+    const rows = await withRows(pairedBatches(context, { id: shape.id, pairing, blobStore }, parts, lends));
     return write(pairedFor(name, shape.isRaw, rows));
   };
   return { contentType, open };
@@ -58,7 +61,7 @@ export function giveAllRows(context: DatasetContext, job: ListedJob, accept: str
   const { name, contentType, write } = writerFor(accept);
   const open = async (): Promise<ByteSource> => {
     await checkPoints(context.data.blobStore, firstParts(job.parts), job.pairing);
-    return write(pairedFor(name, false, await begun(allRows(context, job))));
+    return write(pairedFor(name, false, await withRows(allRows(context, job))));
   };
   return { contentType, open };
 }
@@ -85,13 +88,19 @@ async function* pairedBatches(
   context: DatasetContext,
   { id, pairing, blobStore }: { readonly id: string; readonly pairing: Pairing; readonly blobStore: BlobOpener },
   parts: ResultParts,
+  lends: boolean,
 ): BatchSource {
   const { first, rest, known = Symbol.iterator in rest ? rest : [] } = parts;
   const read = await commonReader(blobStore, [first, ...known], pairing.replaces === true ? withCleared : undefined);
   const partial = partialColumns(() => batchesOf({ first, rest: Symbol.iterator in rest ? rest : known }, read));
-  const input = new JobInput(context, id);
+  const input = new JobInput(context, id, lends);
   const paired = (some: readonly OutputPart[]) =>
-    withInput(attributedTogether(blobStore, some, pairing, read), input, pairing, partial);
+    withInput(
+      attributedTogether(blobStore, some, pairing, (part) => read({ ...part, lends })),
+      input,
+      pairing,
+      partial,
+    );
   try {
     yield* Symbol.iterator in rest ? paired([first, ...rest]) : batchesOf(parts, (part) => paired([part]));
   } finally {
@@ -110,16 +119,8 @@ async function* batchesOf({ first, rest }: ResultParts, read: (part: OutputPart)
 }
 
 /** Reads the first batch now, so that missing data is an error response and not a broken one. @throws PolarisError NO_RESULT */
-async function begun(source: BatchSource): Promise<BatchSource> {
-  const batches = source[Symbol.asyncIterator]();
-  const first = await batches.next();
-  if (first.done === true) throw new PolarisError('NO_RESULT', 'the requested points have no rows');
-  return (async function* () {
-    try {
-      yield first.value;
-      yield* { [Symbol.asyncIterator]: () => batches };
-    } finally {
-      await batches.return?.();
-    }
-  })();
+async function withRows(source: BatchSource): Promise<BatchSource> {
+  const batches = await begun(source);
+  if (batches === null) throw new PolarisError('NO_RESULT', 'the requested points have no rows');
+  return batches;
 }

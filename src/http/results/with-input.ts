@@ -8,7 +8,7 @@ import { type RecordBatch, Schema } from 'apache-arrow';
 import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
 import { originsOf } from '../../base/row-origins.ts';
 import type { Range } from '../../base/types.ts';
-import { batchBytes } from '../../data/arrow/batch-cutter.ts';
+import { batchBytes, sliceRows } from '../../data/arrow/batch-cutter.ts';
 import { joinBatches } from '../../data/arrow/batch-joiner.ts';
 import { batchOf } from '../../data/arrow/column-builder.ts';
 import { takeRows } from '../../data/arrow/row-copies.ts';
@@ -130,9 +130,14 @@ async function* paired(
   if (source !== null && ownRows.length > 0) yield take(source);
 }
 
+/** A slice keeps its whole batch in memory, so a smaller share of the rows is copied. */
+const SLICED_SHARE_MIN = 1 / 8;
+
 /** Most functions return one row for each point, so their batches need no copy. */
 function picked(batch: RecordBatch, rows: readonly number[]): RecordBatch {
-  return rows.length === batch.numRows && rows.every((row, at) => row === at) ? batch : takeRows(batch, rows);
+  const first = rows[0]!;
+  const isSlice = rows.length >= SLICED_SHARE_MIN * batch.numRows && rows.every((row, at) => row === first + at);
+  return isSlice ? sliceRows(batch, first, first + rows.length) : takeRows(batch, rows);
 }
 
 /** Whether the last row is repeated so often that the copies may be too large: it may have all bytes of its batch. */

@@ -203,7 +203,7 @@ export interface TaskBlobs {
   inline?(file: Uint8Array): Promise<Omit<InlineOutput, keyof Range>> | null;
   /** Some bytes as they are stored, with one attempt. @throws PolarisError */
   readBytes(handle: Handle, bytes: Range): Promise<Uint8Array>;
-  /** Rows of blobs of Arrow batches, one part after the other, as one Arrow IPC stream. Waits while no copy can be reached. */
+  /** Rows of blobs of Arrow batches, one part after the other, as one Arrow IPC stream in lent chunks. Waits while no copy can be reached. */
   rows(parts: readonly BlobRows[], signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** The bytes as they are stored. With `lends`, a piece is valid only until the next one is requested. */
   open(handle: Handle): Promise<{ readonly bytes: number; read(lends?: boolean): AsyncIterable<Uint8Array> }>;

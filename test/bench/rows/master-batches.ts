@@ -123,7 +123,7 @@ async function startPeer(dir: string): Promise<Session> {
 export const benchmark: Benchmark = {
   title: '1 GB of batches from Clients to their Master, on three nodes',
   unit: 'MB/s',
-  goal: ['at-least', 0.5],
+  goal: ['at-least', 0.6],
   polaris: { name: 'Polaris', missing: always, open: startPolaris },
   peer: { name: 'two files over TCP', missing: always, open: startPeer },
 };

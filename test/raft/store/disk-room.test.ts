@@ -6,8 +6,8 @@ import { describe, expect, test } from 'vitest';
 import { waitReason } from '../../../src/base/errors.ts';
 import { SILENT } from '../../../src/base/logger.ts';
 import { KIB, MIB } from '../../../src/base/units.ts';
+import { sourceOf } from '../../../src/data/arrow/sources.ts';
 import { openFileBlobs } from '../../../src/data/blobs/files/file-blobs.ts';
-import { eachOf } from '../../../src/data/blobs/small/head.ts';
 import { CopiedSource, spool, writeAll } from '../../../src/data/spool.ts';
 import { openDataDir } from '../../../src/node/data-dir.ts';
 import { refusalOfData, spaceOf, withRoom } from '../../../src/raft/store/disk-room.ts';
@@ -44,9 +44,9 @@ describe('on a small disk', needs('mount'), () => {
     const refused = (await Promise.allSettled(writes)).filter(({ status }) => status === 'rejected');
     expect(refused).toMatchObject(Array(12).fill({ reason: FULL }));
 
-    await expect(blobs.put(eachOf([piece]), { stamp: 1, maxBytes: MIB })).rejects.toMatchObject(FULL);
-    await expect(spool(eachOf([piece]), join(disk, 'body'), MIB)).rejects.toMatchObject(FULL);
-    const copy = await CopiedSource.open(eachOf([piece]), join(disk, 'copy'), MIB);
+    await expect(blobs.put(sourceOf(piece), { stamp: 1, maxBytes: MIB })).rejects.toMatchObject(FULL);
+    await expect(spool(sourceOf(piece), join(disk, 'body'), MIB)).rejects.toMatchObject(FULL);
+    const copy = await CopiedSource.open(sourceOf(piece), join(disk, 'copy'), MIB);
     await expect(copy.again()).rejects.toMatchObject(FULL);
     await copy[Symbol.asyncDispose]();
     expect(() => new SpoolFile(join(disk, 'segment'), new Schema([]))).toThrow(expect.objectContaining(FULL));

@@ -1,6 +1,7 @@
 /**
  * Reads the beginning of a source, to learn whether all of it is small.
  */
+import { resumed, sourceOf } from '../../arrow/sources.ts';
 export interface Head {
   /** All of the source, in one buffer; null when it is longer. */
   readonly content: Uint8Array | null;
@@ -21,20 +22,11 @@ export async function readHead(source: AsyncIterable<Uint8Array>, bytesMax: numb
     const { done, value } = await chunks.next();
     if (done === true) {
       const content = read.length === 1 && read[0] !== undefined ? read[0] : Buffer.concat(read);
-      return { content, whole: eachOf([content]), close };
+      return { content, whole: sourceOf(content), close };
     }
     bytes += value.length;
     // The source may reuse its buffer for the next chunk. The last one may be very large, and is used before that is requested.
     read.push(bytes > bytesMax ? value : Buffer.from(value));
   }
-  return { content: null, whole: joined(read, chunks), close };
-}
-
-export async function* eachOf(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
-  yield* chunks;
-}
-
-async function* joined(read: Uint8Array[], rest: AsyncIterator<Uint8Array>): AsyncGenerator<Uint8Array> {
-  for (let chunk = read.shift(); chunk !== undefined; chunk = read.shift()) yield chunk;
-  for (let next = await rest.next(); next.done !== true; next = await rest.next()) yield next.value;
+  return { content: null, whole: resumed(read, chunks), close };
 }

@@ -9,12 +9,13 @@
 import type { BlobHash } from '../../../base/handle.ts';
 import type { LogIndex } from '../../../base/types.ts';
 import { KIB } from '../../../base/units.ts';
+import { sourceOf } from '../../arrow/sources.ts';
 import type { BlobEntry, BlobPutOptions, BlobStat, BlobStore, ByteRange } from '../store/blob-store.ts';
 import type { ClusterMarks } from '../store/cluster-marks.ts';
 import { checkHash, checkStamp } from '../store/copy-name.ts';
 import { cutsOf, damagedBlob, digestNow, hashOfDigests } from '../store/pieces.ts';
 import { unexpectedContent, usageOf } from '../store/stamped-blob-store.ts';
-import { eachOf, readHead } from './head.ts';
+import { readHead } from './head.ts';
 import type { SmallBlob } from './pack.ts';
 import type { SmallCopies } from './small-copies.ts';
 
@@ -52,7 +53,7 @@ export class SmallBlobStore implements BlobStore {
   /** Stores a blob whose hash the caller has computed, without reading it as a stream. */
   async putSmall({ hash, content }: SmallBlob, stamp: LogIndex): Promise<void> {
     if (await this.#isUsed()) await this.small.put(hash, content, stamp);
-    else await this.#large.put(eachOf([content]), { stamp, maxBytes: content.length, expected: hash });
+    else await this.#large.put(sourceOf(content), { stamp, maxBytes: content.length, expected: hash });
   }
 
   /** As `SmallCopies.contents`. */
@@ -147,7 +148,7 @@ function digestsOf(content: Uint8Array): Uint8Array {
 /** Stores a whole blob of at most SMALL_BLOB_BYTES_MAX. @param blob its hash is that of its content */
 export async function putSmall(store: BlobStore, blob: SmallBlob, stamp: LogIndex): Promise<void> {
   if (store instanceof SmallBlobStore) return store.putSmall(blob, stamp);
-  await store.put(eachOf([blob.content]), { stamp, maxBytes: blob.content.length, expected: blob.hash });
+  await store.put(sourceOf(blob.content), { stamp, maxBytes: blob.content.length, expected: blob.hash });
 }
 
 export function hashOfSmall(content: Uint8Array): BlobHash {

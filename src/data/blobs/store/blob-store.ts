@@ -53,7 +53,7 @@ export interface BlobStore {
   /**
    * Stores the content, which is durable when it resolves. Memory is bounded by a few pieces, however large the blob.
    * An existing copy is replaced, which repairs a damaged one, and the higher stamp is kept. When the source throws,
-   * the error is rethrown and nothing is stored.
+   * the error is rethrown and nothing is stored. The source may lend its chunks.
    *
    * @throws PolarisError BLOB_TOO_LARGE, BLOB_DAMAGED (other content than `expected`) or BLOB_STORE_FULL.
    */

@@ -16,6 +16,7 @@ import type { BlobEntry, BlobPutOptions, BlobStat, BlobStore, ByteRange } from '
 import { type ClusterMarks, markName } from './cluster-marks.ts';
 import { checkHash, checkStamp } from './copy-name.ts';
 import {
+  borrowPieces,
   checkDigests,
   checkPiece,
   cutPieces,
@@ -190,7 +191,8 @@ class MemoryBlobStore implements BlobStore {
     const { maxBytes, expected } = options;
     if (expected !== undefined) checkHash(expected);
     const pieces: Uint8Array[] = [];
-    for await (const piece of cutPieces(source, maxBytes)) pieces.push(piece.slice());
+    using memory = borrowPieces();
+    for await (const piece of cutPieces(source, maxBytes, memory.bytes)) pieces.push(piece.slice());
     return this.#place.install(pieces, options);
   }
 

@@ -19,6 +19,7 @@ import { ContentTag } from '../../../base/content-tag.ts';
 import { PolarisError } from '../../../base/errors.ts';
 import type { BlobHash } from '../../../base/handle.ts';
 import { BLOB_BYTES_MAX, BLOB_PIECE_BYTES } from '../../../base/limits.ts';
+import { BorrowedBuffer } from '../../arrow/buffer-pool.ts';
 import type { ByteRange } from './blob-store.ts';
 
 /** SHA-256. */
@@ -75,16 +76,24 @@ export class DigestList {
   }
 }
 
+/** Borrows the memory for two pieces, of which one is filled while the other is used. */
+export function borrowPieces(): BorrowedBuffer {
+  return new BorrowedBuffer(2 * BLOB_PIECE_BYTES);
+}
+
 /**
- * Splits a stream into pieces of BLOB_PIECE_BYTES; the last one may be shorter. Two buffers take turns, so each piece
- * is valid until the next but one is requested.
+ * Splits a stream into pieces of BLOB_PIECE_BYTES; the last one may be shorter. The two halves of `memory` take turns, so each
+ * piece is valid until the next but one is requested.
  *
  * @throws PolarisError BLOB_TOO_LARGE before it yields anything beyond the limit.
  */
-export async function* cutPieces(source: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<Uint8Array> {
+export async function* cutPieces(
+  source: AsyncIterable<Uint8Array>,
+  maxBytes: number,
+  memory: Uint8Array,
+): AsyncGenerator<Uint8Array> {
   const limit = Math.min(maxBytes, BLOB_BYTES_MAX);
-  const pieceBytes = Math.min(BLOB_PIECE_BYTES, limit);
-  let [piece, other] = [new Uint8Array(pieceBytes), new Uint8Array(pieceBytes)];
+  let [piece, other] = [memory.subarray(0, BLOB_PIECE_BYTES), memory.subarray(BLOB_PIECE_BYTES)];
   let held = 0;
   let bytes = 0;
   for await (const chunk of source) {

@@ -11,7 +11,16 @@ import type { ClusterMarks } from './cluster-marks.ts';
 import { deleteBelow, install, newestOf, removeOlder, restamp } from './copies.ts';
 import { type Copy, checkHash, checkStamp } from './copy-name.ts';
 import { type DigestCache, PieceReader } from './piece-reader.ts';
-import { cutPieces, cutsOf, DigestList, damagedBlob, digestOf, hashOfDigests, pieceCount } from './pieces.ts';
+import {
+  borrowPieces,
+  cutPieces,
+  cutsOf,
+  DigestList,
+  damagedBlob,
+  digestOf,
+  hashOfDigests,
+  pieceCount,
+} from './pieces.ts';
 
 export class StampedBlobStore implements BlobStore {
   readonly #backend: BlobBackend;
@@ -30,7 +39,7 @@ export class StampedBlobStore implements BlobStore {
     if (expected !== undefined) checkHash(expected);
     const upload = await this.#backend.createUpload();
     try {
-      const made = await write(upload, cutPieces(source, Math.min(maxBytes, this.#backend.contentBytesMax)));
+      const made = await write(upload, source, Math.min(maxBytes, this.#backend.contentBytesMax));
       if (expected !== undefined && made.hash !== expected) throw unexpectedContent(expected, made.hash);
       await install(this.#backend, upload, { ...made, stamp });
       return made;
@@ -48,16 +57,16 @@ export class StampedBlobStore implements BlobStore {
   async *read(hash: BlobHash, range?: ByteRange, lends = false): AsyncGenerator<Uint8Array> {
     checkHash(hash);
     const reader = await PieceReader.open(this.#backend, hash, this.#digestCache);
+    using memory = lends ? borrowPieces() : null;
+    const memoryOf = (index: number) => memory?.bytes.subarray((index % 2) * BLOB_PIECE_BYTES);
     let next: Promise<Uint8Array> | null = null;
     try {
       const cuts = cutsOf(reader.bytes, range);
       const last = cuts.at(-1)?.index ?? 0;
-      // They take turns: one is lent to the caller while the next piece is read into the other.
-      const memory = lends && cuts.length > 1 ? [newPiece(), newPiece()] : [];
       for (const { index, from, to } of cuts) {
-        const piece = await (next ?? reader.piece(index, last, memory[index % 2]));
+        const piece = await (next ?? reader.piece(index, last, memoryOf(index)));
         // Read and verified while the caller uses this one.
-        next = index < last ? reader.piece(index + 1, last, memory[(index + 1) % 2]) : null;
+        next = index < last ? reader.piece(index + 1, last, memoryOf(index + 1)) : null;
         next?.catch(() => {});
         yield piece.subarray(from, to);
       }
@@ -138,15 +147,13 @@ export class StampedBlobStore implements BlobStore {
   }
 }
 
-function newPiece(): Uint8Array {
-  return new Uint8Array(BLOB_PIECE_BYTES);
-}
-
 /** Hashes each piece while it is being written, and meanwhile takes the next one from the source. */
 async function write(
   upload: BlobUpload,
-  pieces: AsyncIterable<Uint8Array>,
+  source: AsyncIterable<Uint8Array>,
+  maxBytes: number,
 ): Promise<{ hash: BlobHash; bytes: number }> {
+  using memory = borrowPieces();
   const list = new DigestList();
   let bytes = 0;
   const store = async (piece: Uint8Array): Promise<void> => {
@@ -156,7 +163,7 @@ async function write(
   };
   let storing = Promise.resolve();
   try {
-    for await (const piece of pieces) {
+    for await (const piece of cutPieces(source, maxBytes, memory.bytes)) {
       await storing;
       storing = store(piece);
       storing.catch(() => {});

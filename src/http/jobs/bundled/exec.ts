@@ -4,9 +4,9 @@
 
 import { PolarisError } from '../../../base/errors.ts';
 import { SINCE } from '../../../base/protocol.ts';
+import { arrowFileOf } from '../../../data/blobs/stored-table.ts';
 import { columnOf, placeholdersIn } from '../../../protocol/api/program-placeholders.ts';
 import { bashSyntaxOf } from '../../../worker/jobhost/process/program-shell.ts';
-import { arrowFileOf } from '../../query/query-tables.ts';
 import type { JsonObject } from '../../request/request-schema.ts';
 import { type Feature, hasSecret, newFields, type Rules } from './rules.ts';
 

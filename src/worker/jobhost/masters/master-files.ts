@@ -9,15 +9,15 @@ import { inspect } from 'node:util';
 import type { RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../../base/errors.ts';
 import { BATCH_ROWS, BLOB_BYTES_MAX, MASTER_STATE_BYTES_MAX } from '../../../base/limits.ts';
-import { type ArrowFile, readArrowFile, writeArrowFile } from '../../../data/arrow/arrow-file.ts';
+import { type ArrowFile, readArrowBytes, readArrowHandle, writeArrowFile } from '../../../data/arrow/arrow-file.ts';
 import { cutBatch, sliceRows } from '../../../data/arrow/batch-cutter.ts';
 import { emptyBatch } from '../../../data/arrow/column-builder.ts';
 import { nullableIn, plainBatch } from '../../../data/arrow/plain-columns.ts';
-import { type BatchSource, sourceOf } from '../../../data/arrow/sources.ts';
+import { begun } from '../../../data/arrow/sources.ts';
 import { plainSchema } from '../../../data/arrow/table-schema.ts';
 import { isPlainRows, PlainRows } from '../../../data/rows/plain-rows.ts';
 import { typedBatch } from '../../../data/rows/shown-columns.ts';
-import { rangeReader, writeAll } from '../../../data/spool.ts';
+import { writeAll } from '../../../data/spool.ts';
 import type { Batches, CollectedTask, CollectingJob, Master } from '../../../jobtype/master.ts';
 import { batchesIn } from '../thread/plain-batches.ts';
 import { resultBatches, stateBatches } from './master-rows.ts';
@@ -51,7 +51,7 @@ export async function collectOutput(
     }
   };
   if (typeof output === 'string') await withFile(output, collect);
-  else await collect(await readArrowFile((start, end) => sourceOf(output.subarray(start, end)), output.length));
+  else await collect(await readArrowBytes(output));
 }
 
 /** Calls `state` and returns whether there is one. @throws PolarisError BLOB_TOO_LARGE, BAD_SCHEMA */
@@ -77,13 +77,8 @@ export async function writeRows(path: string, rows: Batches, progressed: Progres
 }
 
 async function withFile(path: string, use: (file: ArrowFile) => Promise<void>): Promise<void> {
-  const handle = await open(path, 'r');
-  try {
-    const { size } = await handle.stat();
-    await use(await readArrowFile(rangeReader(handle), size));
-  } finally {
-    await handle.close();
-  }
+  await using handle = await open(path, 'r');
+  await use(await readArrowHandle(handle));
 }
 
 /** Writes a new file and returns whether there was any batch. The node validates the file before it stores it. */
@@ -93,7 +88,7 @@ async function write(
   bytesMax: number,
   progressed: Progressed,
 ): Promise<boolean> {
-  const batches = await nonEmpty(source);
+  const batches = await begun(source);
   if (batches === null) return false;
   const handle = await open(path, 'wx', 0o600);
   try {
@@ -108,18 +103,6 @@ async function write(
   } finally {
     await handle.close();
   }
-}
-
-/** The same batches; null when there are none, because then the schema is unknown. */
-async function nonEmpty(source: AsyncIterable<RecordBatch>): Promise<BatchSource | null> {
-  const batches = source[Symbol.asyncIterator]();
-  const first = await batches.next();
-  if (first.done === true) return null;
-  async function* all(): BatchSource {
-    yield (first as IteratorYieldResult<RecordBatch>).value;
-    yield* { [Symbol.asyncIterator]: () => batches };
-  }
-  return all();
 }
 
 /**

@@ -24,12 +24,13 @@ interface Reader {
   /** The bytes for the files; null before the first one. */
   unwritten: AsyncIterator<Uint8Array> | null;
   piece: number;
-  isBusy: boolean;
+  /** This settles when the requested piece is written. It is null between requests. */
+  writing: Promise<unknown> | null;
 }
 
 export interface TaskInputsOptions {
   readonly spool: string;
-  /** Opens an Arrow stream. */
+  /** Opens an Arrow stream, which may lend its chunks. */
   readonly open: (source: InputSource) => AsyncIterable<Uint8Array>;
   readonly answer: (answer: DataAnswer) => void;
 }
@@ -48,10 +49,11 @@ export class TaskInputs {
     try {
       const reader = this.#readers.get(number) ?? this.#begin(number, source);
       // A second request before the answer is ignored.
-      if (reader.isBusy) return;
-      reader.isBusy = true;
-      const piece = await this.#nextPiece(number, reader);
-      reader.isBusy = false;
+      if (reader.writing !== null) return;
+      const writing = this.#nextPiece(number, reader);
+      reader.writing = writing;
+      const piece = await writing;
+      reader.writing = null;
       if (!this.#isClosed) this.#options.answer({ kind: 'piece', reader: number, piece: reader.piece, ...piece });
     } catch (thrown) {
       const code = thrown instanceof PolarisError ? thrown.code : 'BLOB_STORE_FAILED';
@@ -64,6 +66,8 @@ export class TaskInputs {
     const reader = this.#readers.get(number);
     if (reader === undefined) return;
     this.#readers.delete(number);
+    // The end of the source returns the memory that is being written.
+    await reader.writing?.catch(() => {});
     await reader.source.return?.().catch(() => {});
     // The last piece may not have been read.
     if (reader.unwritten !== null) await rm(pieceFile(this.#options.spool, number, reader.piece), { force: true });
@@ -83,7 +87,7 @@ export class TaskInputs {
       );
     }
     const bytes = this.#options.open(source)[Symbol.asyncIterator]();
-    const reader = { source: bytes, unwritten: null, piece: 0, isBusy: false };
+    const reader = { source: bytes, unwritten: null, piece: 0, writing: null };
     this.#readers.set(number, reader);
     return reader;
   }

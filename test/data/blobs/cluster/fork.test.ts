@@ -1,9 +1,9 @@
 /** A source that is stored and sent at the same time. */
 import { expect, test } from 'vitest';
-import { Branch, FORK_BYTES_MAX, forked } from '../../../../src/data/blobs/fork.ts';
+import { Branch, forked } from '../../../../src/data/blobs/fork.ts';
 import { chunksOf, content, gather } from '../store/content.ts';
 
-const BLOB = content(6, 3 * FORK_BYTES_MAX);
+const BLOB = content(6, 12 * 2 ** 20);
 
 test('every reader gets all bytes, at its own pace', async () => {
   const branches = [new Branch(), new Branch()];
@@ -25,7 +25,7 @@ test('the source waits for a slow reader, and not for one that left', async () =
     for await (const chunk of forked(chunksOf(BLOB), [branch])) taken += chunk.length;
   })();
   for (let turn = 0; turn < 200; turn++) await new Promise((resolve) => setImmediate(resolve));
-  expect(taken).toBeLessThanOrEqual(FORK_BYTES_MAX);
+  expect(taken).toBe(0);
   branch.leave();
   await reading;
   expect(taken).toBe(BLOB.length);

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { BlobHash } from '../../../../src/base/handle.ts';
 import { SILENT } from '../../../../src/base/logger.ts';
 import { GIB, MIB } from '../../../../src/base/units.ts';
-import { eachOf } from '../../../../src/data/blobs/small/head.ts';
+import { sourceOf } from '../../../../src/data/arrow/sources.ts';
 import { SpaceReclaimer } from '../../../../src/data/blobs/space-reclaimer.ts';
 import { DataCluster } from './cluster.ts';
 
@@ -25,7 +25,7 @@ function reclaimerOf(at: number): SpaceReclaimer {
 }
 
 async function store(text: string, name: string | null = null): Promise<BlobHash> {
-  const { hash, bytes, stamp } = await cluster.node(0).blobStore.store(eachOf([Buffer.from(text)]), MIB);
+  const { hash, bytes, stamp } = await cluster.node(0).blobStore.store(sourceOf(Buffer.from(text)), MIB);
   if (name === null) return hash;
   const handle = { hash, bytes, rows: 1, schema: '0123456789abcdef' };
   const dataset = { name, handle, stamp, expected: null, ttlMs: null, pinned: false };
