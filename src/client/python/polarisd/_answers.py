@@ -6,13 +6,17 @@ Invariants: the nth value is the answer or the failure of the nth row; an iterat
 from __future__ import annotations
 
 import base64
+import functools
 import json
 import re
 import time
+from bisect import bisect_left
 from contextlib import suppress
 from typing import Any, Iterator, Mapping, Sequence
 
-from ._item_arrow import Row, read_answers
+from ._arrow.reader import Unsupported
+from ._buffers import ReadBuffer
+from ._item_arrow import answer_batches
 from ._item_text import decode, unpack
 from .errors import PolarisError, RowFailed
 from .tables import ARROW, LINES
@@ -33,6 +37,7 @@ _TRACE_HEAD = re.compile(r"points? (\d+)(?::(\d+))?: (.*)")
 def pages(nodes: Nodes, id: str, items: Sequence[str], return_exceptions: bool, *, is_stuck: bool = False) -> Iterator[list[Any]]:
     """A page is empty while the job makes no progress. @param is_stuck the first request does not wait. @raises RowFailed, PolarisError"""
     failures = _Failures(nodes, id, items)
+    buffer = ReadBuffer()
     index = stuck = 0
     while index < len(items):
         if (failure := failures.known(index)) is not None:
@@ -42,15 +47,11 @@ def pages(nodes: Nodes, id: str, items: Sequence[str], return_exceptions: bool, 
             yield [failure]
             continue
         query = {"from": index or None, "rest": is_stuck or stuck > 0 or None}
-        rows: list[Row] = []
         is_stuck = False
-        # A page passes over failed points, and may begin with rows that are known.
-        for row in _page(nodes, id, query):
-            if row[0] == index:
-                index += 1
-                rows.append(row)
-        yield _values(rows)
-        if rows:
+        values = _page(nodes, id, query, index, buffer)
+        index += len(values)
+        yield values
+        if values:
             stuck = 0
             continue
         job = nodes.call("GET", f"/v1/jobs/{id}", patient=True).json()
@@ -70,22 +71,28 @@ def pages(nodes: Nodes, id: str, items: Sequence[str], return_exceptions: bool, 
         time.sleep(LOOK_SECONDS)
 
 
-def _values(rows: Sequence[Row]) -> list[Any]:
-    """Texts without buffers are decoded in one call, which is several times faster for short ones."""
-    _, texts, buffers = zip(*rows) if rows else ((), (), ())
-    if any(buffers):
-        return list(map(decode, map(bytes.decode, texts), buffers))
-    return list(from_json(f"[{b','.join(texts).decode()}]"))
+def _page(nodes: Nodes, id: str, query: Mapping[str, Any], index: int, buffer: ReadBuffer) -> list[Any]:
+    """Returns the answers of consecutive rows from `index` on."""
+    fetch = functools.partial(nodes.call, "GET", f"/v1/jobs/{id}/result/page", query=query, timeout=SILENCE_SECONDS, long=True, patient=True)
+    with suppress(Unsupported):
+        return fetch(headers={"Accept": ARROW}, parse=lambda response: _values(answer_batches(response, buffer), index)).body
+    rows = map(json.loads, fetch(headers={"Accept": LINES}).body.splitlines())
+    return _values(([[row["point"]], [row["answer"]], [base64.b64decode(row.get("buffers") or "")]] for row in rows), index)
 
 
-def _page(nodes: Nodes, id: str, query: Mapping[str, Any]) -> list[Row]:
-    def fetch(kind: str) -> bytes:
-        return nodes.call("GET", f"/v1/jobs/{id}/result/page", query=query, headers={"Accept": kind}, timeout=SILENCE_SECONDS, long=True, patient=True).body
-
-    rows = read_answers(fetch(ARROW))
-    if rows is not None:
-        return rows
-    return [(row["point"], row["answer"].encode(), base64.b64decode(row.get("buffers") or "")) for row in map(json.loads, fetch(LINES).splitlines())]
+def _values(batches: Iterator[list[list[Any]]], index: int) -> list[Any]:
+    values: list[Any] = []
+    for points, texts, buffers in batches:
+        # A page passes over failed points, and may begin with rows that are known.
+        start = end = bisect_left(points, index)
+        while end < len(points) and points[end] == index:
+            end, index = end + 1, index + 1
+        if any(buffers):
+            values += map(decode, texts[start:end], buffers[start:end])
+        else:
+            # One call for all texts is several times faster if they are short.
+            values += from_json(f"[{','.join(texts[start:end])}]")
+    return values
 
 
 def is_stalled(job: Mapping[str, Any]) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import struct
 from operator import countOf
-from typing import Any, Union
+from typing import Any, Callable, Union
 
 Bytes = Union[bytes, memoryview]
 
@@ -19,6 +19,8 @@ TEXT_MIN = 4096
 """No path is this long, so the search for the files that a row names needs only its JSON."""
 ROW_VALUES_BYTES_MAX = 256 * 2**20
 """A row or an answer is in the memory of several processes, and must fit into one record batch."""
+REUSED_BYTES_MAX = 64 * 2**20
+"""A `ReadBuffer` keeps at most this much memory."""
 
 _FORMATS = {"float32": "f", "float64": "d", "int8": "b", "int16": "h", "int32": "i", "int64": "q", "uint8": "B", "uint16": "H", "uint32": "I", "uint64": "Q"}
 
@@ -26,23 +28,28 @@ _FORMATS = {"float32": "f", "float64": "d", "int8": "b", "int16": "h", "int32": 
 class Buffers:
     """The raw bytes of one value or message. They are not joined, which would copy them."""
 
-    __slots__ = ("parts", "size")
+    __slots__ = ("_parts", "size")
 
     def __init__(self) -> None:
-        self.parts: list[bytes] = []
+        self._parts: list[Bytes | str] = []
+        """A text in ASCII is kept as it is: it cannot change, and its size is known without a copy."""
         self.size = 0
 
-    def add(self, kind: str, *parts: bytes) -> dict[str, Any]:
-        """Returns the reference. @param kind as in `referenced`"""
+    @property
+    def parts(self) -> list[Bytes]:
+        return [part.encode() if isinstance(part, str) else part for part in self._parts]
+
+    def add(self, kind: str, *parts: Bytes | str) -> dict[str, Any]:
+        """Returns the reference. The parts must not change afterwards. @param kind as in `referenced`"""
         start = self.size
-        self.parts += parts
+        self._parts += parts
         self.size += sum(map(len, parts))
         return {"$bytes": {kind: [start, self.size]}}
 
     def add_text(self, text: str) -> str | dict[str, Any]:
         """Returns the text itself if it is short, or has a lone surrogate, which only JSON can hold."""
         try:
-            return text if len(text) < TEXT_MIN else self.add("text", text.encode())
+            return text if len(text) < TEXT_MIN else self.add("text", text if text.isascii() else text.encode())
         except UnicodeEncodeError:
             return text
 
@@ -56,7 +63,24 @@ class Buffers:
     def truncate(self, size: int) -> None:
         """Removes what was added since it had this size."""
         while self.size > size:
-            self.size -= len(self.parts.pop())
+            self.size -= len(self._parts.pop())
+
+
+class ReadBuffer:
+    """Memory that one read after the other fills, since fresh memory costs several times as much as a copy."""
+
+    def __init__(self) -> None:
+        self._memory = bytearray()
+
+    def read(self, read_into: Callable[[memoryview], int], size: int) -> memoryview:
+        """Returns fewer bytes if the source ends. A read-only view is valid until the next read, and a writable one belongs to the caller."""
+        if size > REUSED_BYTES_MAX:
+            view = memoryview(bytearray(size))
+            return view[: read_into(view)]
+        if size > len(self._memory):
+            self._memory = bytearray(size)
+        view = memoryview(self._memory)[:size]
+        return view[: read_into(view)].toreadonly()
 
 
 def referenced(reference: dict[str, list[int]], buffers: Bytes) -> Any:

@@ -11,10 +11,11 @@ import io
 import json
 import math
 import re
-import struct
 import warnings
 from typing import Any, Callable, Iterable, Iterator, Mapping, NamedTuple
 
+from ._arrow.reader import read_schema, reader_of
+from ._arrow.schema import DURATION, FLOAT, INT, MAP, STRUCT, Field
 from .errors import PolarisError
 from .frames import arrow_of_pandas
 from .transport import SILENCE_SECONDS, Answer, Nodes, _read_whole
@@ -24,8 +25,6 @@ from .values import Unstorable, arrow_of_polars, classes_of, fields_of, has, lea
 ARROW = "application/vnd.apache.arrow.stream"
 LINES = "application/x-ndjson"
 
-_INT, _FLOAT, _STRUCT, _MAP, _DURATION = 2, 3, 13, 17, 18
-"""Of the union `Type` in the Arrow format (Schema.fbs)."""
 _NUMBER_TEXT = re.compile(r"-?\d{16,20}|NaN|-?Infinity")
 _QUOTED_NUMBER = re.compile(f'"(?:{_NUMBER_TEXT.pattern})"'.encode())
 _INTEGER = re.compile(rb"[:,\[]-?\d+[,\]}]")
@@ -207,20 +206,20 @@ def _signed_zero(text: str) -> float:
 
 
 def _has_floats(column: ColumnType) -> bool:
-    return column.kind == _FLOAT or any(map(_has_floats, column.children.values()))
+    return column.kind == FLOAT or any(map(_has_floats, column.children.values()))
 
 
 def _typed(value: Any, column: ColumnType) -> Any:
-    if isinstance(value, str) and column.kind in (_INT, _FLOAT, _DURATION) and _NUMBER_TEXT.fullmatch(value):
+    if isinstance(value, str) and column.kind in (INT, FLOAT, DURATION) and _NUMBER_TEXT.fullmatch(value):
         return int(value) if value[-1].isdigit() else float(value)
-    if type(value) is int and column.kind == _FLOAT:
+    if type(value) is int and column.kind == FLOAT:
         return float(value)
     if isinstance(value, dict):
         return {name: _typed(item, column.children.get(name, _UNKNOWN)) for name, item in value.items()}
     if isinstance(value, list):
         element = next(iter(column.children.values()), _UNKNOWN)
-        if column.kind == _MAP:
-            element = ColumnType(_STRUCT, dict(zip(("key", "value"), element.children.values())))
+        if column.kind == MAP:
+            element = ColumnType(STRUCT, dict(zip(("key", "value"), element.children.values())))
         return [_typed(item, element) for item in value]
     return value
 
@@ -286,31 +285,12 @@ def decode_arrow(stream: bytes) -> Any:
 
 
 def column_types(stream: bytes) -> dict[str, ColumnType]:
-    """Types of the columns by the schema, the first message of an Arrow stream: a FlatBuffer after 8 bytes."""
-    buffer = memoryview(stream)[8:]
+    """Returns the types of the columns by the schema, the first message of an Arrow stream."""
+    return _types_of(read_schema(reader_of(stream)))
 
-    def number(place: int, form: str = "<I") -> int:
-        return int(struct.unpack_from(form, buffer, place)[0])
 
-    def field(table: int, at: int) -> int | None:
-        vtable = table - number(table, "<i")
-        offset = number(vtable + 4 + 2 * at, "<H") if 4 + 2 * at < number(vtable, "<H") else 0
-        return table + offset if offset else None
-
-    def target(place: int | None) -> int:
-        assert place is not None, "a schema has all of these"
-        return place + number(place)
-
-    def columns(vector: int | None) -> dict[str, ColumnType]:
-        types: dict[str, ColumnType] = {}
-        for at in range(0 if vector is None else number(target(vector))):
-            column = target(target(vector) + 4 + 4 * at)
-            name, kind = field(column, 0), field(column, 2)
-            text = b"" if name is None else buffer[target(name) + 4 :][: number(target(name))]
-            types[bytes(text).decode()] = ColumnType(0 if kind is None else buffer[kind], columns(field(column, 5)))
-        return types
-
-    return columns(field(target(field(target(0), 2)), 1))
+def _types_of(fields: Iterable[Field]) -> dict[str, ColumnType]:
+    return {field.name: ColumnType(field.kind, _types_of(field.children)) for field in fields}
 
 
 def fetch_types(nodes: Nodes, path: str, query: Mapping[str, Any]) -> dict[str, ColumnType]:
@@ -327,5 +307,5 @@ def _types_in(answer: Answer) -> dict[str, ColumnType]:
         with answer.response as response:
             prefix = response.read(8)
             return column_types(prefix + response.read(int.from_bytes(prefix[4:], "little")))
-    except (http.client.HTTPException, OSError, struct.error) as error:
+    except (http.client.HTTPException, OSError, ValueError) as error:
         raise PolarisError("TRANSFER_BROKEN", f"the answer broke off: {error!r}", retryable=True) from error

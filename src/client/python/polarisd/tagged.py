@@ -16,10 +16,11 @@ import math
 from collections.abc import Mapping
 from typing import Any, Callable
 
-from ._buffers import BYTES_MIN, Buffers, Bytes, referenced
+from ._buffers import BYTES_MIN, REUSED_BYTES_MAX, Buffers, Bytes, referenced
 from .values import Digits, Moment, Unstorable, _has_vectors, _is_array, _is_series, _stored_array, _Vector, classes_of, fields_of, plain
 
 SAFE_INTEGER = 2**53 - 1
+_HUGE_PAGES_BYTES = 4 << 20
 _PARAMS = "$params"
 _AS_THEY_ARE = frozenset({type(None), str, bool})
 _TEXTS = {"builtins.complex": "$complex", "fractions.Fraction": "$fraction", "uuid.UUID": "$uuid", "pathlib.Path": "$path"}
@@ -40,7 +41,7 @@ class _Tagged:
 class _Cells:
     """The bytes of an array. The reader copies them into its own array, so it needs only a view."""
 
-    def __init__(self, data: bytes) -> None:
+    def __init__(self, data: Bytes) -> None:
         self.data = data
 
 
@@ -194,8 +195,14 @@ def _tag_numpy(value: Any) -> _Tagged | None:
         return None
     from numpy.lib.format import dtype_to_descr
 
-    content = list(value.flat) if value.dtype.hasobject else _Cells(value.tobytes())
+    content = list(value.flat) if value.dtype.hasobject else _Cells(_copied_bytes(value))
     return _Tagged("$ndarray", [dtype_to_descr(value.dtype), list(value.shape), content])
+
+
+def _copied_bytes(array: Any) -> Bytes:
+    """numpy asks for huge pages for a large array, which halves the time of the copy. It would not copy the padding between fields."""
+    is_large = array.nbytes >= _HUGE_PAGES_BYTES and array.dtype.kind != "V"
+    return array.flatten().view("uint8").data if is_large else array.tobytes()
 
 
 def _ndarray(parts: list[Any]) -> Any:
@@ -205,7 +212,9 @@ def _ndarray(parts: list[Any]) -> Any:
     dtype, shape, content = parts
     if type(content) is not list:
         # `frombuffer` refuses a dtype with objects, whose bytes would be addresses.
-        return numpy.frombuffer(content, descr_to_dtype(dtype)).reshape(shape).copy()
+        array = numpy.frombuffer(content, descr_to_dtype(dtype)).reshape(shape)
+        # A `ReadBuffer` has given up writable memory. A short array must not keep all of that alive.
+        return array if array.flags.behaved and array.nbytes > REUSED_BYTES_MAX else array.copy()
     array = numpy.empty(len(content), object)
     for at, item in enumerate(content):
         array[at] = item

@@ -22,6 +22,7 @@ from .errors import PolarisError, problem_error
 from .process_local import ProcessLocal
 
 T = TypeVar("T")
+_Parse = Callable[[http.client.HTTPResponse], Any]
 
 TIMEOUT = 15.0
 """Seconds for a call with all its attempts."""
@@ -49,7 +50,7 @@ class Answer:
     def __init__(
         self,
         response: http.client.HTTPResponse,
-        body: bytes,
+        body: Any,
         refusal: Callable[[], Optional[PolarisError]] = lambda: None,
     ) -> None:
         self.response = response
@@ -129,15 +130,17 @@ class Nodes:
         long: bool = False,
         stream: Optional[float] = None,
         patient: bool = False,
+        parse: Optional[_Parse] = None,
     ) -> Answer:
         """Sends a request until a node answers it.
 
         `stream`: the body is read as it comes, and may be silent for so many seconds.
         `long`: one attempt may use all of the time. `patient`: the whole cluster may be restarting.
+        `parse`: reads a good response as it comes, once per attempt. Its result is the body of the answer.
         """
         target, data, sent = self._request(path, body, query, headers)
         return self.retry(
-            lambda node, seconds: self._send(node, method, target, data, sent, seconds, stream),
+            lambda node, seconds: self._send(node, method, target, data, sent, seconds, stream, parse),
             timeout=timeout,
             long=long,
             patient=patient,
@@ -226,6 +229,7 @@ class Nodes:
         headers: Mapping[str, str],
         timeout: float,
         stream: Optional[float],
+        parse: Optional[_Parse] = None,
     ) -> Answer:
         if data is not None and not isinstance(data, bytes):
             data.seek(0)
@@ -242,13 +246,14 @@ class Nodes:
             response = connection.getresponse()
             # No node redirects.
             is_good = 200 <= response.status < 300
+            parsed = parse(response) if parse and is_good else None
             body = b"" if stream is not None and is_good else response.read()
         except (http.client.HTTPException, OSError) as error:
             connection.close()
             # The node may have closed a connection that was idle.
             if kept is not None and not isinstance(error, socket.timeout):
                 try:
-                    return self._send(node, method, target, data, headers, timeout, stream)
+                    return self._send(node, method, target, data, headers, timeout, stream, parse)
                 except PolarisError as second:
                     second.unsure = True
                     raise
@@ -268,7 +273,7 @@ class Nodes:
             connection.close()
         else:
             connections[node] = connection
-        return Answer(response, body)
+        return Answer(response, parsed if parse else body)
 
     def _refusal(self, node: urllib.parse.SplitResult) -> Optional[PolarisError]:
         """A node cuts off the answers to a token that is revoked or expires, and cannot give the reason in them."""

@@ -12,6 +12,7 @@ from typing import Any, Dict, Mapping, Optional
 from urllib.parse import quote
 
 from .. import tables
+from .._arrow.schema import BOOL, FLOAT, INT, UTF8
 from ..errors import NonRetryable
 
 Kinds = Dict[str, Optional[str]]
@@ -121,8 +122,7 @@ def fix(kinds: Kinds) -> Kinds:
 
 def of_schema(stream: bytes) -> Kinds:
     """The columns of an Arrow stream. One of text may have had only None, and numbers must not become text for that reason."""
-    # Of the union `Type` in the Arrow format (Schema.fbs).
-    types = {2: "int64", 3: "float64", 5: None, 6: "bool"}
+    types = {INT: "int64", FLOAT: "float64", UTF8: None, BOOL: "bool"}
     return {name: types.get(column.kind, OTHER) for name, column in tables.column_types(stream).items()}
 
 
