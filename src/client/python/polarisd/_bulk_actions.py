@@ -6,12 +6,10 @@ Invariant: jobs are named by ids or by at least one label. Nothing selects all j
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING, Any, Callable, Mapping, Sequence
+from typing import Any, Callable, Mapping, Sequence
 
+from ._job_client import JobClient
 from .errors import PolarisError
-
-if TYPE_CHECKING:
-    from .client import PolarisClient
 
 OF_ONE_JOB = ("JOB_NOT_FOUND", "AMBIGUOUS_ID", "WRONG_STATE", "TOO_MANY_JOBS", "QUOTA_EXCEEDED", "ROWS_DROPPED")
 """These errors concern one job. Any other would recur for each job, perhaps after a long wait."""
@@ -25,7 +23,7 @@ STATES = {
 """Labels select only the jobs that the action can change."""
 
 
-def act_on_each(client: PolarisClient, action: str, ids: Sequence[str] | None, labels: Mapping[str, str] | None, uncertain: bool) -> list[dict[str, Any]]:
+def act_on_each(client: JobClient, action: str, ids: Sequence[str] | None, labels: Mapping[str, str] | None, uncertain: bool) -> list[dict[str, Any]]:
     if action not in STATES:
         raise PolarisError("BAD_REQUEST", f"action must be one of {', '.join(STATES)}, not {action!r}")
     if (ids is None) == (not labels):
@@ -44,7 +42,7 @@ def act_on_each(client: PolarisClient, action: str, ids: Sequence[str] | None, l
     return [_result(methods[action], id) for id in selected]
 
 
-def _labelled(client: PolarisClient, action: str, labels: Mapping[str, str], uncertain: bool) -> list[str]:
+def _labelled(client: JobClient, action: str, labels: Mapping[str, str], uncertain: bool) -> list[str]:
     jobs = client.list(limit=sys.maxsize, labels=labels)
     if not jobs:
         raise PolarisError("NOT_FOUND", f"no job has the label {' and '.join(f'{key}={value}' for key, value in labels.items())}")

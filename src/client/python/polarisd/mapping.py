@@ -9,11 +9,12 @@ or submits the job.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, Callable, Iterable, Iterator, Mapping, Sequence
 
 from . import _answers
 from ._buffers import ROW_VALUES_BYTES_MAX
 from ._item_text import Packed, pack
+from ._job_client import JobClient
 from ._rerun import backend as _backend
 from ._rerun import call as _call
 from ._rerun import driver as _driver
@@ -26,9 +27,6 @@ from .errors import RowFailed
 from .tagged import _exact_argument, only_scalars, pack_params
 from .transport import Nodes
 from .values import Unstorable, rows_of
-
-if TYPE_CHECKING:
-    from .client import PolarisClient
 
 # Programs may import these names, which were released in this module.
 LABEL, CALL_LABEL, MAP_IDS_MAX = _call.ROWS_LABEL, _call.CALL_LABEL, _call.MAP_IDS_MAX
@@ -70,7 +68,7 @@ def _fields(
 
 
 def start(
-    client: PolarisClient,
+    client: JobClient,
     nodes: Nodes,
     archive: Archive,
     items: Sequence[str],

@@ -89,6 +89,7 @@ class Cluster(Backend):
     front_end = "map"
     owns_jobs = True
     call: ScriptCall
+    client: PolarisClient
     failure: PolarisError | None = None
     """This is set once no machine of `on` can work."""
     found: Mapping[str, Any] | None = None

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING, Any, Mapping, Sequence
+from typing import Any, Mapping, Sequence
 
+from .._job_client import JobClient
 from ..code._fingerprint import LABEL_DIGITS
 from ..errors import PolarisError
 from . import decision_text
 from .call import CALL_LABEL, Call, derived_id
 from .facts import Change, Decision, Facts
-
-if TYPE_CHECKING:
-    from ..client import PolarisClient
 
 CALLS_SEEN = 20
 """This many jobs of a call are listed. Only the latest one counts, and those that are running at the same time."""
@@ -26,7 +24,7 @@ class Backend:
     packs_values = False
     """Whether a new job stores long values as raw bytes. Other programs may read the results of a cluster's jobs, and expect JSON."""
 
-    def __init__(self, call: Call, client: PolarisClient) -> None:
+    def __init__(self, call: Call, client: JobClient) -> None:
         self.call, self.client = call, client
 
     def jobs_of(self, label: str, key: str) -> Sequence[Mapping[str, Any]]:
@@ -55,7 +53,7 @@ class Backend:
                 raise
             return False
 
-    def client_of(self, id: str) -> PolarisClient:
+    def client_of(self, id: str) -> JobClient:
         """Returns the client that has the job. From then on, `client` can compare and reuse its rows."""
         return self.client
 

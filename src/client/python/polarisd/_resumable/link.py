@@ -13,20 +13,28 @@ import select
 import struct
 import threading
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 from .. import _ending
 from .._node_process import NodeProcess
 from .stop_signals import StopSignals
-
-if TYPE_CHECKING:
-    from .recorder import Recorder
 
 TICK_SECONDS = 0.05
 """Outcomes wait at most this long for their report."""
 PIPE_BYTES = 1 << 20
 """The pipe takes the answers of the second in which the node starts Raft and reads little."""
 _PREFIX = struct.Struct("=II")
+
+
+class OpenCall(Protocol):
+    """This is the part of a `Recorder` that the link and the other calls use."""
+
+    is_stopped: bool
+
+    def report(self, at_once: bool = ...) -> None: ...
+    def receive(self, message: dict[str, Any], body: bytearray) -> None: ...
+    def close(self) -> None: ...
+    def wait_closed(self) -> object: ...
 
 
 class Link:
@@ -37,7 +45,7 @@ class Link:
             import fcntl  # Windows lacks it, and `from polarisd import *` must work there.
 
             fcntl.fcntl(self._process.stdin, fcntl.F_SETPIPE_SZ, PIPE_BYTES)
-        self.calls: dict[int, Recorder] = {}
+        self.calls: dict[int, OpenCall] = {}
         self.signals = StopSignals()
         self.numbers = itertools.count()
         self.choice: str | None = None

@@ -14,7 +14,7 @@ _PARTS_PER_WRITE = 1024
 """This is IOV_MAX of Linux and macOS."""
 
 
-def frame_of(header: str, buffers: Sequence[bytes] = ()) -> list[bytes]:
+def frame_of(header: str, buffers: Sequence[Bytes] = ()) -> list[Bytes]:
     parts, checksum = [header.encode(), *buffers], 0
     for part in parts:
         checksum = zlib.crc32(part, checksum)
@@ -22,7 +22,7 @@ def frame_of(header: str, buffers: Sequence[bytes] = ()) -> list[bytes]:
     return [_PREFIX.pack(*fields, zlib.crc32(_FIELDS.pack(*fields))), *parts]
 
 
-def write_all(descriptor: int, parts: Sequence[bytes]) -> None:
+def write_all(descriptor: int, parts: Sequence[Bytes]) -> None:
     for at in range(0, len(parts), _PARTS_PER_WRITE):
         rest: list[Bytes] = list(parts[at : at + _PARTS_PER_WRITE])
         # A signal may end a write early.

@@ -11,6 +11,7 @@ import threading
 from contextlib import suppress
 from typing import Any, Callable, Iterator, Sequence
 
+from .._buffers import Bytes
 from ..tagged import from_json, to_json
 from ._pipe import frame_of, read_frame, write_all
 
@@ -50,7 +51,7 @@ class Channel:
                 else:
                     yield message
 
-    def send(self, message: dict[str, Any], buffers: Sequence[bytes] = ()) -> None:
+    def send(self, message: dict[str, Any], buffers: Sequence[Bytes] = ()) -> None:
         frame = frame_of(to_json(message), buffers)
         with self._lock:
             write_all(DESCRIPTOR, frame_of('{"type":"signalled"}') + frame if self.is_signalled else frame)

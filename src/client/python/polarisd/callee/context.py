@@ -8,6 +8,7 @@ import threading
 import warnings
 from typing import TYPE_CHECKING, Any, Mapping
 
+from .._buffers import Buffers
 from ..errors import NonRetryable
 from ..spending import Taken, Taker, Units, new_turn, stop_error
 from .channel import Channel
@@ -67,9 +68,9 @@ class Context(Taker):
         warnings.warn(f"the function formats {_TEXT} as text: {_MISTAKE}", stacklevel=2)
         return format(repr(self), spec)
 
-    def _refuse_in(self, *answer: object) -> None:
-        """@param answer in the form in which it is sent, with its buffers. @raises NonRetryable"""
-        if self._was_text and _TEXT[1:-1].lower() in repr(answer).lower():
+    def _refuse_in(self, answer: object, buffers: Buffers) -> None:
+        """@param answer in the form in which it is sent. @raises NonRetryable"""
+        if self._was_text and _TEXT[1:-1].lower() in repr([answer, *map(bytes, buffers.parts)]).lower():
             raise NonRetryable(f"the answer of the function has {_TEXT} as text: {_MISTAKE}")
 
     @property

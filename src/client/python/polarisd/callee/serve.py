@@ -30,10 +30,12 @@ from typing import TYPE_CHECKING, Any, Callable, Iterator, NoReturn
 
 from ..tagged import unpack_params
 from . import _originals, _settings, guard
+from ._errors import described, trace_of
+from ._setup import Setting
 from .channel import Channel, flush_output
 from .loader import Unusable, load
 from .opened_files import FileWatcher, watch_files
-from .series import Series, Setting, described, trace_of
+from .series import Series
 
 if TYPE_CHECKING:
     import asyncio
