@@ -40,6 +40,8 @@ export interface FormatOptions extends Reading {
   readonly onWork?: (bytes: number) => void;
   /** Encoding of a text that the sender names; null for UTF-8 or what the file itself says. */
   readonly charset?: string | null;
+  /** The caller needs a batch only until it requests the next one. */
+  readonly lends?: boolean;
   /** Path of a file that does not exist yet, for formats that must be spooled. */
   readonly spoolPath: string;
   readonly spoolBytesMax: number;
@@ -66,8 +68,8 @@ const ARROW: Format = {
   name: 'arrow',
   mediaTypes: ['application/vnd.apache.arrow.stream'],
   extension: '.arrows',
-  read: (source, { spoolPath, spoolBytesMax }) =>
-    readArrowStream(source, { spool: (body) => spool(body, spoolPath, spoolBytesMax) }),
+  read: (source, { spoolPath, spoolBytesMax, lends }) =>
+    readArrowStream(source, { lends, spool: (body) => spool(body, spoolPath, spoolBytesMax) }),
   write: (batches) => writeArrowStream(batches),
 };
 
@@ -115,9 +117,10 @@ export const FORMATS: readonly Format[] = [
   { name: 'xlsx', mediaTypes: [SOURCE_TYPES.xlsx], extension: '.xlsx', read: readWorkbook, write: null },
 ];
 
-async function* readSpooledArrow(source: ByteSource, { spoolPath, spoolBytesMax }: FormatOptions): BatchSource {
+async function* readSpooledArrow(source: ByteSource, { spoolPath, spoolBytesMax, lends }: FormatOptions): BatchSource {
   await using file = await spool(source, spoolPath, spoolBytesMax);
-  yield* (await readArrowFile(file.read, file.bytes)).batches();
+  const table = await readArrowFile(file.read, file.bytes);
+  yield* table.batches(0, table.rows, lends);
 }
 
 async function* readSpooledParquet(

@@ -10,6 +10,7 @@ import { PolarisError } from '../base/errors.ts';
 import { withRoom } from '../raft/store/disk-room.ts';
 import { BorrowedBuffer } from './arrow/buffer-pool.ts';
 import type { ByteSource, RangeRead } from './arrow/sources.ts';
+import { sizeOf } from './arrow/sources.ts';
 
 export interface Spool extends AsyncDisposable {
   readonly bytes: number;
@@ -106,8 +107,7 @@ export class CopiedSource implements AsyncDisposable {
     const pieces = this.#held;
     [this.#held, this.#heldBytes] = [[], 0];
     await this.#writing;
-    const bytes = pieces.reduce((sum, { byteLength }) => sum + byteLength, 0);
-    this.#writing = withRoom(this.#path, bytes, () => writePieces(this.#file, pieces));
+    this.#writing = withRoom(this.#path, sizeOf(pieces), () => writePieces(this.#file, pieces));
     // Awaited before the next write.
     this.#writing.catch(() => {});
   }

@@ -12,7 +12,7 @@ import type { Address } from '../base/types.ts';
 import { createBlobPeers } from '../data/blobs/blob-peers.ts';
 import { BlobReconciler } from '../data/blobs/blob-reconciler.ts';
 import { ChunkMerger } from '../data/blobs/chunk-merger.ts';
-import { openFileBlobs } from '../data/blobs/files/file-blobs.ts';
+import { openFileBlobs, readFileBlobs } from '../data/blobs/files/file-blobs.ts';
 import { FileMarks } from '../data/blobs/files/file-marks.ts';
 import { BUCKET_CHECK_MS, MarkedBlobStore } from '../data/blobs/marked-blob-store.ts';
 import { createOwnBlobs } from '../data/blobs/own-blobs.ts';
@@ -21,7 +21,6 @@ import { ReplicatedBlobStore } from '../data/blobs/replicated-blob-store.ts';
 import { openS3Blobs } from '../data/blobs/s3/s3-blobs.ts';
 import { SpaceReclaimer } from '../data/blobs/space-reclaimer.ts';
 import type { BlobStore } from '../data/blobs/store/blob-store.ts';
-import { MemoryBlobs, openMemoryBlobs } from '../data/blobs/store/memory-blobs.ts';
 import { PieceCache } from '../data/blobs/store/piece-cache.ts';
 import { createTaskBlobs } from '../data/blobs/task-blobs.ts';
 import { QueryService } from '../http/query/query-service.ts';
@@ -178,7 +177,7 @@ export async function openBlobStore(
   switch (blobs.kind) {
     case 'local':
       // A worker-role node stores nothing, and reads everything from voters.
-      if (role === 'worker') return openMemoryBlobs(new MemoryBlobs());
+      if (role === 'worker') return readFileBlobs(resolve(dataDir, 'blobs'));
       return openFileBlobs(join(dataDir, 'blobs'), { owner: id });
     case 'directory':
       return openFileBlobs(blobs.path, { owner: id });

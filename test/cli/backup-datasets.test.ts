@@ -12,7 +12,7 @@ import { StampedBlobStore } from '../../src/data/blobs/store/stamped-blob-store.
 import { decodeBackup, encodeBackup } from '../../src/node/core/backup.ts';
 import { encodeImage, foundingRoster } from '../../src/node/core/membership/roster.ts';
 import { BUCKET, keysIn, startS3 } from '../data/blobs/store/bucket.ts';
-import { chunksOf, content, gather, hashOf } from '../data/blobs/store/content.ts';
+import { chunksOf, content, gather, hashOf, usageOf } from '../data/blobs/store/content.ts';
 import { Pen } from '../state/fixtures.ts';
 import { FakeClient, run } from './fake-io.ts';
 
@@ -70,7 +70,7 @@ function restore(...args: readonly string[]) {
 async function expectBlobs(place: string, blobs: readonly Buffer[]): Promise<void> {
   const store = await openFileBlobs(place, { owner: 'n1' });
   for (const bytes of blobs) expect((await gather(store.read(hashOf(bytes)))).equals(bytes)).toBe(true);
-  expect((await store.usage()).blobs).toBe(blobs.length);
+  expect((await usageOf(store)).blobs).toBe(blobs.length);
 }
 
 test('without --datasets, the output says how much is not in the backup', async () => {

@@ -14,7 +14,6 @@ import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { type BlobPeers, createBlobPeers } from '../../src/data/blobs/blob-peers.ts';
 import { RemoteBlobStore } from '../../src/data/blobs/remote-blob-store.ts';
 import { ReplicatedBlobStore } from '../../src/data/blobs/replicated-blob-store.ts';
-import { MemoryBlobs, openMemoryBlobs } from '../../src/data/blobs/store/memory-blobs.ts';
 import { PieceCache } from '../../src/data/blobs/store/piece-cache.ts';
 import type { DataPlane } from '../../src/http/request/context.ts';
 import { requestPools } from '../../src/http/request-pools.ts';
@@ -24,6 +23,7 @@ import type { CacheJson, ClusterStatus } from '../../src/protocol/api/cluster.ts
 import type { Consistency, Done } from '../../src/protocol/interfaces/node-api.ts';
 import type { StateView } from '../../src/state/model/views.ts';
 import { DataCluster } from '../data/blobs/cluster/cluster.ts';
+import { MemoryBlobs, openMemoryBlobs } from '../data/blobs/store/memory-blobs.ts';
 import { ResultJob } from '../data/results.ts';
 import { FakeNode, listen } from './fake-node.ts';
 

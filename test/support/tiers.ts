@@ -67,6 +67,8 @@ export const SLOW_FILES: readonly string[] = [
   'test/data/blobs/store/s3-blobs.test.ts',
   'test/data/blobs/store/s3-servers.test.ts',
   'test/data/blobs/cluster/replicated-blob-store.test.ts',
+  // This needs tables that are larger than the buffers of the pool.
+  'test/data/blobs/cluster/reused-buffers.test.ts',
   // These fill limits at their full size.
   'test/data/limits.test.ts',
   'test/state/limits.test.ts',

@@ -38,15 +38,15 @@ const COPIED_BATCH_BYTES = MIB;
 export interface StreamOptions {
   /** Keep empty batches, which followers of a result receive as heartbeats. Default: false. */
   readonly keepsEmpty?: boolean;
+  /** Each batch of a reader, or chunk of a writer, is valid only until the next one is requested. Default: false. */
+  readonly lends?: boolean | undefined;
   /** Writes the body of a batch above WHOLE_BATCH_BYTES_MAX to a file. Without it, a batch has at most BATCH_BYTES_MAX. */
   readonly spool?: (body: ByteSource) => Promise<SpooledBody>;
 }
 
-interface WriteOptions extends Pick<StreamOptions, 'keepsEmpty'> {
+interface WriteOptions extends Pick<StreamOptions, 'keepsEmpty' | 'lends'> {
   /** Even a large batch is copied into one chunk. Default: false. */
   readonly keepsWhole?: boolean;
-  /** A chunk is valid only until the next one is requested, so the batches may be lent too. Default: false. */
-  readonly lends?: boolean;
 }
 
 interface SpooledBody extends AsyncDisposable {
@@ -57,14 +57,14 @@ interface SpooledBody extends AsyncDisposable {
 /** Yields batches of at most BATCH_ROWS rows, and one empty batch for a table without rows. */
 export async function* readArrowStream(
   source: ByteSource,
-  { keepsEmpty = false, spool }: StreamOptions = {},
+  { keepsEmpty = false, lends, spool }: StreamOptions = {},
 ): BatchSource {
   const bytes = new ByteReader(source);
   try {
     const first = await nextMessage(bytes, 'The first message');
     if (first?.kind !== 'schema')
       throw new PolarisError('BAD_ARROW', 'An Arrow stream must begin with a schema; this one does not.');
-    await takeBody(bytes, first);
+    await takeAll(bytes, first.bodyBytes, bodyOf(first.what));
     const reader = new BatchReader(readSchema(first.header));
     let hasYielded = false;
     for (let number = 2; ; number++) {
@@ -76,7 +76,9 @@ export async function* readArrowStream(
         yield* readSpooled(reader, message, bytes, spool);
         continue;
       }
-      const body = await takeBody(bytes, message);
+      // The reader keeps its dictionaries.
+      using memory = lends && message.kind === 'batch' ? new BorrowedBuffer(message.bodyBytes) : null;
+      const body = await takeAll(bytes, message.bodyBytes, bodyOf(what), memory?.bytes);
       if (message.kind === 'schema')
         throw message.header.buffer.error('it is a second schema; a stream may have only one');
       if (message.kind === 'dictionary') {
@@ -145,17 +147,13 @@ async function takeLength(bytes: ByteReader, what: string): Promise<number> {
   return new DataView(prefix.buffer, prefix.byteOffset, 4).getUint32(0, true);
 }
 
-async function takeBody(bytes: ByteReader, { bodyBytes, what }: ArrowMessage): Promise<Uint8Array> {
-  return takeAll(bytes, bodyBytes, bodyOf(what));
-}
-
 function bodyOf(what: string): string {
   return `The body of ${what.charAt(0).toLowerCase()}${what.slice(1)}`;
 }
 
-async function takeAll(bytes: ByteReader, length: number, what: string): Promise<Uint8Array> {
+async function takeAll(bytes: ByteReader, length: number, what: string, into?: Uint8Array): Promise<Uint8Array> {
   const start = bytes.position;
-  const taken = await bytes.take(length);
+  const taken = await bytes.take(length, into);
   if (taken.byteLength === length) return taken;
   throw truncated(what, taken.byteLength, length, start);
 }

@@ -87,11 +87,6 @@ export class MarkedBlobStore implements BlobStore {
     yield* this.#store.list();
   }
 
-  async usage(): Promise<{ readonly blobs: number; readonly bytes: number }> {
-    await this.#expectOwn();
-    return this.#store.usage();
-  }
-
   async scrub(hash: BlobHash): Promise<true> {
     await this.#expectOwn();
     return this.#store.scrub(hash);

@@ -110,6 +110,8 @@ export async function takeIn(
     ...{ reading, limits, spoolDir, spoolName: randomUUID(), types: types ?? null, origins: origins ?? null },
     headers: { 'content-type': headers['content-type'], 'content-encoding': headers['content-encoding'] },
     expected: earlier === null ? undefined : shapesOfFields(earlier.schema.fields),
+    // The reader of the format gets this option. Each batch is stored before the next one is read.
+    lends: true,
   };
   let stored = null as (Omit<StoredBlob, 'bytes'> & { readonly inline?: string }) | null;
   async function* watched(file: ByteSource): ByteSource {
@@ -153,16 +155,19 @@ export function giveOut(
       // Opened before the response begins, so that missing data is an error response and not a broken one.
       const blob = await blobStore.open(first.hash, first.bytes);
       const file = await arrowFileOf(blob);
+      // The writers of other formats keep batches.
+      const lendsBatches = lends && name === 'arrow';
+      const read = (part: Part): BatchSource => readPart(blobStore, { ...part, lends: lendsBatches });
       if (isInferred(file.schema)) {
         const known = wanted.known ?? (Symbol.iterator in rest ? rest : []);
         const common = await commonColumns(blobStore, [first, ...known]);
-        return write(fittedBatches(blobStore, [[first], rest], asOrdinary(common ?? file.schema), name === 'jsonl'));
+        return write(fittedBatches(read, [[first], rest], asOrdinary(common ?? file.schema), name === 'jsonl'));
       }
       if (isWhole(wanted, file)) {
         if (name === 'arrow') return storedStream(blob, file, lends);
         if (name === 'arrow-file') return blob.read(undefined, lends);
       }
-      return write(batchesOf(blobStore, { file, ...first }, rest));
+      return write(batchesOf(read, { file, ...first, lends: lendsBatches }, rest));
     },
   };
 }
@@ -216,14 +221,14 @@ async function* storedStream(blob: OpenBlob, { schema, streamRange }: ArrowFile,
 }
 
 async function* batchesOf(
-  blobStore: BlobOpener,
-  { file, from, to, columns = [] }: Part & { readonly file: ArrowFile },
+  read: (part: Part) => BatchSource,
+  { file, from, to, lends, columns = [] }: Part & { readonly file: ArrowFile },
   rest: NonNullable<TableParts['rest']>,
 ): BatchSource {
-  yield* withColumnRules(file.batches(from, to), columns);
+  yield* withColumnRules(file.batches(from, to, lends), columns);
   for await (const part of rest) {
     if (part === null) yield emptyBatch(columns.length === 0 ? file.schema : schemaWithRules(file.schema, columns));
-    else yield* readPart(blobStore, part);
+    else yield* read(part);
   }
 }
 
@@ -235,7 +240,8 @@ export async function commonReader(
 ): Promise<(part: Part) => BatchSource> {
   const common = await commonColumns(blobStore, parts);
   const columns = common && extended(asOrdinary(common));
-  return (part) => (columns === null ? readPart(blobStore, part) : fittedBatches(blobStore, [[part]], columns));
+  const read = (part: Part): BatchSource => readPart(blobStore, part);
+  return columns === null ? read : (part) => fittedBatches(read, [[part]], columns);
 }
 
 /**
@@ -243,7 +249,7 @@ export async function commonReader(
  * @throws PolarisError BAD_SCHEMA at a part that came later and needs other columns; its follower then reads again
  */
 async function* fittedBatches(
-  blobStore: BlobOpener,
+  read: (part: Part) => BatchSource,
   lists: readonly NonNullable<TableParts['rest']>[],
   first: Schema,
   mayWiden = false,
@@ -255,7 +261,7 @@ async function* fittedBatches(
         yield emptyBatch(common);
         continue;
       }
-      for await (const batch of readPart(blobStore, part)) {
+      for await (const batch of read(part)) {
         if (mayWiden) common = widenedFor(common, batch.schema);
         yield fitted(batch, common);
       }

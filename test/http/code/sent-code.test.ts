@@ -10,6 +10,7 @@ import type { MasterJob } from '../../../src/protocol/interfaces/env.ts';
 import { CODE_OFFER } from '../../../src/state/model/job-code.ts';
 import type { Planner } from '../../../src/worker/jobhost/masters/master-planner.ts';
 import { DataCluster } from '../../data/blobs/cluster/cluster.ts';
+import { usageOf } from '../../data/blobs/store/content.ts';
 import { jobId, MAIL, type Pen } from '../../state/fixtures.ts';
 import { gated } from '../fake-node.ts';
 import { filesCode, functionCode, pythonCode, typeCode } from './fixtures.ts';
@@ -124,7 +125,7 @@ describe('an upload', () => {
     expect(await upload({ bytes, version: 'latest' })).toMatchObject(refusal('BAD_REQUEST'));
     const huge = { bytes: Buffer.alloc(ARCHIVE_BYTES_MAX + 1), version };
     expect(await upload(huge)).toMatchObject(refusal('CODE_TOO_LARGE'));
-    for (const { store } of cluster.nodes) expect((await store.usage()).blobs).toBe(0);
+    for (const { store } of cluster.nodes) expect((await usageOf(store)).blobs).toBe(0);
   });
 
   test('gives another namespace nothing, whatever it knows of version, blob and receipt', async () => {

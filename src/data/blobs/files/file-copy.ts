@@ -6,7 +6,7 @@
  */
 import { type FileHandle, rename, unlink } from 'node:fs/promises';
 import { MIB } from '../../../base/units.ts';
-import { withRoom } from '../../../raft/store/disk-room.ts';
+import { writeAll } from '../../spool.ts';
 import type { BlobUpload, OpenCopy } from '../store/blob-backend.ts';
 import { type Copy, nameOf } from '../store/copy-name.ts';
 import { damagedBlob } from '../store/pieces.ts';
@@ -34,7 +34,7 @@ export class FileUpload implements BlobUpload {
 
   async append(bytes: Uint8Array): Promise<void> {
     try {
-      await withRoom(this.#path, bytes.length, () => this.#file.appendFile(bytes));
+      await writeAll(this.#file, this.#path, bytes);
       this.#unsyncedBytes += bytes.length;
       if (this.#unsyncedBytes < BLOB_UNSYNCED_BYTES_MAX / 2) return;
       await this.#syncing;

@@ -14,7 +14,7 @@ import type { BlobEntry, BlobPutOptions, BlobStat, BlobStore, ByteRange } from '
 import type { ClusterMarks } from '../store/cluster-marks.ts';
 import { checkHash, checkStamp } from '../store/copy-name.ts';
 import { cutsOf, damagedBlob, digestNow, hashOfDigests } from '../store/pieces.ts';
-import { unexpectedContent, usageOf } from '../store/stamped-blob-store.ts';
+import { unexpectedContent } from '../store/stamped-blob-store.ts';
 import { readHead } from './head.ts';
 import type { SmallBlob } from './pack.ts';
 import type { SmallCopies } from './small-copies.ts';
@@ -115,10 +115,6 @@ export class SmallBlobStore implements BlobStore {
   /** As `SmallCopies.compact`. */
   compact(): Promise<void> {
     return this.small.compact();
-  }
-
-  usage(): Promise<{ blobs: number; bytes: number }> {
-    return usageOf(this.list());
   }
 
   async scrub(hash: BlobHash): Promise<true> {

@@ -7,7 +7,7 @@
  * the blob raises the stamp first.
  *
  * Four implementations pass the same suite (`test/data/blobs/store/conformance.ts`): a node's own directory, a shared
- * directory, S3, and memory for tests and the simulator.
+ * directory, S3, and memory for tests.
  *
  * Invariants: a copy is complete and durable, here or in the Raft log, before it is visible · reads return only bytes that match the hash · a
  * stamp never decreases · a copy is deleted only while its stamp is below the index that condemned the blob · an
@@ -89,9 +89,6 @@ export interface BlobStore {
 
   /** Each blob once, in the order of the hashes. May miss blobs that are added or removed during the listing. */
   list(): AsyncIterable<BlobEntry>;
-
-  /** Totals over a complete listing, so too expensive for each request. `bytes` counts content only. */
-  usage(): Promise<{ readonly blobs: number; readonly bytes: number }>;
 
   /** Reads and verifies the complete copy, without caches. @throws PolarisError BLOB_DAMAGED or BLOB_MISSING. */
   scrub(hash: BlobHash): Promise<true>;

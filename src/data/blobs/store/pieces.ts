@@ -53,7 +53,7 @@ export async function digestOf(piece: Uint8Array): Promise<Uint8Array> {
   return new Uint8Array(Buffer.from(digest, 'latin1'));
 }
 
-/** The same, synchronously. For the store in memory. */
+/** Computes the digest of a small blob synchronously. */
 export function digestNow(piece: Uint8Array): Uint8Array {
   return createHash('sha256').update(piece).digest();
 }

@@ -108,17 +108,14 @@ export class StampedBlobStore implements BlobStore {
     if (held !== null) yield held;
   }
 
-  usage(): Promise<{ blobs: number; bytes: number }> {
-    return usageOf(this.list());
-  }
-
   async scrub(hash: BlobHash): Promise<true> {
     checkHash(hash);
     // Without the digest cache: a scrub must read everything from the store.
     const reader = await PieceReader.open(this.#backend, hash, null);
     try {
+      using memory = borrowPieces();
       const last = pieceCount(reader.bytes) - 1;
-      for (let index = 0; index <= last; index++) await reader.piece(index, last);
+      for (let index = 0; index <= last; index++) await reader.piece(index, last, memory.bytes);
       return true;
     } finally {
       await reader.close();
@@ -177,15 +174,6 @@ async function write(
   const digests = list.bytes;
   await upload.append(digests);
   return { hash: hashOfDigests(digests), bytes };
-}
-
-export async function usageOf(entries: AsyncIterable<BlobEntry>): Promise<{ blobs: number; bytes: number }> {
-  const usage = { blobs: 0, bytes: 0 };
-  for await (const { bytes } of entries) {
-    usage.blobs += 1;
-    usage.bytes += bytes;
-  }
-  return usage;
 }
 
 /** The content does not have the expected hash. */

@@ -83,10 +83,9 @@ export class CollectStep {
     const isAlive = previous?.host === hostReference.host && previous.epoch === epoch;
     if (isAlive && sameHandle(previous.state, state) && previous.kept === kept) return previous;
     if (kept !== undefined && kept > 0) throw new CollectFailure('idle', 'its process ended between two calls');
-    const create = (path: string | null) =>
-      this.#run({ kind: 'create', instance: number, job: order.job, metadata: order.metadata, state: path });
-    if (state === null) await create(null);
-    else await this.#withFile(this.#download(state), create);
+    const path = state === null ? null : await this.#download(state);
+    const create = { kind: 'create', instance: number, job: order.job, metadata: order.metadata, state: path } as const;
+    await this.#run(create).finally(() => discard(path));
     return { number, host: hostReference.host, epoch, state, kept };
   }
 
@@ -95,11 +94,8 @@ export class CollectStep {
     if (order.outputs === null) return this.#finish(instance);
     await this.#collect(instance, order.outputs);
     if (order.kept !== undefined) return { kind: 'collected' };
-    const path = this.#options.file();
-    return this.#withFile(Promise.resolve(path), async () => {
-      const stored = await this.#storeWritten(path, 'state()', { kind: 'save', instance, path });
-      return { kind: 'folded', state: stored.handle, stamp: stored.stamp };
-    });
+    const { handle: state, stamp } = await this.#storeWritten('save', instance, 'state()');
+    return { kind: 'folded', state, stamp };
   }
 
   async #collect(instance: number, outputs: readonly Output[]): Promise<void> {
@@ -125,17 +121,19 @@ export class CollectStep {
   }
 
   async #finish(instance: number): Promise<CollectResult> {
-    const path = this.#options.file();
-    return this.#withFile(Promise.resolve(path), async () => {
-      const stored = await this.#storeWritten(path, 'finish()', { kind: 'finish', instance, path });
-      return { kind: 'finished', result: stored.handle, stamp: stored.stamp };
-    });
+    const { handle: result, stamp } = await this.#storeWritten('finish', instance, 'finish()');
+    return { kind: 'finished', result, stamp };
   }
 
   /** Runs an order that writes a file, and stores it. The handle is null when the Master returned nothing. */
-  async #storeWritten(path: string, method: string, order: MasterOrder): Promise<StoredFile> {
-    const { value } = await this.#run(order);
-    return value === true ? this.#store(path, method) : { handle: null, stamp: 0 };
+  async #storeWritten(kind: 'save' | 'finish', instance: number, method: string): Promise<StoredFile> {
+    const path = this.#options.file();
+    try {
+      const { value } = await this.#run({ kind, instance, path });
+      return value === true ? await this.#store(path, method) : { handle: null, stamp: 0 };
+    } finally {
+      await discard(path);
+    }
   }
 
   async #run(order: MasterOrder): Promise<MasterReturn> {
@@ -165,33 +163,22 @@ export class CollectStep {
   async #download(blob: Handle): Promise<string> {
     const { blobs, signal, file } = this.#options;
     const path = file();
-    const handle = await open(path, 'wx', 0o600);
+    await using handle = await open(path, 'wx', 0o600);
     try {
       for await (const piece of (await blobs.open(blob)).read(true)) {
         signal.throwIfAborted();
         await writeAll(handle, path, piece, 'input');
       }
-      await handle.close();
       return path;
     } catch (thrown) {
-      await handle.close();
       await unlink(path);
       throw thrown;
     }
   }
-
-  /** Removes the file afterwards. A file that the Master should write may not exist. */
-  async #withFile<T>(file: Promise<string>, use: (path: string) => Promise<T>): Promise<T> {
-    const path = await file;
-    try {
-      return await use(path);
-    } finally {
-      await unlink(path).catch(() => {});
-    }
-  }
 }
 
-async function discard(output: string | Uint8Array): Promise<void> {
+/** A file that the Master should have written may not exist. */
+async function discard(output: string | Uint8Array | null): Promise<void> {
   if (typeof output === 'string') await unlink(output).catch(() => {});
 }
 

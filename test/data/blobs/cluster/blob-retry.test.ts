@@ -6,9 +6,9 @@ import { SILENT } from '../../../../src/base/logger.ts';
 import { createBlobPeers } from '../../../../src/data/blobs/blob-peers.ts';
 import { openWithRetry } from '../../../../src/data/blobs/blob-retry.ts';
 import { ReplicatedBlobStore } from '../../../../src/data/blobs/replicated-blob-store.ts';
-import { MemoryBlobs, openMemoryBlobs } from '../../../../src/data/blobs/store/memory-blobs.ts';
 import type { ClusterStatus } from '../../../../src/protocol/api/cluster.ts';
 import { chunksOf, content, gather, hashOf } from '../store/content.ts';
+import { MemoryBlobs, openMemoryBlobs } from '../store/memory-blobs.ts';
 import { DataCluster, type DataNode } from './cluster.ts';
 
 /** More than the buffers of a connection hold. */

@@ -20,7 +20,6 @@ import {
   type ReplicatedBlobStoreOptions,
 } from '../../../../src/data/blobs/replicated-blob-store.ts';
 import type { BlobStore } from '../../../../src/data/blobs/store/blob-store.ts';
-import { MemoryBlobs, openMemoryBlobs } from '../../../../src/data/blobs/store/memory-blobs.ts';
 import { PieceCache } from '../../../../src/data/blobs/store/piece-cache.ts';
 import { LiveState } from '../../../../src/http/live/live-state.ts';
 import type { QueryService } from '../../../../src/http/query/query-service.ts';
@@ -28,6 +27,7 @@ import { createHttpServer, type ServerContext } from '../../../../src/http/serve
 import type { ClusterStatus } from '../../../../src/protocol/api/cluster.ts';
 import { FakeNode, listen } from '../../../http/fake-node.ts';
 import { Pen } from '../../../state/fixtures.ts';
+import { MemoryBlobs, openMemoryBlobs } from '../store/memory-blobs.ts';
 
 /** Grace period of unreferenced blobs, in virtual ms. */
 export const GRACE_MS = 1_000;

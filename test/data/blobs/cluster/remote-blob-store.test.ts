@@ -9,9 +9,9 @@ import type { Address } from '../../../../src/base/types.ts';
 import { type BlobPeers, createBlobPeers } from '../../../../src/data/blobs/blob-peers.ts';
 import { RemoteBlobStore } from '../../../../src/data/blobs/remote-blob-store.ts';
 import { ReplicatedBlobStore } from '../../../../src/data/blobs/replicated-blob-store.ts';
-import { MemoryBlobs, openMemoryBlobs } from '../../../../src/data/blobs/store/memory-blobs.ts';
 import { PieceCache } from '../../../../src/data/blobs/store/piece-cache.ts';
 import { chunksOf, content, gather, hashOf } from '../store/content.ts';
+import { MemoryBlobs, openMemoryBlobs } from '../store/memory-blobs.ts';
 import { DataCluster } from './cluster.ts';
 
 const BYTES = 3_000_000;

@@ -8,7 +8,7 @@ import { PolarisError } from '../../../../src/base/errors.ts';
 import type { Handle } from '../../../../src/base/handle.ts';
 import { BLOB_PIECE_BYTES, CONDEMNED_PER_ENTRY_MAX } from '../../../../src/base/limits.ts';
 import { CONDEMNED_PER_ROUND_MAX } from '../../../../src/data/blobs/blob-reconciler.ts';
-import { chunksOf, content, gather, hashOf } from '../store/content.ts';
+import { chunksOf, content, gather, hashOf, usageOf } from '../store/content.ts';
 import { DataCluster, type DataNode, GRACE_MS, SCRUB_MS } from './cluster.ts';
 
 const BYTES = 2 * BLOB_PIECE_BYTES + 5;
@@ -311,7 +311,7 @@ describe('the reconciler', () => {
     expect(cluster.pen.table.appliedIndex - before).toBe(entries);
     expect(await reconciler.round()).toMatchObject({ condemned: 1, deleted: CONDEMNED_PER_ROUND_MAX });
     expect(await reconciler.round()).toMatchObject({ condemned: 0, deleted: 1 });
-    expect(await store.usage()).toEqual({ blobs: 0, bytes: 0 });
+    expect(await usageOf(store)).toEqual({ blobs: 0, bytes: 0 });
   });
 
   test('lists the copies instead of requesting each', async () => {
@@ -514,7 +514,7 @@ test('disk usage stays bounded while datasets are replaced', async () => {
     await storeOn(cluster.node(put % 3), content(2 * put + 1, bytes));
     cluster.now += GRACE_MS / 10;
     for (const node of cluster.nodes) await node.reconciler.round();
-    most = Math.max(most, must((await cluster.node(0).store.usage()).bytes, 'counted'));
+    most = Math.max(most, must((await usageOf(cluster.node(0).store)).bytes, 'counted'));
   }
   // The current version, and what was written within the grace period and the rounds for condemning and deleting.
   expect(most).toBeLessThanOrEqual(30 * bytes);

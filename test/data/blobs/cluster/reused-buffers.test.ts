@@ -16,6 +16,7 @@ import { type BatchSource, bytesOf, sourceOf } from '../../../../src/data/arrow/
 import { openFileBlobs } from '../../../../src/data/blobs/files/file-blobs.ts';
 import { createTaskBlobs } from '../../../../src/data/blobs/task-blobs.ts';
 import { reported } from '../../../../src/data/spool.ts';
+import { readJsonLines } from '../../../../src/data/text/json-reader.ts';
 import type { CollectedTask, Master } from '../../../../src/jobtype/master.ts';
 import { MEDIA_TYPES } from '../../../../src/protocol/api/media-types.ts';
 import type { TaskBlobs } from '../../../../src/protocol/interfaces/env.ts';
@@ -23,7 +24,7 @@ import { collectOutput } from '../../../../src/worker/jobhost/masters/master-fil
 import { TaskInputs } from '../../../../src/worker/jobhost/node/task-inputs.ts';
 import { InputReader } from '../../../../src/worker/jobhost/thread/input-reader.ts';
 import { ResultJob } from '../../results.ts';
-import { hashOf } from '../store/content.ts';
+import { hashOf, usageOf } from '../store/content.ts';
 import { DataCluster } from './cluster.ts';
 
 const ROWS = 3_000;
@@ -126,6 +127,8 @@ describe.each([1, 2])('with seed %i', (seed) => {
       await expectRows(results.follow(job.id, { withInput: true }), ['given', 'answer']);
     });
     await Promise.all(readers);
+    const { body: lines } = await clientOf(0).results.get(job.id, { accept: MEDIA_TYPES.jsonl, withInput: true });
+    await expectRows(readJsonLines(lines), ['given', 'answer']);
     expect(overwritten).toBeGreaterThan(50);
   });
 
@@ -134,6 +137,15 @@ describe.each([1, 2])('with seed %i', (seed) => {
     const { handle } = await blobsOf(0).storeFile(await writeOutput('copied', seed), signal);
     expect(await cluster.holders(handle.hash)).toHaveLength(2);
     expect(push).not.toHaveBeenCalled();
+  });
+
+  test('the rest of a batch that is kept for the next task has the right values', async () => {
+    const blobs = blobsOf(0);
+    const { handle } = await blobs.storeFile(await writeOutput('rest', seed), signal);
+    for (let start = 0; start < ROWS; start += 100) {
+      const end = start + 100;
+      await expectRows(readArrowStream(blobs.rows([{ handle, start, end }], signal)), ['rest'], start, end);
+    }
   });
 
   test('a Master may keep its batches', async () => {
@@ -155,9 +167,9 @@ describe.each([1, 2])('with seed %i', (seed) => {
       open: blobStore.open,
       store: (source, maxBytes) => blobStore.store(reported(source, change), maxBytes),
     });
-    const before = await store.usage();
+    const before = await usageOf(store);
     await expect(blobs.storeFile(path, signal)).rejects.toThrow('changed while it was stored');
-    expect(await store.usage()).toEqual(before);
+    expect(await usageOf(store)).toEqual(before);
   });
 
   test('a blob whose copies are damaged while it is read is an error', async () => {

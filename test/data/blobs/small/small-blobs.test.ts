@@ -21,7 +21,7 @@ import type { StateView } from '../../../../src/state/model/views.ts';
 import { needs } from '../../../support/needs.ts';
 import { freeBytes, smallDisk } from '../../../support/small-disk.ts';
 import { blobSuite } from '../store/conformance.ts';
-import { chunksOf, content, gather, hashOf } from '../store/content.ts';
+import { chunksOf, content, gather, hashOf, usageOf } from '../store/content.ts';
 import { filesIn } from '../store/directory.ts';
 import { type OwnBlobsHarness, ownBlobsHarness } from './harness.ts';
 
@@ -59,7 +59,7 @@ test('only blobs above the limit are files', async () => {
   expect((await filesIn(join(harness.path, '..'))).filter((path) => path.startsWith('blobs/'))).toEqual([]);
   await put(content(2, SMALL_BLOB_BYTES_MAX + 1));
   expect((await filesIn(join(harness.path, '..'))).filter((path) => path.startsWith('blobs/'))).toHaveLength(1);
-  expect((await store.usage()).blobs).toBe(3);
+  expect((await usageOf(store)).blobs).toBe(3);
 });
 
 test('a put reads no stamp if none can be higher than its own, and never lowers one', async () => {

@@ -40,7 +40,6 @@ function delegate(store: BlobStore): BlobStore {
     restamp: (hash, stamp) => store.restamp(hash, stamp),
     deleteBelow: (hash, index) => store.deleteBelow(hash, index),
     list: () => store.list(),
-    usage: () => store.usage(),
     scrub: (hash) => store.scrub(hash),
     discard: (hash) => store.discard(hash),
   };

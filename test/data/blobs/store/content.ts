@@ -3,6 +3,7 @@
  */
 import { createHash } from 'node:crypto';
 import { BLOB_PIECE_BYTES } from '../../../../src/base/limits.ts';
+import type { BlobStore } from '../../../../src/data/blobs/store/blob-store.ts';
 
 /** Different bytes for each seed, cheap to generate. No two pieces are equal. */
 export function content(seed: number, bytes: number): Buffer {
@@ -32,4 +33,14 @@ export async function gather(source: AsyncIterable<Uint8Array>): Promise<Buffer>
   const chunks: Uint8Array[] = [];
   for await (const chunk of source) chunks.push(chunk);
   return Buffer.concat(chunks);
+}
+
+/** Returns the number of blobs that the store lists, and the size of their content. */
+export async function usageOf(store: BlobStore): Promise<{ blobs: number; bytes: number }> {
+  const usage = { blobs: 0, bytes: 0 };
+  for await (const { bytes } of store.list()) {
+    usage.blobs += 1;
+    usage.bytes += bytes;
+  }
+  return usage;
 }

@@ -3,7 +3,7 @@
  */
 import { expect } from 'vitest';
 import type { BlobFact } from './conformance.ts';
-import { chunksOf, content, hashOf } from './content.ts';
+import { chunksOf, content, hashOf, usageOf } from './content.ts';
 
 const [ONE, OTHER] = ['0b5b8a0e-5d0c-4f2a-9b6f-2f6f2f1f8c11', '1b5b8a0e-5d0c-4f2a-9b6f-2f6f2f1f8c11'];
 const BLOB = content(55, 1_000);
@@ -28,7 +28,7 @@ export const markFacts: readonly BlobFact[] = [
     check: async (harness) => {
       const store = await harness.open();
       await store.marks.add(ONE);
-      expect(await store.usage()).toEqual({ blobs: 0, bytes: 0 });
+      expect(await usageOf(store)).toEqual({ blobs: 0, bytes: 0 });
       await store.put(chunksOf(BLOB), { stamp: 1, maxBytes: BLOB.length });
       await store.marks.remove(ONE);
       expect(await store.scrub(hashOf(BLOB))).toBe(true);

@@ -4,13 +4,13 @@
 import { expect } from 'vitest';
 import { BLOB_PIECE_BYTES as PIECE } from '../../../../src/base/limits.ts';
 import type { BlobFact, BlobHarness } from './conformance.ts';
-import { chunksOf, content, gather, hashOf } from './content.ts';
+import { chunksOf, content, gather, hashOf, usageOf } from './content.ts';
 
 const SIZES = [0, 1, PIECE - 1, PIECE, PIECE + 1, 3 * PIECE + 5];
 
 async function expectNothingStored(harness: BlobHarness, owner = 'n1'): Promise<void> {
   expect(await harness.leftovers()).toEqual([]);
-  expect(await (await harness.open(owner)).usage()).toEqual({ blobs: 0, bytes: 0 });
+  expect(await usageOf(await harness.open(owner))).toEqual({ blobs: 0, bytes: 0 });
 }
 
 export const putFacts: readonly BlobFact[] = [
@@ -134,7 +134,7 @@ export const putFacts: readonly BlobFact[] = [
           yield chunk;
           for (const each of [store, other]) {
             expect(await each.stat(hash)).toBeNull();
-            expect(await each.usage()).toEqual({ blobs: 0, bytes: 0 });
+            expect(await usageOf(each)).toEqual({ blobs: 0, bytes: 0 });
           }
         }
       }
@@ -156,7 +156,7 @@ export const putFacts: readonly BlobFact[] = [
       ] as const) {
         const { hash } = await put(stamp);
         expect(await store.stat(hash)).toEqual({ bytes: blob.length, stamp: expected });
-        expect(await store.usage()).toEqual({ blobs: 1, bytes: blob.length });
+        expect(await usageOf(store)).toEqual({ blobs: 1, bytes: blob.length });
       }
       expect(await harness.leftovers()).toEqual([]);
     },
@@ -173,7 +173,7 @@ export const putFacts: readonly BlobFact[] = [
       for (const store of stores) {
         expect(await store.stat(hashOf(blob))).toEqual({ bytes: blob.length, stamp: 8 });
         expect((await gather(store.read(hashOf(blob)))).equals(blob)).toBe(true);
-        expect(await store.usage()).toEqual({ blobs: 1, bytes: blob.length });
+        expect(await usageOf(store)).toEqual({ blobs: 1, bytes: blob.length });
       }
       expect(await harness.leftovers()).toEqual([]);
     },

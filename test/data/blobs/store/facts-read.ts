@@ -8,7 +8,7 @@ import type { BlobStore } from '../../../../src/data/blobs/store/blob-store.ts';
 import { checkDigests, DIGEST_BYTES, digestNow } from '../../../../src/data/blobs/store/pieces.ts';
 import { runsOfTier } from '../../../support/tiers.ts';
 import type { BlobFact } from './conformance.ts';
-import { chunksOf, content, gather, hashOf } from './content.ts';
+import { chunksOf, content, gather, hashOf, usageOf } from './content.ts';
 
 /** Every method that takes a hash, called with invalid ones. */
 const BY_NAME: readonly ((store: BlobStore, hash: string) => Promise<unknown>)[] = [
@@ -148,7 +148,7 @@ export const readFacts: readonly BlobFact[] = [
         }
       }
       expect(await harness.leftovers()).toEqual([]);
-      expect(await store.usage()).toEqual({ blobs: 0, bytes: 0 });
+      expect(await usageOf(store)).toEqual({ blobs: 0, bytes: 0 });
     },
   },
   {
@@ -163,7 +163,7 @@ export const readFacts: readonly BlobFact[] = [
       const listed = [];
       for await (const entry of (await harness.open()).list()) listed.push(entry);
       expect(listed).toEqual(expected.sort((one, other) => (one.hash < other.hash ? -1 : 1)));
-      expect(await store.usage()).toEqual({ blobs: 5, bytes: 100 + PIECE + 1 + 7 + 8 });
+      expect(await usageOf(store)).toEqual({ blobs: 5, bytes: 100 + PIECE + 1 + 7 + 8 });
     },
   },
   {

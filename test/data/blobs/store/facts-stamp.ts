@@ -7,7 +7,7 @@ import { createPrng } from '../../../../src/base/prng.ts';
 import type { BlobStore } from '../../../../src/data/blobs/store/blob-store.ts';
 import { runsOfTier } from '../../../support/tiers.ts';
 import type { BlobFact } from './conformance.ts';
-import { chunksOf, content, gather, hashOf } from './content.ts';
+import { chunksOf, content, gather, hashOf, usageOf } from './content.ts';
 
 const BLOB = content(50, 1_000);
 const HASH = hashOf(BLOB);
@@ -48,7 +48,7 @@ export const stampFacts: readonly BlobFact[] = [
       }
       expect(await store.deleteBelow(HASH, 6)).toBe(true);
       expect(await store.stat(HASH)).toBeNull();
-      expect(await (await harness.open()).usage()).toEqual({ blobs: 0, bytes: 0 });
+      expect(await usageOf(await harness.open())).toEqual({ blobs: 0, bytes: 0 });
       expect(await store.deleteBelow(HASH, 6)).toBe(false);
     },
   },

@@ -16,7 +16,7 @@ import { nameOf } from '../../../../src/data/blobs/store/copy-name.ts';
 import { storedBytes } from '../../../../src/data/blobs/store/pieces.ts';
 import { needs } from '../../../support/needs.ts';
 import { blobSuite } from './conformance.ts';
-import { chunksOf, content, gather, hashOf } from './content.ts';
+import { chunksOf, content, gather, hashOf, usageOf } from './content.ts';
 import { directoryHarness, fileOf, filesIn } from './directory.ts';
 
 blobSuite({ name: 'blobs in a directory', create: directoryHarness });
@@ -65,7 +65,7 @@ describe('the files in a directory', () => {
     await mkdir(join(directory, 'zzz'));
     await writeFile(join(directory, 'zzz', nameOf({ hash: HASH, bytes: 1, stamp: 9 })), 'x');
     const next = await harness.open();
-    expect(await next.usage()).toEqual({ blobs: 1, bytes: BLOB.length });
+    expect(await usageOf(next)).toEqual({ blobs: 1, bytes: BLOB.length });
     expect(await next.stat(HASH)).toEqual({ bytes: BLOB.length, stamp: 1 });
     for (const path of others) expect(await readFile(path, 'utf8')).toBe('x');
   });
@@ -75,7 +75,7 @@ describe('the files in a directory', () => {
     const path = await fileOf(directory, HASH);
     await writeFile(join(dirname(path), nameOf({ hash: HASH, bytes: BLOB.length, stamp: 2 })), await readFile(path));
     expect(await store.stat(HASH)).toEqual({ bytes: BLOB.length, stamp: 3 });
-    expect(await store.usage()).toEqual({ blobs: 1, bytes: BLOB.length });
+    expect(await usageOf(store)).toEqual({ blobs: 1, bytes: BLOB.length });
     expect(await fileOf(directory, HASH)).toBe(path);
     await writeFile(join(dirname(path), nameOf({ hash: HASH, bytes: BLOB.length, stamp: 2 })), await readFile(path));
     expect(await store.deleteBelow(HASH, 4)).toBe(true);

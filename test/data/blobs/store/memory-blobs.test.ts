@@ -3,9 +3,9 @@
  */
 import { describe, expect, test } from 'vitest';
 import { BLOB_PIECE_BYTES as PIECE } from '../../../../src/base/limits.ts';
-import { MemoryBlobs, openMemoryBlobs } from '../../../../src/data/blobs/store/memory-blobs.ts';
 import { blobSuite } from './conformance.ts';
-import { chunksOf, content } from './content.ts';
+import { chunksOf, content, usageOf } from './content.ts';
+import { MemoryBlobs, openMemoryBlobs } from './memory-blobs.ts';
 
 blobSuite({
   name: 'blobs in memory',
@@ -28,10 +28,10 @@ describe('the capacity limit', () => {
     const { hash } = await put(1);
     await put(2);
     await expect(put(3)).rejects.toMatchObject({ code: 'BLOB_STORE_FULL', row: { retry: true } });
-    expect(await store.usage()).toEqual({ blobs: 2, bytes: 2 * PIECE });
+    expect(await usageOf(store)).toEqual({ blobs: 2, bytes: 2 * PIECE });
     await put(1);
     expect(await store.deleteBelow(hash, 2)).toBe(true);
     await put(3);
-    expect(await store.usage()).toEqual({ blobs: 2, bytes: 2 * PIECE });
+    expect(await usageOf(store)).toEqual({ blobs: 2, bytes: 2 * PIECE });
   });
 });

@@ -4,9 +4,9 @@
 import { expect, test } from 'vitest';
 import { BLOB_PIECE_BYTES as PIECE } from '../../../../src/base/limits.ts';
 import type { BlobStore } from '../../../../src/data/blobs/store/blob-store.ts';
-import { MemoryBlobs, openMemoryBlobs } from '../../../../src/data/blobs/store/memory-blobs.ts';
 import { PieceCache, readThrough } from '../../../../src/data/blobs/store/piece-cache.ts';
 import { chunksOf, content, gather, hashOf } from './content.ts';
+import { MemoryBlobs, openMemoryBlobs } from './memory-blobs.ts';
 
 const HASH = hashOf(content(70, 1));
 

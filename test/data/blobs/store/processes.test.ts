@@ -13,6 +13,7 @@ import { createPrng } from '../../../../src/base/prng.ts';
 import { needs } from '../../../support/needs.ts';
 import { testProgram } from '../../../support/test-program.ts';
 import { nightly } from '../../../support/tiers.ts';
+import { usageOf } from './content.ts';
 import { directoryHarness } from './directory.ts';
 
 const PROGRAM = testProgram(join(import.meta.dirname, 'worker.ts'));
@@ -121,7 +122,7 @@ test('two processes keep their blobs in a directory where a third one deletes ga
   await end(collector);
   expect(await harness.leftovers()).toEqual([]);
   const store = await harness.open('n3');
-  expect((await store.usage()).blobs).toBe(300);
+  expect((await usageOf(store)).blobs).toBe(300);
 });
 
 test('storing and reading 64 MiB holds only a few pieces in memory', needs('I/O accounting'), async () => {

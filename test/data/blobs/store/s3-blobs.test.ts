@@ -19,7 +19,7 @@ import type { BlobStore } from '../../../../src/data/blobs/store/blob-store.ts';
 import { nameOf } from '../../../../src/data/blobs/store/copy-name.ts';
 import { BUCKET, bucketHarness, keysIn, type S3Fault, type S3Server, s3OptionsFor, startS3 } from './bucket.ts';
 import { blobSuite } from './conformance.ts';
-import { chunksOf, content, gather, hashOf } from './content.ts';
+import { chunksOf, content, gather, hashOf, usageOf } from './content.ts';
 
 let server: S3Server;
 beforeAll(async () => {
@@ -195,7 +195,7 @@ describe('failed requests', () => {
     await expect(put(store, content(61, 10))).rejects.toMatchObject({ code: 'BLOB_STORE_FULL' });
     expect(requests.filter((line) => line.startsWith('PUT'))).toHaveLength(1);
     server.fault = null;
-    expect(await store.usage()).toEqual({ blobs: 0, bytes: 0 });
+    expect(await usageOf(store)).toEqual({ blobs: 0, bytes: 0 });
   });
 
   test('every request has a timeout, and is retried after it', async () => {
@@ -282,7 +282,7 @@ describe('blobs larger than a part', () => {
     });
     await expect(put(store, blob)).rejects.toMatchObject({ code: 'BLOB_STORE_FAILED' });
     server.fault = null;
-    expect(await store.usage()).toEqual({ blobs: 0, bytes: 0 });
+    expect(await usageOf(store)).toEqual({ blobs: 0, bytes: 0 });
   });
 
   test('the upload is aborted when the source throws', async () => {
@@ -375,7 +375,7 @@ describe('the objects in a bucket', () => {
     const { hash } = await put(store, blob, 3);
     await plant(`${prefix}copies/${nameOf({ hash, bytes: blob.length, stamp: 2 })}`, 532);
     expect(await store.stat(hash)).toEqual({ bytes: 500, stamp: 3 });
-    expect(await store.usage()).toEqual({ blobs: 1, bytes: 500 });
+    expect(await usageOf(store)).toEqual({ blobs: 1, bytes: 500 });
     expect((await keysIn(server)).filter((key) => key.startsWith(prefix))).toHaveLength(1);
     expect(await store.scrub(hash)).toBe(true);
   });

@@ -16,7 +16,7 @@ import { S3Bucket } from '../../../../src/data/blobs/s3/s3-bucket.ts';
 import { S3_COPY_TIMEOUT_MS, S3_TIMEOUT_MS } from '../../../../src/data/blobs/s3/s3-http.ts';
 import type { BlobStore } from '../../../../src/data/blobs/store/blob-store.ts';
 import { BUCKET, type S3Server, s3OptionsFor, startS3 } from './bucket.ts';
-import { chunksOf, content, gather, hashOf } from './content.ts';
+import { chunksOf, content, gather, hashOf, usageOf } from './content.ts';
 
 let server: S3Server;
 let directory: string;
@@ -261,8 +261,8 @@ test('keys that a tool replaces in the file of a profile are read again when S3 
   const store = await openWithProfile('renewed', profile('old'));
   expired = 'old';
   await writeFile(join(directory, 'renewed'), profile('new'));
-  expect(await store.usage()).toEqual({ blobs: 0, bytes: 0 });
-  expect(await store.usage()).toEqual({ blobs: 0, bytes: 0 });
+  expect(await usageOf(store)).toEqual({ blobs: 0, bytes: 0 });
+  expect(await usageOf(store)).toEqual({ blobs: 0, bytes: 0 });
   expect(keys).toEqual(['old', 'old', 'new', 'new']);
 });
 
@@ -278,7 +278,7 @@ test('a node whose clock is an hour slow signs with the time of the server', asy
     if (now - signedAt > hour / 4) return answer(response, 403, refusal('RequestTimeTooSkewed'), dated);
     return answer(response, 200, '<?xml version="1.0"?><ListBucketResult></ListBucketResult>', dated);
   };
-  expect(await (await open()).usage()).toEqual({ blobs: 0, bytes: 0 });
+  expect(await usageOf(await open())).toEqual({ blobs: 0, bytes: 0 });
 });
 
 test('a listing continues after an empty page', async () => {
@@ -297,7 +297,7 @@ test('a listing continues after an empty page', async () => {
     expect(url).toContain('continuation-token=2');
     return answer(response, 200, page(`<Contents><Key>${prefix}copies/${hash}.10.1</Key></Contents>`));
   };
-  expect(await store.usage()).toEqual({ blobs: 1, bytes: 10 });
+  expect(await usageOf(store)).toEqual({ blobs: 1, bytes: 10 });
 });
 
 test('a range of chunks is the same range of their bytes', () => {

@@ -14,16 +14,17 @@ const calls = vi.hoisted(() => ({ made: [] as string[] }));
 
 vi.mock('node:fs/promises', async (original) => {
   const real = await original<typeof import('node:fs/promises')>();
-  const noted = (file: FileHandle, path: string, name: 'sync' | 'datasync' | 'appendFile') => {
-    const call = file[name].bind(file) as (...args: unknown[]) => Promise<void>;
+  const noted = (file: FileHandle, path: string, name: 'sync' | 'datasync' | 'write') => {
+    const call = file[name].bind(file) as (...args: unknown[]) => Promise<never>;
     file[name] = async (...args: unknown[]) => {
-      await call(...args);
+      const result = await call(...args);
       calls.made.push(`${name} ${path}`);
+      return result;
     };
   };
   const open: typeof real.open = async (path, ...rest) => {
     const file = await real.open(path, ...rest);
-    for (const name of ['sync', 'datasync', 'appendFile'] as const) noted(file, String(path), name);
+    for (const name of ['sync', 'datasync', 'write'] as const) noted(file, String(path), name);
     return file;
   };
   const rename: typeof real.rename = async (from, to) => {
@@ -58,7 +59,7 @@ const SHARD = HASH.slice(0, 3);
 test('a blob is synced, renamed, and its folder is synced before the write is acknowledged', async () => {
   await store.put(chunksOf(BLOB), { stamp: 1, maxBytes: BLOB.length });
   // The shard folder is new, so its parent is synced before the rename.
-  const written = ['appendFile part', 'appendFile part', 'datasync part'];
+  const written = ['write part', 'write part', 'datasync part'];
   expect(made()).toEqual([...written, 'sync blob', `rename to ${SHARD}`, `sync ${SHARD}`]);
 });
 

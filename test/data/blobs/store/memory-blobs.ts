@@ -1,20 +1,25 @@
 /**
- * Blobs in memory, for tests and the simulator, with the same pieces, checks and stamps as the other stores.
+ * Blobs in memory, with the same pieces, checks and stamps as the other stores.
  *
- * `MemoryBlobs` is the storage and outlives the stores that are opened on it, as a disk does. It is synchronous: the
- * simulator runs it in virtual time, and the same seed must give the same trace. It holds the stored bytes, content and
- * digests, so that tests can damage a copy as a disk would.
+ * `MemoryBlobs` is the storage and outlives the stores that are opened on it, as a disk does. It holds the stored
+ * bytes, content and digests, so that tests can damage a copy as a disk would.
  *
  * Invariant: a copy never shares memory with a caller.
  */
-import { assert } from '../../../base/assert.ts';
-import { PolarisError } from '../../../base/errors.ts';
-import type { BlobHash } from '../../../base/handle.ts';
-import { BLOB_BYTES_MAX } from '../../../base/limits.ts';
-import type { ClusterId, LogIndex } from '../../../base/types.ts';
-import type { BlobEntry, BlobPutOptions, BlobStat, BlobStore, ByteRange } from './blob-store.ts';
-import { type ClusterMarks, markName } from './cluster-marks.ts';
-import { checkHash, checkStamp } from './copy-name.ts';
+import { assert } from '../../../../src/base/assert.ts';
+import { PolarisError } from '../../../../src/base/errors.ts';
+import type { BlobHash } from '../../../../src/base/handle.ts';
+import { BLOB_BYTES_MAX } from '../../../../src/base/limits.ts';
+import type { ClusterId, LogIndex } from '../../../../src/base/types.ts';
+import type {
+  BlobEntry,
+  BlobPutOptions,
+  BlobStat,
+  BlobStore,
+  ByteRange,
+} from '../../../../src/data/blobs/store/blob-store.ts';
+import { type ClusterMarks, markName } from '../../../../src/data/blobs/store/cluster-marks.ts';
+import { checkHash, checkStamp } from '../../../../src/data/blobs/store/copy-name.ts';
 import {
   borrowPieces,
   checkDigests,
@@ -29,8 +34,8 @@ import {
   pieceCount,
   pieceRange,
   storedBytes,
-} from './pieces.ts';
-import { unexpectedContent } from './stamped-blob-store.ts';
+} from '../../../../src/data/blobs/store/pieces.ts';
+import { unexpectedContent } from '../../../../src/data/blobs/store/stamped-blob-store.ts';
 
 interface MemoryCopy {
   readonly bytes: number;
@@ -224,11 +229,6 @@ class MemoryBlobStore implements BlobStore {
 
   async *list(): AsyncGenerator<BlobEntry> {
     yield* this.#place.list();
-  }
-
-  async usage(): Promise<{ blobs: number; bytes: number }> {
-    const entries = this.#place.list();
-    return { blobs: entries.length, bytes: entries.reduce((sum, { bytes }) => sum + bytes, 0) };
   }
 
   async scrub(hash: BlobHash): Promise<true> {
