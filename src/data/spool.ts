@@ -11,15 +11,13 @@ import { withRoom } from '../raft/store/disk-room.ts';
 import { BorrowedBuffer } from './arrow/buffer-pool.ts';
 import type { ByteSource, RangeRead } from './arrow/sources.ts';
 import { sizeOf } from './arrow/sources.ts';
+import { rangeReader } from './arrow/sources.ts';
 
 export interface Spool extends AsyncDisposable {
   readonly bytes: number;
   readonly read: RangeRead;
 }
 
-const READ_BYTES = 1024 * 1024;
-/** A read costs two switches between threads, so one that allocates nothing takes a whole batch. */
-const LENT_READ_BYTES = 4 * READ_BYTES;
 const WRITE_BYTES = 1024 * 1024;
 /** As many as the system takes at a time. Of a client that sends byte by byte, each takes far more memory than its content. */
 const WRITE_PIECES = 1_024;
@@ -145,18 +143,4 @@ export async function* reported(source: ByteSource, report?: (bytes: number) => 
     report?.(piece.byteLength);
     yield piece;
   }
-}
-
-/** Reads ranges of an open file. With `lends`, a chunk is valid only until the next one is requested. */
-export function rangeReader(file: FileHandle, lends = false): RangeRead {
-  return async function* read(start, end) {
-    for (let at = start; at < end; ) {
-      using memory = lends ? new BorrowedBuffer(Math.min(LENT_READ_BYTES, end - at)) : null;
-      const piece = memory?.bytes ?? Buffer.allocUnsafeSlow(Math.min(READ_BYTES, end - at));
-      const { bytesRead } = await file.read(piece, 0, piece.byteLength, at);
-      if (bytesRead === 0) return;
-      yield piece.subarray(0, bytesRead);
-      at += bytesRead;
-    }
-  };
 }

@@ -25,7 +25,6 @@ import { decodeText, isKnownCharset } from '../../data/decode-text.ts';
 import { type FormatOptions, formatNamed, requireSheets } from '../../data/formats.ts';
 import { readParquet } from '../../data/parquet/parquet-reader.ts';
 import { type ReadWarnings, readWarnings } from '../../data/read-warnings.ts';
-import { rangeReader } from '../../data/spool.ts';
 import { TableSpellings } from '../../data/text/column-spelling.ts';
 import { parseTypes } from '../../data/text/parse-types.ts';
 import { isMissing } from '../../data/text/spelled/words.ts';
@@ -35,6 +34,7 @@ import { cellDataType, excerpt, type GivenTypes, givenType, missingColumn } from
 import type { TableReading } from '../../protocol/api/table-reading.ts';
 import { commonType, converted } from './common-type.ts';
 import { partitionKeys, type TableFile } from './table-files.ts';
+import { rangeReader } from '../../data/arrow/sources.ts';
 
 /** A thousand files of one export have the same warning each. */
 const FILE_WARNINGS_SHOWN = 10;

@@ -19,7 +19,6 @@ import { ORIGINS_KEY, ORIGINS_LENGTH_MAX } from '../../base/row-origins.ts';
 import { firstIndex } from '../../base/search.ts';
 import type { Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
-import { rangeReader } from '../spool.ts';
 import { BatchReader } from './arrow-batch.ts';
 import {
   ARROW_METADATA_BYTES_MAX,
@@ -40,6 +39,7 @@ import { readLargeBatch } from './large-batches.ts';
 import { plainBatch } from './plain-columns.ts';
 import { type BatchSource, ByteReader, type ByteSource, type RangeRead, readRange, sourceOf } from './sources.ts';
 import { requireSameSchema } from './table-schema.ts';
+import { rangeReader } from './sources.ts';
 
 /** 24 bytes per batch, so more than a million batches. */
 export const ARROW_FOOTER_BYTES_MAX = 32 * MIB;

@@ -10,7 +10,8 @@
 import type { RecordBatch } from 'apache-arrow';
 import { assert } from '../../base/assert.ts';
 import type { PolarisError } from '../../base/errors.ts';
-import { isLent } from './buffer-pool.ts';
+import { BorrowedBuffer, isLent } from './buffer-pool.ts';
+import { type FileHandle } from 'node:fs/promises';
 
 export type ByteSource = AsyncIterable<Uint8Array>;
 export type BatchSource = AsyncIterable<RecordBatch>;
@@ -166,4 +167,22 @@ export async function* resumed<T>(taken: T[], rest: AsyncIterator<T>): AsyncGene
   } finally {
     await rest.return?.();
   }
+}
+
+const READ_BYTES = 1024 * 1024;
+/** A read costs two switches between threads, so one that allocates nothing takes a whole batch. */
+const LENT_READ_BYTES = 4 * READ_BYTES;
+
+/** Reads ranges of an open file. With `lends`, a chunk is valid only until the next one is requested. */
+export function rangeReader(file: FileHandle, lends = false): RangeRead {
+  return async function* read(start, end) {
+    for (let at = start; at < end; ) {
+      using memory = lends ? new BorrowedBuffer(Math.min(LENT_READ_BYTES, end - at)) : null;
+      const piece = memory?.bytes ?? Buffer.allocUnsafeSlow(Math.min(READ_BYTES, end - at));
+      const { bytesRead } = await file.read(piece, 0, piece.byteLength, at);
+      if (bytesRead === 0) return;
+      yield piece.subarray(0, bytesRead);
+      at += bytesRead;
+    }
+  };
 }

@@ -97,7 +97,7 @@ function inputOfTask(blobs: TaskBlobs, handle: Handle, start: number, end: numbe
   });
   const thread: InputReader = new InputReader({
     spool,
-    signal,
+    signal: new AbortController().signal,
     send: (request) => (request.kind === 'read' ? node.read(request.reader, request.source) : node.end()),
   });
   return readArrowStream(thread.bytes({ of: 'input', start, end }));
