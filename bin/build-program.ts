@@ -1,12 +1,13 @@
 /**
- * Builds the program `polaris`, the job host and the thread of a function. They share no class with job code, so they have everything
- * in their own files. Those are CommonJS, because V8 can cache only that (bin/launcher.ts).
+ * Builds the program `polaris`, the job host, the thread of a function and the bundled job types. They share no class with a user's
+ * code, so they have everything in their own files. Those are CommonJS, because V8 can cache only that (bin/launcher.ts).
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { basename, join, relative } from 'node:path';
-import { build, type Metafile, type Plugin, transform } from 'esbuild';
+import { basename, dirname, join, relative } from 'node:path';
+import { type BuildOptions, build, type Metafile, type Plugin, transform } from 'esbuild';
 import { must } from '../src/base/assert.ts';
 import { builtPath, PACKAGE_DIR } from '../src/base/package.ts';
+import { CODE_ENTRIES } from '../src/worker/jobhost/protocol/code-entries.ts';
 import { COMMON, UNBUNDLED, withoutUnused } from './build-options.ts';
 import { withPlainExports } from './plain-exports.ts';
 
@@ -94,7 +95,7 @@ const importsByLauncher: Plugin = {
   name: 'imports-by-launcher',
   setup({ onLoad, onEnd }) {
     let hasMatched = false;
-    onLoad({ filter: /\/src\/worker\/jobhost\/.*\.ts$/ }, ({ path }) => {
+    onLoad({ filter: /\/(src\/worker\/jobhost|jobs)\/.*\.ts$/ }, ({ path }) => {
       hasMatched = true;
       const contents = readFileSync(path, 'utf8').replaceAll('import(pathToFileURL(', 'importUrl(pathToFileURL(');
       return { contents, loader: 'ts' };
@@ -109,6 +110,11 @@ const WORKER_MAINS = {
   'function-main': 'src/worker/jobhost/thread/function-main.ts',
   'conversion-main': 'src/data/conversion/conversion-main.ts',
 };
+
+/** These run the bundled job types, and share their modules. */
+const BUNDLED_MAINS = Object.fromEntries(
+  Object.entries(CODE_ENTRIES).map(([role, entry]) => [`${role}-main`, `${entry}.ts`]),
+);
 
 const LINE_LENGTH = 120;
 
@@ -134,15 +140,18 @@ const JOINED_AFTER: { readonly [module: string]: readonly string[] } = {
   'src/http/datasets/table-bytes.ts': [COMMANDS, RUN_NODE, SERVER],
 };
 
-export async function buildPrograms(): Promise<void> {
-  mkdirSync(builtPath('program'), { recursive: true });
-  await Promise.all([buildLaunchers(), buildPolaris(), buildWorkerMains()]);
+/** @param jobTypes the modules of the bundled job types */
+export async function buildPrograms(jobTypes: readonly string[]): Promise<void> {
+  await Promise.all([buildLaunchers(), buildPolaris(), buildWorkerMains(), buildBundledTypes(jobTypes)]);
 }
 
 async function buildLaunchers(): Promise<void> {
   await build({
     ...COMMON,
-    entryPoints: ['polaris', ...Object.keys(WORKER_MAINS)].map((out) => ({ in: 'bin/launcher.ts', out })),
+    entryPoints: ['polaris', ...Object.keys({ ...WORKER_MAINS, ...BUNDLED_MAINS })].map((out) => ({
+      in: 'bin/launcher.ts',
+      out,
+    })),
     outdir: builtPath('bin'),
     format: 'cjs',
     banner: { js: '#!/usr/bin/env node' },
@@ -150,56 +159,80 @@ async function buildLaunchers(): Promise<void> {
   writeFileSync(builtPath('bin/package.json'), '{ "type": "commonjs" }\n');
 }
 
-async function buildWorkerMains(): Promise<void> {
-  const { outputFiles } = await build({
-    ...COMMON,
-    entryPoints: WORKER_MAINS,
-    outdir: builtPath('program'),
-    format: 'esm',
-    write: false,
-    external: UNBUNDLED,
-    plugins: [withoutUnused, importsByLauncher],
-  });
-  for (const { path, text } of outputFiles) writeModules(path, [[path, await bodyOf(text)]]);
+interface Compiled {
+  readonly metafile: Metafile;
+  /** Writes built modules into one file. All paths are relative to the package. */
+  write(path: string, parts: Iterable<string>): void;
 }
 
-async function buildPolaris(): Promise<void> {
+async function compile(options: BuildOptions): Promise<Compiled> {
   const { outputFiles, metafile } = await build({
     ...COMMON,
-    entryPoints: ['bin/polaris.ts'],
+    ...options,
     outdir: builtPath('program'),
-    splitting: true,
     format: 'esm',
     write: false,
     metafile: true,
+  });
+  // esbuild splits only ES modules, so each file is converted afterwards.
+  const converted = outputFiles.map(async ({ path, text }) => [basename(path), await bodyOf(text)] as const);
+  const bodies = new Map(await Promise.all(converted));
+  const propertyOf = (part: string) => `"./${basename(part)}":${must(bodies.get(basename(part)), `${part} is built`)}`;
+  return {
+    metafile,
+    write(path, parts) {
+      const file = join(PACKAGE_DIR, path);
+      mkdirSync(dirname(file), { recursive: true });
+      writeFileSync(file, inAscii(`({${Array.from(parts, propertyOf).join(',\n')}})`));
+    },
+  };
+}
+
+async function buildWorkerMains(): Promise<void> {
+  const { metafile, write } = await compile({
+    entryPoints: WORKER_MAINS,
+    external: UNBUNDLED,
+    plugins: [withoutUnused, importsByLauncher],
+  });
+  for (const path of Object.keys(metafile.outputs)) write(path, [path]);
+}
+
+async function buildBundledTypes(jobTypes: readonly string[]): Promise<void> {
+  const types = Object.fromEntries(jobTypes.map((module) => [`job-${basename(dirname(module))}`, module]));
+  const { metafile, write } = await compile({
+    entryPoints: { ...BUNDLED_MAINS, ...types },
+    splitting: true,
+    chunkNames: 'bundled-[name]-[hash]',
+    // Each thread of a backfill loads pg, so that is cached too.
+    external: [...UNBUNDLED.filter((name) => name !== 'pg'), 'pg-native'],
+    plugins: [withoutUnused, importsByLauncher],
+  });
+  for (const [path, { entryPoint = '' }] of Object.entries(metafile.outputs)) {
+    if (jobTypes.includes(entryPoint)) write(`dist/${dirname(entryPoint)}/index.js`, [path]);
+    else write(path, Object.values(BUNDLED_MAINS).includes(entryPoint) ? importsOf(path, metafile) : [path]);
+  }
+}
+
+async function buildPolaris(): Promise<void> {
+  const { metafile, write } = await compile({
+    entryPoints: ['bin/polaris.ts'],
+    splitting: true,
     external: [...UNBUNDLED.filter((name) => !WITH_ADDON.includes(name)), 'msgpackr-extract'],
     plugins: [withoutUnused, standIns, zodAsNamespace, levelAddon, laterMsgpackAddon],
   });
-  // esbuild splits only ES modules, so each file is converted afterwards.
-  const bodies = new Map<string, string>();
-  for (const { path, text } of outputFiles) bodies.set(relative(PACKAGE_DIR, path), await bodyOf(text));
   const program = relative(PACKAGE_DIR, builtPath('program/polaris.js'));
   const atOnce = importsOf(program, metafile);
-  const write = (path: string, parts: Iterable<string>): void => {
-    const modules = Array.from(parts, (part) => [part, must(bodies.get(part), `${part} is built`)] as const);
-    writeModules(join(PACKAGE_DIR, path), modules);
-  };
   const builtFrom = new Map(Object.entries(metafile.outputs).map(([path, { entryPoint }]) => [entryPoint, path]));
   const partsOf = (module: string) => [
     ...importsOf(must(builtFrom.get(module), `${module} is imported on demand`), metafile),
   ];
   write(program, atOnce);
-  for (const path of bodies.keys()) {
+  for (const path of Object.keys(metafile.outputs)) {
     if (atOnce.has(path)) continue;
     const earlier = JOINED_AFTER[metafile.outputs[path]?.entryPoint ?? ''];
     const loaded = new Set([...atOnce, ...(earlier ?? []).flatMap(partsOf)]);
     write(path, earlier === undefined ? [path] : [...importsOf(path, metafile)].filter((part) => !loaded.has(part)));
   }
-}
-
-function writeModules(file: string, modules: readonly (readonly [path: string, body: string])[]): void {
-  const properties = modules.map(([path, body]) => `"./${basename(path)}":${body}`);
-  writeFileSync(file, inAscii(`({${properties.join(',\n')}})`));
 }
 
 /** A built file, and all that it imports when it is loaded. */

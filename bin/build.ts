@@ -7,10 +7,10 @@
  * Type declarations come from `tsc -p tsconfig.build.json`.
  */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
-import { type BuildOptions, build } from 'esbuild';
+import { build } from 'esbuild';
 import { builtPath, PACKAGE_DIR } from '../src/base/package.ts';
 import { describeBundled } from '../src/worker/jobhost/node/type-loader.ts';
-import { BUNDLED_ENTRIES_DIR, CODE_ENTRIES } from '../src/worker/jobhost/protocol/code-entries.ts';
+import { CODE_ENTRIES } from '../src/worker/jobhost/protocol/code-entries.ts';
 import { COMMON, SHARED_WITH_JOBS, UNBUNDLED, withoutUnused } from './build-options.ts';
 import { buildPrograms } from './build-program.ts';
 import { buildWeb } from './build-web.ts';
@@ -43,10 +43,7 @@ function jobTypes(folder: string): string[] {
   return modules.filter((path) => existsSync(`${PACKAGE_DIR}/${path}`));
 }
 
-async function buildLibrary(
-  entryPoints: NonNullable<BuildOptions['entryPoints']>,
-  changes: BuildOptions = {},
-): Promise<void> {
+async function buildLibrary(entryPoints: string[]): Promise<void> {
   await build({
     ...COMMON,
     entryPoints,
@@ -60,19 +57,7 @@ async function buildLibrary(
     external: [...UNBUNDLED, SHARED_WITH_JOBS],
     plugins: [withoutUnused],
     banner: { js: REQUIRE },
-    ...changes,
   });
-}
-
-/** The bundled job types and the mains that run them: a graph of its own, with Arrow in it. */
-function buildBundledTypes(): Promise<void> {
-  const mains = Object.entries(CODE_ENTRIES).map(([role, entry]) => ({
-    in: `${entry}.ts`,
-    out: `${BUNDLED_ENTRIES_DIR}/${role}-main`,
-  }));
-  const chunkNames = `${BUNDLED_ENTRIES_DIR}/[name]-[hash]`;
-  // No user sees the names of these classes. To keep names, esbuild defines a property for each closure that a call creates.
-  return buildLibrary([...jobTypes('jobs'), ...mains], { chunkNames, external: UNBUNDLED, keepNames: false });
 }
 
 /** `polarisd/testing` for jest, which cannot load ES modules without a flag. */
@@ -94,9 +79,8 @@ rmSync(builtPath(''), { recursive: true, force: true });
 await Promise.all([
   buildLibrary(ENTRIES),
   ...ALONE.map((entry) => buildLibrary([entry])),
-  buildBundledTypes(),
-  buildPrograms(),
+  buildPrograms(jobTypes('jobs')),
   buildTesting(),
   buildWeb(),
 ]);
-await describeBundled(builtPath('jobs'));
+await describeBundled(builtPath('jobs'), `${PACKAGE_DIR}/jobs`);

@@ -18,7 +18,7 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
-import { basename, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { Script } from 'node:vm';
 import { SAVE_CODE_CACHE } from '../src/base/compiled-code.ts';
@@ -48,6 +48,7 @@ const CACHES = join(PROGRAM, `cached-${process.version}-${process.arch}${flagsTa
 const CHUNK = './';
 /** For modules that look for files near them. */
 const FOLDER_URL = `${pathToFileURL(PROGRAM).href}/`;
+const JOBS_URL = new URL('../jobs/', FOLDER_URL).href;
 /** By then a node has run most of what it needs, and the cache has that. */
 const FIRST_WRITE_MS = 10_000;
 const WRITE_PAUSE_MS = 500;
@@ -76,8 +77,16 @@ function load(name: string): unknown {
   if (!bodies.has(name)) read(name);
   const module: Loaded = { exports: {} };
   loaded.set(name, module);
-  bodies.get(name)?.(module.exports, load, module, FOLDER_URL, spread, (url) => import(url));
+  bodies.get(name)?.(module.exports, load, module, FOLDER_URL, spread, importUrl);
   return module.exports;
+}
+
+/** A bundled job type is a module of the program, but has its own folder like any job type. */
+async function importUrl(url: string): Promise<unknown> {
+  if (!url.startsWith(JOBS_URL)) return import(url);
+  const name = `${CHUNK}job-${basename(dirname(url))}.js`;
+  if (!bodies.has(name)) read(name, fileURLToPath(url));
+  return load(name);
 }
 
 /**
@@ -94,8 +103,7 @@ function spread(target: object, source: object | null | undefined): object {
 }
 
 /** Defines a module, and those that are in the same file. */
-function read(name: string): void {
-  const filename = join(PROGRAM, name);
+function read(name: string, filename = join(PROGRAM, name)): void {
   const source = readFileSync(filename);
   const cachedData = cacheOf(name, source);
   const script = new Script(source.toString('latin1'), { filename, ...(cachedData === null ? {} : { cachedData }) });
@@ -167,5 +175,5 @@ async function writeNext(): Promise<void> {
   if (uncached.size > 0) setTimeout(writeNext, WRITE_PAUSE_MS).unref();
 }
 
-for (const event of ['exit', SAVE_CODE_CACHE]) process.once(event, writeNow);
+for (const event of ['exit', SAVE_CODE_CACHE]) process.on(event, writeNow);
 load(CHUNK + basename(__filename));

@@ -6,8 +6,8 @@ import type { EventEmitter } from 'node:events';
 export const SAVE_CODE_CACHE = 'polaris:save-code-cache';
 
 /**
- * Writes the cache if there is none yet. Job hosts and threads are killed instead of exiting, so they call this after a task, when
- * the functions that a task needs are compiled. Only the first call has an effect.
+ * Writes the missing caches. Job hosts and threads are killed instead of exiting, so they call this after a task, when
+ * the functions that a task needs are compiled.
  */
 export function saveCodeCache(): void {
   (process as EventEmitter).emit(SAVE_CODE_CACHE);

@@ -7,6 +7,7 @@
 
 import { parentPort, workerData } from 'node:worker_threads';
 import { must, unreachable } from '../../../base/assert.ts';
+import { saveCodeCache } from '../../../base/compiled-code.ts';
 import { headOf } from '../../../base/cut-text.ts';
 import { errorText, outageReason, PolarisError } from '../../../base/errors.ts';
 import { ERROR_TEXT_MAX, JOB_LOG_LINES_PER_SECOND, WARNINGS_MAX } from '../../../base/limits.ts';
@@ -76,7 +77,9 @@ function progressed(): void {
 async function run(order: MasterOrder): Promise<void> {
   const success = { error: null, code: null, lost: false, value: null };
   try {
-    report({ type: 'returned', ...success, ...(await call(order)) });
+    const returned = await call(order);
+    saveCodeCache();
+    report({ type: 'returned', ...success, ...returned });
   } catch (thrown) {
     if (thrown instanceof Error) log(traceOf(thrown));
     const known = thrown instanceof PolarisError ? thrown.code : null;

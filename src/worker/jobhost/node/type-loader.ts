@@ -158,13 +158,14 @@ export async function loadTypes(options: LoadOptions): Promise<LoadResult> {
 }
 
 /** Part of the build: a node that described them itself would import Apache Arrow and all their code at each start. */
-export async function describeBundled(directory: string): Promise<void> {
+export async function describeBundled(directory: string, sourceDir: string): Promise<void> {
   const types: LoadedType[] = [];
   for (const folder of await typeFolders(directory)) {
     const type = await load(folder, async () => ({
       path: folder.entry,
       source: null,
-      description: await describeModule(folder.entry),
+      // Only bin/launcher.ts can load the built module.
+      description: await describeModule(join(sourceDir, folder.name, 'index.ts')),
     }));
     if ('reason' in type) throw new Error(`${type.path}: ${type.reason}`);
     // The package may be moved after it was built.

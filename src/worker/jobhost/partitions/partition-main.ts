@@ -8,6 +8,7 @@
 import type { RecordBatch } from 'apache-arrow';
 import { LRUCache } from 'lru-cache';
 import { must } from '../../../base/assert.ts';
+import { saveCodeCache } from '../../../base/compiled-code.ts';
 import { ignoreDebuggerSignal } from '../../../base/debugger-signal.ts';
 import { errorText } from '../../../base/errors.ts';
 import type { Handle } from '../../../base/handle.ts';
@@ -104,6 +105,7 @@ async function call(order: Extract<PartitionHostOrder, { type: 'load' | 'step' }
     const started = await must(runner, 'the setup is the first order');
     if (order.type === 'load') return await started.load(order).then(() => ({ type: 'loaded' }));
     const { outcomes, changes, results } = await started.step(order);
+    saveCodeCache();
     return { type: 'stepped', outcomes, changes: await fileOf(changes), results: await fileOf(results) };
   } catch (thrown) {
     if (thrown instanceof SetUpError) return { type: 'unfit', error: thrown.message };

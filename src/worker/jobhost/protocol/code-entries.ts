@@ -2,8 +2,8 @@
  * The mains of the threads and processes that run job code. Each is built twice (bin/build.ts).
  *
  * A user's job type shares its classes and the package apache-arrow with them, and Node.js needs 160 ms to load the 130 files of
- * that. The bundled job types share them only with their own build, which has Arrow in one file. A function shares no class with
- * its thread, which therefore starts from V8's code cache (bin/build-program.ts).
+ * that. The bundled job types and functions share no class with a user's code, so their mains start from V8's code cache
+ * (bin/build-program.ts).
  */
 import { builtPath } from '../../../base/package.ts';
 import { isFunction } from '../../../state/model/job-code.ts';
@@ -17,9 +17,6 @@ export const CODE_ENTRIES = {
 
 /** This stands for the job type of a function that is not submitted yet. It is also the argument of the host that waits for one. */
 export const ANY_FUNCTION = '--any-function';
-
-/** This folder is in dist. */
-export const BUNDLED_ENTRIES_DIR = 'bundled';
 
 export const FUNCTION_ENTRY = builtPath('bin/function-main.js');
 
@@ -35,5 +32,5 @@ export function runsBundledCode({ module, code }: HostedCode): boolean {
 
 export function codeEntry(role: keyof typeof CODE_ENTRIES, hosted: HostedCode): string {
   if (role === 'task' && isFunction(hosted.code?.manifest)) return FUNCTION_ENTRY;
-  return builtPath(runsBundledCode(hosted) ? `${BUNDLED_ENTRIES_DIR}/${role}-main.js` : `${CODE_ENTRIES[role]}.js`);
+  return builtPath(runsBundledCode(hosted) ? `bin/${role}-main.js` : `${CODE_ENTRIES[role]}.js`);
 }
