@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { batchOf, dataOf } from '../../src/data/arrow/column-builder.ts';
 import { bytesOf, sourceOf } from '../../src/data/arrow/sources.ts';
+import { withShortEscapes } from '../../src/data/text/json-escapes.ts';
 import { missingKeys, readJsonLines } from '../../src/data/text/json-reader.ts';
 import { decodedLength, escaped, LONG_STRING_BYTES, splitLongStrings } from '../../src/data/text/json-strings.ts';
 import { writeJsonLines } from '../../src/data/text/json-writer.ts';
@@ -31,6 +32,17 @@ test('a text is escaped and measured as its string would be', () => {
     expect(decodedLength(Buffer.from(text))).toBe(text.length);
   });
   fc.assert(property, { seed: SEED, numRuns: 500 });
+});
+
+test('each byte at each place of a word is escaped as by JSON, and no result is overwritten', () => {
+  const texts = Array.from({ length: 256 }, (_, byte) => String.fromCharCode(byte)).flatMap((sign) =>
+    [0, 1, 2, 3].flatMap((at) => [sign, `\\${sign}`, sign + LONG].map((rest) => 'x'.repeat(at) + rest)),
+  );
+  const results = texts.map((text) => withShortEscapes(Buffer.from(text, 'latin1')));
+  const written = texts.map((text) => JSON.stringify(text).slice(1, -1));
+  expect(results.map((bytes) => bytes?.toString('latin1') ?? null)).toEqual(
+    written.map((json) => (json.includes('\\u00') ? null : json)),
+  );
 });
 
 test('the rest of an object and its long strings are the object', () => {

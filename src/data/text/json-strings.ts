@@ -5,6 +5,7 @@
  * Quotes, backslashes and control characters are never part of another character in UTF-8, so the bytes are searched directly.
  */
 import { isAscii, isUtf8 } from 'node:buffer';
+import { isPlain, withShortEscapes } from './json-escapes.ts';
 
 /** The bytes from which a string is copied. For a shorter one, the views cost more than they save. */
 export const LONG_STRING_BYTES = 256;
@@ -83,8 +84,9 @@ export function escaped(text: Buffer): Uint8Array {
 
 /** Does the same for any slice of valid UTF-8. */
 export function escapedSlice(text: Buffer): Uint8Array {
+  if (isPlain(text)) return text;
   // Only ASCII is escaped, so the other bytes can pass as Latin-1, which is neither decoded nor encoded.
-  return isPlain(text) ? text : Buffer.from(JSON.stringify(text.toString('latin1')), 'latin1').subarray(1, -1);
+  return withShortEscapes(text) ?? Buffer.from(JSON.stringify(text.toString('latin1')), 'latin1').subarray(1, -1);
 }
 
 /** @throws SyntaxError */
@@ -95,23 +97,4 @@ function closingQuote(bytes: Buffer, opening: number): number {
     if ((at - start) % 2 === 0) return at;
   }
   throw new SyntaxError('a closing quote is missing');
-}
-
-/** Whether a string has these bytes as they are. */
-function isPlain(text: Buffer): boolean {
-  if (text.includes(BACKSLASH) || text.includes(QUOTE)) return false;
-  const view = new DataView(text.buffer, text.byteOffset, text.byteLength);
-  const end = text.length;
-  let [at, borrows] = [0, 0];
-  for (; at + 16 <= end; at += 16) {
-    borrows |= controls(view.getInt32(at, true)) | controls(view.getInt32(at + 4, true));
-    borrows |= controls(view.getInt32(at + 8, true)) | controls(view.getInt32(at + 12, true));
-  }
-  while (at < end && text[at]! >= SPACE) at++;
-  return borrows === 0 && at === end;
-}
-
-/** This is zero unless one of four bytes is a control character: only then does the subtraction set the top bit of an ASCII byte. */
-function controls(word: number): number {
-  return (word - 0x20202020) & ~word & 0x80808080;
 }
