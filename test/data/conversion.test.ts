@@ -11,14 +11,10 @@ import { afterAll, afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/units.ts';
-import { type ByteSource, sourceOf } from '../../src/data/arrow/sources.ts';
+import { writeArrowStream } from '../../src/data/arrow/arrow-stream.ts';
+import { type ByteSource, bytesOf, sourceOf } from '../../src/data/arrow/sources.ts';
 import { CONVERSION_THREADS_MAX, ConversionThread } from '../../src/data/conversion/conversion-thread.ts';
-import {
-  LARGE_CONVERSION_BYTES,
-  missingKeysInThread,
-  readUpload,
-  writeTable,
-} from '../../src/data/conversion/large-tables.ts';
+import { LARGE_CONVERSION_BYTES, readUpload, writeTable } from '../../src/data/conversion/large-tables.ts';
 import { convertUpload, type Upload } from '../../src/data/conversion/read-body.ts';
 import { formatNamed } from '../../src/data/formats.ts';
 import { ANY_TABLE } from '../../src/data/table-limits.ts';
@@ -88,14 +84,17 @@ test('a small table needs no thread', async () => {
 });
 
 test('further tables take turns in the threads, and one that is given up ends no other', async () => {
-  const start = () => new ConversionThread({ kind: 'missing-keys' });
+  const start = () => new ConversionThread({ kind: 'write', format: 'csv' });
   const waiting = Array.from({ length: CONVERSION_THREADS_MAX }, start);
   await start().end();
   expect(await outcomeOf(anywhere, bodyOf())).toMatchObject({ rows: 4_000 });
   expect(orders).toHaveBeenCalledTimes(CONVERSION_THREADS_MAX + 2);
   expect(new Set(orders.mock.contexts).size).toBe(CONVERSION_THREADS_MAX);
-  for (const thread of waiting) thread.feed(sourceOf(Buffer.from('{"id":1}')));
-  for (const thread of waiting) expect(await thread.receive()).toMatchObject({ kind: 'missing-keys' });
+  const table = await bytesOf(writeArrowStream(readJsonLines(sourceOf(Buffer.from('{"id":1}')))));
+  for (const thread of waiting) thread.feed(sourceOf(table));
+  for (const thread of waiting) {
+    expect([await thread.receive(), await thread.receive()]).toMatchObject([{ kind: 'piece' }, { kind: 'written' }]);
+  }
   await Promise.all(waiting.map((thread) => thread.end()));
 });
 
@@ -203,5 +202,8 @@ test('the event loop runs while one batch is written as text', async () => {
 });
 
 test('a thread finds the keys that rows lack', async () => {
-  expect(await missingKeysInThread(bodyOf('{"id":null}'))).toEqual(new Map([['text', false]]));
+  expect(await outcomeOf(anywhere, bodyOf('{"id":null}'))).toMatchObject({
+    missingKeys: [{ name: 'text', hasNull: false }],
+  });
+  expect(orders).toHaveBeenCalledOnce();
 });

@@ -41,9 +41,13 @@ test('--like-input leaves out the keys that JSON lines lack, and warns where the
   const dir = testDirectory();
   writeFileSync(join(dir, 'same.mjs'), 'export default (row) => row;');
   writeFileSync(join(dir, 'in.jsonl'), '{"a":1,"b":null,"c":null}\n{"b":2}\n');
-  const { stdout, stderr } = await new Call(dir, ['sh', '-c', `${RUN} ./same.mjs --input in.jsonl --like-input`]).ended;
-  expect(stdout).toBe('{"a":1,"b":null,"c":null}\n{"b":2,"c":null}\n');
-  expect(stderr).toContain('the key "c" is null in some rows and missing in others');
+  // The second command finds its job done, and so uploads nothing.
+  for (let commands = 0; commands < 2; commands++) {
+    const { stdout, stderr } = await new Call(dir, ['sh', '-c', `${RUN} ./same.mjs --input in.jsonl --like-input`])
+      .ended;
+    expect(stdout).toBe('{"a":1,"b":null,"c":null}\n{"b":2,"c":null}\n');
+    expect(stderr).toContain('the key "c" is null in some rows and missing in others');
+  }
 });
 
 test('a run over a range leaves stdin to the next command', async () => {

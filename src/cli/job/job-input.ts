@@ -4,6 +4,8 @@
  * It is read to its end before any node is needed, since its hash is part of the identity of a run. It reaches the cluster as a
  * dataset that is named after that hash, and that is removed after the submit: the job keeps the rows for as long as it exists.
  *
+ * Only the upload parses a file. The read before it only hashes, and a command that continues a job needs no upload.
+ *
  * Invariant: the bytes that are stored under a name are those that were hashed for it.
  */
 
@@ -13,9 +15,9 @@ import { tmpdir } from 'node:os';
 import type { Options } from 'yargs';
 import { type ErrorCode, errorText, PolarisError } from '../../base/errors.ts';
 import { BLOB_BYTES_MAX, NAMING_TRIES_MAX } from '../../base/limits.ts';
-import { MIB } from '../../base/units.ts';
 import type { PutOptions } from '../../client/datasets.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
+import type { MissingKeyJson } from '../../protocol/api/datasets.ts';
 import { formatOfFile, INPUT_TTL_MS, inputName } from '../../protocol/api/input-files.ts';
 import { MEDIA_TYPES, type SourceFormat } from '../../protocol/api/media-types.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
@@ -31,12 +33,11 @@ import {
   readingFrom,
   sourceFormat,
 } from '../terminal/dataset-formats.ts';
-import { openSource } from '../terminal/file-source.ts';
+import { lentPieces, openSource } from '../terminal/file-source.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { createTransferView, withProgress } from '../terminal/transfer-progress.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { ContentCheck } from './request/content-check.ts';
-import { FormSearch } from './request/form-search.ts';
 import { KeptBytes } from './request/kept-bytes.ts';
 
 export const INPUT_OPTIONS: { readonly [name: string]: Options } = {
@@ -57,14 +58,11 @@ const STDIN_NAMES: readonly string[] = ['-', STDOUT_FILE, '/dev/stdin'];
 /** In these formats, one cell can change the type of all others in its column. */
 const UNTYPED_FORMATS: readonly SourceFormat[] = ['csv', 'xlsx'];
 const DATA_ERRORS: readonly ErrorCode[] = ['BAD_DATA', 'BAD_SCHEMA', 'BAD_ARROW'];
-/** The form of a larger file is searched while it is hashed, which saves more time than a thread needs to start. */
-const EARLY_FORM_BYTES = 16 * MIB;
 
 interface Content {
   readonly source: ByteSource;
-  /** Set if the source can be read again. */
+  /** Set if the source can be read again. A piece of `source` is then valid only until the next one is requested. */
   readonly again?: () => ByteSource;
-  readonly fileBytes?: number;
   readonly options: Pick<PutOptions, 'contentType' | 'asWritten' | keyof TableReading>;
   readonly rows?: () => number;
   readonly leftOut?: () => number;
@@ -115,7 +113,6 @@ export async function readInput(
   const {
     source,
     again,
-    fileBytes = 0,
     options,
     rows,
     leftOut,
@@ -124,9 +121,10 @@ export async function readInput(
   } = await contentOf(io, args, file, leavesOut);
   const hashing = createHash('sha256').update(`${JSON.stringify(options)}\n`);
   const [kept, check] = [new KeptBytes(), new ContentCheck()];
-  const verified = (): ByteSource => check.read(again?.() ?? kept.read(), label);
-  const form = new FormSearch(formatOf(args, file), args, verified);
-  if (args['like-input'] === true && fileBytes > EARLY_FORM_BYTES) form.begin();
+  const verified = (signal?: AbortSignal): ByteSource => check.read(again?.() ?? kept.read(), label, signal);
+  const labelled = (thrown: unknown) => Promise.reject(withLabel(label, thrown));
+  const warn = (warning: string): void => printWarnings(io, { warnings: [`${label}: ${warning}`] });
+  let reportedKeys: readonly MissingKeyJson[] | undefined;
   let bytes = 0;
   try {
     for await (const piece of check.read(withProgress(io, `Reading ${label}`, source), label)) {
@@ -136,7 +134,6 @@ export async function readInput(
       if (again === undefined) await kept.add(piece);
     }
   } catch (thrown) {
-    form.stop();
     await kept.close();
     throw withLabel(label, thrown);
   }
@@ -149,22 +146,27 @@ export async function readInput(
   const put = async (client: Pick<CliClient, 'datasets'>, name: string, types?: string): Promise<number> => {
     const view = createTransferView(io, label, bytes);
     const send = (reading: Content['options']) =>
-      client.datasets.put(name, verified, {
+      client.datasets.put(name, () => verified(), {
         ...reading,
         ...(types !== undefined && { types }),
         ttlMs: INPUT_TTL_MS,
         onProgress: view.show,
         onRead: view.showRead,
       });
-    const { version, warnings = [] } = await send(exact)
+    const {
+      version,
+      warnings = [],
+      missingKeys,
+    } = await send(exact)
       // A node without `asWritten` still reads all values of Parquet.
       .catch((thrown: unknown) =>
         exact !== options && lacksAsWritten(thrown) ? send(options) : Promise.reject(thrown),
       )
-      .catch((thrown: unknown) => Promise.reject(withLabel(label, thrown)))
+      .catch(labelled)
       .finally(() => view.end(null));
     // With other types, the file is stored for the second time.
-    if (types === undefined) printWarnings(io, { warnings: warnings.map((warning) => `${label}: ${warning}`) });
+    if (types === undefined) warnings.forEach(warn);
+    reportedKeys = missingKeys;
     return version;
   };
   return {
@@ -184,16 +186,17 @@ export async function readInput(
         store: (client, submit) => whileStored(client, retyped, () => put(client, retyped, types), submit),
       };
     },
-    read: (use) =>
-      readHere(verified(), exact, use).catch((thrown: unknown) => Promise.reject(withLabel(label, thrown))),
-    form: () =>
-      form
-        .result((warning) => printWarnings(io, { warnings: [`${label}: ${warning}`] }))
-        .catch((thrown: unknown) => Promise.reject(withLabel(label, thrown))),
-    dispose: () => {
-      form.stop();
-      return kept.close();
+    read: (use) => readHere(verified(), exact, use).catch(labelled),
+    async form() {
+      const { formOfInput } = await import('./request/input-form.ts');
+      return formOfInput(formatOf(args, file), verified, args).catch(labelled);
     },
+    async optionalKeys(signal) {
+      if (formatOf(args, file) !== 'jsonl') return [];
+      const { optionalKeysOf, searchKeys } = await import('./request/input-form.ts');
+      return optionalKeysOf(reportedKeys ?? (await searchKeys(verified(signal), args).catch(labelled)), warn);
+    },
+    dispose: () => kept.close(),
   };
 }
 
@@ -259,17 +262,17 @@ async function contentOf(io: CliIo, args: CliArguments, file: string, leavesOut:
   const charset = textOf(args, 'charset');
   const { decodeText, isKnownCharset } = await import('../../data/decode-text.ts');
   if (charset !== null && !isKnownCharset(charset)) throw new PolarisError('USAGE', `--charset ${charset} is unknown`);
-  const { source, bytes } = openSource(io, file);
+  const { source } = openSource(io, file);
   if ('isTTY' in source && source.isTTY === true)
     io.stderr.write('Reading the input from the terminal; end it with Ctrl-D.\n');
-  const opened = typeof source === 'function' ? { source: source(), again: source, fileBytes: bytes ?? 0 } : { source };
   if (format === 'text') {
+    const pieces = typeof source === 'function' ? source() : source;
     // Short values with NUL between them look like UTF-16.
-    return listOf(decodeText(opened.source, { charset, bytesMax: BLOB_BYTES_MAX, needsMark: true }), args, leavesOut);
+    return listOf(decodeText(pieces, { charset, bytesMax: BLOB_BYTES_MAX, needsMark: true }), args, leavesOut);
   }
   const spelling = ['csv', 'jsonl', 'xlsx'].includes(format) ? { asWritten: true } : {};
   return {
-    ...opened,
+    ...(typeof source === 'function' ? { source: lentPieces(file), again: source } : { source }),
     options: { contentType: contentTypeOf(args, format), ...spelling, ...reading },
   };
 }

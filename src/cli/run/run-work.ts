@@ -50,6 +50,7 @@ interface Outcome {
 
 interface WorkOptions extends FollowOptions {
   readonly warned: Set<string>;
+  readonly isLikeInput: boolean;
 }
 
 /** Returns the exit code. */
@@ -60,6 +61,7 @@ export async function runWork(io: CliIo, args: CliArguments): Promise<number> {
     allRows,
     timeoutMs: durationOf(args, 'timeout'),
     warned: new Set<string>(),
+    isLikeInput: args['like-input'] === true,
   };
   const settings = settingsOf(io, args);
   if (args['on'] !== undefined && settings.url !== undefined)
@@ -74,12 +76,15 @@ export async function runWork(io: CliIo, args: CliArguments): Promise<number> {
   try {
     if (allRows && work.content === null)
       throw new PolarisError('USAGE', '--all-rows needs --input, or a list on stdin');
-    if (args['like-input'] === true)
-      options = { ...options, result: resultOptionsOf(io, args, await formOfInput(work)) };
+    if (options.isLikeInput) options = { ...options, result: resultOptionsOf(io, args, await formOfInput(work)) };
     const formerMetadata = await formerMetadataOf(args, work);
     if (formerMetadata !== null) work = await withFormerBody(host, backend, work, formerMetadata);
     if (work.isDryRun)
-      return await withDryRun(backend, work, (client, request) => dryRun(io, client, request, options.timeoutMs));
+      return await withDryRun(backend, work, async (client, request) => {
+        // A dry run prints the same warning about keys.
+        await withOptionalKeys(options, work);
+        return dryRun(io, client, request, options.timeoutMs);
+      });
     if (args['catch-up'] === true) return await doRounds(io, backend, work, options);
     return (await findAndDo(io, backend, work, options)).exit;
   } catch (thrown) {
@@ -117,6 +122,15 @@ async function formOfInput({ input }: Work): Promise<TableForm> {
   throw new PolarisError('USAGE', '--like-input needs a table in a file, or on stdin with --type');
 }
 
+/** An abort ends the search for the keys, and is left to the caller. */
+async function withOptionalKeys(options: WorkOptions, { input }: Work, signal?: AbortSignal): Promise<WorkOptions> {
+  if (input === null || !options.isLikeInput || options.result.format !== 'jsonl') return options;
+  const optionalKeys = await input
+    .optionalKeys(signal)
+    .catch((thrown) => (signal?.aborted ? [] : Promise.reject(thrown)));
+  return optionalKeys.length === 0 ? options : { ...options, result: { ...options.result, optionalKeys } };
+}
+
 async function doWork(outside: CliIo, backend: Backend, work: Work, options: WorkOptions): Promise<Outcome> {
   const lastLine = `Stopped at once, so any calls in progress were cut off; ${sameCommand({ work })} continues.\n`;
   // On a cluster, the job may go on.
@@ -139,10 +153,11 @@ async function doWork(outside: CliIo, backend: Backend, work: Work, options: Wor
   }
 }
 
-async function runJob(invocation: CliInvocation, screen: RunScreen, options: FollowOptions): Promise<Outcome> {
+async function runJob(invocation: CliInvocation, screen: RunScreen, asked: WorkOptions): Promise<Outcome> {
   const { io, engine, signal } = invocation;
   const beganAt = io.now();
   const start = await startJob(invocation);
+  const options = await withOptionalKeys(asked, invocation.work, signal);
   const staleFiles = await findStaleFiles(invocation, start);
   if (signal.aborted)
     return { exit: await stop(invocation, start, causeOf(signal), (await engine.drain?.(start.job.id)) ?? null) };

@@ -2,6 +2,7 @@
  * The file that a command sends.
  */
 import { createReadStream, statSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
@@ -19,5 +20,16 @@ export function openSource(io: CliIo, file: string): { source: ByteSource | (() 
     return { source: () => createReadStream(file, { highWaterMark: BLOB_PIECE_BYTES }), bytes: stat.size };
   } catch (cause) {
     throw new PolarisError('FILE_FAILED', `${file} cannot be read: ${errorText(cause)}`, { cause });
+  }
+}
+
+/** Reads a file through one buffer, so each piece is valid only until the next one is requested. */
+export async function* lentPieces(path: string): ByteSource {
+  await using file = await open(path);
+  const buffer = Buffer.allocUnsafeSlow(BLOB_PIECE_BYTES);
+  for (;;) {
+    const { bytesRead } = await file.read(buffer, 0, buffer.length, null);
+    if (bytesRead === 0) return;
+    yield buffer.subarray(0, bytesRead);
   }
 }

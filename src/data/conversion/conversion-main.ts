@@ -11,9 +11,8 @@ import { MIB } from '../../base/units.ts';
 import { readArrowStream } from '../arrow/arrow-stream.ts';
 import { type BatchSource, type ByteSource, sourceOf } from '../arrow/sources.ts';
 import { type FormatName, formatNamed } from '../formats.ts';
-import { missingKeys } from '../text/json-reader.ts';
 import { Link } from './link.ts';
-import type { FromThread, Order, Task, ToThread } from './messages.ts';
+import type { FromThread, Order, ToThread } from './messages.ts';
 import { convertUpload, type Upload } from './read-body.ts';
 import { takingTurns } from './taking-turns.ts';
 
@@ -32,24 +31,13 @@ async function work({ task, port }: Order): Promise<void> {
     link.close(new Error('the node has given up the conversion'));
   });
   try {
-    link.post(await outcomeOf(link, task));
+    link.post(await (task.kind === 'read' ? read(link, task.upload) : write(link, task.format)));
   } catch (thrown) {
     if (isGivenUp) return;
     if (!(thrown instanceof PolarisError)) throw thrown;
     link.post({ kind: 'refused', code: thrown.code, detail: thrown.detail });
   }
   saveCodeCache();
-}
-
-async function outcomeOf(link: NodeLink, task: Task): Promise<FromThread> {
-  switch (task.kind) {
-    case 'read':
-      return read(link, task.upload);
-    case 'missing-keys':
-      return { kind: 'missing-keys', keys: await missingKeys(piecesOf(link)) };
-    case 'write':
-      return write(link, task.format);
-  }
 }
 
 async function read(link: NodeLink, upload: Upload): Promise<FromThread> {

@@ -56,7 +56,7 @@ export class ConversionThread {
   async receive(): Promise<Exclude<FromThread, { kind: 'refused' }>> {
     const message = await this.#link.receive();
     if (message.kind === 'refused') throw new PolarisError(message.code, message.detail);
-    this.#isFinished = message.kind === 'read' || message.kind === 'written' || message.kind === 'missing-keys';
+    this.#isFinished = message.kind === 'read' || message.kind === 'written';
     return message;
   }
 

@@ -10,7 +10,7 @@
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RecordBatch } from 'apache-arrow';
-import { assert, must } from '../../base/assert.ts';
+import { must } from '../../base/assert.ts';
 import { KIB, MIB } from '../../base/units.ts';
 import { writeArrowStream } from '../arrow/arrow-stream.ts';
 import { batchBytes } from '../arrow/batch-cutter.ts';
@@ -235,17 +235,4 @@ async function firstRowGroup(
     }
   }
   return { bytes, batches: batches() };
-}
-
-/** As `missingKeys`, for a large file. */
-export async function missingKeysInThread(source: ByteSource): Promise<Map<string, boolean>> {
-  const thread = new ConversionThread({ kind: 'missing-keys' });
-  try {
-    thread.feed(source);
-    const message = await thread.receive();
-    assert(message.kind === 'missing-keys', 'the outcome is that of the task');
-    return message.keys;
-  } finally {
-    await thread.end();
-  }
 }

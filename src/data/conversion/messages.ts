@@ -6,10 +6,9 @@ import type { ErrorCode } from '../../base/errors.ts';
 import type { FormatName } from '../formats.ts';
 import type { ConvertedTable, Upload } from './read-body.ts';
 
-/** A task to read or to find missing keys gets the pieces of a body. A task to write gets each batch as an Arrow stream, since the columns may change. */
+/** A task to read gets the pieces of a body. A task to write gets each batch as an Arrow stream, since the columns may change. */
 export type Task =
   | { readonly kind: 'read'; readonly upload: Upload }
-  | { readonly kind: 'missing-keys' }
   | { readonly kind: 'write'; readonly format: FormatName };
 
 /** Each task has a port of its own, so no message of it can reach the next task. */
@@ -28,5 +27,4 @@ export type FromThread =
   | { readonly kind: 'file-begun' | 'file-ended' | 'file-dropped' | 'written' }
   | { readonly kind: 'progress'; readonly rows: number }
   | { readonly kind: 'read'; readonly table: ConvertedTable }
-  | { readonly kind: 'missing-keys'; readonly keys: Map<string, boolean> }
   | { readonly kind: 'refused'; readonly code: ErrorCode; readonly detail: string };

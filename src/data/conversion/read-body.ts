@@ -3,7 +3,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
-import type { ColumnJson } from '../../protocol/api/datasets.ts';
+import type { ColumnJson, MissingKeyJson } from '../../protocol/api/datasets.ts';
 import { writeArrowFile } from '../arrow/arrow-file.ts';
 import { typeText } from '../arrow/column-type.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
@@ -57,7 +57,7 @@ export async function readBody<T extends object>(
 /** How a body becomes an Arrow file. This is plain data, which can be sent to a thread. */
 export interface Upload extends Pick<BodyOptions, 'expected' | 'limits' | 'spoolDir'> {
   readonly headers: BodyHeaders;
-  readonly reading: Omit<Reading, 'onWarnings'>;
+  readonly reading: Omit<Reading, 'onWarnings' | 'onMissingKeys'>;
   readonly types: string | null;
   /** An output says which points have emitted its rows. */
   readonly origins: string | null;
@@ -70,6 +70,7 @@ export type ConvertedTable = Warned<{
   /** The hash of the schema. */
   readonly schema: string;
   readonly columns: readonly ColumnJson[];
+  readonly missingKeys?: readonly MissingKeyJson[];
 }>;
 
 /**
@@ -92,12 +93,16 @@ export function convertUpload(
     }
   }
   const format = formatOf(headers['content-type']);
-  const all = { ...reading, ...options, format, types: parseTypes(types), onWork: report };
+  let missingKeys: readonly MissingKeyJson[] | undefined;
+  const onMissingKeys = (keys: readonly MissingKeyJson[]): void => {
+    missingKeys = keys;
+  };
+  const all = { ...reading, ...options, format, types: parseTypes(types), onWork: report, onMissingKeys };
   return readBody(headers, reported(body, report), all, async (batches) => {
     const file = writeArrowFile(counted(withinLimits(batches, options.limits)), () => origins);
     await store(reported(file, report));
     const { schema, rows, bytes } = file.result();
     const columns = schema.fields.map(({ name, type }) => ({ name, type: typeText(type) }));
-    return { rows, bytes, schema: schemaHash(schema), columns };
+    return { rows, bytes, schema: schemaHash(schema), columns, ...(missingKeys && { missingKeys }) };
   });
 }

@@ -7,7 +7,9 @@
  * stands for that string. A third one says what all cells of
  * a text column of CSV mean; only functions, which get values, look at it. A fourth says that a function has returned these values.
  */
+
 import { type DataType, Field, Float64, Utf8 } from 'apache-arrow';
+import type { MissingKeyJson } from '../../protocol/api/datasets.ts';
 import type { TableReading } from '../../protocol/api/table-reading.ts';
 import type { PartSpellings } from './column-spelling.ts';
 import type { CellType, GivenTypes } from './text-cells.ts';
@@ -46,6 +48,8 @@ export interface Reading extends Omit<TableReading, 'types'> {
   readonly sheetTypes?: readonly (CellType | undefined)[];
   /** Whether a warning names the columns of CSV that `detect` would change. */
   readonly suggestsDetect?: boolean;
+  /** Is told after the last row of JSON that is read as written which keys some objects lack. */
+  readonly onMissingKeys?: (keys: readonly MissingKeyJson[]) => void;
   /** Is told after the last row of CSV which lines were taken for titles or comments, and which cells made text of numbers. */
   readonly onWarnings?: (warnings: readonly string[]) => void;
 }

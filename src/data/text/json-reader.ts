@@ -12,6 +12,7 @@ import { type RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { COLUMNS_MAX } from '../../base/limits.ts';
 import { orNull } from '../../base/or-null.ts';
+import type { MissingKeyJson } from '../../protocol/api/datasets.ts';
 import { batchOf, dataOf, emptyBatch } from '../arrow/column-builder.ts';
 import type { Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
@@ -31,6 +32,7 @@ import {
 } from './json-parser.ts';
 import { columnCount, jsonText, mergeShapes, ShapeError, shapeOf, shapeType, toValue, UNKNOWN } from './json-shapes.ts';
 import { decodedLength, LONG_STRING_BYTES, type LongStrings, splitLongStrings } from './json-strings.ts';
+import { KeyCounts } from './key-counts.ts';
 import { GROWING_KEYS, KeyGrowth } from './key-growth.ts';
 import { LateTypeError } from './late-type.ts';
 import { readLines, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
@@ -92,12 +94,16 @@ export async function* readJsonLines(
   const changed = new Map<string, ChangedCell>();
   const takesText: TakesText = (name) => columns?.texts.has(name) === true;
   const emptyLines = new EmptyLines();
+  // An empty line that becomes a row would count as an object that lacks all keys.
+  const keys = asWritten && reading.emptyLines !== true ? new KeyCounts() : null;
   for await (const chunk of chunksOf(readRows(source, reading, takesText, emptyLines))) {
     columns ??= columnsOf(types, inferred ?? new Inference(types).add(chunk).shapes, asWritten);
     if (asWritten) noteBlurred(changed, columns.shapes, chunk);
     const rowsMax = Math.floor(BATCH_CELLS_MAX / Math.max(1, columns.count));
     for (let at = 0; at < chunk.length; at += rowsMax) yield batch(columns, chunk.slice(at, at + rowsMax), reading);
+    keys?.add(chunk);
   }
+  if (keys !== null) reading.onMissingKeys?.(keys.missing());
   if (columns === null) yield emptyBatch(columnsOf(types, new Map(), asWritten).schema);
   const blurred = changed.size === 0 ? null : blurredWarning([...changed.values()]);
   reading.onWarnings?.([blurred, asWritten ? emptyLines.warning : null].filter((warning) => warning !== null));
@@ -124,22 +130,15 @@ export async function inferJson(
   return inference.shapes;
 }
 
-/** The keys that some objects lack, each with whether another object has it as `null`. */
-export async function missingKeys(source: ByteSource): Promise<Map<string, boolean>> {
-  const [counts, withNull] = [new Map<string, number>(), new Set<string>()];
-  let total = 0;
+/** Finds the keys that some objects lack, without building a table. */
+export async function missingKeys(source: ByteSource): Promise<readonly MissingKeyJson[]> {
+  const keys = new KeyCounts();
   for await (const rows of readObjects(source, () => true, new EmptyLines())) {
-    total += rows.length;
-    for (const { row } of rows) {
-      for (const [name, json] of entriesOf(row)) {
-        counts.set(name, (counts.get(name) ?? 0) + 1);
-        if (json === null) withNull.add(name);
-      }
-    }
+    keys.add(rows);
     // The reader refuses such a table, and names the line.
-    if (counts.size > COLUMNS_MAX) return new Map();
+    if (keys.size > COLUMNS_MAX) return [];
   }
-  return new Map([...counts].filter(([, count]) => count < total).map(([name]) => [name, withNull.has(name)]));
+  return keys.missing();
 }
 
 async function* readRows(
@@ -168,7 +167,7 @@ async function* readObjects(
   takesText: TakesText,
   leftOut: EmptyLines | null,
 ): AsyncGenerator<JsonRow[]> {
-  const { hasObjectPerLine, source: all } = await peekLines(requireUtf8(withoutByteOrderMark(source)));
+  const { hasObjectPerLine, source: all } = await peekLines(withoutByteOrderMark(source));
   let hasLongStrings = true;
   let rowCount = 0;
   const rowOf = (bytes: Uint8Array, line: number): JsonRow => {
@@ -178,7 +177,8 @@ async function* readObjects(
     return split ?? objectOf(bytes, line);
   };
   if (!hasObjectPerLine) {
-    for await (const elements of readElements(all)) yield elements.map(({ bytes, line }) => rowOf(bytes, line));
+    for await (const elements of readElements(requireUtf8(all)))
+      yield elements.map(({ bytes, line }) => rowOf(bytes, line));
     return;
   }
   for await (const { first, lines } of readLines(all)) {

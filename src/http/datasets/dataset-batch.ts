@@ -65,17 +65,13 @@ async function takeTable(
   try {
     const { name, contentType, reading, ...retention } = parseTableHead(head);
     const { takeIn } = await import('./table-bytes.ts');
-    const {
-      warnings,
-      columns: _,
-      ...taken
-    } = await takeIn(context.data, { 'content-type': contentType }, source, {
+    const { handle, stamp, warnings } = await takeIn(context.data, { 'content-type': contentType }, source, {
       ...reading,
       suggestsDetect: true,
       watch,
       limits: context.data.tableLimits,
     });
-    const dataset = await commitDataset(context, request, name, { ...taken, ...retention });
+    const dataset = await commitDataset(context, request, name, { handle, stamp, ...retention });
     return { name, dataset: { ...dataset, ...(warnings && { warnings }) }, problem: null };
   } catch (thrown) {
     const { name } = head;

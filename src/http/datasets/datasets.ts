@@ -123,14 +123,14 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
       context.streams.enter(context, reply);
       using watch = new UploadProgress(request, reply);
       const { takeIn } = await import('./table-bytes.ts');
-      const { warnings, columns, ...taken } = await takeIn(context.data, request.headers, body, {
+      const { handle, stamp, ...described } = await takeIn(context.data, request.headers, body, {
         ...reading,
         suggestsDetect: true,
         watch,
         limits: context.data.tableLimits,
       });
-      const dataset = await commitDataset(context, request, name, { ...taken, expected, ttlMs, pinned });
-      return sendPut(reply, { ...dataset, columns, ...(warnings && { warnings }) });
+      const dataset = await commitDataset(context, request, name, { handle, stamp, expected, ttlMs, pinned });
+      return sendPut(reply, { ...dataset, ...described });
     },
   }),
   rawRoute('DELETE /v1/datasets/:name', {

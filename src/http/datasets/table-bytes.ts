@@ -26,7 +26,7 @@ import { arrowFileOf } from '../../data/blobs/stored-table.ts';
 import { storeRows } from '../../data/blobs/task-blobs.ts';
 import { schemaWithRules, withColumnRules } from '../../data/changed-columns.ts';
 import { readUpload, writeTable } from '../../data/conversion/large-tables.ts';
-import type { Warned } from '../../data/conversion/read-body.ts';
+import type { ConvertedTable } from '../../data/conversion/read-body.ts';
 import { type Format, formatFor, formatNamed, formatOf } from '../../data/formats.ts';
 import { asOrdinary, fitted, isInferred, widenedFor } from '../../data/rows/row-batches.ts';
 import { shownAs } from '../../data/rows/shown-columns.ts';
@@ -34,7 +34,6 @@ import { reported } from '../../data/spool.ts';
 import { ANY_TABLE, type TableLimits, withinLimits } from '../../data/table-limits.ts';
 import type { Reading } from '../../data/text/as-written.ts';
 import { shapesOfFields } from '../../data/text/json-shapes.ts';
-import type { ColumnJson } from '../../protocol/api/datasets.ts';
 import type { TableReading } from '../../protocol/api/table-reading.ts';
 import type { ColumnRule } from '../../state/model/stream-types.ts';
 import type { DataPlane } from '../request/context.ts';
@@ -103,7 +102,7 @@ export async function takeIn(
     mayInline,
     ...reading
   }: TakeOptions & { readonly mayInline?: boolean },
-): Promise<Warned<TakenIn & { readonly columns: readonly ColumnJson[]; readonly inline?: string }>> {
+): Promise<TakenIn & Omit<ConvertedTable, keyof Handle> & { readonly inline?: string }> {
   const format = formatOf(headers['content-type']);
   const earlier = format.name === 'jsonl' && continues !== undefined ? await openFile(blobStore, continues) : null;
   const upload = {

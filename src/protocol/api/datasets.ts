@@ -24,6 +24,14 @@ export interface DatasetJson {
   readonly columns?: readonly ColumnJson[];
   /** Only in the answer to a put: CSV cells whose spelling is lost, and columns that `detect` would change. */
   readonly warnings?: readonly string[];
+  /** Only in the answer to a put of JSON with `asWritten` and without `emptyLines`: the keys that some objects lack. */
+  readonly missingKeys?: readonly MissingKeyJson[];
+}
+
+export interface MissingKeyJson {
+  readonly name: string;
+  /** Whether another object has this key with the value `null`. */
+  readonly hasNull: boolean;
 }
 
 export interface ColumnJson {

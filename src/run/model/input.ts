@@ -24,8 +24,10 @@ export interface Input {
   asText(columns: readonly string[]): Promise<(Pick<Input, 'store'> & { readonly columns: readonly string[] }) | null>;
   /** Parses it here as a node would. `use` is called a second time if later rows need other types. */
   read<T>(use: (batches: BatchSource) => Promise<T>): Promise<T>;
-  /** How the file is written; null for a list. */
+  /** How the file is written, without its optional keys; null for a list. */
   form(): Promise<TableForm | null>;
+  /** The keys that some JSON objects lack and none has as null. Call it after `store`, which saves reading the input again. */
+  optionalKeys(signal?: AbortSignal): Promise<readonly string[]>;
   dispose(): Promise<void>;
 }
 

@@ -21,7 +21,7 @@ async function session(
 export const benchmark: Benchmark = {
   title: '`polaris run http` of 20,000 rows with `-j 200`, against a server that responds in 50 ms',
   unit: 'calls/s',
-  goal: ['at-least', 0.8],
+  goal: ['at-least', 0.65],
   samples: 3,
   polaris: {
     name: 'Polaris',

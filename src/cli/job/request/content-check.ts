@@ -9,13 +9,14 @@ export class ContentCheck {
   #tag: string | null = null;
 
   /**
-   * Yields the same pieces. Several reads may be in progress at once.
+   * Yields the same pieces until the signal aborts. Several reads may be in progress at once.
    *
    * @throws PolarisError FILE_FAILED after the last piece, if any byte differs from a read that has ended before
    */
-  async *read(source: ByteSource, label: string): ByteSource {
+  async *read(source: ByteSource, label: string, signal?: AbortSignal): ByteSource {
     const content = new ContentTag();
     for await (const piece of source) {
+      signal?.throwIfAborted();
       content.update(piece);
       yield piece;
     }

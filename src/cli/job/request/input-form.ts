@@ -1,5 +1,5 @@
 /**
- * `--like-input`: finds the form of an input file from its first rows, or for JSON from all.
+ * `--like-input`: finds the form of an input file from its first rows, and the optional keys of JSON from all.
  */
 
 import { BLOB_BYTES_MAX } from '../../../base/limits.ts';
@@ -7,10 +7,10 @@ import { MIB } from '../../../base/units.ts';
 import type { ByteSource } from '../../../data/arrow/sources.ts';
 import { decodeText } from '../../../data/decode-text.ts';
 import { styleOf } from '../../../data/text/csv-style.ts';
-import { missingKeys } from '../../../data/text/json-reader.ts';
 import { withoutByteOrderMark } from '../../../data/text/line-reader.ts';
 import { withEmptiedLines } from '../../../data/text/skipped-lines.ts';
 import { excerpt } from '../../../data/text/text-cells.ts';
+import type { MissingKeyJson } from '../../../protocol/api/datasets.ts';
 import type { SourceFormat } from '../../../protocol/api/media-types.ts';
 import type { TableForm } from '../../../run/model/input.ts';
 import { type CliArguments, textOf } from '../../terminal/command.ts';
@@ -24,23 +24,14 @@ const MARKS = /^(efbbbf|fffe|feff)/;
 /** Null for a list. @throws PolarisError BAD_DATA */
 export async function formOfInput(
   format: SourceFormat,
-  file: ByteSource,
+  read: () => ByteSource,
   args: CliArguments,
-  warn: (warning: string) => void,
-  isLarge: boolean,
 ): Promise<TableForm | null> {
-  if (format === 'jsonl' && (textOf(args, 'output') ?? format) === format) {
-    const text = decodeText(file, { charset: textOf(args, 'charset'), bytesMax: BLOB_BYTES_MAX });
-    const search = isLarge
-      ? (await import('../../../data/conversion/large-tables.ts')).missingKeysInThread
-      : missingKeys;
-    return formOfJson([...(await search(text))], warn);
-  }
   if (format !== 'csv') return format === 'text' ? null : { format };
   const [charset, reading] = [textOf(args, 'charset'), readingFrom(args)];
   let start = '';
   async function* seen(): ByteSource {
-    for await (const piece of file) {
+    for await (const piece of read()) {
       if (start.length < 6) start += Buffer.from(piece.subarray(0, 3)).toString('hex');
       yield piece;
     }
@@ -59,14 +50,19 @@ export async function formOfInput(
   return { format, style: { ...style, hasByteOrderMark } };
 }
 
+/** Reads a JSON file whose missing keys no node has reported, because the job exists already or the node is older. */
+export async function searchKeys(file: ByteSource, args: CliArguments): Promise<readonly MissingKeyJson[]> {
+  const { missingKeys } = await import('../../../data/text/json-reader.ts');
+  return missingKeys(decodeText(file, { charset: textOf(args, 'charset'), bytesMax: BLOB_BYTES_MAX }));
+}
+
 /** A table has one kind of null, so a key is left out again only if no row has it as `null`. */
-function formOfJson(missing: readonly [name: string, hasNull: boolean][], warn: (warning: string) => void): TableForm {
-  const [first, ...others] = missing.filter(([, hasNull]) => hasNull).map(([name]) => name);
+export function optionalKeysOf(missing: readonly MissingKeyJson[], warn: (warning: string) => void): readonly string[] {
+  const [first, ...others] = missing.filter(({ hasNull }) => hasNull).map(({ name }) => name);
   if (first !== undefined) {
     const keys =
       others.length === 0 ? `the key ${excerpt(first)} is` : `${excerpt(first)} and ${others.length} more keys are`;
     warn(`${keys} null in some rows and missing in others; the result has null for both`);
   }
-  const optionalKeys = missing.filter(([, hasNull]) => !hasNull).map(([name]) => name);
-  return optionalKeys.length === 0 ? { format: 'jsonl' } : { format: 'jsonl', optionalKeys };
+  return missing.filter(({ hasNull }) => !hasNull).map(({ name }) => name);
 }
