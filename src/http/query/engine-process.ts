@@ -6,7 +6,7 @@
  *
  * Invariant: when a call is rejected, the process is idle or has ended.
  */
-import { type ChildProcess, fork } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,8 +17,8 @@ import { HOST_MEMORY_CHECK_MS, JOB_LOG_LINES_PER_SECOND, QUERY_ERROR_CHARACTERS_
 import { orNull } from '../../base/or-null.ts';
 import { refusalOfData } from '../../raft/store/disk-room.ts';
 import { captureLines } from '../../worker/jobhost/protocol/log-lines.ts';
-import { removeRecord, writeRecord } from '../../worker/jobhost/protocol/process-records.ts';
-import { residentMb, signalGroup } from '../../worker/jobhost/protocol/processes.ts';
+import { residentMb } from '../../worker/jobhost/protocol/processes.ts';
+import { forkDetached, SupervisedChild } from '../../worker/jobhost/protocol/supervised-child.ts';
 import type { EngineCalls, EngineReply, EngineSettings } from './engine-messages.ts';
 
 /** Limits of one query. */
@@ -41,24 +41,31 @@ export interface EngineOptions {
 
 export class EngineProcess {
   readonly #options: EngineOptions;
-  readonly #child: ChildProcess;
+  readonly #child: SupervisedChild<unknown>;
   /** Resolves with the reason when the process has ended and its files are gone. */
   readonly #ended: Promise<unknown>;
-  #reason: unknown = null;
+  /** Settles the current call, with null if the process has ended. */
+  #settle: (reply: EngineReply | null) => void = () => {};
 
   constructor(options: EngineOptions) {
     this.#options = options;
-    const child = start(options);
-    this.#child = child;
-    this.#ended = new Promise<string>((resolve) => {
-      child.once('exit', (code, by) => resolve(by === null ? `exited with code ${code}` : `was killed by ${by}`));
-      child.on('error', (error) => child.pid === undefined && resolve(`could not be started (${error.message})`));
-    }).then(async (how) => {
-      this.#reason ??= new PolarisError('QUERY_LOST', `the process of the query ${how} before it answered`);
-      if (child.pid !== undefined) removeRecord(options.recordsDir, child.pid);
-      await rm(options.dir, { recursive: true, force: true }).catch(() => {});
-      return this.#reason;
+    const lost = (how: string) => new PolarisError('QUERY_LOST', `the process of the query ${how} before it answered`);
+    let ended: (reason: unknown) => void = () => {};
+    this.#ended = new Promise((resolve) => {
+      ended = resolve;
+    }).finally(() => {
+      this.#settle(null);
+      return rm(options.dir, { recursive: true, force: true }).catch(() => {});
     });
+    this.#child = new SupervisedChild<unknown>(start(options), {
+      recordsDir: options.recordsDir,
+      receive: (reply: EngineReply) => this.#settle(reply),
+      capture: (stream) => captureLines(stream, JOB_LOG_LINES_PER_SECOND, options.line),
+      unstarted: (error) => lost(`could not be started (${error.message})`),
+      exited: lost,
+      ended,
+    });
+    this.#child.record();
   }
 
   get pid(): number | undefined {
@@ -66,7 +73,7 @@ export class EngineProcess {
   }
 
   get isAlive(): boolean {
-    return this.#reason === null && this.#child.connected;
+    return this.#child.isAlive && this.#child.process.connected;
   }
 
   /**
@@ -82,11 +89,7 @@ export class EngineProcess {
   }
 
   async kill(reason: unknown = new PolarisError('STOPPING')): Promise<void> {
-    this.#reason ??= reason;
-    const child = this.#child;
-    if (child.pid !== undefined && child.exitCode === null && child.signalCode === null)
-      signalGroup(child.pid, 'SIGKILL');
-    child.kill('SIGKILL');
+    this.#child.kill(reason);
     await this.#ended;
   }
 
@@ -103,7 +106,7 @@ export class EngineProcess {
     clearInterval(timer);
     signal.removeEventListener('abort', cancel);
     if (resultPath !== null && existsSync(resultPath)) check();
-    if (reply === null || this.#reason !== null) throw await this.#ended;
+    if (reply === null || !this.#child.isAlive) throw await this.#ended;
     if ('value' in reply) return reply.value;
     const error = new PolarisError(reply.code, headOf(String(reply.detail), 2 * QUERY_ERROR_CHARACTERS_MAX));
     if (reply.isFatal) await this.kill(error);
@@ -112,15 +115,10 @@ export class EngineProcess {
 
   /** Null if the process ends first. */
   #send(message: object): Promise<EngineReply | null> {
-    const child = this.#child;
-    if (!child.connected) return Promise.resolve(null);
+    if (!this.isAlive) return Promise.resolve(null);
     return new Promise((resolve) => {
-      const settle = (reply: EngineReply | null = null): void => {
-        child.off('message', settle).off('disconnect', settle);
-        resolve(reply);
-      };
-      child.on('message', settle).on('disconnect', settle);
-      child.send(message, () => {});
+      this.#settle = resolve;
+      this.#child.send(message);
     });
   }
 
@@ -147,25 +145,17 @@ export class EngineProcess {
   }
 }
 
-function start({ entry, recordsDir, dir, limits: { memoryMb }, line }: EngineOptions): ChildProcess {
+function start({ entry, dir, limits: { memoryMb } }: EngineOptions): ChildProcess {
   mkdirSync(dir, { recursive: true, mode: 0o700 });
   const settings: EngineSettings = { threads: availableCores(), memoryMb, spillDir: join(dir, 'spill') };
   const inherited = Object.entries(process.env).filter(([name]) => /^(PATH|LD_LIBRARY_PATH|SystemRoot)$/.test(name));
-  // In its own process group, like a job host, and without the environment of the node, which may contain secrets.
-  const child = fork(entry, [JSON.stringify(settings)], {
-    detached: true,
-    serialization: 'advanced',
+  // The engine does not get the environment of the node, which may contain secrets.
+  return forkDetached(entry, [JSON.stringify(settings)], {
     // In KiB, for the deepest syntax trees; the main thread has 8 MiB.
     execArgv: ['--stack-size=6000'],
     cwd: dir,
     env: { ...Object.fromEntries(inherited), TMPDIR: dir, TZ: 'UTC' },
-    stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
   });
-  if (child.pid !== undefined) writeRecord(recordsDir, child.pid, null);
-  for (const stream of [child.stdout, child.stderr]) {
-    if (stream) captureLines(stream, JOB_LOG_LINES_PER_SECOND, line);
-  }
-  return child;
 }
 
 /** Anonymous memory only: the system can reclaim the pages of the engine's code. */

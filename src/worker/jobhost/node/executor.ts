@@ -64,10 +64,10 @@ import { machineMb } from '../protocol/processes.ts';
 import { setUpMsOf } from '../protocol/set-up.ts';
 import { emptySpool } from '../protocol/spool-files.ts';
 import { CodeCache } from './code-cache.ts';
-import { forkHost, type HostedJob, HostProcess } from './host-process.ts';
+import { type HostedJob, HostProcess } from './host-process.ts';
 import { type HostedType, hostedType, openModule } from './hosted-type.ts';
 import { JobLines, type OutputSink } from './job-lines.ts';
-import { type ForkedHost, keptHost } from './kept-host.ts';
+import { type ForkedHost, forkHost, keptHost } from './kept-host.ts';
 import type { LoadedType, LoadedTypes } from './type-loader.ts';
 
 /** Limit for the resident memory of a job host. Beyond it the host is killed and its attempts fail. */

@@ -12,21 +12,17 @@
  * - For a dead host, the reported `begun` is never lower than what its code may have begun.
  */
 
-import { type ChildProcess, fork } from 'node:child_process';
-import { randomUUID } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import { assert, must, unreachable } from '../../../base/assert.ts';
 import { headOf } from '../../../base/cut-text.ts';
 import { errorText } from '../../../base/errors.ts';
 import { ABORT_GRACE_MS, ERROR_TEXT_MAX, PIPES_CLOSE_MS, TERMINATE_GRACE_MS } from '../../../base/limits.ts';
 import { Mask } from '../../../base/secrets/mask.ts';
-import { NO_UNITS, readUnits } from '../../../base/spending.ts';
 import type { Epoch, JobId, Point } from '../../../base/types.ts';
 import { uptimeMs } from '../../../base/uptime.ts';
 import { readDemand } from '../../../jobtype/meter.ts';
 import type { ExecutorHandler, TaskBlobs } from '../../../protocol/interfaces/env.ts';
 import type { Demand, TaskOrder } from '../../../protocol/wire/messages.ts';
-import { windowEnd } from '../../../state/job/lease.ts';
 import type { Coded } from '../../../state/model/job-code.ts';
 import { traitsOf } from '../../../state/model/job-traits.ts';
 import { HostedMaster, lostWith, type MasterEvents } from '../masters/hosted-master.ts';
@@ -43,21 +39,21 @@ import type {
   SetUpOrder,
 } from '../protocol/host-messages.ts';
 import type { HostModule } from '../protocol/host-module.ts';
-import { markListeners } from '../protocol/listeners.ts';
 import { captureOutput, type PassLines } from '../protocol/log-lines.ts';
 import { nodeStop } from '../protocol/node-stop.ts';
 import { KEEPS_PRIORITY } from '../protocol/priority.ts';
-import { killHostGroups, removeRecord, writeRecord } from '../protocol/process-records.ts';
 import { hasProc, memoryReason, residentLimitMb, residentMb } from '../protocol/processes.ts';
 import type { FailedSetUp } from '../protocol/set-up.ts';
 import { relativeTo } from '../protocol/source-lines.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
-import { endStarted, killTree, MARK_VARIABLE, programMark, threadMark } from '../protocol/started-processes.ts';
+import { endStarted, programMark, threadMark } from '../protocol/started-processes.ts';
+import { SupervisedChild } from '../protocol/supervised-child.ts';
 import { TaskTimer } from '../protocol/work-timer.ts';
 import { type HostVariables, hostVariables } from './host-environment.ts';
 import { HostedData } from './hosted-data.ts';
+import { HostedTask } from './hosted-task.ts';
 import { type HostedType, isSameType, keepsPriority } from './hosted-type.ts';
-import { type ForkedHost, inheritedVariables, keptHost } from './kept-host.ts';
+import { type ForkedHost, forkHost, inheritedVariables, keptHost } from './kept-host.ts';
 
 /** Code that takes longer to load, or ends its thread, is left to the first task. */
 const WARM_UP_MS_MAX = 2_000;
@@ -78,22 +74,6 @@ export interface HostedJob extends Coded {
   readonly options?: Partial<Pick<TaskOrder['options'], 'maxConcurrency' | 'parallel'>>;
 }
 
-/** Until the process has its setup, it runs no job code, and exits when its channel closes. */
-export function forkHost(entry: string, args: readonly string[], execArgv: string[] = []): ForkedHost {
-  const mark = randomUUID();
-  const child = fork(entry, args, {
-    // It has its own process group, so that signals from a terminal or supervisor to the group of the node do not reach it.
-    detached: true,
-    serialization: 'advanced',
-    execArgv,
-    env: { ...inheritedVariables(), [MARK_VARIABLE]: mark },
-    stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
-  });
-  // A process that fails while it waits is not taken, and the one that replaces it reports the error.
-  child.on('error', () => {});
-  return { child, mark };
-}
-
 export interface HostProcessOptions extends HostSettings {
   readonly entry: string;
   /** This process was started ahead. Absent: a new one is started. */
@@ -112,45 +92,12 @@ export interface HostProcessOptions extends HostSettings {
   readonly exited: (reason: string) => void;
 }
 
-interface HostedTask {
-  order: TaskOrder;
-  /** The orders of the task wait here for the set-up. The list is null once the host has the task. */
-  held: HostOrder[] | null;
-  /** The task ceased to wait at this time, in monotonic milliseconds; null if it never did. */
-  resumedAt: number | null;
-  /** The data is null until the code of the task reads or emits batches: most tasks never do. */
-  data: HostedData | null;
-  /** Last position from the host. */
-  cursor: Point;
-  begun: Point;
-  /** Last position that was passed on: its cursor stays below batches that are not stored yet. */
-  reported: { readonly cursor: Point; readonly begun: Point };
-  committed: Point;
-  /** First point that may not be begun. */
-  limit: Point;
-  /** End of the order, or the lower one after a split. */
-  end: Point;
-  /** Callbacks of pending splits, oldest first. */
-  readonly splits: ((end: Point) => void)[];
-  /** This timer runs once the task must stop, and kills the host when it fires. */
-  stopping: NodeJS.Timeout | null;
-  /** The task was released or aborted. */
-  mustStop: boolean;
-  /** Kills the host when `taskTimeoutMs` has passed and the host did not end the task. */
-  timeout: TaskTimer | null;
-  /** The ending is set when no code of the task runs any more. The task ends when its outputs are stored. */
-  ending: AttemptEnding | null;
-  /** Why its outputs cannot be stored. */
-  storeFailure: string | null;
-}
-
 export class HostProcess {
   readonly type: HostedType;
   readonly #options: HostProcessOptions;
-  readonly #child: ChildProcess;
+  readonly #child: SupervisedChild<string>;
   /** The marks of the processes that it starts begin with it. */
   readonly #mark: string;
-  readonly #unlisten: () => void;
   readonly #endRelay = nodeStop.listen((step) => step === 'terminated' && this.#send({ type: 'node-stop', step }));
   #startedEnded: Promise<void> = Promise.resolve();
   readonly #tasks = new Map<Epoch, HostedTask>();
@@ -163,7 +110,7 @@ export class HostProcess {
   #job: HostedJob;
   #tenure: object = {};
   /** Orders of this turn of the event loop. They are sent together, since a message costs more than a small task. */
-  #orders: HostOrder[] = [];
+  readonly #orders: HostOrder[] = [];
   /** These orders are sent with the next ones. HELD_SEGMENT_BYTES_MAX bounds those of a task. */
   readonly #deferred: HostOrder[] = [];
   /** Orders wait until the host has its setup. */
@@ -177,17 +124,12 @@ export class HostProcess {
   #lanesMax = 0;
   /** Every task so far ended by itself. Otherwise its code may have left something behind. */
   #isClean = true;
-  /** Why the host was killed or ended itself. */
-  #reason: string | null = null;
   /** The host has started a process that stays between calls. */
   #keeps = false;
   /** This timer runs while such processes exit, and kills the host when it fires. */
   #closing: { readonly reason: string; readonly timer: NodeJS.Timeout; readonly isKept: boolean } | null = null;
   #isNodeStopping = false;
   #lastErrorLine = '';
-  #exitText: string | null = null;
-  /** This timer runs between the exit of the process and the end of its channel, which come in either order. */
-  #halfEnded: NodeJS.Timeout | undefined;
   #isClosed = false;
 
   constructor(options: HostProcessOptions) {
@@ -204,11 +146,26 @@ export class HostProcess {
     const { entry, type, forked } = options;
     const flags = type.kind === 'program' ? PROGRAM_HOST_FLAGS : [];
     const { child, mark } = forked ?? forkHost(entry, keepsPriority(type) ? [KEEPS_PRIORITY] : [], flags);
-    this.#child = child;
     this.#mark = mark;
-    this.#unlisten = markListeners(child, child.stdout, child.stderr);
-    this.#listen();
-    this.#writeRecord();
+    this.#child = new SupervisedChild(child, {
+      recordsDir: options.recordsDir,
+      receive: (reports: readonly HostReport[]) => {
+        for (const report of reports) this.#receive(report);
+      },
+      capture: (stream, source) => this.#capture(stream, source),
+      unstarted: (error) => `job host cannot be started: ${errorText(error)}`,
+      exited: (how) => this.#exited(how),
+      ended: (reason) => void this.#finish(reason),
+    });
+    // The channel also closes shortly before an ordinary exit event.
+    child.once('disconnect', () => {
+      setTimeout(() => this.kill('job host was killed: it closed its channel'), PIPES_CLOSE_MS).unref();
+    });
+    try {
+      this.#child.record(threadMark(mark, null));
+    } catch (thrown) {
+      this.kill(`job host was ended: its process record could not be written: ${errorText(thrown)}`);
+    }
     options.module.whenReady(
       (module) => this.#sendSetup(module),
       (failed) => this.#setUpFailed(failed),
@@ -264,15 +221,11 @@ export class HostProcess {
 
   /** Whether the host accepts tasks. */
   get open(): boolean {
-    return this.#isAlive && this.#closing === null;
+    return this.#child.isAlive && this.#closing === null;
   }
 
   get keepsProcesses(): boolean {
     return this.#keeps;
-  }
-
-  get #isAlive(): boolean {
-    return this.#reason === null && this.#exitText === null;
   }
 
   get taskCount(): number {
@@ -293,26 +246,8 @@ export class HostProcess {
   run(order: TaskOrder, slots?: readonly number[]): void {
     assert(!this.#isClosed, 'a task is not given to a host that has ended');
     assert(!this.#tasks.has(order.epoch), 'an epoch runs once');
-    const { cursor } = order;
-    const limit = this.type.kind === 'pipeline' ? order.end : windowEnd(order, order.options);
-    const task: HostedTask = {
-      order,
-      held: this.#setUp === 'done' ? null : [],
-      resumedAt: null,
-      data: null,
-      cursor,
-      begun: cursor,
-      reported: { cursor, begun: cursor },
-      committed: cursor,
-      limit,
-      end: order.end,
-      splits: [],
-      stopping: null,
-      mustStop: false,
-      timeout: null,
-      ending: null,
-      storeFailure: null,
-    };
+    const task = new HostedTask(order, this.type.kind);
+    if (this.#setUp !== 'done') task.held = [];
     this.#tasks.set(order.epoch, task);
     // The job host asks this node for rows, so it need not know where they are.
     this.#sendFor(task, {
@@ -327,8 +262,7 @@ export class HostProcess {
   committed(epoch: Epoch, cursor: Point, limit: Point, reportGapMs?: number): void {
     const task = this.#tasks.get(epoch);
     if (task === undefined) return;
-    task.committed = Math.max(task.committed, cursor);
-    task.limit = Math.min(Math.max(task.limit, limit), task.end);
+    task.raiseLimit(limit);
     this.#sendFor(task, { type: 'committed', epoch, cursor, limit, reportGapMs });
   }
 
@@ -438,14 +372,10 @@ export class HostProcess {
   /** The processes that the host has kept have exited. */
   #closed(): void {
     if (this.#closing === null) return;
-    const { reason, timer, isKept } = this.#closing;
-    if (!isKept || !this.#isAlive) return this.kill(reason);
-    clearTimeout(timer);
-    this.#unlisten();
-    this.#reason = reason;
-    removeRecord(this.#options.recordsDir, must(this.pid, 'the host has answered'));
-    keptHost.put({ child: this.#child, mark: this.#mark });
-    void this.#finish();
+    const { reason, isKept } = this.#closing;
+    if (!isKept || !this.#child.isAlive) return this.kill(reason);
+    this.#child.disown(reason);
+    keptHost.put({ child: this.#child.process, mark: this.#mark });
   }
 
   /** The time that a host may take to end code: the grace, a moment to settle calls, and one to kill what is left. */
@@ -466,12 +396,7 @@ export class HostProcess {
 
   /** Kills the process and everything that it started. Its tasks end with the reason. */
   kill(reason: string): void {
-    if (!this.#isAlive) return;
-    this.#reason = reason;
-    const { pid } = this.#child;
-    if (pid !== undefined) killTree(pid);
-    // The group does not exist yet if the child has not called setsid.
-    this.#child.kill('SIGKILL');
+    if (this.#child.isAlive) this.#child.kill(reason);
   }
 
   /** Returns the megabytes that are left below the limit. */
@@ -568,9 +493,9 @@ export class HostProcess {
     const task = this.#tasks.get(epoch);
     if (task === undefined) return;
     if (task.held !== null) {
-      if (task.stopping !== null) clearTimeout(task.stopping);
-      task.ending = untouched(task);
-      task.stopping = setTimeout(() => this.#close(task, untouched(task)));
+      clearTimeout(task.stopping);
+      task.ending = task.untouched;
+      task.stopping = setTimeout(() => this.#close(task, task.untouched));
       return;
     }
     this.#limitStop(task, killAfterMs);
@@ -580,7 +505,7 @@ export class HostProcess {
 
   /** If the code of the task has ended already, this is the time limit for storing its outputs. */
   #limitStop(task: HostedTask, killAfterMs: number): void {
-    if (task.stopping !== null) clearTimeout(task.stopping);
+    clearTimeout(task.stopping);
     task.mustStop = true;
     task.stopping = setTimeout(() => {
       if (task.ending !== null) this.#close(task, task.ending);
@@ -601,7 +526,8 @@ export class HostProcess {
         if (canWait && this.type.kind !== 'program') this.#deferred.push(order);
         else this.#send(order);
       },
-      sealed: (end) => this.#segmentSealed(epoch, end),
+      // All points below the end of a segment are acknowledged.
+      sealed: (end) => must(this.#tasks.get(epoch), 'a segment belongs to a running task').advance(end),
       stored: () => this.#reportProgress(epoch),
       setAside: (range) => handler.setAside(epoch, range),
       settleLate: (outcome) => handler.settleLate(epoch, outcome),
@@ -613,47 +539,11 @@ export class HostProcess {
   #send(order: HostOrder): void {
     if (this.#orders.push(order) > 1 || !this.#hasSetup) return;
     queueMicrotask(() => {
-      const orders = [...this.#deferred.splice(0), ...this.#orders];
-      this.#orders = [];
-      // The end of a host is handled by its exit event.
-      if (this.#child.connected && !this.#isClosed) this.#child.send(orders, () => {});
+      this.#child.send([...this.#deferred.splice(0), ...this.#orders.splice(0)]);
     });
   }
 
-  #listen(): void {
-    const child = this.#child;
-    child.on('message', (reports) => {
-      for (const report of reports as readonly HostReport[]) this.#receive(report);
-    });
-    child.on('error', (error) => {
-      // Without a pid the process was never started, and no exit event follows.
-      if (child.pid === undefined) this.#exited(`job host cannot be started: ${errorText(error)}`);
-    });
-    child.once('exit', (code, signal) => {
-      // V8 or Node may have printed the reason, but not before a SIGKILL.
-      const detail = signal === 'SIGKILL' || this.#lastErrorLine === '' ? '' : `: ${this.#lastErrorLine}`;
-      this.#exited(
-        (signal === null ? `job host exited with code ${code}` : `job host was killed by ${signal}`) + detail,
-      );
-    });
-    // Messages that it sent before it ended can arrive after the exit event; `disconnect` follows the last one.
-    child.once('disconnect', () => this.#disconnected());
-    this.#capture(child.stdout, 'stdout');
-    this.#capture(child.stderr, 'stderr');
-  }
-
-  #writeRecord(): void {
-    const { pid } = this.#child;
-    try {
-      if (pid !== undefined) writeRecord(this.#options.recordsDir, pid, null, threadMark(this.#mark, null));
-    } catch (thrown) {
-      this.kill(`job host was ended: its process record could not be written: ${errorText(thrown)}`);
-    }
-  }
-
-  /** There is no stream when the system had no free file descriptors for the process. */
-  #capture(stream: Readable | null | undefined, source: 'stdout' | 'stderr'): void {
-    if (!stream) return;
+  #capture(stream: Readable, source: 'stdout' | 'stderr'): void {
     const pass: PassLines = (printed, dropped) => {
       const line = this.#withoutFolder(printed);
       if (source === 'stderr') this.#lastErrorLine = line.slice(line.lastIndexOf('\n') + 1);
@@ -682,11 +572,13 @@ export class HostProcess {
         this.#ended(report.ending);
         break;
       case 'split':
-        if (this.#lowerEnd(report.epoch, report.end)) this.#tasks.get(report.epoch)?.splits.shift()?.(report.end);
+        if (this.#tasks.get(report.epoch)?.lowerEnd(report.end))
+          this.#tasks.get(report.epoch)?.splits.shift()?.(report.end);
         break;
       case 'narrowed':
         // Job code cannot send this: a host of programs runs none.
-        if (this.type.kind === 'program' && this.#lowerEnd(report.epoch, report.end)) this.#options.narrowed(report);
+        if (this.type.kind === 'program' && this.#tasks.get(report.epoch)?.lowerEnd(report.end))
+          this.#options.narrowed(report);
         break;
       case 'data':
         this.#data(report.epoch, report.request);
@@ -724,27 +616,18 @@ export class HostProcess {
         this.#closed();
         break;
       case 'dying':
-        this.#reason ??= report.reason;
+        this.#child.expectEnd(report.reason);
         break;
       default:
         unreachable(report);
     }
   }
 
-  /** Returns false for an invalid end, which is ignored. */
-  #lowerEnd(epoch: Epoch, end: Point): boolean {
+  #progress(position: Position): void {
+    const { epoch, cursor, begun, piece } = position;
     const task = this.#tasks.get(epoch);
-    if (task === undefined || !Number.isSafeInteger(end) || end < task.begun || end > task.end) return false;
-    task.end = end;
-    task.limit = Math.min(task.limit, end);
-    return true;
-  }
-
-  #progress({ epoch, cursor, begun, piece }: Position): void {
-    const task = this.#tasks.get(epoch);
-    if (task === undefined || !isValidPosition(task, cursor, begun)) return;
-    task.cursor = cursor;
-    task.begun = begun;
+    if (task === undefined || !task.isValid(position)) return;
+    task.advance(cursor, begun);
     this.#reportProgress(epoch, Number.isSafeInteger(piece) ? piece : undefined);
   }
 
@@ -763,13 +646,6 @@ export class HostProcess {
     if (!task.data.receive(request)) this.kill('job host was killed: it sent an invalid message about batches');
   }
 
-  /** A segment ends at `cursor`, so all points below it are acknowledged. */
-  #segmentSealed(epoch: Epoch, cursor: Point): void {
-    const task = must(this.#tasks.get(epoch), 'a segment belongs to a running task');
-    task.cursor = Math.max(task.cursor, cursor);
-    task.begun = Math.max(task.begun, cursor);
-  }
-
   /** Reports new progress up to the last point whose outputs are stored, or the end of the task when all are. */
   #reportProgress(epoch: Epoch, piece?: number): void {
     const task = this.#tasks.get(epoch);
@@ -778,12 +654,8 @@ export class HostProcess {
       if (task.data?.isStoring !== true) this.#close(task, task.ending);
       return;
     }
-    const { reported, data, begun } = task;
-    const cursor = Math.max(reported.cursor, data?.reportableCursor(task.cursor) ?? task.cursor);
-    const outputs = data?.takeOutputs(cursor) ?? [];
-    if (cursor === reported.cursor && begun === reported.begun && piece === undefined) return;
-    task.reported = { cursor, begun };
-    this.#options.handler.progress(epoch, cursor, begun, outputs, piece);
+    const { cursor, begun, isNew, outputs } = task.takeProgress();
+    if (isNew || piece !== undefined) this.#options.handler.progress(epoch, cursor, begun, outputs, piece);
   }
 
   #outputsFailed(epoch: Epoch, error: string): void {
@@ -798,17 +670,8 @@ export class HostProcess {
   #ended(ending: AttemptEnding): void {
     const task = this.#tasks.get(ending.epoch);
     if (task === undefined || task.ending !== null) return;
-    const { skipped = 0, workedUs = 0, spent = NO_UNITS } = ending;
-    const areCounts = [skipped, workedUs].every((count) => Number.isSafeInteger(count) && count >= 0);
-    if (!isValidPosition(task, ending.cursor, ending.begun) || !areCounts || 'complaint' in readUnits(spent)) {
-      this.kill('job host was killed: it reported a position outside of its task');
-      return;
-    }
-    // The task may have completed before the order to fail arrived.
-    const error = ending.ending === 'complete' ? task.storeFailure : null;
-    task.ending = error === null ? ending : { ...ending, ending: 'fail', error };
-    task.timeout?.cancel();
-    if (task.data?.isStoring !== true) this.#close(task, task.ending);
+    if (task.acceptEnding(ending)) this.#reportProgress(ending.epoch);
+    else this.kill('job host was killed: it reported a position outside of its task');
   }
 
   #maybeIdle(): void {
@@ -817,15 +680,13 @@ export class HostProcess {
 
   /** Ends the task. Outputs that are not stored by now are dropped, and their points stay unacknowledged. */
   #close(task: HostedTask, ending: AttemptEnding): void {
-    if (task.stopping !== null) clearTimeout(task.stopping);
+    clearTimeout(task.stopping);
     task.timeout?.cancel();
     this.#tasks.delete(ending.epoch);
-    const { data, reported } = task;
-    const cursor = Math.max(reported.cursor, data?.reportableCursor(ending.cursor) ?? ending.cursor);
-    const outputs = data?.takeOutputs(cursor) ?? [];
+    const { cursor, outputs } = task.takeProgress(ending.cursor);
     const isComplete = ending.ending === 'complete';
     // Other code may have left a file that it did not announce.
-    if (data !== null) data.close(isComplete);
+    if (task.data !== null) task.data.close(isComplete);
     else if (!isComplete) this.#openData(task.order).close(false);
     // A task that had to stop before it began has run no code.
     const wasStopped = task.mustStop && ending.workedUs !== 0;
@@ -846,34 +707,21 @@ export class HostProcess {
     this.#maybeIdle();
   }
 
-  #exited(exitText: string): void {
-    this.#exitText = exitText;
-    clearTimeout(this.#closing?.timer);
-    const { pid } = this.#child;
-    if (pid !== undefined) {
-      killHostGroups(this.#options.recordsDir, pid);
-      const programs = [...this.#tasks.keys()].map((epoch) => programMark(this.#mark, epoch));
-      this.#startedEnded = endStarted([threadMark(this.#mark, null), ...programs]);
-    }
-    if (!this.#child.connected) void this.#finish();
-    // A process outside of the group may keep the channel open.
-    else this.#halfEnded = setTimeout(() => void this.#finish(), PIPES_CLOSE_MS);
-  }
-
-  #disconnected(): void {
-    if (this.#exitText !== null) void this.#finish();
-    // The channel may close before the exit event.
-    else this.#halfEnded = setTimeout(() => this.kill('job host was killed: it closed its channel'), PIPES_CLOSE_MS);
+  /** Begins to end the processes that have left the groups of the host, and returns the reason of its exit. */
+  #exited(how: string): string {
+    const programs = [...this.#tasks.keys()].map((epoch) => programMark(this.#mark, epoch));
+    this.#startedEnded = endStarted([threadMark(this.#mark, null), ...programs]);
+    // V8 or Node may have printed the reason, but not before a SIGKILL.
+    const isSilent = this.#child.process.signalCode === 'SIGKILL' || this.#lastErrorLine === '';
+    return `job host ${how}${isSilent ? '' : `: ${this.#lastErrorLine}`}`;
   }
 
   /** The process has ended: ends its tasks and calls, once everything that it started has ended too. */
-  async #finish(): Promise<void> {
-    clearTimeout(this.#halfEnded);
+  async #finish(reason: string): Promise<void> {
+    clearTimeout(this.#closing?.timer);
     await this.#startedEnded;
-    if (this.#isClosed) return;
     this.#isClosed = true;
     this.#endRelay();
-    const reason = this.#reason ?? must(this.#exitText, 'a host is finished after its exit');
     const tasks = [...this.#tasks.values()];
     // Tasks begin in order, so only the first ones can have been at work. The others did not fail.
     const atWork = new Set(tasks.filter(({ ending }) => ending === null).slice(0, this.#lanes));
@@ -885,37 +733,14 @@ export class HostProcess {
 
   #endingAfterExit(task: HostedTask, wasAtWork: boolean, reason: string): AttemptEnding {
     if (task.ending !== null) return task.ending;
-    if (task.held !== null) return { ...untouched(task), ...(this.#failedSetUp ?? this.#diedInSetUp(reason)) };
-    const { epoch, options } = task.order;
-    const isOneProgram = this.type.kind === 'program' && !traitsOf(task.order).runsPerPoint;
-    const beginsAll = isOneProgram && options.delivery !== 'at-most-once';
-    const begun = Math.max(task.begun, beginsAll ? task.end : task.limit);
-    const position = { epoch, cursor: task.cursor, begun };
-    // A task that had to stop has stopped, however its host ended.
-    if (task.mustStop || !wasAtWork) return { ...position, ending: 'release', error: '' };
-    return { ...position, ending: 'fail', error: reason };
+    if (task.held !== null) return { ...task.untouched, ...(this.#failedSetUp ?? this.#diedInSetUp(reason)) };
+    return task.lost(wasAtWork, reason);
   }
 
   /** Lasting if the code took too much memory or crashed the process, and not if something else ended it. */
   #diedInSetUp(reason: string): FailedSetUp {
-    const hasCrashed = ![null, 'SIGKILL'].includes(this.#child.signalCode);
+    const hasCrashed = ![null, 'SIGKILL'].includes(this.#child.process.signalCode);
     const isLasting = hasCrashed || reason === memoryReason(residentLimitMb(this.#options.residentMb, this.#lanesMax));
     return { error: reason, setUp: isLasting ? 'lasting' : 'transient' };
   }
-}
-
-function untouched({ order: { epoch, cursor } }: HostedTask): AttemptEnding {
-  return { epoch, cursor, begun: cursor, ending: 'release', error: '', workedUs: 0 };
-}
-
-/** Whether a reported position is within the task and not lower than the last one. */
-function isValidPosition(task: HostedTask, cursor: Point, begun: Point): boolean {
-  return (
-    Number.isSafeInteger(cursor) &&
-    Number.isSafeInteger(begun) &&
-    task.cursor <= cursor &&
-    task.begun <= begun &&
-    cursor <= begun &&
-    begun <= task.end
-  );
 }

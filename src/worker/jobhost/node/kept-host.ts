@@ -5,13 +5,24 @@
  * can serve the next job. The Python processes never do: each job imports its function from scratch.
  */
 import type { ChildProcess } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { withoutSecrets } from '../../../base/secrets/variables.ts';
 import type { HostOrder } from '../protocol/host-messages.ts';
 import { MARK_VARIABLE } from '../protocol/started-processes.ts';
+import { forkDetached } from '../protocol/supervised-child.ts';
 
 export interface ForkedHost {
   readonly child: ChildProcess;
   readonly mark: string;
+}
+
+/** Until the process has its setup, it runs no job code, and exits when its channel closes. */
+export function forkHost(entry: string, args: readonly string[], execArgv: string[] = []): ForkedHost {
+  const mark = randomUUID();
+  const child = forkDetached(entry, args, { execArgv, env: { ...inheritedVariables(), [MARK_VARIABLE]: mark } });
+  // A process that fails while it waits is not taken, and the one that replaces it reports the error.
+  child.on('error', () => {});
+  return { child, mark };
 }
 
 export function inheritedVariables(): NodeJS.ProcessEnv {

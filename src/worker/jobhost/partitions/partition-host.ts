@@ -5,10 +5,9 @@
  * that its calls name.
  */
 
-import { type ChildProcess, fork } from 'node:child_process';
 import { errorText } from '../../../base/errors.ts';
 import type { Handle } from '../../../base/handle.ts';
-import { BLOB_PIECE_BYTES, MASTER_CALL_MS, PIPES_CLOSE_MS } from '../../../base/limits.ts';
+import { BLOB_PIECE_BYTES, MASTER_CALL_MS } from '../../../base/limits.ts';
 import { withoutSecrets } from '../../../base/secrets/variables.ts';
 import type { TaskBlobs } from '../../../protocol/interfaces/env.ts';
 import type { KeyedJob } from '../../../protocol/wire/partition-messages.ts';
@@ -16,9 +15,9 @@ import { codeEntry } from '../protocol/code-entries.ts';
 import type { JobLine, ModuleSetup } from '../protocol/host-messages.ts';
 import type { HostModule } from '../protocol/host-module.ts';
 import { captureOutput } from '../protocol/log-lines.ts';
-import { killHostGroups, writeRecord } from '../protocol/process-records.ts';
 import { residentMb } from '../protocol/processes.ts';
 import { relativeTo } from '../protocol/source-lines.ts';
+import { forkDetached, SupervisedChild } from '../protocol/supervised-child.ts';
 import { PARTITION_HOST_REPORT, type PartitionHostOrder, type PartitionHostReport } from './partition-host-messages.ts';
 
 /** Heap for the keys of one job on one worker, unless the job sets `memoryMb`. */
@@ -42,7 +41,7 @@ export interface PartitionHostOptions {
 export class PartitionHost {
   readonly #options: PartitionHostOptions;
   readonly #heapMb: number;
-  readonly #child: ChildProcess;
+  readonly #child: SupervisedChild<string>;
   readonly #calls = new Map<
     Call['type'],
     { readonly handles: readonly Handle[]; readonly done: (report: CallReport) => void }
@@ -54,25 +53,31 @@ export class PartitionHost {
   /** Orders that wait for the setup; null once that is sent. */
   #held: PartitionHostOrder[] | null = [];
   #withoutFolder = (text: string): string => text;
-  #reason: string | null = null;
   /** Code that cannot be set up has not crashed. */
   #culprit: 'host' | 'node' = 'host';
-  #hasExited = false;
 
   constructor(options: PartitionHostOptions) {
     const { job, module, recordsDir } = options;
     this.#options = options;
     this.#heapMb = job.memoryMb ?? PARTITION_HEAP_MB;
-    this.#child = fork(codeEntry('partition', { module: module.path }), [], {
-      detached: true,
-      serialization: 'advanced',
+    const child = forkDetached(codeEntry('partition', { module: module.path }), [], {
       execArgv: [`--max-old-space-size=${this.#heapMb}`],
       env: withoutSecrets(process.env),
-      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });
-    this.#listen();
+    this.#child = new SupervisedChild(child, {
+      recordsDir,
+      receive: (message) => this.#receive(message),
+      capture: (stream, source) =>
+        captureOutput(stream, (line, dropped) => {
+          if (line.includes('JavaScript heap out of memory')) this.#child.expectEnd(this.#memoryReason);
+          options.line({ type: 'line', job: null, epoch: null, source, line: this.#withoutFolder(line), dropped });
+        }),
+      unstarted: (error) => `their process cannot be started: ${errorText(error)}`,
+      exited: () => `their process ended (${child.signalCode ?? `exit ${child.exitCode}`})`,
+      ended: (reason) => this.#ended(reason),
+    });
     try {
-      if (this.pid !== undefined) writeRecord(recordsDir, this.pid, null);
+      this.#child.record();
     } catch (thrown) {
       this.kill(`the record of their process could not be written: ${errorText(thrown)}`);
     }
@@ -99,8 +104,7 @@ export class PartitionHost {
   }
 
   kill(reason: string): void {
-    this.#reason ??= reason;
-    this.#child.kill('SIGKILL');
+    this.#child.kill(reason);
   }
 
   #begin(setup: ModuleSetup): void {
@@ -118,26 +122,7 @@ export class PartitionHost {
 
   #send(order: PartitionHostOrder): void {
     if (this.#held !== null) this.#held.push(order);
-    else if (this.#child.connected) this.#child.send(order, () => {});
-  }
-
-  #listen(): void {
-    const child = this.#child;
-    const ended = () => this.#exited(`their process ended (${child.signalCode ?? `exit ${child.exitCode}`})`);
-    child.on('message', (message) => this.#receive(message));
-    child.on('error', (error) => {
-      if (child.pid === undefined) this.#exited(`their process cannot be started: ${errorText(error)}`);
-    });
-    // Its last lines may have the reason, but a process that it started may keep the pipes open.
-    child.once('close', ended).once('exit', () => setTimeout(ended, PIPES_CLOSE_MS).unref());
-    for (const source of ['stdout', 'stderr'] as const) {
-      const stream = child[source];
-      if (!stream) continue;
-      captureOutput(stream, (line, dropped) => {
-        if (line.includes('JavaScript heap out of memory')) this.#reason ??= this.#memoryReason;
-        this.#options.line({ type: 'line', job: null, epoch: null, source, line: this.#withoutFolder(line), dropped });
-      });
-    }
+    else this.#child.send(order);
   }
 
   get #memoryReason(): string {
@@ -180,13 +165,9 @@ export class PartitionHost {
       this.kill(this.#memoryReason);
   }
 
-  #exited(how: string): void {
-    if (this.#hasExited) return;
-    this.#hasExited = true;
+  #ended(error: string): void {
     clearInterval(this.#timer);
-    if (this.pid !== undefined) killHostGroups(this.#options.recordsDir, this.pid);
     this.#options.module.release();
-    const error = this.#reason ?? how;
     this.#options.exited(error);
     const culprit = this.#culprit;
     for (const call of [...this.#calls.keys()]) this.#answer(call, { type: 'failed', call, culprit, error });
