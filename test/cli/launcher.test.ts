@@ -26,7 +26,7 @@ const CACHES = `cached-${process.version}-${process.arch}`;
 let installation: string;
 beforeEach(() => {
   installation = mkdtempSync(join(tmpdir(), 'polaris-launcher-'));
-  for (const folder of ['bin', 'program']) {
+  for (const folder of ['bin', 'program', 'jobs']) {
     cpSync(builtPath(folder), join(installation, 'dist', folder), {
       recursive: true,
       filter: (path) => !path.includes('cached-'),
@@ -78,6 +78,23 @@ test('a job host, which is killed, has written its cache on request', () => {
   writeFileSync(join(installation, 'dist/program/host-main.js'), `({ './host-main.js': function () { ${code} } })`);
   spawnSync(process.execPath, [join(installation, 'dist/bin/host-main.js')], { env: {} });
   expect(readdirSync(join(installation, 'dist/program', CACHES))).toEqual(['host-main.js']);
+});
+
+test('a bundled job type and its threads get caches', () => {
+  writeFileSync(join(installation, 'words.txt'), 'a b a\n');
+  const words = [
+    join(installation, 'dist/bin/polaris.js'),
+    'run',
+    'wordcount',
+    'dataset=a',
+    'column=line',
+    '--input',
+    'words.txt',
+  ];
+  const { stderr } = spawnSync(process.execPath, words, { cwd: installation, encoding: 'utf8', env: {} });
+  expect(stderr).toContain('Verified');
+  const caches = readdirSync(join(installation, 'dist/program', CACHES));
+  expect(caches).toEqual(expect.arrayContaining(['task-main.js', 'master-main.js', 'job-wordcount.js']));
 });
 
 test('a process that keeps running writes its cache without blocking its thread on the disk', () => {

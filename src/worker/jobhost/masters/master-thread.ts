@@ -39,6 +39,8 @@ interface QueuedOrder extends OrderEvents {
 }
 
 export class MasterThread {
+  /** Whether all orders so far were preflights. */
+  hasOnlyChecked = true;
   readonly #setup: ThreadSetup;
   /** Of the processes that its code starts. */
   readonly #mark: string;
@@ -67,6 +69,7 @@ export class MasterThread {
   }
 
   run(id: number, order: MasterOrder, events: OrderEvents): void {
+    this.hasOnlyChecked &&= order.kind === 'preflight';
     this.#queue.push({ id, order, ...events });
     if (this.#queue.length === 1) this.#runNext();
   }

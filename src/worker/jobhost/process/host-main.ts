@@ -246,9 +246,11 @@ class Host {
 
   /** The module of the Master may have kept something of the last job. */
   #leaveJob(): void {
+    this.#standingPrograms.retire();
+    // The preflight of a bundled type keeps nothing. Each backfill begins with one under another job id, to query its database.
+    if (this.#setup.reuse === 'module' && this.#masterThread?.hasOnlyChecked === true) return;
     this.#masterThread?.retire();
     this.#masterThread = null;
-    this.#standingPrograms.retire();
   }
 
   #run(order: TaskOrder, slots: readonly number[]): void {
