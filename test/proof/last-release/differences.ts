@@ -13,14 +13,6 @@ export interface Difference {
 export const DIFFERENCES: readonly Difference[] = [
   ...['a chunk has 64 of the changed rows, and a key of its own', 'so has a chunk of Python'].map(ofScatteredChunks),
   ofScatteredChunks('the second command gives the failed rows to few calls'),
-  ...[
-    'further tables take turns in the threads, and one that is given up ends no other',
-    'a thread finds the keys that rows lack',
-  ].map((test) => ({
-    file: 'test/data/conversion.test.ts',
-    test,
-    reason: 'it sends the built thread the internal task `missing-keys`, which is now a part of each upload',
-  })),
   {
     file: 'test/run/reuse.test.ts',
     test: 'a Python function gets the key that a row had before, also when its column becomes numbers',
