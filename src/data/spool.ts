@@ -8,10 +8,8 @@ import { type FileHandle, open, unlink } from 'node:fs/promises';
 import type { DiskUse } from '../base/disk-space.ts';
 import { PolarisError } from '../base/errors.ts';
 import { withRoom } from '../raft/store/disk-room.ts';
-import { BorrowedBuffer } from './arrow/buffer-pool.ts';
 import type { ByteSource, RangeRead } from './arrow/sources.ts';
-import { sizeOf } from './arrow/sources.ts';
-import { rangeReader } from './arrow/sources.ts';
+import { rangeReader, sizeOf } from './arrow/sources.ts';
 
 export interface Spool extends AsyncDisposable {
   readonly bytes: number;

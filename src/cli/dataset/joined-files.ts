@@ -20,6 +20,7 @@ import { batchOf, dataOf } from '../../data/arrow/column-builder.ts';
 import { kindOf, typeText } from '../../data/arrow/column-type.ts';
 import { valuesOf } from '../../data/arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
+import { rangeReader } from '../../data/arrow/sources.ts';
 import { sameSchema } from '../../data/arrow/table-schema.ts';
 import { decodeText, isKnownCharset } from '../../data/decode-text.ts';
 import { type FormatOptions, formatNamed, requireSheets } from '../../data/formats.ts';
@@ -34,7 +35,6 @@ import { cellDataType, excerpt, type GivenTypes, givenType, missingColumn } from
 import type { TableReading } from '../../protocol/api/table-reading.ts';
 import { commonType, converted } from './common-type.ts';
 import { partitionKeys, type TableFile } from './table-files.ts';
-import { rangeReader } from '../../data/arrow/sources.ts';
 
 /** A thousand files of one export have the same warning each. */
 const FILE_WARNINGS_SHOWN = 10;

@@ -37,9 +37,16 @@ import { FILLED_KEY, parseFilled } from './filled-counts.ts';
 import { FlatBuffer } from './flatbuffer.ts';
 import { readLargeBatch } from './large-batches.ts';
 import { plainBatch } from './plain-columns.ts';
-import { type BatchSource, ByteReader, type ByteSource, type RangeRead, readRange, sourceOf } from './sources.ts';
+import {
+  type BatchSource,
+  ByteReader,
+  type ByteSource,
+  type RangeRead,
+  rangeReader,
+  readRange,
+  sourceOf,
+} from './sources.ts';
 import { requireSameSchema } from './table-schema.ts';
-import { rangeReader } from './sources.ts';
 
 /** 24 bytes per batch, so more than a million batches. */
 export const ARROW_FOOTER_BYTES_MAX = 32 * MIB;

@@ -7,11 +7,12 @@
  * Invariant: a source of batches yields at least one batch. A table without rows is an empty batch, so the schema is
  * always known.
  */
+
+import type { FileHandle } from 'node:fs/promises';
 import type { RecordBatch } from 'apache-arrow';
 import { assert } from '../../base/assert.ts';
 import type { PolarisError } from '../../base/errors.ts';
 import { BorrowedBuffer, isLent } from './buffer-pool.ts';
-import { type FileHandle } from 'node:fs/promises';
 
 export type ByteSource = AsyncIterable<Uint8Array>;
 export type BatchSource = AsyncIterable<RecordBatch>;

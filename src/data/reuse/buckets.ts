@@ -5,9 +5,8 @@
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import type { Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
-import { bytesOf } from '../arrow/sources.ts';
+import { bytesOf, rangeReader } from '../arrow/sources.ts';
 import { writeAll } from '../spool.ts';
-import { rangeReader } from '../arrow/sources.ts';
 
 /** The digests of a million rows stay in memory. */
 const HELD_BYTES_MAX = 24 * MIB;
