@@ -3,14 +3,15 @@
  *
  * Each caller sets its own timeouts: a transfer may take hours while it makes progress, and a forwarded write may not.
  */
+
 import { type Agent, type ClientRequest, type IncomingMessage, request as sendRequest } from 'node:http';
-import { pipeline } from 'node:stream/promises';
 import { splitAddress } from '../base/address.ts';
 import { ERRORS, errorText, PolarisError } from '../base/errors.ts';
 import { orNull } from '../base/or-null.ts';
 import { readAll } from '../base/read-all.ts';
 import type { PeerTransport } from '../base/tls/peer-tls.ts';
 import type { Address, ClusterId } from '../base/types.ts';
+import { sendChunks } from './send-chunks.ts';
 
 export const CLUSTER_HEADER = 'polaris-cluster';
 
@@ -70,7 +71,7 @@ export async function sendToPeer(
 
 /** Rethrows errors of the source. A closed connection is reported by the response promise instead. */
 async function sendBody(request: ClientRequest, body: AsyncIterable<Uint8Array>): Promise<void> {
-  await pipeline(body, request).catch((cause: unknown) => {
+  await sendChunks(request, body).catch((cause: unknown) => {
     if (cause instanceof PolarisError) throw cause;
   });
 }

@@ -9,13 +9,13 @@ import type { DiskUse } from '../base/disk-space.ts';
 import { PolarisError } from '../base/errors.ts';
 import { withRoom } from '../raft/store/disk-room.ts';
 import type { ByteSource, RangeRead } from './arrow/sources.ts';
+import { rangeReader, sizeOf } from './arrow/sources.ts';
 
 export interface Spool extends AsyncDisposable {
   readonly bytes: number;
   readonly read: RangeRead;
 }
 
-const READ_BYTES = 1024 * 1024;
 const WRITE_BYTES = 1024 * 1024;
 /** As many as the system takes at a time. Of a client that sends byte by byte, each takes far more memory than its content. */
 const WRITE_PIECES = 1_024;
@@ -103,8 +103,7 @@ export class CopiedSource implements AsyncDisposable {
     const pieces = this.#held;
     [this.#held, this.#heldBytes] = [[], 0];
     await this.#writing;
-    const bytes = pieces.reduce((sum, { byteLength }) => sum + byteLength, 0);
-    this.#writing = withRoom(this.#path, bytes, () => writePieces(this.#file, pieces));
+    this.#writing = withRoom(this.#path, sizeOf(pieces), () => writePieces(this.#file, pieces));
     // Awaited before the next write.
     this.#writing.catch(() => {});
   }
@@ -142,18 +141,4 @@ export async function* reported(source: ByteSource, report?: (bytes: number) => 
     report?.(piece.byteLength);
     yield piece;
   }
-}
-
-/** Reads ranges of an open file. */
-export function rangeReader(file: FileHandle): RangeRead {
-  return async function* read(start, end) {
-    for (let at = start; at < end; ) {
-      // A new buffer each time, since the consumer may still use the last one.
-      const piece = Buffer.allocUnsafeSlow(Math.min(READ_BYTES, end - at));
-      const { bytesRead } = await file.read(piece, 0, piece.byteLength, at);
-      if (bytesRead === 0) return;
-      yield piece.subarray(0, bytesRead);
-      at += bytesRead;
-    }
-  };
 }

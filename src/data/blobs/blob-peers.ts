@@ -47,7 +47,7 @@ export interface StoredBlob {
   readonly stamp: LogIndex;
 }
 
-/** Requests about blobs from one node to another. Each call fails with a PolarisError, usually UNREACHABLE. */
+/** Requests about blobs from one node to another. Each call fails with a PolarisError, usually UNREACHABLE. A source may lend its chunks. */
 export interface BlobPeers {
   /** Null when the peer has no copy. */
   stat(peer: Address, hash: BlobHash): Promise<BlobStat | null>;

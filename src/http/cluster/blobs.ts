@@ -5,21 +5,20 @@
  * response.
  */
 
-import { Readable } from 'node:stream';
 import type { FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import { PolarisError } from '../../base/errors.ts';
 import { type BlobHash, isBlobHash } from '../../base/handle.ts';
 import { BLOB_BYTES_MAX, CONDEMNED_PER_ENTRY_MAX } from '../../base/limits.ts';
 import { readAll } from '../../base/read-all.ts';
-import type { ByteSource } from '../../data/arrow/sources.ts';
+import { type ByteSource, sourceOf } from '../../data/arrow/sources.ts';
 import { BYTES_HEADER, HASHES_PER_QUESTION_MAX, STAMP_HEADER } from '../../data/blobs/blob-peers.ts';
-import { eachOf } from '../../data/blobs/small/head.ts';
 import { decodePack, encodePack, PACK_BYTES_MAX, type SmallBlob } from '../../data/blobs/small/pack.ts';
 import { SmallBlobStore } from '../../data/blobs/small/small-blob-store.ts';
 import type { DataContext, DataPlane, OwnCopies } from '../request/context.ts';
 import { change, readTable } from '../request/node-calls.ts';
 import { parse } from '../request/request-schema.ts';
+import { sendBytes } from '../request/send-bytes.ts';
 import { pathText } from '../request/state-reads.ts';
 import { peerRoute, type Route } from '../route/route.ts';
 
@@ -51,9 +50,8 @@ export const BLOB_ROUTES: readonly Route<CopiesContext>[] = [
       const { start = 0, end = stat.bytes } = parse(rangeSchema, request.query, 'the query');
       reply.header(BYTES_HEADER, String(stat.bytes)).header(STAMP_HEADER, String(stat.stamp)).type(BYTES_TYPE);
       if (request.method === 'HEAD') return reply.send();
-      return reply
-        .header('content-length', String(end - start))
-        .send(Readable.from(data.copies.store.read(hash, { start, end }), { objectMode: false }));
+      reply.header('content-length', String(end - start));
+      return sendBytes(data, reply, [], async (lends) => data.copies.store.read(hash, { start, end }, lends));
     },
   }),
   peerRoute('PUT /data/blobs/:hash', {
@@ -92,7 +90,7 @@ export const BLOB_ROUTES: readonly Route<CopiesContext>[] = [
       const stamp = await stampOf(api);
       const { store } = data.copies;
       const put = ({ hash, content }: SmallBlob) =>
-        store.put(eachOf([content]), { stamp, maxBytes: content.length, expected: hash });
+        store.put(sourceOf(content), { stamp, maxBytes: content.length, expected: hash });
       await Promise.all(blobs.map(put));
       return reply.code(201).send({ stamp });
     },

@@ -7,7 +7,7 @@
  * the blob raises the stamp first.
  *
  * Four implementations pass the same suite (`test/data/blobs/store/conformance.ts`): a node's own directory, a shared
- * directory, S3, and memory for tests and the simulator.
+ * directory, S3, and memory for tests.
  *
  * Invariants: a copy is complete and durable, here or in the Raft log, before it is visible · reads return only bytes that match the hash · a
  * stamp never decreases · a copy is deleted only while its stamp is below the index that condemned the blob · an
@@ -53,7 +53,7 @@ export interface BlobStore {
   /**
    * Stores the content, which is durable when it resolves. Memory is bounded by a few pieces, however large the blob.
    * An existing copy is replaced, which repairs a damaged one, and the higher stamp is kept. When the source throws,
-   * the error is rethrown and nothing is stored.
+   * the error is rethrown and nothing is stored. The source may lend its chunks.
    *
    * @throws PolarisError BLOB_TOO_LARGE, BLOB_DAMAGED (other content than `expected`) or BLOB_STORE_FULL.
    */
@@ -89,9 +89,6 @@ export interface BlobStore {
 
   /** Each blob once, in the order of the hashes. May miss blobs that are added or removed during the listing. */
   list(): AsyncIterable<BlobEntry>;
-
-  /** Totals over a complete listing, so too expensive for each request. `bytes` counts content only. */
-  usage(): Promise<{ readonly blobs: number; readonly bytes: number }>;
 
   /** Reads and verifies the complete copy, without caches. @throws PolarisError BLOB_DAMAGED or BLOB_MISSING. */
   scrub(hash: BlobHash): Promise<true>;

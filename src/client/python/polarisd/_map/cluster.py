@@ -12,6 +12,7 @@ from .._rerun import decision_text
 from .._rerun.backend import Backend
 from .._rerun.facts import Change, Decision, Facts
 from .._terminal import show
+from ..client import PolarisClient
 from ..errors import PolarisError
 from ..types import Job
 from .script_call import OBJECTS_LABEL, ScriptCall
@@ -25,6 +26,7 @@ class Cluster(Backend):
     front_end = "map"
     owns_jobs = True
     call: ScriptCall
+    client: PolarisClient
     failure: PolarisError | None = None
     """This is set once no machine of `on` can work."""
     found: Mapping[str, Any] | None = None
