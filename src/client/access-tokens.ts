@@ -2,8 +2,9 @@
  * Access tokens of a cluster. The client makes the secret and sends only its hash, so a repeated request creates no second token,
  * and no node ever answers with a secret.
  */
+
 import type { AccessJson, TokenJson } from '../protocol/api/tokens.ts';
-import type { Call } from './transport/retries.ts';
+import type { Api } from './transport/api.ts';
 
 /** A token to create. */
 export interface TokenRequest {
@@ -25,11 +26,6 @@ export interface CreatedToken extends TokenJson {
   readonly secret: string;
 }
 
-export interface AccessTokensContext {
-  readonly call: <T>(call: Call) => Promise<T>;
-  readonly pages: <T>(name: string, limit: number) => Promise<readonly T[]>;
-}
-
 /** 256 bits cannot be guessed, not even from the hash. */
 const SECRET_BYTES = 32;
 /** By this, tools that search for leaked secrets recognize one. */
@@ -37,10 +33,10 @@ const SECRET_PREFIX = 'polaris_';
 
 /** Access tokens, for administrators: `client.tokens`. */
 export class AccessTokens {
-  readonly #context: AccessTokensContext;
+  readonly #api: Api;
 
-  constructor(context: AccessTokensContext) {
-    this.#context = context;
+  constructor(api: Api) {
+    this.#api = api;
   }
 
   /**
@@ -58,7 +54,7 @@ export class AccessTokens {
     const secret = `${SECRET_PREFIX}${randomBytes(SECRET_BYTES).toString('base64url')}`;
     const hash = createHash('sha256').update(secret).digest('hex');
     const body = { ...request, hash };
-    const token = await this.#context.call<TokenJson>({ method: 'POST', path: '/v1/tokens', body });
+    const token = await this.#api.send<TokenJson>('POST', '/v1/tokens', { body });
     return { ...token, secret };
   }
 
@@ -70,7 +66,7 @@ export class AccessTokens {
    * ```
    */
   list(): Promise<readonly TokenJson[]> {
-    return this.#context.pages('tokens', Number.POSITIVE_INFINITY);
+    return this.#api.list('tokens');
   }
 
   /**
@@ -81,7 +77,7 @@ export class AccessTokens {
    * ```
    */
   async own(): Promise<TokenJson | null> {
-    return (await this.#context.call<AccessJson>({ method: 'GET', path: '/v1/access' })).token;
+    return (await this.#api.get<AccessJson>('/v1/access')).token;
   }
 
   /**
@@ -94,6 +90,6 @@ export class AccessTokens {
    * @throws PolarisError NOT_FOUND, TOKEN_CONFLICT for the last administrator
    */
   revoke(id: string): Promise<TokenJson> {
-    return this.#context.call({ method: 'DELETE', path: `/v1/tokens/${encodeURIComponent(id)}` });
+    return this.#api.send('DELETE', `/v1/tokens/${encodeURIComponent(id)}`);
   }
 }

@@ -3,7 +3,9 @@
  *
  * Invariant: jobs are named by ids or by at least one label. Nothing selects all jobs.
  */
+
 import { type ErrorCode, PolarisError } from '../base/errors.ts';
+import { hasCode } from '../base/expected-errors.ts';
 import { appliesTo, type BulkAction, inOrderOf, noJobWith } from '../protocol/api/job-actions.ts';
 import type { JobJson } from '../protocol/api/jobs.ts';
 import type { Labels } from '../state/model/annotations.ts';
@@ -57,7 +59,7 @@ export async function* actOnEach(
       actOnOne(client, action, id, uncertain).then(
         (job): ActionResult => ({ id: job.id, job, error: null }),
         (error: unknown): ActionResult => {
-          if (error instanceof PolarisError && OF_ONE_JOB.includes(error.code)) return { id, job: null, error };
+          if (hasCode(error, ...OF_ONE_JOB)) return { id, job: null, error };
           throw error;
         },
       ),

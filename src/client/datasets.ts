@@ -5,19 +5,21 @@
  * an attempt without a response may have been caused by that attempt, so it is reported as OUTCOME_UNKNOWN.
  */
 
-import type { ErrorCode } from '../base/errors.ts';
 import { PolarisError } from '../base/errors.ts';
+import { hasCode } from '../base/expected-errors.ts';
 import type { Handle } from '../base/handle.ts';
-import { CLIENT_SEND_TRIES_MIN, NAMING_TRIES_MAX, QUERY_ANSWER_MS } from '../base/limits.ts';
+import { NAMING_TRIES_MAX, QUERY_ANSWER_MS } from '../base/limits.ts';
 import type { DatasetJson } from '../protocol/api/datasets.ts';
 import type { ResultInfoJson } from '../protocol/api/jobs.ts';
 import { MEDIA_TYPES, SQL_TYPE } from '../protocol/api/media-types.ts';
 import { readingOf, type TableReading } from '../protocol/api/table-reading.ts';
 import { queryText } from './transport/answers.ts';
+import type { Api } from './transport/api.ts';
+import { jobPath } from './transport/api.ts';
 import { type DatasetContent, datasetHeading } from './transport/download.ts';
-import { resumedDownload } from './transport/resumed.ts';
-import type { Call, Retries, Unsure } from './transport/retries.ts';
-import { type DataSource, Upload } from './transport/upload.ts';
+import { resumed } from './transport/resumed.ts';
+import type { TryOptions } from './transport/retries.ts';
+import type { DataSource } from './transport/upload.ts';
 
 /** The version that the dataset must have, or `'none'` if it must not exist yet. */
 export type IfVersion = number | 'none';
@@ -58,18 +60,12 @@ export interface GetOptions extends ReadOptions {
   readonly ifNoneVersion?: number;
 }
 
-export interface DatasetsContext {
-  readonly retries: Retries;
-  readonly call: <T>(call: Call, unsure?: Unsure) => Promise<T>;
-  readonly pages: <T>(name: string, limit: number) => Promise<readonly T[]>;
-}
-
 /** Datasets of a cluster: `client.datasets`. */
 export class Datasets {
-  readonly #context: DatasetsContext;
+  readonly #api: Api;
 
-  constructor(context: DatasetsContext) {
-    this.#context = context;
+  constructor(api: Api) {
+    this.#api = api;
   }
 
   /**
@@ -84,35 +80,17 @@ export class Datasets {
    * any error of the source
    */
   put(name: string, source: DataSource, options: PutOptions = {}): Promise<DatasetJson> {
-    const {
-      contentType = MEDIA_TYPES.arrow,
-      ttlMs,
-      pinned,
-      asWritten,
-      ifVersion,
+    const { contentType = MEDIA_TYPES.arrow, ttlMs, pinned, asWritten, signal, onProgress, onRead } = options;
+    return this.#api.upload(source, {
+      path: `${pathOf(name)}${queryText({ ttlMs, pinned, ...readingOf(options), asWritten })}`,
+      headers: { 'content-type': contentType, ...expectation(options.ifVersion) },
       signal,
       onProgress,
       onRead,
-    } = options;
-    const query = queryText({ ttlMs, pinned, ...readingOf(options), asWritten });
-    const headers = { 'content-type': contentType, ...expectation(ifVersion) };
-    const isQuery = contentType === SQL_TYPE;
-    const answerMs = isQuery ? QUERY_ANSWER_MS : 0;
-    const upload = new Upload(source, {
-      path: `${pathOf(name)}${query}`,
-      headers,
-      signal,
-      onProgress,
-      onRead,
-      answerMs,
+      ifUnsure: unsureConflict(name),
+      // If the process of a query ended, the same query would end the next one.
+      ...(contentType === SQL_TYPE && { answerMs: QUERY_ANSWER_MS, finals: ['QUERY_LOST', 'TIMED_OUT'] }),
     });
-    // If the process of a query ended, the same query would end the next one.
-    const finals = isQuery ? (['QUERY_LOST', 'TIMED_OUT'] as const) : [];
-    return sureOf(name, ['DATASET_CONFLICT'], (unsure) =>
-      this.#context.retries.run({ signal, triesMin: CLIENT_SEND_TRIES_MIN, unsure, finals }, (node, tryMs) =>
-        upload.send<DatasetJson>(node, tryMs),
-      ),
-    );
   }
 
   /**
@@ -138,16 +116,15 @@ export class Datasets {
    * @throws PolarisError JOB_NOT_FOUND, WRONG_STATE for an incomplete result, NO_RESULT, DATASET_CONFLICT with `ifVersion`
    */
   async putResult(name: string, job: string, options: KeepOptions = {}): Promise<DatasetJson> {
-    const path = `/v1/jobs/${encodeURIComponent(job)}/result`;
-    const { complete, handle } = await this.#context.call<ResultInfoJson>({ method: 'GET', path: `${path}/info` });
+    const path = `${jobPath(job)}/result`;
+    const { complete, handle } = await this.#api.get<ResultInfoJson>(`${path}/info`);
     if (!complete) throw new PolarisError('WRONG_STATE', `the result of job ${job} is incomplete`);
     if (handle !== null) return this.#commit(name, handle, options);
-    const wanted = { path, headers: { accept: MEDIA_TYPES.arrow }, signal: undefined };
-    const read = async function* (this: Datasets): AsyncGenerator<Uint8Array> {
-      const content = await resumedDownload(this.#context.retries, wanted, () => ({}));
-      if (content !== null) yield* content.body;
-    };
-    return this.put(name, () => read.call(this), options);
+    const api = this.#api;
+    async function* read(): AsyncGenerator<Uint8Array> {
+      yield* (await api.resumedDownload({ path, headers: { accept: MEDIA_TYPES.arrow } }, () => ({}))).body;
+    }
+    return this.put(name, read, options);
   }
 
   /**
@@ -165,7 +142,7 @@ export class Datasets {
     const { accept = MEDIA_TYPES.arrow, ifNoneVersion, consistency, signal } = options;
     const path = `${pathOf(name)}${queryText({ consistency })}`;
     const headers = { accept, ...(ifNoneVersion === undefined ? {} : { 'if-none-match': `"${ifNoneVersion}"` }) };
-    return resumedDownload(this.#context.retries, { path, headers, signal }, datasetHeading);
+    return resumed(() => this.#api.downloadIfChanged({ path, headers, signal }, datasetHeading), signal);
   }
 
   /**
@@ -178,7 +155,7 @@ export class Datasets {
    * @throws PolarisError NOT_FOUND
    */
   info(name: string, { consistency, signal }: ReadOptions = {}): Promise<DatasetJson> {
-    return this.#context.call({ method: 'GET', path: `${pathOf(name)}/info${queryText({ consistency })}`, signal });
+    return this.#api.get(`${pathOf(name)}/info${queryText({ consistency })}`, { signal });
   }
 
   /**
@@ -188,8 +165,8 @@ export class Datasets {
    * const names = (await client.datasets.list()).map(({ name }) => name);
    * ```
    */
-  list({ limit = Number.POSITIVE_INFINITY }: { readonly limit?: number } = {}): Promise<readonly DatasetJson[]> {
-    return this.#context.pages('datasets', limit);
+  list({ limit }: { readonly limit?: number } = {}): Promise<readonly DatasetJson[]> {
+    return this.#api.list('datasets', { limit });
   }
 
   /**
@@ -202,18 +179,7 @@ export class Datasets {
    * @throws PolarisError NOT_FOUND, DATASET_CONFLICT
    */
   async drop(name: string, { ifVersion }: { readonly ifVersion?: number } = {}): Promise<void> {
-    const unsure = { outcome: false };
-    try {
-      await sureOf(
-        name,
-        ['DATASET_CONFLICT'],
-        () => this.#context.call({ method: 'DELETE', path: pathOf(name), headers: expectation(ifVersion) }, unsure),
-        unsure,
-      );
-    } catch (thrown) {
-      // An earlier attempt may have removed it.
-      if (!unsure.outcome || !(thrown instanceof PolarisError) || thrown.code !== 'NOT_FOUND') throw thrown;
-    }
+    await this.#api.drop(pathOf(name), { headers: expectation(ifVersion), ifUnsure: unsureConflict(name) });
   }
 
   /**
@@ -258,9 +224,7 @@ export class Datasets {
         return await this.#commit(to, handle, options);
       } catch (thrown) {
         // `from` was replaced or removed in the meantime, and its data deleted.
-        const isGone =
-          thrown instanceof PolarisError && (thrown.code === 'BLOB_CONDEMNED' || thrown.code === 'BLOB_MISSING');
-        if (!isGone || tries === NAMING_TRIES_MAX) throw thrown;
+        if (!hasCode(thrown, 'BLOB_CONDEMNED', 'BLOB_MISSING') || tries === NAMING_TRIES_MAX) throw thrown;
       }
     }
   }
@@ -269,30 +233,22 @@ export class Datasets {
   #commit(name: string, handle: Handle, { ttlMs, pinned, ifVersion }: KeepOptions): Promise<DatasetJson> {
     const expected = ifVersion === 'none' ? 0 : (ifVersion ?? null);
     const body = { handle, expected, ttlMs: ttlMs ?? null, pinned: pinned ?? false };
-    return sureOf(name, ['DATASET_CONFLICT'], (unsure) =>
-      this.#context.call({ method: 'PUT', path: pathOf(name), body, finals: ['BLOB_CONDEMNED'] }, unsure),
-    );
+    return this.#api.send('PUT', pathOf(name), { body, finals: ['BLOB_CONDEMNED'], ifUnsure: unsureConflict(name) });
   }
 
   #pin(name: string, pinned: boolean): Promise<DatasetJson> {
-    return this.#context.call({ method: 'POST', path: `${pathOf(name)}/pin`, body: { pinned } });
+    return this.#api.send('POST', `${pathOf(name)}/pin`, { body: { pinned } });
   }
 }
 
-/** Runs a write. A conflict after an attempt without a response may be the effect of that attempt. */
-async function sureOf<T>(
-  name: string,
-  conflicts: readonly ErrorCode[],
-  write: (unsure: Unsure) => Promise<T>,
-  unsure: Unsure = { outcome: false },
-): Promise<T> {
-  try {
-    return await write(unsure);
-  } catch (cause) {
-    if (!unsure.outcome || !(cause instanceof PolarisError) || !conflicts.includes(cause.code)) throw cause;
-    const detail = `"${name}" has another version, perhaps from an earlier attempt without a response: ${cause.detail}`;
-    throw new PolarisError('OUTCOME_UNKNOWN', detail, { cause });
-  }
+/** A conflict after an attempt without a response may be the effect of that attempt. */
+function unsureConflict(name: string): NonNullable<TryOptions['ifUnsure']> {
+  return {
+    DATASET_CONFLICT(cause) {
+      const detail = `"${name}" has another version, perhaps from an earlier attempt without a response: ${cause.detail}`;
+      throw new PolarisError('OUTCOME_UNKNOWN', detail, { cause });
+    },
+  };
 }
 
 function pathOf(name: string): string {

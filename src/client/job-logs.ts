@@ -2,15 +2,18 @@
  * What the tasks of a job printed, line by line. The output goes on at another node when one is lost, without repeating
  * lines.
  */
+
 import { StringDecoder } from 'node:string_decoder';
 import { CLIENT_LOAD_TRIES_MAX } from '../base/limits.ts';
 import type { RangeJson } from '../protocol/api/jobs.ts';
 import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
 import type { OutputLineJson } from '../protocol/api/output-lines.ts';
 import { queryText } from './transport/answers.ts';
-import { download } from './transport/download.ts';
+import type { Api } from './transport/api.ts';
+import { jobPath } from './transport/api.ts';
+import { withHeader } from './transport/download.ts';
 import { isBroken, loadWhole } from './transport/resumed.ts';
-import type { Retries } from './transport/retries.ts';
+import { arrayOf } from './whole-reads.ts';
 
 export interface LogOptions {
   /** Also yield what is printed from now on, until the job ends; false by default. */
@@ -39,14 +42,10 @@ interface Reached {
   readonly count: number;
 }
 
-export async function* jobLogs(
-  retries: Retries,
-  id: string,
-  options: LogOptions,
-): AsyncGenerator<OutputLineJson, void, void> {
+export async function* jobLogs(api: Api, id: string, options: LogOptions): AsyncGenerator<OutputLineJson, void, void> {
   const { follow = false, failed = false } = options;
   // Another response has other last lines, so none is yielded before all have arrived.
-  if (options.tail !== undefined && !follow) return yield* await loadWhole(() => allLines(retries, id, options));
+  if (options.tail !== undefined && !follow) return yield* await loadWhole(() => arrayOf(linesOf(api, id, options)));
   const isByPoint = options.range !== undefined && !follow && !failed;
   const reached = new Map<string, Reached>();
   let newest = '';
@@ -58,7 +57,7 @@ export async function* jobLogs(
     // The lines before have been yielded.
     const tail = newest === '' ? options.tail : undefined;
     try {
-      for await (const line of linesOf(retries, id, { ...options, since, tail })) {
+      for await (const line of linesOf(api, id, { ...options, since, tail })) {
         const { time, worker, epoch, start } = line;
         // The notice that a worker is lost has no point, and must not count as known because later points are.
         const key = failed ? `${worker} ${epoch}` : isByPoint && start === null ? `${worker} notices` : worker;
@@ -84,12 +83,6 @@ function isAfter(one: Reached, other: Reached): boolean {
   return one.time === other.time ? one.count > other.count : one.time > other.time;
 }
 
-async function allLines(retries: Retries, id: string, options: LogOptions): Promise<OutputLineJson[]> {
-  const lines: OutputLineJson[] = [];
-  for await (const line of linesOf(retries, id, options)) lines.push(line);
-  return lines;
-}
-
 type Wanted = Omit<LogOptions, 'since' | 'tail'> & {
   readonly since?: string | undefined;
   readonly tail?: number | undefined;
@@ -97,26 +90,19 @@ type Wanted = Omit<LogOptions, 'since' | 'tail'> & {
 
 /** The lines of one response. */
 async function* linesOf(
-  retries: Retries,
+  api: Api,
   id: string,
   { follow, failed, range, tail, since, signal }: Wanted,
 ): AsyncGenerator<OutputLineJson, void, void> {
   const query = queryText({
-    follow: follow === true ? 'true' : undefined,
-    failed: failed === true ? 'true' : undefined,
-    range: range === undefined ? undefined : `${range[0]}:${range[1]}`,
+    follow: follow || undefined,
+    failed: failed || undefined,
+    range: range?.join(':'),
     tail,
     since,
   });
-  const wanted = {
-    path: `/v1/jobs/${encodeURIComponent(id)}/logs${query}`,
-    headers: { accept: MEDIA_TYPES.jsonl },
-    signal,
-  };
-  const content = await retries.run({ signal, isLong: true }, (node, tryMs) =>
-    download(node, tryMs, wanted, (headers) => (headers['polaris-job'] === undefined ? null : {})),
-  );
-  if (content === null) return;
+  const wanted = { path: `${jobPath(id)}/logs${query}`, headers: { accept: MEDIA_TYPES.jsonl }, signal, isLong: true };
+  const content = await api.download(wanted, withHeader('polaris-job'));
   const decoder = new StringDecoder('utf8');
   let rest = '';
   for await (const bytes of content.body) {

@@ -1,17 +1,18 @@
 /**
  * The keyed state of jobs with partitions: all keys as a table, or the value of one.
  */
+
 import type { IncomingHttpHeaders } from 'node:http';
 import { text } from 'node:stream/consumers';
-import { must } from '../base/assert.ts';
-import { PolarisError } from '../base/errors.ts';
+import { unless } from '../base/expected-errors.ts';
 import type { Json } from '../base/types.ts';
 import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
 import type { ReadOptions } from './datasets.ts';
 import { queryText } from './transport/answers.ts';
+import type { Api } from './transport/api.ts';
+import { jobPath } from './transport/api.ts';
 import type { Content } from './transport/download.ts';
-import { loadWhole, resumedDownload } from './transport/resumed.ts';
-import type { Retries } from './transport/retries.ts';
+import { loadWhole } from './transport/resumed.ts';
 
 export interface KeysGetOptions extends ReadOptions {
   /** Only this key. */
@@ -34,10 +35,10 @@ export interface LoadedKeys<V = Json> extends Pick<KeysContent, 'position'> {
 
 /** Keyed state of jobs: `client.keys`. */
 export class Keys {
-  readonly #retries: Retries;
+  readonly #api: Api;
 
-  constructor(retries: Retries) {
-    this.#retries = retries;
+  constructor(api: Api) {
+    this.#api = api;
   }
 
   /**
@@ -51,11 +52,8 @@ export class Keys {
    */
   async get(id: string, options: KeysGetOptions = {}): Promise<KeysContent> {
     const { key, accept = MEDIA_TYPES.arrow, consistency, signal } = options;
-    const path = `/v1/jobs/${encodeURIComponent(id)}/keys${queryText({ key, consistency })}`;
-    const content = await resumedDownload(this.#retries, { path, headers: { accept }, signal }, keysHeading, {
-      isLong: true,
-    });
-    return must(content, 'only a conditional request is answered with 304');
+    const path = `${jobPath(id)}/keys${queryText({ key, consistency })}`;
+    return this.#api.resumedDownload({ path, headers: { accept }, signal, isLong: true }, keysHeading);
   }
 
   /**
@@ -91,14 +89,9 @@ export class Keys {
    * @throws PolarisError JOB_NOT_FOUND, BAD_REQUEST for a job without partitions
    */
   async value<V = Json>(id: string, key: string | number | bigint, options: ReadOptions = {}): Promise<V | undefined> {
-    try {
-      const wanted = { ...options, key: String(key), accept: MEDIA_TYPES.jsonl };
-      const line = await loadWhole(async () => text((await this.get(id, wanted)).body));
-      return JSON.parse(JSON.parse(line).value);
-    } catch (thrown) {
-      if (thrown instanceof PolarisError && thrown.code === 'NOT_FOUND') return undefined;
-      throw thrown;
-    }
+    const wanted = { ...options, key: String(key), accept: MEDIA_TYPES.jsonl };
+    const line = await loadWhole(async () => text((await this.get(id, wanted)).body)).catch(unless('NOT_FOUND'));
+    return line === null ? undefined : JSON.parse(JSON.parse(line).value);
   }
 }
 

@@ -2,16 +2,15 @@
  * Named limits, which the jobs of a namespace share.
  */
 
-import { PolarisError } from '../base/errors.ts';
 import type { LimitFields, NamedLimitJson } from '../protocol/api/limits.ts';
-import type { DatasetsContext } from './datasets.ts';
+import type { Api } from './transport/api.ts';
 
 /** Limits that jobs share: `client.namedLimits`. */
 export class NamedLimits {
-  readonly #context: Pick<DatasetsContext, 'call' | 'pages'>;
+  readonly #api: Api;
 
-  constructor(context: Pick<DatasetsContext, 'call' | 'pages'>) {
-    this.#context = context;
+  constructor(api: Api) {
+    this.#api = api;
   }
 
   /**
@@ -22,7 +21,7 @@ export class NamedLimits {
    * ```
    */
   list(): Promise<readonly NamedLimitJson[]> {
-    return this.#context.pages('limits', Number.POSITIVE_INFINITY);
+    return this.#api.list('limits');
   }
 
   /**
@@ -35,7 +34,7 @@ export class NamedLimits {
    * @throws PolarisError NOT_FOUND
    */
   get(name: string): Promise<NamedLimitJson> {
-    return this.#context.call({ method: 'GET', path: pathOf(name) });
+    return this.#api.get(pathOf(name));
   }
 
   /**
@@ -46,7 +45,7 @@ export class NamedLimits {
    * ```
    */
   set(name: string, fields: LimitFields): Promise<NamedLimitJson> {
-    return this.#context.call({ method: 'PUT', path: pathOf(name), body: fields });
+    return this.#api.send('PUT', pathOf(name), { body: fields });
   }
 
   /**
@@ -59,13 +58,7 @@ export class NamedLimits {
    * @throws PolarisError NOT_FOUND; WRONG_STATE while an unfinished job names it
    */
   async drop(name: string): Promise<void> {
-    const unsure = { outcome: false };
-    try {
-      await this.#context.call({ method: 'DELETE', path: pathOf(name) }, unsure);
-    } catch (thrown) {
-      // An earlier attempt may have deleted it.
-      if (!unsure.outcome || !(thrown instanceof PolarisError) || thrown.code !== 'NOT_FOUND') throw thrown;
-    }
+    await this.#api.drop(pathOf(name));
   }
 }
 

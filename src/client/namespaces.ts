@@ -1,16 +1,17 @@
 /**
  * Quotas of namespaces, for administrators.
  */
+
 import type { NamespaceJson } from '../protocol/api/namespaces.ts';
 import type { Quotas } from '../state/model/quotas.ts';
-import type { AccessTokensContext } from './access-tokens.ts';
+import type { Api } from './transport/api.ts';
 
 /** Quotas of namespaces: `client.namespaces`. */
 export class Namespaces {
-  readonly #context: AccessTokensContext;
+  readonly #api: Api;
 
-  constructor(context: AccessTokensContext) {
-    this.#context = context;
+  constructor(api: Api) {
+    this.#api = api;
   }
 
   /**
@@ -21,7 +22,7 @@ export class Namespaces {
    * ```
    */
   list(): Promise<readonly NamespaceJson[]> {
-    return this.#context.pages('namespaces', Number.POSITIVE_INFINITY);
+    return this.#api.list('namespaces');
   }
 
   /**
@@ -32,7 +33,7 @@ export class Namespaces {
    * ```
    */
   get(name: string): Promise<NamespaceJson> {
-    return this.#context.call({ method: 'GET', path: pathOf(name) });
+    return this.#api.get(pathOf(name));
   }
 
   /**
@@ -43,7 +44,7 @@ export class Namespaces {
    * ```
    */
   set(name: string, quotas: Partial<Quotas>): Promise<NamespaceJson> {
-    return this.#context.call({ method: 'PUT', path: pathOf(name), body: quotas });
+    return this.#api.send('PUT', pathOf(name), { body: quotas });
   }
 
   /**
@@ -56,7 +57,7 @@ export class Namespaces {
    * @throws PolarisError NOT_FOUND if it has none
    */
   drop(name: string): Promise<NamespaceJson> {
-    return this.#context.call({ method: 'DELETE', path: pathOf(name) });
+    return this.#api.send('DELETE', pathOf(name));
   }
 }
 

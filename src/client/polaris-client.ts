@@ -5,18 +5,11 @@
  * paused job changes nothing.
  */
 
-import type { IncomingHttpHeaders } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RecordBatch, Table } from 'apache-arrow';
-import { must } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
-import {
-  CLIENT_TIMEOUT_MS,
-  MASTER_CALL_MS,
-  PAGE_ITEMS_DEFAULT,
-  PAGE_ITEMS_MAX,
-  SNAPSHOT_TRANSFER_MS_MAX,
-} from '../base/limits.ts';
+import { hasCode, unless } from '../base/expected-errors.ts';
+import { CLIENT_TIMEOUT_MS, MASTER_CALL_MS, PAGE_ITEMS_DEFAULT, SNAPSHOT_TRANSFER_MS_MAX } from '../base/limits.ts';
 import { readTraceparent } from '../base/traceparent.ts';
 import type { Json } from '../base/types.ts';
 import type { AuditJson } from '../protocol/api/audit.ts';
@@ -44,7 +37,7 @@ import { type CompareRequest, type ComparisonJson, REUSE_WAIT_MS } from '../prot
 import type { ClusterLimits } from '../state/model/cluster-limits.ts';
 import type { Controls, JobState, Settings } from '../state/model/job-types.ts';
 import { hasCause } from '../state/model/reasons.ts';
-import { AccessTokens, type AccessTokensContext } from './access-tokens.ts';
+import { AccessTokens } from './access-tokens.ts';
 import { type ActionResult, actOnEach, type JobSelection } from './bulk-actions.ts';
 import { CodeSender, type NamingCode, packedFor, packedJob, packedJobs } from './code/code-sender.ts';
 import type { CodeOptions, CodeSource } from './code/code-source.ts';
@@ -60,18 +53,18 @@ import { Namespaces } from './namespaces.ts';
 import { Queries, type QueryOptions } from './query.ts';
 import { Results } from './results.ts';
 import { isRowDone } from './row-wait.ts';
-import { Streams, type StreamsContext } from './streams.ts';
+import { Streams } from './streams.ts';
 import { checkExact } from './submit/exact-metadata.ts';
 import type { SubmitOptions } from './submit/submit-options.ts';
 import type { TableLike } from './table-like.ts';
-import { type StoreOptions, Tables } from './tables.ts';
-import { errorIn, problemError, queryText, type Tried } from './transport/answers.ts';
-import { type Content, download } from './transport/download.ts';
-import type { Endpoint, Relocate, TlsOptions } from './transport/endpoint.ts';
-import { ask, askJson, bodiesOf, isGood } from './transport/exchange.ts';
-import { resumedBlob, resumedDownload } from './transport/resumed.ts';
-import type { Call } from './transport/retries.ts';
-import { Retries, type Unsure } from './transport/retries.ts';
+import { type StoreOptions, storeTable, storeTables } from './tables.ts';
+import { errorIn, queryText } from './transport/answers.ts';
+import { Api, jobPath, UNSUPPORTED } from './transport/api.ts';
+import { type Content, withHeader } from './transport/download.ts';
+import type { Relocate, TlsOptions } from './transport/endpoint.ts';
+import { bodiesOf } from './transport/exchange.ts';
+import { resumedBlob } from './transport/resumed.ts';
+import { arrayOf, countedBatches, loadTable } from './whole-reads.ts';
 
 export type { SubmitOptions };
 
@@ -79,8 +72,6 @@ export type { SubmitOptions };
 const BACKUP_WAIT_MS = SNAPSHOT_TRANSFER_MS_MAX;
 /** Poll interval of `wait`. */
 const WATCH_INTERVAL_MS = 250;
-/** A node without a route answers like this, and so does a cluster with such members. */
-const OF_OLDER_NODES = ['NOT_FOUND', 'NOT_UNDERSTOOD'] as const;
 /** The tasks of a job that has paused itself still report their last points. `wait` gives them so long, since a call may hang. */
 const LAST_REPORTS_MS = 5_000;
 
@@ -281,13 +272,16 @@ export interface FailuresOptions {
   readonly reexecuted?: boolean;
 }
 
-type JobAction = 'pause' | 'resume' | 'cancel' | 'approve';
+type JobAction = 'pause' | 'resume' | 'cancel' | 'approve' | 'retry' | 'skip';
 
 /** Jobs of a chain that each look at a waiting job follows, one request each. */
 const FOLLOWED_MAX = 16;
 const FINISHED: readonly JobState[] = ['done', 'failed', 'cancelled'];
-/** States that an action leads to: if a retry fails because the job is already there, an earlier attempt succeeded. */
-const AIM: { readonly [action in JobAction]: readonly JobState[] } = {
+/**
+ * States that an action leads to: if a repeated request is refused and the job is in one, an earlier attempt succeeded.
+ * `retry` and `skip` are refused once no failure is left, whatever the state.
+ */
+const AIM: { readonly [action in JobAction]?: readonly JobState[] } = {
   pause: ['paused'],
   resume: ['pending', 'running'],
   cancel: ['cancelled'],
@@ -324,37 +318,25 @@ export class PolarisClient {
   readonly tokens: AccessTokens;
   /** Quotas of namespaces, for administrators. */
   readonly namespaces: Namespaces;
-  readonly #retries: Retries;
-  readonly #timeoutMs: number;
-  readonly #tables: Tables;
+  readonly #api: Api;
   readonly #code: CodeSender;
   readonly #onWarning: (warning: string) => void;
 
   /** @param relocate for the command line, whose node of a run moves between processes */
   constructor(options: ClientOptions, relocate?: Relocate) {
-    this.#timeoutMs = options.timeoutMs ?? CLIENT_TIMEOUT_MS;
     this.#onWarning = options.onWarning ?? ((warning) => process.emitWarning(warning, 'PolarisWarning'));
     const { tls, token, namespace } = options;
-    this.#retries = new Retries(options.urls, this.#timeoutMs, { tls, token, namespace }, relocate);
-    const context: StreamsContext = {
-      retries: this.#retries,
-      call: (call, unsure) => this.#call(call, unsure),
-      pages: (name, limit) => this.#pages(name, limit),
-    };
-    this.datasets = new Datasets(context);
-    this.streams = new Streams(context);
-    this.namedLimits = new NamedLimits(context);
-    this.keys = new Keys(this.#retries);
-    this.queries = new Queries(this.#retries);
-    this.results = new Results({ retries: this.#retries, call: (call) => this.#call(call) });
-    const administration: AccessTokensContext = {
-      call: (call) => this.#call(call),
-      pages: (name, limit) => this.#pages(name, limit),
-    };
-    this.tokens = new AccessTokens(administration);
-    this.namespaces = new Namespaces(administration);
-    this.#tables = new Tables(this.datasets, this.#retries);
-    this.#code = new CodeSender(this.#retries);
+    const api = new Api(options.urls, options.timeoutMs ?? CLIENT_TIMEOUT_MS, { tls, token, namespace }, relocate);
+    this.#api = api;
+    this.datasets = new Datasets(api);
+    this.streams = new Streams(api);
+    this.namedLimits = new NamedLimits(api);
+    this.keys = new Keys(api);
+    this.queries = new Queries(api);
+    this.results = new Results(api);
+    this.tokens = new AccessTokens(api);
+    this.namespaces = new Namespaces(api);
+    this.#code = new CodeSender(api);
   }
 
   /**
@@ -365,7 +347,7 @@ export class PolarisClient {
    * ```
    */
   currentUrl(): string {
-    return this.#retries.preferredUrl;
+    return this.#api.preferredUrl;
   }
 
   /**
@@ -391,9 +373,11 @@ export class PolarisClient {
     // The leader sets up the Master of a sent type before it answers.
     const isLong = isPlanned || code?.manifest.description?.overseen === true;
     const long =
-      job.reuse !== undefined ? COMPARING : isLong ? { isLong, timeoutMs: this.#timeoutMs + MASTER_CALL_MS } : {};
-    const call = { method: 'POST', path: '/v1/jobs', headers: headersOf(options), ...long } as const;
-    return this.#code.send(code, options, (named) => this.#warnedCall({ ...call, body: { ...job, id, ...named } }));
+      job.reuse !== undefined ? COMPARING : isLong ? { isLong, timeoutMs: this.#api.timeoutMs + MASTER_CALL_MS } : {};
+    const call = { headers: headersOf(options), ...long };
+    return this.#code.send(code, options, (named) =>
+      this.#warned<JobJson>(this.#api.send('POST', '/v1/jobs', { ...call, body: { ...job, id, ...named } })),
+    );
   }
 
   /**
@@ -408,8 +392,7 @@ export class PolarisClient {
     rows: CompareRequest,
     { signal }: { readonly signal?: AbortSignal } = {},
   ): Promise<ComparisonJson> {
-    const path = `/v1/jobs/${encodeURIComponent(id)}/compare`;
-    return this.#call({ method: 'POST', path, body: rows, ...COMPARING, signal });
+    return this.#api.send('POST', `${jobPath(id)}/compare`, { body: rows, ...COMPARING, signal });
   }
 
   /**
@@ -437,8 +420,8 @@ export class PolarisClient {
     return results;
   }
 
-  async #warnedCall<T extends Pick<JobJson, 'warnings'>>(call: Call): Promise<T> {
-    const answer = await this.#call<T>(call);
+  async #warned<T extends Pick<JobJson, 'warnings'>>(request: Promise<T>): Promise<T> {
+    const answer = await request;
     this.#warn([answer]);
     return answer;
   }
@@ -449,13 +432,12 @@ export class PolarisClient {
   }
 
   async #submitMany(jobs: readonly NamingCode<SubmitRequest>[], trace: TraceOptions): Promise<readonly SubmitResult[]> {
-    const call = { method: 'POST', path: '/v1/jobs/batch', body: { jobs }, headers: headersOf(trace) } as const;
-    const answer = await this.#call<{ readonly results: readonly SubmitResultJson[] }>(call).catch(
-      (thrown: unknown) => {
-        if (thrown instanceof PolarisError && thrown.code === 'METHOD_NOT_ALLOWED') return null;
-        throw thrown;
-      },
-    );
+    const answer = await this.#api
+      .send<{ readonly results: readonly SubmitResultJson[] }>('POST', '/v1/jobs/batch', {
+        body: { jobs },
+        headers: headersOf(trace),
+      })
+      .catch(unless('METHOD_NOT_ALLOWED'));
     // An older node takes one job at a time.
     if (answer === null) return Promise.all(jobs.map((job) => this.#submitAlone(job, trace)));
     return answer.results.map(({ problem, ...result }) => ({
@@ -466,8 +448,8 @@ export class PolarisClient {
 
   async #submitAlone(job: NamingCode<SubmitRequest>, trace: TraceOptions): Promise<SubmitResult> {
     try {
-      const call = { method: 'POST', path: '/v1/jobs', body: job, headers: headersOf(trace) } as const;
-      return { id: (await this.#warnedCall<JobJson>(call)).id, created: true, error: null };
+      const request = this.#api.send<JobJson>('POST', '/v1/jobs', { body: job, headers: headersOf(trace) });
+      return { id: (await this.#warned(request)).id, created: true, error: null };
     } catch (thrown) {
       if (!(thrown instanceof PolarisError) || thrown.row.retry) throw thrown;
       return { id: job.id ?? '', created: false, error: thrown };
@@ -482,10 +464,8 @@ export class PolarisClient {
    * ```
    */
   list({ limit = PAGE_ITEMS_DEFAULT, state, labels = {}, ...filter }: ListOptions = {}): Promise<readonly JobJson[]> {
-    const given = Object.entries(filter).filter((entry): entry is [string, string] => entry[1] !== undefined);
-    const states = state === undefined || state.length === 0 ? [] : [['state', String(state)] as const];
-    const wanted = Object.entries(labels).map(([key, value]) => ['label', `${key}=${value}`] as const);
-    return this.#pages<JobJson>('jobs', limit, [...given, ...states, ...wanted]);
+    const label = Object.entries(labels).map(([key, value]) => `${key}=${value}`);
+    return this.#api.list('jobs', { limit, filter: { ...filter, state: state?.toString() || undefined, label } });
   }
 
   /**
@@ -498,7 +478,7 @@ export class PolarisClient {
    * @throws PolarisError JOB_NOT_FOUND, AMBIGUOUS_ID, as do all methods with a job id
    */
   show(id: string): Promise<JobJson> {
-    return this.#call({ method: 'GET', path: jobPath(id) });
+    return this.#api.get(jobPath(id));
   }
 
   /**
@@ -509,7 +489,7 @@ export class PolarisClient {
    * ```
    */
   ranges(id: string, { range }: Pick<FailuresOptions, 'range'> = {}): Promise<RangesJson> {
-    return this.#call({ method: 'GET', path: `${jobPath(id)}/ranges${queryText({ range: range?.join(':') })}` });
+    return this.#api.get(`${jobPath(id)}/ranges${queryText({ range: range?.join(':') })}`);
   }
 
   /**
@@ -520,7 +500,7 @@ export class PolarisClient {
    * ```
    */
   async partitions(id: string): Promise<readonly PartitionJson[]> {
-    return (await this.#call<PartitionsJson>({ method: 'GET', path: `${jobPath(id)}/partitions` })).partitions;
+    return (await this.#api.get<PartitionsJson>(`${jobPath(id)}/partitions`)).partitions;
   }
 
   /**
@@ -546,7 +526,7 @@ export class PolarisClient {
   map(first: CodeSource, second: Items | MapOptions = {}, options: MapItemsOptions = {}): unknown {
     if (isItems(second)) return mapItems(this, first, second, options, this.#onWarning);
     const { signal, ...query } = second;
-    return this.#call({ method: 'GET', path: `${jobPath(first as string)}/map${queryText({ ...query })}`, signal });
+    return this.#api.get(`${jobPath(first as string)}/map${queryText({ ...query })}`, { signal });
   }
 
   /**
@@ -558,7 +538,7 @@ export class PolarisClient {
    * ```
    */
   events(options: EventsOptions = {}): AsyncGenerator<LiveEvent, void, void> {
-    return followEvents(this.#retries, options);
+    return followEvents(this.#api, options);
   }
 
   /**
@@ -574,8 +554,8 @@ export class PolarisClient {
    */
   verify(id: string, { sink = false }: { readonly sink?: boolean } = {}): Promise<VerifyJson> {
     const path = `${jobPath(id)}/verify`;
-    if (!sink) return this.#call({ method: 'GET', path });
-    return this.#call({ method: 'POST', path, isLong: true, timeoutMs: this.#timeoutMs + 2 * MASTER_CALL_MS });
+    if (!sink) return this.#api.get(path);
+    return this.#api.send('POST', path, { isLong: true, timeoutMs: this.#api.timeoutMs + 2 * MASTER_CALL_MS });
   }
 
   /**
@@ -589,8 +569,8 @@ export class PolarisClient {
    */
   answers(id: string, { signal }: { readonly signal?: AbortSignal } = {}): Promise<AnswersJson> {
     // A large result takes minutes to read. Errors are repeated only as long as for any other call.
-    const patience = { isLong: true, timeoutMs: this.#timeoutMs + 600_000, lasting: [] };
-    return this.#call({ method: 'GET', path: `${jobPath(id)}/answers`, ...patience, finals: OF_OLDER_NODES, signal });
+    const patience = { isLong: true, timeoutMs: this.#api.timeoutMs + 600_000, lasting: [] };
+    return this.#api.get(`${jobPath(id)}/answers`, { ...patience, finals: UNSUPPORTED, signal });
   }
 
   /**
@@ -604,11 +584,8 @@ export class PolarisClient {
    */
   async rows(id: string, options: { readonly accept?: string; readonly signal?: AbortSignal } = {}): Promise<Content> {
     const { accept = MEDIA_TYPES.arrow, signal } = options;
-    const wanted = { path: `${jobPath(id)}/rows`, headers: { accept }, signal };
-    const heading = (headers: IncomingHttpHeaders) => (headers['polaris-job'] === undefined ? null : {});
-    const content = await resumedDownload(this.#retries, wanted, heading, { isLong: true, finals: OF_OLDER_NODES });
-    if (content === null) throw new PolarisError('INTERNAL', 'unexpected response 304 for the rows of a job');
-    return content;
+    const wanted = { path: `${jobPath(id)}/rows`, headers: { accept }, signal, isLong: true, finals: UNSUPPORTED };
+    return this.#api.resumedDownload(wanted, withHeader('polaris-job'));
   }
 
   /**
@@ -660,7 +637,7 @@ export class PolarisClient {
    * @throws PolarisError JOB_NOT_FOUND
    */
   acknowledge(id: string): Promise<JobJson> {
-    return this.#call({ method: 'POST', path: `${jobPath(id)}/acknowledge` });
+    return this.#api.send('POST', `${jobPath(id)}/acknowledge`);
   }
 
   /**
@@ -674,8 +651,7 @@ export class PolarisClient {
    */
   retry(id: string, options: RetryOptions = {}): Promise<JobJson> {
     const { range, uncertain = false } = options;
-    const body = { uncertain, ...(range === undefined ? {} : { range }) };
-    return this.#changingCode(id, options, (named) => this.#resolveFailures(id, 'retry', { ...body, ...named }));
+    return this.#changingCode(id, options, (named) => this.#control(id, 'retry', { uncertain, range, ...named }));
   }
 
   async #changingCode(
@@ -703,18 +679,7 @@ export class PolarisClient {
    * @throws PolarisError WRONG_STATE if there are none, or the job has neither a stream nor partitions
    */
   skip(id: string, { range }: Pick<RetryOptions, 'range'> = {}): Promise<JobJson> {
-    return this.#resolveFailures(id, 'skip', range === undefined ? {} : { range });
-  }
-
-  async #resolveFailures(id: string, action: 'retry' | 'skip', body: object): Promise<JobJson> {
-    const unsure = { outcome: false };
-    try {
-      return await this.#call({ method: 'POST', path: `${jobPath(id)}/${action}`, body }, unsure);
-    } catch (thrown) {
-      // An earlier attempt may have succeeded, so that no failure was left.
-      if (unsure.outcome && thrown instanceof PolarisError && thrown.code === 'WRONG_STATE') return this.show(id);
-      throw thrown;
-    }
+    return this.#control(id, 'skip', { range });
   }
 
   /**
@@ -736,7 +701,7 @@ export class PolarisClient {
     checkExact(metadata);
     const hasOptions = metadata === undefined || Object.keys(options).length > 0;
     const body = { ...(hasOptions && { options }), ...(metadata && { metadata }) };
-    return this.#warnedCall({ method: 'PATCH', path: jobPath(id), body });
+    return this.#warned(this.#api.send<JobJson>('PATCH', jobPath(id), { body }));
   }
 
   /**
@@ -749,7 +714,7 @@ export class PolarisClient {
    * @throws PolarisError BAD_LABEL
    */
   label(id: string, changes: JobChanges): Promise<JobJson> {
-    return this.#call({ method: 'PATCH', path: jobPath(id), body: { ...changes } });
+    return this.#api.send('PATCH', jobPath(id), { body: { ...changes } });
   }
 
   /**
@@ -762,23 +727,22 @@ export class PolarisClient {
   async failures(id: string, options: FailuresOptions = {}): Promise<FailuresJson> {
     const { input = false, limit, range, count, from, groups = false, reexecuted = false } = options;
     const query = queryText({
-      input: input === false ? undefined : input,
+      input: input || undefined,
       limit,
       range: range?.join(':'),
       count,
       from,
-      groups: groups ? 'true' : undefined,
-      reexecuted: reexecuted ? 'true' : undefined,
+      groups: groups || undefined,
+      reexecuted: reexecuted || undefined,
     });
-    const ask = (text: string) => this.#call<FailuresJson>({ method: 'GET', path: `${jobPath(id)}/failures${text}` });
+    const ask = (text: string) => this.#api.get<FailuresJson>(`${jobPath(id)}/failures${text}`);
     try {
       return await ask(query);
     } catch (thrown) {
       // Nodes before protocol version 7 have no such parameters, and their list has the errors at least.
       const isOptional =
         input === 'first' || (input === false && range === undefined && (groups || count !== undefined));
-      if (!isOptional || from !== undefined || !(thrown instanceof PolarisError) || thrown.code !== 'BAD_REQUEST')
-        throw thrown;
+      if (!isOptional || from !== undefined || !hasCode(thrown, 'BAD_REQUEST')) throw thrown;
       return ask('');
     }
   }
@@ -792,7 +756,7 @@ export class PolarisClient {
    * ```
    */
   logs(id: string, options: LogOptions = {}): AsyncGenerator<OutputLineJson, void, void> {
-    return jobLogs(this.#retries, id, options);
+    return jobLogs(this.#api, id, options);
   }
 
   /**
@@ -820,7 +784,7 @@ export class PolarisClient {
   async deleteJob(id: string): Promise<JobJson> {
     // Only the complete id finds a deleted job, as a repeated request must.
     const job = await this.show(id);
-    return this.#call({ method: 'DELETE', path: jobPath(job.id), finals: OF_OLDER_NODES });
+    return this.#api.send('DELETE', jobPath(job.id), { finals: UNSUPPORTED });
   }
 
   /**
@@ -833,9 +797,7 @@ export class PolarisClient {
    * @throws PolarisError NOT_FOUND if no job has the labels; UNREACHABLE or FORBIDDEN, in which case some jobs may have been changed
    */
   async actOnJobs(action: BulkAction, selection: JobSelection): Promise<readonly ActionResult[]> {
-    const results: ActionResult[] = [];
-    for await (const result of actOnEach(this, action, selection)) results.push(result);
-    return results;
+    return arrayOf(actOnEach(this, action, selection));
   }
 
   /**
@@ -846,7 +808,7 @@ export class PolarisClient {
    * ```
    */
   workers(): Promise<readonly WorkerJson[]> {
-    return this.#pages<WorkerJson>('workers', Number.POSITIVE_INFINITY);
+    return this.#api.list('workers');
   }
 
   /**
@@ -858,7 +820,7 @@ export class PolarisClient {
    * ```
    */
   drainWorker(id: string, draining = true): Promise<WorkerJson> {
-    return this.#call({ method: 'POST', path: `/v1/workers/${encodeURIComponent(id)}/drain`, body: { draining } });
+    return this.#api.send('POST', `/v1/workers/${encodeURIComponent(id)}/drain`, { body: { draining } });
   }
 
   /**
@@ -869,7 +831,7 @@ export class PolarisClient {
    * ```
    */
   schedules(): Promise<readonly ScheduleJson[]> {
-    return this.#pages<ScheduleJson>('schedules', Number.POSITIVE_INFINITY);
+    return this.#api.list('schedules');
   }
 
   /**
@@ -882,7 +844,7 @@ export class PolarisClient {
    * @throws PolarisError NOT_FOUND
    */
   schedule(key: string): Promise<ScheduleJson> {
-    return this.#call({ method: 'GET', path: schedulePath(key) });
+    return this.#api.get(schedulePath(key));
   }
 
   /**
@@ -900,7 +862,7 @@ export class PolarisClient {
     options: ReportOptions = {},
   ): Promise<ScheduleJson> {
     checkExact(schedule.job?.metadata);
-    const put = (body: object) => this.#warnedCall<ScheduleJson>({ method: 'PUT', path: schedulePath(key), body });
+    const put = (body: object) => this.#warned(this.#api.send<ScheduleJson>('PUT', schedulePath(key), { body }));
     if (schedule.job?.code === undefined) return put(schedule);
     const { code, ...job } = await packedJob(schedule.job);
     return this.#code.send(code, options, (named) => put({ ...schedule, job: { ...job, ...named } }));
@@ -916,13 +878,7 @@ export class PolarisClient {
    * @throws PolarisError NOT_FOUND
    */
   async dropSchedule(key: string): Promise<void> {
-    const unsure = { outcome: false };
-    try {
-      await this.#call({ method: 'DELETE', path: schedulePath(key) }, unsure);
-    } catch (thrown) {
-      // An earlier attempt may have removed it.
-      if (!unsure.outcome || !(thrown instanceof PolarisError) || thrown.code !== 'NOT_FOUND') throw thrown;
-    }
+    await this.#api.drop(schedulePath(key));
   }
 
   /**
@@ -933,8 +889,7 @@ export class PolarisClient {
    * ```
    */
   audit({ limit = PAGE_ITEMS_DEFAULT, ...filter }: AuditOptions = {}): Promise<readonly AuditJson[]> {
-    const given = Object.entries(filter).filter((entry): entry is [string, string] => entry[1] !== undefined);
-    return this.#pages<AuditJson>('audit', limit, given);
+    return this.#api.list('audit', { limit, filter });
   }
 
   /**
@@ -945,7 +900,7 @@ export class PolarisClient {
    * ```
    */
   cluster({ from, signal }: { readonly from?: 'leader'; readonly signal?: AbortSignal } = {}): Promise<ClusterStatus> {
-    return this.#call({ method: 'GET', path: from === 'leader' ? '/v1/cluster?from=leader' : '/v1/cluster', signal });
+    return this.#api.get(from === 'leader' ? '/v1/cluster?from=leader' : '/v1/cluster', { signal });
   }
 
   /**
@@ -956,7 +911,7 @@ export class PolarisClient {
    * ```
    */
   node(): Promise<NodeJson> {
-    return this.#call({ method: 'GET', path: '/v1/node' });
+    return this.#api.get('/v1/node');
   }
 
   /**
@@ -967,7 +922,7 @@ export class PolarisClient {
    * ```
    */
   addMember(member: NodeJson & { readonly promote?: boolean }): Promise<ClusterStatus> {
-    return this.#call({ method: 'POST', path: '/v1/cluster/members', body: member });
+    return this.#api.send('POST', '/v1/cluster/members', { body: member });
   }
 
   /**
@@ -982,7 +937,7 @@ export class PolarisClient {
    */
   removeMember(id: string, { force = false } = {}): Promise<ClusterStatus> {
     const query = force ? '?force=true' : '';
-    return this.#call({ method: 'DELETE', path: `/v1/cluster/members/${encodeURIComponent(id)}${query}` });
+    return this.#api.send('DELETE', `/v1/cluster/members/${encodeURIComponent(id)}${query}`);
   }
 
   /**
@@ -993,7 +948,7 @@ export class PolarisClient {
    * ```
    */
   promoteMember(id: string): Promise<ClusterStatus> {
-    return this.#call({ method: 'POST', path: `/v1/cluster/members/${encodeURIComponent(id)}/promote` });
+    return this.#api.send('POST', `/v1/cluster/members/${encodeURIComponent(id)}/promote`);
   }
 
   /**
@@ -1004,7 +959,7 @@ export class PolarisClient {
    * ```
    */
   transfer(to: string): Promise<ClusterStatus> {
-    return this.#call({ method: 'POST', path: '/v1/cluster/transfer', body: { to } });
+    return this.#api.send('POST', '/v1/cluster/transfer', { body: { to } });
   }
 
   /**
@@ -1015,7 +970,7 @@ export class PolarisClient {
    * ```
    */
   limits(): Promise<ClusterLimits> {
-    return this.#call({ method: 'GET', path: '/v1/cluster/limits' });
+    return this.#api.get('/v1/cluster/limits');
   }
 
   /**
@@ -1026,7 +981,7 @@ export class PolarisClient {
    * ```
    */
   setLimits(changes: Partial<ClusterLimits>): Promise<ClusterLimits> {
-    return this.#call({ method: 'PATCH', path: '/v1/cluster/limits', body: changes });
+    return this.#api.send('PATCH', '/v1/cluster/limits', { body: changes });
   }
 
   /**
@@ -1037,7 +992,7 @@ export class PolarisClient {
    * ```
    */
   jobTypes(options: { readonly timeoutMs?: number } = {}): Promise<readonly JobTypeJson[]> {
-    return this.#pages<JobTypeJson>('job-types', Number.POSITIVE_INFINITY, [], { ...options, list: 'jobTypes' });
+    return this.#api.list('job-types', { ...options, field: 'jobTypes' });
   }
 
   /**
@@ -1050,7 +1005,7 @@ export class PolarisClient {
    * @throws PolarisError WRONG_STATE while a node has code that asks for them, NOT_FOUND
    */
   async forgetType(name: string): Promise<void> {
-    await this.#call({ method: 'DELETE', path: `/v1/job-types/${encodeURIComponent(name)}` });
+    await this.#api.send('DELETE', `/v1/job-types/${encodeURIComponent(name)}`);
   }
 
   /**
@@ -1061,13 +1016,7 @@ export class PolarisClient {
    * ```
    */
   backup(): Promise<Uint8Array> {
-    return this.#call({
-      method: 'GET',
-      path: '/v1/cluster/backup',
-      bytes: true,
-      isLong: true,
-      timeoutMs: BACKUP_WAIT_MS,
-    });
+    return this.#api.bytes('/v1/cluster/backup', BACKUP_WAIT_MS);
   }
 
   /**
@@ -1080,15 +1029,12 @@ export class PolarisClient {
    * @throws PolarisError BLOB_MISSING if it was deleted after the backup, TRANSFER_BROKEN
    */
   async backupBlob(hash: string, start = 0): Promise<Content> {
-    const heading = (headers: IncomingHttpHeaders) => (headers['polaris-bytes'] === undefined ? null : {});
-    return resumedBlob(async (received) => {
-      const options = {
-        path: `/v1/cluster/backup/blobs/${hash}${queryText({ start: start + received })}`,
-        headers: {},
-      };
-      const content = await this.#retries.run({}, (url, tryMs) => download(url, tryMs, options, heading));
-      return must(content, 'only a conditional request is answered with 304');
-    });
+    return resumedBlob((received) =>
+      this.#api.download(
+        { path: `/v1/cluster/backup/blobs/${hash}?start=${start + received}` },
+        withHeader('polaris-bytes'),
+      ),
+    );
   }
 
   // The methods below use apache-arrow, which is loaded by their first call.
@@ -1110,8 +1056,8 @@ export class PolarisClient {
     second: TableLike | StoreOptions = {},
     third: KeepOptions = {},
   ): Promise<DatasetJson> {
-    if (typeof first !== 'string') return this.#tables.store(first, second as StoreOptions);
-    return this.#tables.store(second as TableLike, { ...third, name: first });
+    if (typeof first !== 'string') return storeTable(this.datasets, first, second as StoreOptions);
+    return storeTable(this.datasets, second as TableLike, { ...third, name: first });
   }
 
   /**
@@ -1127,7 +1073,7 @@ export class PolarisClient {
     tables: ReadonlyMap<string, TableLike> | { readonly [name: string]: TableLike },
     options: KeepOptions = {},
   ): Promise<ReadonlyMap<string, DatasetJson>> {
-    return this.#tables.storeBatch(tables, options);
+    return storeTables(this.#api, tables, options);
   }
 
   /**
@@ -1140,7 +1086,7 @@ export class PolarisClient {
    * @throws PolarisError NOT_FOUND
    */
   load(name: string, options: ReadOptions = {}): Promise<Table> {
-    return this.#tables.load(name, options);
+    return loadTable(() => this.loadStream(name, options));
   }
 
   /**
@@ -1152,8 +1098,8 @@ export class PolarisClient {
    *
    * @throws PolarisError NOT_FOUND, TRANSFER_BROKEN
    */
-  loadStream(name: string, options: ReadOptions = {}): AsyncGenerator<RecordBatch, void, void> {
-    return this.#tables.loadStream(name, options);
+  async *loadStream(name: string, options: ReadOptions = {}): AsyncGenerator<RecordBatch, void, void> {
+    yield* countedBatches(`"${name}"`, await this.datasets.get(name, { ...options, accept: MEDIA_TYPES.arrow }));
   }
 
   /**
@@ -1190,7 +1136,7 @@ export class PolarisClient {
    * ```
    */
   healthCheck(): Promise<Health> {
-    return healthOf(this.#retries.nodes);
+    return healthOf(this.#api.nodes);
   }
 
   /**
@@ -1201,7 +1147,7 @@ export class PolarisClient {
    * ```
    */
   cacheStats(): Promise<CacheJson> {
-    return this.#call({ method: 'GET', path: '/v1/cache' });
+    return this.#api.get('/v1/cache');
   }
 
   /**
@@ -1212,7 +1158,7 @@ export class PolarisClient {
    * ```
    */
   async disks(): Promise<readonly DiskJson[]> {
-    return (await this.#call<DisksJson>({ method: 'GET', path: '/v1/cluster/disks' })).disks;
+    return (await this.#api.get<DisksJson>('/v1/cluster/disks')).disks;
   }
 
   /**
@@ -1232,9 +1178,12 @@ export class PolarisClient {
     for (;;) {
       const leftMs = deadline - performance.now();
       if (leftMs <= 0) throw new PolarisError('TIMED_OUT', `job ${id} did not ${aim} in time`);
-      const timeoutMs = Math.min(this.#timeoutMs, leftMs);
-      const look = { path: jobPath(id), timeoutMs, signal: options.signal, retriesUnreachable: true };
-      const job = await this.#call<JobJson>({ method: 'GET', ...look });
+      const timeoutMs = Math.min(this.#api.timeoutMs, leftMs);
+      const job = await this.#api.get<JobJson>(jobPath(id), {
+        timeoutMs,
+        signal: options.signal,
+        retriesUnreachable: true,
+      });
       await options.onLook?.(job);
       if (options.row !== undefined && (await isRowDone(this, job, options.row))) return job;
       if (FINISHED.includes(job.state)) return job;
@@ -1248,7 +1197,7 @@ export class PolarisClient {
         continue;
       }
       const pauseMs = Math.min(WATCH_INTERVAL_MS, restMs);
-      await sleep(pauseMs, undefined, options.signal === undefined ? {} : { signal: options.signal });
+      await sleep(pauseMs, undefined, { signal: options.signal });
     }
   }
 
@@ -1265,57 +1214,14 @@ export class PolarisClient {
   }
 
   async #control(id: string, action: JobAction, body?: object): Promise<JobJson> {
-    const unsure = { outcome: false };
-    try {
-      return await this.#call({ method: 'POST', path: `${jobPath(id)}/${action}`, ...(body && { body }) }, unsure);
-    } catch (thrown) {
-      if (!unsure.outcome || !(thrown instanceof PolarisError) || thrown.code !== 'WRONG_STATE') throw thrown;
+    const checkAim = async (refusal: PolarisError): Promise<JobJson> => {
       const job = await this.show(id);
-      if (AIM[action].includes(job.state)) return job;
-      throw thrown;
-    }
-  }
-
-  /** Reads up to `limit` items of a paginated list. */
-  async #pages<T>(
-    name: string,
-    limit: number,
-    filter: readonly (readonly [name: string, value: string])[] = [],
-    { list = name, ...patience }: { readonly list?: string; readonly timeoutMs?: number } = {},
-  ): Promise<readonly T[]> {
-    const items: T[] = [];
-    let after: string | null = null;
-    do {
-      const count = String(Math.min(limit - items.length, PAGE_ITEMS_MAX));
-      const query = new URLSearchParams({ limit: count, ...(after === null ? {} : { after }) });
-      for (const [key, value] of filter) query.append(key, value);
-      const page: Page<T> = await this.#call({ method: 'GET', path: `/v1/${name}?${query}`, ...patience });
-      items.push(...(page[list] ?? []));
-      after = page.next;
-    } while (after !== null && items.length < limit);
-    return items;
-  }
-
-  /** Retries within the time limit. Sets `unsure.outcome` if an attempt without a response may have taken effect. */
-  #call<T>(call: Call, unsure?: Unsure): Promise<T> {
-    const { timeoutMs, signal, retriesUnreachable, isLong, finals, lasting } = call;
-    const isRead = call.method === 'GET';
-    const options = { timeoutMs, signal, retriesUnreachable, isLong, finals, lasting, unsure, isRead };
-    return this.#retries.run(options, (node, tryMs) => this.#try<T>(call, node, tryMs));
-  }
-
-  async #try<T>(call: Call, node: Endpoint, tryMs: number): Promise<Tried<T>> {
-    const patience = { timeoutMs: tryMs, signal: call.signal };
-    if (call.bytes !== true) return askJson(node, call, patience);
-    const tried = await ask(node, call, patience);
-    if (!tried.ok) return tried;
-    const { status, body } = tried.value;
-    if (isGood(status)) return { ok: true, value: new Uint8Array(body) as T };
-    return { ok: false, error: problemError(body.toString(), tried.value, node.url) };
+      if (AIM[action]?.includes(job.state) === false) throw refusal;
+      return job;
+    };
+    return this.#api.send('POST', `${jobPath(id)}/${action}`, { body, ifUnsure: { WRONG_STATE: checkAim } });
   }
 }
-
-type Page<T> = { readonly [name: string]: readonly T[] } & { readonly next: string | null };
 
 function headersOf({ traceparent }: TraceOptions): Readonly<Record<string, string>> {
   const valid = readTraceparent(traceparent);
@@ -1324,8 +1230,4 @@ function headersOf({ traceparent }: TraceOptions): Readonly<Record<string, strin
 
 function schedulePath(key: string): string {
   return `/v1/schedules/${encodeURIComponent(key)}`;
-}
-
-function jobPath(id: string): string {
-  return `/v1/jobs/${encodeURIComponent(id)}`;
 }

@@ -2,36 +2,26 @@
  * SQL queries over datasets. A query changes nothing, so it is retried on another node, but not once rows have arrived:
  * some of them may have been used.
  */
-import type { IncomingMessage } from 'node:http';
+
+import type { IncomingHttpHeaders } from 'node:http';
 import type { RecordBatch, Table } from 'apache-arrow';
-import { PolarisError } from '../base/errors.ts';
 import { CLIENT_TIMEOUT_MS, QUERY_ANSWER_MS } from '../base/limits.ts';
 import type { PlanJson } from '../protocol/api/datasets.ts';
 import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
-import { noAnswer, type Tried } from './transport/answers.ts';
-import { contentOf, problemOf, type Transfer } from './transport/download.ts';
-import type { Endpoint } from './transport/endpoint.ts';
-import { askJson, headOf, isGood, sendQuestion } from './transport/exchange.ts';
-import { loadWhole, resumed } from './transport/resumed.ts';
-import type { Retries } from './transport/retries.ts';
-import { StallTimer } from './transport/stall-timer.ts';
+import type { Api } from './transport/api.ts';
+import type { Content } from './transport/download.ts';
+import { countedBatches, loadTable } from './whole-reads.ts';
 
 export interface QueryOptions {
   /** Aborts the call and stops the query on its node. */
   readonly signal?: AbortSignal;
 }
 
-export interface QueryContent {
-  /** Media type of the body. */
-  readonly contentType: string;
+export interface QueryContent extends Content {
   /** Number of rows. */
   readonly rows: number;
   /** The version of each dataset that the query read, by name. */
   readonly versions: ReadonlyMap<string, number>;
-  /** Can be read once. Throws TRANSFER_BROKEN if the transfer breaks off. */
-  readonly body: AsyncIterable<Uint8Array>;
-  /** Ends the transfer of a body that is not read to its end. */
-  cancel(): Promise<void>;
 }
 
 const ANSWER_MS = QUERY_ANSWER_MS + CLIENT_TIMEOUT_MS;
@@ -48,10 +38,10 @@ const WITH_ENGINE = {
 
 /** Queries of a cluster: `client.queries`. */
 export class Queries {
-  readonly #retries: Retries;
+  readonly #api: Api;
 
-  constructor(retries: Retries) {
-    this.#retries = retries;
+  constructor(api: Api) {
+    this.#api = api;
   }
 
   /**
@@ -67,9 +57,8 @@ export class Queries {
     sql: string,
     { accept = MEDIA_TYPES.arrow, signal }: QueryOptions & { readonly accept?: string } = {},
   ): Promise<QueryContent> {
-    const request = () =>
-      this.#retries.run({ ...WITH_ENGINE, signal }, (node, tryMs) => ask(node, tryMs, { sql, accept, signal }));
-    return resumed(request, signal);
+    const question = { method: 'POST', path: '/v1/query', headers: { accept }, body: { sql } };
+    return this.#api.resumedDownload({ ...question, ...WITH_ENGINE, signal }, queryHeading);
   }
 
   /**
@@ -82,9 +71,7 @@ export class Queries {
    * @throws PolarisError BAD_QUERY, NOT_FOUND
    */
   explain(sql: string, { signal }: QueryOptions = {}): Promise<PlanJson> {
-    return this.#retries.run({ ...WITH_ENGINE, signal }, (node, timeoutMs) =>
-      askJson(node, { method: 'POST', path: '/v1/query/plan', body: { sql } }, { timeoutMs, signal }),
-    );
+    return this.#api.send('POST', '/v1/query/plan', { body: { sql }, ...WITH_ENGINE, signal });
   }
 
   /**
@@ -97,12 +84,7 @@ export class Queries {
    * @throws PolarisError as `get`
    */
   async table(sql: string, options: QueryOptions): Promise<Table> {
-    const { Table: ArrowTable } = await import('apache-arrow');
-    return loadWhole(async () => {
-      const batches: RecordBatch[] = [];
-      for await (const batch of this.batches(sql, options)) batches.push(batch);
-      return new ArrowTable(batches);
-    });
+    return loadTable(() => this.batches(sql, options));
   }
 
   /**
@@ -115,49 +97,13 @@ export class Queries {
    * @throws PolarisError as `get`, TRANSFER_BROKEN
    */
   async *batches(sql: string, options: QueryOptions): AsyncGenerator<RecordBatch, void, void> {
-    const { readArrowStream } = await import('../data/arrow/arrow-stream.ts');
-    const { body, rows } = await this.get(sql, options);
-    let received = 0;
-    for await (const batch of readArrowStream(body)) {
-      received += batch.numRows;
-      yield batch;
-    }
-    if (received === rows) return;
-    throw new PolarisError('TRANSFER_BROKEN', `the query has ${rows} rows, but ${received} arrived`);
+    yield* countedBatches('the query', await this.get(sql, options));
   }
 }
 
-interface Asked {
-  readonly sql: string;
-  readonly accept: string;
-  readonly signal: AbortSignal | undefined;
-}
-
-async function ask(node: Endpoint, tryMs: number, { sql, accept, signal }: Asked): Promise<Tried<QueryContent>> {
-  const { url } = node;
-  const stall = new StallTimer(signal);
-  try {
-    stall.await(tryMs);
-    const question = { method: 'POST', path: '/v1/query', headers: { accept }, body: { sql } };
-    const response = await headOf(sendQuestion(node, question, stall.signal));
-    if (!isGood(response.statusCode)) return { ok: false, error: await problemOf(response, url) };
-    return { ok: true, value: queryContentOf(response, { stall, signal, node }) };
-  } catch (thrown) {
-    if (signal?.aborted === true) throw signal.reason;
-    if (thrown instanceof PolarisError) throw thrown;
-    return { ok: false, error: noAnswer(thrown, url, !stall.isOver) };
-  } finally {
-    stall.pause();
-  }
-}
-
-function queryContentOf(response: IncomingMessage, transfer: Transfer): QueryContent {
-  const { 'polaris-rows': rows, 'polaris-versions': versions = '' } = response.headers;
-  if (rows === undefined) {
-    response.destroy();
-    throw new PolarisError('INTERNAL', `unexpected response from ${transfer.node.url}; is it a Polaris node?`);
-  }
-  return { ...contentOf(response, transfer), rows: Number(rows), versions: versionsOf(String(versions)) };
+function queryHeading(headers: IncomingHttpHeaders): Omit<QueryContent, keyof Content> | null {
+  const { 'polaris-rows': rows, 'polaris-versions': versions = '' } = headers;
+  return rows === undefined ? null : { rows: Number(rows), versions: versionsOf(String(versions)) };
 }
 
 /** `trades=17, orders=22` */

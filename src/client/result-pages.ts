@@ -5,16 +5,19 @@
  * were yielded are skipped by count, on whichever node and however the outputs were merged meanwhile. A page among whose
  * rows a retry may add others names its blob, and is continued only from the same one.
  */
+
 import type { IncomingHttpHeaders } from 'node:http';
 import type { RecordBatch } from 'apache-arrow';
 import { type ErrorCode, PolarisError } from '../base/errors.ts';
+import { hasCode } from '../base/expected-errors.ts';
 import { CLIENT_LOAD_TRIES_MAX, RESULT_WAIT_MS } from '../base/limits.ts';
 import type { RangeJson } from '../protocol/api/jobs.ts';
 import { MEDIA_TYPES, type SourceFormat } from '../protocol/api/media-types.ts';
 import type { JobState } from '../state/model/job-types.ts';
 import { queryText } from './transport/answers.ts';
-import { type Content, download } from './transport/download.ts';
-import type { Retries } from './transport/retries.ts';
+import type { Api } from './transport/api.ts';
+import { UNSUPPORTED } from './transport/api.ts';
+import type { Content } from './transport/download.ts';
 
 export interface ResultFollowOptions {
   /** Only the outputs that begin in `[start, end)`. */
@@ -50,14 +53,12 @@ interface PageHeading {
   readonly isLast: boolean;
 }
 
-/** A node without the route, and a cluster with older members. */
-const UNSUPPORTED: readonly ErrorCode[] = ['NOT_FOUND', 'NOT_UNDERSTOOD'];
 /** A merge may replace a blob between the listing of a page and its read. */
 const REPEATED: readonly ErrorCode[] = ['TRANSFER_BROKEN', 'BLOB_MISSING'];
 
 /** Returns null, before any row, if the cluster has no pages. @param path of the result */
 export async function* followPages(
-  retries: Retries,
+  api: Api,
   path: string,
   { range, withInput = false, beats = false, shownAs, stop, signal }: ResultFollowOptions,
 ): AsyncGenerator<RecordBatch, FollowEnd | null, void> {
@@ -72,11 +73,11 @@ export async function* followPages(
     const query = queryText({
       from,
       range: range?.join(':'),
-      input: flag(withInput),
-      rest: flag(rest),
+      input: withInput || undefined,
+      rest: rest || undefined,
     });
     try {
-      const page = await requestPage(retries, `${path}/page${query}`, arrowFor(shownAs), {
+      const page = await requestPage(api, `${path}/page${query}`, arrowFor(shownAs), {
         signal,
         stop: rest ? undefined : stop,
       });
@@ -100,9 +101,8 @@ export async function* followPages(
       [from, known, failures] = [page.next ?? from, known - received, 0];
       if (beats && last !== null) yield last.slice(0, 0);
     } catch (thrown) {
-      if (!(thrown instanceof PolarisError)) throw thrown;
-      if (UNSUPPORTED.includes(thrown.code) && last === null) return null;
-      if (!REPEATED.includes(thrown.code) || ++failures >= CLIENT_LOAD_TRIES_MAX) throw thrown;
+      if (hasCode(thrown, ...UNSUPPORTED) && last === null) return null;
+      if (!hasCode(thrown, ...REPEATED) || ++failures >= CLIENT_LOAD_TRIES_MAX) throw thrown;
     }
   }
 }
@@ -114,7 +114,7 @@ export function arrowFor(format: SourceFormat | undefined): string {
 
 /** Null if `stop` ends the wait. It does not end the transfer of rows. */
 async function requestPage(
-  retries: Retries,
+  api: Api,
   path: string,
   accept: string,
   { signal: aborted, stop }: { readonly [name in 'signal' | 'stop']: AbortSignal | undefined },
@@ -127,13 +127,12 @@ async function requestPage(
   for (const one of [aborted, stop]) one?.addEventListener('abort', end);
   const { signal } = ending;
   // A node waits for rows before it answers, and a busy one needs the time of a usual call beyond that.
-  const patience = { isLong: true, timeoutMs: RESULT_WAIT_MS + retries.timeoutMs, lasting: [] };
+  const patience = { isLong: true, timeoutMs: RESULT_WAIT_MS + api.timeoutMs, lasting: [] };
   try {
-    const page = await retries.run(
-      { signal, ...patience, retriesUnreachable: true, finals: UNSUPPORTED },
-      (node, tryMs) => download(node, tryMs, { path, headers: { accept }, signal }, pageHeading),
+    const page = await api.download(
+      { path, headers: { accept }, signal, ...patience, retriesUnreachable: true, finals: UNSUPPORTED },
+      pageHeading,
     );
-    if (page === null) throw new PolarisError('INTERNAL', 'unexpected response 304 for a result');
     return { ...page, body: thenCall(page.body, release) };
   } catch (thrown) {
     release();
@@ -172,8 +171,4 @@ function pageHeading(headers: IncomingHttpHeaders): PageHeading | null {
     lacks: text('lacks') === 'true',
     isLast: text('last') === 'true',
   };
-}
-
-function flag(isSet: boolean): string | undefined {
-  return isSet ? 'true' : undefined;
 }

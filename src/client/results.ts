@@ -4,9 +4,11 @@
  * A result can be read while its job runs. It is then incomplete: `get` says so in `complete`, and `load` rejects unless
  * `partial` is set, so that no program takes part of a result for all of it.
  */
+
 import type { IncomingHttpHeaders } from 'node:http';
 import type { RecordBatch, Schema, Table } from 'apache-arrow';
-import { errorText, PolarisError } from '../base/errors.ts';
+import { PolarisError } from '../base/errors.ts';
+import { hasCode } from '../base/expected-errors.ts';
 import { CLIENT_LOAD_TRIES_MAX } from '../base/limits.ts';
 import type { JobJson, RangeJson, ResultInfoJson } from '../protocol/api/jobs.ts';
 import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
@@ -14,9 +16,11 @@ import type { JobState } from '../state/model/job-types.ts';
 import type { ReadOptions } from './datasets.ts';
 import { arrowFor, type FollowEnd, followPages, type ResultFollowOptions } from './result-pages.ts';
 import { queryText } from './transport/answers.ts';
-import { type Content, download } from './transport/download.ts';
-import { isBroken, loadWhole, resumed } from './transport/resumed.ts';
-import type { Call, Retries } from './transport/retries.ts';
+import type { Api } from './transport/api.ts';
+import { jobPath } from './transport/api.ts';
+import type { Content } from './transport/download.ts';
+import { isBroken, loadWhole } from './transport/resumed.ts';
+import { arrayOf, countedBatches } from './whole-reads.ts';
 
 export interface ResultOptions extends ReadOptions {
   /**
@@ -61,18 +65,12 @@ export interface ResultContent extends Content {
   readonly from?: readonly number[];
 }
 
-export interface ResultsContext {
-  readonly retries: Retries;
-  readonly call: <T>(call: Call) => Promise<T>;
-}
-
 /** Results of jobs: `client.results`. */
-
 export class Results {
-  readonly #context: ResultsContext;
+  readonly #api: Api;
 
-  constructor(context: ResultsContext) {
-    this.#context = context;
+  constructor(api: Api) {
+    this.#api = api;
   }
 
   /**
@@ -98,8 +96,8 @@ export class Results {
    * @throws PolarisError JOB_NOT_FOUND
    */
   info(id: string, { range, consistency, signal }: ResultOptions = {}): Promise<ResultInfoJson> {
-    const query = queryText({ consistency, range: rangeText(range) });
-    return this.#context.call({ method: 'GET', path: `${pathOf(id)}/info${query}`, signal });
+    const query = queryText({ consistency, range: range?.join(':') });
+    return this.#api.get(`${pathOf(id)}/info${query}`, { signal });
   }
 
   /**
@@ -116,8 +114,7 @@ export class Results {
     const { Table: ArrowTable } = await import('apache-arrow');
     const { sameSchema } = await import('../data/arrow/table-schema.ts');
     return loadWhole(async () => {
-      const batches: RecordBatch[] = [];
-      for await (const batch of this.loadStream(id, options)) batches.push(batch);
+      const batches = await arrayOf(this.loadStream(id, options));
       // A followed result of plain rows may have got further columns. It is complete now, and all rows can have them.
       const isAlike = batches.every(({ schema }) => sameSchema(schema, batches[0]?.schema ?? schema));
       return isAlike || options.follow !== true
@@ -153,7 +150,7 @@ export class Results {
     const { stop, ...rest } = options;
     const { job, partitions } = await this.info(id, options);
     const isPaged = partitions === undefined && options.numbered !== true;
-    const end = isPaged ? yield* followPages(this.#context.retries, pathOf(job), options) : null;
+    const end = isPaged ? yield* followPages(this.#api, pathOf(job), options) : null;
     if (end !== null) return end;
     // Partitions stop at a failure, and nodes before protocol version 7 have no pages.
     const signal = AbortSignal.any([options.signal, stop].filter((one) => one !== undefined));
@@ -162,8 +159,7 @@ export class Results {
       return { complete: true, state: 'done' };
     } catch (thrown) {
       options.signal?.throwIfAborted();
-      const isAtEnd =
-        thrown instanceof PolarisError && ['NO_RESULT', 'FAILED_RANGES', 'WRONG_STATE'].includes(thrown.code);
+      const isAtEnd = hasCode(thrown, 'NO_RESULT', 'FAILED_RANGES', 'WRONG_STATE');
       if (!isAtEnd && !signal.aborted) throw thrown;
       const { complete, state, rows } = await this.info(job, options);
       return { complete: complete && rows === 0, state };
@@ -171,19 +167,13 @@ export class Results {
   }
 
   async *#present(id: string, { partial = false, beats: _, ...rest }: ResultLoadOptions): AsyncGenerator<RecordBatch> {
-    const { readArrowStream } = await import('../data/arrow/arrow-stream.ts');
-    const { complete, rows, body, job, cancel } = await this.get(id, { ...rest, accept: MEDIA_TYPES.arrow });
-    if (complete === false && !partial) {
-      await cancel();
-      throw new PolarisError('WRONG_STATE', `the result of job ${job} is incomplete; set follow or partial`);
+    const content = await this.get(id, { ...rest, accept: MEDIA_TYPES.arrow });
+    const subject = `the result of job ${content.job}`;
+    if (content.complete === false && !partial) {
+      await content.cancel();
+      throw new PolarisError('WRONG_STATE', `${subject} is incomplete; set follow or partial`);
     }
-    let count = 0;
-    for await (const batch of readArrowStream(body)) {
-      count += batch.numRows;
-      yield batch;
-    }
-    if (rows === null || rows === count) return;
-    throw new PolarisError('TRANSFER_BROKEN', `the result of job ${job} has ${rows} rows, but ${count} arrived`);
+    yield* countedBatches(subject, content);
   }
 
   async *#followed(id: string, options: ResultLoadOptions): AsyncGenerator<RecordBatch> {
@@ -272,38 +262,21 @@ export class Results {
   }
 
   async #open(id: string, options: ResultGetOptions): Promise<ResultContent> {
-    const { accept = MEDIA_TYPES.arrow, follow = false, numbered = false, from, range, consistency, signal } = options;
+    const { accept = MEDIA_TYPES.arrow, follow, numbered, from, range, consistency, signal } = options;
     const query = queryText({
       consistency,
-      range: rangeText(range),
-      follow: follow ? 'true' : undefined,
-      numbered: numbered ? 'true' : undefined,
-      input: options.withInput === true ? 'true' : undefined,
+      range: range?.join(':'),
+      follow: follow || undefined,
+      numbered: numbered || undefined,
+      input: options.withInput || undefined,
     });
     const headers = { accept, ...(from !== undefined && { 'polaris-start': from.join() }) };
-    const wanted = { path: `${pathOf(id)}${query}`, headers, signal };
-    const content = await (follow ? this.#untilFirstRow(wanted) : resumed(() => this.#once(wanted), signal));
-    if (content === null) throw new PolarisError('INTERNAL', 'unexpected response 304 for a result');
+    const wanted = { path: `${pathOf(id)}${query}`, headers, signal, isLong: true };
+    const content = await (follow
+      ? this.#api.follow(wanted, resultHeading)
+      : this.#api.resumedDownload(wanted, resultHeading));
     if (follow) return { ...content, body: this.#explained(content, signal) };
     return content.from === undefined ? content : { ...content, body: this.#unlessDropped(content, options) };
-  }
-
-  #once(wanted: Wanted): Promise<ResultContent | null> {
-    const { signal } = wanted;
-    return this.#context.retries.run({ signal, isLong: true }, (node, tryMs) =>
-      download(node, tryMs, wanted, resultHeading),
-    );
-  }
-
-  /** The first row may take any time, so a timeout of the server is not an error. */
-  async #untilFirstRow(wanted: Wanted): Promise<ResultContent | null> {
-    for (;;) {
-      try {
-        return await this.#once(wanted);
-      } catch (thrown) {
-        if (!(thrown instanceof PolarisError) || thrown.code !== 'TIMED_OUT') throw thrown;
-      }
-    }
   }
 
   /** A node can only close the connection if rows are dropped before it has sent them. */
@@ -325,25 +298,16 @@ export class Results {
       yield* body;
     } catch (cause) {
       if (!isBroken(cause)) throw cause;
-      const call: Call = { method: 'GET', path: `/v1/jobs/${job}`, signal };
-      const state = await this.#context.call<JobJson>(call).then(
-        (found) => found.state,
-        (thrown: unknown) => errorText(thrown),
-      );
+      const found = await this.#api.get<JobJson>(jobPath(job), { signal }).catch(() => null);
       const subject = `the result of job ${job} is incomplete`;
-      if (state === 'failed') {
+      if (found?.state === 'failed') {
         throw new PolarisError('FAILED_RANGES', `${subject}: some of its ranges failed`, { cause });
       }
-      if (state === 'cancelled') throw new PolarisError('WRONG_STATE', `${subject}: it was cancelled`, { cause });
+      if (found?.state === 'cancelled')
+        throw new PolarisError('WRONG_STATE', `${subject}: it was cancelled`, { cause });
       throw cause;
     }
   }
-}
-
-interface Wanted {
-  readonly path: string;
-  readonly headers: Readonly<Record<string, string>>;
-  readonly signal: AbortSignal | undefined;
 }
 
 /** One body has one set of columns, but a new response has those of all rows that exist by then. */
@@ -371,9 +335,5 @@ function resultHeading(headers: IncomingHttpHeaders): Omit<ResultContent, keyof 
 }
 
 function pathOf(id: string): string {
-  return `/v1/jobs/${encodeURIComponent(id)}/result`;
-}
-
-function rangeText(range: RangeJson | undefined): string | undefined {
-  return range === undefined ? undefined : `${range[0]}:${range[1]}`;
+  return `${jobPath(id)}/result`;
 }

@@ -5,9 +5,10 @@
  *
  * Loaded on demand, because it needs Arrow.
  */
+
 import { type Data, type Field, type RecordBatch, Schema } from 'apache-arrow';
 import { assert } from '../base/assert.ts';
-import { errorText, PolarisError } from '../base/errors.ts';
+import type { PolarisError } from '../base/errors.ts';
 import { GroupCollector, type GroupLimits } from '../base/group-collector.ts';
 import { MIB } from '../base/units.ts';
 import { writeArrowStream } from '../data/arrow/arrow-stream.ts';
@@ -23,7 +24,8 @@ import type { AppendJson } from '../protocol/api/streams.ts';
 import { tableOf } from './plain-table.ts';
 import { isMisfit, StreamProducer } from './stream-producer.ts';
 import type { TableLike } from './table-like.ts';
-import type { Retries } from './transport/retries.ts';
+import { asPolarisError } from './transport/answers.ts';
+import type { Api } from './transport/api.ts';
 
 /** A request of this size takes some ms. A program that does not await its appends fails when 64 MiB wait. */
 const GROUP: GroupLimits = { items: 10_000, bytes: 1 * MIB, waitingBytes: 64 * MIB };
@@ -37,12 +39,12 @@ interface Rows {
 }
 
 export class RowAppender {
-  readonly #retries: Retries;
+  readonly #api: Api;
   /** By stream, the one that was used last at the end. */
   readonly #collectors = new Map<string, GroupCollector<Rows, AppendJson>>();
 
-  constructor(retries: Retries) {
-    this.#retries = retries;
+  constructor(api: Api) {
+    this.#api = api;
   }
 
   /** @throws PolarisError BAD_DATA, OVERLOADED, and what the cluster answers */
@@ -70,7 +72,7 @@ export class RowAppender {
   }
 
   #collector(stream: string): GroupCollector<Rows, AppendJson> {
-    const producer = new StreamProducer(this.#retries, stream);
+    const producer = new StreamProducer(this.#api, stream);
     return new GroupCollector(GROUP, (group) => sendInParts(producer, group));
   }
 }
@@ -88,8 +90,7 @@ async function sendInParts(producer: StreamProducer, group: readonly Rows[]): Pr
         continue;
       }
     } catch (thrown) {
-      const error =
-        thrown instanceof PolarisError ? thrown : new PolarisError('INTERNAL', errorText(thrown), { cause: thrown });
+      const error = asPolarisError(thrown);
       if (!isMisfit(error)) return group.map((_, at) => answers[at] ?? error);
       if (part.length === 1) {
         answers.push(error);

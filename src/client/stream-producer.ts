@@ -6,12 +6,12 @@
  */
 
 import { PolarisError } from '../base/errors.ts';
-import { CLIENT_SEND_TRIES_MIN } from '../base/limits.ts';
+import { hasCode } from '../base/expected-errors.ts';
 import type { AppendJson } from '../protocol/api/streams.ts';
 import { readingOf, type TableReading } from '../protocol/api/table-reading.ts';
 import { queryText } from './transport/answers.ts';
-import type { Retries } from './transport/retries.ts';
-import { type DataSource, Upload } from './transport/upload.ts';
+import type { Api } from './transport/api.ts';
+import type { DataSource } from './transport/upload.ts';
 
 /** `types` and `detect` apply to the first append; later ones are read with the types of the stream. */
 export interface SendOptions extends TableReading {
@@ -30,19 +30,19 @@ interface PartOptions extends SendOptions {
 
 /** Whether rows were refused for their values or columns. None of them is stored then. */
 export function isMisfit(thrown: unknown): thrown is PolarisError {
-  return thrown instanceof PolarisError && (thrown.code === 'BAD_SCHEMA' || thrown.code === 'BAD_DATA');
+  return hasCode(thrown, 'BAD_SCHEMA', 'BAD_DATA');
 }
 
 export class StreamProducer {
-  readonly #retries: Retries;
+  readonly #api: Api;
   readonly #stream: string;
   #id = crypto.randomUUID();
   /** Of the last append that was stored. */
   #sequence = 0;
   #last: Promise<unknown> = Promise.resolve();
 
-  constructor(retries: Retries, stream: string) {
-    this.#retries = retries;
+  constructor(api: Api, stream: string) {
+    this.#api = api;
     this.#stream = stream;
   }
 
@@ -79,7 +79,7 @@ export class StreamProducer {
     unsure: { outcome: boolean },
   ): Promise<AppendJson> {
     const sequence = this.#sequence + 1;
-    const upload = new Upload(source, {
+    const answer = await this.#api.upload<AppendJson>(source, {
       method: 'POST',
       path: `/v1/streams/${encodeURIComponent(this.#stream)}${queryText({ ...readingOf(reading) })}`,
       headers: {
@@ -92,10 +92,8 @@ export class StreamProducer {
       },
       signal,
       onProgress,
+      unsure,
     });
-    const answer = await this.#retries.run({ signal, triesMin: CLIENT_SEND_TRIES_MIN, unsure }, (node, tryMs) =>
-      upload.send<AppendJson>(node, tryMs),
-    );
     this.#sequence = sequence;
     return answer;
   }

@@ -4,6 +4,7 @@
  * Each append has a number of its own, so that a retry never repeats a row. Reads continue on another node when one is lost, at
  * the row that comes next.
  */
+
 import type { IncomingHttpHeaders } from 'node:http';
 import type { RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../base/errors.ts';
@@ -15,9 +16,9 @@ import type { RowAppender } from './row-appender.ts';
 import { type SendOptions, StreamProducer } from './stream-producer.ts';
 import { copyOfColumns, type TableLike } from './table-like.ts';
 import { queryText } from './transport/answers.ts';
-import { type Content, download } from './transport/download.ts';
+import type { Api } from './transport/api.ts';
+import type { Content } from './transport/download.ts';
 import { isBroken, resumed } from './transport/resumed.ts';
-import type { Call, Retries, Unsure } from './transport/retries.ts';
 import type { DataSource } from './transport/upload.ts';
 
 /** Formats whose rows can be read before the table ends. Parquet and Arrow files need their footer. */
@@ -68,19 +69,13 @@ export interface StreamRows {
   readonly batch: RecordBatch;
 }
 
-export interface StreamsContext {
-  readonly retries: Retries;
-  readonly call: <T>(call: Call, unsure?: Unsure) => Promise<T>;
-  readonly pages: <T>(name: string, limit: number) => Promise<readonly T[]>;
-}
-
 /** Streams of a cluster: `client.streams`. */
 export class Streams {
-  readonly #context: StreamsContext;
+  readonly #api: Api;
   #appender: Promise<RowAppender> | null = null;
 
-  constructor(context: StreamsContext) {
-    this.#context = context;
+  constructor(api: Api) {
+    this.#api = api;
   }
 
   /**
@@ -97,7 +92,7 @@ export class Streams {
    */
   async append(name: string, rows: TableLike): Promise<AppendJson> {
     const copy = copyOfColumns(rows);
-    this.#appender ??= import('./row-appender.ts').then(({ RowAppender }) => new RowAppender(this.#context.retries));
+    this.#appender ??= import('./row-appender.ts').then(({ RowAppender }) => new RowAppender(this.#api));
     return (await this.#appender).append(name, copy);
   }
 
@@ -111,7 +106,7 @@ export class Streams {
    * @param source as for `datasets.put`. @throws PolarisError as `append`, and any error of the source
    */
   appendFile(name: string, source: DataSource, options: SendOptions): Promise<AppendJson> {
-    return new StreamProducer(this.#context.retries, name).send(source, options);
+    return new StreamProducer(this.#api, name).send(source, options);
   }
 
   /**
@@ -129,7 +124,7 @@ export class Streams {
     { contentType = MEDIA_TYPES.text, ...options }: Partial<SendOptions> = {},
   ): AsyncGenerator<AppendJson, void, void> {
     const { appendGroups } = await import('./pipe-appends.ts');
-    yield* appendGroups(new StreamProducer(this.#context.retries, name), source, { ...options, contentType });
+    yield* appendGroups(new StreamProducer(this.#api, name), source, { ...options, contentType });
   }
 
   /**
@@ -231,7 +226,7 @@ export class Streams {
    * @throws PolarisError NOT_FOUND
    */
   info(name: string, { consistency, signal }: ReadOptions = {}): Promise<StreamJson> {
-    return this.#context.call({ method: 'GET', path: `${pathOf(name)}/info${queryText({ consistency })}`, signal });
+    return this.#api.get(`${pathOf(name)}/info${queryText({ consistency })}`, { signal });
   }
 
   /**
@@ -241,8 +236,8 @@ export class Streams {
    * const names = (await client.streams.list()).map(({ name }) => name);
    * ```
    */
-  list({ limit = Number.POSITIVE_INFINITY }: { readonly limit?: number } = {}): Promise<readonly StreamJson[]> {
-    return this.#context.pages('streams', limit);
+  list({ limit }: { readonly limit?: number } = {}): Promise<readonly StreamJson[]> {
+    return this.#api.list('streams', { limit });
   }
 
   /**
@@ -255,7 +250,7 @@ export class Streams {
    * @throws PolarisError NAME_TAKEN, BAD_SCHEMA for a type that is not wider, STREAM_SEALED
    */
   set(name: string, changes: StreamChanges = {}): Promise<StreamJson> {
-    return this.#context.call({ method: 'PATCH', path: pathOf(name), body: changes });
+    return this.#api.send('PATCH', pathOf(name), { body: changes });
   }
 
   /**
@@ -268,7 +263,7 @@ export class Streams {
    * @throws PolarisError NOT_FOUND
    */
   seal(name: string): Promise<StreamJson> {
-    return this.#context.call({ method: 'POST', path: `${pathOf(name)}/seal` });
+    return this.#api.send('POST', `${pathOf(name)}/seal`);
   }
 
   /**
@@ -281,13 +276,7 @@ export class Streams {
    * @throws PolarisError NOT_FOUND, WRONG_STATE while an open job works it
    */
   async drop(name: string): Promise<void> {
-    const unsure = { outcome: false };
-    try {
-      await this.#context.call({ method: 'DELETE', path: pathOf(name) }, unsure);
-    } catch (thrown) {
-      // An earlier attempt may have removed it.
-      if (!unsure.outcome || !(thrown instanceof PolarisError) || thrown.code !== 'NOT_FOUND') throw thrown;
-    }
+    await this.#api.drop(pathOf(name));
   }
 
   /**
@@ -300,7 +289,7 @@ export class Streams {
    * @throws PolarisError NOT_FOUND, ROWS_DROPPED
    */
   commit(name: string, reader: string, row: number): Promise<StreamJson> {
-    return this.#context.call({ method: 'PUT', path: readerPath(name, reader), body: { row } });
+    return this.#api.send('PUT', readerPath(name, reader), { body: { row } });
   }
 
   /**
@@ -313,14 +302,14 @@ export class Streams {
    * @throws PolarisError NOT_FOUND
    */
   dropReader(name: string, reader: string): Promise<StreamJson> {
-    return this.#context.call({ method: 'DELETE', path: readerPath(name, reader) });
+    return this.#api.send('DELETE', readerPath(name, reader));
   }
 
   #offsetOf(name: string, { reader }: ReadRowsOptions): ReaderOffset {
     return new ReaderOffset(async (row, stream) => {
       if (reader === undefined) return;
       const headers = sameStream(stream);
-      await this.#context.call({ method: 'PUT', path: readerPath(name, reader), headers, body: { row } });
+      await this.#api.send('PUT', readerPath(name, reader), { headers, body: { row } });
     });
   }
 
@@ -355,26 +344,15 @@ export class Streams {
     }
   }
 
-  /** The first row may take any time, so a timeout of the node is not an error. */
-  async #download(
+  #download(
     name: string,
     options: ReadRowsOptions,
     headers: Readonly<Record<string, string>>,
   ): Promise<Content & RowsHeading> {
     const { from, follow, reader, consistency, signal } = options;
-    const path = `${pathOf(name)}${queryText({ from, follow: follow === true ? 'true' : undefined, reader, consistency })}`;
-    for (;;) {
-      try {
-        const content = await this.#context.retries.run({ signal, isLong: true }, (node, tryMs) =>
-          download(node, tryMs, { path, headers, signal }, rowsHeading),
-        );
-        if (content !== null) return content;
-        throw new PolarisError('INTERNAL', 'unexpected response 304 for a stream');
-      } catch (thrown) {
-        const isWaiting = follow === true && thrown instanceof PolarisError && thrown.code === 'TIMED_OUT';
-        if (!isWaiting) throw thrown;
-      }
-    }
+    const path = `${pathOf(name)}${queryText({ from, follow: follow || undefined, reader, consistency })}`;
+    const wanted = { path, headers, signal, isLong: true };
+    return follow === true ? this.#api.follow(wanted, rowsHeading) : this.#api.download(wanted, rowsHeading);
   }
 }
 

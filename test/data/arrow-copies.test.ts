@@ -1,11 +1,12 @@
 /** Tables of a second copy of apache-arrow, as a job type has one in its own `node_modules`. */
+
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import * as own from 'apache-arrow';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { Tables } from '../../src/client/tables.ts';
+import { storeTable } from '../../src/client/tables.ts';
 import { readArrowStream, writeArrowStream } from '../../src/data/arrow/arrow-stream.ts';
 import { batchValues } from '../../src/data/arrow/column-values.ts';
 import { sourceOf } from '../../src/data/arrow/sources.ts';
@@ -94,7 +95,7 @@ test('a table with nulls in its second batch can be stored', async () => {
   const put = async (_name: string, open: () => AsyncIterable<Uint8Array>) => {
     for await (const batch of readArrowStream(open())) values.push(batchValues(batch));
   };
-  await new Tables({ put } as never, {} as never).store(table, {});
+  await storeTable({ put } as never, table, {});
   expect(values).toEqual([[[1, 2]], [[null, 4]]]);
 });
 

@@ -1,6 +1,7 @@
 /**
  * Turns responses, and failures to get one, into values or PolarisErrors.
  */
+
 import { ERRORS, type ErrorCode, errorText, PolarisError } from '../../base/errors.ts';
 import { type AnswerHeaders, askedWaitMs } from '../../base/retry-after.ts';
 import { tlsFailure } from '../../base/tls/tls-failure.ts';
@@ -84,9 +85,18 @@ export function causeText(thrown: unknown): string {
   return typeof code === 'string' ? code : errorText(thrown);
 }
 
-/** A query string with its question mark, without undefined fields. */
-export function queryText(fields: { readonly [name: string]: string | number | boolean | undefined }): string {
+/** A query string with its question mark, without undefined fields. A list repeats its parameter. */
+export function queryText(fields: {
+  readonly [name: string]: string | number | boolean | readonly string[] | undefined;
+}): string {
   const query = new URLSearchParams();
-  for (const [name, value] of Object.entries(fields)) if (value !== undefined) query.set(name, String(value));
+  for (const [name, values = []] of Object.entries(fields)) {
+    for (const value of [values].flat()) query.append(name, String(value));
+  }
   return query.size === 0 ? '' : `?${query}`;
+}
+
+/** Wraps an unexpected error as INTERNAL. */
+export function asPolarisError(thrown: unknown): PolarisError {
+  return thrown instanceof PolarisError ? thrown : new PolarisError('INTERNAL', errorText(thrown), { cause: thrown });
 }

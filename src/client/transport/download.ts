@@ -4,13 +4,15 @@
  *
  * Invariant: the body ends without an error only if all of it has arrived.
  */
+
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { PolarisError } from '../../base/errors.ts';
 import { CONNECTION_SILENCE_MS } from '../../base/limits.ts';
-import { causeText, noAnswer, problemError, type Tried } from './answers.ts';
+import { causeText, noAnswer, type Tried } from './answers.ts';
 import { EndCheck } from './end-check.ts';
 import type { Endpoint } from './endpoint.ts';
-import { askJson, bodyOf, headOf, isGood, sendQuestion } from './exchange.ts';
+import type { Question } from './exchange.ts';
+import { answerOf, askJson, headOf, isGood, refusalIn, sendQuestion } from './exchange.ts';
 import { StallTimer } from './stall-timer.ts';
 
 /** The node of a broken transfer may be lost, and another one should be asked soon. */
@@ -33,9 +35,8 @@ export interface DatasetContent extends Content {
   readonly rows: number;
 }
 
-export interface DownloadOptions {
+export interface DownloadOptions extends Partial<Question> {
   readonly path: string;
-  readonly headers: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -46,21 +47,25 @@ export type Heading<T> = (headers: IncomingHttpHeaders) => T | null;
 export async function download<T extends object>(
   node: Endpoint,
   tryMs: number,
-  { path, headers, signal }: DownloadOptions,
+  { signal, ...question }: DownloadOptions,
   heading: Heading<T>,
 ): Promise<Tried<(Content & T) | null>> {
   const { url } = node;
   const stall = new StallTimer(signal);
   try {
     stall.await(tryMs);
-    const response = await headOf(sendQuestion(node, { method: 'GET', path, headers }, stall.signal));
+    const response = await headOf(sendQuestion(node, { method: 'GET', ...question }, stall.signal));
     if (response.statusCode === 304) {
       response.resume();
       return { ok: true, value: null };
     }
-    if (!isGood(response.statusCode)) return { ok: false, error: await problemOf(response, url) };
+    if (!isGood(response.statusCode)) return refusalIn(await answerOf(response), url);
     const fields = heading(response.headers);
-    if (fields !== null) return { ok: true, value: { ...fields, ...contentOf(response, { stall, signal, node }) } };
+    if (fields !== null) {
+      const { 'content-type': contentType = '', 'polaris-rows': rows = 0 } = response.headers;
+      const body = receive(response, { stall, signal, node, end: new EndCheck(contentType, Number(rows)) });
+      return { ok: true, value: { ...fields, contentType, body, cancel: async () => void response.destroy() } };
+    }
     response.destroy();
     throw new PolarisError('INTERNAL', `unexpected response from ${url}; is it a Polaris node?`);
   } catch (thrown) {
@@ -78,27 +83,16 @@ export function datasetHeading(headers: IncomingHttpHeaders): Omit<DatasetConten
   return version === undefined || rows === undefined ? null : { version: Number(version), rows: Number(rows) };
 }
 
-export interface Transfer {
+/** Returns a heading that reads no fields, and only requires this header. */
+export function withHeader(name: string): Heading<object> {
+  return (headers) => (headers[name] === undefined ? null : {});
+}
+
+interface Transfer {
+  readonly end: EndCheck;
   readonly stall: StallTimer;
   readonly signal: AbortSignal | undefined;
   readonly node: Endpoint;
-}
-
-/** The body of a response that holds a table. */
-export function contentOf(response: IncomingMessage, transfer: Transfer): Content {
-  const { 'content-type': contentType = '', 'polaris-rows': rows = 0 } = response.headers;
-  const end = new EndCheck(contentType, Number(rows));
-  return {
-    contentType,
-    body: receive(response, { ...transfer, end }),
-    cancel: async () => void response.destroy(),
-  };
-}
-
-/** The error that a response describes. */
-export async function problemOf(response: IncomingMessage, url: string): Promise<PolarisError> {
-  const { statusCode: status = 0, headers } = response;
-  return problemError((await bodyOf(response)).toString(), { status, headers }, url);
 }
 
 /** A node cuts off the answers to a token that is revoked or expires, and cannot give the reason in them. */
@@ -110,10 +104,7 @@ async function refusalOfToken(node: Endpoint, signal: AbortSignal | undefined): 
 }
 
 /** Reads a response body on demand. @throws PolarisError TRANSFER_BROKEN, UNAUTHORIZED */
-async function* receive(
-  response: IncomingMessage,
-  { stall, signal, node, end }: Transfer & { readonly end: EndCheck },
-): AsyncGenerator<Uint8Array> {
+async function* receive(response: IncomingMessage, { stall, signal, node, end }: Transfer): AsyncGenerator<Uint8Array> {
   const chunks: AsyncIterator<Buffer> = response[Symbol.asyncIterator]();
   let bytes = 0;
   const broken = (why: string, cause?: unknown) =>

@@ -67,11 +67,7 @@ export async function ask(node: Endpoint, question: Question, patience: Patience
   const abort = (): void => void outgoing.destroy();
   signal?.addEventListener('abort', abort);
   try {
-    const response = await headOf(outgoing);
-    return {
-      ok: true,
-      value: { status: response.statusCode ?? 0, headers: response.headers, body: await bodyOf(response) },
-    };
+    return { ok: true, value: await answerOf(await headOf(outgoing)) };
   } catch (thrown) {
     signal?.throwIfAborted();
     return { ok: false, error: noAnswer(thrown, node.url, !isLate) };
@@ -89,9 +85,14 @@ export async function askJson<T>(node: Endpoint, question: Question, patience: P
 
 /** As `askJson`, of a response that has arrived. */
 export function jsonIn<T>(answer: Answer, { url }: Endpoint): Tried<T> {
-  const text = answer.body.toString();
-  if (isGood(answer.status)) return { ok: true, value: parseAnswer(text, url) as T };
-  return { ok: false, error: problemError(text, answer, url) };
+  return isGood(answer.status)
+    ? { ok: true, value: parseAnswer(answer.body.toString(), url) as T }
+    : refusalIn(answer, url);
+}
+
+/** Returns the error that a response describes. */
+export function refusalIn(answer: Answer, url: string): Tried<never> {
+  return { ok: false, error: problemError(answer.body.toString(), answer, url) };
 }
 
 /** Splits items into requests that a node accepts. `contentOf` is what a request has of an item. */
@@ -142,7 +143,7 @@ export function sendQuestion(node: Endpoint, question: Question, signal?: AbortS
   const outgoing = openRequest(node, path, {
     method,
     headers: { ...headers, ...described },
-    ...(signal === undefined ? {} : { signal }),
+    signal,
   });
   outgoing.end(text);
   return outgoing;
@@ -161,11 +162,13 @@ export function headOf(outgoing: ClientRequest): Promise<IncomingMessage> {
   });
 }
 
-export function bodyOf(response: IncomingMessage): Promise<Buffer> {
+/** Reads a response to its end. */
+export function answerOf(response: IncomingMessage): Promise<Answer> {
+  const { statusCode: status = 0, headers } = response;
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
     response.on('data', (chunk: Buffer) => chunks.push(chunk));
-    response.once('end', () => resolve(Buffer.concat(chunks)));
+    response.once('end', () => resolve({ status, headers, body: Buffer.concat(chunks) }));
     response.once('error', reject);
   });
 }

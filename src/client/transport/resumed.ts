@@ -6,10 +6,10 @@
  *
  * Invariant: the caller gets the bytes of one complete response, or a prefix of one followed by an error.
  */
+
 import { PolarisError } from '../../base/errors.ts';
 import { CLIENT_LOAD_TRIES_MAX } from '../../base/limits.ts';
-import { type Content, type DownloadOptions, download, type Heading } from './download.ts';
-import type { Retries, TryOptions } from './retries.ts';
+import type { Content } from './download.ts';
 
 /** Attempts in a row that bring no byte of a blob. Each is itself retried for some seconds. */
 const BLOB_TRIES_MAX = 5;
@@ -27,18 +27,6 @@ export async function loadWhole<T>(load: () => Promise<T>): Promise<T> {
       if (!isBroken(thrown) || tries === CLIENT_LOAD_TRIES_MAX) throw thrown;
     }
   }
-}
-
-/** A GET with retries, whose body is resumed. Null if the content is unchanged (304). */
-export function resumedDownload<T extends object>(
-  retries: Retries,
-  wanted: DownloadOptions,
-  heading: Heading<T>,
-  options: TryOptions = {},
-): Promise<(Content & T) | null> {
-  const { signal } = wanted;
-  const request = () => retries.run({ ...options, signal }, (node, tryMs) => download(node, tryMs, wanted, heading));
-  return resumed(request, signal);
 }
 
 /** The content of a request. Its body throws TRANSFER_BROKEN only if no node has the same response any more. */

@@ -4,6 +4,7 @@
  *
  * Invariant: only codes that the error table marks as retryable are retried.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ErrorCode, PolarisError } from '../../base/errors.ts';
 import { CLIENT_RETRY_MS_MAX, CLIENT_RETRY_MS_MIN, CLIENT_TRY_MS } from '../../base/limits.ts';
@@ -22,7 +23,7 @@ export interface Unsure {
   outcome: boolean;
 }
 
-export interface TryOptions {
+export interface TryOptions<T = never> {
   /** For all attempts together. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -37,6 +38,8 @@ export interface TryOptions {
   /** Only these codes are retried for all of `timeoutMs`; others for the time of a usual call. Absent: all are. */
   readonly lasting?: readonly ErrorCode[] | undefined;
   readonly unsure?: Unsure | undefined;
+  /** Handlers for refusals that an earlier attempt may have caused. They run only after an attempt without a response. */
+  readonly ifUnsure?: { readonly [code in ErrorCode]?: (refusal: PolarisError) => T | Promise<T> };
   /** The call changes nothing: if only its last attempt ran out of time, the answer before that says more. */
   readonly isRead?: boolean;
 }
@@ -73,7 +76,7 @@ export class Retries {
   }
 
   /** @throws PolarisError of the last attempt */
-  async run<T>(options: TryOptions, tryOnce: TryOnce<T>): Promise<T> {
+  async run<T>(options: TryOptions<NoInfer<T>>, tryOnce: TryOnce<T>): Promise<T> {
     const watch = new Stopwatch();
     try {
       return await this.#repeat(options, tryOnce, () => watch.elapsedMs());
@@ -82,9 +85,9 @@ export class Retries {
     }
   }
 
-  async #repeat<T>(options: TryOptions, tryOnce: TryOnce<T>, now: () => number): Promise<T> {
+  async #repeat<T>(options: TryOptions<NoInfer<T>>, tryOnce: TryOnce<T>, now: () => number): Promise<T> {
     const { nodes } = this;
-    const { signal, triesMin = 0, finals = [], lasting, unsure } = options;
+    const { signal, triesMin = 0, finals = [], lasting, unsure = { outcome: false } } = options;
     const deadline = now() + (options.timeoutMs ?? this.timeoutMs);
     let unreachableAt = deadline;
     let refusedUntil = Number.POSITIVE_INFINITY;
@@ -99,7 +102,9 @@ export class Retries {
       const result = await tryOnce(this.nodes[at] as Endpoint, tryMs);
       if (result.ok) return result.value;
       const { error, final = false } = result;
-      if (unsure !== undefined && UNSURE.includes(error.code)) unsure.outcome = true;
+      if (UNSURE.includes(error.code)) unsure.outcome = true;
+      const handler = options.ifUnsure?.[error.code];
+      if (unsure.outcome && handler !== undefined) return handler(error);
       // Each node counts for itself, so asking the next one would multiply the rate of the token.
       const askedMs = error instanceof RateLimitError ? error.retryAfterMs : null;
       if (askedMs === null) at = (at + 1) % nodes.length;
@@ -118,31 +123,11 @@ export class Retries {
         throw answer;
       }
       if (error.code !== 'TIMED_OUT' && error.code !== 'UNREACHABLE') answer = error;
-      await sleep(waitMs, undefined, signal === undefined ? {} : { signal });
+      await sleep(waitMs, undefined, { signal });
       if (this.#relocate !== undefined && GONE.includes(error.code)) {
         this.nodes = [{ ...nodes[0], ...(await this.#relocate()) }];
       }
       if (roundDone) pauseMs = Math.min(pauseMs * 2, CLIENT_RETRY_MS_MAX);
     }
   }
-}
-
-/** A request whose response is JSON, or bytes that fit into memory. */
-export interface Call {
-  readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
-  readonly path: string;
-  readonly body?: object;
-  readonly headers?: Readonly<Record<string, string>>;
-  /** As in TryOptions. */
-  readonly finals?: readonly ErrorCode[];
-  /** As in TryOptions. */
-  readonly lasting?: readonly ErrorCode[];
-  readonly timeoutMs?: number;
-  readonly signal?: AbortSignal | undefined;
-  /** The response is a file. */
-  readonly bytes?: boolean;
-  /** As in TryOptions. */
-  readonly isLong?: boolean;
-  /** As in TryOptions. */
-  readonly retriesUnreachable?: boolean;
 }

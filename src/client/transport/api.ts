@@ -1,0 +1,113 @@
+/**
+ * Api: the kinds of requests that the SDK sends, each with retries over several nodes.
+ */
+
+import { PolarisError } from '../../base/errors.ts';
+import { unless } from '../../base/expected-errors.ts';
+import { CLIENT_SEND_TRIES_MIN, PAGE_ITEMS_MAX } from '../../base/limits.ts';
+import { queryText } from './answers.ts';
+import type { Content } from './download.ts';
+import { type DownloadOptions, download, type Heading } from './download.ts';
+import type { Question } from './exchange.ts';
+import { ask, askJson, isGood, refusalIn } from './exchange.ts';
+import { resumed } from './resumed.ts';
+import { Retries, type TryOptions } from './retries.ts';
+import { type DataSource, Upload, type UploadOptions } from './upload.ts';
+
+type RequestOptions<T> = TryOptions<NoInfer<T>> & Pick<Question, 'headers' | 'body'>;
+type Download = DownloadOptions & TryOptions;
+type Page<T> = { readonly [name: string]: readonly T[] } & { readonly next: string | null };
+
+interface PageOptions {
+  /** The most items to read; all by default. */
+  readonly limit?: number | undefined;
+  /** Query parameters. A list repeats its parameter. */
+  readonly filter?: Readonly<Record<string, string | readonly string[] | undefined>>;
+  /** The field of a page that has its items; the name of the resource by default. */
+  readonly field?: string;
+  readonly timeoutMs?: number;
+}
+
+/** A node without a route answers like this, and so does a cluster with such members. */
+export const UNSUPPORTED = ['NOT_FOUND', 'NOT_UNDERSTOOD'] as const;
+
+export class Api extends Retries {
+  /** Sends a request whose body and response are JSON. */
+  send<T>(
+    method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE',
+    path: string,
+    options: RequestOptions<T> = {},
+  ): Promise<T> {
+    const { headers, body, signal } = options;
+    return this.run<T>({ ...options, isRead: method === 'GET' }, (node, timeoutMs) =>
+      askJson(node, { method, path, headers, body }, { timeoutMs, signal }),
+    );
+  }
+
+  get<T>(path: string, options?: TryOptions): Promise<T> {
+    return this.send<T>('GET', path, options);
+  }
+
+  /** Deletes a resource. It may be missing after an attempt without a response, which has then deleted it. */
+  async drop(path: string, options: RequestOptions<void> = {}): Promise<void> {
+    await this.send<void>('DELETE', path, { ...options, ifUnsure: { ...options.ifUnsure, NOT_FOUND: () => {} } });
+  }
+
+  /** Reads a paginated list. */
+  async list<T>(resource: string, options: PageOptions = {}): Promise<readonly T[]> {
+    const { limit = Number.POSITIVE_INFINITY, filter, field = resource, timeoutMs } = options;
+    const items: T[] = [];
+    let after: string | undefined;
+    do {
+      const query = queryText({ limit: Math.min(limit - items.length, PAGE_ITEMS_MAX), after, ...filter });
+      const page: Page<T> = await this.get(`/v1/${resource}${query}`, { timeoutMs });
+      items.push(...(page[field] ?? []));
+      after = page.next ?? undefined;
+    } while (after !== undefined && items.length < limit);
+    return items;
+  }
+
+  /** Reads a file that fits into memory. */
+  bytes(path: string, timeoutMs: number): Promise<Uint8Array> {
+    return this.run<Uint8Array>({ timeoutMs, isLong: true, isRead: true }, async (node, tryMs) => {
+      const tried = await ask(node, { method: 'GET', path }, { timeoutMs: tryMs });
+      if (!tried.ok) return tried;
+      const { status, body } = tried.value;
+      return isGood(status) ? { ok: true, value: new Uint8Array(body) } : refusalIn(tried.value, node.url);
+    });
+  }
+
+  upload<T>(source: DataSource, options: UploadOptions & TryOptions): Promise<T> {
+    const upload = new Upload(source, options);
+    return this.run<T>({ ...options, triesMin: CLIENT_SEND_TRIES_MIN }, (node, tryMs) => upload.send(node, tryMs));
+  }
+
+  /** Resolves when the headers have arrived, or with null if the content is unchanged (304). */
+  downloadIfChanged<T extends object>(wanted: Download, heading: Heading<T>): Promise<(Content & T) | null> {
+    return this.run(wanted, (node, tryMs) => download(node, tryMs, wanted, heading));
+  }
+
+  /** Resolves when the headers have arrived. The caller handles a body that breaks off. */
+  async download<T extends object>(wanted: Download, heading: Heading<T>): Promise<Content & T> {
+    const content = await this.downloadIfChanged(wanted, heading);
+    if (content === null) throw new PolarisError('INTERNAL', `unexpected response 304 for ${wanted.path}`);
+    return content;
+  }
+
+  /** As `download`, but a body that breaks off continues on another node. */
+  resumedDownload<T extends object>(wanted: Download, heading: Heading<T>): Promise<Content & T> {
+    return resumed(() => this.download(wanted, heading), wanted.signal);
+  }
+
+  /** As `download`, for rows that are still to come. The first may take any time, so a timeout is not an error. */
+  async follow<T extends object>(wanted: Download, heading: Heading<T>): Promise<Content & T> {
+    for (;;) {
+      const content = await this.download(wanted, heading).catch(unless('TIMED_OUT'));
+      if (content !== null) return content;
+    }
+  }
+}
+
+export function jobPath(id: string): string {
+  return `/v1/jobs/${encodeURIComponent(id)}`;
+}
