@@ -12,6 +12,15 @@ export type { Units } from './base/spending.ts';
 export type { Json } from './base/types.ts';
 export type { AccessTokens, CreatedToken, TokenRequest } from './client/access-tokens.ts';
 export type { ActionResult, JobSelection } from './client/bulk-actions.ts';
+export type {
+  AuditOptions,
+  ClientOptions,
+  FailuresOptions,
+  JobChanges,
+  ListOptions,
+  MapOptions,
+  RetryOptions,
+} from './client/client-options.ts';
 export type { CodeOptions, CodePaths, CodeReport, CodeSource } from './client/code/code-source.ts';
 export type {
   Datasets,
@@ -24,6 +33,7 @@ export type {
 export type { EventsOptions } from './client/events.ts';
 export type { Health, NodeHealth } from './client/health.ts';
 export type { LogOptions } from './client/job-logs.ts';
+export type { WaitOptions } from './client/job-wait.ts';
 export type { Keys, KeysContent, KeysGetOptions, LoadedKeys } from './client/keys.ts';
 export { mapSkip, mapStop } from './client/loop/answer-codec.ts';
 export { map, mapIterable } from './client/loop/map.ts';
@@ -32,23 +42,7 @@ export { RowFailedError } from './client/map/answers.ts';
 export type { MapItemsOptions, MapNotice } from './client/map/map-call.ts';
 export type { NamedLimits } from './client/named-limits.ts';
 export type { Namespaces } from './client/namespaces.ts';
-export {
-  type AuditOptions,
-  type ClientOptions,
-  type FailuresOptions,
-  type JobChanges,
-  type JobRequest,
-  type ListOptions,
-  type MapOptions,
-  PolarisClient,
-  type RetryOptions,
-  type ScheduleRequest,
-  type SubmitRequest,
-  type SubmitResult,
-  type TraceOptions,
-  type WaitOptions,
-  type WithCode,
-} from './client/polaris-client.ts';
+export { PolarisClient } from './client/polaris-client.ts';
 export type { Queries, QueryContent, QueryOptions } from './client/query.ts';
 export type { FollowEnd, ResultFollowOptions } from './client/result-pages.ts';
 export type {
@@ -70,7 +64,15 @@ export type {
   StreamRows,
   Streams,
 } from './client/streams.ts';
-export type { SubmitOptions } from './client/submit/submit-options.ts';
+export type {
+  JobRequest,
+  ScheduleRequest,
+  SubmitOptions,
+  SubmitRequest,
+  SubmitResult,
+  TraceOptions,
+  WithCode,
+} from './client/submit/submit-options.ts';
 export type { Columns, TableLike } from './client/table-like.ts';
 export { StoreBatchError, type StoreOptions } from './client/tables.ts';
 export type { Content, DatasetContent } from './client/transport/download.ts';

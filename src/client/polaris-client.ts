@@ -3,14 +3,14 @@
  *
  * Retries are safe because each write carries its own identity: a submit has its id before the first attempt, and pausing a
  * paused job changes nothing.
+ *
+ * This file is the public surface. transport/api.ts sends the requests, submit/submitter.ts submits, and job-wait.ts polls.
  */
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { RecordBatch, Table } from 'apache-arrow';
 import { PolarisError } from '../base/errors.ts';
-import { hasCode, unless } from '../base/expected-errors.ts';
+import { hasCode } from '../base/expected-errors.ts';
 import { CLIENT_TIMEOUT_MS, MASTER_CALL_MS, PAGE_ITEMS_DEFAULT, SNAPSHOT_TRANSFER_MS_MAX } from '../base/limits.ts';
-import { readTraceparent } from '../base/traceparent.ts';
 import type { Json } from '../base/types.ts';
 import type { AuditJson } from '../protocol/api/audit.ts';
 import type { CacheJson, ClusterStatus, DiskJson, DisksJson, NodeJson, WorkerJson } from '../protocol/api/cluster.ts';
@@ -19,32 +19,32 @@ import type { LiveEvent } from '../protocol/api/events.ts';
 import type { BulkAction } from '../protocol/api/job-actions.ts';
 import type { JobMapJson } from '../protocol/api/job-map.ts';
 import type { JobTypeJson } from '../protocol/api/job-types.ts';
-import type {
-  AnswersJson,
-  FailuresJson,
-  JobJson,
-  NamedRequest,
-  RangeJson,
-  RangesJson,
-  ScheduleJson,
-  VerifyJson,
-} from '../protocol/api/jobs.ts';
-import { JOBS_PER_REQUEST_MAX, type SubmitResultJson } from '../protocol/api/jobs.ts';
+import type { AnswersJson, FailuresJson, JobJson, RangesJson, ScheduleJson, VerifyJson } from '../protocol/api/jobs.ts';
 import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
 import type { OutputLineJson } from '../protocol/api/output-lines.ts';
 import type { PartitionJson, PartitionsJson } from '../protocol/api/partitions.ts';
-import { type CompareRequest, type ComparisonJson, REUSE_WAIT_MS } from '../protocol/api/reuse.ts';
+import type { CompareRequest, ComparisonJson } from '../protocol/api/reuse.ts';
 import type { ClusterLimits } from '../state/model/cluster-limits.ts';
 import type { Controls, JobState, Settings } from '../state/model/job-types.ts';
-import { hasCause } from '../state/model/reasons.ts';
 import { AccessTokens } from './access-tokens.ts';
 import { type ActionResult, actOnEach, type JobSelection } from './bulk-actions.ts';
-import { CodeSender, type NamingCode, packedFor, packedJob, packedJobs } from './code/code-sender.ts';
+import type {
+  AuditOptions,
+  ClientOptions,
+  FailuresOptions,
+  JobChanges,
+  ListOptions,
+  MapOptions,
+  RetryOptions,
+} from './client-options.ts';
+import { CodeSender, packedFor, packedJob } from './code/code-sender.ts';
 import type { CodeOptions, CodeSource } from './code/code-source.ts';
 import { Datasets, type KeepOptions, type ReadOptions } from './datasets.ts';
 import { type EventsOptions, followEvents } from './events.ts';
 import { type Health, healthOf } from './health.ts';
 import { jobLogs, type LogOptions } from './job-logs.ts';
+import type { WaitOptions } from './job-wait.ts';
+import { waitForJob } from './job-wait.ts';
 import { Keys } from './keys.ts';
 import type { MapItemsOptions } from './map/map-call.ts';
 import { type Items, isItems, mapItems } from './map/map-items.ts';
@@ -52,231 +52,46 @@ import { NamedLimits } from './named-limits.ts';
 import { Namespaces } from './namespaces.ts';
 import { Queries, type QueryOptions } from './query.ts';
 import { Results } from './results.ts';
-import { isRowDone } from './row-wait.ts';
 import { Streams } from './streams.ts';
 import { checkExact } from './submit/exact-metadata.ts';
-import type { SubmitOptions } from './submit/submit-options.ts';
+import type {
+  CodeSchedule,
+  JobRequest,
+  ReportOptions,
+  ScheduleRequest,
+  SubmitOptions,
+  SubmitRequest,
+  SubmitResult,
+  TraceOptions,
+  WithCode,
+} from './submit/submit-options.ts';
+import { COMPARING, Submitter } from './submit/submitter.ts';
 import type { TableLike } from './table-like.ts';
 import { type StoreOptions, storeTable, storeTables } from './tables.ts';
-import { errorIn, queryText } from './transport/answers.ts';
+import { queryText } from './transport/answers.ts';
 import { Api, jobPath, UNSUPPORTED } from './transport/api.ts';
 import { type Content, withHeader } from './transport/download.ts';
-import type { Relocate, TlsOptions } from './transport/endpoint.ts';
-import { bodiesOf } from './transport/exchange.ts';
+import type { Relocate } from './transport/endpoint.ts';
 import { resumedBlob } from './transport/resumed.ts';
 import { arrayOf, countedBatches, loadTable } from './whole-reads.ts';
 
-export type { SubmitOptions };
+export type {
+  JobChanges,
+  JobRequest,
+  ListOptions,
+  MapOptions,
+  ScheduleRequest,
+  SubmitOptions,
+  SubmitRequest,
+  WaitOptions,
+  WithCode,
+};
 
 /** Time for a backup over HTTP: the largest snapshot over the slowest connection that is supported. */
 const BACKUP_WAIT_MS = SNAPSHOT_TRANSFER_MS_MAX;
-/** Poll interval of `wait`. */
-const WATCH_INTERVAL_MS = 250;
-/** The tasks of a job that has paused itself still report their last points. `wait` gives them so long, since a call may hang. */
-const LAST_REPORTS_MS = 5_000;
-
-export interface ClientOptions {
-  /** Base URLs of nodes, such as `http://127.0.0.1:7070`. Any node answers all requests; several URLs survive its loss. */
-  readonly urls: readonly string[];
-  /** Time limit of one call with all its retries, in milliseconds; 15,000 by default. A plan of a Master may take 30 s more. */
-  readonly timeoutMs?: number;
-  /** Certificates for `https://` URLs. */
-  readonly tls?: TlsOptions | undefined;
-  /** Secret of an access token, for a cluster that requires one. */
-  readonly token?: string | undefined;
-  /** Administrators, and clients of a cluster without tokens, may name the namespace of jobs, schedules and datasets; `default` by default. */
-  readonly namespace?: string | undefined;
-  /** Gets the `warnings` of submits, schedules and `set`; by default `process.emitWarning`, which prints them. */
-  readonly onWarning?: (warning: string) => void;
-}
-
-/** A job over an explicit range. */
-export interface JobRequest {
-  /** Name of the job type, such as `exec`. */
-  readonly name: string;
-  /** With `exec`, this folder is sent with the job, and its programs run in it. */
-  readonly code?: CodeOptions['code'];
-  /** First point. */
-  readonly start: number;
-  /** End of the range, exclusive. */
-  readonly end: number;
-  /** Input for the job type; `{}` by default. */
-  readonly metadata?: { readonly [key: string]: Json };
-  /** Job options such as `{ commitEvery: 10 }`; the others keep their defaults. */
-  readonly options?: SubmitOptions;
-  /** What the job is for, in a few words. Title and labels can change later, and are no part of the specification. */
-  readonly title?: string | null;
-  /** Labels to find the job by, such as `{ team: 'growth' }`. */
-  readonly labels?: { readonly [key: string]: string };
-}
-
-/** What is left out stays as it is. */
-export interface JobChanges {
-  /** Null removes the title. */
-  readonly title?: string | null;
-  /** Null removes a label. */
-  readonly labels?: { readonly [key: string]: string | null };
-}
-
-/** A job to submit. */
-export interface SubmitRequest extends Omit<JobRequest, 'start' | 'end'> {
-  /** First point. With `input`, or if the Master of the job type plans, `start` and `end` may both be omitted. */
-  readonly start?: number;
-  /** End of the range, exclusive. */
-  readonly end?: number;
-  /** Up to 100,000 points, half-open ranges and steps, such as `1,5,9:100:10`, take the place of `start` and `end`. */
-  readonly points?: string;
-  /**
-   * Name of the input, a dataset or a stream: point p is its row p. The job keeps this version even if the dataset is replaced. Over a
-   * stream it works further rows as they come, until the stream is sealed.
-   */
-  readonly input?: string;
-  /** Where a job over a stream begins: at a row, at the first that is left (the default), or at the next one that is appended. */
-  readonly from?: number | 'first' | 'end';
-  /** UUIDv4 of the job; random by default. Submitting the same job with the same id again returns the existing job. */
-  readonly id?: string;
-  /**
-   * Id of an earlier job of the same type. Rows of the input that it has done start as done, with its answers. If it has rows left, it is
-   * cancelled, and this job works them. Neither code nor metadata are compared.
-   */
-  readonly reuse?: string;
-  /** Name of a dataset with one text for each row of the input, such as a digest of the files that it names. Rows with other texts differ. */
-  readonly files?: string;
-  /** With `reuse`, the spelling of numbers and dates does not count, nor do columns and files that only one of the jobs has. */
-  readonly loose?: boolean;
-  /** Makes the job the newest one of a named run. */
-  readonly named?: NamedRequest;
-}
-
-/** A request whose code names the job: a file with a default export, `FILE:NAME`, or the folder of a job type. */
-export type WithCode<Request> = Omit<Request, 'name' | 'code'> & {
-  readonly name?: undefined;
-  readonly code: NonNullable<CodeOptions['code']>;
-};
-
-/** A call that compares rows waits for its turn, but not for a cluster without a leader. */
-const COMPARING = { isLong: true, timeoutMs: REUSE_WAIT_MS, lasting: ['OVERLOADED'] } as const;
-
-export interface TraceOptions {
-  /** W3C Trace Context, such as `00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01`. Job code gets it; an invalid one is ignored. */
-  readonly traceparent?: string | undefined;
-}
-
-/** What became of one of many submits. */
-export interface SubmitResult {
-  readonly id: string;
-  /** This is false if the job exists already, or was refused. */
-  readonly created: boolean;
-  /** Why it was refused; null if it was not. */
-  readonly error: PolarisError | null;
-  /** These are the warnings that `submit` would give. Absent: none. */
-  readonly warnings?: readonly string[];
-}
-
-/** A job that is submitted on a cron schedule. */
-export interface ScheduleRequest {
-  /** Minute, hour, day, month and weekday, such as `0 3 * * *` for every night at 3; a sixth field in front is seconds. */
-  readonly cron: string;
-  /** IANA time zone of `cron`, such as `Europe/Berlin`; `UTC` by default. */
-  readonly timeZone?: string;
-  /** The job to submit each time. Without `start` and `end`, the Master of its job type plans each run. */
-  readonly job: Omit<JobRequest, 'start' | 'end'> & Partial<Pick<JobRequest, 'start' | 'end'>>;
-}
-
-type CodeSchedule = Omit<ScheduleRequest, 'job'> & { readonly job: WithCode<ScheduleRequest['job']> };
-type ReportOptions = Pick<CodeOptions, 'onCode'>;
-
-export interface ListOptions {
-  /** Maximum number of jobs; 100 by default. */
-  readonly limit?: number;
-  /** The list has only jobs in this state, or in one of these. */
-  readonly state?: JobState | readonly JobState[];
-  /** The list has only jobs of this job type. */
-  readonly name?: string;
-  /** The list has only jobs with all of these labels. */
-  readonly labels?: { readonly [key: string]: string };
-  /** ISO 8601: only jobs that were submitted since then. */
-  readonly since?: string;
-  /** ISO 8601: only jobs that were submitted before. */
-  readonly until?: string;
-  /** The list has only jobs whose id begins with each of these words, or whose job type, title or labels have it; in any case. */
-  readonly search?: string;
-  /** The list has only jobs whose Master or `onDone` has yet to accept a notice. */
-  readonly notices?: 'undelivered';
-}
-
-export interface MapOptions {
-  /** The answer covers only `[start, end)`; the whole job by default. */
-  readonly start?: number | undefined;
-  readonly end?: number | undefined;
-  /** 500 by default, and 2,000 at most. */
-  readonly buckets?: number | undefined;
-  /** `local` may be a second old, and costs least; `linearizable` by default. */
-  readonly consistency?: 'linearizable' | 'local' | undefined;
-  readonly signal?: AbortSignal | undefined;
-}
-
-export interface AuditOptions {
-  /** The newest ones; 100 by default. */
-  readonly limit?: number | undefined;
-  /** ISO 8601: only changes since then. */
-  readonly since?: string | undefined;
-  /** Name or id of an access token. */
-  readonly token?: string | undefined;
-  /** The action is one such as `job cancel`, or `job` for all changes of jobs. */
-  readonly action?: string | undefined;
-  /** Id or name of what was changed. */
-  readonly object?: string | undefined;
-}
-
-export interface RetryOptions extends CodeOptions {
-  /** Only points in `[start, end)` are retried; the whole job by default. */
-  readonly range?: RangeJson;
-  /** Uncertain points are retried too, and may then take effect twice; false by default. */
-  readonly uncertain?: boolean;
-}
-
-export interface WaitOptions {
-  /** Returns the job as soon as this row is done; with partitions, when all have applied it. */
-  readonly row?: number;
-  /** Time limit in milliseconds; none by default. */
-  readonly timeoutMs?: number;
-  /** This is called with the job at each look, including the last. A promise is awaited. */
-  readonly onLook?: (job: JobJson) => void | Promise<void>;
-  /** Resolves when to look again, after `waitMs` at most. By default the job is looked at every 250 ms. */
-  readonly changed?: ((waitMs: number) => Promise<void>) | undefined;
-  /**
-   * Also returns a job that only a user can let continue: one that paused itself, with the cause in `reason`, because too
-   * many points failed or the job that it follows did not succeed; and a pending one that follows a job which paused
-   * itself. A job that a user paused is waited for. False by default.
-   */
-  readonly untilStalled?: boolean;
-  /** Aborts the wait; the call rejects with the signal's reason. The job continues. */
-  readonly signal?: AbortSignal;
-}
-
-export interface FailuresOptions {
-  /** Add the input row of each point, or with `first` of the first point of each range; false by default. */
-  readonly input?: boolean | 'first';
-  /** Only so many ranges of each list get their input; all by default. */
-  readonly limit?: number;
-  /** Only the ranges with some of these points are listed. */
-  readonly range?: RangeJson;
-  /** At most so many failed ranges are listed, up to 9,999; all by default. Older nodes send all, which are few. */
-  readonly count?: number;
-  /** `next` of the previous page. */
-  readonly from?: number;
-  /** Only the first failed range of each kind of error is listed, with its `group`; false by default. Older nodes send all. */
-  readonly groups?: boolean;
-  /** Only the ranges that may have run twice are listed; false by default. Older nodes refuse it. */
-  readonly reexecuted?: boolean;
-}
 
 type JobAction = 'pause' | 'resume' | 'cancel' | 'approve' | 'retry' | 'skip';
 
-/** Jobs of a chain that each look at a waiting job follows, one request each. */
-const FOLLOWED_MAX = 16;
-const FINISHED: readonly JobState[] = ['done', 'failed', 'cancelled'];
 /**
  * States that an action leads to: if a repeated request is refused and the job is in one, an earlier attempt succeeded.
  * `retry` and `skip` are refused once no failure is left, whatever the state.
@@ -320,6 +135,7 @@ export class PolarisClient {
   readonly namespaces: Namespaces;
   readonly #api: Api;
   readonly #code: CodeSender;
+  readonly #submitter: Submitter;
   readonly #onWarning: (warning: string) => void;
 
   /** @param relocate for the command line, whose node of a run moves between processes */
@@ -337,6 +153,7 @@ export class PolarisClient {
     this.tokens = new AccessTokens(api);
     this.namespaces = new Namespaces(api);
     this.#code = new CodeSender(api);
+    this.#submitter = new Submitter(api, this.#code, this.#onWarning);
   }
 
   /**
@@ -362,22 +179,11 @@ export class PolarisClient {
    * @throws PolarisError SPEC_CONFLICT if the id belongs to a different job; UNKNOWN_JOB_TYPE, BAD_METADATA, BAD_OPTION or
    * BAD_RANGE if the request is invalid; BAD_CODE with file and line, CODE_TOO_LARGE
    */
-  async submit(
+  submit(
     request: SubmitRequest | WithCode<SubmitRequest>,
     options: TraceOptions & ReportOptions = {},
   ): Promise<JobJson> {
-    checkExact(request.metadata);
-    const id = request.id ?? crypto.randomUUID();
-    const { code, ...job } = await packedJob(request);
-    const isPlanned = job.start === undefined && job.points === undefined && job.input === undefined;
-    // The leader sets up the Master of a sent type before it answers.
-    const isLong = isPlanned || code?.manifest.description?.overseen === true;
-    const long =
-      job.reuse !== undefined ? COMPARING : isLong ? { isLong, timeoutMs: this.#api.timeoutMs + MASTER_CALL_MS } : {};
-    const call = { headers: headersOf(options), ...long };
-    return this.#code.send(code, options, (named) =>
-      this.#warned<JobJson>(this.#api.send('POST', '/v1/jobs', { ...call, body: { ...job, id, ...named } })),
-    );
+    return this.#submitter.submit(request, options);
   }
 
   /**
@@ -405,55 +211,11 @@ export class PolarisClient {
    *
    * @throws PolarisError if a job is malformed, in which case jobs behind it are not submitted
    */
-  async submitBatch(
+  submitBatch(
     requests: readonly (SubmitRequest | WithCode<SubmitRequest>)[],
     trace: TraceOptions = {},
   ): Promise<readonly SubmitResult[]> {
-    for (const [at, { metadata }] of requests.entries()) checkExact(metadata, [`jobs.${at}.metadata`]);
-    const packed = await packedJobs(requests);
-    const jobs = packed.map((job) => ({ ...job, id: job.id ?? crypto.randomUUID() }));
-    const results: SubmitResult[] = [];
-    for (const body of bodiesOf(jobs, JOBS_PER_REQUEST_MAX, (job) => ({ ...job, code: job.code?.version }))) {
-      results.push(...(await this.#code.sendBatch(body, (named) => this.#submitMany(named, trace))));
-    }
-    this.#warn(results);
-    return results;
-  }
-
-  async #warned<T extends Pick<JobJson, 'warnings'>>(request: Promise<T>): Promise<T> {
-    const answer = await request;
-    this.#warn([answer]);
-    return answer;
-  }
-
-  /** The jobs of a batch often have the same warning. */
-  #warn(answers: readonly Pick<JobJson, 'warnings'>[]): void {
-    for (const warning of new Set(answers.flatMap(({ warnings = [] }) => warnings))) this.#onWarning(warning);
-  }
-
-  async #submitMany(jobs: readonly NamingCode<SubmitRequest>[], trace: TraceOptions): Promise<readonly SubmitResult[]> {
-    const answer = await this.#api
-      .send<{ readonly results: readonly SubmitResultJson[] }>('POST', '/v1/jobs/batch', {
-        body: { jobs },
-        headers: headersOf(trace),
-      })
-      .catch(unless('METHOD_NOT_ALLOWED'));
-    // An older node takes one job at a time.
-    if (answer === null) return Promise.all(jobs.map((job) => this.#submitAlone(job, trace)));
-    return answer.results.map(({ problem, ...result }) => ({
-      ...result,
-      error: problem === null ? null : errorIn(problem, problem.status, 'the leader'),
-    }));
-  }
-
-  async #submitAlone(job: NamingCode<SubmitRequest>, trace: TraceOptions): Promise<SubmitResult> {
-    try {
-      const request = this.#api.send<JobJson>('POST', '/v1/jobs', { body: job, headers: headersOf(trace) });
-      return { id: (await this.#warned(request)).id, created: true, error: null };
-    } catch (thrown) {
-      if (!(thrown instanceof PolarisError) || thrown.row.retry) throw thrown;
-      return { id: job.id ?? '', created: false, error: thrown };
-    }
+    return this.#submitter.submitBatch(requests, trace);
   }
 
   /**
@@ -465,7 +227,10 @@ export class PolarisClient {
    */
   list({ limit = PAGE_ITEMS_DEFAULT, state, labels = {}, ...filter }: ListOptions = {}): Promise<readonly JobJson[]> {
     const label = Object.entries(labels).map(([key, value]) => `${key}=${value}`);
-    return this.#api.list('jobs', { limit, filter: { ...filter, state: state?.toString() || undefined, label } });
+    return this.#api.list('jobs', {
+      limit,
+      filter: { ...filter, state: state?.toString() || undefined, ...(label.length > 0 && { label }) },
+    });
   }
 
   /**
@@ -701,7 +466,7 @@ export class PolarisClient {
     checkExact(metadata);
     const hasOptions = metadata === undefined || Object.keys(options).length > 0;
     const body = { ...(hasOptions && { options }), ...(metadata && { metadata }) };
-    return this.#warned(this.#api.send<JobJson>('PATCH', jobPath(id), { body }));
+    return this.#submitter.warned(this.#api.send<JobJson>('PATCH', jobPath(id), { body }));
   }
 
   /**
@@ -796,7 +561,7 @@ export class PolarisClient {
    *
    * @throws PolarisError NOT_FOUND if no job has the labels; UNREACHABLE or FORBIDDEN, in which case some jobs may have been changed
    */
-  async actOnJobs(action: BulkAction, selection: JobSelection): Promise<readonly ActionResult[]> {
+  actOnJobs(action: BulkAction, selection: JobSelection): Promise<readonly ActionResult[]> {
     return arrayOf(actOnEach(this, action, selection));
   }
 
@@ -862,7 +627,8 @@ export class PolarisClient {
     options: ReportOptions = {},
   ): Promise<ScheduleJson> {
     checkExact(schedule.job?.metadata);
-    const put = (body: object) => this.#warned(this.#api.send<ScheduleJson>('PUT', schedulePath(key), { body }));
+    const put = (body: object) =>
+      this.#submitter.warned(this.#api.send<ScheduleJson>('PUT', schedulePath(key), { body }));
     if (schedule.job?.code === undefined) return put(schedule);
     const { code, ...job } = await packedJob(schedule.job);
     return this.#code.send(code, options, (named) => put({ ...schedule, job: { ...job, ...named } }));
@@ -1028,7 +794,7 @@ export class PolarisClient {
    *
    * @throws PolarisError BLOB_MISSING if it was deleted after the backup, TRANSFER_BROKEN
    */
-  async backupBlob(hash: string, start = 0): Promise<Content> {
+  backupBlob(hash: string, start = 0): Promise<Content> {
     return resumedBlob((received) =>
       this.#api.download(
         { path: `/v1/cluster/backup/blobs/${hash}?start=${start + received}` },
@@ -1171,46 +937,8 @@ export class PolarisClient {
    * @throws PolarisError TIMED_OUT after `timeoutMs`; with `row`, BAD_RANGE if the job will never have it, and FAILED_RANGES if
    * it has failed, or a partition has failed before it
    */
-  async wait(id: string, options: WaitOptions = {}): Promise<JobJson> {
-    const deadline = options.timeoutMs === undefined ? Number.POSITIVE_INFINITY : performance.now() + options.timeoutMs;
-    const aim = options.row === undefined ? 'end' : `finish row ${options.row}`;
-    let settledAt: number | undefined;
-    for (;;) {
-      const leftMs = deadline - performance.now();
-      if (leftMs <= 0) throw new PolarisError('TIMED_OUT', `job ${id} did not ${aim} in time`);
-      const timeoutMs = Math.min(this.#api.timeoutMs, leftMs);
-      const job = await this.#api.get<JobJson>(jobPath(id), {
-        timeoutMs,
-        signal: options.signal,
-        retriesUnreachable: true,
-      });
-      await options.onLook?.(job);
-      if (options.row !== undefined && (await isRowDone(this, job, options.row))) return job;
-      if (FINISHED.includes(job.state)) return job;
-      if (options.untilStalled === true && (await this.#isStalled(job))) {
-        settledAt ??= Math.min(performance.now() + LAST_REPORTS_MS, deadline - 2 * WATCH_INTERVAL_MS);
-        if (job.progress.leased === 0 || performance.now() >= settledAt) return job;
-      }
-      const restMs = Math.max(0, deadline - performance.now());
-      if (options.changed !== undefined) {
-        await options.changed(restMs);
-        continue;
-      }
-      const pauseMs = Math.min(WATCH_INTERVAL_MS, restMs);
-      await sleep(pauseMs, undefined, { signal: options.signal });
-    }
-  }
-
-  /** Whether it, or a job that it waits for, paused itself. */
-  async #isStalled(job: JobJson): Promise<boolean> {
-    let one = job;
-    for (let followed = 0; followed < FOLLOWED_MAX; followed++) {
-      if (one.state === 'paused') return !hasCause(one.reason, 'request', 'merge');
-      const { after } = one.options;
-      if (one.state !== 'pending' || typeof after !== 'string') return false;
-      one = await this.show(after);
-    }
-    return false;
+  wait(id: string, options: WaitOptions = {}): Promise<JobJson> {
+    return waitForJob(this, this.#api, id, options);
   }
 
   async #control(id: string, action: JobAction, body?: object): Promise<JobJson> {
@@ -1221,11 +949,6 @@ export class PolarisClient {
     };
     return this.#api.send('POST', `${jobPath(id)}/${action}`, { body, ifUnsure: { WRONG_STATE: checkAim } });
   }
-}
-
-function headersOf({ traceparent }: TraceOptions): Readonly<Record<string, string>> {
-  const valid = readTraceparent(traceparent);
-  return valid === undefined ? {} : { traceparent: valid };
 }
 
 function schedulePath(key: string): string {

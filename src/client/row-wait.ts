@@ -7,7 +7,7 @@ import { rangeText } from '../base/range-text.ts';
 import type { JobJson, RangeJson, RangesJson } from '../protocol/api/jobs.ts';
 import type { PartitionJson } from '../protocol/api/partitions.ts';
 
-interface JobReads {
+export interface JobReads {
   ranges(id: string, options?: { readonly range: RangeJson }): Promise<RangesJson>;
   partitions(id: string): Promise<readonly PartitionJson[]>;
 }

@@ -1,0 +1,109 @@
+/**
+ * Submitter: submits jobs with their code, alone or in batches, and passes on the warnings of the cluster.
+ *
+ * Invariant: a job has its id before the first attempt, so a repeated request creates no second job.
+ */
+
+import { PolarisError } from '../../base/errors.ts';
+import { unless } from '../../base/expected-errors.ts';
+import { MASTER_CALL_MS } from '../../base/limits.ts';
+import { readTraceparent } from '../../base/traceparent.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { JOBS_PER_REQUEST_MAX, type SubmitResultJson } from '../../protocol/api/jobs.ts';
+import { REUSE_WAIT_MS } from '../../protocol/api/reuse.ts';
+import { type CodeSender, type NamingCode, packedJob, packedJobs } from '../code/code-sender.ts';
+import { errorIn } from '../transport/answers.ts';
+import type { Api } from '../transport/api.ts';
+import { bodiesOf } from '../transport/exchange.ts';
+import { checkExact } from './exact-metadata.ts';
+import type { ReportOptions, SubmitRequest, SubmitResult, TraceOptions, WithCode } from './submit-options.ts';
+
+/** A call that compares rows waits for its turn, but not for a cluster without a leader. */
+export const COMPARING = { isLong: true, timeoutMs: REUSE_WAIT_MS, lasting: ['OVERLOADED'] } as const;
+
+export class Submitter {
+  readonly #api: Api;
+  readonly #code: CodeSender;
+  readonly #onWarning: (warning: string) => void;
+
+  constructor(api: Api, code: CodeSender, onWarning: (warning: string) => void) {
+    this.#api = api;
+    this.#code = code;
+    this.#onWarning = onWarning;
+  }
+
+  async submit(
+    request: SubmitRequest | WithCode<SubmitRequest>,
+    options: TraceOptions & ReportOptions,
+  ): Promise<JobJson> {
+    checkExact(request.metadata);
+    const id = request.id ?? crypto.randomUUID();
+    const { code, ...job } = await packedJob(request);
+    const isPlanned = job.start === undefined && job.points === undefined && job.input === undefined;
+    // The leader sets up the Master of a sent type before it answers.
+    const isLong = isPlanned || code?.manifest.description?.overseen === true;
+    const long =
+      job.reuse !== undefined ? COMPARING : isLong ? { isLong, timeoutMs: this.#api.timeoutMs + MASTER_CALL_MS } : {};
+    const call = { headers: headersOf(options), ...long };
+    return this.#code.send(code, options, (named) =>
+      this.warned<JobJson>(this.#api.send('POST', '/v1/jobs', { ...call, body: { ...job, id, ...named } })),
+    );
+  }
+
+  async submitBatch(
+    requests: readonly (SubmitRequest | WithCode<SubmitRequest>)[],
+    trace: TraceOptions,
+  ): Promise<readonly SubmitResult[]> {
+    for (const [at, { metadata }] of requests.entries()) checkExact(metadata, [`jobs.${at}.metadata`]);
+    const packed = await packedJobs(requests);
+    const jobs = packed.map((job) => ({ ...job, id: job.id ?? crypto.randomUUID() }));
+    const results: SubmitResult[] = [];
+    for (const body of bodiesOf(jobs, JOBS_PER_REQUEST_MAX, (job) => ({ ...job, code: job.code?.version }))) {
+      results.push(...(await this.#code.sendBatch(body, (named) => this.#submitMany(named, trace))));
+    }
+    this.#warn(results);
+    return results;
+  }
+
+  /** Resolves with the answer, after passing on its warnings. */
+  async warned<T extends Pick<JobJson, 'warnings'>>(request: Promise<T>): Promise<T> {
+    const answer = await request;
+    this.#warn([answer]);
+    return answer;
+  }
+
+  /** The jobs of a batch often have the same warning. */
+  #warn(answers: readonly Pick<JobJson, 'warnings'>[]): void {
+    for (const warning of new Set(answers.flatMap(({ warnings = [] }) => warnings))) this.#onWarning(warning);
+  }
+
+  async #submitMany(jobs: readonly NamingCode<SubmitRequest>[], trace: TraceOptions): Promise<readonly SubmitResult[]> {
+    const answer = await this.#api
+      .send<{ readonly results: readonly SubmitResultJson[] }>('POST', '/v1/jobs/batch', {
+        body: { jobs },
+        headers: headersOf(trace),
+      })
+      .catch(unless('METHOD_NOT_ALLOWED'));
+    // An older node takes one job at a time.
+    if (answer === null) return Promise.all(jobs.map((job) => this.#submitAlone(job, trace)));
+    return answer.results.map(({ problem, ...result }) => ({
+      ...result,
+      error: problem === null ? null : errorIn(problem, problem.status, 'the leader'),
+    }));
+  }
+
+  async #submitAlone(job: NamingCode<SubmitRequest>, trace: TraceOptions): Promise<SubmitResult> {
+    try {
+      const request = this.#api.send<JobJson>('POST', '/v1/jobs', { body: job, headers: headersOf(trace) });
+      return { id: (await this.warned(request)).id, created: true, error: null };
+    } catch (thrown) {
+      if (!(thrown instanceof PolarisError) || thrown.row.retry) throw thrown;
+      return { id: job.id ?? '', created: false, error: thrown };
+    }
+  }
+}
+
+function headersOf({ traceparent }: TraceOptions): Readonly<Record<string, string>> {
+  const valid = readTraceparent(traceparent);
+  return valid === undefined ? {} : { traceparent: valid };
+}
