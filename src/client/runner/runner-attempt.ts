@@ -9,7 +9,8 @@
  * once · no point is begun or acknowledged after the attempt has ended, whatever its code has left running.
  */
 
-import { errorText, outageReason, PolarisError } from '../../base/errors.ts';
+import { errorText, outageReason } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { ABORT_GRACE_MS } from '../../base/limits.ts';
 import { isNonRetryable } from '../../base/non-retryable.ts';
 import { JobSecrets } from '../../base/secrets/job-secrets.ts';
@@ -300,8 +301,8 @@ export class RunnerAttempt {
       return ticket === null ? null : [ticket];
     } catch (thrown) {
       // An older node takes smaller rows, which is no reason to end the other tasks.
-      const isTooLarge = thrown instanceof PolarisError && ['BATCH_TOO_LARGE', 'BLOB_TOO_LARGE'].includes(thrown.code);
-      if (isTooLarge) this.#refusal = { ending: 'fail', error: thrown.message };
+      if (hasCode(thrown, 'BATCH_TOO_LARGE', 'BLOB_TOO_LARGE'))
+        this.#refusal = { ending: 'fail', error: thrown.message };
       else this.#options.failed(thrown);
       return null;
     }

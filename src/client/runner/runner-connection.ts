@@ -5,7 +5,8 @@
  * time of sending decides how long tasks may run.
  */
 
-import { errorText, PolarisError } from '../../base/errors.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { CLIENT_TRY_MS, EXTENDED_TTL_MS_MAX, SLOTS_MAX } from '../../base/limits.ts';
 import { ORIGINS_HEADER, ORIGINS_HEADER_LENGTH_MAX } from '../../base/row-origins.ts';
 import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
@@ -17,7 +18,7 @@ import {
   type ReportsJson,
   type RunnerJson,
 } from '../../protocol/api/tasks.ts';
-import { errorIn, type Tried } from '../transport/answers.ts';
+import { asPolarisError, errorIn, type Tried } from '../transport/answers.ts';
 import { download } from '../transport/download.ts';
 import { type Access, type Endpoint, endpointsOf } from '../transport/endpoint.ts';
 import { ask, askJson, bodiesOf, jsonIn } from '../transport/exchange.ts';
@@ -110,8 +111,8 @@ export class RunnerConnection {
       );
       settle(reports, answer);
     } catch (thrown) {
-      const isOlder = thrown instanceof PolarisError && thrown.code === 'METHOD_NOT_ALLOWED';
-      if (!isOlder) {
+      // An older node takes one report at a time.
+      if (!hasCode(thrown, 'METHOD_NOT_ALLOWED')) {
         for (const { reject } of reports) reject(thrown);
         return;
       }
@@ -156,7 +157,7 @@ export class RunnerConnection {
       return result;
     } catch (thrown) {
       if (signal?.aborted === true) throw signal.reason;
-      const error = thrown instanceof PolarisError ? thrown : new PolarisError('INTERNAL', errorText(thrown));
+      const error = asPolarisError(thrown);
       // Of several requests that fail together, only the first one selects the next node.
       if (error.row.retry && at === this.#preferred) this.#avoid(at, error);
       throw error;

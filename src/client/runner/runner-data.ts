@@ -8,6 +8,7 @@
  * Invariants: an output contains only acknowledged points, and all of them · outputs ascend and do not overlap · all
  * batches of a task have the same columns, or all its rows are plain · a call that throws has buffered nothing.
  */
+
 import type { RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { BATCH_BYTES_MAX } from '../../base/limits.ts';
@@ -66,7 +67,7 @@ export class RunnerData implements TaskData {
   #bytes = 0;
   /** Everything below is acknowledged. */
   #good: Point = Number.MIN_SAFE_INTEGER;
-  #wakeUps: (() => void)[] = [];
+  readonly #wakeUps: (() => void)[] = [];
   #isOver = false;
 
   constructor(options: RunnerDataOptions) {
@@ -151,9 +152,7 @@ export class RunnerData implements TaskData {
   }
 
   wake(): void {
-    const wakeUps = this.#wakeUps;
-    this.#wakeUps = [];
-    for (const wakeUp of wakeUps) wakeUp();
+    for (const wakeUp of this.#wakeUps.splice(0)) wakeUp();
   }
 
   /** Removes and returns the output of all points below the cursor; null without any. */

@@ -135,9 +135,8 @@ export class RunnerProtocol {
   #hasLeft = false;
   /** Whether a release says which service is not available. */
   #namesOutages = true;
-  #saysNonRetryable = true;
-  #saysSpent = true;
-  #asksMovingWindows = true;
+  /** Fields of requests that are sent until an older node refuses them. */
+  readonly #newFields = new Set(['nonRetryable', 'spent', 'movingWindows'] as const);
 
   constructor(options: RunnerProtocolOptions) {
     this.#options = options;
@@ -245,7 +244,11 @@ export class RunnerProtocol {
     if (isWaiting && !this.#underWay.has('claim')) {
       const part = leases.size === 0 && !leases.isDraining ? IDLE_WAIT_TTL : 1 / RUNNER_TRIES_PER_TTL;
       const waitMs = Math.min(part * this.#ttlMs, CLAIM_WAIT_MS_MAX);
-      const fields = { max: leases.vacancies, waitMs, ...(this.#asksMovingWindows && { movingWindows: true }) };
+      const fields = {
+        max: leases.vacancies,
+        waitMs,
+        ...(this.#newFields.has('movingWindows') && { movingWindows: true }),
+      };
       calls.push(this.#call({ kind: 'claim', fields, waitMs }, now));
     }
     if (this.#isRenewalDue && !this.#underWay.has('renew')) {
@@ -319,8 +322,10 @@ export class RunnerProtocol {
       ...(ending === 'release' && report?.error && this.#namesOutages
         ? { error: clipText(report.error, ERROR_TEXT_MAX) }
         : {}),
-      ...(report?.spent !== undefined && this.#saysSpent ? { spent: report.spent } : {}),
-      ...(ending === 'fail' && report?.nonRetryable && this.#saysNonRetryable ? { nonRetryable: true } : {}),
+      ...(report?.spent !== undefined && this.#newFields.has('spent') ? { spent: report.spent } : {}),
+      ...(ending === 'fail' && report?.nonRetryable && this.#newFields.has('nonRetryable')
+        ? { nonRetryable: true }
+        : {}),
     };
     this.#reportSentAt = now;
     const answered = ({ task }: TaskAnswer, at: number) => {
@@ -379,20 +384,16 @@ export class RunnerProtocol {
 
   #failed(error: PolarisError, epoch: Epoch | undefined): void {
     const isRefusal = ['SCHEMA_CONFLICT', 'BLOB_CONDEMNED', 'BLOB_MISSING'].includes(error.code);
+    const field = [...this.#newFields].find((name) => error.message.includes(name));
     if (error.code === 'SESSION_ENDED') this.endSession();
     else if (epoch !== undefined && error.code === 'STALE_EPOCH') this.leases.lose(epoch);
     else if (epoch !== undefined && isRefusal) {
       this.#refusals.set(epoch, error);
       this.leases.refuse(epoch);
-    } else if (error.code === 'BAD_REQUEST' && error.message.includes('nonRetryable') && this.#saysNonRetryable) {
-      // An older node does not know the field.
-      this.#saysNonRetryable = false;
-      this.leases.repeat();
-    } else if (error.code === 'BAD_REQUEST' && error.message.includes('spent') && this.#saysSpent) {
-      this.#saysSpent = false;
-      this.leases.repeat();
-    } else if (error.code === 'BAD_REQUEST' && error.message.includes('movingWindows') && this.#asksMovingWindows) {
-      this.#asksMovingWindows = false;
+    } else if (error.code === 'BAD_REQUEST' && field !== undefined) {
+      this.#newFields.delete(field);
+      // The next claim follows by itself, but a report must be repeated.
+      if (field !== 'movingWindows') this.leases.repeat();
     } else if (epoch !== undefined && error.code === 'BAD_REQUEST' && this.#namesOutages) {
       // An older node refuses a release with an error.
       this.#namesOutages = false;

@@ -7,7 +7,9 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isCpuShort } from '../../base/cpu-shortage.ts';
-import { errorText, PolarisError } from '../../base/errors.ts';
+import type { ErrorCode } from '../../base/errors.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { KEEP_ALIVES_PER_TTL, SLOTS_MAX } from '../../base/limits.ts';
 import { runnerId } from '../../base/runner-id.ts';
 import type { Epoch } from '../../base/types.ts';
@@ -17,6 +19,7 @@ import type { ExecutorEnding } from '../../protocol/interfaces/env.ts';
 import type { Admission, Demand } from '../../protocol/wire/messages.ts';
 import { type LeaseExecutor, perform } from '../../worker/core/lease-holder.ts';
 import { DeadlineTimer } from '../../worker/jobhost/protocol/deadline-timer.ts';
+import { asPolarisError } from '../transport/answers.ts';
 import type { TlsOptions } from '../transport/endpoint.ts';
 import { isPipeline, RunnerAttempt, type RunnerPipeline, type Work } from './runner-attempt.ts';
 import { RunnerConnection } from './runner-connection.ts';
@@ -61,7 +64,7 @@ export function runner(options: RunnerOptions): Promise<number> {
 const OUTPUT_SEND_MS = 1_000;
 
 /** What a retry cannot change: the lease is over. */
-const OVER: readonly string[] = ['STALE_EPOCH', 'SESSION_ENDED'];
+const OVER: readonly ErrorCode[] = ['STALE_EPOCH', 'SESSION_ENDED'];
 
 /** A tick that is late by so many ticks shows that the event loop was blocked. */
 const BLOCKED_TICKS = 3;
@@ -150,7 +153,7 @@ class Runner {
       }
       for (const call of this.#protocol.takeCalls(uptimeMs())) void this.#send(call);
     } catch (thrown) {
-      this.#protocol.fail(errorOf(thrown));
+      this.#protocol.fail(asPolarisError(thrown));
     }
     if (this.#protocol.error !== null) this.#broken.abort();
     if (this.#isOver) this.#over();
@@ -202,7 +205,7 @@ class Runner {
     // A runner that is to end needs neither a session nor tasks.
     const signal = kind === 'join' || kind === 'claim' ? this.#options.signal : undefined;
     const result = await this.#ask(call, signal).catch((thrown: unknown) => {
-      return signal?.aborted === true ? new PolarisError('TIMED_OUT') : errorOf(thrown);
+      return signal?.aborted === true ? new PolarisError('TIMED_OUT') : asPolarisError(thrown);
     });
     if (!(result instanceof PolarisError)) return this.#turn(() => result(uptimeMs()));
     if (signal?.aborted !== true && !OVER.includes(result.code)) {
@@ -249,7 +252,7 @@ class Runner {
         this.#attempts.delete(epoch);
         this.#turn(() => this.#ended(order, ending));
       },
-      failed: (thrown) => this.#turn(() => this.#protocol.fail(errorOf(thrown))),
+      failed: (thrown) => this.#turn(() => this.#protocol.fail(asPolarisError(thrown))),
     });
     this.#attempts.set(epoch, attempt);
     void attempt.run();
@@ -262,7 +265,7 @@ class Runner {
       await this.#connection.ask({ path: `${epoch}/logs`, body, timeoutMs: OUTPUT_SEND_MS }, this.#broken.signal);
     } catch (thrown) {
       // An older node has no such route.
-      if (thrown instanceof PolarisError && thrown.code === 'NOT_FOUND') this.#storesOutput = false;
+      if (hasCode(thrown, 'NOT_FOUND')) this.#storesOutput = false;
     }
   }
 
@@ -302,8 +305,4 @@ class Runner {
     }
     return null;
   }
-}
-
-function errorOf(thrown: unknown): PolarisError {
-  return thrown instanceof PolarisError ? thrown : new PolarisError('INTERNAL', errorText(thrown));
 }

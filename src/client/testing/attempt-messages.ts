@@ -2,15 +2,14 @@
  * Messages between a delivery check and the thread of one attempt.
  */
 
+import type { FoundCheckpoint } from '../../jobtype/checkpoint-plan.ts';
 import type { WorkOrder } from '../../worker/jobhost/thread/running-task.ts';
 import type { Position } from './continuation.ts';
 import type { Step } from './stepped-task.ts';
 import type { TestedSecrets } from './tested-secrets.ts';
 
 /** The last checkpoint of a pipeline, which the next attempt continues from. */
-export interface StoredCheckpoint {
-  readonly stage: number;
-  readonly fingerprint: string;
+export interface StoredCheckpoint extends FoundCheckpoint {
   /** An Arrow stream; null without rows. */
   readonly rows: Uint8Array | null;
 }

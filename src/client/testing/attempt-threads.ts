@@ -8,23 +8,21 @@ import { PolarisError } from '../../base/errors.ts';
 import { builtPath } from '../../base/package.ts';
 import type { WorkOrder } from '../../worker/jobhost/thread/running-task.ts';
 import type { AttemptOrder, AttemptReport, StoredCheckpoint } from './attempt-messages.ts';
-import type { TestedSecrets } from './tested-secrets.ts';
 
 /** An attempt at a few points takes milliseconds; a longer one hangs. */
 const ATTEMPT_MS_MAX = 30_000;
 /** For effects that the code has not awaited, while the thread has pending work. */
 const SETTLE_MS_MAX = 250;
 
+/** What all attempts of a check have in common. */
+type Shared = Pick<AttemptOrder, 'module' | 'input' | 'secrets'>;
+
 export class AttemptThreads {
-  readonly #module: string;
-  readonly #input: Uint8Array | null;
-  readonly #secrets: TestedSecrets;
+  readonly #shared: Shared;
   #next: Worker | null = null;
 
-  constructor(module: string, input: Uint8Array | null, secrets: TestedSecrets = {}) {
-    this.#module = module;
-    this.#input = input;
-    this.#secrets = secrets;
+  constructor(shared: Shared) {
+    this.#shared = shared;
   }
 
   /** Resolves when no code of the attempt runs any more. @throws PolarisError TIMED_OUT */
@@ -33,11 +31,12 @@ export class AttemptThreads {
     this.#next = start();
     thread.ref();
     const exit = once(thread, 'exit');
-    // Also keeps the process of the test alive, which a signal with a timeout does not.
-    const { signal, timer } = deadline();
+    const late = new AbortController();
+    const { signal } = late;
+    // The timer also keeps the process of the test alive, which a signal with a timeout does not.
+    const timer = setTimeout(() => late.abort(), ATTEMPT_MS_MAX);
     try {
-      const [module, input, secrets] = [this.#module, this.#input, this.#secrets];
-      thread.postMessage({ module, order, input, checkpoint, secrets, stopAt } satisfies AttemptOrder);
+      thread.postMessage({ ...this.#shared, order, checkpoint, stopAt } satisfies AttemptOrder);
       const [report] = (await Promise.race([once(thread, 'message', { signal }), exit.then(ended)])) as [AttemptReport];
       if (report.kind === 'ended')
         await Promise.race([exit, new Promise((resolve) => setTimeout(resolve, SETTLE_MS_MAX).unref())]);
@@ -55,11 +54,6 @@ export class AttemptThreads {
     void this.#next?.terminate();
     this.#next = null;
   }
-}
-
-function deadline(): { readonly signal: AbortSignal; readonly timer: NodeJS.Timeout } {
-  const late = new AbortController();
-  return { signal: late.signal, timer: setTimeout(() => late.abort(), ATTEMPT_MS_MAX) };
 }
 
 function start(): Worker {

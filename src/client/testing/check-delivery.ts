@@ -7,6 +7,7 @@
  *
  * Invariant: one thread of job code runs at a time, and each run ends before the next begins.
  */
+
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { JobId, Point, Range } from '../../base/types.ts';
@@ -14,7 +15,7 @@ import type { Delivery } from '../../state/model/job-types.ts';
 import type { AttemptReport, StoredCheckpoint } from './attempt-messages.ts';
 import { AttemptThreads } from './attempt-threads.ts';
 import { continuations, type Loss } from './continuation.ts';
-import { checkedOptions, type OrderOptions, orderOf, rangeOf, type TestedJob, tableOf } from './tested-job.ts';
+import { checkedOptions, type OrderOptions, rangeOf, type TestedJob, tableOf } from './tested-job.ts';
 import { openTested } from './tested-module.ts';
 import { deliveryOf, type Effects, type Findings, findingsIn, type Interrupted } from './verdict.ts';
 
@@ -80,7 +81,7 @@ export async function checkDelivery(jobType: string | URL, options: DeliveryOpti
   if (range.start === range.end)
     throw new PolarisError('BAD_RANGE', 'the job has no points: the end must be above the start');
   const bytes = input === null ? null : (await import('apache-arrow')).tableToIPC(input, 'stream');
-  const threads = new AttemptThreads(path, bytes, options.secrets);
+  const threads = new AttemptThreads({ module: path, input: bytes, secrets: options.secrets ?? {} });
   try {
     // The range of a pipeline is acknowledged as a unit.
     const commitEvery = description.kind === 'pipeline' ? range.end - range.start : order.commitEvery;
@@ -190,18 +191,18 @@ class DeliveryCheck {
   }
 
   async #attempt(run: Run, cursor: Point, attempts: number, stopAt: number | null): Promise<AttemptReport> {
-    const { metadata } = this.#options;
+    const { metadata = {} } = this.#options;
     this.#epoch += 1;
-    const attempt = {
+    const order = {
       job: run.job,
-      range: this.#range,
+      ...this.#range,
       cursor,
       epoch: this.#epoch,
       attempts,
-      metadata,
+      metadata: JSON.stringify(metadata),
       options: this.#order,
     };
-    const report = await this.#threads.run(orderOf(attempt), run.checkpoint, stopAt);
+    const report = await this.#threads.run(order, run.checkpoint, stopAt);
     run.checkpoint = report.checkpoint;
     return report;
   }

@@ -1,10 +1,12 @@
 /**
  * MemoryData: input, outputs and checkpoints of a task in the memory of a test.
  */
+
 import type { RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import type { Point, Range } from '../../base/types.ts';
 import { ColumnNames, mixedWithArrow, PlainRows } from '../../data/rows/plain-rows.ts';
+import type { FoundCheckpoint } from '../../jobtype/checkpoint-plan.ts';
 import type { CheckpointStore } from '../../jobtype/pipeline.ts';
 import type { TaskData } from '../../worker/jobhost/thread/task-data.ts';
 
@@ -14,9 +16,7 @@ export interface Emitted extends Range {
 }
 
 /** The last checkpoint of a pipeline. */
-export interface SavedCheckpoint {
-  readonly stage: number;
-  readonly fingerprint: string;
+export interface SavedCheckpoint extends FoundCheckpoint {
   readonly batches: readonly RecordBatch[];
 }
 
@@ -28,27 +28,23 @@ export class MemoryData implements TaskData {
   readonly #rows: (Range & { readonly rows: PlainRows })[] = [];
   #columns: ColumnNames | null = null;
   #cursor: Point = Number.MIN_SAFE_INTEGER;
-  #saved: SavedCheckpoint | null;
+  saved: SavedCheckpoint | null;
 
   /** @param saved by an earlier attempt */
   constructor(input: readonly RecordBatch[] | null, saved: SavedCheckpoint | null = null) {
     this.#input = input;
-    this.#saved = saved;
+    this.saved = saved;
   }
 
   readonly checkpoint: CheckpointStore = {
-    load: async () => (this.#saved === null ? null : { ...this.#saved, batches: each(this.#saved.batches) }),
+    load: async () => (this.saved === null ? null : { ...this.saved, batches: each(this.saved.batches) }),
     save: async (stage, fingerprint, batches) => {
       const { plainBatches } = await import('../../worker/jobhost/thread/plain-batches.ts');
       const written: RecordBatch[] = [];
       for await (const batch of batches) written.push(...plainBatches(batch));
-      this.#saved = { stage, fingerprint, batches: written };
+      this.saved = { stage, fingerprint, batches: written };
     },
   };
-
-  get saved(): SavedCheckpoint | null {
-    return this.#saved;
-  }
 
   rows(start: Point, end: Point): AsyncIterable<RecordBatch> {
     if (this.#input === null) throw new PolarisError('BAD_OPTION', 'the job has no input: name rows as `input`');

@@ -10,7 +10,7 @@ import type { Json, Point } from '../../base/types.ts';
 import { describeExports, exportedType } from '../../jobtype/exported-type.ts';
 import { mergeFields } from '../../state/model/spec-changes.ts';
 import { attempt } from './attempt.ts';
-import { checkedOptions, emittedRows, orderOf, type Row, rangeOf, type TestedJob, tableOf } from './tested-job.ts';
+import { checkedOptions, emittedRows, type Row, rangeOf, type TestedJob, tableOf } from './tested-job.ts';
 import { planOf, preflightOf, resultOf } from './tested-master.ts';
 import { secretFrom } from './tested-secrets.ts';
 
@@ -90,15 +90,15 @@ export async function runJobType(jobType: JobTypeExports, job: TestedJob = {}): 
       : await attempt({
           type: exported.type,
           isWhole: exported.kind === 'pipeline',
-          order: orderOf({
+          order: {
             job: id,
-            range,
+            ...range,
             cursor: range.start,
             epoch: 1,
             attempts: 0,
-            metadata,
+            metadata: JSON.stringify(metadata),
             options,
-          }),
+          },
           input: input?.batches ?? null,
           log,
           secret,

@@ -4,7 +4,7 @@
 
 import type { RecordBatch, Table } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
-import type { JobId, Json, Point, Range } from '../../base/types.ts';
+import type { Json, Point, Range } from '../../base/types.ts';
 import { checkJob, specForType } from '../../http/jobs/submit-check.ts';
 import { parseJob, parseRange } from '../../http/request/request-schema.ts';
 import type { Description } from '../../jobtype/exported-type.ts';
@@ -76,20 +76,6 @@ export function rangeOf({ start = 0, end }: Pick<TestedJob, 'start' | 'end'>, ro
   if (rows !== null) return rangeWithin({ name: TESTED, rows }, parseRange(start, end ?? rows));
   if (end !== undefined) return parseRange(start, end);
   throw new PolarisError('BAD_RANGE', 'the job has no points: name its end, or an input');
-}
-
-/** One attempt at the points from `cursor` on. */
-export function orderOf(attempt: {
-  readonly job: JobId;
-  readonly range: Range;
-  readonly cursor: Point;
-  readonly epoch: number;
-  readonly attempts: number;
-  readonly metadata: TestedJob['metadata'];
-  readonly options: OrderOptions;
-}): WorkOrder {
-  const { range, metadata = {}, ...rest } = attempt;
-  return { ...rest, ...range, metadata: JSON.stringify(metadata) };
 }
 
 /** The input as a table; null without one. */

@@ -2,7 +2,7 @@
  * The Master of a tested job: plans its range, and collects its outputs as on leaders that change after each of them.
  */
 
-import type { RecordBatch, Table } from 'apache-arrow';
+import type { Table } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import type { Mask } from '../../base/secrets/mask.ts';
 import type { Range } from '../../base/types.ts';
@@ -13,6 +13,7 @@ import type { MetadataFields } from '../../state/model/spec-changes.ts';
 import { checkedPlan } from '../../worker/jobhost/masters/master-answers.ts';
 import { eachBatch } from '../../worker/jobhost/masters/master-files.ts';
 import { planWithoutSecrets } from '../../worker/jobhost/masters/plan-secrets.ts';
+import { arrayOf } from '../whole-reads.ts';
 import type { Emitted } from './memory-data.ts';
 import { type Row, rangeOf, rowsIn, TESTED, type TestedJob } from './tested-job.ts';
 
@@ -62,15 +63,13 @@ export async function planOf(
 
 /** The rows of a plan as the dataset that the cluster makes of them; null without a batch. */
 async function storedRows(rows: Batches): Promise<Table | null> {
-  const batches = await batchesOf(rows);
+  const batches = await arrayOf(eachBatch(rows));
   if (batches.length === 0) return null;
   const [{ tableFromIPC }, { writeArrowFile }] = await Promise.all([
     import('apache-arrow'),
     import('../../data/arrow/arrow-file.ts'),
   ]);
-  const chunks: Uint8Array[] = [];
-  for await (const chunk of writeArrowFile(eachBatch(batches))) chunks.push(chunk);
-  return tableFromIPC(Buffer.concat(chunks));
+  return tableFromIPC(Buffer.concat(await arrayOf(writeArrowFile(eachBatch(batches)))));
 }
 
 /** The result of the job; null when the Master collects nothing. */
@@ -85,15 +84,9 @@ export async function resultOf(
     if (batch.numRows === 0) continue;
     await master.collect?.(batch, { ...job, start, end });
     if (master.state === undefined) continue;
-    const state = await batchesOf(await master.state(), 'state');
+    const state = await arrayOf(eachBatch(await master.state(), 'state'));
     master = new type();
     if (state.length > 0) await master.restore?.(state);
   }
-  return rowsIn(await batchesOf((await master.finish?.(job)) ?? []));
-}
-
-async function batchesOf(given: unknown, use?: 'state'): Promise<RecordBatch[]> {
-  const batches: RecordBatch[] = [];
-  for await (const batch of eachBatch(given, use)) batches.push(batch);
-  return batches;
+  return rowsIn(await arrayOf(eachBatch((await master.finish?.(job)) ?? [])));
 }
