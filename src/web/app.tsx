@@ -1,6 +1,7 @@
 /**
  * The frame of all views: where the reader is, and whether the node lets this browser in.
  */
+
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import type { NamespaceJson } from '../protocol/api/namespaces.ts';
@@ -10,6 +11,7 @@ import { refresh, useFeed } from './data/feeds.ts';
 import { useRunEnded } from './data/local-run.ts';
 import type { Place } from './data/location.ts';
 import { linkTo, refine, usePlace } from './data/place.ts';
+import type { Report } from './data/report.ts';
 import { chosenNamespace, REPORT, send } from './data/request.ts';
 import { Keys } from './parts/keys.tsx';
 import { Empty } from './parts/notes.tsx';
@@ -42,10 +44,10 @@ const VIEWS: readonly (readonly [path: string, name: string])[] = [
 const ACCESS_EVERY_MS = 30_000;
 
 export function App(): JSX.Element {
-  return REPORT === null ? <Live /> : <Saved job={REPORT.job} savedAt={REPORT.savedAt} />;
+  return REPORT === null ? <Live /> : <Saved {...REPORT} />;
 }
 
-function Saved({ job, savedAt }: { readonly job: string; readonly savedAt: string }): JSX.Element {
+function Saved({ job, savedAt }: Report): JSX.Element {
   return (
     <>
       <header class="top">
@@ -88,7 +90,7 @@ function Live(): JSX.Element {
             </p>
           </Empty>
         ) : isRefused ? (
-          <TokenForm reason={null} onDone={refresh} />
+          <TokenForm />
         ) : data === null && error === null ? null : (
           <View place={place} />
         )}

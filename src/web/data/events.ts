@@ -4,6 +4,7 @@
  * A stream is open only while its page is visible: browsers have six connections to a host without HTTP/2, so a seventh tab
  * would otherwise get no answer at all.
  */
+
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type LiveEvent, TOPIC_OF } from '../../protocol/api/events.ts';
 import { checkRun, hasRunEnded, RUN_BASE } from './local-run.ts';
@@ -17,26 +18,21 @@ const AGAIN_MS = 5_000;
 /**
  * Calls `onEvent` while the component is shown. Returns whether the stream is open.
  *
- * @param path such as `v1/events?topic=jobs`; null: no stream
+ * @param path such as `v1/events?topic=jobs`
  */
-export function useEvents(path: string | null, onEvent: (event: LiveEvent) => void): boolean {
+export function useEvents(path: string, onEvent: (event: LiveEvent) => void): boolean {
   const [isOpen, setOpen] = useState(false);
   const listener = useRef(onEvent);
   listener.current = onEvent;
   useEffect(() => {
-    if (path === null || REPORT !== null) return;
-    return follow(path, { onOpen: setOpen, onEvent: (event) => listener.current(event) });
+    if (REPORT !== null) return;
+    return follow(path, setOpen, (event) => listener.current(event));
   }, [path]);
   return isOpen;
 }
 
-interface Follower {
-  readonly onOpen: (isOpen: boolean) => void;
-  readonly onEvent: (event: LiveEvent) => void;
-}
-
 /** Returns a function that ends it. */
-function follow(path: string, { onOpen, onEvent }: Follower): () => void {
+function follow(path: string, onOpen: (isOpen: boolean) => void, onEvent: (event: LiveEvent) => void): () => void {
   let source: EventSource | null = null;
   let timer: ReturnType<typeof setTimeout> | undefined;
   let last: string | null = null;
@@ -49,8 +45,7 @@ function follow(path: string, { onOpen, onEvent }: Follower): () => void {
   const open = (): void => {
     if (document.hidden || source !== null || hasRunEnded()) return;
     // A new stream continues where the last one ended.
-    const since = last === null ? '' : `&since=${last}`;
-    const own = new EventSource(addressOf(last === null ? path : `${path.replace(/&since=\d+/, '')}${since}`));
+    const own = new EventSource(addressOf(last === null ? path : `${path.replace(/&since=\d+/, '')}&since=${last}`));
     source = own;
     own.onopen = () => onOpen(true);
     own.onerror = () => {

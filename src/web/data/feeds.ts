@@ -7,7 +7,8 @@
  * The first answer and the one after a change are current. All others are the state of this node, which costs the leader
  * nothing and is there without a leader.
  */
-import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
+
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { hasRunEnded } from './local-run.ts';
 import { chosenNamespace, REPORT, RequestError, read } from './request.ts';
 
@@ -17,6 +18,9 @@ export interface Answer<T> {
   /** Null while requests succeed. */
   readonly error: RequestError | null;
 }
+
+/** One page of a list, whose items are in the field `Name`. */
+export type Page<Name extends string, T> = Readonly<Record<Name, readonly T[]>> & { readonly next: string | null };
 
 /** Feeds that no view shows; the last views open without a wait. */
 const UNUSED_MAX = 30;
@@ -28,7 +32,7 @@ const ALWAYS_LOCAL = /^v1\/(access|cluster)$/;
 class Feed {
   readonly path: string;
   readonly #views = new Map<() => void, number>();
-  #answer: Answer<unknown> = { data: null, error: null };
+  answer: Answer<unknown> = { data: null, error: null };
   #timer: ReturnType<typeof setTimeout> | undefined;
   #isLoading = false;
   /** A change happened while a request was under way, whose answer may lack it. */
@@ -37,10 +41,6 @@ class Feed {
 
   constructor(path: string) {
     this.path = path;
-  }
-
-  get answer(): Answer<unknown> {
-    return this.#answer;
   }
 
   get isShown(): boolean {
@@ -63,9 +63,9 @@ class Feed {
   }
 
   amend(change: (data: unknown) => unknown): void {
-    const { data, error } = this.#answer;
+    const { data, error } = this.answer;
     if (data === null) return;
-    this.#answer = { data: change(data), error };
+    this.answer = { data: change(data), error };
     for (const view of this.#views.keys()) view();
   }
 
@@ -77,7 +77,7 @@ class Feed {
     clearTimeout(this.#timer);
     this.#isLoading = true;
     void this.#request(what).then((answer) => {
-      this.#answer = answer;
+      this.answer = answer;
       this.#isLoading = false;
       this.#failures = answer.error === null ? 0 : this.#failures + 1;
       for (const view of this.#views.keys()) view();
@@ -97,7 +97,7 @@ class Feed {
       if (!(thrown instanceof RequestError)) throw thrown;
       if (what === 'current' && thrown.code === 'NO_LEADER') return this.#request('local');
       // What is gone must not look as if it were there.
-      return { data: thrown.retryable ? this.#answer.data : null, error: thrown };
+      return { data: thrown.retryable ? this.answer.data : null, error: thrown };
     }
   }
 
@@ -106,7 +106,7 @@ class Feed {
     const { everyMs } = this;
     if (!Number.isFinite(everyMs)) return;
     const pauseMs = Math.max(everyMs, Math.min(PAUSE_MS_MAX, everyMs * 2 ** Math.min(this.#failures, 10)));
-    this.#timer = setTimeout(() => this.load('local'), this.#failures === 0 ? everyMs : pauseMs);
+    this.#timer = setTimeout(() => this.load('local'), pauseMs);
   }
 }
 
@@ -183,16 +183,15 @@ export function useFeed<T>(
 ): Answer<T> {
   const [, renderAgain] = useState(0);
   const last = useRef<Answer<T>>({ data: null, error: null });
-  const view = useCallback(() => renderAgain((times) => times + 1), []);
   const feed = path === null ? null : feedOf(path);
   const answer = (feed?.answer ?? { data: null, error: null }) as Answer<T>;
   const everyMs = answer.data !== null && isFinal?.(answer.data) === true ? Number.POSITIVE_INFINITY : pauseMs;
   useEffect(() => {
     // A function of its own, since one component may show a feed twice.
-    const own = (): void => view();
+    const own = (): void => renderAgain((times) => times + 1);
     feed?.show(own, everyMs);
     return () => feed?.hide(own);
-  }, [feed, everyMs, view]);
+  }, [feed, everyMs]);
   if (answer.data !== null || answer.error !== null) last.current = answer;
   return last.current;
 }

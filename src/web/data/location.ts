@@ -11,6 +11,9 @@ export interface Place {
 
 export type Query = { readonly [name: string]: string };
 
+/** Null removes a parameter. */
+export type QueryChanges = { readonly [name: string]: string | null };
+
 export function parsePlace(fragment: string): Place {
   const [path = '', query = ''] = fragment.replace(/^#\/?/, '').split('?', 2);
   return {
@@ -23,7 +26,7 @@ export function parsePlace(fragment: string): Place {
 }
 
 /** Leaves out empty parameters. */
-export function placeHref(path: readonly string[], query: { readonly [name: string]: string | null } = {}): string {
+export function placeHref(path: readonly string[], query: QueryChanges = {}): string {
   const given = Object.entries(query).filter((entry): entry is [string, string] => (entry[1] ?? '') !== '');
   const search = given.length === 0 ? '' : `?${new URLSearchParams(given)}`;
   return `#/${path.map(encodeURIComponent).join('/')}${search}`;

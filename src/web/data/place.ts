@@ -1,7 +1,9 @@
 /**
  * The place of the page as the browser keeps it.
  */
+
 import { useEffect, useState } from 'preact/hooks';
+import type { QueryChanges } from './location.ts';
 import { type Place, parsePlace, placeHref } from './location.ts';
 import { chosenNamespace } from './request.ts';
 
@@ -16,16 +18,16 @@ export function usePlace(): Place {
 }
 
 /** A link that stays in the chosen namespace. */
-export function linkTo(path: readonly string[], query: { readonly [name: string]: string | null } = {}): string {
+export function linkTo(path: readonly string[], query: QueryChanges = {}): string {
   return placeHref(path, { namespace: chosenNamespace(), ...query });
 }
 
-export function goTo(path: readonly string[], query: { readonly [name: string]: string | null } = {}): void {
+export function goTo(path: readonly string[], query: QueryChanges = {}): void {
   location.hash = linkTo(path, query);
 }
 
 /** Changes filters: "back" leads to the last view, and not through each letter of a search. */
-export function refine(path: readonly string[], query: { readonly [name: string]: string | null }): void {
+export function refine(path: readonly string[], query: QueryChanges): void {
   history.replaceState(null, '', linkTo(path, query));
   dispatchEvent(new HashChangeEvent('hashchange'));
 }

@@ -1,6 +1,7 @@
 /**
  * Requests to the node that served the page. A saved report has the answers inside it and sends none.
  */
+
 import type { Problem } from '../../protocol/api/problem.ts';
 import { checkRun, hasRunEnded, RUN_BASE } from './local-run.ts';
 import { parsePlace } from './location.ts';
@@ -38,7 +39,7 @@ export interface RequestOptions {
 
 /** `path` is relative to the page, such as `v1/jobs`. @throws RequestError */
 export async function send(path: string, options: RequestOptions = {}): Promise<Response> {
-  const { method = 'GET', body, accept = 'application/json', signal } = options;
+  const { method = 'GET', body, accept = 'application/json', signal = null } = options;
   if (hasRunEnded()) throw unreachable();
   const type = body instanceof Blob ? body.type : 'application/json';
   const headers = { accept, ...(body === undefined ? {} : { 'content-type': type }) };
@@ -48,7 +49,7 @@ export async function send(path: string, options: RequestOptions = {}): Promise<
       method,
       headers,
       ...(body === undefined ? {} : { body: body instanceof Blob ? body : JSON.stringify(body) }),
-      ...(signal === undefined ? {} : { signal }),
+      signal,
     });
   } catch (thrown) {
     if (signal?.aborted === true) throw thrown;
@@ -69,9 +70,9 @@ export function cutOff(): never {
 }
 
 /** @throws RequestError */
-export async function read<T>(path: string, signal?: AbortSignal): Promise<T> {
+export async function read<T>(path: string): Promise<T> {
   if (REPORT !== null) return answerIn(REPORT, path) as T;
-  const response = await send(path, signal === undefined ? {} : { signal });
+  const response = await send(path);
   return (await response.json().catch(cutOff)) as T;
 }
 

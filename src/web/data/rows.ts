@@ -1,23 +1,23 @@
 /**
  * The first rows of what the node streams; the rest is not transferred.
  */
+
 import { RAW_TYPE } from '../../protocol/api/program-result.ts';
 import { firstRows, type Rows } from './first-rows.ts';
+import type { RequestOptions } from './request.ts';
 import { cutOff, REPORT, read, send } from './request.ts';
 
-export interface RowsRequest {
+export interface RowsRequest extends RequestOptions {
   readonly path: string;
-  readonly method?: string;
-  readonly body?: unknown;
   readonly rowsMax: number;
 }
 
 /** @throws RequestError */
-export async function readRows({ path, method = 'GET', body, rowsMax }: RowsRequest): Promise<Rows> {
+export async function readRows({ path, rowsMax, ...options }: RowsRequest): Promise<Rows> {
   if (REPORT !== null) return read(path);
   const ending = new AbortController();
   const accept = 'application/x-ndjson';
-  const response = await send(path, { method, body, accept, signal: ending.signal });
+  const response = await send(path, { ...options, accept, signal: ending.signal });
   try {
     return await firstRows(chunksOf(response), rowsMax);
   } finally {

@@ -1,17 +1,19 @@
 /**
  * A button for an action, and beside it the same as a command and for curl. Without the role for it there is no button.
  */
+
 import type { JSX } from 'preact';
 import { useContext, useEffect, useRef, useState } from 'preact/hooks';
 import { Access, useMay } from '../data/access.ts';
 import { type Action, commandText, curlText, type Origin } from '../data/actions.ts';
 import { refresh } from '../data/feeds.ts';
 import { RUN_BASE } from '../data/local-run.ts';
-import { chosenNamespace, RequestError, send } from '../data/request.ts';
+import { chosenNamespace, send } from '../data/request.ts';
+import { useRequest } from '../data/use-request.ts';
 
 export interface ActProps {
   readonly action: Action;
-  readonly style?: 'main' | 'danger' | 'quiet';
+  readonly style?: 'main' | 'quiet';
   /** Asks first; resolves with whether to go on. May throw a RequestError. */
   readonly confirm?: () => Promise<boolean>;
   readonly onDone?: (answer: unknown) => void;
@@ -20,29 +22,17 @@ export interface ActProps {
 
 export function Act({ action, style, confirm, onDone, disabled = false }: ActProps): JSX.Element | null {
   const may = useMay();
-  const [isBusy, setBusy] = useState(false);
-  const [error, setError] = useState<string | null>(null);
-  if (!may(action.need)) return null;
   const run = async (): Promise<void> => {
-    setError(null);
-    try {
-      if (confirm !== undefined && !(await confirm())) return;
-      setBusy(true);
-      const { method, path, body } = action;
-      const answer: unknown = await (await send(path, { method, body })).json();
-      refresh();
-      onDone?.(answer);
-    } catch (thrown) {
-      if (!(thrown instanceof RequestError)) throw thrown;
-      setError(thrown.message);
-    } finally {
-      setBusy(false);
-    }
+    const answer: unknown = await (await send(action.path, action)).json();
+    refresh();
+    onDone?.(answer);
   };
+  const { isBusy, error, start } = useRequest(run, confirm);
+  if (!may(action.need)) return null;
   return (
     <span class="act">
       <span class={`split ${style ?? ''}`}>
-        <button type="button" disabled={isBusy || disabled} onClick={() => void run()}>
+        <button type="button" disabled={isBusy || disabled} onClick={start}>
           {action.label}
         </button>
         <How action={action} />

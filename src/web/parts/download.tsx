@@ -2,10 +2,11 @@
  * A button that saves an answer of the node as a file. A link could not choose the format, and would save an answer that is cut
  * off, or an error, as if it were the table.
  */
+
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
 import { hasRunEnded } from '../data/local-run.ts';
-import { cutOff, type RequestError, send } from '../data/request.ts';
+import { cutOff, send } from '../data/request.ts';
+import { useRequest } from '../data/use-request.ts';
 
 /** The browser has begun to copy the bytes by then. */
 const RELEASE_MS = 60_000;
@@ -19,21 +20,12 @@ export interface DownloadProps {
 }
 
 export function Download({ path, accept, file, label }: DownloadProps): JSX.Element | null {
-  const [isBusy, setBusy] = useState(false);
-  const [error, setError] = useState<string | null>(null);
-  if (hasRunEnded()) return null;
-  const save = async (): Promise<void> => {
+  const { isBusy, error, start } = useRequest(async () => {
     const href = URL.createObjectURL(await (await send(path, { accept })).blob().catch(cutOff));
     Object.assign(document.createElement('a'), { href, download: file }).click();
     setTimeout(() => URL.revokeObjectURL(href), RELEASE_MS);
-  };
-  const start = (): void => {
-    setBusy(true);
-    setError(null);
-    void save()
-      .catch((thrown: RequestError) => setError(thrown.message))
-      .finally(() => setBusy(false));
-  };
+  });
+  if (hasRunEnded()) return null;
   return (
     <span class="act">
       <button type="button" disabled={isBusy} onClick={start}>

@@ -1,10 +1,12 @@
 /**
  * Rows of a dataset, a result or a query.
  */
+
 import type { JSX } from 'preact';
 import type { Rows } from '../data/first-rows.ts';
 import { plural } from '../text/numbers.ts';
 import { Scrolls } from './scrolls.tsx';
+import { Table } from './table.tsx';
 
 /** Also as a text, which a number is if a double would change it. */
 const NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?(e[+-]?\d+)?$/i;
@@ -17,28 +19,17 @@ export function Grid({ label, table }: { readonly label: string; readonly table:
   return (
     <>
       <Scrolls label={label} class="grid">
-        <table>
-          <thead>
-            <tr>
+        <Table class="" columns={columns.map((column) => (isNumeric(column) ? { number: column } : column))}>
+          {rows.map((row, place) => (
+            <tr key={place}>
               {columns.map((column, at) => (
-                <th key={column} class={classes[at]}>
-                  {column}
-                </th>
+                <td key={column} class={classes[at]}>
+                  {cellText(row[column])}
+                </td>
               ))}
             </tr>
-          </thead>
-          <tbody>
-            {rows.map((row, place) => (
-              <tr key={place}>
-                {columns.map((column, at) => (
-                  <td key={column} class={classes[at]}>
-                    {cellText(row[column])}
-                  </td>
-                ))}
-              </tr>
-            ))}
-          </tbody>
-        </table>
+          ))}
+        </Table>
       </Scrolls>
       <p class="quiet">{hasMore ? `The first ${plural(rows.length, 'row')}.` : plural(rows.length, 'row')}</p>
     </>

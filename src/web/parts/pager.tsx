@@ -1,6 +1,7 @@
 /**
  * Links between the pages of a long list. The cursor is part of the address.
  */
+
 import type { JSX } from 'preact';
 import type { Query } from '../data/location.ts';
 import { linkTo } from '../data/place.ts';
@@ -27,11 +28,4 @@ export function Pager({ view, query, next, labels = ['First page', 'Next page'] 
       )}
     </div>
   );
-}
-
-const PAGE_SIZE = 100;
-
-/** The request for the page that the address names. */
-export function pagePath(list: string, { after }: Query): string {
-  return `v1/${list}?${new URLSearchParams({ limit: String(PAGE_SIZE), ...(after && { after }) })}`;
 }

@@ -1,12 +1,14 @@
 /**
  * What the colours and shapes of the bar mean, and the same in words.
  */
+
 import type { JSX } from 'preact';
 import { pointsText } from '../../base/range-text.ts';
 import type { JobMapJson } from '../../protocol/api/job-map.ts';
 import { Scrolls } from '../parts/scrolls.tsx';
+import { Table } from '../parts/table.tsx';
+import { WorkerName } from '../parts/worker-name.tsx';
 import { count, percent, rate } from '../text/numbers.ts';
-import { workerColour } from './colours.ts';
 import { partsOf } from './parts-of-map.ts';
 
 const WORKERS_SHOWN = 8;
@@ -26,9 +28,7 @@ export function Legend({ map }: { readonly map: JobMapJson }): JSX.Element {
       {map.uncertain.some((points) => points > 0) ? <span class="swatch doubt">uncertain</span> : null}
       <span class="gap" />
       {shown.map((id) => (
-        <span class="swatch" key={id} style={{ '--swatch': workerColour(id) }}>
-          {id}
-        </span>
+        <WorkerName key={id} id={id} />
       ))}
       {more > 0 ? <span>and {count(more)} more workers</span> : null}
     </div>
@@ -41,32 +41,30 @@ export function StripTable({ map }: { readonly map: JobMapJson }): JSX.Element {
     <details class="strip-table">
       <summary>The bar as a table</summary>
       <Scrolls label="The range of the job">
-        <table>
-          <thead>
-            <tr>
-              <th>Points</th>
-              <th class="number">Done</th>
-              <th class="number">In work</th>
-              <th class="number">Failed</th>
-              <th class="number">Waiting</th>
-              <th>Workers</th>
-              <th class="number">Speed of a slot</th>
+        <Table
+          class=""
+          columns={[
+            'Points',
+            { number: 'Done' },
+            { number: 'In work' },
+            { number: 'Failed' },
+            { number: 'Waiting' },
+            'Workers',
+            { number: 'Speed of a slot' },
+          ]}
+        >
+          {partsOf(map, TABLE_ROWS).map((part) => (
+            <tr key={part.start}>
+              <td>{pointsText(part.start, part.end)}</td>
+              <td class="number">{percent(part.done, part.end - part.start)}</td>
+              <td class="number">{count(part.leased)}</td>
+              <td class="number">{count(part.failed)}</td>
+              <td class="number">{count(part.pending)}</td>
+              <td>{part.workers.slice(0, 3).join(', ')}</td>
+              <td class="number">{part.secondsPerPoint === null ? '' : rate(1 / part.secondsPerPoint)}</td>
             </tr>
-          </thead>
-          <tbody>
-            {partsOf(map, TABLE_ROWS).map((part) => (
-              <tr key={part.start}>
-                <td>{pointsText(part.start, part.end)}</td>
-                <td class="number">{percent(part.done, part.end - part.start)}</td>
-                <td class="number">{count(part.leased)}</td>
-                <td class="number">{count(part.failed)}</td>
-                <td class="number">{count(part.pending)}</td>
-                <td>{part.workers.slice(0, 3).join(', ')}</td>
-                <td class="number">{part.secondsPerPoint === null ? '' : rate(1 / part.secondsPerPoint)}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
+          ))}
+        </Table>
       </Scrolls>
     </details>
   );

@@ -4,6 +4,7 @@
  * Neighbouring buckets that look the same become one rectangle, so the work depends on what there is to see and not on the
  * number of points.
  */
+
 import type { JobMapJson } from '../../protocol/api/job-map.ts';
 import { costColour, type Palette, workerColour } from './colours.ts';
 import { bucketStart, shareOf, type View } from './geometry.ts';
@@ -23,33 +24,34 @@ const MARK_WIDTH = 8;
 /** Narrower tasks have no room for a name. */
 const NAMED_TASK_WIDTH_MIN = 44;
 
-export interface Canvas {
+interface Canvas {
+  readonly map: JobMapJson;
+  readonly view: View;
   readonly context: CanvasRenderingContext2D;
   readonly width: number;
   readonly palette: Palette;
-  readonly hatch: CanvasPattern | string;
 }
 
-export function paintStrip(canvas: Canvas, map: JobMapJson, view: View): void {
-  const { context, width, palette } = canvas;
+export function paintStrip(canvas: Canvas): void {
+  const { context, width, palette, map } = canvas;
   context.clearRect(0, 0, width, STRIP_HEIGHT);
   context.fillStyle = palette.pending;
   for (const { top, height } of [ROWS.state, ROWS.worker, ROWS.cost]) context.fillRect(0, top, width, height);
-  paintStates(canvas, map, view);
-  paintRow(canvas, map, view, {
+  paintStates(canvas);
+  paintRow(canvas, {
     row: ROWS.worker,
     colour: (at) => (map.worker[at] === -1 ? null : workerColour(map.workers[map.worker[at] ?? 0] ?? '', palette)),
   });
   const { low, span } = costBounds(map);
-  paintRow(canvas, map, view, {
+  paintRow(canvas, {
     row: ROWS.cost,
     colour: (at) => {
       const cost = map.secondsPerPoint[at] ?? null;
       return cost === null ? null : costColour((Math.log(cost) - low) / span, palette.isDark);
     },
   });
-  paintMarks(canvas, map, view);
-  paintTasks(canvas, map, view);
+  paintMarks(canvas);
+  paintTasks(canvas);
 }
 
 /** Logarithms, since costs differ by orders of magnitude. Equal costs are all pale. */
@@ -64,12 +66,14 @@ function costBounds({ secondsPerPoint }: JobMapJson): { readonly low: number; re
   return { low, span: Math.max(Math.log(4), high - low) };
 }
 
-function place(map: JobMapJson, at: number, { view, width }: { readonly view: View; readonly width: number }): number {
+function place({ map, view, width }: Canvas, at: number): number {
   return Math.round(shareOf(bucketStart(map, at), view) * width);
 }
 
 /** Columns that fill from below: done, uncertain, in work; what failed hangs from the top. */
-function paintStates({ context, width, palette, hatch }: Canvas, map: JobMapJson, view: View): void {
+function paintStates(canvas: Canvas): void {
+  const { context, width, palette, map } = canvas;
+  const hatch = hatchOf(canvas);
   const { top, height } = ROWS.state;
   const levelsAt = (at: number): readonly number[] => {
     const points = Math.max(1, bucketStart(map, at + 1) - bucketStart(map, at));
@@ -90,7 +94,7 @@ function paintStates({ context, width, palette, hatch }: Canvas, map: JobMapJson
     const levels = levelsAt(at);
     let next = at + 1;
     while (next < map.buckets && levelsAt(next).every((level, index) => level === levels[index])) next++;
-    const span = [place(map, at, { view, width }), place(map, next, { view, width })] as const;
+    const span = [place(canvas, at), place(canvas, next)] as const;
     at = next;
     if (span[1] < 0 || span[0] > width) continue;
     const [done = 0, uncertain = 0, leased = 0, failed = 0] = levels;
@@ -112,13 +116,14 @@ interface Row {
   readonly colour: (bucket: number) => string | null;
 }
 
-function paintRow({ context, width }: Canvas, map: JobMapJson, view: View, { row, colour }: Row): void {
+function paintRow(canvas: Canvas, { row, colour }: Row): void {
+  const { context, width, map } = canvas;
   for (let at = 0; at < map.buckets; ) {
     const here = colour(at);
     let next = at + 1;
     while (next < map.buckets && colour(next) === here) next++;
-    const x = place(map, at, { view, width });
-    const end = place(map, next, { view, width });
+    const x = place(canvas, at);
+    const end = place(canvas, next);
     at = next;
     if (here === null || end < 0 || x > width) continue;
     context.fillStyle = here;
@@ -127,13 +132,14 @@ function paintRow({ context, width }: Canvas, map: JobMapJson, view: View, { row
 }
 
 /** A triangle below each place where points failed: a shape, so that colour is not needed. */
-function paintMarks({ context, width, palette }: Canvas, map: JobMapJson, view: View): void {
+function paintMarks(canvas: Canvas): void {
+  const { context, width, palette, map } = canvas;
   const { top, height } = ROWS.marks;
   context.fillStyle = palette.failed;
   let last = Number.NEGATIVE_INFINITY;
   for (let at = 0; at < map.buckets; at++) {
     if ((map.failed[at] ?? 0) === 0) continue;
-    const x = (place(map, at, { view, width }) + place(map, at + 1, { view, width })) / 2;
+    const x = (place(canvas, at) + place(canvas, at + 1)) / 2;
     if (x < 0 || x > width || x - last < MARK_WIDTH) continue;
     last = x;
     context.beginPath();
@@ -145,7 +151,7 @@ function paintMarks({ context, width, palette }: Canvas, map: JobMapJson, view: 
 }
 
 /** Edges and workers of single tasks, once they are wide enough. */
-function paintTasks({ context, width, palette }: Canvas, map: JobMapJson, view: View): void {
+function paintTasks({ context, width, palette, map, view }: Canvas): void {
   const { top, height } = ROWS.state;
   context.font = '11px system-ui, sans-serif';
   context.textBaseline = 'middle';
@@ -165,7 +171,7 @@ function paintTasks({ context, width, palette }: Canvas, map: JobMapJson, view: 
 }
 
 /** Diagonal lines over what is in work. */
-export function hatchOf(context: CanvasRenderingContext2D, palette: Palette): CanvasPattern | string {
+function hatchOf({ context, palette }: Canvas): CanvasPattern | string {
   const tile = document.createElement('canvas');
   tile.width = 8;
   tile.height = 8;

@@ -2,6 +2,7 @@
  * The whole range of a job as one bar. Dragging over it or the buttons beside it show a part, down to single tasks; a table
  * says the same in words.
  */
+
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { rangeText } from '../../base/range-text.ts';
@@ -10,7 +11,7 @@ import { count, percent } from '../text/numbers.ts';
 import { onSchemeChange, palette } from './colours.ts';
 import { fitted, pointAt, shareOf, type View } from './geometry.ts';
 import { Hint } from './hint.tsx';
-import { hatchOf, paintStrip, STRIP_HEIGHT } from './paint.ts';
+import { paintStrip, STRIP_HEIGHT } from './paint.ts';
 import { partOf } from './parts-of-map.ts';
 import { Zoom } from './zoom.tsx';
 
@@ -34,7 +35,7 @@ export function Strip({ map, whole, view, onView, onWidth }: StripProps): JSX.El
   const [scheme, setScheme] = useState(0);
   useEffect(() => onSchemeChange(() => setScheme((times) => times + 1)), []);
   useLayoutEffect(() => {
-    if (canvas.current !== null && map !== null && width > 0) draw(canvas.current, { map, view, width });
+    if (canvas.current !== null && map !== null && width > 0) draw(canvas.current, map, view, width);
   }, [map, view.from, view.to, width, scheme]);
   const { pointer, dragged, handlers } = usePointer(({ from, to }) => {
     const at = pointAt(from, view);
@@ -137,13 +138,7 @@ function useWidth(canvas: { readonly current: HTMLCanvasElement | null }, onWidt
   return width;
 }
 
-interface Drawing {
-  readonly map: JobMapJson;
-  readonly view: View;
-  readonly width: number;
-}
-
-function draw(canvas: HTMLCanvasElement, { map, view, width }: Drawing): void {
+function draw(canvas: HTMLCanvasElement, map: JobMapJson, view: View, width: number): void {
   const context = canvas.getContext('2d');
   if (context === null) return;
   const scale = devicePixelRatio;
@@ -152,8 +147,7 @@ function draw(canvas: HTMLCanvasElement, { map, view, width }: Drawing): void {
   if (canvas.width !== wide) canvas.width = wide;
   if (canvas.height !== high) canvas.height = high;
   context.setTransform(scale, 0, 0, scale, 0, 0);
-  const colours = palette();
-  paintStrip({ context, width, palette: colours, hatch: hatchOf(context, colours) }, map, view);
+  paintStrip({ context, width, palette: palette(), map, view });
 }
 
 function summaryOf(map: JobMapJson): string {

@@ -1,6 +1,7 @@
 /**
  * Which part of the range is in view, and buttons for another one.
  */
+
 import type { JSX } from 'preact';
 import { isWhole, moved, shareOf, type View, zoomed } from './geometry.ts';
 
@@ -16,37 +17,22 @@ export function Zoom({ whole, view, onView }: ZoomProps): JSX.Element {
     left: `${shareOf(view.from, whole) * 100}%`,
     width: `${((view.to - view.from) / (whole.to - whole.from)) * 100}%`,
   };
+  const button = (text: string, label: string | undefined, next: View, disabled = isAll): JSX.Element => (
+    <button type="button" disabled={disabled} onClick={() => onView(next)} aria-label={label}>
+      {text}
+    </button>
+  );
   return (
     <div class="strip-zoom">
       <div class="strip-overview" aria-hidden="true">
         {isAll ? null : <span style={part} />}
       </div>
       <div class="buttons">
-        <button
-          type="button"
-          disabled={isAll}
-          onClick={() => onView(moved(view, whole, -0.5))}
-          aria-label="Earlier points"
-        >
-          ←
-        </button>
-        <button
-          type="button"
-          disabled={isAll}
-          onClick={() => onView(moved(view, whole, 0.5))}
-          aria-label="Later points"
-        >
-          →
-        </button>
-        <button type="button" onClick={() => onView(zoomed(view, whole, 0.25))} aria-label="Zoom in">
-          +
-        </button>
-        <button type="button" disabled={isAll} onClick={() => onView(zoomed(view, whole, 4))} aria-label="Zoom out">
-          −
-        </button>
-        <button type="button" disabled={isAll} onClick={() => onView(whole)}>
-          Whole range
-        </button>
+        {button('←', 'Earlier points', moved(view, whole, -0.5))}
+        {button('→', 'Later points', moved(view, whole, 0.5))}
+        {button('+', 'Zoom in', zoomed(view, whole, 0.25), false)}
+        {button('−', 'Zoom out', zoomed(view, whole, 4))}
+        {button('Whole range', undefined, whole)}
       </div>
     </div>
   );

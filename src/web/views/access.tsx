@@ -1,36 +1,20 @@
 /**
  * Asks for an access token where the cluster requires one. The node keeps it in a cookie that scripts cannot read.
  */
+
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { RequestError, send } from '../data/request.ts';
+import { refresh } from '../data/feeds.ts';
+import { send } from '../data/request.ts';
+import { useRequest } from '../data/use-request.ts';
 
-export interface TokenFormProps {
-  /** Why the token of the last visit is refused; null on the first. */
-  readonly reason: string | null;
-  readonly onDone: () => void;
-}
-
-export function TokenForm({ reason, onDone }: TokenFormProps): JSX.Element {
+export function TokenForm(): JSX.Element {
   const [token, setToken] = useState('');
-  const [error, setError] = useState(reason);
-  const submit = async (): Promise<void> => {
-    try {
-      await send('v1/access/cookie', { method: 'POST', body: { token: token.trim() } });
-      onDone();
-    } catch (thrown) {
-      if (!(thrown instanceof RequestError)) throw thrown;
-      setError(thrown.message);
-    }
-  };
+  const { error, start } = useRequest(() =>
+    send('v1/access/cookie', { method: 'POST', body: { token: token.trim() } }).then(refresh),
+  );
   return (
-    <form
-      class="token"
-      onSubmit={(event) => {
-        event.preventDefault();
-        void submit();
-      }}
-    >
+    <form class="token" onSubmit={start}>
       <h1>This cluster needs an access token</h1>
       <p>
         An administrator makes one with <code>polaris token create NAME --role read</code>. This browser keeps it until

@@ -1,6 +1,7 @@
 /**
  * The members of the cluster, and how much of the log each has.
  */
+
 import type { JSX } from 'preact';
 import { operandWords, shellWord } from '../../base/shell.ts';
 import type { ClusterStatus, MemberStatus } from '../../protocol/api/cluster.ts';
@@ -10,7 +11,7 @@ import { Act, Copied } from '../parts/act.tsx';
 import { Ago } from '../parts/ago.tsx';
 import { ask } from '../parts/confirm.tsx';
 import { Loaded } from '../parts/notes.tsx';
-import { workerColour } from '../strip/colours.ts';
+import { WorkerName } from '../parts/worker-name.tsx';
 import { count, plural } from '../text/numbers.ts';
 import { nodesSentence } from '../text/sentences.ts';
 
@@ -86,9 +87,7 @@ function Lane({ member, status, shown }: LaneProps): JSX.Element {
   return (
     <li class={unreachableSince === undefined ? '' : 'lost'}>
       <div class="lane-name">
-        <span class="swatch" style={{ '--swatch': workerColour(id) }}>
-          <strong>{id}</strong>
-        </span>{' '}
+        <WorkerName id={id} isBold />{' '}
         <span class={`tag ${isLeader ? 'leader' : ''}`}>{isLeader ? '★ leader' : role}</span>
         <span class="quiet">{address}</span>
       </div>

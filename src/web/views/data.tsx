@@ -1,30 +1,30 @@
 /**
  * Datasets, and SQL over them.
  */
+
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { operandWords } from '../../base/shell.ts';
 import type { DatasetJson } from '../../protocol/api/datasets.ts';
+import type { Page } from '../data/feeds.ts';
 import { useFeed } from '../data/feeds.ts';
 import type { Rows } from '../data/first-rows.ts';
 import type { Query } from '../data/location.ts';
 import { refine } from '../data/place.ts';
-import { RequestError } from '../data/request.ts';
 import { readRows } from '../data/rows.ts';
+import { useRequest } from '../data/use-request.ts';
 import { CopiedCommand, How } from '../parts/act.tsx';
 import { Ago } from '../parts/ago.tsx';
 import { Grid } from '../parts/grid.tsx';
 import { Empty, Loaded } from '../parts/notes.tsx';
+import { Table } from '../parts/table.tsx';
 import { bytes, count } from '../text/numbers.ts';
 
 const EVERY_MS = 5_000;
 const ROWS_MAX = 500;
 const DATASETS_SHOWN = 200;
 
-interface DatasetPage {
-  readonly datasets: readonly DatasetJson[];
-  readonly next: string | null;
-}
+type DatasetPage = Page<'datasets', DatasetJson>;
 
 export function Data({ query }: { readonly query: Query }): JSX.Element {
   const answer = useFeed<DatasetPage>(`v1/datasets?limit=${DATASETS_SHOWN}`, EVERY_MS);
@@ -57,29 +57,14 @@ function firstQuery([first]: readonly DatasetJson[], chosen = first?.name ?? '')
 
 function Sql({ first }: { readonly first: string }): JSX.Element {
   const [sql, setSql] = useState(first);
-  const [answer, setAnswer] = useState<Rows | string | null>(null);
-  const [isBusy, setBusy] = useState(false);
+  const [answer, setAnswer] = useState<Rows | null>(null);
   const request = { path: 'v1/query', method: 'POST', body: { sql } } as const;
-  const run = async (): Promise<void> => {
-    setBusy(true);
-    try {
-      setAnswer(await readRows({ ...request, rowsMax: ROWS_MAX }));
-    } catch (thrown) {
-      if (!(thrown instanceof RequestError)) throw thrown;
-      setAnswer(thrown.message);
-    } finally {
-      setBusy(false);
-    }
-  };
+  const { isBusy, error, start } = useRequest(async () => {
+    setAnswer(await readRows({ ...request, rowsMax: ROWS_MAX }));
+  });
   return (
     <section>
-      <form
-        class="sql"
-        onSubmit={(event) => {
-          event.preventDefault();
-          void run();
-        }}
-      >
+      <form class="sql" onSubmit={start}>
         <textarea
           aria-label="SQL"
           value={sql}
@@ -87,9 +72,7 @@ function Sql({ first }: { readonly first: string }): JSX.Element {
           spellcheck={false}
           onInput={(event) => setSql(event.currentTarget.value)}
           onKeyDown={(event) => {
-            if (event.key !== 'Enter' || !(event.ctrlKey || event.metaKey)) return;
-            event.preventDefault();
-            void run();
+            if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) void start(event);
           }}
         />
         <span class="split main">
@@ -99,12 +82,12 @@ function Sql({ first }: { readonly first: string }): JSX.Element {
           <How action={{ label: 'Query', ...request, command: ['query', ...operandWords(sql)] }} />
         </span>
       </form>
-      {typeof answer === 'string' ? (
+      {error !== null ? (
         <p class="note" role="alert">
-          {answer}
+          {error}
         </p>
       ) : null}
-      {answer === null || typeof answer === 'string' ? null : <Grid label="Answer" table={answer} />}
+      {answer === null || error !== null ? null : <Grid label="Answer" table={answer} />}
     </section>
   );
 }
@@ -113,42 +96,31 @@ function Datasets({ datasets }: Pick<DatasetPage, 'datasets'>): JSX.Element {
   return (
     <section>
       <h2>Datasets</h2>
-      <table class="list">
-        <thead>
-          <tr>
-            <th>Name</th>
-            <th class="number">Rows</th>
-            <th class="number">Size</th>
-            <th>Stored</th>
-            <th>Expires</th>
+      <Table columns={['Name', { number: 'Rows' }, { number: 'Size' }, 'Stored', 'Expires']}>
+        {datasets.map(({ name, handle, putAt, expiresAt }) => (
+          <tr key={name}>
+            <td>
+              <button
+                type="button"
+                class="link"
+                data-row
+                title="Query it"
+                onClick={() => refine(['data'], { dataset: name })}
+              >
+                {name}
+              </button>
+            </td>
+            <td class="number" data-name="rows">
+              {count(handle.rows)}
+            </td>
+            <td class="number">{bytes(handle.bytes)}</td>
+            <td>
+              <Ago at={putAt} />
+            </td>
+            <td data-name="expires">{expiresAt === null ? 'never' : <Ago at={expiresAt} />}</td>
           </tr>
-        </thead>
-        <tbody>
-          {datasets.map(({ name, handle, putAt, expiresAt }) => (
-            <tr key={name}>
-              <td>
-                <button
-                  type="button"
-                  class="link"
-                  data-row
-                  title="Query it"
-                  onClick={() => refine(['data'], { dataset: name })}
-                >
-                  {name}
-                </button>
-              </td>
-              <td class="number" data-name="rows">
-                {count(handle.rows)}
-              </td>
-              <td class="number">{bytes(handle.bytes)}</td>
-              <td>
-                <Ago at={putAt} />
-              </td>
-              <td data-name="expires">{expiresAt === null ? 'never' : <Ago at={expiresAt} />}</td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
+        ))}
+      </Table>
     </section>
   );
 }

@@ -2,6 +2,7 @@
  * What failed in the part of the range that is in view: each error once, with the ranges that had it, what their attempts
  * printed, and another try.
  */
+
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { abridged } from '../../base/cut-text.ts';
@@ -155,7 +156,7 @@ function FailedRange({ job, failure, example, onShow }: FailedRangeProps): JSX.E
       </div>
       {row === undefined ? null : <InputRow row={row} others={end - start - 1} />}
       {failure.error === example ? null : <pre class="error own">{failure.error}</pre>}
-      {isOpen ? <Output job={job} part={{ start, end }} /> : null}
+      {isOpen ? <Output job={job} part={[start, end]} /> : null}
     </li>
   );
 }

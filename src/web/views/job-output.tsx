@@ -1,10 +1,11 @@
 /**
  * What tasks printed: the attempts at some points, or the last lines of the whole job.
  */
+
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { pointsText } from '../../base/range-text.ts';
-import type { JobJson } from '../../protocol/api/jobs.ts';
+import type { JobJson, RangeJson } from '../../protocol/api/jobs.ts';
 import { type OutputLineJson, printable } from '../../protocol/api/output-lines.ts';
 import { REPORT, RequestError } from '../data/request.ts';
 import { readRows } from '../data/rows.ts';
@@ -37,7 +38,7 @@ export function LastOutput({ job }: { readonly job: JobJson }): JSX.Element | nu
 export interface OutputProps {
   readonly job: Pick<JobJson, 'id' | 'state' | 'options'>;
   /** Null: all points. */
-  readonly part: { readonly start: number; readonly end: number } | null;
+  readonly part: RangeJson | null;
 }
 
 export function Output({ job, part }: OutputProps): JSX.Element {
@@ -70,12 +71,11 @@ function useLines(job: OutputProps['job'], part: OutputProps['part']): readonly 
   const isFollowed = part === null && !hasEnded(job);
   // The last lines of a dry run, which are all that it has, may still be on their way to the disk of their node.
   const awaitsLast = job.options.dryRun && hasEnded(job);
-  const [start, end] = [part?.start ?? null, part?.end ?? null];
   useEffect(() => {
     let timer: ReturnType<typeof setTimeout> | undefined;
     let isShown = true;
     const load = async (): Promise<void> => {
-      const found = await linesOf(job.id, start === null || end === null ? null : [start, end], awaitsLast);
+      const found = await linesOf(job.id, part, awaitsLast);
       if (!isShown) return;
       setAnswer(found);
       if (isFollowed) timer = setTimeout(() => void load(), EVERY_MS);
@@ -85,15 +85,13 @@ function useLines(job: OutputProps['job'], part: OutputProps['part']): readonly 
       isShown = false;
       clearTimeout(timer);
     };
-  }, [job.id, start, end, isFollowed, awaitsLast]);
+  }, [job.id, part?.join(), isFollowed, awaitsLast]);
   return answer;
 }
 
-type Points = readonly [start: number, end: number];
-
 async function linesOf(
   id: string,
-  points: Points | null,
+  points: RangeJson | null,
   follow: boolean,
 ): Promise<readonly OutputLineJson[] | string> {
   const path = `v1/jobs/${id}/logs`;
@@ -109,6 +107,6 @@ async function linesOf(
   }
 }
 
-function touches({ start, end }: OutputLineJson, [from, to]: Points): boolean {
+function touches({ start, end }: OutputLineJson, [from, to]: RangeJson): boolean {
   return start !== null && end !== null && start < to && end > from;
 }

@@ -1,11 +1,13 @@
 /**
  * The partitions of a job with keyed state: first those that have failed, then those that are furthest behind.
  */
+
 import type { JSX } from 'preact';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { PartitionJson, PartitionsJson } from '../../protocol/api/partitions.ts';
 import { useFeed } from '../data/feeds.ts';
-import { workerColour } from '../strip/colours.ts';
+import { Table } from '../parts/table.tsx';
+import { WorkerName } from '../parts/worker-name.tsx';
 import { count, plural } from '../text/numbers.ts';
 
 const EVERY_MS = 2_000;
@@ -28,18 +30,9 @@ export function Partitions({ job: { id, partitions: all } }: { readonly job: Job
           {all.skipped === 0 ? '' : `, ${plural(all.skippedRows, 'row')} skipped`}
         </span>
       </h2>
-      <table class="list">
-        <thead>
-          <tr>
-            <th>Partition</th>
-            <th>Owner</th>
-            <th class="number">Position</th>
-            <th class="number">Rows behind</th>
-            <th class="number">Keys</th>
-          </tr>
-        </thead>
-        <tbody>{shown.map(rowOf)}</tbody>
-      </table>
+      <Table columns={['Partition', 'Owner', { number: 'Position' }, { number: 'Rows behind' }, { number: 'Keys' }]}>
+        {shown.map(rowOf)}
+      </Table>
       {all.count > SHOWN ? (
         <p class="quiet">
           These are furthest behind. <code>polaris job show</code> lists all.
@@ -56,15 +49,7 @@ function rowOf({ partition, owner, position, lagRows, keys, failure }: Partition
         {partition}
         {failure === null ? '' : ` failed: ${failure.error}`}
       </td>
-      <td>
-        {owner === null ? (
-          '–'
-        ) : (
-          <span class="swatch" style={{ '--swatch': workerColour(owner) }}>
-            {owner}
-          </span>
-        )}
-      </td>
+      <td>{owner === null ? '–' : <WorkerName id={owner} />}</td>
       <td class="number" data-name="position">
         {count(position)}
       </td>

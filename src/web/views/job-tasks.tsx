@@ -1,10 +1,12 @@
 /**
  * The tasks that are being worked in the part of the range that is in view.
  */
+
 import type { JSX } from 'preact';
 import { pointsText } from '../../base/range-text.ts';
 import type { JobMapJson } from '../../protocol/api/job-map.ts';
-import { workerColour } from '../strip/colours.ts';
+import { Table } from '../parts/table.tsx';
+import { WorkerName } from '../parts/worker-name.tsx';
 import type { View } from '../strip/geometry.ts';
 import { count, percent, plural } from '../text/numbers.ts';
 
@@ -23,36 +25,24 @@ export function Tasks({ map: { tasks, taskCount }, onShow }: TasksProps): JSX.El
       <h2>
         In work <span class="quiet">{plural(taskCount, 'task')}</span>
       </h2>
-      <table class="list">
-        <thead>
-          <tr>
-            <th>Points</th>
-            <th>Worker</th>
-            <th>Done</th>
-            <th class="number">Failed attempts</th>
+      <Table columns={['Points', 'Worker', 'Done', { number: 'Failed attempts' }]}>
+        {shown.map(({ start, end, cursor, epoch, worker, attempts }) => (
+          <tr key={epoch}>
+            <td>
+              <button type="button" class="link" onClick={() => onShow({ from: start, to: end })}>
+                {pointsText(start, end)}
+              </button>
+            </td>
+            <td>
+              <WorkerName id={worker} />
+            </td>
+            <td>{percent(cursor - start, end - start)}</td>
+            <td class="number" data-name="failed attempts">
+              {count(attempts)}
+            </td>
           </tr>
-        </thead>
-        <tbody>
-          {shown.map(({ start, end, cursor, epoch, worker, attempts }) => (
-            <tr key={epoch}>
-              <td>
-                <button type="button" class="link" onClick={() => onShow({ from: start, to: end })}>
-                  {pointsText(start, end)}
-                </button>
-              </td>
-              <td>
-                <span class="swatch" style={{ '--swatch': workerColour(worker) }}>
-                  {worker}
-                </span>
-              </td>
-              <td>{percent(cursor - start, end - start)}</td>
-              <td class="number" data-name="failed attempts">
-                {count(attempts)}
-              </td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
+        ))}
+      </Table>
       {taskCount > shown.length ? (
         <p class="quiet">These are the oldest. Zoom into the bar to see the tasks of a part.</p>
       ) : null}

@@ -123,7 +123,7 @@ function Known({ job, query, everyMs }: KnownProps): JSX.Element {
   const [buckets, setBuckets] = useState<number | null>(null);
   const whole = { from: job.start, to: job.end };
   const view = viewOf(query, whole);
-  const { data, error } = useFeed<JobMapJson>(buckets === null ? null : mapPath(job, { view, buckets }), everyMs);
+  const { data, error } = useFeed<JobMapJson>(buckets === null ? null : mapPath(job, view, buckets), everyMs);
   // A node that is gone has no map for another width or zoom.
   const lastMap = useRef(data);
   if (error === null || data !== null) lastMap.current = data;
@@ -191,13 +191,8 @@ function bucketsFor(width: number): number {
   return Math.min(BUCKETS_MAX, Math.max(WIDTH_STEP, Math.floor(width / WIDTH_STEP) * WIDTH_STEP));
 }
 
-interface MapRequest {
-  readonly view: View;
-  readonly buckets: number;
-}
-
 /** A report has one map, of the whole range. */
-export function mapPath({ id }: Pick<JobJson, 'id'>, { view, buckets }: MapRequest): string {
+function mapPath({ id }: Pick<JobJson, 'id'>, view: View, buckets: number): string {
   if (REPORT !== null) return `v1/jobs/${id}/map`;
   return `v1/jobs/${id}/map?start=${view.from}&end=${view.to}&buckets=${buckets}`;
 }

@@ -1,12 +1,14 @@
 /**
  * All jobs, the newest first: searched, filtered and paged by the node. The filters are part of the address.
  */
+
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { summaryOf } from '../../protocol/api/job-summary.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { JobState } from '../../state/model/job-types.ts';
 import { useMay } from '../data/access.ts';
+import type { Page } from '../data/feeds.ts';
 import { useFeed } from '../data/feeds.ts';
 import { RUN_BASE } from '../data/local-run.ts';
 import type { Query } from '../data/location.ts';
@@ -16,6 +18,7 @@ import { Empty, Loaded } from '../parts/notes.tsx';
 import { Pager } from '../parts/pager.tsx';
 import { Progress } from '../parts/progress.tsx';
 import { JobMark, StateMark } from '../parts/state-mark.tsx';
+import { Table } from '../parts/table.tsx';
 import { jobName, remaining, speed } from '../text/sentences.ts';
 import { BulkActions } from './bulk-actions.tsx';
 
@@ -31,10 +34,7 @@ const SINCE: { readonly [value: string]: string } = {
   '7d': 'the last week',
 };
 
-interface JobPage {
-  readonly jobs: readonly JobJson[];
-  readonly next: string | null;
-}
+type JobPage = Page<'jobs', JobJson>;
 
 export function Jobs({ query }: { readonly query: Query }): JSX.Element {
   const answer = useFeed<JobPage>(pathOf(query), EVERY_MS);
@@ -152,13 +152,13 @@ function NoJobs({ isFiltered }: { readonly isFiltered: boolean }): JSX.Element {
   );
 }
 
-interface JobTableProps {
+interface JobListProps {
   readonly jobs: readonly JobJson[];
   readonly query: Query;
 }
 
 /** Only jobs that the page shows count as selected, so no action reaches one that the reader does not see. */
-function JobList({ jobs, query }: JobTableProps): JSX.Element {
+function JobList({ jobs, query }: JobListProps): JSX.Element {
   const maySelect = useMay()('operate') && RUN_BASE === null;
   const [ids, setIds] = useState<readonly string[]>([]);
   const checkbox = (label: string, covered: readonly JobJson[]): JSX.Element | null => {
@@ -168,29 +168,11 @@ function JobList({ jobs, query }: JobTableProps): JSX.Element {
     const toggle = (): void => setIds(isChecked ? others : [...others, ...own]);
     return maySelect ? <input type="checkbox" aria-label={label} checked={isChecked} onChange={toggle} /> : null;
   };
+  const first = <>{checkbox('Select all on this page', jobs)}Job</>;
   return (
     <>
       <BulkActions jobs={jobs.filter(({ id }) => ids.includes(id))} />
-      <JobTable jobs={jobs} query={query} checkbox={checkbox} />
-    </>
-  );
-}
-
-type Checkbox = (label: string, covered: readonly JobJson[]) => JSX.Element | null;
-
-function JobTable({ jobs, query, checkbox }: JobTableProps & { readonly checkbox: Checkbox }): JSX.Element {
-  return (
-    <table class="list jobs">
-      <thead>
-        <tr>
-          <th>{checkbox('Select all on this page', jobs)}Job</th>
-          <th>State</th>
-          <th>Progress</th>
-          <th>Speed</th>
-          <th>Submitted</th>
-        </tr>
-      </thead>
-      <tbody>
+      <Table class="list jobs" columns={[first, 'State', 'Progress', 'Speed', 'Submitted']}>
         {jobs.map((job) => (
           // The link is for keyboards and screen readers; a click anywhere in the row does the same.
           <tr key={job.id} onClick={(event) => isPlain(event) && goTo(['jobs', job.id])}>
@@ -221,8 +203,8 @@ function JobTable({ jobs, query, checkbox }: JobTableProps & { readonly checkbox
             </td>
           </tr>
         ))}
-      </tbody>
-    </table>
+      </Table>
+    </>
   );
 }
 

@@ -1,57 +1,31 @@
 /**
  * Named limits: what each allows, what its jobs use of that, and which of them wait.
  */
+
 import type { JSX } from 'preact';
 import type { NamedLimitJson } from '../../protocol/api/limits.ts';
 import { slowedText, spentText, usageTexts } from '../../protocol/api/spending-text.ts';
-import { useFeed } from '../data/feeds.ts';
 import type { Query } from '../data/location.ts';
 import { linkTo } from '../data/place.ts';
 import { CopiedCommand } from '../parts/act.tsx';
-import { Empty, Loaded } from '../parts/notes.tsx';
-import { Pager, pagePath } from '../parts/pager.tsx';
+import { ListView } from '../parts/list-view.tsx';
 import { count } from '../text/numbers.ts';
 
 const EVERY_MS = 2_000;
 const EXAMPLE = ['limit', 'set', 'models', 'requests=5000/min', 'tokens=2e6/min'];
 
-interface LimitPage {
-  readonly limits: readonly NamedLimitJson[];
-  readonly next: string | null;
-}
-
 export function Limits({ query }: { readonly query: Query }): JSX.Element {
-  const answer = useFeed<LimitPage>(pagePath('limits', query), EVERY_MS);
   return (
-    <>
-      <h1>Limits</h1>
-      <Loaded answer={answer}>
-        {({ limits, next }) => (
-          <>
-            {limits.length === 0 ? (
-              <Empty title="No limits">
-                <p>Jobs that name a limit share its rates and its tasks.</p>
-                <CopiedCommand name="Add one" command={EXAMPLE} />
-              </Empty>
-            ) : (
-              <table class="list">
-                <thead>
-                  <tr>
-                    <th>Limit</th>
-                    <th>Use</th>
-                    <th class="number">Jobs</th>
-                    <th>They have spent</th>
-                    <th>Waiting</th>
-                  </tr>
-                </thead>
-                <tbody>{limits.map(rowOf)}</tbody>
-              </table>
-            )}
-            <Pager view="limits" query={query} next={next} />
-          </>
-        )}
-      </Loaded>
-    </>
+    <ListView
+      title="Limits"
+      query={query}
+      everyMs={EVERY_MS}
+      columns={['Limit', 'Use', { number: 'Jobs' }, 'They have spent', 'Waiting']}
+      rowOf={rowOf}
+    >
+      <p>Jobs that name a limit share its rates and its tasks.</p>
+      <CopiedCommand name="Add one" command={EXAMPLE} />
+    </ListView>
   );
 }
 

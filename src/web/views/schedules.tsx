@@ -1,16 +1,15 @@
 /**
  * Schedules by name: what each submits, and when.
  */
+
 import type { JSX } from 'preact';
 import { summaryOf } from '../../protocol/api/job-summary.ts';
 import type { ScheduleJson } from '../../protocol/api/jobs.ts';
-import { useFeed } from '../data/feeds.ts';
 import type { Query } from '../data/location.ts';
 import { linkTo } from '../data/place.ts';
 import { CopiedCommand } from '../parts/act.tsx';
 import { Ago } from '../parts/ago.tsx';
-import { Empty, Loaded } from '../parts/notes.tsx';
-import { Pager, pagePath } from '../parts/pager.tsx';
+import { ListView } from '../parts/list-view.tsx';
 import { count } from '../text/numbers.ts';
 
 const EVERY_MS = 5_000;
@@ -19,43 +18,18 @@ const EXAMPLE = [
   ...'--start 0 --end 1000 -- ./reindex {start} {end}'.split(' '),
 ];
 
-interface SchedulePage {
-  readonly schedules: readonly ScheduleJson[];
-  readonly next: string | null;
-}
-
 export function Schedules({ query }: { readonly query: Query }): JSX.Element {
-  const answer = useFeed<SchedulePage>(pagePath('schedules', query), EVERY_MS);
   return (
-    <>
-      <h1>Schedules</h1>
-      <Loaded answer={answer}>
-        {({ schedules, next }) => (
-          <>
-            {schedules.length === 0 ? (
-              <Empty title="No schedules">
-                <p>A schedule submits a job at the times of a cron expression.</p>
-                <CopiedCommand name="Add one" command={EXAMPLE} />
-              </Empty>
-            ) : (
-              <table class="list">
-                <thead>
-                  <tr>
-                    <th>Schedule</th>
-                    <th>When</th>
-                    <th>Next</th>
-                    <th>Last job</th>
-                    <th class="number">Skipped</th>
-                  </tr>
-                </thead>
-                <tbody>{schedules.map(rowOf)}</tbody>
-              </table>
-            )}
-            <Pager view="schedules" query={query} next={next} />
-          </>
-        )}
-      </Loaded>
-    </>
+    <ListView
+      title="Schedules"
+      query={query}
+      everyMs={EVERY_MS}
+      columns={['Schedule', 'When', 'Next', 'Last job', { number: 'Skipped' }]}
+      rowOf={rowOf}
+    >
+      <p>A schedule submits a job at the times of a cron expression.</p>
+      <CopiedCommand name="Add one" command={EXAMPLE} />
+    </ListView>
   );
 }
 

@@ -1,15 +1,14 @@
 /**
  * Streams by name: the rows that each keeps, and who reads them.
  */
+
 import type { JSX } from 'preact';
 import { rangeText } from '../../base/range-text.ts';
 import type { StreamJson } from '../../protocol/api/streams.ts';
-import { useFeed } from '../data/feeds.ts';
 import type { Query } from '../data/location.ts';
 import { linkTo } from '../data/place.ts';
 import { CopiedCommand } from '../parts/act.tsx';
-import { Empty, Loaded } from '../parts/notes.tsx';
-import { Pager, pagePath } from '../parts/pager.tsx';
+import { ListView } from '../parts/list-view.tsx';
 import { bytes, count, plural } from '../text/numbers.ts';
 import { duration } from '../text/times.ts';
 
@@ -17,43 +16,18 @@ const EVERY_MS = 2_000;
 /** Of the jobs, and of the readers, of one stream. */
 const SHOWN_MAX = 5;
 
-interface StreamPage {
-  readonly streams: readonly StreamJson[];
-  readonly next: string | null;
-}
-
 export function Streams({ query }: { readonly query: Query }): JSX.Element {
-  const answer = useFeed<StreamPage>(pagePath('streams', query), EVERY_MS);
   return (
-    <>
-      <h1>Streams</h1>
-      <Loaded answer={answer}>
-        {({ streams, next }) => (
-          <>
-            {streams.length === 0 ? (
-              <Empty title="No streams">
-                <p>A stream is a table that grows. A job over it works each row as it arrives.</p>
-                <CopiedCommand name="Append a file" command={['stream', 'append', 'orders', 'orders.csv']} />
-              </Empty>
-            ) : (
-              <table class="list">
-                <thead>
-                  <tr>
-                    <th>Stream</th>
-                    <th class="number">Rows</th>
-                    <th class="number">Size</th>
-                    <th>Keeps</th>
-                    <th>Read by</th>
-                  </tr>
-                </thead>
-                <tbody>{streams.map(rowOf)}</tbody>
-              </table>
-            )}
-            <Pager view="streams" query={query} next={next} />
-          </>
-        )}
-      </Loaded>
-    </>
+    <ListView
+      title="Streams"
+      query={query}
+      everyMs={EVERY_MS}
+      columns={['Stream', { number: 'Rows' }, { number: 'Size' }, 'Keeps', 'Read by']}
+      rowOf={rowOf}
+    >
+      <p>A stream is a table that grows. A job over it works each row as it arrives.</p>
+      <CopiedCommand name="Append a file" command={['stream', 'append', 'orders', 'orders.csv']} />
+    </ListView>
   );
 }
 

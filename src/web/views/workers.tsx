@@ -1,25 +1,25 @@
 /**
  * The workers, the slowest first: they are what a job waits for at its end.
  */
+
 import type { JSX } from 'preact';
 import { asideJobsText } from '../../protocol/api/aside-workers.ts';
 import type { WorkerJson } from '../../protocol/api/cluster.ts';
 import { shortVersion } from '../../protocol/api/code.ts';
 import { drainAction } from '../data/actions.ts';
+import type { Page } from '../data/feeds.ts';
 import { useFeed } from '../data/feeds.ts';
 import { Act, Copied } from '../parts/act.tsx';
 import { Empty, Loaded } from '../parts/notes.tsx';
-import { workerColour } from '../strip/colours.ts';
+import { Table } from '../parts/table.tsx';
+import { WorkerName } from '../parts/worker-name.tsx';
 import { count, plural, rate } from '../text/numbers.ts';
 
 const EVERY_MS = 2_000;
 /** The most that one answer has. */
 const WORKERS_MAX = 1_000;
 
-interface WorkerPage {
-  readonly workers: readonly WorkerJson[];
-  readonly next: string | null;
-}
+type WorkerPage = Page<'workers', WorkerJson>;
 
 export function Workers(): JSX.Element {
   const answer = useFeed<WorkerPage>(`v1/workers?limit=${WORKERS_MAX}`, EVERY_MS);
@@ -44,6 +44,7 @@ function NoWorkers(): JSX.Element {
 function WorkerTable({ workers, next }: WorkerPage): JSX.Element {
   const busy = workers.reduce((sum, worker) => sum + worker.busy, 0);
   const slots = workers.reduce((sum, worker) => sum + worker.slots, 0);
+  const actions = <span class="hidden">Actions</span>;
   const fastest = Math.max(1e-9, ...workers.map(speedOf));
   return (
     <>
@@ -51,31 +52,18 @@ function WorkerTable({ workers, next }: WorkerPage): JSX.Element {
         {plural(workers.length, 'worker')}, {count(busy)} of {plural(slots, 'slot')} busy. The slowest are first.
         {next === null ? '' : ' More workers are not shown.'}
       </p>
-      <table class="list workers">
-        <thead>
-          <tr>
-            <th>Worker</th>
-            <th>Speed</th>
-            <th>Slots</th>
-            <th class="number">Failed attempts</th>
-            <th>Job types</th>
-            <th>
-              <span class="hidden">Actions</span>
-            </th>
-          </tr>
-        </thead>
-        <tbody>
-          {slowestFirst(workers).map((worker) => (
-            <WorkerRow key={worker.id} worker={worker} fastest={fastest} />
-          ))}
-        </tbody>
-      </table>
+      <Table
+        class="list workers"
+        columns={['Worker', 'Speed', 'Slots', { number: 'Failed attempts' }, 'Job types', actions]}
+      >
+        {slowestFirst(workers).map((worker) => rowOf(worker, fastest))}
+      </Table>
     </>
   );
 }
 
 /** Idle workers have no speed and come last. */
-export function slowestFirst(workers: readonly WorkerJson[]): readonly WorkerJson[] {
+function slowestFirst(workers: readonly WorkerJson[]): readonly WorkerJson[] {
   const place = (worker: WorkerJson): number => (worker.busy > 0 ? speedOf(worker) : Number.POSITIVE_INFINITY);
   return workers.toSorted((one, other) => {
     const [first, second] = [place(one), place(other)];
@@ -87,22 +75,15 @@ function speedOf({ pointsPerSecond }: WorkerJson): number {
   return pointsPerSecond ?? 0;
 }
 
-interface WorkerRowProps {
-  readonly worker: WorkerJson;
-  /** Points per second. */
-  readonly fastest: number;
-}
-
-function WorkerRow({ worker, fastest }: WorkerRowProps): JSX.Element {
-  const { id, address, slots, busy, draining, brokenTypes, pointsPerSecond, failedAttempts } = worker;
+/** @param fastest the speed that fills the bar, in points per second */
+function rowOf(worker: WorkerJson, fastest: number): JSX.Element {
+  const { id, address, busy, draining, brokenTypes, pointsPerSecond, failedAttempts } = worker;
   const { partitions = 0 } = worker;
   const aside = asideJobsText(id, worker.asideFor);
   return (
-    <tr>
+    <tr key={id}>
       <td>
-        <span class="swatch" style={{ '--swatch': workerColour(id) }}>
-          <strong>{id}</strong>
-        </span>
+        <WorkerName id={id} isBold />
         <span class="quiet">{address}</span>
         {draining === true ? <span class="tag">{partitions > 0 ? 'draining' : 'drained'}: gets no tasks</span> : null}
         {aside === null ? null : (
@@ -121,7 +102,7 @@ function WorkerRow({ worker, fastest }: WorkerRowProps): JSX.Element {
         </span>
       </td>
       <td>
-        <Slots slots={slots} busy={busy} />
+        <Slots {...worker} />
       </td>
       <td data-name="failed attempts" class={`number ${(failedAttempts ?? 0) > 0 ? 'bad' : ''}`}>
         {failedAttempts === null ? '–' : count(failedAttempts)}
@@ -152,7 +133,7 @@ function offersText({ jobTypes, versions = {}, takesCode }: WorkerJson): string 
 /** More are a number alone. */
 const SLOTS_DRAWN_MAX = 16;
 
-function Slots({ slots, busy }: { readonly slots: number; readonly busy: number }): JSX.Element {
+function Slots({ slots, busy }: WorkerJson): JSX.Element {
   return (
     <span class="slots">
       {slots > SLOTS_DRAWN_MAX ? null : (
