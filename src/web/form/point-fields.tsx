@@ -1,6 +1,7 @@
 /**
  * Over what a new job runs: what its type plans, a range, a list, or the rows of a file, a dataset or a stream.
  */
+
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { rangeText } from '../../base/range-text.ts';
@@ -67,6 +68,7 @@ export function PointFields({ earlier, ...part }: PartProps & { readonly earlier
 
 function hintOf(source: PointSource, earlier: JobJson | null): string {
   if (source === 'plan') return 'The job type plans the range, such as all keys of a table.';
+  if (hasInput({ source })) return 'Each row is one point.';
   if (source !== '' || earlier === null) return '';
   return `The earlier job had ${rangeText(earlier.start, earlier.end)}, which may have been planned or chosen.`;
 }

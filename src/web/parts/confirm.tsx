@@ -1,6 +1,7 @@
 /**
  * Questions before an action that cannot be undone.
  */
+
 import { type JSX, render } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 
@@ -50,7 +51,7 @@ function Dialog({ question: { title, text, yes, typed }, onClose }: DialogProps)
         )}
         <div class="buttons end">
           <button type="submit" value="no">
-            Cancel
+            Go back
           </button>
           <button type="submit" value="yes" class="danger" disabled={typed !== undefined && name !== typed}>
             {yes}

@@ -1,6 +1,7 @@
 /**
  * What is below the pointer.
  */
+
 import type { JSX } from 'preact';
 import { pointsText } from '../../base/range-text.ts';
 import type { JobMapJson } from '../../protocol/api/job-map.ts';
@@ -10,6 +11,8 @@ import { bucketStart, pointAt, type View } from './geometry.ts';
 import { partOf } from './parts-of-map.ts';
 
 export interface HintProps {
+  /** What the job calls its points: `row` or `point`. */
+  readonly unit: string;
   readonly map: JobMapJson;
   readonly view: View;
   readonly share: number;
@@ -17,7 +20,7 @@ export interface HintProps {
   readonly width: number;
 }
 
-export function Hint({ map, view, share, width }: HintProps): JSX.Element | null {
+export function Hint({ unit, map, view, share, width }: HintProps): JSX.Element | null {
   const point = pointAt(share, view);
   if (point < map.start || point >= map.end) return null;
   let bucket = Math.floor(((point - map.start) / (map.end - map.start)) * map.buckets);
@@ -35,7 +38,11 @@ export function Hint({ map, view, share, width }: HintProps): JSX.Element | null
         </span>
       )}
       {task !== undefined || part.workers.length === 0 ? null : <span>by {part.workers.join(', ')}</span>}
-      {part.secondsPerPoint === null ? null : <span>{duration(part.secondsPerPoint)} per point</span>}
+      {part.secondsPerPoint === null ? null : (
+        <span>
+          {duration(part.secondsPerPoint)} per {unit}
+        </span>
+      )}
     </div>
   );
 }

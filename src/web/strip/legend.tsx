@@ -5,17 +5,20 @@
 import type { JSX } from 'preact';
 import { pointsText } from '../../base/range-text.ts';
 import type { JobMapJson } from '../../protocol/api/job-map.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { unitOf } from '../../protocol/api/point-names.ts';
 import { Scrolls } from '../parts/scrolls.tsx';
 import { Table } from '../parts/table.tsx';
 import { WorkerName } from '../parts/worker-name.tsx';
 import { count, percent, rate } from '../text/numbers.ts';
+import { capitalised } from '../text/sentences.ts';
 import { partsOf } from './parts-of-map.ts';
 
 const WORKERS_SHOWN = 8;
 const TABLE_ROWS = 20;
 
 /** The names of all colours, which are also shapes, and of the workers in view. */
-export function Legend({ map }: { readonly map: JobMapJson }): JSX.Element {
+export function Legend({ job, map }: { readonly job: JobJson; readonly map: JobMapJson }): JSX.Element {
   const sorted = map.workers.toSorted((one, other) => one.localeCompare(other, 'en', { numeric: true }));
   const shown = sorted.slice(0, WORKERS_SHOWN);
   const more = map.workers.length - shown.length;
@@ -26,6 +29,8 @@ export function Legend({ map }: { readonly map: JobMapJson }): JSX.Element {
       <span class="swatch wait">waiting</span>
       <span class="swatch fail">failed</span>
       {map.uncertain.some((points) => points > 0) ? <span class="swatch doubt">uncertain</span> : null}
+      {unitOf(job) === 'row' ? <span>Rows are numbered from 0.</span> : null}
+      {job.rows === undefined ? null : <span>Points stand for the keys of the table.</span>}
       <span class="gap" />
       {shown.map((id) => (
         <WorkerName key={id} id={id} />
@@ -36,15 +41,15 @@ export function Legend({ map }: { readonly map: JobMapJson }): JSX.Element {
 }
 
 /** The bar in words. */
-export function StripTable({ map }: { readonly map: JobMapJson }): JSX.Element {
+export function StripTable({ unit, map }: { readonly unit: string; readonly map: JobMapJson }): JSX.Element {
   return (
     <details class="strip-table">
       <summary>The bar as a table</summary>
-      <Scrolls label="The range of the job">
+      <Scrolls label={`The ${unit}s of the job`}>
         <Table
           class=""
           columns={[
-            'Points',
+            `${capitalised(unit)}s`,
             { number: 'Done' },
             { number: 'In work' },
             { number: 'Failed' },

@@ -16,6 +16,8 @@ import { partOf } from './parts-of-map.ts';
 import { Zoom } from './zoom.tsx';
 
 export interface StripProps {
+  /** What the job calls its points: `row` or `point`. */
+  readonly unit: string;
   /** Null until it is loaded. It may be coarser than `view`, until the finer one is there. */
   readonly map: JobMapJson | null;
   readonly whole: View;
@@ -29,7 +31,7 @@ export interface StripProps {
 /** A shorter drag is a click. */
 const DRAG_MIN = 0.004;
 
-export function Strip({ map, whole, view, onView, onWidth }: StripProps): JSX.Element {
+export function Strip({ unit, map, whole, view, onView, onWidth }: StripProps): JSX.Element {
   const canvas = useRef<HTMLCanvasElement>(null);
   const width = useWidth(canvas, onWidth);
   const [scheme, setScheme] = useState(0);
@@ -55,7 +57,7 @@ export function Strip({ map, whole, view, onView, onWidth }: StripProps): JSX.El
         <canvas
           ref={canvas}
           role="img"
-          aria-label={map === null ? 'The range of the job' : summaryOf(map)}
+          aria-label={map === null ? `The ${unit}s of the job` : summaryOf(map, unit)}
           class={onView === undefined ? '' : 'zooms'}
           {...handlers}
         />
@@ -65,7 +67,9 @@ export function Strip({ map, whole, view, onView, onWidth }: StripProps): JSX.El
             style={{ left: `${dragged.from * 100}%`, width: `${(dragged.to - dragged.from) * 100}%` }}
           />
         )}
-        {pointer === null || map === null ? null : <Hint map={map} view={view} share={pointer} width={width} />}
+        {pointer === null || map === null ? null : (
+          <Hint unit={unit} map={map} view={view} share={pointer} width={width} />
+        )}
         <Axis view={view} />
       </div>
       {onView === undefined ? null : <Zoom whole={whole} view={view} onView={onView} />}
@@ -150,11 +154,11 @@ function draw(canvas: HTMLCanvasElement, map: JobMapJson, view: View, width: num
   paintStrip({ context, width, palette: palette(), map, view });
 }
 
-function summaryOf(map: JobMapJson): string {
+function summaryOf(map: JobMapJson, unit: string): string {
   const all = partOf(map, 0, map.buckets);
   const size = all.end - all.start;
   const parts = [
-    `${percent(all.done, size)} of points ${rangeText(all.start, all.end)} done`,
+    `${percent(all.done, size)} of ${unit}s ${rangeText(all.start, all.end)} done`,
     all.leased > 0 ? `${count(all.leased)} in work` : '',
     all.failed > 0 ? `${count(all.failed)} failed in ${count(map.failureCount)} places` : '',
     all.uncertain > 0 ? `${count(all.uncertain)} uncertain` : '',

@@ -28,11 +28,11 @@ export function Zoom({ whole, view, onView }: ZoomProps): JSX.Element {
         {isAll ? null : <span style={part} />}
       </div>
       <div class="buttons">
-        {button('←', 'Earlier points', moved(view, whole, -0.5))}
-        {button('→', 'Later points', moved(view, whole, 0.5))}
+        {button('←', 'Move left', moved(view, whole, -0.5))}
+        {button('→', 'Move right', moved(view, whole, 0.5))}
         {button('+', 'Zoom in', zoomed(view, whole, 0.25), false)}
         {button('−', 'Zoom out', zoomed(view, whole, 4))}
-        {button('Whole range', undefined, whole)}
+        {button('Whole job', undefined, whole)}
       </div>
     </div>
   );

@@ -57,3 +57,7 @@ export function scopeText({
 export function jobName(job: JobJson): string {
   return job.title ?? summaryOf(job) ?? job.name;
 }
+
+export function capitalised(text: string): string {
+  return `${text.slice(0, 1).toUpperCase()}${text.slice(1)}`;
+}

@@ -1,8 +1,10 @@
 /**
  * What a dry run says that its job would do.
  */
+
 import type { JSX } from 'preact';
 import type { FailuresJson, JobJson } from '../../protocol/api/jobs.ts';
+import { unitOf } from '../../protocol/api/point-names.ts';
 import { useFeed } from '../data/feeds.ts';
 import { Loaded } from '../parts/notes.tsx';
 import { scopeText } from '../text/sentences.ts';
@@ -43,7 +45,7 @@ export function DryRunReport({
   const error = data?.failed[0]?.error ?? job.reason;
   return (
     <section class="proof" aria-live="polite">
-      <h2>{job.state === 'failed' ? 'The dry run failed' : 'Dry run: no point was worked'}</h2>
+      <h2>{job.state === 'failed' ? 'The dry run failed' : `Dry run: no ${unitOf(job)} was worked`}</h2>
       <p>The job would work {scopeText(job)}.</p>
       {notes.map((note) => (
         <p key={note} class="note">

@@ -1,14 +1,17 @@
 /**
  * The speed of a job, changed while it runs.
  */
+
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { unitsText } from '../../base/spending.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
+import { unitOf } from '../../protocol/api/point-names.ts';
 import type { Controls as ControlValues } from '../../state/model/job-types.ts';
 import { useMay } from '../data/access.ts';
 import { controlAction, type Setting } from '../data/actions.ts';
 import { Act } from '../parts/act.tsx';
+import { capitalised } from '../text/sentences.ts';
 
 interface Field {
   readonly name: keyof ControlValues;
@@ -47,10 +50,12 @@ export function Controls({ job }: { readonly job: JobJson }): JSX.Element | null
       return value === present ? [] : [[field.name, value]];
     }),
   );
+  const unit = unitOf(job);
+  const inUnit = (text: string): string => text.replace('Point', capitalised(unit)).replace('point', unit);
   const input = ({ name, label, hint, empty }: Field): JSX.Element => (
     <label class="field" key={name}>
       <span>
-        {label} <small>{hint}</small>
+        {inUnit(label)} <small>{inUnit(hint)}</small>
       </span>
       <input
         value={edited[name] ?? String(presentOf(job.controls, name) ?? '')}

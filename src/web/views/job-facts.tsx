@@ -30,8 +30,8 @@ export function Proof({ job }: { readonly job: JobJson }): JSX.Element | null {
         <How action={{ label: 'Proof', method: 'GET', path, command: ['job', 'verify', job.id] }} />
       </h2>
       <p>
-        The acknowledged ranges {covered ? 'fill' : 'do not fill'} it without a gap: {claim}.
-        {uncertain.length === 0 ? '' : ` ${plural(uncertain.length, 'range')} may not have taken effect.`}
+        The acknowledged {unitOf(job)}s leave {covered ? 'no gap' : 'gaps'}: {claim}.
+        {uncertain.length === 0 ? '' : ` In ${plural(uncertain.length, 'place')}, they may not have taken effect.`}
       </p>
       <p>
         {sink?.confirmedAt

@@ -10,6 +10,7 @@ import { pointsText } from '../../base/range-text.ts';
 import { type JobMapJson, MAP_ITEMS_MAX } from '../../protocol/api/job-map.ts';
 import type { FailuresJson, JobJson } from '../../protocol/api/jobs.ts';
 import { printable } from '../../protocol/api/output-lines.ts';
+import { unitOf } from '../../protocol/api/point-names.ts';
 import { retryAction } from '../data/actions.ts';
 import { type Failure, type FailureGroup, groupFailures, withInputs } from '../data/failures.ts';
 import { useFeed } from '../data/feeds.ts';
@@ -19,6 +20,7 @@ import { Ago } from '../parts/ago.tsx';
 import { Download } from '../parts/download.tsx';
 import type { View } from '../strip/geometry.ts';
 import { count, plural } from '../text/numbers.ts';
+import { capitalised } from '../text/sentences.ts';
 import { Output } from './job-output.tsx';
 
 const RANGES_SHOWN_AT_ONCE = 5;
@@ -58,7 +60,7 @@ export function Failures({ job, map, onShow }: FailuresProps): JSX.Element {
       {retrying.length === 0 ? null : (
         <section>
           <h2>
-            Errors before the pause <span class="quiet">{plural(retrying.length, 'range')}, with attempts left</span>
+            Errors before the pause <span class="quiet">in {plural(retrying.length, 'place')}, with attempts left</span>
           </h2>
           {groups(retrying.slice(0, MAP_ITEMS_MAX))}
         </section>
@@ -66,12 +68,12 @@ export function Failures({ job, map, onShow }: FailuresProps): JSX.Element {
       {failureCount === 0 ? null : (
         <section>
           <h2>
-            Failed <span class="quiet">{plural(failureCount, 'range')}</span>
+            Failed <span class="quiet">in {plural(failureCount, 'place')}</span>
           </h2>
           {groups(withInputs(failures, all))}
           {failureCount > failures.length ? (
             <p class="quiet">
-              These are the first {count(failures.length)} ranges. Zoom into the bar for others, or list all with{' '}
+              These are the first {count(failures.length)} places. Zoom into the bar for others, or list all with{' '}
               <InlineCommand command={['job', 'failures', job.id]} />
             </p>
           ) : null}
@@ -114,7 +116,7 @@ function Group({ job, group: { error, failures }, onShow }: GroupProps): JSX.Ele
       </ul>
       {shown.length < failures.length ? (
         <button type="button" class="link" onClick={() => setLong(true)}>
-          {plural(failures.length - shown.length, 'more range')} with this error
+          {plural(failures.length - shown.length, 'more place')} with this error
         </button>
       ) : null}
     </li>
@@ -136,7 +138,8 @@ function FailedRange({ job, failure, example, onShow }: FailedRangeProps): JSX.E
     <li>
       <div class="failed-range">
         <button type="button" class="link" title="Show it in the bar" onClick={() => onShow({ from: start, to: end })}>
-          {end - start === 1 ? 'Point' : 'Points'} {pointsText(start, end)}
+          {capitalised(unitOf(job))}
+          {end - start === 1 ? '' : 's'} {pointsText(start, end)}
         </button>
         <span class="quiet">
           {plural(attempts, 'attempt')}

@@ -9,15 +9,18 @@ import { Table } from '../parts/table.tsx';
 import { WorkerName } from '../parts/worker-name.tsx';
 import type { View } from '../strip/geometry.ts';
 import { count, percent, plural } from '../text/numbers.ts';
+import { capitalised } from '../text/sentences.ts';
 
 const SHOWN = 12;
 
 export interface TasksProps {
+  /** What the job calls its points: `row` or `point`. */
+  readonly unit: string;
   readonly map: JobMapJson;
   readonly onShow: (part: View) => void;
 }
 
-export function Tasks({ map: { tasks, taskCount }, onShow }: TasksProps): JSX.Element | null {
+export function Tasks({ unit, map: { tasks, taskCount }, onShow }: TasksProps): JSX.Element | null {
   if (taskCount === 0) return null;
   const shown = tasks.slice(0, SHOWN);
   return (
@@ -25,7 +28,7 @@ export function Tasks({ map: { tasks, taskCount }, onShow }: TasksProps): JSX.El
       <h2>
         In work <span class="quiet">{plural(taskCount, 'task')}</span>
       </h2>
-      <Table columns={['Points', 'Worker', 'Done', { number: 'Failed attempts' }]}>
+      <Table columns={[`${capitalised(unit)}s`, 'Worker', 'Done', { number: 'Failed attempts' }]}>
         {shown.map(({ start, end, cursor, epoch, worker, attempts }) => (
           <tr key={epoch}>
             <td>

@@ -30,7 +30,7 @@ import { fitted, isWhole, type View } from '../strip/geometry.ts';
 import { Legend, StripTable } from '../strip/legend.tsx';
 import { Strip } from '../strip/strip.tsx';
 import { count, percent, plural, rate } from '../text/numbers.ts';
-import { jobName, remaining, speed } from '../text/sentences.ts';
+import { capitalised, jobName, remaining, speed } from '../text/sentences.ts';
 import { duration } from '../text/times.ts';
 import { confirmDeletion } from './bulk-actions.tsx';
 import { DryRunReport } from './dry-run.tsx';
@@ -147,13 +147,14 @@ function Known({ job, query, everyMs }: KnownProps): JSX.Element {
       ))}
       <Spending job={job} />
       {isOutdated(job) ? (
-        <p class="quiet">What follows is from before the end, and may lack the last points.</p>
+        <p class="quiet">What follows is from before the end, and may lack the last {unitOf(job)}s.</p>
       ) : (
         <Figures job={job} />
       )}
       {job.start === job.end ? null : (
         <section aria-label="Range">
           <Strip
+            unit={unitOf(job)}
             map={map}
             whole={whole}
             view={view}
@@ -162,8 +163,8 @@ function Known({ job, query, everyMs }: KnownProps): JSX.Element {
           />
           {map === null ? null : (
             <>
-              <Legend map={map} />
-              <StripTable map={map} />
+              <Legend job={job} map={map} />
+              <StripTable unit={unitOf(job)} map={map} />
               {map.speeds === undefined ? null : <SpeedChart speeds={map.speeds} />}
             </>
           )}
@@ -173,7 +174,7 @@ function Known({ job, query, everyMs }: KnownProps): JSX.Element {
         <div>
           {map === null ? null : <Failures job={job} map={map} onShow={show} />}
           {job.state === 'done' ? <Proof job={job} /> : null}
-          {map === null || isOutdated(job) ? null : <Tasks map={map} onShow={show} />}
+          {map === null || isOutdated(job) ? null : <Tasks unit={unitOf(job)} map={map} onShow={show} />}
           <Partitions job={job} />
           <LastOutput job={job} />
           <Result job={job} />
@@ -272,10 +273,6 @@ function Spending({ job }: { readonly job: JobJson }): JSX.Element {
       {job.limitWarning === undefined ? null : <p class="reason">{capitalised(job.limitWarning)}</p>}
     </>
   );
-}
-
-function capitalised(text: string): string {
-  return `${text.slice(0, 1).toUpperCase()}${text.slice(1)}`;
 }
 
 /** What a reader looks at for hours. */
