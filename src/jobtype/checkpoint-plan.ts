@@ -7,6 +7,7 @@
  *
  * Invariants: the segments of a run cover the remaining stages without gaps; a checkpoint of other code is never used.
  */
+
 import { createHash } from 'node:crypto';
 import type { Schema } from 'apache-arrow';
 import { assert } from '../base/assert.ts';
@@ -34,16 +35,6 @@ export interface FoundCheckpoint {
   readonly fingerprint: string;
 }
 
-/** Where an attempt continues, given the checkpoints of earlier attempts. */
-export interface ResumePoint<C extends FoundCheckpoint> {
-  /** First stage to run. Equal to the number of stages when only emitting is left. */
-  readonly from: number;
-  /** Source of the rows; null when the range starts over. */
-  readonly checkpoint: C | null;
-  /** Checkpoints of other code, which are ignored. */
-  readonly foreign: readonly C[];
-}
-
 /**
  * SHA-256 over the names, versions and schemas of all stages and the content hash of the job type, cut to 32
  * hexadecimal digits. Without it, changed code would continue from rows that the old code computed, and return a result
@@ -66,19 +57,9 @@ export function schemaText({ fields }: Schema): string {
   return fields.map(({ name, type, nullable }) => `${name}: ${type}${nullable ? '' : ' not null'}`).join(', ');
 }
 
-/** Resumes after the latest checkpoint of the same code. */
-export function resumePoint<C extends FoundCheckpoint>(
-  stageCount: number,
-  fingerprint: string,
-  found: readonly C[],
-): ResumePoint<C> {
-  const isOwn = (each: C) => each.fingerprint === fingerprint && each.stage >= 0 && each.stage < stageCount;
-  const foreign = found.filter((each) => !isOwn(each));
-  let checkpoint: C | null = null;
-  for (const each of found) {
-    if (isOwn(each) && (checkpoint === null || each.stage > checkpoint.stage)) checkpoint = each;
-  }
-  return { from: checkpoint === null ? 0 : checkpoint.stage + 1, checkpoint, foreign };
+/** Whether a pipeline with these stages and this fingerprint may continue from the checkpoint. */
+export function isOwnCheckpoint(found: FoundCheckpoint, stageCount: number, fingerprint: string): boolean {
+  return found.fingerprint === fingerprint && found.stage >= 0 && found.stage < stageCount;
 }
 
 /** The segments of a run that starts at stage `from`; empty when no stage is left. */

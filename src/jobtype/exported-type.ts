@@ -61,8 +61,8 @@ interface ExportedClasses {
 }
 
 export type ExportedType =
-  | (ExportedClasses & { readonly kind: Extract<JobTypeKind, 'client' | 'pipeline'>; readonly type: ClientClass })
-  | (ExportedClasses & { readonly kind: Extract<JobTypeKind, 'program'> });
+  | (ExportedClasses & { readonly kind: 'client' | 'pipeline'; readonly type: ClientClass })
+  | (ExportedClasses & { readonly kind: 'program' });
 
 /** What a node knows of a job type without running its code, apart from name and hash. */
 export interface Description {
@@ -116,7 +116,7 @@ export function exportedType(module: Readonly<Record<string, unknown>>): Exporte
     throw new Error('it exports one class with the methods of a Client and of a Master: make them two classes');
   if (partition !== null && isProgram(type))
     throw new Error('it exports a Partition and a program, which emits no rows');
-  if (partition !== null && master !== null && hasMethod(master, 'collect')) {
+  if (partition !== null && hasMethod(master, 'collect')) {
     throw new Error('it exports a Partition and a Master with collect(): emitted rows can go to one of them');
   }
   if (partition !== null && type === undefined) {
@@ -146,8 +146,8 @@ function isMaster(value: unknown): value is MasterClass {
   return [...methods, 'inspectSink'].some((method) => hasMethod(value, method));
 }
 
-function hasMethod({ prototype }: { readonly prototype: unknown }, method: string): boolean {
-  return typeof (prototype as Readonly<Record<string, unknown>> | undefined)?.[method] === 'function';
+function hasMethod(type: { readonly prototype: unknown } | null, method: string): boolean {
+  return typeof (type?.prototype as Readonly<Record<string, unknown>> | undefined)?.[method] === 'function';
 }
 
 function isProgram(value: unknown): value is { readonly kind: 'program' } & Declared {
@@ -184,13 +184,13 @@ export function describeExports(module: Readonly<Record<string, unknown>>): Desc
     dryRun: flagOf('dryRun', declared.dryRun),
     approval: flagOf('approval', declared.approval),
     // A Master that only reads sinks is told nothing, so jobs without a fence never start it.
-    overseen: master !== null && MASTER_METHODS.some((method) => hasMethod(master, method)),
-    inspectsSink: master !== null && hasMethod(master, 'inspectSink'),
-    plans: master !== null && hasMethod(master, 'plan'),
-    preflights: master !== null && hasMethod(master, 'preflight'),
+    overseen: MASTER_METHODS.some((method) => hasMethod(master, method)),
+    inspectsSink: hasMethod(master, 'inspectSink'),
+    plans: hasMethod(master, 'plan'),
+    preflights: hasMethod(master, 'preflight'),
     settable: settableOf(declared.settable),
     collects: master === null ? null : collectModeOf(master),
-    ...(master !== null && hasMethod(master, 'collect') && !hasMethod(master, 'state') && { isStateless: true }),
+    ...(hasMethod(master, 'collect') && !hasMethod(master, 'state') && { isStateless: true }),
   };
 }
 

@@ -29,9 +29,9 @@ import type { Delivery } from '../state/model/job-types.ts';
 import {
   type CheckpointPolicy,
   type FoundCheckpoint,
+  isOwnCheckpoint,
   pipelineFingerprint,
   planSegments,
-  resumePoint,
   type StageDeclaration,
   type StageRun,
   schemaText,
@@ -214,7 +214,8 @@ class Run<M> {
     // of it.
     const pieces = task.chunks(task.end - task.start);
     await pieces.next();
-    const { from, checkpoint } = await this.#resume();
+    const checkpoint = await this.#resume();
+    const from = checkpoint === null ? 0 : checkpoint.stage + 1;
     let batches = checkpoint?.batches ?? options.source?.(task) ?? task.input();
     for (const segment of planSegments(stages.length, task.checkpointPolicy ?? policy, from)) {
       batches = this.#through(segment, batches);
@@ -229,20 +230,18 @@ class Run<M> {
     await pieces.next();
   }
 
-  async #resume(): Promise<{ readonly from: number; readonly checkpoint: Checkpoint | null }> {
+  async #resume(): Promise<Checkpoint | null> {
     const { name, stages } = this.#definition;
     const found = await this.#task.checkpoint.load();
-    const resume = resumePoint(stages.length, this.#fingerprint, found === null ? [] : [found]);
-    for (const { stage } of resume.foreign) {
-      this.#task.log(
-        `pipeline ${name}: the checkpoint after stage ${stage + 1} was written by other code; starting over`,
-      );
+    if (found === null) return null;
+    const checkpoint = `the checkpoint after stage ${found.stage + 1}`;
+    if (!isOwnCheckpoint(found, stages.length, this.#fingerprint)) {
+      this.#task.log(`pipeline ${name}: ${checkpoint} was written by other code; starting over`);
+      return null;
     }
-    if (resume.from > 0) {
-      const last = must(stages[resume.from - 1], 'a checkpoint belongs to one of the stages').name;
-      this.#task.log(`pipeline ${name}: resuming from the checkpoint after stage ${resume.from}, "${last}"`);
-    }
-    return resume;
+    const last = must(stages[found.stage], 'a checkpoint belongs to one of the stages').name;
+    this.#task.log(`pipeline ${name}: resuming from ${checkpoint}, "${last}"`);
+    return found;
   }
 
   #through({ from, to }: StageRun, source: AsyncIterable<RecordBatch>): AsyncIterable<RecordBatch> {

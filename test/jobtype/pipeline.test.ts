@@ -1,14 +1,15 @@
 /**
  * Pipelines in memory: which stages run again after a crash at any place.
  */
+
 import { Field, Int32, Int64, type RecordBatch, Schema, tableFromArrays } from 'apache-arrow';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   type CheckpointPolicy,
+  isOwnCheckpoint,
   pipelineFingerprint,
   planSegments,
-  resumePoint,
 } from '../../src/jobtype/checkpoint-plan.ts';
 import { exportedType } from '../../src/jobtype/exported-type.ts';
 import { type BatchTask, type PipelineClass, pipeline } from '../../src/jobtype/pipeline.ts';
@@ -246,7 +247,7 @@ describe('the segments', () => {
     );
   });
 
-  test('start after the last of several checkpoints of the same code', () => {
+  test('start only after a checkpoint of the same code', () => {
     const found = [
       { stage: 1, fingerprint: 'mine' },
       { stage: 2, fingerprint: 'mine' },
@@ -254,12 +255,8 @@ describe('the segments', () => {
       { stage: 0, fingerprint: 'mine' },
       { stage: 9, fingerprint: 'mine' },
     ];
-    const resume = resumePoint(4, 'mine', found);
-    expect(resume.from).toBe(3);
-    expect(resume.checkpoint).toBe(found[1]);
-    expect(resume.foreign).toEqual([found[2], found[4]]);
-    expect(resumePoint(4, 'new', found).from).toBe(0);
-    expect(resumePoint(4, 'mine', []).from).toBe(0);
+    expect(found.filter((one) => !isOwnCheckpoint(one, 4, 'mine'))).toEqual([found[2], found[4]]);
+    expect(found.filter((one) => isOwnCheckpoint(one, 4, 'new'))).toEqual([]);
   });
 });
 
