@@ -2,18 +2,19 @@
  * Uploads a body, again for each retry if its source allows it. A chunk is read from the source only when the socket can
  * take it, so at most one is in memory. The wait for the node starts again whenever it reports progress.
  */
+
 import type { RequestOptions } from 'node:http';
 import { Readable } from 'node:stream';
-import { text as readText } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { PolarisError } from '../../base/errors.ts';
 import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
 import { whenConnected } from '../../base/tls/connected.ts';
 import { KIB } from '../../base/units.ts';
 import { COPY_BYTES_PER_MS, PROGRESS_HEADERS, READ_ROWS_HEADER } from '../../protocol/api/upload-progress.ts';
-import { type AnswerHead, noAnswer, parseAnswer, problemError, type Tried } from './answers.ts';
+import { noAnswer, type Tried } from './answers.ts';
 import type { Endpoint } from './endpoint.ts';
-import { ask, openRequest } from './exchange.ts';
+import type { Answer } from './exchange.ts';
+import { answerOf, ask, jsonIn, openRequest } from './exchange.ts';
 import { StallTimer } from './stall-timer.ts';
 
 /** 128 KiB/s: a node that still answers other requests is waited for at this rate, below which it gives up on a bucket itself. */
@@ -65,12 +66,12 @@ export class Upload {
         headers: { ...headers, ...PROGRESS_HEADERS },
         signal: stall.signal,
       };
-      const { text, ...head } = await request(node, path, options, this.#chunks(node, stall, tryMs, failed), (rows) => {
+      const answer = await request(node, path, options, this.#chunks(node, stall, tryMs, failed), (rows) => {
         stall.restart();
         onRead?.(rows);
       });
-      if (head.status < 300) return { ok: true, value: parseAnswer(text, url) as T };
-      return this.#failed(problemError(text, head, url));
+      const tried = jsonIn<T>(answer, node);
+      return tried.ok ? tried : this.#failed(tried.error);
     } catch (thrown) {
       if (failed.failure !== null) throw failed.failure.thrown;
       if (signal?.aborted === true) throw signal.reason;
@@ -150,7 +151,7 @@ function request(
   options: RequestOptions,
   body: AsyncIterable<Uint8Array>,
   onProgress: (rows: number) => void,
-): Promise<AnswerHead & { readonly text: string }> {
+): Promise<Answer> {
   return new Promise((resolve, reject) => {
     const outgoing = openRequest(node, path, options);
     outgoing.setSocketKeepAlive(true, KEEP_ALIVE_MS);
@@ -165,8 +166,7 @@ function request(
     });
     outgoing.once('response', (response) => {
       isAnswered = true;
-      const { statusCode: status = 500, headers } = response;
-      const read = readText(response).then((text) => resolve({ status, headers, text }), reject);
+      const read = answerOf(response).then(resolve, reject);
       if (!outgoing.writableFinished) void read.then(() => outgoing.destroy());
     });
     const begin = (): void => void pipeline(Readable.from(body, { objectMode: false }), outgoing).catch(fail);
