@@ -9,10 +9,10 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import { unitOf } from '../../protocol/api/point-names.ts';
 import { Scrolls } from '../parts/scrolls.tsx';
 import { Table } from '../parts/table.tsx';
-import { WorkerName } from '../parts/worker-name.tsx';
 import { count, percent, rate } from '../text/numbers.ts';
 import { capitalised } from '../text/sentences.ts';
 import { partsOf } from './parts-of-map.ts';
+import { WorkerName } from './worker-name.tsx';
 
 const WORKERS_SHOWN = 8;
 const TABLE_ROWS = 20;

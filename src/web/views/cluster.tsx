@@ -11,7 +11,7 @@ import { Act, Copied } from '../parts/act.tsx';
 import { Ago } from '../parts/ago.tsx';
 import { ask } from '../parts/confirm.tsx';
 import { Loaded } from '../parts/notes.tsx';
-import { WorkerName } from '../parts/worker-name.tsx';
+import { WorkerName } from '../strip/worker-name.tsx';
 import { count, plural } from '../text/numbers.ts';
 import { nodesSentence } from '../text/sentences.ts';
 

@@ -7,7 +7,7 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { PartitionJson, PartitionsJson } from '../../protocol/api/partitions.ts';
 import { useFeed } from '../data/feeds.ts';
 import { Table } from '../parts/table.tsx';
-import { WorkerName } from '../parts/worker-name.tsx';
+import { WorkerName } from '../strip/worker-name.tsx';
 import { count, plural } from '../text/numbers.ts';
 
 const EVERY_MS = 2_000;

@@ -6,8 +6,8 @@ import type { JSX } from 'preact';
 import { pointsText } from '../../base/range-text.ts';
 import type { JobMapJson } from '../../protocol/api/job-map.ts';
 import { Table } from '../parts/table.tsx';
-import { WorkerName } from '../parts/worker-name.tsx';
 import type { View } from '../strip/geometry.ts';
+import { WorkerName } from '../strip/worker-name.tsx';
 import { count, percent, plural } from '../text/numbers.ts';
 import { capitalised } from '../text/sentences.ts';
 

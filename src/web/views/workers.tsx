@@ -12,7 +12,7 @@ import { useFeed } from '../data/feeds.ts';
 import { Act, Copied } from '../parts/act.tsx';
 import { Empty, Loaded } from '../parts/notes.tsx';
 import { Table } from '../parts/table.tsx';
-import { WorkerName } from '../parts/worker-name.tsx';
+import { WorkerName } from '../strip/worker-name.tsx';
 import { count, plural, rate } from '../text/numbers.ts';
 
 const EVERY_MS = 2_000;

@@ -3,7 +3,7 @@
  */
 
 import type { JSX } from 'preact';
-import { workerColour } from '../strip/colours.ts';
+import { workerColour } from './colours.ts';
 
 export function WorkerName({ id, isBold }: { readonly id: string; readonly isBold?: boolean }): JSX.Element {
   return (
