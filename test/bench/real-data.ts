@@ -21,7 +21,9 @@ const VALUES = {
 } as const;
 
 export function valuesBesideJoblib(way: 'map' | 'resumable', name: keyof typeof VALUES): Benchmark {
-  const [work, goal] = VALUES[name];
+  const [work, usualGoal] = VALUES[name];
+  // Unlike `resumable`, `map` also stores its rows.
+  const goal = way === 'map' && name === 'text' ? 0.5 : usualGoal;
   return beside(`${work}: \`polarisd.${way}\` compared with \`joblib.Parallel\``, goal, async (dir, python) => {
     return async (side, cwd) => {
       const printed = await runIn(cwd, 'env', [

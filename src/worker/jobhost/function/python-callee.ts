@@ -214,6 +214,8 @@ class Interpreter {
         ? columnsJson(series.batches, buffers, metadata.map === true)
         : givenJson(series.given);
     const isEager = delivery === 'at-most-once';
+    // A slot is free only once its last answers were read. A backfill keeps its answers, so they must not be in lent memory.
+    const hasSpool = slot === 0 && series.given === undefined;
     const keptKeys = task.keptKeys && keysWithin(task.keptKeys, pointsIn(series, series));
     const order = JSON.stringify({
       type: 'series',
@@ -224,6 +226,7 @@ class Interpreter {
       width,
       budgetMs,
       isEager,
+      spool: hasSpool ? this.#process.file.spool : undefined,
       needsOrder: metadata.chunk !== undefined && keyColumn(metadata.match) === null,
       dtypes: metadata.chunk === undefined ? undefined : (metadata.dtypes ?? dtypesOf(series.batches)),
       job,
@@ -233,8 +236,8 @@ class Interpreter {
       keys: this.takesContext ? series.given?.keys : undefined,
     });
     this.#task = task;
-    this.#process.resetCounter(slot);
-    this.#process.send(`${order.slice(0, -1)},${columns}}`, buffers.parts);
+    this.#process.file.resetCounter(slot);
+    this.#process.send(`${order.slice(0, -1)},${columns}}`, buffers.parts, hasSpool);
     const stop = (): void => this.#process.send(JSON.stringify({ type: 'stop', id }));
     signal.addEventListener('abort', stop);
     return new Promise((done) => {
@@ -301,6 +304,8 @@ class Interpreter {
       case 'refused':
         return this.#open.get(message.id)?.turns.get(message.question)?.refused(message.seconds);
       case 'answers':
+        // The next answers are probably of a similar size.
+        this.#process.file.makeRoom(buffers.length);
         return this.#answer(message, hasTags(header) ? buffers : null);
       default:
         return unreachable(message);
@@ -352,9 +357,9 @@ class Interpreter {
 
   #ended(cause: string, isCutOff: boolean): void {
     this.hasEnded = true;
-    const all = Array.from(this.#open.values(), (open) => ({ open, begun: this.#process.begun(open.slot) }));
+    const all = Array.from(this.#open.values(), (open) => ({ open, begun: this.#process.file.begun(open.slot) }));
     const inProgress = all.filter(({ open, begun }) => begun > open.answered).length;
-    this.#process.closeCounters();
+    this.#process.file.close();
     const wasEnded = this.#isAbandoned || isCutOff;
     for (const { open, begun } of all) {
       const { series } = open;

@@ -1,21 +1,26 @@
 /**
  * The frames between a job host and its Python process, whose side is polarisd/callee/_pipe.py.
  *
- *   bytes of the header | bytes of the buffers | CRC-32 of both | CRC-32 of these three numbers | header | buffers
+ *   bytes of the header | bytes of the buffers | CRC-32 of both | position | CRC-32 of these four numbers | header | buffers
  *
  * Each number has four bytes, little-endian. The header is a message as tagged JSON, in which a long value is a reference into the
  * buffers (polarisd/_buffers.py). A function can write to the descriptor, so the prefix is checked before its lengths are used.
+ *
+ * A position other than 0 says that the buffers do not follow, but are at that place in the shared file (python-file.ts). The
+ * reader checks its own copy of them, so a change of the file is either noticed or comes too late to matter.
  *
  * Invariant: a damaged frame is never passed on, and neither is any frame behind it.
  */
 import { crc32 } from 'node:zlib';
 import { BATCH_BYTES_MAX } from '../../../base/limits.ts';
 import { MIB } from '../../../base/units.ts';
+import { BorrowedBuffer } from '../../../data/arrow/buffer-pool.ts';
+import type { PythonFile } from './python-file.ts';
 
 /** The header with the answers of one series. It becomes one string, and V8 allows twice as much. */
 const PYTHON_ANSWER_BYTES_MAX = 256 * MIB;
-const FIELDS_BYTES = 12;
-const PREFIX_BYTES = 16;
+const FIELDS_BYTES = 16;
+const PREFIX_BYTES = 20;
 
 /** The raw bytes of one message. They are not joined, which would copy them. */
 export class Buffers {
@@ -34,7 +39,7 @@ export class Buffers {
   }
 }
 
-export function frameOf(header: string, buffers: readonly Uint8Array[] = []): Uint8Array[] {
+export function frameOf(header: string, buffers: readonly Uint8Array[] = [], position = 0): Uint8Array[] {
   const text = Buffer.from(header);
   const prefix = Buffer.alloc(PREFIX_BYTES);
   let [bytes, checksum] = [0, crc32(text)];
@@ -42,8 +47,9 @@ export function frameOf(header: string, buffers: readonly Uint8Array[] = []): Ui
   prefix.writeUInt32LE(text.length, 0);
   prefix.writeUInt32LE(bytes, 4);
   prefix.writeUInt32LE(checksum, 8);
+  prefix.writeUInt32LE(position, 12);
   prefix.writeUInt32LE(crc32(prefix.subarray(0, FIELDS_BYTES)), FIELDS_BYTES);
-  return [prefix, text, ...buffers];
+  return position === 0 ? [prefix, text, ...buffers] : [prefix, text];
 }
 
 /** The message of this error is the cause with which the process is killed. */
@@ -53,12 +59,15 @@ export const NO_ANSWER = 'it wrote something to file descriptor 3 that is not an
 
 export class FrameReader {
   readonly #receive: (header: string, buffers: Buffer) => void;
+  readonly #file: PythonFile | undefined;
   readonly #prefix = Buffer.alloc(PREFIX_BYTES);
   /** The prefix, or the content that follows it. */
   #target = this.#prefix;
   #filled = 0;
 
-  constructor(receive: (header: string, buffers: Buffer) => void) {
+  /** @param receive must copy what it keeps of buffers that came through the file */
+  constructor(receive: (header: string, buffers: Buffer) => void, file?: PythonFile) {
+    this.#file = file;
     this.#receive = receive;
   }
 
@@ -75,6 +84,10 @@ export class FrameReader {
     }
   }
 
+  get #position(): number {
+    return this.#prefix.readUInt32LE(12);
+  }
+
   #begin(): void {
     const prefix = this.#prefix;
     const [header, buffers] = [prefix.readUInt32LE(0), prefix.readUInt32LE(4)];
@@ -86,13 +99,23 @@ export class FrameReader {
       const cure = 'use a smaller chunk, or write the answer to a file and return the path';
       throw new BadFrame(`an answer has more than ${PYTHON_ANSWER_BYTES_MAX / MIB} MiB; ${cure}`);
     }
-    this.#target = Buffer.allocUnsafe(header + buffers);
+    this.#target = Buffer.allocUnsafe(this.#position === 0 ? header + buffers : header);
   }
 
   #end(): void {
     const [content, header] = [this.#target, this.#prefix.readUInt32LE(0)];
     this.#target = this.#prefix;
+    if (this.#position > 0) return this.#endSpooled(content);
     if (crc32(content) !== this.#prefix.readUInt32LE(8)) throw new BadFrame(`${NO_ANSWER} (damaged content)`);
     this.#receive(content.toString('utf8', 0, header), content.subarray(header));
+  }
+
+  #endSpooled(header: Buffer): void {
+    using memory = new BorrowedBuffer(this.#prefix.readUInt32LE(4));
+    const { bytes } = memory;
+    if (!this.#file?.read(bytes, this.#position) || crc32(bytes, crc32(header)) !== this.#prefix.readUInt32LE(8)) {
+      throw new BadFrame('its answers were damaged in the file of descriptor 4');
+    }
+    this.#receive(header.toString(), Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
   }
 }

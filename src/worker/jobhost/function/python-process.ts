@@ -1,8 +1,7 @@
 /**
  * PythonProcess: an interpreter that has imported the function of a job, and the thread's side of polarisd/callee/.
  *
- * Messages are frames on descriptor 3, so stdout and stderr belong to the function. Descriptor 4 is a file that the process
- * maps into its memory. There it counts the calls that it begins, which costs no system call and can be read after a crash.
+ * Messages are frames on descriptor 3, so stdout and stderr belong to the function. Descriptor 4 is a PythonFile.
  *
  * It stays in the process group of its host, and its mark begins with that of its thread, so it ends with either of them at the latest.
  *
@@ -12,13 +11,11 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { closeSync, openSync, readSync, unlinkSync, writeFileSync, writeSync } from 'node:fs';
 import { constants } from 'node:os';
-import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { isDeepStrictEqual } from 'node:util';
 import { errorText } from '../../../base/errors.ts';
-import { PARALLEL_MAX, PIPES_CLOSE_MS } from '../../../base/limits.ts';
+import { PIPES_CLOSE_MS } from '../../../base/limits.ts';
 import { LineSplitter } from '../protocol/log-lines.ts';
 import { watchMemory } from '../protocol/memory-watch.ts';
 import { nodeStop } from '../protocol/node-stop.ts';
@@ -33,9 +30,9 @@ import {
   terminateTree,
   treeEnded,
 } from '../protocol/started-processes.ts';
+import { PythonFile } from './python-file.ts';
 import { BadFrame, FrameReader, frameOf, NO_ANSWER } from './python-pipe.ts';
 
-const COUNTER_BYTES = Uint32Array.BYTES_PER_ELEMENT;
 /** Last lines of stderr that explain why a command has ended before the import. */
 const TAIL_LINES = 4;
 /** A command that waits for Python, such as `uv run`, exits with this plus the number of the signal that ended it. */
@@ -48,7 +45,7 @@ export interface PythonOptions {
   readonly variables?: Readonly<NodeJS.ProcessEnv> | undefined;
   /** Resident memory of the process and all that it has started. Pages that they share count once. */
   readonly memoryMb: number;
-  /** May throw, which ends the process. */
+  /** The buffers are valid only during this call. It may throw, which ends the process. */
   readonly frame: (header: string, buffers: Buffer) => void;
   readonly output: (source: 'stdout' | 'stderr', bytes: Buffer) => void;
 }
@@ -56,7 +53,7 @@ export interface PythonOptions {
 interface Started extends Pick<Command, 'command'> {
   readonly environment: NodeJS.ProcessEnv;
   readonly child: ChildProcess;
-  readonly counters: number;
+  readonly file: PythonFile;
   readonly mark: string;
 }
 
@@ -83,22 +80,22 @@ export function takeAhead(wanted?: Command): Started | undefined {
   const isSame = isDeepStrictEqual(taken.command.slice(0, -2), wanted?.command.slice(0, -2));
   if (isSame && runningPid(taken.child) !== null) return taken;
   taken.child.kill('SIGKILL');
-  closeSync(taken.counters);
+  taken.file.close();
   return undefined;
 }
 
 function start({ command, directory, variables }: Command): Started {
   const [program = '', ...args] = command;
   const environment = { ...process.env, ...variables };
-  const counters = openCounters(directory);
+  const file = new PythonFile(directory);
   const mark = `${process.env[MARK_VARIABLE] ?? ''}python-${randomUUID()}/`;
   const child = spawn(program, args, {
     cwd: directory,
     env: { ...environment, [MARK_VARIABLE]: mark },
-    stdio: ['ignore', 'pipe', 'pipe', 'pipe', counters],
+    stdio: ['ignore', 'pipe', 'pipe', 'pipe', file.descriptor],
   });
   lowerProgram(child);
-  return { child, counters, mark, command, environment };
+  return { child, file, mark, command, environment };
 }
 
 function runningPid({ pid, exitCode, signalCode }: ChildProcess): number | null {
@@ -110,10 +107,11 @@ export class PythonProcess {
   readonly ended: Promise<string>;
   /** The thread has set these variables after the start of the process, which gets them with its setup. */
   readonly laterVariables: NodeJS.ProcessEnv;
+  /** The owner of the process closes this file after `ended`. */
+  readonly file: PythonFile;
   readonly #options: PythonOptions;
   readonly #child: ChildProcess;
   readonly #channel: Duplex | undefined;
-  readonly #counters: number;
   readonly #mark: string;
   readonly #tail: string[] = [];
   /** Null after a frame that was refused, since what follows could be taken for the answers of other calls. */
@@ -127,15 +125,15 @@ export class PythonProcess {
 
   /** @throws errors of the disk */
   constructor(options: PythonOptions) {
-    const { child, counters, mark, environment } = takeAhead(options) ?? start(options);
+    const { child, file, mark, environment } = takeAhead(options) ?? start(options);
     this.laterVariables = Object.fromEntries(
       Object.entries({ ...process.env, ...options.variables }).filter(([name, one]) => one !== environment[name]),
     );
     this.#options = options;
     this.#child = child;
-    this.#counters = counters;
+    this.file = file;
     this.#mark = mark;
-    this.#frames = new FrameReader(options.frame);
+    this.#frames = new FrameReader(options.frame, file);
     // Without file descriptors, a child has no `stdio`.
     this.#channel = this.#child.stdio?.[3] as Duplex | undefined;
     this.#channel?.on('data', (bytes: Buffer) => this.#receive(bytes)).on('error', () => {});
@@ -148,27 +146,11 @@ export class PythonProcess {
   }
 
   /** The buffers must not change afterwards. */
-  send(json: string, buffers?: readonly Uint8Array[]): void {
+  send(json: string, buffers: readonly Uint8Array[] = [], hasSpool = false): void {
+    const position = hasSpool ? this.file.write(buffers) : undefined;
     this.#channel?.cork();
-    for (const part of frameOf(json, buffers)) this.#channel?.write(part);
+    for (const part of frameOf(json, buffers, position)) this.#channel?.write(part);
     this.#channel?.uncork();
-  }
-
-  /** Before a series gets this slot. */
-  resetCounter(slot: number): void {
-    writeSync(this.#counters, new Uint32Array(1), 0, COUNTER_BYTES, slot * COUNTER_BYTES);
-  }
-
-  /** Calls of the series in this slot that were begun. */
-  begun(slot: number): number {
-    const count = new Uint32Array(1);
-    readSync(this.#counters, count, 0, COUNTER_BYTES, slot * COUNTER_BYTES);
-    return count[0]!;
-  }
-
-  /** After `ended`. */
-  closeCounters(): void {
-    closeSync(this.#counters);
   }
 
   /** Lets Python exit by itself within the grace. @param isBusy whether calls are in progress, which SIGTERM interrupts */
@@ -249,20 +231,6 @@ export class PythonProcess {
     }
     if (usedMb > memoryMb) this.kill(`it used more than ${memoryMb} MB; the option memoryMb allows more`);
     return memoryMb - usedMb;
-  }
-}
-
-/** Written in full, since a mapped page that finds no room on the disk would end the process. */
-function openCounters(directory: string): number {
-  const path = join(directory, `.calls-${randomUUID()}`);
-  const file = openSync(path, 'wx+', 0o600);
-  try {
-    unlinkSync(path);
-    writeFileSync(file, new Uint32Array(PARALLEL_MAX));
-    return file;
-  } catch (thrown) {
-    closeSync(file);
-    throw thrown;
   }
 }
 

@@ -5,21 +5,22 @@ from __future__ import annotations
 import os
 import struct
 import zlib
-from typing import IO, Sequence
+from typing import IO, Callable, Sequence
 
 from .._buffers import Bytes
 
-_FIELDS, _PREFIX = struct.Struct("<3I"), struct.Struct("<4I")
+_FIELDS, _PREFIX = struct.Struct("<4I"), struct.Struct("<5I")
 _PARTS_PER_WRITE = 1024
 """This is IOV_MAX of Linux and macOS."""
 
 
-def frame_of(header: str, buffers: Sequence[Bytes] = ()) -> list[Bytes]:
+def frame_of(header: str, buffers: Sequence[Bytes] = (), position: int = 0) -> list[Bytes]:
+    """@param position where the spool has the buffers, if it does"""
     parts, checksum = [header.encode(), *buffers], 0
     for part in parts:
         checksum = zlib.crc32(part, checksum)
-    fields = len(parts[0]), sum(map(len, buffers)), checksum
-    return [_PREFIX.pack(*fields, zlib.crc32(_FIELDS.pack(*fields))), *parts]
+    fields = len(parts[0]), sum(map(len, buffers)), checksum, position
+    return [_PREFIX.pack(*fields, zlib.crc32(_FIELDS.pack(*fields))), *(parts[:1] if position else parts)]
 
 
 def write_all(descriptor: int, parts: Sequence[Bytes]) -> None:
@@ -33,17 +34,18 @@ def write_all(descriptor: int, parts: Sequence[Bytes]) -> None:
             rest = rest[done:] and [memoryview(rest[done])[written:], *rest[done + 1 :]]
 
 
-def read_frame(stream: IO[bytes]) -> tuple[str, bytes] | None:
+def read_frame(stream: IO[bytes], read_spool: Callable[[int, int], Bytes] | None = None) -> tuple[str, Bytes] | None:
     """Returns the header and the buffers, or None if the stream ends first. @raises ValueError for a damaged frame"""
     prefix = stream.read(_PREFIX.size)
     if len(prefix) < _PREFIX.size:
         return None
-    header_size, buffers_size, checksum, own_checksum = _PREFIX.unpack(prefix)
+    header_size, buffers_size, checksum, position, own_checksum = _PREFIX.unpack(prefix)
     if zlib.crc32(prefix[: _FIELDS.size]) != own_checksum:
         raise ValueError("a frame from the job host has a damaged prefix")
-    header, buffers = stream.read(header_size), stream.read(buffers_size)
-    if len(header) < header_size or len(buffers) < buffers_size:
+    header = stream.read(header_size)
+    buffers = read_spool(position, buffers_size) if position and read_spool else stream.read(buffers_size)
+    if len(header) < header_size or (len(buffers) < buffers_size and not position):
         return None
-    if zlib.crc32(buffers, zlib.crc32(header)) != checksum:
+    if len(buffers) < buffers_size or zlib.crc32(buffers, zlib.crc32(header)) != checksum:
         raise ValueError("a frame from the job host has damaged content")
     return header.decode(), buffers

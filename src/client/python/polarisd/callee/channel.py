@@ -9,11 +9,12 @@ import queue
 import sys
 import threading
 from contextlib import suppress
-from typing import Any, Callable, Iterator, Sequence
+from typing import Any, Callable, Iterator, Mapping, Sequence
 
 from .._buffers import Bytes
 from ..tagged import from_json, to_json
 from ._pipe import frame_of, read_frame, write_all
+from ._spool import Spool
 
 DESCRIPTOR, COUNTERS = 3, 4
 
@@ -27,13 +28,14 @@ class Channel:
             os.set_blocking(DESCRIPTOR, True)
             self.counters = memoryview(mmap.mmap(COUNTERS, 0)).cast("I")
             """By the slot of a series, the calls that it has begun. The host reads them when this process has ended."""
-            os.close(COUNTERS)
+            os.set_inheritable(COUNTERS, False)
         except (OSError, ValueError):
             sys.exit(f"the command does not pass the file descriptors {DESCRIPTOR} and {COUNTERS} on to Python: name the interpreter itself")
         self.is_forked = False
         self.is_signalled = False
         """Set by the handler of SIGTERM, which must not take the lock. The host learns of it before any further message."""
         self._stream = open(DESCRIPTOR, "rb", closefd=False)
+        self._spool = Spool(COUNTERS)
         self._lock = threading.Lock()
         self._numbers = itertools.count()
         self._replies: dict[int, Callable[[dict[str, Any]], object]] = {}
@@ -42,7 +44,7 @@ class Channel:
     def messages(self) -> Iterator[dict[str, Any]]:
         """All but replies, until the host has ended."""
         with suppress(ConnectionError):
-            while (frame := read_frame(self._stream)) is not None:
+            while (frame := read_frame(self._stream, self._spool.read)) is not None:
                 message = from_json(*frame)
                 # The values are copies, unless they keep the buffers themselves.
                 del frame
@@ -51,8 +53,9 @@ class Channel:
                 else:
                     yield message
 
-    def send(self, message: dict[str, Any], buffers: Sequence[Bytes] = ()) -> None:
-        frame = frame_of(to_json(message), buffers)
+    def send(self, message: dict[str, Any], buffers: Sequence[Bytes] = (), spool: Mapping[str, int] | None = None) -> None:
+        """@param spool the room that the host has lent to the sender, which gives it back with this message"""
+        frame = frame_of(to_json(message), buffers, self._spool.write(buffers, spool) if spool else 0)
         with self._lock:
             write_all(DESCRIPTOR, frame_of('{"type":"signalled"}') + frame if self.is_signalled else frame)
 
@@ -71,6 +74,7 @@ class Channel:
         if not self.is_forked:
             self.is_forked = True
             os.close(DESCRIPTOR)
+            os.close(COUNTERS)
 
 
 def flush_output() -> None:

@@ -150,7 +150,7 @@ class Series:
         for line in reporter.take_lines() if reporter else ():
             channel.send({"type": "log", "text": line})
         message = {"type": "answers", "id": self._order["id"], "values": answers.values, "errors": answers.errors, "isLast": is_last}
-        channel.send(message, answers.buffers.parts)
+        channel.send(message, answers.buffers.parts, self._order.get("spool") if is_last else None)
         answers.clear()
 
 
