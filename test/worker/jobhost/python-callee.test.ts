@@ -1,9 +1,19 @@
 /** The process that runs `FILE.py:NAME`, with series that the test makes. */
 
-import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  ftruncateSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import * as arrow from 'apache-arrow';
+import fc from 'fast-check';
 import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { errorText, waitReason } from '../../../src/base/errors.ts';
 import { isNonRetryable, NonRetryableError } from '../../../src/base/non-retryable.ts';
@@ -14,6 +24,7 @@ import { Spelled } from '../../../src/data/text/spelled-cell.ts';
 import type { CallingTask, FunctionMetadata, Series } from '../../../src/jobtype/calls/function-callee.ts';
 import { Meter } from '../../../src/jobtype/meter.ts';
 import { openPython } from '../../../src/worker/jobhost/function/python-callee.ts';
+import { PythonFile } from '../../../src/worker/jobhost/function/python-file.ts';
 import { sentRowsOf } from '../../../src/worker/jobhost/function/sent-rows.ts';
 import { SetUpError } from '../../../src/worker/jobhost/protocol/set-up.ts';
 import { needs, PANDAS_PYTHON } from '../../support/needs.ts';
@@ -267,6 +278,82 @@ def f(points):
     const reordered = [expect.stringContaining('has reordered its list')];
     expect(shown(await call({ end: 2, metadata: { chunk: 2 } }))).toEqual(reordered);
     expect(shown(await call({ end: 2, metadata: { chunk: 2, match: 'point' } }))).toEqual([[1, 0]]);
+  });
+});
+
+describe('the spool', needs('python3'), () => {
+  const BYTES = 300_000;
+  /** The file changes at `place` when `progress` of its bytes have been read. */
+  const changes = fc.sample(
+    fc.noBias(fc.record({ progress: fc.nat(BYTES), place: fc.nat(BYTES - 1), truncates: fc.boolean() })),
+    { seed: 82, numRuns: 16 },
+  );
+  const isDamage = ({ progress, place, truncates }: (typeof changes)[number]) => truncates || place >= progress;
+  const ECHOES = `import json, os
+from polarisd._buffers import ReadBuffer
+def changing(read_into, view):
+    if not os.path.exists("change.json"): return read_into(view)
+    with open("change.json") as file: change = json.load(file)
+    os.remove("change.json")
+    place = os.lseek(4, 0, os.SEEK_CUR) + change["place"]
+    count = read_into(view[:change["progress"]])
+    os.ftruncate(4, place) if change["truncates"] else os.pwrite(4, b"!", place)
+    return count + read_into(view[count:])
+read = ReadBuffer.read
+ReadBuffer.read = lambda buffer, read_into, size: read(buffer, lambda view: changing(read_into, view), size)
+def f(row): return row["code"].upper()`;
+  const textOf = (seed: number) => ''.padEnd(BYTES, `row ${seed} `);
+  /** Returns true for each right answer, so that a failure does not print long texts. */
+  const checked = (answers: readonly Answer[], ...texts: string[]) =>
+    shown(answers).map((answer, at) => answer === texts[at]!.toUpperCase() || String(answer).slice(0, 200));
+
+  test('a row that changes while Python reads it is refused before its call, and sent again', async () => {
+    const { evaluate, directory, printed } = await open({ 'f.py': ECHOES }, 'f.py:f');
+    expect(new Set(changes.map(isDamage)).size).toBe(2);
+    for (const [seed, change] of changes.entries()) {
+      printed.stderr = '';
+      writeFileSync(join(directory, 'change.json'), JSON.stringify(change));
+      expect(checked(await evaluate([textOf(seed)]), textOf(seed))).toEqual([true]);
+      expect(printed.stderr.includes('has damaged content'), JSON.stringify(change)).toBe(isDamage(change));
+    }
+  });
+
+  test('an answer that changes while the host reads it is right, or fails its call', async () => {
+    const { evaluate } = await open({ 'f.py': ECHOES }, 'f.py:f');
+    const { read } = PythonFile.prototype;
+    using reads = vi.spyOn(PythonFile.prototype, 'read');
+    for (const [seed, change] of changes.entries()) {
+      // The spool of a new process has no room yet.
+      await evaluate([textOf(-1)]);
+      reads.mockImplementationOnce(function (this: PythonFile, target, position) {
+        read.call(this, target.subarray(0, change.progress), position);
+        if (change.truncates) ftruncateSync(this.descriptor, position + change.place);
+        else writeSync(this.descriptor, '!', position + change.place);
+        return read.call(this, target.subarray(change.progress), position + change.progress);
+      });
+      expect(checked(await evaluate([textOf(seed)]), textOf(seed)), JSON.stringify(change)).toEqual([
+        isDamage(change) ? ended('its answers were damaged in the file of descriptor 4') : true,
+      ]);
+    }
+  });
+
+  test('concurrent series and eager answers do not overwrite each other', async () => {
+    const { evaluate, printed } = await open({ 'f.py': ECHOES }, 'f.py:f');
+    const work = async (lane: number) => {
+      for (let round = 0; round < 5; round++) {
+        const texts = [0, 1, 2].map((at) => textOf(100 * lane + 10 * round + at));
+        const answers = await evaluate(texts, { width: 3, delivery: 'at-most-once' });
+        expect(checked(answers, ...texts)).toEqual([true, true, true]);
+      }
+    };
+    await Promise.all([0, 1, 2].map(work));
+    expect(printed.stderr).toBe('');
+  });
+
+  test('an answer that the file cannot take crosses the socket', async () => {
+    const limit = 'import resource\nresource.setrlimit(resource.RLIMIT_FSIZE, (100_000, 100_000))';
+    const { evaluate } = await open({ 'f.py': `${ECHOES}\n${limit}` }, 'f.py:f');
+    for (const text of [1, 2].map(textOf)) expect(checked(await evaluate([text]), text)).toEqual([true]);
   });
 });
 

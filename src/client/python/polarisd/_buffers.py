@@ -31,15 +31,15 @@ class Buffers:
     __slots__ = ("_parts", "size")
 
     def __init__(self) -> None:
-        self._parts: list[Bytes | str] = []
+        self._parts: list[bytes | str] = []
         """A text in ASCII is kept as it is: it cannot change, and its size is known without a copy."""
         self.size = 0
 
     @property
-    def parts(self) -> list[Bytes]:
+    def parts(self) -> list[bytes]:
         return [part.encode() if isinstance(part, str) else part for part in self._parts]
 
-    def add(self, kind: str, *parts: Bytes | str) -> dict[str, Any]:
+    def add(self, kind: str, *parts: bytes | str) -> dict[str, Any]:
         """Returns the reference. The parts must not change afterwards. @param kind as in `referenced`"""
         start = self.size
         self._parts += parts

@@ -20,7 +20,6 @@ from ._buffers import BYTES_MIN, REUSED_BYTES_MAX, Buffers, Bytes, referenced
 from .values import Digits, Moment, Unstorable, _has_vectors, _is_array, _is_series, _stored_array, _Vector, classes_of, fields_of, plain
 
 SAFE_INTEGER = 2**53 - 1
-_HUGE_PAGES_BYTES = 4 << 20
 _PARAMS = "$params"
 _AS_THEY_ARE = frozenset({type(None), str, bool})
 _TEXTS = {"builtins.complex": "$complex", "fractions.Fraction": "$fraction", "uuid.UUID": "$uuid", "pathlib.Path": "$path"}
@@ -41,7 +40,7 @@ class _Tagged:
 class _Cells:
     """The bytes of an array. The reader copies them into its own array, so it needs only a view."""
 
-    def __init__(self, data: Bytes) -> None:
+    def __init__(self, data: bytes) -> None:
         self.data = data
 
 
@@ -195,14 +194,8 @@ def _tag_numpy(value: Any) -> _Tagged | None:
         return None
     from numpy.lib.format import dtype_to_descr
 
-    content = list(value.flat) if value.dtype.hasobject else _Cells(_copied_bytes(value))
+    content = list(value.flat) if value.dtype.hasobject else _Cells(value.tobytes())
     return _Tagged("$ndarray", [dtype_to_descr(value.dtype), list(value.shape), content])
-
-
-def _copied_bytes(array: Any) -> Bytes:
-    """numpy asks for huge pages for a large array, which halves the time of the copy. It would not copy the padding between fields."""
-    is_large = array.nbytes >= _HUGE_PAGES_BYTES and array.dtype.kind != "V"
-    return array.flatten().view("uint8").data if is_large else array.tobytes()
 
 
 def _ndarray(parts: list[Any]) -> Any:

@@ -14,7 +14,7 @@ _PARTS_PER_WRITE = 1024
 """This is IOV_MAX of Linux and macOS."""
 
 
-def frame_of(header: str, buffers: Sequence[Bytes] = (), position: int = 0) -> list[Bytes]:
+def frame_of(header: str, buffers: Sequence[bytes] = (), position: int = 0) -> list[bytes]:
     """@param position where the spool has the buffers, if it does"""
     parts, checksum = [header.encode(), *buffers], 0
     for part in parts:
@@ -23,7 +23,7 @@ def frame_of(header: str, buffers: Sequence[Bytes] = (), position: int = 0) -> l
     return [_PREFIX.pack(*fields, zlib.crc32(_FIELDS.pack(*fields))), *(parts[:1] if position else parts)]
 
 
-def write_all(descriptor: int, parts: Sequence[Bytes]) -> None:
+def write_all(descriptor: int, parts: Sequence[bytes]) -> None:
     for at in range(0, len(parts), _PARTS_PER_WRITE):
         rest: list[Bytes] = list(parts[at : at + _PARTS_PER_WRITE])
         # A signal may end a write early.

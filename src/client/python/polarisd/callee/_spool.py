@@ -8,7 +8,7 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Mapping, Sequence
 
-from .._buffers import Bytes, ReadBuffer
+from .._buffers import ReadBuffer
 from ._pipe import write_all
 
 
@@ -22,7 +22,7 @@ class Spool:
         self._file.seek(position)
         return self._buffer.read(self._file.readinto, size)
 
-    def write(self, parts: Sequence[Bytes], room: Mapping[str, int]) -> int:
+    def write(self, parts: Sequence[bytes], room: Mapping[str, int]) -> int:
         """Returns the position, or 0 if the parts must cross the socket, as with a full disk."""
         if room["bytesMin"] <= sum(map(len, parts)) <= room["bytesMax"]:
             with suppress(OSError):

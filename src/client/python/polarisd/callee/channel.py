@@ -11,7 +11,6 @@ import threading
 from contextlib import suppress
 from typing import Any, Callable, Iterator, Mapping, Sequence
 
-from .._buffers import Bytes
 from ..tagged import from_json, to_json
 from ._pipe import frame_of, read_frame, write_all
 from ._spool import Spool
@@ -52,8 +51,9 @@ class Channel:
                     self._replies.pop(message["question"])(message)
                 else:
                     yield message
+                del message
 
-    def send(self, message: dict[str, Any], buffers: Sequence[Bytes] = (), spool: Mapping[str, int] | None = None) -> None:
+    def send(self, message: dict[str, Any], buffers: Sequence[bytes] = (), spool: Mapping[str, int] | None = None) -> None:
         """@param spool the room that the host has lent to the sender, which gives it back with this message"""
         frame = frame_of(to_json(message), buffers, self._spool.write(buffers, spool) if spool else 0)
         with self._lock:

@@ -70,7 +70,7 @@ class Context(Taker):
 
     def _refuse_in(self, answer: object, buffers: Buffers) -> None:
         """@param answer in the form in which it is sent. @raises NonRetryable"""
-        if self._was_text and _TEXT[1:-1].lower() in repr([answer, *map(bytes, buffers.parts)]).lower():
+        if self._was_text and _TEXT[1:-1].lower() in repr([answer, buffers.parts]).lower():
             raise NonRetryable(f"the answer of the function has {_TEXT} as text: {_MISTAKE}")
 
     @property

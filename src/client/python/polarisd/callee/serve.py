@@ -146,6 +146,8 @@ class _Server:
                 self._grace.put(message["graceMs"] / 1000)
             else:
                 self._stop(message["id"])
+            # Only the series may keep its rows in memory.
+            del message
         # The host has died, so other workers may get these points.
         _exit(0)
 
@@ -244,6 +246,8 @@ class _Server:
             _settings.apply(self._setters)
         while (series := self._waiting.get()) is not None:
             self._run(series)
+            # The rows of the series may be large, and must not stay in memory while this thread waits.
+            del series
         self._waiting.put(None)
 
     def _run(self, series: Series) -> None:
