@@ -27,8 +27,8 @@ export const INTERNAL_NAMES: readonly string[] = [
   `ARCHIVE_BYTES_MAX ARCHIVE_HEADER_BYTES_MAX CHECK_ANSWER_BYTES_MAX FILE_NAME_BYTES_MAX LABEL_LENGTH_MAX SETTABLE_MAX`,
   // The guarantees say how many failures of a worker are excused, and a job names no more workers.
   'ASIDE_WORKERS_MAX EXCUSED_RANGES_MAX',
-  // Longer values reach Python through its socket.
-  'SPOOLED_BYTES_MAX',
+  // Longer values reach Python through its socket, and in memory that is not reused.
+  'REUSED_BYTES_MAX SPOOLED_BYTES_MAX',
   // They tune the pace of a large fleet.
   'SLOWDOWN_MAX SPREAD_MAX',
   // Beyond it, a run may print an error again.
