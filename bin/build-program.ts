@@ -260,7 +260,8 @@ async function bodyOf(text: string): Promise<string> {
     minifySyntax: true,
     lineLimit: LINE_LENGTH,
   });
-  return `function(exports,require,module,moduleUrl,spread,importUrl){${code.replace(SPREAD, 'spread(')}}`;
+  // esbuild does not see this name, so it would not rename a variable that hides it.
+  return `function(exports,require,module,moduleUrl,__launcherSpread,importUrl){${code.replace(SPREAD, '__launcherSpread(')}}`;
 }
 
 /** The launcher reads Latin-1. esbuild escapes other characters in strings, but not in regular expressions. */
