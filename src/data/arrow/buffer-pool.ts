@@ -13,10 +13,10 @@ import { KIB, MIB } from '../../base/units.ts';
 
 /** A smaller buffer dies young, which costs little. */
 const POOLED_BYTES_MIN = 256 * KIB;
-/** Only a single large row needs more, and its memory should be freed. */
-const POOLED_BYTES_MAX = 16 * MIB;
+/** This covers a row with a large image or array. The memory of a still larger one is freed at once. */
+const POOLED_BYTES_MAX = 64 * MIB;
 /** The free buffers suffice for an upload, a result and a few tasks at the same time. */
-const FREE_BYTES_MAX = 48 * MIB;
+const FREE_BYTES_MAX = 160 * MIB;
 /** The pool is emptied after this time without a return, so that an idle node holds none of it. */
 const IDLE_MS = 5_000;
 

@@ -73,7 +73,7 @@ class ReadBuffer:
         self._memory = bytearray()
 
     def read(self, read_into: Callable[[memoryview], int], size: int) -> memoryview:
-        """Returns fewer bytes if the source ends. A read-only view is valid until the next read, and a writable one belongs to the caller."""
+        """Returns fewer bytes if the source ends. The view is valid until the next read."""
         if size > REUSED_BYTES_MAX:
             view = memoryview(bytearray(size))
             return view[: read_into(view)]

@@ -16,7 +16,7 @@ import math
 from collections.abc import Mapping
 from typing import Any, Callable
 
-from ._buffers import BYTES_MIN, REUSED_BYTES_MAX, Buffers, Bytes, referenced
+from ._buffers import BYTES_MIN, Buffers, Bytes, referenced
 from .values import Digits, Moment, Unstorable, _has_vectors, _is_array, _is_series, _stored_array, _Vector, classes_of, fields_of, plain
 
 SAFE_INTEGER = 2**53 - 1
@@ -205,9 +205,7 @@ def _ndarray(parts: list[Any]) -> Any:
     dtype, shape, content = parts
     if type(content) is not list:
         # `frombuffer` refuses a dtype with objects, whose bytes would be addresses.
-        array = numpy.frombuffer(content, descr_to_dtype(dtype)).reshape(shape)
-        # A `ReadBuffer` has given up writable memory. A short array must not keep all of that alive.
-        return array if array.flags.behaved and array.nbytes > REUSED_BYTES_MAX else array.copy()
+        return numpy.frombuffer(content, descr_to_dtype(dtype)).reshape(shape).copy()
     array = numpy.empty(len(content), object)
     for at, item in enumerate(content):
         array[at] = item

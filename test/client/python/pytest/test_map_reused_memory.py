@@ -8,15 +8,14 @@ from polarisd import _buffers, tagged
 from polarisd._item_text import decode, pack
 
 
-@pytest.mark.parametrize(("count", "is_copy"), [(100, True), (200, False)])
-def test_an_array_keeps_only_memory_that_is_not_reused(monkeypatch, count, is_copy):
-    for module in _buffers, tagged:
-        monkeypatch.setattr(module, "REUSED_BYTES_MAX", 1000)
+@pytest.mark.parametrize("count", [100, 200])
+def test_an_array_owns_its_memory(monkeypatch, count):
+    monkeypatch.setattr(_buffers, "REUSED_BYTES_MAX", 1000)
     buffer, sent = _buffers.ReadBuffer(), numpy.random.default_rng(82).random((3, count))
     items = [pack(array, tagged._exact_argument) for array in sent]
     arrays = [decode(item, buffer.read(io.BytesIO(*item.buffers.parts).readinto, item.buffers.size)) for item in items]
     assert numpy.array_equal(arrays, sent)
-    assert all(array.flags.writeable and array.flags.owndata == is_copy for array in arrays)
+    assert all(array.flags.writeable and array.flags.owndata for array in arrays)
 
 
 def test_a_function_may_keep_its_rows_and_reuse_its_answer(project):
