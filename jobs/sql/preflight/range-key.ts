@@ -32,7 +32,7 @@ export async function tableToPlan(session: Session, settings: Settings, { allow 
   const ranged = await tableBy(columns);
   if (ranged?.unindexed !== null) return usual ?? findTable(session, settings);
   for (const terms of queries) {
-    const stray = await strayRange(session, usual ?? { ...ranged, columns: [] }, terms);
+    const stray = await strayRange(session, usual ?? { ...ranged, columns: [], keyNames: [], kinds: [] }, terms);
     if (stray === null) return usual ?? findTable(session, settings);
   }
   // Older workers ignore the key of a plan.
