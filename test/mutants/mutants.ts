@@ -4,6 +4,7 @@
 
 import { ADMISSION } from './admission.ts';
 import { BACKFILLS } from './backfills.ts';
+import { BUFFERS } from './buffers.ts';
 import { CALLS } from './calls.ts';
 import { DELETION } from './deletion.ts';
 import { DISKS } from './disks.ts';
@@ -50,6 +51,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SICK_WORKERS,
   ...RERUNS,
   ...LOOPS,
+  ...BUFFERS,
   ...BACKFILLS,
   ...SIGNALS,
   ...LIMITS,
