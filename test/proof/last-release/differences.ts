@@ -41,6 +41,19 @@ export const DIFFERENCES: readonly Difference[] = [
     test,
     reason: 'it gives the private planner of Python the facts of `polaris run`, which no `map` has',
   })),
+  {
+    file: 'test/golden/python.test.ts',
+    test: 'the public names of Python and their parameters are those of the golden file',
+    reason: '`resumable` has the further option `buffersize`',
+  },
+  ...[
+    'Python refuses a damaged frame, and passes on only those before it',
+    'Python writes a frame of many parts whole, even if each write ends early',
+  ].map((test) => ({
+    file: 'test/worker/jobhost/python-pipe.test.ts',
+    test,
+    reason: 'it joins the two ends of a private pipe from different builds, whereas a node brings both',
+  })),
   ...[
     ['disk-damaged', 'a node with a damaged disk fails every start with LOG_DAMAGED, and the other nodes continue'],
     ['lost-disk', 'a node whose data directory was wiped exits with code 4 and the advice to join under a new id'],
