@@ -12,7 +12,7 @@ import type { Bounds, KeyKind } from '../keys/keys.ts';
 import { type Dialect, isSpace, type Terms, termsOf, tokensOf } from './syntax.ts';
 
 export interface Statement {
-  /** Its name in messages: `the statement`, `statement 2`, `the select` or `the check`. */
+  /** The name of the statement in messages: `the statement`, `statement 2`, `the select` or `the check`. */
   readonly label: string;
   /** Its first word, in capitals. */
   readonly verb: string;
