@@ -10,6 +10,7 @@
 import { WriteStream } from 'node:fs';
 import { callShowingThis, wordsOf } from './closure.ts';
 import { Digester, fieldsOf, isPlainObject } from './digests.ts';
+import { RARE_CHANGE } from './protocol.ts';
 import { Reach } from './reach.ts';
 import { isSmallJson } from './small-json.ts';
 import { sayOnce } from './terminal.ts';
@@ -21,9 +22,9 @@ const WATCHED_DEPTH_MAX = 4;
 const COUNTED_KEYS_MAX = 1_000;
 /** A full comparison takes at most this part of the time. */
 const COMPARING_SHARE = 0.02;
-/** Every row is compared before and after its call, unless its digest takes longer than this. */
+/** The rows outside of the sample are compared too, unless their digests take longer than this. */
 const CHEAP_ROW_MS = 1;
-/** Larger rows are sampled for the same part of the time, of which so much may be saved up for rows that begin together. */
+/** Rows are sampled for the same part of the time, of which so much may be saved up for rows that begin together. */
 const SAMPLING_BURST_MS = 1_000;
 
 interface Container {
@@ -40,10 +41,11 @@ export class Mutations {
   #containers: Container[] = [];
   readonly #found = new Set<string>();
   /** The digests that the rows in progress had before their calls. */
-  readonly #samples = new Map<number, string>();
+  readonly #samples = new Map<number, { readonly digest: string; readonly isSampled: boolean }>();
   #sampleAt = Number.NEGATIVE_INFINITY;
   readonly #exitCode = process.exitCode;
-  #excessMs = 0;
+  #slowDigests = 0;
+  #hasRareChange = false;
   #hasBegun = false;
   #compareAt = 0;
   #answeredCount = 0;
@@ -60,14 +62,14 @@ export class Mutations {
 
   /** Makes a call of the mapper. */
   around<T>(at: number, row: unknown, call: () => T): T {
-    if (typeof row === 'object' && this.#found.size === 0 && performance.now() >= this.#sampleAt) {
-      const began = performance.now();
-      this.#samples.set(at, this.#digestOf(row));
-      const excessMs = Math.max(0, performance.now() - began - CHEAP_ROW_MS);
-      // A single slow digest may have met a pause of the process.
-      this.#sampleAt =
-        Math.max(this.#sampleAt, began - SAMPLING_BURST_MS) + Math.min(excessMs, this.#excessMs) / COMPARING_SHARE;
-      this.#excessMs = excessMs;
+    const began = performance.now();
+    const isSampled = began >= this.#sampleAt;
+    // A single slow digest may have met a pause of the process.
+    if (typeof row === 'object' && this.#found.size === 0 && (isSampled || this.#slowDigests < 2)) {
+      this.#samples.set(at, { digest: this.#digestOf(row), isSampled });
+      const ms = performance.now() - began;
+      this.#slowDigests = ms < CHEAP_ROW_MS ? 0 : this.#slowDigests + 1;
+      if (isSampled) this.#sampleAt = Math.max(this.#sampleAt, began - SAMPLING_BURST_MS) + ms / COMPARING_SHARE;
     }
     const isFirst = !this.#hasBegun;
     this.#hasBegun = true;
@@ -86,7 +88,10 @@ export class Mutations {
     this.#answeredCount++;
     if (process.exitCode !== this.#exitCode) this.#found.add('process.exitCode');
     const before = this.#samples.get(at);
-    if (this.#samples.delete(at) && !isRestored && this.#digestOf(row) !== before) this.#found.add('rows');
+    this.#samples.delete(at);
+    if (before === undefined || isRestored || this.#digestOf(row) === before.digest) return;
+    if (before.isSampled) this.#found.add('rows');
+    else this.#hasRareChange = true;
   }
 
   failed(at: number): void {
@@ -111,7 +116,7 @@ export class Mutations {
         `the mapper changes ${name}, which a skipped row would not do, so a restart will ask whether to keep the answers. Return the data instead`,
       );
     }
-    return [...new Set([...this.#found, ...growing])];
+    return [...new Set([...this.#found, ...growing]), ...(this.#hasRareChange ? [RARE_CHANGE] : [])];
   }
 
   /** Resolves when the files that the mapper reaches have got what was written to their streams. Null if they have. */

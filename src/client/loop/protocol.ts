@@ -15,6 +15,11 @@ import type { RangeJson } from '../../protocol/api/jobs.ts';
 /** The arguments of the program `polaris` that start the node. */
 export const NODE_ARGUMENTS = ['run', '--node-of-loops'] as const;
 export const RERUN_VARIABLE = 'POLARIS_RERUN';
+/**
+ * This entry of `mutated` stands for a changed row outside of the sample. Version 9 continued such a call, so it is mixed instead of
+ * refused.
+ */
+export const RARE_CHANGE = 'effect on some rows';
 export type Rerun = 'amend' | 'again';
 
 /** What tells a call from the other calls of its script. All values but `title` are digests. */

@@ -2,7 +2,7 @@
  * Decides which record a call continues, whether its user must be asked first, or whether it starts a new one.
  */
 import { randomUUID } from 'node:crypto';
-import type { OpenCall } from '../../client/loop/protocol.ts';
+import { type OpenCall, RARE_CHANGE } from '../../client/loop/protocol.ts';
 import type { CallRecord, Found } from './call-store.ts';
 import type { Journal } from './journal/journal.ts';
 import { blocksOf, linesOf } from './journal/slot-matcher.ts';
@@ -64,7 +64,8 @@ export async function findRecord(start: CallStart): Promise<Found> {
   const rows = call.rows && recorded.rows ? call.rows : recorded.rows;
   const accepted = { ...fresh, id, order, job, written, finishedAt, rows };
   if (call.rerun === 'amend') return { record: accepted, journal };
-  const mixed = [...new Set([...recorded.mixed, ...differing, ...edited.mixed])];
+  const rare = mutated.filter((name) => name === RARE_CHANGE);
+  const mixed = [...new Set([...recorded.mixed, ...differing, ...edited.mixed, ...rare])];
   // A lazy call compares the files of its rows as it pulls them.
   const checkedAt = call.total === null ? run.seenAt(recorded) : fresh.checkedAt;
   return { record: { ...accepted, mixed, checkedAt, mutated, grown, classes }, journal };

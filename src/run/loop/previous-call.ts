@@ -4,7 +4,7 @@
  * Invariant: a call that may be another one than the record's is never paired with it without a change, so the user is asked. Calls
  * with other bound values or settings over the same rows, as in a parameter sweep, are not paired at all.
  */
-import type { CallIdentity, OpenCall } from '../../client/loop/protocol.ts';
+import { type CallIdentity, type OpenCall, RARE_CHANGE } from '../../client/loop/protocol.ts';
 import type { CallRecord } from './call-store.ts';
 import { differingSettings } from './settings.ts';
 
@@ -99,7 +99,8 @@ function changesOf(recorded: RecordedCall, call: CallIdentity): Change[] {
     (name) => call.variables[name]?.startsWith(recorded.variables[name]!) === false,
   );
   const changes: Change[] = [];
-  if (recorded.mutated.length > 0) changes.push({ kind: 'mutated', names: recorded.mutated });
+  const mutated = recorded.mutated.filter((name) => name !== RARE_CHANGE);
+  if (mutated.length > 0) changes.push({ kind: 'mutated', names: mutated });
   if (recorded.title !== call.title) changes.push({ kind: 'function' });
   if (recorded.values !== call.values) changes.push({ kind: 'values', names });
   if (recorded.code !== call.code) changes.push({ kind: names.length > 0 ? 'inputs' : 'code', names });

@@ -307,8 +307,8 @@ def check(row):
         row["is_bad"] = True
 
 with polarisd.resumable(multiprocessing.pool.ThreadPool(2)) as pool:
-    pool.map(check, [{"id": id} for id in range(20_000)])
+    pool.map(check, [{"id": id} for id in range(20_000)], 100)
 sys.exit(1)
 """)
     project.run()
-    assert "the function changes rows" in project.run().stderr
+    assert "earlier answers had another effect on some rows" in project.run().stderr

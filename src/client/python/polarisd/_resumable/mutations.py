@@ -33,9 +33,11 @@ WATCHED_DEPTH_MAX = 4
 COMPARING_SHARE = 0.02
 """A full comparison takes at most this part of the time."""
 CHEAP_ROW_SECONDS = 0.001
-"""Every row is compared before and after its call, unless its digest takes longer than this."""
+"""The rows outside of the sample are compared too, unless their digests take longer than this."""
+RARE_CHANGE = "effect on some rows"
+"""This has the same meaning as in the protocol."""
 SAMPLING_BURST_SECONDS = 1.0
-"""Larger rows are sampled for the same part of the time, of which so much may be saved up for rows that begin together."""
+"""Rows are sampled for the same part of the time, of which so much may be saved up for rows that begin together."""
 SMALL_BYTES = 64 << 10
 """Shared memory up to this size, such as a counter, is compared at each report."""
 CHECKED_BYTES = 256 << 20
@@ -57,6 +59,8 @@ class Mutations:
         self._shared: list[tuple[str, Any, int, int | None]] = []
         self._samples: dict[int, str] = {}
         """The digests that the rows in progress had before their calls."""
+        self._sampled: set[int] = set()
+        self._are_rows_cheap, self._has_rare_change = True, False
         self._connections: list[tuple[str, Any]] = []
         self._generators = {**identity.variables, **{name: sys.modules.get(name) for name in ("random", "numpy.random")}} if is_in_process else {}
         self.generators = _states_of(self._generators)
@@ -68,24 +72,31 @@ class Mutations:
 
     @property
     def wants_sample(self) -> bool:
-        return self._is_in_process and not self._found and time.monotonic() >= self._sample_at
+        return self._is_in_process and not self._found and (self._are_rows_cheap or time.monotonic() >= self._sample_at)
 
     def begins(self, start: int, rows: Sequence[Any]) -> None:
         if PLAIN.issuperset(map(type, rows)):
             return
         began = time.thread_time()
         self._samples.update(enumerate(Digester(self._clients).lines(rows), start))
-        if (excess := time.thread_time() - began - CHEAP_ROW_SECONDS * len(rows)) > 0:
-            self._sample_at = max(self._sample_at, time.monotonic() - SAMPLING_BURST_SECONDS) + excess / COMPARING_SHARE
+        seconds = (time.thread_time() - began) / len(rows)
+        self._are_rows_cheap = seconds < CHEAP_ROW_SECONDS
+        if time.monotonic() >= self._sample_at:
+            self._sampled.add(start)
+            self._sample_at = max(self._sample_at, time.monotonic() - SAMPLING_BURST_SECONDS) + seconds / COMPARING_SHARE
 
     def ended(self, start: int, rows: Sequence[Any], restored: set[int]) -> None:
         """The script has not seen the answers yet, so it has not changed the rows itself. @param restored as in `Encoded`"""
         for number, line in enumerate(Digester(self._clients).lines(rows) if start in self._samples else (), start):
             if self._samples.pop(number, line) != line and number not in restored:
-                self._found["rows"] = None
+                self._has_rare_change = True
+                if number in self._sampled:
+                    self._found["rows"] = None
+            self._sampled.discard(number)
 
     def failed(self, number: int) -> None:
         self._samples.pop(number, None)
+        self._sampled.discard(number)
 
     def names(self, answered_count: int, *, is_last: bool) -> list[str]:
         """Returns the changed variables. @param is_last all are compared, whatever that costs"""
@@ -104,7 +115,7 @@ class Mutations:
         if self._found and not is_last:
             change = f"the function changes {next(iter(self._found))}, which a skipped row would not do"
             terminal.say_once(change, f"{change}, so a restart will ask whether to keep the answers. Return the data instead")
-        return list({**self._found, **growing})
+        return list({**self._found, **growing}) + ([RARE_CHANGE] if self._has_rare_change else [])
 
     def _compare(self) -> None:
         began, before = time.monotonic(), self._identity
