@@ -4,6 +4,7 @@
  * The library gets the buffers of one row group and returns a file, and these files are joined. So memory holds one row group,
  * and about a hundred bytes per column and row group for the footer.
  */
+
 import { setImmediate } from 'node:timers/promises';
 import { type Data, type Decimal, type RecordBatch, Schema } from 'apache-arrow';
 import { parquetMetadata } from 'hyparquet';
@@ -11,11 +12,12 @@ import { PolarisError } from '../../base/errors.ts';
 import { MIB } from '../../base/units.ts';
 import { ArrowEncoder } from '../arrow/arrow-writer.ts';
 import { batchBytes, cutBatch } from '../arrow/batch-cutter.ts';
+import { BorrowedBuffer } from '../arrow/buffer-pool.ts';
 import { batchOf, dataOf } from '../arrow/column-builder.ts';
 import { kindOf } from '../arrow/column-type.ts';
 import { plainBatch } from '../arrow/plain-columns.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
-import { sizeOf } from '../arrow/sources.ts';
+import { joinInto, sizeOf } from '../arrow/sources.ts';
 import { requireSameSchema } from '../arrow/table-schema.ts';
 import { arrowMetadata, leavesOf } from './arrow-types.ts';
 import { FileJoiner } from './file-joiner.ts';
@@ -108,8 +110,9 @@ class RowGroupWriter {
 
   #fileOf(batches: readonly RecordBatch[], isHuge = false): Uint8Array {
     const encoder = ArrowEncoder.stream(this.#written);
-    const chunks = [encoder.start(), ...batches.map((batch) => encoder.batch(batch)), encoder.end()];
-    return encodeParquet(Buffer.concat(chunks.flat()), this.#written, isHuge);
+    const chunks = [encoder.start(), ...batches.map((batch) => encoder.batch(batch)), encoder.end()].flat();
+    using stream = new BorrowedBuffer(sizeOf(chunks));
+    return encodeParquet(joinInto(stream.bytes, chunks), this.#written, isHuge);
   }
 
   #footer(): Uint8Array {
