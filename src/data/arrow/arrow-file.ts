@@ -149,8 +149,8 @@ export function readArrowBytes(file: Uint8Array): Promise<ArrowFile> {
 }
 
 /** The caller closes the handle after the last batch. */
-export async function readArrowHandle(file: FileHandle): Promise<ArrowFile> {
-  return readArrowFile(rangeReader(file, true), (await file.stat()).size);
+export async function readArrowHandle(file: FileHandle, bytes?: number): Promise<ArrowFile> {
+  return readArrowFile(rangeReader(file, true), bytes ?? (await file.stat()).size);
 }
 
 /** @param read may lend its chunks */

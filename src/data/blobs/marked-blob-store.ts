@@ -92,6 +92,11 @@ export class MarkedBlobStore implements BlobStore {
     return this.#store.scrub(hash);
   }
 
+  async link(hash: BlobHash, path: string): Promise<boolean> {
+    await this.#expectOwn();
+    return this.#store.link?.(hash, path) ?? false;
+  }
+
   async discard(hash: BlobHash): Promise<boolean> {
     await this.#expectOwn();
     return this.#store.discard(hash);

@@ -179,6 +179,15 @@ export class ReplicatedBlobStore {
     return { bytes, read: (range = { start: 0, end: bytes }, lends) => this.#read(hash, bytes, range, lends) };
   }
 
+  /**
+   * Creates a hard link to this node's own copy, as `BlobStore.link` does. Returns false on any failure: the caller then reads the
+   * blob, which reports or repairs a damaged copy.
+   */
+  async link(hash: BlobHash, path: string): Promise<boolean> {
+    const { store, place } = this.#options;
+    return place === 'local' && (store.link?.(hash, path).catch(() => false) ?? false);
+  }
+
   /** Reads and verifies all of it once, since each part of an Arrow file would cost as much. */
   #openSmall(hash: BlobHash, bytes: number): OpenBlob {
     const readAll = () => bytesOf(this.#read(hash, bytes, { start: 0, end: bytes }));

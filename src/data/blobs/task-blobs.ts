@@ -18,13 +18,14 @@ import { reported } from '../spool.ts';
 import { openWithRetry } from './blob-retry.ts';
 import { LastBatches } from './last-batches.ts';
 import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
+import type { BlobStore } from './store/blob-store.ts';
 import { arrowFileOf } from './stored-table.ts';
 
 type BlobSink = Pick<ReplicatedBlobStore, 'store'>;
 type Stored = ReturnType<TaskBlobs['storeFile']>;
 
 export function createTaskBlobs(
-  blobStore: Pick<ReplicatedBlobStore, 'open' | 'store'>,
+  blobStore: Pick<ReplicatedBlobStore, 'open' | 'store'> & Pick<BlobStore, 'link'>,
   mayInline = (): boolean => false,
 ): TaskBlobs {
   const lastBatches = new LastBatches();
@@ -42,6 +43,7 @@ export function createTaskBlobs(
     readBytes: async ({ hash, bytes }, range) => bytesOf((await blobStore.open(hash, bytes)).read(range)),
     rows: (parts, signal) =>
       rows(parts, (part) => lastBatches.read(part, (rest) => batchesOf(blobStore, { ...rest, lends: true }, signal))),
+    link: async ({ hash }, path) => blobStore.link?.(hash, path) ?? false,
     async open(handle) {
       const { bytes, read } = await blobStore.open(handle.hash, handle.bytes);
       return { bytes, read: (lends) => read(undefined, lends) };

@@ -205,6 +205,8 @@ export interface TaskBlobs {
   readBytes(handle: Handle, bytes: Range): Promise<Uint8Array>;
   /** Rows of blobs of Arrow batches, one part after the other, as one Arrow IPC stream in lent chunks. Waits while no copy can be reached. */
   rows(parts: readonly BlobRows[], signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** Creates a file at `path` that begins with the verified blob, if that needs no copy. The file must not be modified. */
+  link?(handle: Handle, path: string): Promise<boolean>;
   /** The bytes as they are stored. With `lends`, a piece is valid only until the next one is requested. */
   open(handle: Handle): Promise<{ readonly bytes: number; read(lends?: boolean): AsyncIterable<Uint8Array> }>;
 }

@@ -13,7 +13,7 @@
  * reported as durable.
  */
 import type { BigIntStats } from 'node:fs';
-import { constants, type FileHandle, lstat, open, readdir, rename, unlink } from 'node:fs/promises';
+import { constants, type FileHandle, link, lstat, open, readdir, rename, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { BlobHash } from '../../../base/handle.ts';
 import { BLOB_BYTES_MAX } from '../../../base/limits.ts';
@@ -72,6 +72,10 @@ export class FileBackend implements BlobBackend {
 
   remove(copy: Copy): Promise<boolean> {
     return unlessGone(`removing ${nameOf(copy)}`, unlink(this.#path(copy)));
+  }
+
+  link(copy: Copy, path: string): Promise<boolean> {
+    return unlessGone(`linking ${nameOf(copy)}`, link(this.#path(copy), path));
   }
 
   async identify(copy: Copy): Promise<string | null> {

@@ -121,6 +121,10 @@ export class SmallBlobStore implements BlobStore {
     return (await this.#contentOf(hash)) === null ? this.#large.scrub(hash) : true;
   }
 
+  async link(hash: BlobHash, path: string): Promise<boolean> {
+    return this.#large.link?.(hash, path) ?? false;
+  }
+
   async discard(hash: BlobHash): Promise<boolean> {
     checkHash(hash);
     if ((await this.small.stat(hash)) === null) return this.#large.discard(hash);

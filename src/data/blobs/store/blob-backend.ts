@@ -27,6 +27,8 @@ export interface BlobBackend {
   removeOnly(copy: Copy, identity: string): Promise<boolean>;
   /** Makes all changes to the names of this blob durable. */
   sync(hash: BlobHash): Promise<void>;
+  /** Creates a hard link to the copy, if the backend has files. False when the copy no longer exists. */
+  link?(copy: Copy, path: string): Promise<boolean>;
   createUpload(): Promise<BlobUpload>;
   /** Null when the copy no longer exists. @throws PolarisError BLOB_DAMAGED when it cannot be a copy. */
   open(copy: Copy): Promise<OpenCopy | null>;

@@ -93,6 +93,12 @@ export interface BlobStore {
   /** Reads and verifies the complete copy, without caches. @throws PolarisError BLOB_DAMAGED or BLOB_MISSING. */
   scrub(hash: BlobHash): Promise<true>;
 
+  /**
+   * Scrubs the copy, and then creates a hard link to it at `path`. That file has the content, followed by the digests.
+   * Returns false if the copy is not a file of its own. @throws PolarisError as `scrub`
+   */
+  link?(hash: BlobHash, path: string): Promise<boolean>;
+
   /** Scrubs the copy and removes it if it is damaged. True when removed. */
   discard(hash: BlobHash): Promise<boolean>;
 }

@@ -122,6 +122,14 @@ export class StampedBlobStore implements BlobStore {
     }
   }
 
+  async link(hash: BlobHash, path: string): Promise<boolean> {
+    if (this.#backend.link === undefined) return false;
+    // A copy that replaces the scrubbed one meanwhile was verified when it was written.
+    await this.scrub(hash);
+    const newest = newestOf(await this.#backend.copies(hash));
+    return newest !== null && this.#backend.link(newest, path);
+  }
+
   async discard(hash: BlobHash): Promise<boolean> {
     checkHash(hash);
     const newest = newestOf(await this.#backend.copies(hash));

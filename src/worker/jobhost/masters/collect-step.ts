@@ -1,6 +1,6 @@
 /**
- * CollectStep: runs one order to collect outputs or to finish. It downloads blobs into files for the Master, and stores
- * what the Master writes. A small output needs no file: it is part of its order.
+ * CollectStep: runs one order to collect outputs or to finish. It gives the Master each blob as a file, and stores what
+ * the Master writes. An output on this node's disk is linked instead of downloaded, and a small one is part of its order.
  *
  * The next output is downloaded while the Master collects the current one. A state or result is returned once it is
  * stored on enough voters.
@@ -107,7 +107,9 @@ export class CollectStep {
         next = following === undefined ? null : this.#fetch(following.handle);
         // If `collect` fails first, nothing awaits the download, and its error must not be an unhandled rejection.
         next?.catch(() => {});
-        await this.#run({ kind: 'collect', instance, output, start, end }).finally(() => discard(output));
+        await this.#run({ kind: 'collect', instance, output, bytes: handle.bytes, start, end }).finally(() =>
+          discard(output),
+        );
       }
     } finally {
       await next?.then(discard, () => {});
@@ -116,8 +118,10 @@ export class CollectStep {
 
   /** Returns the content of a small output, and the path of a new file for any other. */
   async #fetch(output: Handle): Promise<string | Uint8Array> {
-    if (output.bytes > HELD_SEGMENT_BYTES_MAX) return this.#download(output);
-    return bytesOf((await this.#options.blobs.open(output)).read());
+    const { blobs, file } = this.#options;
+    if (output.bytes <= HELD_SEGMENT_BYTES_MAX) return bytesOf((await blobs.open(output)).read());
+    const path = file();
+    return (await blobs.link?.(output, path)) ? path : this.#download(output);
   }
 
   async #finish(instance: number): Promise<CollectResult> {

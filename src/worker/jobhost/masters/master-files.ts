@@ -40,7 +40,7 @@ export async function restoreState(master: Master, path: string): Promise<void> 
 /** Calls `collect` for each batch that has rows. */
 export async function collectOutput(
   master: Master,
-  output: string | Uint8Array,
+  { output, bytes }: { readonly output: string | Uint8Array; readonly bytes: number },
   task: CollectedTask,
   progressed: Progressed,
 ): Promise<void> {
@@ -50,7 +50,7 @@ export async function collectOutput(
       progressed();
     }
   };
-  if (typeof output === 'string') await withFile(output, collect);
+  if (typeof output === 'string') await withFile(output, collect, bytes);
   else await collect(await readArrowBytes(output));
 }
 
@@ -76,9 +76,9 @@ export async function writeRows(path: string, rows: Batches, progressed: Progres
   return write(path, eachBatch(rows), BLOB_BYTES_MAX, progressed);
 }
 
-async function withFile(path: string, use: (file: ArrowFile) => Promise<void>): Promise<void> {
+async function withFile(path: string, use: (file: ArrowFile) => Promise<void>, bytes?: number): Promise<void> {
   await using handle = await open(path, 'r');
-  await use(await readArrowHandle(handle));
+  await use(await readArrowHandle(handle, bytes));
 }
 
 /** Writes a new file and returns whether there was any batch. The node validates the file before it stores it. */

@@ -223,8 +223,8 @@ async function collect({ order: { job, metadata }, master }: Instance, order: In
   const context = { job, metadata: JSON.parse(metadata), log, secret };
   switch (order.kind) {
     case 'collect': {
-      const { output, start, end } = order;
-      return collectOutput(master, output, { ...context, start, end }, progressed);
+      const { start, end } = order;
+      return collectOutput(master, order, { ...context, start, end }, progressed);
     }
     case 'save':
       return saveState(master, order.path, progressed);

@@ -333,8 +333,9 @@ export type InstanceOrder =
   | {
       readonly kind: 'collect';
       readonly instance: number;
-      /** The path of an Arrow file, or the content of a small one. */
+      /** The path of a file whose first `bytes` bytes are an Arrow file, or the content of a small one. */
       readonly output: string | Uint8Array;
+      readonly bytes: number;
       readonly start: Point;
       readonly end: Point;
     }

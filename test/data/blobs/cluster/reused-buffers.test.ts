@@ -1,9 +1,11 @@
 /** Each buffer of the pool is overwritten as soon as it is returned, so any later use of it shows as a wrong value. */
+
 import { mkdtempSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type RecordBatch, Table, tableFromArrays, tableToIPC, Utf8, vectorFromArray } from 'apache-arrow';
 import fc from 'fast-check';
+import { parquetReadObjects } from 'hyparquet';
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { derivedId } from '../../../../src/base/derived-id.ts';
 import type { Handle } from '../../../../src/base/handle.ts';
@@ -15,6 +17,7 @@ import { BorrowedBuffer, isLent } from '../../../../src/data/arrow/buffer-pool.t
 import { type BatchSource, bytesOf, sourceOf } from '../../../../src/data/arrow/sources.ts';
 import { openFileBlobs } from '../../../../src/data/blobs/files/file-blobs.ts';
 import { createTaskBlobs } from '../../../../src/data/blobs/task-blobs.ts';
+import { writeParquet } from '../../../../src/data/parquet/parquet-writer.ts';
 import { reported } from '../../../../src/data/spool.ts';
 import { readJsonLines } from '../../../../src/data/text/json-reader.ts';
 import type { CollectedTask, Master } from '../../../../src/jobtype/master.ts';
@@ -151,8 +154,18 @@ describe.each([1, 2])('with seed %i', (seed) => {
   test('a Master may keep its batches', async () => {
     const kept: RecordBatch[] = [];
     const master = { collect: (batch: RecordBatch) => void kept.push(batch) } as Master;
-    await collectOutput(master, await writeOutput('kept', seed), { start: 0, end: ROWS } as CollectedTask, () => {});
+    const { handle } = await blobsOf(0).storeFile(await writeOutput('kept', seed), signal);
+    const output = join(folder, `linked-${seed}`);
+    expect(await blobsOf(0).link?.(handle, output)).toBe(true);
+    await collectOutput(master, { output, bytes: handle.bytes }, { start: 0, end: ROWS } as CollectedTask, () => {});
     await expectRows(sourceOf(...kept), ['kept']);
+  });
+
+  test('a file of Parquet has the rows that were written', async () => {
+    const file = await bytesOf(writeParquet(batchesOf('written', seed)));
+    const rows = await parquetReadObjects({ file: new Uint8Array(file).buffer });
+    expect(overwritten).toBeGreaterThan(0);
+    expect(rows.map((row) => row['written'])).toEqual(range(0, ROWS).map((row) => cellOf('written', row)));
   });
 
   test('an output that changes while it is read is an error', async () => {
@@ -188,6 +201,7 @@ describe.each([1, 2])('with seed %i', (seed) => {
       }
     };
     await expect(read()).rejects.toMatchObject({ code: 'BLOB_MISSING' });
+    expect(await blobsOf(0).link?.(handle, join(folder, 'damaged-link'))).toBe(false);
   });
 });
 
