@@ -17,7 +17,7 @@ from ._rerun.driver import REUSE_SECONDS
 from .callee import guard
 from .code.archive import Archive, Path, Source, pack
 from .code.sending import with_code
-from .errors import PolarisError, error_in, range_text
+from .errors import PolarisError, _ignoring, error_in, range_text
 from .events import follow
 from .results import follow_result
 from .tagged import pack_params
@@ -605,12 +605,9 @@ class PolarisClient:
         >>> polaris.value(id, "be")
         2
         """
-        try:
+        with _ignoring("NOT_FOUND"):
             return self._keys(id, str(key))["values"][str(key)]
-        except PolarisError as error:
-            if error.code != "NOT_FOUND":
-                raise
-            return default
+        return default
 
     def _keys(self, id: str, key: Optional[str]) -> dict[str, Any]:
         answer, rows = self._table(f"{_job(id)}/keys", None, "rows", key=key)

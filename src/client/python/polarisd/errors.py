@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import json
-from typing import Any, Mapping
+from contextlib import contextmanager
+from typing import Any, Iterator, Mapping
 
 
 def range_text(start: float, end: float) -> str:
@@ -67,6 +68,15 @@ class RowFailed(PolarisError):
 
 
 _RESUMABLE = "polarisd.resumable(pool) runs the function in a pool of your own, and keeps objects and their classes as they are"
+
+
+@contextmanager
+def _ignoring(*codes: str) -> Iterator[None]:
+    try:
+        yield
+    except PolarisError as error:
+        if error.code not in codes:
+            raise
 
 
 def bad_code(detail: str) -> PolarisError:

@@ -6,7 +6,7 @@ import json
 import time
 from typing import Any, Dict, Iterator, Optional
 
-from .errors import PolarisError
+from .errors import PolarisError, _ignoring
 from .transport import PAUSE_MIN, SILENCE_SECONDS, Nodes, lines_of
 
 
@@ -18,7 +18,7 @@ def follow(nodes: Nodes, since: Optional[int], **wanted: Optional[str]) -> Itera
         if not answer.headers.get("content-type", "").startswith("text/event-stream"):
             raise PolarisError("INTERNAL", "the answer has no events; is this a Polaris node?")
         fields: Dict[str, str] = {}
-        try:
+        with _ignoring("TRANSFER_BROKEN"):
             for line in lines_of(answer):
                 name, _, value = line.decode().rstrip("\n").partition(": ")
                 if name:
@@ -29,9 +29,6 @@ def follow(nodes: Nodes, since: Optional[int], **wanted: Optional[str]) -> Itera
                 if "data" in fields:
                     yield json.loads(fields["data"])
                 fields = {}
-        except PolarisError as error:
-            if error.code != "TRANSFER_BROKEN":
-                raise
         # A node also ends its streams when it is cut off from the leader, and would accept the next one.
         nodes._prefer_next()
         time.sleep(PAUSE_MIN)

@@ -8,7 +8,7 @@ import uuid
 from typing import Any, Dict, Iterable, Iterator, Mapping, Optional, Tuple, Union
 from urllib.parse import quote
 
-from .errors import PolarisError
+from .errors import PolarisError, _ignoring
 from .process_local import ProcessLocal
 from .tables import LINES, ColumnType, RowDecoder, fetch_types, with_finite_texts
 from .transport import SILENCE_SECONDS, Nodes, lines_of
@@ -155,11 +155,8 @@ def read(nodes: Nodes, stream: str, start: Union[int, str, None], follow: bool) 
         if "polaris-stream" in answer.headers:
             same_stream = {"polaris-stream": answer.headers["polaris-stream"]}
         decoder = _Decoder(nodes, path, same_stream)
-        try:
+        with _ignoring("TRANSFER_BROKEN"):
             for line in lines_of(answer):
                 yield row, decoder.decode(row, line)
                 row += 1
             return
-        except PolarisError as error:
-            if error.code != "TRANSFER_BROKEN":
-                raise

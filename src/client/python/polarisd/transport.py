@@ -18,7 +18,7 @@ import time
 import urllib.parse
 from typing import IO, Any, Callable, Iterable, Mapping, Optional, Sequence, TypeVar, Union, cast
 
-from .errors import PolarisError, problem_error
+from .errors import PolarisError, _ignoring, problem_error
 from .process_local import ProcessLocal
 
 T = TypeVar("T")
@@ -333,11 +333,8 @@ def lines_of(answer: Answer) -> Iterable[bytes]:
 def _read_whole(read: Callable[[], T]) -> T:
     """Repeats a read that returns nothing before its end, and so may start over after a broken transfer."""
     for _ in range(_READ_TRIES - 1):
-        try:
+        with _ignoring("TRANSFER_BROKEN"):
             return read()
-        except PolarisError as error:
-            if error.code != "TRANSFER_BROKEN":
-                raise
     return read()
 
 

@@ -12,14 +12,13 @@ from contextlib import suppress
 from typing import Any, Callable, Mapping, Sequence, TypeVar
 
 from .._rerun.call import MAP_IDS_MAX, derived_id
-from .._rerun.driver import ignoring
 from .._rerun.facts import Change, Decision, Facts
 from ..callee._data_files import SUFFIX
 from ..client import PolarisClient
 from ..code._prepared import PICKLE
 from ..code.files import is_within
 from ..code.functions import _is_installed
-from ..errors import PolarisError
+from ..errors import PolarisError, _ignoring
 from ..transport import Nodes
 from ..types import Job
 from . import row_files, text_keys
@@ -231,7 +230,7 @@ def _pause_all(client: PolarisClient) -> set[str]:
     jobs = client.list(limit=MAP_IDS_MAX)
     for job in jobs:
         if job["state"] in ("pending", "running"):
-            with ignoring("WRONG_STATE"):
+            with _ignoring("WRONG_STATE"):
                 client.pause(job["id"])
     return {job["id"] for job in jobs}
 

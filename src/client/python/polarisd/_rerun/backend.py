@@ -7,7 +7,7 @@ from typing import Any, Mapping, Sequence
 
 from .._job_client import JobClient
 from ..code._fingerprint import LABEL_DIGITS
-from ..errors import PolarisError
+from ..errors import _ignoring
 from . import decision_text
 from .call import CALL_LABEL, Call, derived_id
 from .facts import Change, Decision, Facts
@@ -46,12 +46,9 @@ class Backend:
         return any(self._has_mark("deleted command", f"{self.call.rows_key} {digest[:LABEL_DIGITS]}") for digest in digests)
 
     def _has_mark(self, purpose: str, text: str) -> bool:
-        try:
+        with _ignoring("JOB_NOT_FOUND"):
             return bool(self.client.show(derived_id(f"{purpose}\0{text}")).get("deleted"))
-        except PolarisError as error:
-            if error.code != "JOB_NOT_FOUND":
-                raise
-            return False
+        return False
 
     def client_of(self, id: str) -> JobClient:
         """Returns the client that has the job. From then on, `client` can compare and reuse its rows."""

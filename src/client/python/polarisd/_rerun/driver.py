@@ -8,8 +8,7 @@ from __future__ import annotations
 
 import time
 import uuid
-from contextlib import contextmanager
-from typing import Any, Callable, Iterator, Mapping
+from typing import Any, Callable, Mapping
 
 from .. import tables
 from .._answers import AWAITED_PAUSES, LOOK_SECONDS
@@ -17,7 +16,7 @@ from .._item_arrow import ItemStream
 from .._item_text import as_text
 from ..code import _fingerprint
 from ..code.sending import with_code
-from ..errors import PolarisError
+from ..errors import PolarisError, _ignoring
 from ..transport import BYTES_PER_SECOND
 from . import decision_text
 from .backend import Backend
@@ -44,15 +43,6 @@ SETTINGS = ("taskTimeoutMs", "memoryMb", "maxAttempts", "backoffMs", "backoffMax
 """These options can change while a job has rows left, from protocol version 9."""
 
 
-@contextmanager
-def ignoring(*codes: str) -> Iterator[None]:
-    try:
-        yield
-    except PolarisError as error:
-        if error.code not in codes:
-            raise
-
-
 class Driver:
     def __init__(self, backend: Backend) -> None:
         self._backend, self._call, self._client = backend, backend.call, backend.client
@@ -70,7 +60,7 @@ class Driver:
             jobs = self._list(ROWS_LABEL, call.rows_key)
             return self._drive(unnamed_facts(self._backend, jobs), lambda reused, binary: self._submit_unnamed(jobs, reused, binary))
         for _ in range(NAME_ATTEMPTS - 1):
-            with ignoring("SPEC_CONFLICT"):
+            with _ignoring("SPEC_CONFLICT"):
                 return self._start_named(call.run_name)
         return self._start_named(call.run_name)
 
@@ -144,7 +134,7 @@ class Driver:
     def _compare(self, job: Mapping[str, Any]) -> Comparison | None:
         id, body = job["id"], {"input": self._dataset(_has_buffers(job))}
         # An older cluster compares no rows, and another script may have just begun to continue a local job.
-        with ignoring("NOT_UNDERSTOOD", "NOT_FOUND", "ALREADY_RUNNING"):
+        with _ignoring("NOT_UNDERSTOOD", "NOT_FOUND", "ALREADY_RUNNING"):
             self._backend.client_of(id)
             found = self._client._nodes.call("POST", f"/v1/jobs/{id}/compare", body, timeout=REUSE_SECONDS, long=True).json()
             return Comparison(found["done"], found.get("begun", 0), found["isRepair"])
@@ -154,7 +144,7 @@ class Driver:
         """The tasks of a job that was paused or cancelled end within seconds, or with the session of their worker."""
         client = self._backend.client_of(job.id)
         if job.state == "running":
-            with ignoring("WRONG_STATE"):
+            with _ignoring("WRONG_STATE"):
                 client.pause(job.id)
         while client.show(job.id)["progress"]["leased"] > 0:
             time.sleep(LOOK_SECONDS)
@@ -199,13 +189,13 @@ class Driver:
             body.update(reuse=reused, options={"delivery": newest["options"]["delivery"], **body["options"]})
         replaced = newest["id"] if newest is not None and reused is None and newest["finishedAt"] is None else None
         if replaced is not None:
-            with ignoring("WRONG_STATE"):
+            with _ignoring("WRONG_STATE"):
                 self._client.pause(replaced)
         job = with_code(nodes, call.archive, lambda code: nodes.call("POST", "/v1/jobs", {**body, **code}, timeout=REUSE_SECONDS, long=True).json())
         for warning in job.get("warnings", ()):
             self._backend.say(warning)
         if replaced is not None:
-            with ignoring("WRONG_STATE"):
+            with _ignoring("WRONG_STATE"):
                 self._client.cancel(replaced)
         return job["id"]
 
@@ -218,12 +208,12 @@ class Driver:
             raise PolarisError("WRONG_STATE", f"{why}; nothing ran. To run them anyway: polaris job {command}")
         options = {**({"parallel": None, "maxConcurrency": None} if owns_jobs else {}), **self._call.fields["options"]}
         if self._apply_settings(job) and self._has_other_labels(job):
-            with ignoring("FORBIDDEN"):
+            with _ignoring("FORBIDDEN"):
                 client.label(id, **{ROWS_LABEL: self._call.rows_key, CALL_LABEL: self._call.key})
         if ignored := _ignored_options(options, job["options"]):
             self._backend.say(f"job {id} keeps its {', '.join(ignored)}")
         # The job may end meanwhile, and the same call of another process may be first.
-        with ignoring("WRONG_STATE"):
+        with _ignoring("WRONG_STATE"):
             if job["progress"]["failed"] > 0:
                 job = client.retry(id)
             # The controls of a job can only change while it is open, so they follow the retry.
@@ -237,7 +227,7 @@ class Driver:
         if not controls:
             return job
         if is_edited:
-            with ignoring("BAD_LABEL"):
+            with _ignoring("BAD_LABEL"):
                 self._client.label(job["id"], **{TUNED_LABEL: "true"})
         return self._client.set(job["id"], **controls)
 
