@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import logging
 import math
+import sys
 import time
 import uuid
 from typing import IO, Any, Callable, Iterable, Iterator, List, Mapping, Optional, Sequence, Union
@@ -223,17 +224,18 @@ class PolarisClient:
         >>> polaris.list(state="running,paused", labels={"team": "growth"})
         """
         wanted = [f"{key}={value}" for key, value in (labels or {}).items()]
-        jobs: List[Job] = []
+        return self._listed("jobs", limit, state=state, name=name, search=search, label=wanted)
+
+    def _listed(self, what: str, limit: int, **query: Any) -> List[Any]:
+        found: List[Any] = []
         after = None
-        while len(jobs) < limit:
-            size = min(limit - len(jobs), 1000)
-            query = {"limit": size, "after": after, "state": state, "name": name, "search": search, "label": wanted}
-            page = self.request("GET", "/v1/jobs", **query)
-            jobs += page["jobs"]
+        while len(found) < limit:
+            page = self.request("GET", f"/v1/{what}", limit=min(limit - len(found), 1000), after=after, **query)
+            found += page[what]
             after = page["next"]
             if after is None:
                 break
-        return jobs
+        return found
 
     def show(self, id: str) -> Job:
         """Returns a job with its progress.
@@ -348,7 +350,7 @@ class PolarisClient:
 
     def acknowledge(self, id: str) -> Job:
         """Leaves a job out of the findings of `polaris doctor` until something new goes wrong."""
-        return self._act(id, "acknowledge")
+        return self.request("POST", f"{_job(id)}/acknowledge")
 
     def retry(
         self,
@@ -364,32 +366,16 @@ class PolarisClient:
 
         >>> polaris.retry(id, code="./score.py:score")  # with repaired code, as for `submit`
         """
-        return self._resolve_failures(id, "retry", start, end, {"uncertain": uncertain}, self._repaired(id, code, folder))
+        return self._act(id, "retry", body={"uncertain": uncertain, **_range(start, end)}, archive=self._repaired(id, code, folder))
 
     def skip(self, id: str, start: Optional[int] = None, end: Optional[int] = None) -> Job:
         """Gives up the failed rows of a job over a stream or with partitions permanently: all, or from `start` to before `end`."""
-        return self._resolve_failures(id, "skip", start, end, {})
+        return self._act(id, "skip", body=_range(start, end))
 
     def _repaired(self, id: str, code: Optional[Source], folder: Optional[Path]) -> Optional[Archive]:
         """The code for the rest of a job. The transform of a backfill is packed as another kind than the function of a job."""
         job = {} if code is None else self.request("GET", _job(id))
         return _packed(code, folder, _transform_of(job.get("name"), job.get("metadata")) is not None)
-
-    def _resolve_failures(
-        self, id: str, action: str, start: Optional[int], end: Optional[int], body: dict[str, Any], archive: Optional[Archive] = None
-    ) -> Job:
-        if start is not None or end is not None:
-            body["range"] = [start, end]
-        try:
-            return with_code(self._nodes, archive, lambda fields: self.request("POST", f"{_job(id)}/{action}", {**body, **fields}))
-        except PolarisError as error:
-            # An earlier attempt may have succeeded, so that no failure was left.
-            if not (error.unsure and error.code == "WRONG_STATE"):
-                raise
-            job = self.show(id)
-            if not _has_code(job, archive):
-                raise
-            return job
 
     def set(self, /, id: str, metadata: Optional[Mapping[str, Any]] = None, **options: Any) -> Job:
         """Changes options of a job that has not ended, and settable fields of its `metadata`, where None removes a field.
@@ -425,7 +411,7 @@ class PolarisClient:
 
     def failures(self, id: str, *, with_input: bool = False) -> dict[str, Any]:
         """Returns `failed` and `uncertain` ranges with error, worker and time; `with_input` adds their rows as `input`."""
-        return self.request("GET", f"{_job(id)}/failures{'?input=true' if with_input else ''}")
+        return self.request("GET", f"{_job(id)}/failures", input=bool(with_input) or None)
 
     def logs(self, id: str, *, follow: bool = False, failed: bool = False, tail: Optional[int] = None) -> Iterator[dict]:
         """Yields what the tasks of a job printed.
@@ -546,13 +532,16 @@ class PolarisClient:
 
     def delete(self, name: str) -> dict[str, Any]:
         """Deletes a dataset, and returns what it was."""
+        return self._delete(_dataset(name)) or {"name": name}
+
+    def _delete(self, path: str) -> Any:
         try:
-            return self.request("DELETE", _dataset(name))
+            return self.request("DELETE", path)
         except PolarisError as error:
             # An earlier attempt may have deleted it.
             if not (error.unsure and error.code == "NOT_FOUND"):
                 raise
-            return {"name": name}
+            return None
 
     # ---- limits
 
@@ -569,21 +558,11 @@ class PolarisClient:
 
     def limits(self) -> List[dict[str, Any]]:
         """All limits by name, with their use."""
-        page = self.request("GET", "/v1/limits")
-        found: List[dict[str, Any]] = page["limits"]
-        while page["next"] is not None:
-            page = self.request("GET", "/v1/limits", after=page["next"])
-            found += page["limits"]
-        return found
+        return self._listed("limits", sys.maxsize)
 
     def delete_limit(self, name: str) -> None:
         """Deletes a limit that no unfinished job names."""
-        try:
-            self.request("DELETE", _limit(name))
-        except PolarisError as error:
-            # An earlier attempt may have deleted it.
-            if not (error.unsure and error.code == "NOT_FOUND"):
-                raise
+        self._delete(_limit(name))
 
     # ---- keyed state
 
@@ -674,17 +653,22 @@ class PolarisClient:
         rows = tables.decode_rows(answer.body, types, is_costly=body is not None)
         return answer, rows if form == "rows" else tables.frame_of_rows(rows, types)
 
-    def _act(self, id: str, action: str, *aims: str, archive: Optional[Archive] = None) -> Job:
+    def _act(self, id: str, action: str, *aims: str, body: Optional[dict[str, Any]] = None, archive: Optional[Archive] = None) -> Job:
+        """@param aims the states that the action leads to, if it changes the state"""
         try:
-            return with_code(self._nodes, archive, lambda fields: self.request("POST", f"{_job(id)}/{action}", fields or None))
+            return with_code(self._nodes, archive, lambda fields: self.request("POST", f"{_job(id)}/{action}", {**(body or {}), **fields} or body))
         except PolarisError as error:
             # An earlier attempt may have succeeded without an answer.
             if not (error.unsure and error.code == "WRONG_STATE"):
                 raise
             job = self.show(id)
-            if job["state"] not in aims or not _has_code(job, archive):
+            if (aims and job["state"] not in aims) or not _has_code(job, archive):
                 raise
             return job
+
+
+def _range(start: Optional[int], end: Optional[int]) -> dict[str, Any]:
+    return {} if start is None and end is None else {"range": [start, end]}
 
 
 def _transform_of(name: Optional[str], metadata: Optional[Mapping[str, Any]]) -> Optional[str]:
