@@ -7,14 +7,13 @@ for one batch. The file also lets an upload be repeated, and keeps a source that
 from __future__ import annotations
 
 import contextlib
-import http.client
 import itertools
 import tempfile
 from typing import IO, Any, Callable, Iterable, Iterator, Mapping
 
 from . import tables
 from .errors import PolarisError
-from .transport import Answer, _read_whole
+from .transport import Answer, _pieces, _read_whole
 from .values import Unstorable, classes_of
 
 SPOOL_BYTES = 4 << 20
@@ -144,17 +143,6 @@ def _download(answer: Answer, file: IO[bytes]) -> Answer:
     return answer
 
 
-def _pieces(answer: Answer) -> Iterator[bytes]:
-    try:
-        with answer.response as response:
-            while piece := response.read(1 << 20):
-                yield piece
-            if response.length:
-                raise http.client.IncompleteRead(b"", response.length)
-    except (http.client.HTTPException, OSError) as error:
-        raise answer.refusal() or PolarisError("TRANSFER_BROKEN", f"the answer broke off: {error!r}", retryable=True) from error
-
-
 def _arrow_batches(file: IO[bytes], rows: int) -> Iterator[Any]:
     import pyarrow
 
@@ -172,7 +160,7 @@ def _arrow_batches(file: IO[bytes], rows: int) -> Iterator[Any]:
 
 def _row_batches(file: IO[bytes], rows: int, fetch: Callable[[str], Answer], is_query: bool) -> Iterator[Any]:
     # A dataset may be replaced while the caller works, so its types are read at once. Those of a query would cost a second run.
-    known = None if is_query else tables._read_types(lambda: fetch(tables.ARROW))
-    decoder = tables.RowDecoder(lambda: known or tables._read_types(lambda: fetch(tables.ARROW)), is_costly=is_query)
+    known = None if is_query else tables._read_types(fetch)
+    decoder = tables.RowDecoder(lambda: known or tables._read_types(fetch), is_costly=is_query)
     while batch := [decoder.decode(line) for line in itertools.islice(file, rows)]:
         yield batch

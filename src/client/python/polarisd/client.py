@@ -503,24 +503,18 @@ class PolarisClient:
 
         >>> total = sum(frame["price"].sum() for frame in polaris.load_stream("sales"))
         """
-        return _batches.read(lambda kind: self._fetch(kind, _dataset(name), None, {}, SILENCE_SECONDS), form, rows)
+        return _batches.read(self._fetcher(_dataset(name)), form, rows)
 
     def query_stream(self, sql: str, form: Optional[str] = None, *, rows: int = _STREAM_ROWS) -> Iterator[Any]:
         """Yields the answer to a query in batches, as `load_stream` does."""
-        return _batches.read(lambda kind: self._fetch(kind, "/v1/query", {"sql": sql}, {}, SILENCE_SECONDS), form, rows, is_query=True)
+        return _batches.read(self._fetcher("/v1/query", {"sql": sql}), form, rows, is_query=True)
 
     def result_stream(
         self, id: str, form: Optional[str] = None, *, rows: int = _STREAM_ROWS, partial: bool = False, numbered: bool = False, with_input: bool = False
     ) -> Iterator[Any]:
         """Yields the table of `result` in batches, as `load_stream` does."""
-
-        def fetch(kind: str) -> Answer:
-            answer = self._fetch(kind, f"{_job(id)}/result", None, {"numbered": numbered or None, "input": with_input or None}, SILENCE_SECONDS)
-            if not partial:
-                _require_complete(answer, id)
-            return answer
-
-        return _batches.read(fetch, form, rows)
+        fetch = self._fetcher(f"{_job(id)}/result", numbered=numbered or None, input=with_input or None)
+        return _batches.read(fetch if partial else lambda kind: _require_complete(fetch(kind), id), form, rows)
 
     def follow(self, id: str, *, numbered: bool = False, with_input: bool = False) -> Iterator[dict[str, Any]]:
         """Yields the rows of a result as they are committed, each once, until the job ends.
@@ -631,16 +625,15 @@ class PolarisClient:
         """Seals a stream: it gets no more rows, and jobs over it end when all rows are done."""
         return self.request("POST", f"{streams.path_of(stream)}/seal")
 
-    def _fetch(self, kind: str, path: str, body: Any, query: Mapping[str, Any], stream: Optional[float] = None) -> Answer:
+    def _fetcher(self, path: str, body: Any = None, stream: Optional[float] = SILENCE_SECONDS, **query: Any) -> Callable[[str], Answer]:
+        """Returns a function that requests the table in a media type."""
         # A query computes before its first byte.
         method, timeout = ("GET", SILENCE_SECONDS) if body is None else ("POST", 10 * SILENCE_SECONDS)
-        return self._nodes.call(method, path, body, query=query, headers={"Accept": kind}, timeout=timeout, long=True, stream=stream)
+        return lambda kind: self._nodes.call(method, path, body, query=query, headers={"Accept": kind}, timeout=timeout, long=True, stream=stream)
 
     def _table(self, path: str, body: Any, form: Optional[str], **query: Any) -> tuple[Answer, Any]:
         form = tables._chosen_form(form)
-
-        def fetch(kind: str) -> Answer:
-            return self._fetch(kind, path, body, query)
+        fetch = self._fetcher(path, body, stream=None, **query)
 
         def types() -> Mapping[str, tables.ColumnType]:
             return tables.fetch_types(self._nodes, path, query) if body is None else tables.column_types(fetch(tables.ARROW).body)
@@ -692,10 +685,11 @@ def _log_warnings(answers: Sequence[Mapping[str, Any]]) -> None:
         LOG.warning("polaris: %s", warning)
 
 
-def _require_complete(answer: Answer, id: str) -> None:
+def _require_complete(answer: Answer, id: str) -> Answer:
     if answer.headers.get("polaris-complete") != "true":
         answer.response.close()
         raise PolarisError("WRONG_STATE", f"the result of job {id} is not complete: the job is {answer.headers.get('polaris-state')}")
+    return answer
 
 
 def _dataset(name: str) -> str:

@@ -295,11 +295,11 @@ def _types_of(fields: Iterable[Field]) -> dict[str, ColumnType]:
 
 def fetch_types(nodes: Nodes, path: str, query: Mapping[str, Any]) -> dict[str, ColumnType]:
     """Types of the columns of the table at `path`. Only its schema is read. @raises PolarisError TRANSFER_BROKEN"""
-    return _read_types(lambda: nodes.call("GET", path, query=query, headers={"Accept": ARROW}, stream=SILENCE_SECONDS))
+    return _read_types(lambda kind: nodes.call("GET", path, query=query, headers={"Accept": kind}, stream=SILENCE_SECONDS))
 
 
-def _read_types(fetch: Callable[[], Answer]) -> dict[str, ColumnType]:
-    return _read_whole(lambda: _types_in(fetch()))
+def _read_types(fetch: Callable[[str], Answer]) -> dict[str, ColumnType]:
+    return _read_whole(lambda: _types_in(fetch(ARROW)))
 
 
 def _types_in(answer: Answer) -> dict[str, ColumnType]:

@@ -313,18 +313,25 @@ class Nodes:
 
 def lines_of(answer: Answer) -> Iterable[bytes]:
     """The lines of a stream as they come. @raises PolarisError TRANSFER_BROKEN, UNAUTHORIZED"""
+    rest = bytearray()
+    # `readline` takes a connection that breaks between two chunks for the end.
+    for piece in _pieces(answer):
+        *lines, last = piece.split(b"\n")
+        for line in lines:
+            yield bytes(rest) + line + b"\n"
+            rest.clear()
+        rest += last
+    if rest:
+        yield bytes(rest)
+
+
+def _pieces(answer: Answer) -> Iterable[bytes]:
     try:
         with answer.response as response:
-            rest = bytearray()
-            # `readline` takes a connection that breaks between two chunks for the end.
             while piece := response.read1(1 << 16):
-                *lines, last = piece.split(b"\n")
-                for line in lines:
-                    yield bytes(rest) + line + b"\n"
-                    rest.clear()
-                rest += last
-            if rest:
-                yield bytes(rest)
+                yield piece
+            if response.length:
+                raise http.client.IncompleteRead(b"", response.length)
     except (http.client.HTTPException, OSError) as error:
         refusal = None if isinstance(error, socket.timeout) else answer.refusal()
         raise refusal or PolarisError("TRANSFER_BROKEN", f"the answer broke off: {error!r}", retryable=True) from error
