@@ -22,7 +22,7 @@ from .errors import PolarisError, _ignoring, error_in, range_text
 from .events import follow
 from .results import follow_result
 from .tagged import pack_params
-from .transport import BYTES_PER_SECOND, SILENCE_SECONDS, TIMEOUT, TRY_TIMEOUT, Answer, Nodes
+from .transport import SILENCE_SECONDS, TIMEOUT, TRY_TIMEOUT, Answer, Nodes
 from .types import Job
 
 LOOK_SECONDS = 0.25
@@ -455,10 +455,9 @@ class PolarisClient:
         """
 
         def put(kind: str, body: Union[bytes, IO[bytes]], size: int) -> dict[str, Any]:
-            query = {"ttlMs": None if ttl is None else round(ttl * 1000), "types": _types(types) if kind != tables.ARROW else None}
+            ttl_ms = None if ttl is None else round(ttl * 1000)
             headers = {"Content-Type": kind, "Content-Length": str(size)}
-            timeout = self._timeout + size / BYTES_PER_SECOND
-            return self._nodes.call("PUT", _dataset(name), body, query=query, headers=headers, timeout=timeout, long=True).json()
+            return self._nodes.upload("PUT", _dataset(name), body, size, headers, ttlMs=ttl_ms, types=_types(types, kind)).json()
 
         if not _batches.is_batched(table):
             kind, body = tables.encode(table, types)
@@ -598,11 +597,10 @@ class PolarisClient:
         The first append creates the stream. `start` and `end` are the numbers of the rows.
         """
         kind, body = tables.encode(streams.as_table(table), types)
-        query = {"types": _types(types) if kind != tables.ARROW else None}
         producer = self._producers.setdefault(stream, streams.Producer(self._nodes, stream))
         if kind != tables.ARROW:
             body = producer.fitted(body, types or {})
-        return producer.append(body, kind, query, self._timeout + len(body) / BYTES_PER_SECOND)
+        return producer.append(body, kind, _types(types, kind))
 
     def rows(
         self, stream: str, start: Union[int, str, None] = None, *, follow: bool = False
@@ -719,5 +717,5 @@ def _bodies(jobs: Sequence[Mapping[str, Any]]) -> Iterator[Sequence[Mapping[str,
         yield body
 
 
-def _types(types: Optional[Mapping[str, str]]) -> Optional[str]:
-    return None if types is None else ",".join(f"{name}:{kind}" for name, kind in types.items())
+def _types(types: Optional[Mapping[str, str]], media: str) -> Optional[str]:
+    return None if types is None or media == tables.ARROW else ",".join(f"{name}:{kind}" for name, kind in types.items())

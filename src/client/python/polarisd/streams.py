@@ -83,7 +83,7 @@ class Producer:
                 raise
             return {}
 
-    def append(self, body: bytes, kind: str, query: Mapping[str, Any], timeout: float) -> Dict[str, Any]:
+    def append(self, body: bytes, kind: str, types: str | None) -> Dict[str, Any]:
         idle = self._idle.get()
         try:
             name, stored = idle.pop()
@@ -92,7 +92,7 @@ class Producer:
         while True:
             headers = {"Content-Type": kind, "polaris-producer": name, "polaris-sequence": str(stored + 1)}
             try:
-                answer = self._nodes.call("POST", self._path, body, query=query, headers=headers, timeout=timeout, long=True)
+                answer = self._nodes.upload("POST", self._path, body, len(body), headers, types=types)
             except PolarisError as error:
                 if error.unsure:
                     raise

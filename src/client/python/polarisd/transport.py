@@ -138,21 +138,24 @@ class Nodes:
         `long`: one attempt may use all of the time. `patient`: the whole cluster may be restarting.
         `parse`: reads a good response as it comes, once per attempt. Its result is the body of the answer.
         """
-        target, data, sent = self._request(path, body, query, headers)
+        request = self._request(path, body, query, headers)
         return self.retry(
-            lambda node, seconds: self._send(node, method, target, data, sent, seconds, stream, parse),
+            lambda node, seconds: self._send(node, method, *request, seconds, stream, parse),
             timeout=timeout,
             long=long,
             patient=patient,
             read=method == "GET",
         )
 
+    def upload(self, method: str, path: str, body: Any, size: int, headers: Mapping[str, str], **query: Any) -> Answer:
+        """Sends a body of about `size` bytes, with a timeout that grows with it."""
+        return self.call(method, path, body, query=query, headers=headers, timeout=self.timeout + size / BYTES_PER_SECOND, long=True)
+
     def once(self, method: str, path: str, body: Any, *, timeout: float) -> Answer:
         """One attempt, at the node that answered last. After an error, the next attempt goes to another one."""
-        target, data, sent = self._request(path, body, None, None)
         place = self._preferred
         try:
-            return self._send(self._nodes[place], method, target, data, sent, timeout, None)
+            return self._send(self._nodes[place], method, *self._request(path, body), timeout)
         except PolarisError as error:
             if error.retryable:
                 self._preferred = (place + 1) % len(self._nodes)
@@ -201,24 +204,23 @@ class Nodes:
                 pause = min(2 * pause, PAUSE_MAX)
 
     def _request(
-        self, path: str, body: Any, query: Optional[Mapping[str, Any]], headers: Optional[Mapping[str, str]]
+        self, path: str, body: Any = None, query: Optional[Mapping[str, Any]] = None, headers: Optional[Mapping[str, str]] = None
     ) -> tuple[str, Union[bytes, IO[bytes], None], dict[str, str]]:
-        fields = [(name, value) for name, value in (query or {}).items() if value is not None]
+        fields = [(name, _text(value)) for name, value in (query or {}).items() if value is not None]
         if self._namespace is not None:
-            fields.append(("namespace", self._namespace))
+            fields.append(("namespace", str(self._namespace)))
         sent = {} if self._token is None else {"Authorization": f"Bearer {self._token}"}
-        data = body
-        if body is not None and not isinstance(body, bytes) and not hasattr(body, "read"):
-            data = json.dumps(body, allow_nan=False).encode()
-            sent["Content-Type"] = "application/json"
-        if data is body and body is not None:
+        if isinstance(body, bytes) or hasattr(body, "read"):
             # protocol/api/upload-progress.ts explains these headers.
             sent["Connection"] = "keep-alive, te, polaris-progress"
             sent["TE"] = "trailers"
+        elif body is not None:
+            body = json.dumps(body, allow_nan=False).encode()
+            sent["Content-Type"] = "application/json"
         sent.update(headers or {})
-        text = urllib.parse.urlencode([(name, _text(value)) for name, value in fields], doseq=True)
+        text = urllib.parse.urlencode(fields, doseq=True)
         separator = "&" if "?" in path else "?"
-        return (f"{path}{separator}{text}" if text else path), data, sent
+        return (f"{path}{separator}{text}" if text else path), body, sent
 
     def _send(
         self,
@@ -228,7 +230,7 @@ class Nodes:
         data: Union[bytes, IO[bytes], None],
         headers: Mapping[str, str],
         timeout: float,
-        stream: Optional[float],
+        stream: Optional[float] = None,
         parse: Optional[_Parse] = None,
     ) -> Answer:
         if data is not None and not isinstance(data, bytes):
@@ -280,7 +282,7 @@ class Nodes:
         if self._token is None:
             return None
         try:
-            self._send(node, "GET", *self._request("/v1/access", None, None, None), REASON_SECONDS, None)
+            self._send(node, "GET", *self._request("/v1/access"), REASON_SECONDS)
         except PolarisError as error:
             return error if error.code == "UNAUTHORIZED" else None
         return None

@@ -17,7 +17,6 @@ from .._item_text import as_text
 from ..code import _fingerprint
 from ..code.sending import with_code
 from ..errors import PolarisError, _ignoring
-from ..transport import BYTES_PER_SECOND
 from . import decision_text
 from .backend import Backend
 from .call import CALL_LABEL, MAP_IDS_MAX, NAME_LABEL, ROWS_LABEL, WORK_LABEL, derived_id
@@ -120,8 +119,7 @@ class Driver:
             name = f"map-{call.rows_key}-{call.archive.version[:16]}{'-binary' if has_buffers else ''}"
             items = call.items if has_buffers or not call.has_long_rows else list(map(as_text, call.items))
             body = ItemStream(items, has_buffers)
-            query, timeout = {"ttlMs": INPUT_SECONDS * 1000}, nodes.timeout + body.estimated_size() / BYTES_PER_SECOND
-            nodes.call("PUT", f"/v1/datasets/{name}", body, query=query, headers={"Content-Type": tables.ARROW}, timeout=timeout, long=True)
+            nodes.upload("PUT", f"/v1/datasets/{name}", body, body.estimated_size(), {"Content-Type": tables.ARROW}, ttlMs=INPUT_SECONDS * 1000)
             self._datasets[has_buffers] = name
         return self._datasets[has_buffers]
 

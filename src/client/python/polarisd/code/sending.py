@@ -6,7 +6,7 @@ import logging
 from typing import Any, Callable, TypeVar
 
 from ..errors import PolarisError
-from ..transport import BYTES_PER_SECOND, Nodes
+from ..transport import Nodes
 from .archive import Archive
 
 T = TypeVar("T")
@@ -25,13 +25,11 @@ def with_code(nodes: Nodes, archive: Archive | None, request: Callable[[dict[str
         try:
             return request({"code": code})
         except PolarisError as error:
-            if error.code == "BAD_REQUEST" and 'unknown fields: "code"' in error.detail:
-                raise PolarisError("NOT_UNDERSTOOD", "the node is of a release that takes no code: upgrade the nodes", status=error.status) from None
-            if error.code == "BAD_REQUEST" and 'unknown fields: "named"' in error.detail:
-                raise PolarisError("NOT_UNDERSTOOD", "the node is of a release without named runs: upgrade the nodes", status=error.status) from None
+            for field, release in (("code", "that takes no code"), ("named", "without named runs")):
+                if error.code == "BAD_REQUEST" and f'unknown fields: "{field}"' in error.detail:
+                    raise PolarisError("NOT_UNDERSTOOD", f"the node is of a release {release}: upgrade the nodes", status=error.status) from None
             if error.code != "CODE_MISSING" or uploads == CODE_UPLOADS_MAX:
                 raise
         uploads += 1
-        headers, timeout = {"Content-Type": "application/octet-stream"}, nodes.timeout + len(archive.data) / BYTES_PER_SECOND
-        code = nodes.call("PUT", f"/v1/code/{archive.version}", archive.data, headers=headers, timeout=timeout, long=True).json()
+        code = nodes.upload("PUT", f"/v1/code/{archive.version}", archive.data, len(archive.data), {"Content-Type": "application/octet-stream"}).json()
         LOG.info("polaris: sent code %s: %d files, %d bytes", archive.version[:6], archive.file_count, len(archive.data))
