@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import json
 import math
-from typing import Any, Iterator, Optional
+from typing import Any, Iterator
 
 from .errors import PolarisError
 from .tables import LINES
 from .transport import _READ_TRIES, Nodes, lines_of
 
 
-def read_logs(nodes: Nodes, path: str, follow: bool, failed: bool, tail: Optional[int]) -> Iterator[dict[str, Any]]:
+def read_logs(nodes: Nodes, path: str, follow: bool, failed: bool, tail: int | None) -> Iterator[dict[str, Any]]:
     """Times ascend for each worker, or with `failed` for each attempt. So the last time and its count tell which lines are known."""
     reached: dict[Any, tuple[str, int]] = {}
     begun = ""

@@ -4,20 +4,20 @@ from __future__ import annotations
 
 import json
 import time
-from typing import Any, Dict, Iterator, Optional
+from typing import Any, Iterator
 
 from .errors import PolarisError, _ignoring
 from .transport import PAUSE_MIN, SILENCE_SECONDS, Nodes, lines_of
 
 
-def follow(nodes: Nodes, since: Optional[int], **wanted: Optional[str]) -> Iterator[Dict[str, Any]]:
+def follow(nodes: Nodes, since: int | None, **wanted: str | None) -> Iterator[dict[str, Any]]:
     last = None if since is None else str(since)
     while True:
         query = {**wanted, "since": last}
         answer = nodes.call("GET", "/v1/events", query=query, stream=SILENCE_SECONDS, patient=True)
         if not answer.headers.get("content-type", "").startswith("text/event-stream"):
             raise PolarisError("INTERNAL", "the answer has no events; is this a Polaris node?")
-        fields: Dict[str, str] = {}
+        fields: dict[str, str] = {}
         with _ignoring("TRANSFER_BROKEN"):
             for line in lines_of(answer):
                 name, _, value = line.decode().rstrip("\n").partition(": ")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 import uuid
-from typing import Any, Dict, Iterable, Iterator, Mapping, Optional, Tuple, Union
+from typing import Any, Iterable, Iterator, Mapping
 from urllib.parse import quote
 
 from .errors import PolarisError, _ignoring
@@ -83,7 +83,7 @@ class Producer:
                 raise
             return {}
 
-    def append(self, body: bytes, kind: str, types: str | None) -> Dict[str, Any]:
+    def append(self, body: bytes, kind: str, types: str | None) -> dict[str, Any]:
         idle = self._idle.get()
         try:
             name, stored = idle.pop()
@@ -103,7 +103,7 @@ class Producer:
                 name, stored = str(uuid.uuid4()), 0
             else:
                 # Parsed first: an answer that is not of a node proves nothing.
-                appended: Dict[str, Any] = answer.json()
+                appended: dict[str, Any] = answer.json()
                 idle.append((name, stored + 1))
                 return appended
 
@@ -114,12 +114,12 @@ class _Decoder:
     def __init__(self, nodes: Nodes, path: str, headers: Mapping[str, str]) -> None:
         self._nodes, self._path, self._headers = nodes, path, headers
         self._types: Mapping[str, ColumnType] = {}
-        self._changes: Optional[int] = None
+        self._changes: int | None = None
         self._end = 0
         """The types were known to hold when the stream ended at this row."""
         self._rows = RowDecoder(self._latest_types)
 
-    def decode(self, row: int, line: bytes) -> Dict[str, Any]:
+    def decode(self, row: int, line: bytes) -> dict[str, Any]:
         if row >= self._end:
             self._rows = RowDecoder(self._latest_types)
         return self._rows.decode(line)
@@ -133,14 +133,14 @@ class _Decoder:
         return self._types
 
 
-def read(nodes: Nodes, stream: str, start: Union[int, str, None], follow: bool) -> Iterator[Tuple[int, Dict[str, Any]]]:
+def read(nodes: Nodes, stream: str, start: int | str | None, follow: bool) -> Iterator[tuple[int, dict[str, Any]]]:
     """Yields the number and the values of each row. It continues at another node when one is lost.
 
     JSON lines have no heartbeats, so after a long silence it asks again: the node may be frozen.
     """
     path = path_of(stream)
-    row: Optional[int] = None
-    same_stream: Dict[str, str] = {}
+    row: int | None = None
+    same_stream: dict[str, str] = {}
     while True:
         query = {"from": start if row is None else row, "follow": follow}
         try:

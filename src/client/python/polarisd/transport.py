@@ -16,7 +16,7 @@ import ssl
 import threading
 import time
 import urllib.parse
-from typing import IO, Any, Callable, Iterable, Mapping, Optional, Sequence, TypeVar, Union, cast
+from typing import IO, Any, Callable, Iterable, Mapping, Sequence, TypeVar, cast
 
 from .errors import PolarisError, _ignoring, problem_error
 from .process_local import ProcessLocal
@@ -51,7 +51,7 @@ class Answer:
         self,
         response: http.client.HTTPResponse,
         body: Any,
-        refusal: Callable[[], Optional[PolarisError]] = lambda: None,
+        refusal: Callable[[], PolarisError | None] = lambda: None,
     ) -> None:
         self.response = response
         self.headers = response.headers
@@ -82,13 +82,13 @@ class Nodes:
 
     def __init__(
         self,
-        urls: Union[str, Sequence[str], None] = None,
+        urls: str | Sequence[str] | None = None,
         *,
-        token: Optional[str] = None,
-        namespace: Optional[str] = None,
-        ca: Optional[str] = None,
-        cert: Optional[str] = None,
-        key: Optional[str] = None,
+        token: str | None = None,
+        namespace: str | None = None,
+        ca: str | None = None,
+        cert: str | None = None,
+        key: str | None = None,
         timeout: float = TIMEOUT,
     ) -> None:
         given = urls or _setting("URL") or "http://127.0.0.1:7070"
@@ -115,7 +115,7 @@ class Nodes:
         self.__dict__.update(state)
         self._tls = self._load_tls()
 
-    def _load_tls(self) -> Optional[ssl.SSLContext]:
+    def _load_tls(self) -> ssl.SSLContext | None:
         return _tls_context(*self._tls_files) if any(node.scheme == "https" for node in self._nodes) else None
 
     def call(
@@ -124,13 +124,13 @@ class Nodes:
         path: str,
         body: Any = None,
         *,
-        query: Optional[Mapping[str, Any]] = None,
-        headers: Optional[Mapping[str, str]] = None,
-        timeout: Optional[float] = None,
+        query: Mapping[str, Any] | None = None,
+        headers: Mapping[str, str] | None = None,
+        timeout: float | None = None,
         long: bool = False,
-        stream: Optional[float] = None,
+        stream: float | None = None,
         patient: bool = False,
-        parse: Optional[_Parse] = None,
+        parse: _Parse | None = None,
     ) -> Answer:
         """Sends a request until a node answers it.
 
@@ -168,14 +168,14 @@ class Nodes:
         self,
         attempt: Callable[[urllib.parse.SplitResult, float], T],
         *,
-        timeout: Optional[float] = None,
+        timeout: float | None = None,
         long: bool = False,
         patient: bool = False,
         read: bool = False,
     ) -> T:
         deadline = unreachable = time.monotonic() + (self.timeout if timeout is None else timeout)
         reached, unsure, pause, tries = False, False, PAUSE_MIN, 0
-        refusal: Optional[PolarisError] = None
+        refusal: PolarisError | None = None
         while True:
             tries += 1
             place = self._preferred
@@ -204,8 +204,8 @@ class Nodes:
                 pause = min(2 * pause, PAUSE_MAX)
 
     def _request(
-        self, path: str, body: Any = None, query: Optional[Mapping[str, Any]] = None, headers: Optional[Mapping[str, str]] = None
-    ) -> tuple[str, Union[bytes, IO[bytes], None], dict[str, str]]:
+        self, path: str, body: Any = None, query: Mapping[str, Any] | None = None, headers: Mapping[str, str] | None = None
+    ) -> tuple[str, bytes | IO[bytes] | None, dict[str, str]]:
         fields = [(name, _text(value)) for name, value in (query or {}).items() if value is not None]
         if self._namespace is not None:
             fields.append(("namespace", str(self._namespace)))
@@ -227,11 +227,11 @@ class Nodes:
         node: urllib.parse.SplitResult,
         method: str,
         target: str,
-        data: Union[bytes, IO[bytes], None],
+        data: bytes | IO[bytes] | None,
         headers: Mapping[str, str],
         timeout: float,
-        stream: Optional[float] = None,
-        parse: Optional[_Parse] = None,
+        stream: float | None = None,
+        parse: _Parse | None = None,
     ) -> Answer:
         if data is not None and not isinstance(data, bytes):
             data.seek(0)
@@ -277,7 +277,7 @@ class Nodes:
             connections[node] = connection
         return Answer(response, parsed if parse else body)
 
-    def _refusal(self, node: urllib.parse.SplitResult) -> Optional[PolarisError]:
+    def _refusal(self, node: urllib.parse.SplitResult) -> PolarisError | None:
         """A node cuts off the answers to a token that is revoked or expires, and cannot give the reason in them."""
         if self._token is None:
             return None
@@ -347,12 +347,12 @@ def _read_whole(read: Callable[[], T]) -> T:
     return read()
 
 
-def _setting(name: str) -> Optional[str]:
+def _setting(name: str) -> str | None:
     """A setting of the command line. An empty one counts as unset."""
     return os.environ.get(f"POLARIS_{name}") or None
 
 
-def _tls_context(ca: Optional[str], cert: Optional[str], key: Optional[str]) -> ssl.SSLContext:
+def _tls_context(ca: str | None, cert: str | None, key: str | None) -> ssl.SSLContext:
     try:
         context = ssl.create_default_context(cafile=ca)
         if ca is not None:
@@ -379,7 +379,7 @@ def _text(value: Any) -> Any:
     return value if isinstance(value, (list, tuple)) else str(value)
 
 
-def _last_error(error: PolarisError, refusal: Optional[PolarisError], read: bool) -> PolarisError:
+def _last_error(error: PolarisError, refusal: PolarisError | None, read: bool) -> PolarisError:
     """If only the last attempt ran out of time, the refusal before it says more. But a write may still take effect."""
     if error.code != "TIMED_OUT" or refusal is None:
         return error
