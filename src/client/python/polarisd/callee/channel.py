@@ -5,15 +5,13 @@ from __future__ import annotations
 import itertools
 import mmap
 import os
-import queue
 import sys
 import threading
 from contextlib import suppress
 from typing import Any, Callable, Iterator, Mapping, Sequence
 
 from ..tagged import from_json, to_json
-from ._pipe import frame_of, read_frame, write_all
-from ._spool import Spool
+from ._pipe import Spool, frame_of, read_frame, write_all
 
 DESCRIPTOR, COUNTERS = 3, 4
 
@@ -59,12 +57,7 @@ class Channel:
         with self._lock:
             write_all(DESCRIPTOR, frame_of('{"type":"signalled"}') + frame if self.is_signalled else frame)
 
-    def ask(self, message: dict[str, Any]) -> dict[str, Any]:
-        reply: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
-        self.ask_later(message, reply.put)
-        return reply.get()
-
-    def ask_later(self, message: dict[str, Any], replied: Callable[[dict[str, Any]], object]) -> None:
+    def ask(self, message: dict[str, Any], replied: Callable[[dict[str, Any]], object]) -> None:
         """@param replied is called by the thread that reads the channel"""
         number = next(self._numbers)
         self._replies[number] = replied
@@ -75,9 +68,3 @@ class Channel:
             self.is_forked = True
             os.close(DESCRIPTOR)
             os.close(COUNTERS)
-
-
-def flush_output() -> None:
-    for stream in (sys.stdout, sys.stderr):
-        with suppress(Exception):
-            stream.flush()

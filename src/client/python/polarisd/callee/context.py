@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import queue
 import sys
 import threading
 import warnings
@@ -95,7 +96,9 @@ class Context(Taker):
         """The value of a secret in the rules file of the worker, which is `***` in the log and in errors. Raises LookupError."""
         if self._channel.is_forked:
             raise LookupError(f'read the secret "{name}" before the process is forked')
-        reply = self._channel.ask({"type": "secret", "name": str(name)})
+        replies: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
+        self._channel.ask({"type": "secret", "name": str(name)}, replies.put)
+        reply = replies.get()
         if "error" in reply:
             raise LookupError(reply["error"])
         return reply["value"]
@@ -118,5 +121,5 @@ class Context(Taker):
             else:
                 turn.set_result(Taken(lambda cost: tell(type="settle", cost=cost), lambda seconds: tell(type="refused", seconds=seconds)))
 
-        self._channel.ask_later({"type": "take", "id": self._series, "estimate": estimate}, replied)
+        self._channel.ask({"type": "take", "id": self._series, "estimate": estimate}, replied)
         return turn

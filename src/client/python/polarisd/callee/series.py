@@ -9,13 +9,12 @@ from __future__ import annotations
 import copy
 import inspect
 import itertools
-import os
 import threading
 import time
-import traceback
 from collections.abc import Iterator as AnyIterator
 from typing import Any, Awaitable, Callable, Iterator, Mapping
 
+from .._forks import end_fork, flush_output
 from .._item_text import decode, decode_plain
 from ..errors import decisive
 from ._chunks import formed, order_check
@@ -23,7 +22,6 @@ from ._errors import Reordered, classified, described, trace_of
 from ._indexed import indexed, numbered
 from ._setup import Setting
 from ._unsent_answers import UnsentAnswers, flat_answer, flat_row
-from .channel import flush_output
 from .context import Context
 
 _SCALARS = frozenset({type(None), str, bool, int, float})
@@ -123,7 +121,7 @@ class Series:
         if type(made) not in _RESOLVED and isinstance(made, AnyIterator) and not hasattr(made, "read"):
             made = list(map(_snapshot, made))
         if setting.channel.is_forked:
-            _end_fork(None)
+            end_fork(None)
         if self._context is not None and self._context._has_seen_stop:
             raise InterruptedError("the function was stopped")
         if made is not None and self._is_reordered is not None and self._is_reordered():
@@ -140,7 +138,7 @@ class Series:
 
     def _threw(self, thrown: BaseException) -> None:
         if self._setting.channel.is_forked:
-            _end_fork(thrown)
+            end_fork(thrown)
         error = decisive(thrown)
         self._answers.add_error({**described(error, self._setting.root), **classified(error), "trace": trace_of(thrown)})
 
@@ -170,12 +168,3 @@ def _snapshot(item: Any) -> Any:
 
 def _item_of(row: dict[str, Any]) -> Any:
     return decode(row["item"], row.get("buffers"))
-
-
-def _end_fork(error: BaseException | None) -> None:
-    """A process that the function has forked must not go on to the next calls."""
-    code = error.code if isinstance(error, SystemExit) else error
-    if isinstance(code, BaseException):
-        traceback.print_exc()
-    flush_output()
-    os._exit(0 if code is None else code if isinstance(code, int) else 1)

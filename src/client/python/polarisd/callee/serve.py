@@ -28,11 +28,12 @@ import weakref
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Callable, Iterator, NoReturn
 
+from .._forks import flush_output, restore_in_forks
 from ..tagged import unpack_params
 from . import _originals, _settings, guard
 from ._errors import described, trace_of
 from ._setup import Setting
-from .channel import Channel, flush_output
+from .channel import Channel
 from .loader import Unusable, load
 from .opened_files import FileWatcher, watch_files
 from .series import Series
@@ -60,7 +61,7 @@ def serve() -> None:
     messages = channel.messages()
     # The collections and the search for open files at the exit then pass over the objects of this package.
     gc.freeze()
-    setup = next(messages, None) or _exit(0)
+    setup = next(messages, None) or os._exit(0)
     os.environ.update(setup.get("variables", {}))
     server = _Server()
     _start(lambda: server.read(messages))
@@ -87,7 +88,7 @@ def serve() -> None:
             print(trace_of(error), file=sys.stderr)
         flush_output()
         channel.send({"type": "failed", "error": str(error) if is_own else "{place}{text}".format(**described(error, root))})
-        _exit(1)
+        os._exit(1)
     os.environ[guard.VARIABLE] = guard.RUNNING
     chunk_as = setup.get("chunkAs", "list")
     reporter = Reporter(function.original, original or root) if is_reported else None
@@ -149,7 +150,7 @@ class _Server:
             # Only the series may keep its rows in memory.
             del message
         # The host has died, so other workers may get these points.
-        _exit(0)
+        os._exit(0)
 
     def exit_late(self) -> None:
         time.sleep(OWN_EXIT_SHARE * self._grace.get())
@@ -159,7 +160,7 @@ class _Server:
         # A handler may wait for that thread as well.
         _flush_files()
         atexit._run_exitfuncs()
-        _exit(TERMINATED)
+        os._exit(TERMINATED)
 
     def _stop(self, series_id: int) -> None:
         if (series := self._open.get(series_id)) is not None:
@@ -204,23 +205,12 @@ class _Server:
             elif _is_in_call(frame):
                 raise SystemExit(TERMINATED)
 
-        forking = threading.local()
-
-        def block() -> None:
-            # A child would lose a signal that comes before `restore`, and `Pool.terminate` would wait for that child forever.
-            forking.mask = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
-
-        def unblock() -> None:
-            if signal.SIGTERM not in getattr(forking, "mask", ()):
-                signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
-
         def restore() -> None:
             if signal.getsignal(signal.SIGTERM) is handle:
                 signal.signal(signal.SIGTERM, signal.SIG_DFL if former is None else former)
-            unblock()
 
         signal.signal(signal.SIGTERM, handle)
-        os.register_at_fork(before=block, after_in_parent=unblock, after_in_child=restore)
+        restore_in_forks([signal.SIGTERM], restore)
 
     def _begin(self, order: dict[str, Any]) -> None:
         setting = self._setting
@@ -245,15 +235,12 @@ class _Server:
         if threading.current_thread() is not threading.main_thread():
             _settings.apply(self._setters)
         while (series := self._waiting.get()) is not None:
-            self._run(series)
+            series.run(self._wait)
+            self._unfinished.remove(series)
+            self._end(series)
             # The rows of the series may be large, and must not stay in memory while this thread waits.
             del series
         self._waiting.put(None)
-
-    def _run(self, series: Series) -> None:
-        series.run(self._wait)
-        self._unfinished.remove(series)
-        self._end(series)
 
     def _end(self, series: Series) -> None:
         if self.watcher is not None:
@@ -288,10 +275,8 @@ def _main_loop() -> asyncio.AbstractEventLoop:
 
     # Up to Python 3.9, a lock that a module makes at its import belongs to the default loop.
     if sys.hexversion < 0x030A0000:
-        try:
+        with suppress(RuntimeError):
             return asyncio.get_event_loop()
-        except RuntimeError:
-            pass
     loop = asyncio.new_event_loop()
     asyncio.set_event_loop(loop)
     return loop
@@ -327,9 +312,4 @@ def _or_exit(work: Callable[[], object]) -> None:
         work()
     except BaseException:
         traceback.print_exc()
-        _exit(1)
-
-
-def _exit(code: int) -> NoReturn:
-    """Without waiting for threads of the function."""
-    os._exit(code)
+        os._exit(1)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import inspect
 import os
-import sys
 import traceback
 from contextlib import suppress
 from typing import Any, Callable, Coroutine, Mapping, NamedTuple, Protocol
 
+from .._forks import end_fork
 from ..errors import RETRY_AFTER_MAX, NonRetryable, RetryAfter, ServiceUnavailable, decisive
 from .returns import NO_ROWS, Encoded, encode
 from .rules import hide
@@ -67,9 +67,11 @@ def call(job_type: JobType, task: Task, wait: Callable[[Coroutine[Any, Any, Any]
             made = wait(_resolve(made))
         rows = encode(made, job_type.output)
     except BaseException as error:
-        _exit_if_forked(pid, error)
+        if os.getpid() != pid:
+            end_fork(error)
         return _outcome_of(decisive(error), task)
-    _exit_if_forked(pid, None)
+    if os.getpid() != pid:
+        end_fork(None)
     return UNFINISHED if task._has_seen_stop else Outcome("done", {}, rows)
 
 
@@ -87,12 +89,6 @@ def text_of(error: BaseException) -> str:
         text = hide(str(error))
     # Names of files may have lone surrogates.
     return (text or type(error).__name__)[:ERROR_LENGTH].encode("utf-8", "backslashreplace").decode()
-
-
-def flush_output() -> None:
-    for stream in (sys.stdout, sys.stderr):
-        with suppress(AttributeError, OSError, ValueError):
-            stream.flush()
 
 
 async def _resolve(made: Any) -> Any:
@@ -115,14 +111,3 @@ def _outcome_of(error: BaseException, task: Task) -> Outcome:
     if isinstance(error, SystemExit):
         return failure(f"SystemExit: the function called sys.exit({'' if error.code is None else repr(error.code)})")
     return failure(f"{type(error).__name__}: {text_of(error)}")
-
-
-def _exit_if_forked(pid: int, error: BaseException | None) -> None:
-    """A process that the function forked must not return into the worker, where it would run the next points too."""
-    if os.getpid() == pid:
-        return
-    code = error.code if isinstance(error, SystemExit) else error
-    if isinstance(code, BaseException):
-        traceback.print_exc()
-    flush_output()
-    os._exit(0 if code is None else code if isinstance(code, int) else 1)

@@ -14,8 +14,9 @@ from concurrent.futures import Future
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Coroutine, Mapping
 
+from .._forks import flush_output
 from ..spending import Taken, Units, new_turn, stop_error
-from .call import JobType, call, flush_output
+from .call import JobType, call
 from .rules import hide
 from .task import Task
 

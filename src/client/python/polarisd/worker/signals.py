@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import os
 import signal
 import threading
 from contextlib import contextmanager
 from typing import Any, Callable, Iterator
 
+from .._forks import restore_in_forks
+
 STOPS = (signal.SIGTERM, signal.SIGINT)
 
 _former: dict[signal.Signals, Any] = {}
-_forking = threading.local()
 
 
 @contextmanager
@@ -35,21 +35,4 @@ def _restore() -> None:
         signal.signal(number, signal.SIG_DFL if handler is None else handler)
 
 
-def _before_fork() -> None:
-    # Otherwise a signal right after the fork would still reach the handler of the worker, and be lost.
-    _forking.mask = signal.pthread_sigmask(signal.SIG_BLOCK, STOPS) if _former else None
-
-
-def _after_fork() -> None:
-    mask = getattr(_forking, "mask", None)
-    if mask is not None:
-        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
-
-
-def _in_child() -> None:
-    _restore()
-    _after_fork()
-
-
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(before=_before_fork, after_in_parent=_after_fork, after_in_child=_in_child)
+restore_in_forks(_former, _restore)
