@@ -30,8 +30,15 @@ TYPES_LENGTH_MAX = 6000
 _NUMBERS = ("int64", WHOLE, "float64", WIDE)
 """Of two, the later one holds both, but for the last two."""
 _TYPES = {WIDE: "int64", WHOLE: "float64"}
-_WORDS = {"int64": "integers", WIDE: "integers beyond 2^53", WHOLE: "floats", "float64": "floats", "bool": "booleans"}
-_OTHER_WORDS = {"utf8": "text", OTHER: "lists, dictionaries or integers beyond int64"}
+_WORDS = {
+    "int64": "integers",
+    WIDE: "integers beyond 2^53",
+    WHOLE: "floats",
+    "float64": "floats",
+    "bool": "booleans",
+    "utf8": "text",
+    OTHER: "lists, dictionaries or integers beyond int64",
+}
 _TEXTS = {
     "int64": re.compile(r"-?(0|[1-9][0-9]{0,18})"),
     "float64": re.compile(r"-?(?!0[0-9])([0-9]+\.?[0-9]*|\.[0-9]+)([eE][+-]?[0-9]+)?|NaN|-?Infinity"),
@@ -58,7 +65,7 @@ def require_declared(row: Mapping[str, Any], declared: Mapping[str, str]) -> Non
         value = row.get(name)
         if value is not None and declared_type != "utf8" and not _holds(declared_type, value):
             kind = str(kind_of(value))
-            problem = f"column {name!r} has {({**_WORDS, **_OTHER_WORDS})[kind]}, but is declared as {declared_type}"
+            problem = f"column {name!r} has {_WORDS[kind]}, but is declared as {declared_type}"
             raise NonRetryable(f"{problem}: convert the value, or {_declare(name, 'utf8' if kind in (WIDE, OTHER) else kind)}")
 
 
@@ -103,7 +110,7 @@ def fit(fixed: Kinds, kinds: Kinds) -> Kinds:
         _require_alike(name, before, kind)
         if before is None and kind == "utf8":
             fixed = {**fixed, name: kind}
-        elif before is None and kind in _WORDS:
+        elif before is None and kind in _WORDS and kind != OTHER:
             problem = f"column {name!r} has {_WORDS[kind]}, but earlier rows have only None or text"
             raise NonRetryable(f'{problem}: {_declare(name, kind)}; if it has text too, its type is "utf8"')
         elif kind == OTHER and before not in (OTHER, "utf8"):
@@ -159,9 +166,7 @@ def nested_misfit(fixed: Kinds) -> NonRetryable | None:
 
 
 def _misfit(name: str, before: str, kind: str, fitting: str) -> NonRetryable:
-    words = {**_WORDS, **_OTHER_WORDS}
-    has, had = words.get(kind, kind), words.get(before, before)
-    return NonRetryable(f"column {name!r} has {has}, but earlier rows have {had}: {_declare(name, fitting)}")
+    return NonRetryable(f"column {name!r} has {_WORDS[kind]}, but earlier rows have {_WORDS.get(before, before)}: {_declare(name, fitting)}")
 
 
 def _declare(name: str, kind: str | None) -> str:

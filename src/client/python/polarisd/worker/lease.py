@@ -15,7 +15,7 @@ from typing import Any, Callable, Mapping
 
 from ..errors import NonRetryable, PolarisError
 from ..transport import PAUSE_MIN
-from .call import Executor, Outcome, Slot, failure, final_failure, text_of
+from .call import UNFINISHED, Executor, Outcome, Slot, failure, final_failure, text_of
 from .clock import now
 from .reports import LeaseEnded, Reports
 from .session import Session
@@ -107,7 +107,7 @@ class Lease:
         task, reports = self._task, self._reports
         while self._point < self._order["end"]:
             if task._is_stopping or self._is_outdated:
-                return Outcome("release", {})
+                return UNFINISHED
             if now() >= task._late_at:
                 return self._timed_out()
             is_due = reports._window.is_due and self._point > reports.cursor
@@ -120,10 +120,8 @@ class Lease:
             elif not self._session.may_begin():
                 # The dispatcher renews the session, or learns that it has ended.
                 time.sleep(PAUSE_MIN)
-            else:
-                ending = self._run_point(slot)
-                if ending is not None:
-                    return ending
+            elif ending := self._run_point(slot):
+                return ending
         return Outcome("complete", {})
 
     def _run_point(self, slot: Slot) -> Outcome | None:
@@ -142,12 +140,12 @@ class Lease:
         if self._is_taken_over:
             raise _TakenOver
         if self._is_revoked and outcome.kind != "done":
-            return Outcome("release", {})
+            return UNFINISHED
         if now() >= task._late_at:
             return self._timed_out()
         # Ctrl-C also ends the programs that a function runs, which is no fault of the point.
         if outcome.kind == "fail" and task._is_stopping and "nonRetryable" not in outcome.fields:
-            return Outcome("release", {})
+            return UNFINISHED
         if outcome.kind != "done":
             return outcome
         if outcome.rows.size > OUTPUT_BYTES and self._point > self._reports.cursor:

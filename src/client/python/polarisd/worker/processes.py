@@ -165,9 +165,7 @@ class ProcessSlot:
                 self._order = None
             self._turns = []
             connection.send(("point", task.point, task.row))
-            outcome = self._receive()
-            if outcome is not None:
-                return outcome
+            return self._receive()
         return self._died()
 
     def revoke(self) -> None:
@@ -185,8 +183,8 @@ class ProcessSlot:
         else:
             self._pool.give_back(self._child)
 
-    def _receive(self) -> Outcome | None:
-        """None if the process has ended."""
+    def _receive(self) -> Outcome:
+        """@raises EOFError if the process has ended"""
         connection, has_told = self._child.connection, False
         while True:
             if (self._task._is_stopping or now() >= self._task._late_at) and not has_told:
@@ -195,12 +193,11 @@ class ProcessSlot:
             if not connection.poll(TICK):
                 # A process that C code has forked may keep the connection open.
                 if not self._pool.is_alive(self._child) and not connection.poll():
-                    return None
+                    raise EOFError
                 continue
             kind, *fields = connection.recv()
             if kind == "outcome":
-                outcome: Outcome = fields[0]
-                return outcome
+                return fields[0]
             if kind == "log":
                 self._task.log(fields[0])
             elif kind == "take":

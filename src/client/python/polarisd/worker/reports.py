@@ -54,6 +54,15 @@ class Reports:
         self.limit: int = order["limit"]
         self._window = Window(order)
         self._claim: Mapping[str, int] = {}
+        self.discard_rows()
+        self._has_printed = False
+        handle = order["input"] or {}
+        self._input_row_bytes: int = 1 + handle.get("bytes", 0) // (handle.get("rows") or 1)
+        self._reads_arrow, self._writes_arrow = self._input_row_bytes > _ARROW_ROW_BYTES_MIN, True
+        self._decoder = tables.RowDecoder(self._input_types)
+        self.meter = Meter(self._demand if order.get("metered") else None)
+
+    def discard_rows(self) -> None:
         self.size = 0
         """The bytes of the rows of the points since the last report."""
         self._rows, self._row_count = bytearray(), 0
@@ -61,12 +70,6 @@ class Reports:
         self._counts: list[tuple[int, int]] = []
         """Each of these points that has rows, with their number."""
         self._kinds: Kinds = {}
-        self._has_printed = False
-        handle = order["input"] or {}
-        self._input_row_bytes: int = 1 + handle.get("bytes", 0) // (handle.get("rows") or 1)
-        self._reads_arrow, self._writes_arrow = self._input_row_bytes > _ARROW_ROW_BYTES_MIN, True
-        self._decoder = tables.RowDecoder(self._input_types)
-        self.meter = Meter(self._demand if order.get("metered") else None)
 
     def _demand(self, fields: Mapping[str, Any]) -> int:
         return self._repeat(lambda: self._session.demand(self._epoch, fields))
@@ -100,10 +103,6 @@ class Reports:
         self._counts.append((point, count))
         self._row_count += count
         self.size += rows.size
-
-    def discard_rows(self) -> None:
-        self._rows, self._long, self._counts, self._kinds = bytearray(), [], [], {}
-        self.size = self._row_count = 0
 
     def send(self, kind: str, cursor: int, **fields: Any) -> None:
         """@raises NonRetryable or PolarisError if the rows cannot be stored"""

@@ -41,31 +41,28 @@ class Session:
 
     def join(self, offer: Mapping[str, Any]) -> None:
         """Ends what is left of the former session, so nothing of that may run any more."""
-        fields = {"worker": self.name, "instance": self._instance, **offer}
-        if self._former is not None:
-            fields["replaces"] = self._former
         sent = now()
-        answer = self.nodes.once("POST", "/v1/tasks/claim", fields, timeout=self.ttl / 3).json()
+        answer = self._post("claim", offer if self._former is None else {**offer, "replaces": self._former}, self.ttl / 3)
         self.number = answer["session"]
         self._told_at = float("-inf")
         self._renewed(sent, _ttl_in(answer, self.ttl))
 
     def ask(self, path: str, fields: Mapping[str, Any], *, timeout: float) -> Any:
         """A request within the session, which it renews."""
-        sender, sent = self._sender(), now()
-        if sender is None:
-            raise PolarisError("SESSION_ENDED", "the session of this worker has ended")
-        answer = self.nodes.once("POST", f"/v1/tasks/{path}", {**sender, **fields}, timeout=timeout).json()
-        if sender["session"] == self.number:
+        number, sent = self.number, now()
+        answer = self._post(path, {"session": number, "draining": self.is_draining, **fields}, timeout)
+        if number == self.number:
             self._renewed(sent, _ttl_in(answer, self.ttl))
         return answer
 
     def demand(self, epoch: int, fields: Mapping[str, Any]) -> int:
         """Returns how many calls of the task are admitted. It does not renew the session."""
-        body = {"worker": self.name, "instance": self._instance, "session": self.number, **fields}
-        if body["session"] is None:
+        return int(self._post(f"{epoch}/demand", {"session": self.number, **fields}, fields["waitMs"] / 1000 + self.ttl / 3)["calls"])
+
+    def _post(self, path: str, fields: Mapping[str, Any], timeout: float) -> Any:
+        if "session" in fields and fields["session"] is None:
             raise PolarisError("SESSION_ENDED", "the session of this worker has ended")
-        return int(self.nodes.once("POST", f"/v1/tasks/{epoch}/demand", body, timeout=fields["waitMs"] / 1000 + self.ttl / 3).json()["calls"])
+        return self.nodes.once("POST", f"/v1/tasks/{path}", {"worker": self.name, "instance": self._instance, **fields}, timeout=timeout).json()
 
     def lose(self) -> None:
         self._former, self.number = self.number, None

@@ -68,8 +68,7 @@ class ThreadSlot:
         return call(self._job_type, self._task, self._wait)
 
     def revoke(self) -> None:
-        awaited = self._awaited
-        if awaited is not None:
+        if awaited := self._awaited:
             awaited.cancel()
 
     def abort(self) -> None:

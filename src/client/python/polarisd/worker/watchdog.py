@@ -148,19 +148,20 @@ def _kill_session(session: int) -> None:
 class State:
     """What the worker has told."""
 
-    def __init__(self) -> None:
-        self.access: dict[str, Any] = {}
-        self.sender: dict[str, Any] | None = None
-        """The fields of each request within the session; None without one."""
-        self.ttl = 5.0
-        self.renewed_at = 0.0
-        """When the last answered request was sent."""
-        self.epochs: list[int] = []
-        self.late_at = math.inf
-        """The first timeout of a task."""
-        self.processes: list[int] = []
-        self.busy: list[int] = []
-        """The processes that have a task."""
+    access: dict[str, Any]
+    sender: dict[str, Any] | None = None
+    """The fields of each request within the session; None without one."""
+    ttl = 5.0
+    renewed_at = 0.0
+    """When the last answered request was sent."""
+    epochs: list[int] = []
+    late_at = math.inf
+    """The first timeout of a task."""
+    processes: list[int] = []
+    busy: list[int] = []
+    """The processes that have a task."""
+    safe_until = 0.0
+    """The renewals of the watchdog itself protect the tasks until this time."""
 
 
 def main() -> None:
@@ -168,12 +169,12 @@ def main() -> None:
         signal.signal(number, signal.SIG_IGN)
     worker, state = int(sys.argv[2]), State()
     vars(state).update(json.loads(sys.stdin.buffer.readline() or "{}"))
-    reader, renewer = threading.Thread(target=_read, args=(state,), daemon=True), _Renewer(state, worker)
+    reader = threading.Thread(target=_read, args=(state,), daemon=True)
     reader.start()
-    renewer.start()
+    threading.Thread(target=_renew, args=(state, worker), daemon=True).start()
     # A process that the worker has forked keeps the pipe open.
     while reader.is_alive() and (sys.platform == "win32" or os.getppid() == worker):
-        if now() > max(state.renewed_at + SAFE * state.ttl, renewer.safe_until):
+        if now() > max(state.renewed_at + SAFE * state.ttl, state.safe_until):
             busy, state.busy = state.busy, []
             for pid in busy:
                 kill_tree(pid)
@@ -190,29 +191,23 @@ def _read(state: State) -> None:
             vars(state).update(json.loads(line))
 
 
-class _Renewer(threading.Thread):
-    def __init__(self, state: State, worker: int) -> None:
-        super().__init__(daemon=True)
-        self._state, self._worker = state, worker
-        self.safe_until = 0.0
-
-    def run(self) -> None:
-        state, nodes = self._state, None
-        due_at = 0.0
-        while True:
-            time.sleep(TICK)
-            sender, sent = state.sender, now()
-            is_due = sent > max(state.renewed_at + SILENCE * state.ttl, due_at)
-            if sender is None or not is_due or sent > state.late_at or _is_stopped(self._worker):
-                continue
-            nodes = nodes or _connect(**state.access)
-            try:
-                answer = nodes.once("POST", "/v1/tasks/claim", {**sender, "epochs": state.epochs, "max": 0}, timeout=state.ttl / 5)
-                ttl = _ttl_in(answer.json(), state.ttl)
-                self.safe_until = max(self.safe_until, sent + SAFE * ttl)
-                due_at = sent + SILENCE * ttl
-            except PolarisError:
-                time.sleep(state.ttl / 20)
+def _renew(state: State, worker: int) -> None:
+    nodes = None
+    due_at = 0.0
+    while True:
+        time.sleep(TICK)
+        sender, sent = state.sender, now()
+        is_due = sent > max(state.renewed_at + SILENCE * state.ttl, due_at)
+        if sender is None or not is_due or sent > state.late_at or _is_stopped(worker):
+            continue
+        nodes = nodes or _connect(**state.access)
+        try:
+            answer = nodes.once("POST", "/v1/tasks/claim", {**sender, "epochs": state.epochs, "max": 0}, timeout=state.ttl / 5)
+            ttl = _ttl_in(answer.json(), state.ttl)
+            state.safe_until = max(state.safe_until, sent + SAFE * ttl)
+            due_at = sent + SILENCE * ttl
+        except PolarisError:
+            time.sleep(state.ttl / 20)
 
 
 def _connect(arguments: Mapping[str, Any], settings: Mapping[str, str], directory: str) -> Nodes:
