@@ -6,7 +6,6 @@ Workers import this module with the script, and the node should start before all
 from __future__ import annotations
 
 import os
-import sys
 from typing import Any, Callable, Iterable, Mapping, Sequence
 
 from ..callee import guard
@@ -66,7 +65,7 @@ def map(
     child = None if url else Child.acquire()
     try:
         from .. import mapping
-        from .._terminal import show
+        from .._terminal import say
         from ..callee._differences import ClassCheck
         from ..code._prepared import prepare
         from . import session, shapes
@@ -80,7 +79,7 @@ def map(
         call = ScriptCall(code, items, fields, again, reuse, amend, run_name, machines, is_local=child is not None)
         classes.add((params or {}).values())
         for line in session.new_warnings(call.title, [f"in the arguments, {classes.lost}. {_RESUMABLE}"] if classes.lost else []):
-            show(f"{line}\n", sys.stderr)
+            say(line)
         answers = session.answers(call, child, url, progress, return_exceptions)
     except BaseException as error:
         if child is not None:

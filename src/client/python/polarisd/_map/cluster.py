@@ -5,13 +5,12 @@ Invariant: a call says so whenever it yields answers of an earlier one, and when
 
 from __future__ import annotations
 
-import sys
 from typing import Any, Mapping, Sequence
 
 from .._rerun import decision_text
 from .._rerun.backend import Backend
 from .._rerun.facts import Change, Decision, Facts
-from .._terminal import show
+from .._terminal import say
 from ..client import PolarisClient
 from ..errors import PolarisError
 from ..types import Job
@@ -64,8 +63,7 @@ class Cluster(Backend):
             self.say(f"continuing job {job['id']} with {done:,} of {len(self.call.items):,} rows done.{caveat}")
 
     def say(self, text: str) -> None:
-        """A logger would lose the notice in a script that shows only errors."""
-        show(f"polaris: {self.call.title}: {text}\n", sys.stderr)
+        say(f"polaris: {self.call.title}: {text}")
 
     def work(self, id: str) -> None:
         """A cluster needs no signal to begin."""

@@ -10,10 +10,10 @@ import time
 from contextlib import contextmanager, suppress
 from typing import Any, Callable, Iterator, Mapping
 
-from .._terminal import Bar, show
+from .._terminal import Bar, say, show
 from ..errors import PolarisError
 from ..tables import LINES
-from ..transport import Nodes
+from .cluster import Cluster
 
 LOOK_SECONDS, RARE_LOOK_SECONDS = 0.25, 1.0
 """A look costs the node a few milliseconds, so the pause grows to a tenth of the time that has passed, between these bounds."""
@@ -27,27 +27,18 @@ BAR_CELLS = 20
 class Display:
     """@param observe gets the job and the new lines of its log that are not shown, and returns warnings"""
 
-    def __init__(
-        self,
-        nodes: Nodes,
-        id: str,
-        title: str,
-        progress: bool | None,
-        warnings: Callable[[], list[str]],
-        *,
-        is_continued: bool,
-        observe: Callable[[Mapping[str, Any], list[str]], list[str]] = lambda _job, _lines: [],
-    ) -> None:
-        self._nodes, self._path, self._title, self._warnings, self._observe = nodes, f"/v1/jobs/{id}", title, warnings, observe
+    def __init__(self, backend: Cluster, id: str, progress: bool | None, observe: Callable[[Mapping[str, Any], list[str]], list[str]]) -> None:
+        self._backend, self._observe = backend, observe
+        self._nodes, self._path, self._title = backend.client._nodes, f"/v1/jobs/{id}", backend.call.title
         self._bar = Bar(progress)
-        self._bar.draw(title)
+        self._bar.draw(self._title)
         self._text = ""
         self._reason: str | None = None
         self._reason_looks = 0
         self.stopping_since = math.inf
         self._reached: dict[str, str] = {}
         """By worker, the time of the last line that was shown. The records of one worker have growing times."""
-        self._since = next((line["time"] for line in self._lines(tail=1)), "") if is_continued else ""
+        self._since = next((line["time"] for line in self._lines(tail=1)), "") if backend.found else ""
         self._began = time.monotonic()
         self._lock, self._ended = threading.RLock(), threading.Event()
         self._thread = threading.Thread(target=self._follow, daemon=True)
@@ -70,7 +61,7 @@ class Display:
             self._thread.join(LAST_LOOK_SECONDS)
         self._look()
         if self._bar.is_shown and not self._bar.has_cell:
-            show(f"{self._text}\n", sys.stderr)
+            say(self._text)
 
     def _set_waiting(self, is_waiting: bool) -> None:
         with self._lock:
@@ -82,13 +73,13 @@ class Display:
         while not self._ended.wait(min(RARE_LOOK_SECONDS, max(LOOK_SECONDS, (time.monotonic() - self._began) / 10))):
             if time.monotonic() - self.stopping_since > LOOK_SECONDS:
                 self.stopping_since = math.inf
-                show(f"polaris: {self._title}: waiting for the calls in progress; Ctrl-C stops at once\n", sys.stderr)
+                self._backend.say("waiting for the calls in progress; Ctrl-C stops at once")
             self._look()
 
     def _look(self) -> None:
         """The reader of the answers reports a lost node, and `job logs` has the lines that a closed stream refuses."""
         with suppress(PolarisError, OSError, ValueError):
-            self._warn(self._warnings())
+            self._warn(self._backend.warnings())
             job = self._nodes.call("GET", self._path, timeout=LAST_LOOK_SECONDS).json()
             lines = self._lines(since=min(self._reached.values(), default=self._since) or None)
             with self._lock:
@@ -101,14 +92,13 @@ class Display:
         for warning in warnings:
             with self._lock:
                 self._bar.clear()
-                show(f"{warning}\n", sys.stderr)
+                say(warning)
 
     def _explain(self, reason: str | None) -> None:
         """A job that waits for a worker, a service or an operator would seem to hang."""
         self._reason, self._reason_looks = reason, self._reason_looks + 1 if reason == self._reason else 1
         if reason is not None and self._reason_looks == REASON_LOOKS:
-            self._bar.clear()
-            show(f"polaris: {self._title} waits: {''.join(filter(str.isprintable, reason))}\n", sys.stderr)
+            self._warn([f"polaris: {self._title} waits: {''.join(filter(str.isprintable, reason))}"])
 
     def _lines(self, **query: Any) -> list[dict[str, Any]]:
         body = self._nodes.call("GET", f"{self._path}/logs", query=query, headers={"Accept": LINES}, timeout=LAST_LOOK_SECONDS).body

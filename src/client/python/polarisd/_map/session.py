@@ -89,20 +89,19 @@ def _session_of(call: ScriptCall, child: Child | None, url: str | Sequence[str] 
                 return other
         other.close()
     backend = Cluster(call, PolarisClient(url)) if child is None else Folder(call, child)
-    session = _open.get()[key] = Session(key, call, backend, progress)
+    session = _open.get()[key] = Session(key, backend, progress)
     return session
 
 
 class Session:
-    def __init__(self, key: str, call: ScriptCall, backend: Cluster, progress: bool | None) -> None:
-        self._key, self._call, self._backend, self._nodes = key, call, backend, backend.client._nodes
+    def __init__(self, key: str, backend: Cluster, progress: bool | None) -> None:
+        self._key, self._call, self._backend = key, backend.call, backend
         self.readers: set[object] = set()
         self.is_complete = False
         self._id = Driver(backend).start()
         self.display: Display | None = None
         if backend.found is None or backend.found["state"] != "done":
-            is_continued = backend.found is not None
-            self.display = Display(self._nodes, self._id, call.title, progress, backend.warnings, is_continued=is_continued, observe=self._observe)
+            self.display = Display(backend, self._id, progress, self._observe)
             backend.work(self._id)
             self.display.start()
 
@@ -131,13 +130,13 @@ class Session:
         pause = FIRST_LOOK_SECONDS
         while True:
             self._require_open()
-            job = self._nodes.call("GET", f"/v1/jobs/{self._id}", patient=True).json()
+            job = self._backend.client._look(self._id, None)
             if is_stalled(job) or job["progress"]["done"] + job["progress"]["failed"] > 0:
                 break
             self._require_workers()
             time.sleep(pause)
             pause = min(1.2 * pause, LOOK_SECONDS)
-        for page in pages(self._nodes, self._id, self._call.items, return_exceptions, is_stuck=job["progress"]["done"] == 0 or is_stalled(job)):
+        for page in pages(self._backend.client._nodes, self._id, self._call.items, return_exceptions, is_stuck=job["progress"]["done"] == 0 or is_stalled(job)):
             if not page:
                 self._require_workers()
             yield page
