@@ -5,6 +5,7 @@ Invariant: that node works only on the job of the call.
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 import sys
@@ -97,7 +98,7 @@ class Folder(Cluster):
             return [Change("opened-files", f"it is not known which files job {id} has read")]
         paths = self._changed_files(job)
         if not paths and call.has_rows_of(job) and job["finishedAt"] is not None:
-            paths = row_files.named_and_newer([*call.items, *call.code.texts], self._record(id), self._child.cwd, job["finishedAt"])
+            paths = row_files.named_and_newer([*call.items, *map(json.dumps, call.code.texts)], self._record(id), self._child.cwd, job["finishedAt"])
             paths = self._without_repairs(job, paths)
         changes = [Change("opened-files", f"{_listed(paths)} {'has' if len(paths) == 1 else 'have'} changed")] if paths else []
         if job["labels"].get(OBJECTS_LABEL) != call.code.objects:

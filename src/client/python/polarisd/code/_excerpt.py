@@ -15,7 +15,7 @@ from typing import Any
 
 from ..tagged import tag, to_json
 from ._reach import SCALARS, _is_own, credentials, kind_of
-from .script_globals import _DEFINITIONS, _FUNCTIONS, _changes, _globals_of, _last_name
+from .script_globals import _DEFINITIONS, _FUNCTIONS, _changes, _defined, _find, _globals_of, _last_name
 
 _SETTER = re.compile(r"use|(set|register)_\w+|set(context|err|locale|recursionlimit)")
 VALUE_CHARACTERS = 16 << 20
@@ -36,7 +36,7 @@ def excerpt(script: ModuleType, name: str, line: int) -> bytes:
     definitions = [node for node in body if isinstance(node, _DEFINITIONS)]
     settings = [node for node in body if node.lineno < line and _is_setting(node, script, imported)]
     early = {one for node in settings for one in _read_when_defined(node) if one in vars(script)}
-    if any(_last_name(one) == "argv" for node in settings for one in ast.walk(node)):
+    if any(_last_name(one) == "argv" for one in _find(ast.expr, *settings)):
         raise NoExcerpt("sys.argv")
     needed = [name, *sorted(early - {name})]
     for one in needed:
@@ -87,14 +87,13 @@ def _targets(node: ast.stmt, line: int) -> list[str]:
     """Returns the globals that a statement may have bound or changed by now."""
     if isinstance(node, _DEFINITIONS):
         # `@score.register` of `singledispatch` changes what `score` does.
-        calls = [one for decorator in node.decorator_list for one in ast.walk(decorator) if isinstance(one, ast.Attribute) and one.attr == "register"]
-        extended = [one.value.id for one in calls if isinstance(one.value, ast.Name)]
+        attributes = _find(ast.Attribute, *node.decorator_list)
+        extended = [one.value.id for one in attributes if one.attr == "register" and isinstance(one.value, ast.Name)]
         return extended + [target for target, _ in _changes(node, enters=True) if target.partition(".")[0] in _globals_of(node)]
     if isinstance(node, (ast.Import, ast.ImportFrom)):
         return []
-    inner = [getattr(one, "asname", None) or one.name for one in ast.walk(node) if isinstance(one, (*_DEFINITIONS, ast.alias))]
     # As in `for score in polarisd.map(score, rows)`, the line of the call binds its names only later.
-    return [*inner, *(target for target, at in _changes(node) if at != line)]
+    return [*_defined(node), *(target for target, at in _changes(node) if at != line)]
 
 
 def _read_when_defined(node: ast.AST) -> set[str]:

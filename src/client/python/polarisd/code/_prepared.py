@@ -57,8 +57,8 @@ class Prepared(NamedTuple):
     """These are the `CodePaths` of the command line."""
     names: list[str]
     """The version has the values of these globals and environment variables."""
-    texts: list[str]
-    """These constants of the function, as JSON, may name files."""
+    texts: set[str]
+    """These constants of the function may name files."""
     checksums: dict[str, str]
     """These stand for the values that the plain globals have in this process."""
     dump: Callable[[IO[bytes]], None] | None = None
@@ -99,10 +99,9 @@ def prepare(function: Callable[..., Any] | str, folder: Path | None, *, is_local
         files[main] = File(source)
     sources = [file.content for path, file in files.items() if path.endswith(".py")]
     variables = environment_of({*reach.texts, *(text for one in sources for text in _imported_texts(one))}) if is_local else {}
-    archive = _write(f"./{manifest['label']}", manifest, {**files, **_values_file(reach, variables, is_local)}, empty_folders, modules)
+    archive = _write(manifest, {**files, **_values_file(reach, variables, is_local)}, empty_folders, modules)
     paths = {"entry": os.path.abspath(found[0]), **({} if folder is None else {"folder": root})}
-    texts = list(map(json.dumps, reach.texts))
-    return Prepared(archive, found[2], root, paths, [*reach.names, *variables], texts, checksums(function, reach, root, reach.assigned))
+    return Prepared(archive, found[2], root, paths, [*reach.names, *variables], reach.texts, checksums(function, reach, root, reach.assigned))
 
 
 def _importable(function: Callable[..., Any]) -> tuple[ModuleType, str]:
@@ -240,8 +239,7 @@ def _pickled(function: Any, is_named: bool) -> Prepared:
             _dump(one, SimpleNamespace(write=objects.update))
     entry, variables, root = "polaris_pickled.py:function", environment_of(reach.texts), os.getcwd()
     files = {"polaris_pickled.py": File(_UNPICKLER.encode()), **_values_file(reach, variables, True)}
-    archive = _write(f"./{entry}", {"kind": "python", "entry": entry, "label": entry}, files, [])
-    texts = list(map(json.dumps, reach.texts))
+    archive = _write({"kind": "python", "entry": entry, "label": entry}, files, [])
     named = tuple(set(os.environ).intersection(reach.texts))
     paths, names = {"entry": os.path.join(root, entry)}, [*reach.names, *variables]
-    return Prepared(archive, title, root, paths, names, texts, checksums(function, reach, root, reach.assigned), dump, objects.hexdigest()[:32], named)
+    return Prepared(archive, title, root, paths, names, reach.texts, checksums(function, reach, root, reach.assigned), dump, objects.hexdigest()[:32], named)

@@ -22,7 +22,7 @@ from typing import Any, Iterable
 from ..errors import bad_code
 from ..values import classes_of
 from .functions import _is_installed, _script_of
-from .script_globals import _changes
+from .script_globals import _changed_names, _changes
 
 SCALARS = frozenset(
     {
@@ -77,13 +77,13 @@ class Reach:
     def require_as_imported(self, *, also_script: bool = False) -> None:
         """Refuses a global of an imported module that differs from the literal in its file, which is what a worker would get."""
         for module in {module for module, _ in self._read} - (set() if also_script else {"__main__"}):
-            script = _script_of(sys.modules[module]) if module in sys.modules else None
+            script = _script_of(sys.modules.get(module))
             if script is None:
                 continue
             used = script.reached(name for owner, name in [*self._read, *self._called] if owner == module) | script._used_at_import()
             # A cache, or a model that is loaded at its first use, changes on a worker as well.
             nodes = [*script._statements, *(node for name, node in script._definitions.items() if name in used)]
-            changed = [target.partition(".")[0] for node in nodes for target, _ in _changes(node, enters=True)]
+            changed = _changed_names(*nodes)
             for node in script._statements:
                 name = next((target for target, _ in _changes(node)), "")
                 if not (isinstance(node, (ast.Assign, ast.AnnAssign)) and node.value and changed.count(name) == 1 and (module, name) in self._read):
@@ -96,9 +96,9 @@ class Reach:
 
     def assigned(self, module: str) -> set[str]:
         """Returns the globals of a module that the function changes itself, such as a cache."""
-        script = _script_of(sys.modules[module]) if module in sys.modules else None
+        script = _script_of(sys.modules.get(module))
         nodes = [node for name, node in (script._definitions if script else {}).items() if (module, name) in self._called]
-        return {target.partition(".")[0] for node in nodes for target, _ in _changes(node, enters=True)}
+        return set(_changed_names(*nodes))
 
     def _note(self, *parts: Any) -> None:
         self._digest.update(ascii(parts).encode())

@@ -12,7 +12,7 @@ from typing import Any, Iterator
 
 from ..values import classes_of
 from ._reach import Reach
-from .script_globals import Script, _last_name
+from .script_globals import Script, _find, _last_name
 
 _HARMLESS = frozenset({"print", "pprint", "close", "flush", "dump", "save", "to_csv", "to_parquet", "info", "debug", "warning", "error"})
 
@@ -20,8 +20,8 @@ _HARMLESS = frozenset({"print", "pprint", "close", "flush", "dump", "save", "to_
 def touched(nodes: list[ast.stmt], script: Script, reach: Reach) -> Iterator[tuple[Any, int]]:
     """Yields each such object with its line. @param nodes the statements and definitions of the script that no worker runs"""
     for node in nodes:
-        dropped = [one.value for one in ast.walk(node) if isinstance(one, ast.Expr)]
-        for call in (one for one in ast.walk(node) if isinstance(one, ast.Call) and _last_name(one.func) not in _HARMLESS):
+        dropped = [one.value for one in _find(ast.Expr, node)]
+        for call in (one for one in _find(ast.Call, node) if _last_name(one.func) not in _HARMLESS):
             if call in dropped or getattr(call.func, "id", None) in script._definitions:
                 for value in map(_value_of, [getattr(call.func, "value", None), *call.args, *(one.value for one in call.keywords)]):
                     is_code = inspect.ismodule(value) or inspect.isroutine(value) or inspect.isclass(value)

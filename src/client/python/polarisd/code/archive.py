@@ -42,8 +42,7 @@ def pack(source: Source, folder: Path | None = None, *, is_transform: bool = Fal
     """
     text = entry_of(source) if callable(source) else os.fspath(source)
     if found := _ENTRY.fullmatch(text):
-        _, manifest, files, empty_folders, modules = _function_parts(found[1], found[2], folder, is_transform)
-        return _write(f"./{manifest['label']}", manifest, files, empty_folders, modules)
+        return _write(*_function_parts(found[1], found[2], folder, is_transform)[1:])
     if not os.path.isdir(text) or folder is not None or is_transform:
         advice = "name the function, as in score.py:score" if text.endswith(".py") else "JavaScript is sent by the command line and the TypeScript client"
         raise bad_code(f"{text} must be FILE.py:NAME{' or a folder' if folder is None and not is_transform else ''}; {advice}")
@@ -51,7 +50,7 @@ def pack(source: Source, folder: Path | None = None, *, is_transform: bool = Fal
     files = listed.files()
     if not files:
         raise bad_code(f"{text} has no file that can be sent")
-    return _write("exec", {"kind": "files", "entry": "", "label": "files"}, files, listed.empty_folders)
+    return _write({"kind": "files", "entry": "", "label": "files"}, files, listed.empty_folders)
 
 
 def _function_parts(
@@ -110,7 +109,7 @@ def _label(text: str) -> str:
     return text.encode("utf-16-le", "replace")[-2 * LABEL_LENGTH_MAX :].decode("utf-16-le", "ignore")
 
 
-def _write(name: str, manifest: Mapping[str, object], files: Mapping[str, File], empty_folders: list[str], modules: Collection[str] = ()) -> Archive:
+def _write(manifest: Mapping[str, object], files: Mapping[str, File], empty_folders: list[str], modules: Collection[str] = ()) -> Archive:
     """Leaves out the files that the Finder of macOS writes into each folder that it shows."""
     sent = {path: file for path, file in files.items() if posixpath.basename(path) != ".DS_Store"}
     full, data = _encode(manifest, sent, empty_folders)
@@ -118,6 +117,7 @@ def _write(name: str, manifest: Mapping[str, object], files: Mapping[str, File],
     if len(sent) < len(files):
         filled = set(map(posixpath.dirname, files))
         former_version = hashlib.sha256(_encode(manifest, files, [folder for folder in empty_folders if folder not in filled])[1]).hexdigest()
+    name = f"./{manifest['label']}" if manifest["entry"] else "exec"
     return Archive(name, version, data, len(sent), fingerprint_of(full, sent, modules) if modules else version, former_version)
 
 

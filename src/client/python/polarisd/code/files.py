@@ -116,11 +116,8 @@ class Folder:
         if is_folder:
             return self._enter(path)
         self._count(path, status.st_size)
-        try:
-            with open(path, "rb") as file:
-                self._files[self._relative(path)] = File(file.read(), bool(status.st_mode & stat.S_IXUSR))
-        except OSError as error:
-            raise bad_code(f"{self._relative(path)} cannot be read: {error.strerror}") from None
+        relative = self._relative(path)
+        self._files[relative] = File(_read(path, relative), bool(status.st_mode & stat.S_IXUSR))
 
     def _follows(self, path: str, is_folder: bool) -> bool:
         """Whether a link is sent as what it leads to. Otherwise it is added as a link, or left out."""
@@ -148,10 +145,7 @@ class Folder:
         return os.path.relpath(path, self._root).replace(os.sep, "/")
 
     def _is_never_sent(self, path: str) -> bool:
-        for part in _way(os.path.commonpath([path, self._root]), path):
-            if _NEVER.fullmatch(os.path.basename(part)) or _is_marked(part):
-                return True
-        return False
+        return any(_NEVER.fullmatch(os.path.basename(part)) or _is_marked(part) for part in _way(os.path.commonpath([path, self._root]), path))
 
     def _is_ignored_path(self, path: str, *, is_folder: bool) -> bool:
         """Also by one of its folders."""
@@ -212,15 +206,17 @@ def _repository_of(folder: str) -> str | None:
     return None if parent == folder else _repository_of(parent)
 
 
-def _text_of(path: str) -> str:
-    """Rules that cannot be read are an error, since they may protect a secret. PowerShell writes UTF-16."""
-    if not os.path.isfile(path):
-        return ""
+def _read(path: str, shown: str) -> bytes:
     try:
         with open(path, "rb") as file:
-            data = file.read()
+            return file.read()
     except OSError as error:
-        raise bad_code(f"{path} cannot be read: {error.strerror}") from None
+        raise bad_code(f"{shown} cannot be read: {error.strerror}") from None
+
+
+def _text_of(path: str) -> str:
+    """Rules that cannot be read are an error, since they may protect a secret. PowerShell writes UTF-16."""
+    data = _read(path, path) if os.path.isfile(path) else b""
     return data.decode("utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", "replace")
 
 

@@ -115,7 +115,7 @@ def _attributes_of(namespace: dict[str, Any], names: set[str]) -> set[str]:
     return {name for code in codes for name in code.co_names}
 
 
-def _script_of(module: ModuleType, parse: Callable[[bytes], Script] = _shared_script) -> Script | None:
+def _script_of(module: ModuleType | None, parse: Callable[[bytes], Script] = _shared_script) -> Script | None:
     try:
         with open(getattr(module, "__file__", None) or "", "rb") as file:
             return parse(file.read())
