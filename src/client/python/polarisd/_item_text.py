@@ -81,7 +81,7 @@ def decode_plain(texts: Sequence[str]) -> list[Any] | None:
     with suppress(TypeError, ValueError, RecursionError):
         joined = ",".join(texts)
         if '{"$' not in joined and len(values := json.loads(f"[{joined}]")) == len(texts):
-            return list(values)
+            return values
     return None
 
 

@@ -32,5 +32,5 @@ def has_keys(run: str, run_id: str, work_key: str) -> bool:
 
 def _may_be_of_map(run: str) -> bool:
     with suppress(OSError, ValueError, LookupError, TypeError), open(os.path.join(run, "run.json"), "rb") as file:
-        return bool(json.load(file)["note"] == "map")
+        return json.load(file)["note"] == "map"
     return True

@@ -248,7 +248,7 @@ class Driver:
 
 def _has_buffers(job: Mapping[str, Any]) -> bool:
     """Whether the input of the job has that column."""
-    return bool((job["metadata"] or {}).get("binary") == "all")
+    return (job["metadata"] or {}).get("binary") == "all"
 
 
 def _ignored_options(wanted: Mapping[str, Any], present: Mapping[str, Any]) -> list[str]:

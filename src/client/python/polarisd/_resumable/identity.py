@@ -70,7 +70,10 @@ class Identity:
     def _data_of(self, reach: Reach) -> dict[str, Any]:
         function, (_, arguments) = self._functions[:2]
         read = ((name, value) for (_, name), value in reach._read.items())
-        return _without_code([*read, *reach.enclosed, *_unbound(function)[1], *([("initargs", arguments)] if arguments else [])])
+        variables = [*read, *reach.enclosed, *_unbound(function)[1], *([("initargs", arguments)] if arguments else [])]
+        # A method such as `found.append` stands for its object.
+        owned = ((name, getattr(value, "__self__", value) if inspect.isroutine(value) else value) for name, value in variables)
+        return {name: value for name, value in owned if not (inspect.isroutine(value) or inspect.ismodule(value) or isinstance(value, type))}
 
 
 def class_digests(classes: set[type]) -> dict[str, str]:
@@ -87,12 +90,6 @@ def _paths_of(reach: Reach, variables: dict[str, Any]) -> list[str]:
     # The text before a variable of an f-string names a folder.
     texts += [text.rpartition("/")[0] for text in texts if "/" in text and not os.path.lexists(text) and "." not in text.rpartition("/")[2]]
     return [os.path.abspath(text) for text in texts if PATH.fullmatch(text)][:PATHS_MAX]
-
-
-def _without_code(variables: list[tuple[str, Any]]) -> dict[str, Any]:
-    # A method such as `found.append` stands for its object.
-    owned = ((name, getattr(value, "__self__", value) if inspect.isroutine(value) else value) for name, value in variables)
-    return {name: value for name, value in owned if not (inspect.isroutine(value) or inspect.ismodule(value) or isinstance(value, type))}
 
 
 def _digests_of(variables: dict[str, Any]) -> dict[str, str]:

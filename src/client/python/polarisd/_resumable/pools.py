@@ -30,11 +30,11 @@ _closing: weakref.WeakSet[Any] = weakref.WeakSet()
 
 class Wrapper:
     _UNRECORDED: tuple[str, ...] = ()
+    _pool: Any
+    _options: Options
 
     def __init__(self, pool: Any, options: Options) -> None:
         vars(self).update(_pool=pool, _options=options)
-        self._pool: Any
-        self._options: Options
 
     def __getattr__(self, name: str) -> Any:
         if name in self._UNRECORDED:

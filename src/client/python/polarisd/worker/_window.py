@@ -29,7 +29,7 @@ class Window:
         return now() >= self._since + self._gap
 
     def widest_end(self, cursor: int) -> int:
-        return int(min(cursor + self._order["commitEvery"], self._order["end"]))
+        return min(cursor + self._order["commitEvery"], self._order["end"])
 
     def claim(self, cursor: int, points: int) -> dict[str, int]:
         """Returns the fields of a report at `cursor`, after so many points since the last one."""

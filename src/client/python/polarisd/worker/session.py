@@ -57,7 +57,7 @@ class Session:
 
     def demand(self, epoch: int, fields: Mapping[str, Any]) -> int:
         """Returns how many calls of the task are admitted. It does not renew the session."""
-        return int(self._post(f"{epoch}/demand", {"session": self.number, **fields}, fields["waitMs"] / 1000 + self.ttl / 3)["calls"])
+        return self._post(f"{epoch}/demand", {"session": self.number, **fields}, fields["waitMs"] / 1000 + self.ttl / 3)["calls"]
 
     def _post(self, path: str, fields: Mapping[str, Any], timeout: float) -> Any:
         if "session" in fields and fields["session"] is None:

@@ -39,7 +39,7 @@ _PROGRAM = (
 
 def _ttl_in(answer: Mapping[str, Any], known: float) -> float:
     """Returns the seconds for which an answer renews the session. They are more in a large fleet."""
-    return float(answer.get("extension", {}).get("ttlMs", answer.get("sessionTtlMs", 1000 * known))) / 1000
+    return answer.get("extension", {}).get("ttlMs", answer.get("sessionTtlMs", 1000 * known)) / 1000
 
 
 class Access:
