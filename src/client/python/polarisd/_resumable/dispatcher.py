@@ -17,7 +17,7 @@ import threading
 import time
 from concurrent.futures import BrokenExecutor, CancelledError, Executor
 from multiprocessing.pool import Pool
-from typing import Any, Callable, Optional, Tuple
+from typing import Any, Callable, Optional, Union
 
 from .._pool_chunks import Chunk, unwrapped
 from .call import Call
@@ -26,7 +26,7 @@ BACKLOG_SECONDS = 0.05
 """Beyond one chunk for each worker, a pool gets the chunks of this time, so that it does not run dry while this thread waits for the GIL."""
 WATCH_SECONDS = 1.0
 
-Outcome = Tuple[Any, Optional[BaseException]]
+Outcome = Union[tuple, BaseException]
 """The result of `run_chunk`, or the error of the whole chunk."""
 Submit = Callable[[Chunk, Callable[[Outcome], None]], Optional[Callable[[], Any]]]
 """Starts a chunk, and returns the function that cancels it, if the pool can."""
@@ -92,19 +92,19 @@ class Dispatcher:
             self.call.wake_pool.set()
 
     def _settle(self, chunk: Chunk, latency: float, outcome: Outcome) -> None:
-        (result, error), count = outcome, len(chunk.rows)
-        self._check_broken(error)
+        count = len(chunk.rows)
+        self._check_broken(outcome)
         del self._running[chunk.rows.start]
         self._recent.append(time.monotonic())
-        if error is None:
-            values, errors, seconds = result
+        if isinstance(outcome, tuple):
+            values, errors, seconds = outcome
             self.call.work.sizer.measured(count, seconds, latency)
             self.call.settle(chunk, values, unwrapped(errors))
-        elif not (isinstance(error, CancelledError) and self.call.recorder.is_stopped):
-            self.call.settle(chunk, [None] * count, dict.fromkeys(range(count), error))
+        elif not (isinstance(outcome, CancelledError) and self.call.recorder.is_stopped):
+            self.call.settle(chunk, [None] * count, dict.fromkeys(range(count), outcome))
 
-    def _check_broken(self, error: BaseException | None) -> None:
-        if isinstance(error, BrokenExecutor) and not self._is_broken and not self.call.work.is_in_process:
+    def _check_broken(self, outcome: Outcome) -> None:
+        if isinstance(outcome, BrokenExecutor) and not self._is_broken and not self.call.work.is_in_process:
             self._is_broken = True
             self.call.died([chunk for chunk, _ in self._running.values()])
 

@@ -31,8 +31,8 @@ class Options(NamedTuple):
         """No row waits in the pool: it would exceed `parallel`, begin later than its rate allows, or be uncertain after a crash."""
         return self.parallel is not None or self.rate is not None or self.is_at_most_once
 
-    def chunk_size(self, chosen: int | None) -> int | None:
-        return 1 if self.is_exact else chosen
+    def sizer(self, chunk_size: int | None, pool_width: int) -> ChunkSizer:
+        return ChunkSizer(1 if self.is_exact else chunk_size, self.parallel or pool_width)
 
 
 class Work(NamedTuple):

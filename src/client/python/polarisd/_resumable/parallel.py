@@ -11,7 +11,7 @@ from concurrent.futures import BrokenExecutor
 from contextlib import ExitStack, closing, contextmanager, nullcontext
 from typing import Any, Generator, Iterable, Iterator, Sequence
 
-from .._pool_chunks import Chunk, ChunkSizer, run_chunk, unwrapped
+from .._pool_chunks import Chunk, run_chunk, unwrapped
 from .call import Call
 from .options import Work
 from .pools import Wrapper, dispatch
@@ -51,7 +51,7 @@ class ResumableParallel(Wrapper):
             function,
             source,
             lambda tasks: list(map(key_of, tasks)),
-            ChunkSizer(options.chunk_size(size), options.parallel or width),
+            options.sizer(size, width),
             (settings.get("initializer"), settings.get("initargs"), getattr(parallel._backend, "backend_kwargs", None)),
             is_in_process,
             has_own_ports=not type(parallel._backend).__module__.startswith("joblib._parallel_backends"),

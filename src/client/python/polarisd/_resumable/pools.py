@@ -15,7 +15,7 @@ from concurrent import futures
 from contextlib import suppress
 from typing import Any, Callable, Iterable, Iterator, Sequence
 
-from .._pool_chunks import Chunk, ChunkSizer, run_chunk
+from .._pool_chunks import Chunk, run_chunk
 from . import dispatcher, terminal
 from .call import Call, Late
 from .dispatcher import Dispatcher, Outcome
@@ -107,7 +107,7 @@ class ResumablePool(Wrapper):
         if chunksize is not None and chunksize < 1:
             raise ValueError(f"Chunksize must be 1+, not {chunksize:n}")
         pool, options = self._pool, self._options
-        sizer = ChunkSizer(options.chunk_size(chunksize), options.parallel or getattr(pool, "_processes", None) or os.cpu_count() or 1)
+        sizer = options.sizer(chunksize, getattr(pool, "_processes", None) or os.cpu_count() or 1)
         is_in_process = isinstance(pool, multiprocessing.pool.ThreadPool)
         call = Call(Work(function, source, lambda rows: self._keys(rows, form), sizer, _setup_of(pool), is_in_process, pickles=not is_in_process), options)
         dispatch(call, pool, function, form)
@@ -118,7 +118,7 @@ def dispatch(call: Call, pool: Any, function: Any, form: str) -> None:
     """Hands the rows to a pool of `multiprocessing`."""
 
     def submit(chunk: Chunk, ended: Callable[[Outcome], None]) -> None:
-        pool.apply_async(run_chunk, (function, chunk.items, form), {}, lambda result: ended((result, None)), lambda error: ended((None, error)))
+        pool.apply_async(run_chunk, (function, chunk.items, form), {}, ended, ended)
 
     Dispatcher(call, pool, submit)
 
@@ -196,9 +196,9 @@ class ResumableExecutor(Wrapper, futures.Executor):
         if chunksize < 1 and not is_in_process:
             raise ValueError("chunksize must be >= 1.")
         own_width = getattr(executor, "_max_workers", None)
-        size = options.chunk_size(1 if is_in_process else chunksize)
+        sizer = options.sizer(1 if is_in_process else chunksize, own_width or UNKNOWN_WIDTH)
         # Single rows go as they are, so that the workers of a cluster need not have this package.
-        is_single = size == 1 and not pickles
+        is_single = sizer.size(1) == 1 and not pickles
 
         def keys(rows: Sequence[Any]) -> Sequence[Any]:
             return [row[0] for row in rows] if rows and len(rows[0]) == 1 and options.key is None else self._keys(rows, "arguments")
@@ -211,7 +211,6 @@ class ResumableExecutor(Wrapper, futures.Executor):
             future.add_done_callback(lambda done: ended(_outcome_of(done, is_single=is_single)))
             return future.cancel
 
-        sizer = ChunkSizer(size, options.parallel or own_width or UNKNOWN_WIDTH)
         call = Call(Work(function, source, keys, sizer, _setup_of(executor), is_in_process, pickles, has_own_ports=own_width is None), options)
         # The first submit forks the workers, which must happen in the script's own thread. A lazy call may begin with replays.
         if pickles and source.buffersize is not None:
@@ -222,8 +221,8 @@ class ResumableExecutor(Wrapper, futures.Executor):
 
 def _outcome_of(future: futures.Future[Any], *, is_single: bool) -> Outcome:
     if (error := futures.CancelledError() if future.cancelled() else future.exception()) is not None:
-        return None, error
-    return ([future.result()], {}, 0.0) if is_single else future.result(), None
+        return error
+    return ([future.result()], {}, 0.0) if is_single else future.result()
 
 
 def _answers(call: Call | None, deadline: float) -> Iterator[Any]:
