@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import time
 import uuid
+from functools import partial
 from typing import Any, Callable, Mapping
 
 from .. import tables
@@ -45,8 +46,8 @@ SETTINGS = ("taskTimeoutMs", "memoryMb", "maxAttempts", "backoffMs", "backoffMax
 class Driver:
     def __init__(self, backend: Backend) -> None:
         self._backend, self._call, self._client = backend, backend.call, backend.client
-        self._datasets: dict[bool, str] = {}
-        """The names of the stored rows, by whether they have the column `buffers`."""
+        self._datasets: set[str] = set()
+        """The rows are stored under these names, with or without the column `buffers`."""
 
     def start(self) -> str:
         """Returns the id of the job that has or will have the answers. @raises PolarisError WRONG_STATE if the planner refuses"""
@@ -57,7 +58,7 @@ class Driver:
             raise PolarisError("BAD_OPTION", "again runs all rows, and reuse does not")
         if call.run_name is None:
             jobs = self._list(ROWS_LABEL, call.rows_key)
-            return self._drive(unnamed_facts(self._backend, jobs), lambda reused, binary: self._submit_unnamed(jobs, reused, binary))
+            return self._drive(unnamed_facts(self._backend, jobs), partial(self._submit_unnamed, jobs))
         for _ in range(NAME_ATTEMPTS - 1):
             with _ignoring("SPEC_CONFLICT"):
                 return self._start_named(call.run_name)
@@ -66,7 +67,7 @@ class Driver:
     def _start_named(self, name: str) -> str:
         jobs = (job for job in self._list(NAME_LABEL, name) if "named" in job)
         newest = next((job for job in jobs if job["named"]["name"] == name and job["named"]["isNewest"]), None)
-        return self._drive(facts_under_name(self._backend, newest), lambda reused, binary: self._submit_named(name, newest, reused, binary))
+        return self._drive(facts_under_name(self._backend, newest), partial(self._submit_named, name, newest))
 
     def _drive(self, facts: Facts, submit: Callable[[str | None, str | None], str]) -> str:
         # The planner asks only for comparisons that it lacks, so the loop ends.
@@ -115,13 +116,13 @@ class Driver:
     def _dataset(self, has_buffers: bool) -> str:
         """The first use stores the rows. `PolarisClient.store` would inspect each, which takes longer than a short function."""
         call, nodes = self._call, self._client._nodes
-        if has_buffers not in self._datasets:
-            name = f"map-{call.rows_key}-{call.archive.version[:16]}{'-binary' if has_buffers else ''}"
+        name = f"map-{call.rows_key}-{call.archive.version[:16]}{'-binary' if has_buffers else ''}"
+        if name not in self._datasets:
             items = call.items if has_buffers or not call.has_long_rows else list(map(as_text, call.items))
             body = ItemStream(items, has_buffers)
             nodes.upload("PUT", f"/v1/datasets/{name}", body, body.estimated_size(), {"Content-Type": tables.ARROW}, ttlMs=INPUT_SECONDS * 1000)
-            self._datasets[has_buffers] = name
-        return self._datasets[has_buffers]
+            self._datasets.add(name)
+        return name
 
     def _fields(self, binary: str | None) -> dict[str, Any]:
         """`binary` is no part of any key, so that a call finds its job in either form."""
