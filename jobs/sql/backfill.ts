@@ -45,7 +45,7 @@ let stuckJob: string | null = null;
 
 export async function work(link: TaskLink): Promise<void> {
   const { task, settings } = link;
-  const hadConnection = link.connected !== null;
+  const hadConnection = link.pace.connected !== null;
   let grace: NodeJS.Timeout | undefined;
   const stop = () => {
     grace = setTimeout(() => link.disconnect(), STOP_GRACE_MS).unref();
@@ -55,7 +55,7 @@ export async function work(link: TaskLink): Promise<void> {
     await new Backfill(link).run();
     // A batch that was committed after the signal is done as well.
     task.acknowledge();
-    const { connected } = link;
+    const { connected } = link.pace;
     // The first task of a job has the first rows, and no connection from an earlier task.
     if (connected !== null && !hadConnection && !task.signal.aborted) {
       await recordSample(connected.session, connected.table, settings, { id: task.job, metadata: task.metadata });
@@ -212,7 +212,7 @@ class Backfill {
   #committed(rows: number): void {
     countRows(this.#task, rows);
     if (rows > 0) this.#failedInRow = 0;
-    this.#link.pace.pause.begin();
+    this.#link.pace.batchEndedAt = performance.now();
   }
 
   /** After a batch with a bad row, the next one is its first half. A single row fails. */
@@ -285,7 +285,7 @@ class Backfill {
   }
 
   async #run({ session, table }: Ready, bounds: Bounds, isFull: boolean): ReturnType<Effect> {
-    const { size, slow, streak } = this.#link.pace;
+    const { size, slow } = this.#link.pace;
     const { changed, counts, ms } = await runBatch(session, this.#link.settings, table, bounds).catch((thrown) => {
       if (session.failureOf(thrown) === 'slow' && blockerOf(thrown) === null) slow.took(Infinity);
       throw thrown;
@@ -297,7 +297,7 @@ class Backfill {
       stuckJob = this.#task.job;
       this.#task.log(`a batch of one row takes ${Math.round(ms)} ms, so batches do not grow; ${SLOW_FIX}`);
     }
-    if (changed > 0) streak.wrongRows = 0;
+    if (changed > 0) this.#link.pace.wrongRows = 0;
     return { changed, counts };
   }
 
@@ -326,15 +326,15 @@ class Backfill {
    */
   async #checkExtent({ session, table }: Ready, bounds: Bounds, thrown: unknown, isLast: boolean): Promise<void> {
     if (!(thrown instanceof WrongRows) || this.#task.attempts > 0) return;
-    const { streak } = this.#link.pace;
+    const { pace } = this.#link;
     const rows = await countWithin(session, table, bounds, 2 * thrown.count);
-    const wrongRows = rows < 2 * thrown.count ? streak.wrongRows + thrown.count : 0;
-    if (isLast || wrongRows === 0) streak.wrongRows = wrongRows;
+    const wrongRows = rows < 2 * thrown.count ? pace.wrongRows + thrown.count : 0;
+    if (isLast || wrongRows === 0) pace.wrongRows = wrongRows;
     if (wrongRows <= (this.#task.metadata.wrongRowsMax ?? WRONG_ROWS_MAX)) return;
     const why = `the check selects most rows after the statement, last ${thrown.count} of ${rows}`;
     const where = await rowsText(session, table, bounds);
     const fix = 'The statement or the check is wrong; if the rows are, raise wrongRowsMax with polaris job set';
-    streak.wrongRows = 0;
+    pace.wrongRows = 0;
     throw this.#task.pauseJob(`${why} with ${where}; they are unchanged. ${fix}`);
   }
 

@@ -6,8 +6,6 @@
  * Invariant: nothing is taken over by a task with other metadata, which `job set` can change · a task that goes back connects
  * anew, since its points may be those that a new primary lacks, while the connection still leads to the old one.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
-import type { Point } from '../../src/base/types.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
 import { BatchSize } from './batch-size.ts';
 import type { Session } from './connection/session.ts';
@@ -26,40 +24,6 @@ export interface Connected {
   readonly callsReader: boolean;
 }
 
-export interface Handover {
-  /** The job and its metadata. */
-  readonly owner: string;
-  /** A task that does not begin behind this point connects anew. */
-  readonly start: Point;
-  readonly size: BatchSize;
-  readonly slow: SlowBatches;
-  readonly guards: Guards;
-  readonly pause: Pause;
-  /** Rows that the check has selected since a batch was right. The first tasks over UUIDs have hardly one row each. */
-  readonly streak: { wrongRows: number };
-  /** Null after a failure, which may have left a transaction open. */
-  readonly connected: Connected | null;
-}
-
-/** The time between the end of a batch and the next one. */
-class Pause {
-  readonly #ms: number;
-  #endsAt = 0;
-
-  constructor(ms: number) {
-    this.#ms = ms;
-  }
-
-  begin(): void {
-    this.#endsAt = performance.now() + this.#ms;
-  }
-
-  async wait(signal: AbortSignal): Promise<void> {
-    const ms = this.#endsAt - performance.now();
-    if (ms > 0) await sleep(Math.ceil(ms), undefined, { signal });
-  }
-}
-
 /** Of the first write of computed values, which are often large and have a costly index. */
 const COMPUTED_ROWS_FIRST = 128;
 
@@ -69,43 +33,49 @@ const IDLE_MS = 500;
 let kept: Handover | null = null;
 let timer: NodeJS.Timeout | undefined;
 
+export class Handover {
+  /** The job and its metadata. */
+  readonly owner: string;
+  /** A task that does not begin behind this point connects anew. */
+  start = 0;
+  readonly size: BatchSize;
+  readonly slow: SlowBatches;
+  readonly guards: Guards;
+  /** The pause between two batches counts from this time. */
+  batchEndedAt = Number.NEGATIVE_INFINITY;
+  /** Rows that the check has selected since a batch was right. The first tasks over UUIDs have hardly one row each. */
+  wrongRows = 0;
+  /** Null after a failure, which may have left a transaction open. */
+  connected: Connected | null = null;
+
+  constructor(owner: string, settings: Settings) {
+    const sizing = { targetMs: settings.batchMs, rowsMax: settings.rowsMax, limitMs: settings.statementMs };
+    this.owner = owner;
+    this.size = new BatchSize(sizing, settings.select === null ? undefined : COMPUTED_ROWS_FIRST);
+    this.slow = new SlowBatches(settings);
+    this.guards = new Guards(settings.guards);
+  }
+
+  disconnect(): void {
+    this.connected?.session.close();
+    this.guards.close();
+    this.connected = null;
+  }
+}
+
 export function takeOver({ job, metadata, start }: TaskContext<SqlMetadata>, settings: Settings): Handover {
   const owner = JSON.stringify([job, metadata]);
-  const taken = take();
-  if (taken?.owner === owner && start > taken.start) return { ...taken, start };
-  close(taken);
-  if (taken?.owner === owner) return { ...taken, start, connected: null };
-  const sizing = { targetMs: settings.batchMs, rowsMax: settings.rowsMax, limitMs: settings.statementMs };
-  const size = settings.select === null ? new BatchSize(sizing) : new BatchSize(sizing, COMPUTED_ROWS_FIRST);
-  return {
-    owner,
-    start,
-    size,
-    slow: new SlowBatches(settings),
-    guards: new Guards(settings.guards),
-    pause: new Pause(settings.pauseMs),
-    streak: { wrongRows: 0 },
-    connected: null,
-  };
-}
-
-export function handOver(handover: Handover): void {
-  close(take());
-  kept = handover;
-  timer = setTimeout(() => {
-    close(handover);
-    kept = { ...handover, connected: null };
-  }, IDLE_MS).unref();
-}
-
-function take(): Handover | null {
   clearTimeout(timer);
-  const taken = kept;
+  if (kept?.owner !== owner || start <= kept.start) kept?.disconnect();
+  const taken = kept?.owner === owner ? kept : new Handover(owner, settings);
   kept = null;
+  taken.start = start;
   return taken;
 }
 
-function close(handover: Handover | null): void {
-  handover?.connected?.session.close();
-  handover?.guards.close();
+export function handOver(handover: Handover): void {
+  clearTimeout(timer);
+  kept?.disconnect();
+  kept = handover;
+  timer = setTimeout(() => handover.disconnect(), IDLE_MS).unref();
 }

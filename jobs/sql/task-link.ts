@@ -67,18 +67,17 @@ export async function withLink(task: TaskContext<SqlMetadata>, body: (link: Task
     link.disconnect();
     throw thrown;
   } finally {
-    handOver({ ...link.pace, connected: link.connected });
+    handOver(link.pace);
   }
 }
 
 export class TaskLink {
   readonly task: TaskContext<SqlMetadata>;
   readonly settings: Settings;
-  readonly pace: Omit<Handover, 'connected'>;
+  readonly pace: Handover;
   #isRepeatable = false;
   #joined: readonly Write[] = [];
   #session: Session | null;
-  #connected: Connected | null;
   #ready: Ready | null = null;
   /** The batch of the current step, once its keys are known. */
   #batch: { readonly isSingleRow: boolean; readonly bounds: Bounds | null } = NO_BATCH;
@@ -90,14 +89,8 @@ export class TaskLink {
   constructor(task: TaskContext<SqlMetadata>) {
     this.task = task;
     this.settings = readSettings(task.metadata);
-    const handover = takeOver(task, this.settings);
-    this.pace = handover;
-    this.#connected = handover.connected;
-    this.#session = handover.connected?.session ?? null;
-  }
-
-  get connected(): Connected | null {
-    return this.#connected;
+    this.pace = takeOver(task, this.settings);
+    this.#session = this.pace.connected?.session ?? null;
   }
 
   /** Null before `prepare`, and when the progress has to be read again. */
@@ -109,8 +102,8 @@ export class TaskLink {
     const { task, settings } = this;
     this.#session ??= await connect(settings.address);
     const session = this.#session;
-    this.#connected ??= await this.#open(session);
-    const connected = this.#connected;
+    this.pace.connected ??= await this.#open(session);
+    const connected = this.pace.connected;
     this.#isRepeatable = needsRepeatableRead(settings.statements, session.dialect, connected.callsReader);
     this.#joined = joinedWrites(settings.statements, session.dialect, connected.callsReader);
     const batches = new Batches(connected.table, task);
@@ -153,8 +146,8 @@ export class TaskLink {
   /** A hot row would never pass REPEATABLE READ, so a batch of one row takes locks first (hot-rows.ts). */
   #isolation(row: Bounds | null): Isolation {
     if (!this.#isRepeatable && this.#joined.length === 0) return { isRepeatable: false };
-    if (row === null || this.#connected === null) return { isRepeatable: true };
-    const { session, table } = this.#connected;
+    if (row === null || this.pace.connected === null) return { isRepeatable: true };
+    const { session, table } = this.pace.connected;
     if (!this.#isRepeatable && this.#updatesOwnRows) return { lockFirst: lockingOwnRows(session, table, row) };
     return this.#hot?.start === keyText(row.start) ? this.#hot.isolation : { isRepeatable: true };
   }
@@ -169,7 +162,8 @@ export class TaskLink {
     const { task } = this;
     task.signal.throwIfAborted();
     this.#batch = NO_BATCH;
-    await this.pace.pause.wait(task.signal);
+    const pauseMs = this.pace.batchEndedAt + this.settings.pauseMs - performance.now();
+    if (pauseMs > 0) await sleep(Math.ceil(pauseMs), undefined, { signal: task.signal });
     const hold = await this.pace.guards.holds(session);
     // Not `task.retryAfter`, which would also hold the other jobs of its named limits.
     if (hold !== null) throw new PolarisError('SERVICE_UNAVAILABLE', retryAfterText(1_000 * hold.seconds, hold.reason));
@@ -219,7 +213,7 @@ export class TaskLink {
   async #blockedText(session: Session, thrown: unknown): Promise<string> {
     const text = (subject: string, blocker: string | null) =>
       `${subject} waits for a lock held by ${blocker ?? UNSEEN[session.dialect]}`;
-    const [table, { bounds }] = [this.#connected?.table, this.#batch];
+    const [table, { bounds }] = [this.pace.connected?.table, this.#batch];
     const whole = `the backfill of ${this.settings.table}`;
     if (table === undefined) return text(whole, blockerOf(thrown));
     // If the whole table is locked, this query fails, and shows who holds it.
@@ -232,7 +226,7 @@ export class TaskLink {
   }
 
   #forgetProgress(): void {
-    this.#connected = null;
+    this.pace.connected = null;
     this.#ready = null;
     this.#hot = null;
   }

@@ -299,7 +299,7 @@ class ComputedTask {
     within?.rest.committed(within.cut);
     if (left.length === 0) this.#rest = null;
     this.#hasDeliveredOfRest = true;
-    this.#link.pace.pause.begin();
+    this.#link.pace.batchEndedAt = performance.now();
     this.#ended(rows, span * Math.min(2, room));
   }
 

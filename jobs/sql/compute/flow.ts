@@ -42,7 +42,7 @@ interface Described {
 
 /** What the next task of the job in this thread can use: as long as it has the connection, and as long as it has the pace. */
 const described = new WeakMap<Table, Described>();
-const sizes = new WeakMap<Handover['size'], ReadSize>();
+const sizes = new WeakMap<Handover, ReadSize>();
 
 export class Flow {
   readonly held = new HeldRows();
@@ -82,9 +82,8 @@ export class Flow {
     this.target = relation === null ? new Result(source.columns, window) : new Statements(link, relation, versions);
     const spanMax = Math.min(settings.rowsMax, task.commitEvery);
     this.size =
-      sizes.get(pace.size) ??
-      new ReadSize({ roundRows: step.roundRows, spanMax, readMs: READ_TARGETS * settings.batchMs });
-    sizes.set(pace.size, this.size);
+      sizes.get(pace) ?? new ReadSize({ roundRows: step.roundRows, spanMax, readMs: READ_TARGETS * settings.batchMs });
+    sizes.set(pace, this.size);
   }
 
   /**
