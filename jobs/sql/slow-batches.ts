@@ -37,9 +37,9 @@ interface Sampled {
 }
 
 export type Cost =
-  | { readonly kind: 'unknown' }
-  /** A single row takes so long that batches cannot grow. With `fixed`, many rows take no longer. */
-  | { readonly kind: 'per-row'; readonly ms: number }
+  /** With `per-row`, a single row takes so long that batches cannot grow. */
+  | { readonly kind: 'unknown' | 'per-row' }
+  /** Many rows take no longer than one. */
   | { readonly kind: 'fixed'; readonly ms: number; readonly isAffordable: boolean };
 
 export class SlowBatches {
@@ -79,11 +79,11 @@ export class SlowBatches {
     const ms = (await isSingle()) ? await this.#time(ready, cut.bounds, limits, FIRST_SAMPLE_MS) : null;
     if (ms === null || ms <= this.#slowMs) return { kind: 'unknown' };
     for (const rows of SAMPLE_ROWS) {
-      if (cut.rest === null) return { kind: 'per-row', ms };
+      if (cut.rest === null) return { kind: 'per-row' };
       cut = await batches.cut(session, cut.rest, rows, ROWS_MAX);
       const isFair = cut.rest !== null && (rows > 1 || (await isSingle()));
       const otherMs = isFair ? await this.#time(ready, cut.bounds, limits, SPREAD * ms) : null;
-      if (otherMs === null || otherMs > SPREAD * ms || SPREAD * otherMs < ms) return { kind: 'per-row', ms };
+      if (otherMs === null || otherMs > SPREAD * ms || SPREAD * otherMs < ms) return { kind: 'per-row' };
     }
     const rowsMax = FIXED_ROWS * Math.floor(FIXED_TOTAL_MS_MAX / ms);
     const isAffordable = (await countWithin(session, table, bounds, rowsMax + 1)) <= rowsMax;

@@ -128,7 +128,7 @@ async function countedOf(session: Session, reader: Reader, verb: string): Promis
 }
 
 /** The columns of a unique index, each with the place of the column of `:rows` that it is compared with. */
-export type JoinedKey = readonly { readonly name: string; readonly place: number }[];
+export type JoinedKey = readonly KeyColumn[];
 
 /** The unique indexes by which a statement joins a table to `:rows`. @param names those of the columns of `:rows` */
 export async function joinedKeysOf(
@@ -165,7 +165,7 @@ async function changesRowCount(session: Session, query: Terms): Promise<boolean>
 
 interface KeyColumn {
   readonly name: string;
-  /** Its place among the columns of its table. */
+  /** Its place among the columns of its table, or in a `JoinedKey` among those of `:rows`. */
   readonly place: number;
 }
 

@@ -2,7 +2,6 @@
  * The address of a database: where it is, how to connect, and which settings its sessions get.
  */
 
-import type { Dialect } from '../syntax/syntax.ts';
 import type { Setting } from './session-settings.ts';
 import type { TlsSettings } from './tls.ts';
 
@@ -17,10 +16,10 @@ export interface Endpoint {
   readonly socket: string | null;
 }
 
-export type Target = 'any' | 'read-write' | 'read-only' | 'primary' | 'standby' | 'prefer-standby';
+export const TARGETS = ['any', 'read-write', 'read-only', 'primary', 'standby', 'prefer-standby'] as const;
+export type Target = (typeof TARGETS)[number];
 
 interface CommonAddress {
-  readonly dialect: Dialect;
   readonly endpoints: readonly Endpoint[];
   /** Which of the servers is wanted; null if the URL does not say. */
   readonly target: Target | null;

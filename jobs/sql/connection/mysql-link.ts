@@ -1,6 +1,7 @@
 /**
  * A connection of the driver `mysql2` to one server: TLS and authentication, and no more.
  */
+
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
@@ -14,7 +15,7 @@ import {
 import { errorText } from '../../../src/base/errors.ts';
 import type { Endpoint, MysqlAddress } from './address.ts';
 import { isTlsRefusal, mysqlFailure, type ServerError, withFailure } from './failures.ts';
-import { type Answer, type Field, MARK } from './session.ts';
+import { type Answer, type Field, MARK, type Values } from './session.ts';
 import { tlsOptionsOf } from './tls.ts';
 import { within } from './watchdog.ts';
 
@@ -26,7 +27,7 @@ export interface MysqlAnswer extends Answer {
 export interface MysqlLink {
   readonly isMaria: boolean;
   /** One statement, prepared, so that no text can add a second. */
-  execute(text: string, values?: readonly (string | null)[]): Promise<MysqlAnswer>;
+  execute(text: string, values?: Values): Promise<MysqlAnswer>;
   /** Statements of this job type, in one round trip. */
   send(statements: readonly string[]): Promise<readonly Answer[]>;
   bytesRead(): number;

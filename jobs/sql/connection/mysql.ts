@@ -14,7 +14,16 @@ import { LockWatch, type Observer } from './lock-watch.ts';
 import { flushLog } from './mysql-flush.ts';
 import { dialMysql, type MysqlAnswer, type MysqlLink } from './mysql-link.ts';
 import { checkWarnings } from './mysql-warnings.ts';
-import { type Answer, IDLE_MS, type Limits, type Opened, OUTSIDE, type Row, type Session } from './session.ts';
+import {
+  type Answer,
+  IDLE_MS,
+  type Limits,
+  type Opened,
+  OUTSIDE,
+  type Row,
+  type Session,
+  type Values,
+} from './session.ts';
 import type { Setting } from './session-settings.ts';
 import { PROBE_MS, Watchdog, within } from './watchdog.ts';
 
@@ -133,12 +142,12 @@ class MysqlSession implements Session {
     if (!allowsWarnings) await nullOn(['wrong'], this.#send(0, [STRICT, ALL_WARNINGS]));
   }
 
-  async query(text: string, values: readonly (string | null)[] = []): Promise<Answer> {
+  async query(text: string, values: Values = []): Promise<Answer> {
     const { warnings: _, ...answer } = await this.#runStatement(() => this.#execute(text, values));
     return answer;
   }
 
-  change(text: string, values: readonly (string | null)[] = []): Promise<Answer> {
+  change(text: string, values: Values = []): Promise<Answer> {
     return this.#runStatement(async () => {
       const isUnsteady = this.#clock === 'refused' && needsOneInstant(this.#limits) && READS_CLOCK.test(text);
       if (isUnsteady && ++this.#clockReads > 1) throw withFailure(new Error(CLOCK_REFUSED), 'wrong');
@@ -237,7 +246,7 @@ class MysqlSession implements Session {
     );
   }
 
-  async #execute(text: string, values: readonly (string | null)[]): Promise<MysqlAnswer> {
+  async #execute(text: string, values: Values): Promise<MysqlAnswer> {
     if (this.#link.isMaria) return this.#link.execute(text, values);
     const { statementMs } = this.#limits;
     let killing: Promise<void> | undefined;

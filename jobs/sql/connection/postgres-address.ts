@@ -3,12 +3,13 @@
  *
  * Invariant: a parameter is honoured, has no effect on result and security, or is refused by name.
  */
+
 import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { homedir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { quoted } from '../keys/names.ts';
-import type { Endpoint, PostgresAddress } from './address.ts';
+import { type Endpoint, type PostgresAddress, TARGETS } from './address.ts';
 import { passwordFileOf } from './password-file.ts';
 import { fromPrisma } from './prisma-url.ts';
 import { readService } from './service-file.ts';
@@ -60,7 +61,6 @@ const REFUSED_VARIABLES = ['PGREQUIREPEER', 'PGSSLCRLDIR'];
 /** Variables that libpq passes on as settings. */
 const SETTING_VARIABLES = { PGTZ: 'timezone', PGDATESTYLE: 'datestyle', PGGEQO: 'geqo' };
 
-const TARGETS = ['any', 'read-write', 'read-only', 'primary', 'standby', 'prefer-standby'] as const;
 const AUTH_METHODS = ['none', 'password', 'md5', 'scram-sha-256', 'gss', 'sspi', 'oauth'];
 const PORT = 5432;
 /** libpq has one of them compiled in: that of Linux distributions, or that of the source. */

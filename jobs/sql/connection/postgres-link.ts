@@ -1,12 +1,13 @@
 /**
  * A connection of the driver `pg` to one server: TLS and authentication, and no more.
  */
+
 import { isIP, Socket } from 'node:net';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { Client, type QueryResult } from 'pg';
 import type { Endpoint, PostgresAddress } from './address.ts';
 import { isTlsRefusal, type ServerError, withFailure } from './failures.ts';
-import type { Row } from './session.ts';
+import type { Row, Values } from './session.ts';
 import { attemptsOf, tlsOptionsOf } from './tls.ts';
 import { within } from './watchdog.ts';
 
@@ -14,7 +15,7 @@ export interface PostgresLink {
   /** The process that the login named. A pooler invents one. */
   readonly processId: number;
   /** Without values, the text may have several statements. @returns the result of the last */
-  send(text: string, values?: readonly (string | null)[]): Promise<QueryResult<Row>>;
+  send(text: string, values?: Values): Promise<QueryResult<Row>>;
   bytesRead(): number;
   close(): void;
 }

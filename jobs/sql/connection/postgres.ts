@@ -8,6 +8,7 @@
  * `lock_timeout` alone does not protect the application, since a batch may wait for several locks in turn, or reach one late. So a
  * batch is also cancelled when another session has waited for it for half of that time.
  */
+
 import { escapeLiteral } from 'pg';
 import { abridged } from '../../../src/base/cut-text.ts';
 import type { Endpoint, PostgresAddress } from './address.ts';
@@ -15,7 +16,17 @@ import { failureOf, postgresFailure, type ServerError, withFailure } from './fai
 import { LockWatch, type Observer } from './lock-watch.ts';
 import { APPLICATION_NAME } from './postgres-address.ts';
 import { dialPostgres, isRefusal, type PostgresLink } from './postgres-link.ts';
-import { type Answer, IDLE_MS, type Limits, MARK, type Opened, OUTSIDE, type Row, type Session } from './session.ts';
+import {
+  type Answer,
+  IDLE_MS,
+  type Limits,
+  MARK,
+  type Opened,
+  OUTSIDE,
+  type Row,
+  type Session,
+  type Values,
+} from './session.ts';
 import type { Setting } from './session-settings.ts';
 import { PROBE_MS, Watchdog, within } from './watchdog.ts';
 
@@ -106,7 +117,7 @@ class PostgresSession implements Session {
     await this.#watchdog.run(0, () => this.#send(text));
   }
 
-  query(text: string, values: readonly (string | null)[] = []): Promise<Answer> {
+  query(text: string, values: Values = []): Promise<Answer> {
     return this.#watchdog.run((this.#limits ?? OUTSIDE).statementMs, async () => {
       if (this.#limits?.batch !== undefined) return this.#locks.during(() => this.#send(text, values));
       if (this.#limits !== null || !this.#isPooled) return this.#send(text, values);
@@ -123,7 +134,7 @@ class PostgresSession implements Session {
   }
 
   /** PostgreSQL changes no value with only a warning. */
-  async change(text: string, values: readonly (string | null)[] = []): Promise<Answer> {
+  async change(text: string, values: Values = []): Promise<Answer> {
     if (!this.#limits?.readOnly) await this.#limits?.lockFirst?.(text, values);
     return this.query(text, values);
   }
@@ -228,7 +239,7 @@ class PostgresSession implements Session {
     return `SELECT ${calls.join(', ')}`;
   }
 
-  async #send(text: string, values: readonly (string | null)[] = []): Promise<Answer> {
+  async #send(text: string, values: Values = []): Promise<Answer> {
     const sentAt = performance.now();
     try {
       const { rows, rowCount, fields } = await this.#link.send(this.#mark + text, values);

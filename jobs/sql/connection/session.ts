@@ -11,6 +11,9 @@ import type { Failure } from './failures.ts';
 
 export type Row = Readonly<Record<string, string | null>>;
 
+/** The values of the placeholders of a query. */
+export type Values = readonly (string | null)[];
+
 /** A column of an answer. */
 export interface Field {
   readonly name: string;
@@ -44,7 +47,7 @@ export interface Limits {
   /** REPEATABLE READ in place of READ COMMITTED. */
   readonly isRepeatable?: boolean;
   /** Runs before each statement of the user, and locks the rows that it will write (hot-rows.ts). */
-  readonly lockFirst?: (text: string, values: readonly (string | null)[]) => Promise<unknown>;
+  readonly lockFirst?: (text: string, values: Values) => Promise<unknown>;
   /** PostgreSQL: no other session writes these tables from before the snapshot until the end. */
   readonly lockedTables?: readonly string[];
   /** Runs after all statements, and may throw to roll them back. */
@@ -68,9 +71,9 @@ export const OUTSIDE: Limits = { lockMs: 60_000, statementMs: 600_000 };
 export interface Session {
   readonly dialect: Dialect;
   /** Runs SQL with the placeholders of the dialect. */
-  query(text: string, values?: readonly (string | null)[]): Promise<Answer>;
+  query(text: string, values?: Values): Promise<Answer>;
   /** As `query`, for the statements of the user. A warning of the server that means a changed value throws, as failure `rows`. */
-  change(text: string, values?: readonly (string | null)[]): Promise<Answer>;
+  change(text: string, values?: Values): Promise<Answer>;
   /** The shortest time in which the server has answered on this connection. */
   readonly roundTripMs: number;
   begin(limits: Limits): Promise<void>;

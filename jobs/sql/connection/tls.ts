@@ -1,10 +1,12 @@
 /**
  * TLS towards a database, in the terms of libpq, for both kinds of servers.
  */
+
 import { existsSync, readFileSync } from 'node:fs';
 import { createSecureContext } from 'node:tls';
 import { errorText } from '../../../src/base/errors.ts';
 import { SYSTEM_BUNDLES } from '../../../src/base/outbound/trust.ts';
+import { withoutNulls } from '../../../src/base/without-nulls.ts';
 import { withFailure } from './failures.ts';
 
 /** From the weakest to the strictest. */
@@ -66,10 +68,7 @@ export function tlsOptionsOf(settings: TlsSettings): TlsOptions {
       // Node.js reads only the first list of a text.
       ...(revocationFile === null ? {} : { crl: read(revocationFile).split(/(?=-----BEGIN X509 CRL)/) }),
       ...(certificateFile === null ? {} : { cert: read(certificateFile), key: read(keyFile ?? certificateFile) }),
-      ...(passphrase === null ? {} : { passphrase }),
-      ...(versionMin === null ? {} : { minVersion: versionMin }),
-      ...(versionMax === null ? {} : { maxVersion: versionMax }),
-      ...(ciphers === null ? {} : { ciphers }),
+      ...withoutNulls({ passphrase, minVersion: versionMin, maxVersion: versionMax, ciphers }),
     };
     // The drivers would throw for a wrong key in the handler of a socket.
     createSecureContext(options);

@@ -85,11 +85,11 @@ function isOnlyWritten({ targets: [target, ...others] }: Parsed, source: Source)
 }
 
 /** A column that `*` selects is used if an outer block names it, or if it is inserted. */
-function isUsed({ blocks }: Parsed, column: string | undefined): boolean {
-  return blocks.some((block) => {
+function isUsed(parsed: Parsed, column: string | undefined): boolean {
+  return parsed.blocks.some((block) => {
     if (block.inputs.some(({ outputs }) => outputs.some(({ outer }) => outer === column))) return true;
     if (block.columnsIn(block.terms).includes(column ?? '')) return true;
-    return block.outputs.some(({ inner, outer }) => inner === column && isUsed({ blocks, targets: [] }, outer));
+    return block.outputs.some(({ inner, outer }) => inner === column && isUsed(parsed, outer));
   });
 }
 

@@ -38,7 +38,7 @@ const LINK_CHECK = `const { parentPort, workerData } = require('node:worker_thre
 /** @param origin real path @throws PolarisError BAD_CODE with file and line */
 export async function bundleInPlace(entry: FunctionEntry, origin: string): Promise<Bundled> {
   const plugin = new InPlacePlugin(origin);
-  const build = () => buildFunction(entry, { absWorkingDir: origin, conditions: NODE_CONDITIONS }, plugin);
+  const build = () => buildFunction(entry, { absWorkingDir: origin, conditions: NODE_CONDITIONS }, plugin.plugin);
   let built = await build();
   // Each round bundles at least one more of the installed files.
   while (await plugin.rejectUnlinkable()) built = await build();

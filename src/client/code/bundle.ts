@@ -6,9 +6,10 @@
  *
  * Invariant: the bundle has no absolute path and nothing of this machine, so the same sources give the same bytes.
  */
+
 import { readFileSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
-import type { BuildOptions } from 'esbuild';
+import type { BuildOptions, Plugin } from 'esbuild';
 import {
   type Built,
   type CompileOptions,
@@ -68,7 +69,7 @@ export async function bundleFiles(entry: FunctionEntry, kind: 'function' | 'type
   const packages = new Packages();
   const plugin = new BundlePlugin(list.rules, packages);
   const built = await (kind === 'function'
-    ? buildFunction(entry, { absWorkingDir: root }, plugin)
+    ? buildFunction(entry, { absWorkingDir: root }, plugin.plugin)
     : compileType(entry.path, { ...SENT, absWorkingDir: root, plugins: [plugin.plugin] }));
   for (const [module, source] of plugin.placed) addNamedFiles(module, source, list, plugin);
   const inputs = Object.keys(built.metafile.inputs).map((path) => resolve(root, path));
@@ -92,13 +93,11 @@ export async function withoutComments(code: string): Promise<string> {
   return (await compiler.transform(code, options).catch(() => ({ code }))).code;
 }
 
-type WithPlugin = Pick<BundlePlugin, 'plugin'>;
-
 /** The function becomes the default export of the bundle. @throws PolarisError BAD_CODE with file and line */
 export async function buildFunction(
   { path, name }: FunctionEntry,
   where: Pick<CompileOptions, 'absWorkingDir' | 'conditions'>,
-  { plugin }: WithPlugin,
+  plugin: Plugin,
 ): Promise<Built> {
   const options = { ...SENT, ...where, plugins: [plugin] };
   const own = relative(options.absWorkingDir, path);

@@ -3,6 +3,7 @@
  *
  * Invariant: the labels of a call never change between releases, since they find the jobs of earlier ones.
  */
+
 import { createHash } from 'node:crypto';
 import type { RecordBatch } from 'apache-arrow';
 import { derivedId } from '../../base/derived-id.ts';
@@ -16,7 +17,7 @@ import type { Labels } from '../../state/model/annotations.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 import type { Controls, Settings } from '../../state/model/job-types.ts';
 import type { CodeOptions } from '../code/code-source.ts';
-import type { SubmitOptions } from '../submit/submit-options.ts';
+import type { SubmitOptions, SubmitRequest, WithCode } from '../submit/submit-options.ts';
 
 /** A call tries this many ids. Each of its jobs that was deleted or got other code has taken one, and so has each other namespace that made it. */
 export const MAP_IDS_MAX = 1_000;
@@ -93,16 +94,7 @@ export interface MapClient {
   ): Promise<JobJson>;
 }
 
-export interface MapRequest {
-  readonly id: string;
-  readonly code: Archive;
-  readonly input: string;
-  readonly metadata: { readonly [name: string]: Json };
-  readonly labels: Labels;
-  readonly options: SubmitOptions;
-  readonly title?: string;
-  readonly reuse?: string;
-}
+export type MapRequest = WithCode<SubmitRequest> & { readonly input: string };
 
 export function deliveryOf({ options }: MapCall): string {
   return options.options?.delivery ?? 'at-least-once';

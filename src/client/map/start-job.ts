@@ -44,7 +44,7 @@ const POLL_MS = 250;
 /** A call has given this job other controls than it was submitted with. */
 const TUNED_LABEL = 'map-tuned';
 
-type Submit = (request: Omit<MapRequest, 'id'>) => Promise<JobJson>;
+type Submit = (request: MapRequest) => Promise<JobJson>;
 
 /** Resolves with the job that has the answers, or will have them. @throws PolarisError WRONG_STATE if the planner refuses */
 export function startJob(client: MapClient, call: MapCall): Promise<JobJson> {

@@ -75,17 +75,10 @@ type CallKind = 'join' | 'claim' | 'renew' | 'report' | 'leave';
 /** The answer to a request within a session. A report that has shared its request learns neither the session nor the pace. */
 export type TaskAnswer = Omit<RunnerJson, 'worker' | 'session' | 'sessionTtlMs'> & Partial<Pick<RunnerJson, 'session'>>;
 
-export type RunnerCall = JoinCall | SessionCall;
+export type RunnerCall = Call<'join', RunnerJson> | Call<Question['kind'], TaskAnswer>;
 
-interface JoinCall extends Call<RunnerJson> {
-  readonly kind: 'join';
-}
-
-interface SessionCall extends Call<TaskAnswer> {
-  readonly kind: Exclude<CallKind, 'join'>;
-}
-
-interface Call<Answer> {
+interface Call<Kind, Answer> {
+  readonly kind: Kind;
   /** Below /v1/tasks/. */
   readonly path: string;
   readonly body: object;
