@@ -8,11 +8,12 @@
  * Several statements need one snapshot, and the rows of a procedure are unknown. As the last resort, such a batch locks the tables that
  * it changes. LOCK TABLE is the only lock that a transaction can take before its snapshot.
  */
+
 import { withFailure } from './connection/failures.ts';
-import { ask, type Limits, type Session } from './connection/session.ts';
+import type { Limits, Session } from './connection/session.ts';
 import { rowsWithin } from './keys/key-queries.ts';
 import type { Bounds } from './keys/keys.ts';
-import { pathSpellings, quoted } from './keys/names.ts';
+import { askCatalog, pathSpellings, quoted } from './keys/names.ts';
 import type { Table } from './keys/table.ts';
 import { Parameters, type Statement } from './syntax/statement.ts';
 import { has, type Terms, termsOf } from './syntax/syntax.ts';
@@ -133,7 +134,7 @@ export async function lockingWrittenRows(
 async function targetOf(session: Session, { path, columns }: Write): Promise<Target | null> {
   const assigned = columns.map((name) => name.toLowerCase());
   for (const spelling of pathSpellings(path)) {
-    for (const row of (await ask(session, UNIQUE_KEYS, [quoted(spelling, 'postgres')])).rows) {
+    for (const row of await askCatalog(session, UNIQUE_KEYS, spelling)) {
       const key = JSON.parse(row['key'] ?? '[]') as Target['key'];
       if (key.some(({ name }) => assigned.includes(name.toLowerCase()))) continue;
       return { name: row['name'] ?? '', alias: row['alias'] ?? '', key };

@@ -6,8 +6,9 @@
  *
  * Invariant: a count that does not follow from them is unknown.
  */
+
 import { ask, type Session } from '../connection/session.ts';
-import { quoted } from '../keys/names.ts';
+import { askCatalog, OF_TABLE, quoted } from '../keys/names.ts';
 import { ROWS, type Statement } from '../syntax/statement.ts';
 import { has, isSameName, levelsOf, splitAt, type Terms, until } from '../syntax/syntax.ts';
 import { callsOf, writesOf } from '../syntax/writes.ts';
@@ -178,14 +179,16 @@ const UNIQUE_KEYS = {
     WHERE indrelid = coalesce(to_regclass(?), to_regclass(?)) AND indisunique AND indisvalid AND indpred IS NULL`,
   mysql: `SELECT index_name AS id, s.column_name AS name, (SELECT ordinal_position FROM information_schema.columns c
       WHERE c.table_schema = coalesce(?, database()) AND c.table_name = ? AND c.column_name = s.column_name LIMIT 1) AS place
-    FROM information_schema.statistics s WHERE table_schema = coalesce(?, database()) AND table_name = ? AND non_unique = 0`,
+    FROM information_schema.statistics s WHERE ${OF_TABLE} AND non_unique = 0`,
 };
 
 async function uniqueKeys(session: Session, path: readonly string[]): Promise<readonly (readonly KeyColumn[])[]> {
   if (path.length === 0) return [];
-  const [name, parts] = [quoted(path, 'postgres'), [path.at(-2) ?? null, path.at(-1)!]];
-  const values = session.dialect === 'postgres' ? [name, name.toLowerCase()] : [...parts, ...parts];
-  const { rows } = await ask(session, UNIQUE_KEYS[session.dialect], values);
+  const name = quoted(path, 'postgres');
+  const rows =
+    session.dialect === 'postgres'
+      ? (await ask(session, UNIQUE_KEYS.postgres, [name, name.toLowerCase()])).rows
+      : await askCatalog(session, UNIQUE_KEYS, path);
   return [...new Set(rows.map((row) => row['id']))].map((id) =>
     rows.filter((row) => row['id'] === id).map((row) => ({ name: row['name'] ?? '', place: Number(row['place']) - 1 })),
   );

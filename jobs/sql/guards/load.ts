@@ -2,8 +2,8 @@
  * Guards that watch the other sessions of the server. Each resolves with why the job has to wait, or with null.
  */
 
-import { ask, MARK, type Session } from '../connection/session.ts';
-import { parseName, quoted, spellings } from '../keys/names.ts';
+import { MARK, type Session } from '../connection/session.ts';
+import { askCatalog, parseName, quoted, spellings } from '../keys/names.ts';
 
 const LOCK_WAITS = {
   postgres: "SELECT count(*) AS found FROM pg_stat_activity WHERE wait_event_type = 'Lock'",
@@ -66,7 +66,7 @@ export async function tooManyActive(session: Session, max: number): Promise<stri
 
 export async function vacuumOf(session: Session, table: string): Promise<string | null> {
   for (const path of spellings(parseName(table, 'table'))) {
-    const [row] = (await ask(session, VACUUM, [quoted(path, 'postgres')])).rows;
+    const [row] = await askCatalog(session, VACUUM, path);
     if (row !== undefined) return row['phase'] === null ? null : `${row['name']} is being vacuumed (${row['phase']})`;
   }
   throw new Error(`there is no table ${table}`);

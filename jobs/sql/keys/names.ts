@@ -3,6 +3,7 @@
  *
  * A name without quotes is taken as it is if the database has it, and otherwise in lower case, as PostgreSQL folds it.
  */
+import { ask, type Row, type Session } from '../connection/session.ts';
 import type { Dialect } from '../syntax/syntax.ts';
 
 export interface NamePart {
@@ -48,7 +49,18 @@ export function pathSpellings(path: readonly string[]): readonly (readonly strin
   return spellings(path.slice(-2).map((text) => ({ text, isQuoted: false })));
 }
 
-/** The values that name a table in the catalog: the argument of `to_regclass`, or on MySQL its schema and its name. */
-export function catalogName(path: readonly string[], dialect: Dialect): readonly (string | null)[] {
-  return dialect === 'postgres' ? [quoted(path, dialect)] : [path.at(-2) ?? null, path.at(-1) ?? ''];
+/** The condition by which a query of `askCatalog` selects its table on MySQL. PostgreSQL has `to_regclass(?)`. */
+export const OF_TABLE = 'table_schema = coalesce(?, database()) AND table_name = ?';
+
+/** Runs a query of the catalog whose placeholders all name this table. On MySQL it may be named several times. */
+export async function askCatalog(
+  session: Session,
+  query: string | Record<Dialect, string>,
+  path: readonly string[],
+): Promise<readonly Row[]> {
+  const { dialect } = session;
+  const text = typeof query === 'string' ? query : query[dialect];
+  const name = dialect === 'postgres' ? [quoted(path, dialect)] : [path.at(-2) ?? null, path.at(-1) ?? ''];
+  const values = Array.from(text.matchAll(/\?/g), (_, at) => name[at % name.length] ?? null);
+  return (await ask(session, text, values)).rows;
 }

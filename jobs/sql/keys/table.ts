@@ -2,11 +2,11 @@
  * The table of a backfill as the catalog of the server has it: its name, and the columns and the index of its key.
  */
 
-import { ask, type Row, type Session } from '../connection/session.ts';
+import type { Row, Session } from '../connection/session.ts';
 import type { Settings } from '../settings.ts';
 import type { Dialect } from '../syntax/syntax.ts';
 import { type KeyKind, keyText, kindOf } from './keys.ts';
-import { catalogName, parseName, quoted, spellings } from './names.ts';
+import { askCatalog, OF_TABLE, parseName, quoted, spellings } from './names.ts';
 import type { PlannedColumn } from './points.ts';
 
 export interface KeyColumn {
@@ -113,7 +113,7 @@ const INDEXES = {
   postgres: postgresIndexes('SELECT root.id'),
   mysql: `SELECT table_name AS relation, index_name AS index_name, column_name AS name, index_name = 'PRIMARY' AS is_primary,
     non_unique = 0 AS is_unique, 1 AS is_own FROM information_schema.statistics
-    WHERE table_schema = coalesce(?, database()) AND table_name = ? AND index_type = 'BTREE' ORDER BY index_name, seq_in_index`,
+    WHERE ${OF_TABLE} AND index_type = 'BTREE' ORDER BY index_name, seq_in_index`,
 };
 const PARTITION_INDEXES = postgresIndexes('SELECT relid FROM pg_partition_tree(root.id) WHERE isleaf');
 const FAMILY_INDEXES = postgresIndexes(
@@ -217,14 +217,10 @@ async function columnsOf(
   table: string,
 ): Promise<{ readonly path: readonly string[]; readonly rows: readonly Row[] }> {
   for (const path of spellings(parseName(table, 'table'))) {
-    const rows = await askCatalog(session, COLUMNS[session.dialect], path);
+    const rows = await askCatalog(session, COLUMNS, path);
     if (rows.length > 0) return { path, rows };
   }
   throw new MissingName(`there is no table ${table} that this user can see`);
-}
-
-async function askCatalog(session: Session, text: string, path: readonly string[]): Promise<readonly Row[]> {
-  return (await ask(session, text, catalogName(path, session.dialect))).rows;
 }
 
 async function indexesOf(session: Session, text: string, path: readonly string[]): Promise<readonly Index[]> {

@@ -5,7 +5,7 @@
 import type { TaskContext } from '../../../src/jobtype/client.ts';
 import { ask, reading, type Session } from '../connection/session.ts';
 import { withSession } from '../fence/master-session.ts';
-import { catalogName, pathSpellings } from '../keys/names.ts';
+import { askCatalog, OF_TABLE, pathSpellings } from '../keys/names.ts';
 import { findTable, type Table } from '../keys/table.ts';
 import type { Relation } from '../meaning/block.ts';
 import { type Judged, judge } from '../meaning/judge.ts';
@@ -27,7 +27,7 @@ const COLUMNS = {
     WHERE attrelid = to_regclass(?) AND (attnum > 0 OR attname = 'ctid') AND NOT attisdropped ORDER BY attnum < 0, attnum`,
   mysql: `SELECT concat_ws('.', nullif(table_schema, database()), table_name) AS id, lower(column_name) AS name,
     is_nullable = 'NO' AS required, extra LIKE '%auto_increment%' AS numbered FROM information_schema.columns
-    WHERE table_schema = coalesce(?, database()) AND table_name = ? ORDER BY ordinal_position`,
+    WHERE ${OF_TABLE} ORDER BY ordinal_position`,
 };
 const CASCADES = {
   postgres: `SELECT confrelid::regclass::text AS parent, (confdeltype = 'c')::int AS deletes,
@@ -45,7 +45,7 @@ const UNIQUES = {
       OR indexprs::text LIKE concat('%varattno ', attnum, ' %'))
     WHERE indrelid = to_regclass(?) AND indisunique AND indisvalid`,
   mysql: `SELECT index_name AS id, lower(column_name) AS name FROM information_schema.statistics
-    WHERE table_schema = coalesce(?, database()) AND table_name = ? AND non_unique = 0`,
+    WHERE ${OF_TABLE} AND non_unique = 0`,
 };
 /** A view can read a schema in which the user may not even look up a name. */
 const USABLE = "SELECT 1 FROM pg_namespace WHERE nspname = ? AND has_schema_privilege(oid, 'USAGE')";
@@ -124,19 +124,18 @@ async function relationOf(session: Session, path: readonly string[]): Promise<Re
   const { dialect } = session;
   for (const spelt of path.length === 0 ? [] : pathSpellings(path)) {
     if (dialect === 'postgres' && spelt.length > 1 && (await ask(session, USABLE, [spelt[0]!])).count === 0) continue;
-    const place = catalogName(spelt, dialect);
-    const { rows } = await ask(session, COLUMNS[dialect], place);
+    const rows = await askCatalog(session, COLUMNS, spelt);
     if (rows.length === 0) continue;
     const uniques = new Map<unknown, readonly string[]>(dialect === 'postgres' ? [['', ['ctid']]] : []);
     const partial = new Map<unknown, readonly string[]>();
-    for (const { id, name, plain } of (await ask(session, UNIQUES[dialect], place)).rows) {
+    for (const { id, name, plain } of await askCatalog(session, UNIQUES, spelt)) {
       const indexes = plain === '0' ? partial : uniques;
       indexes.set(id, [...(indexes.get(id) ?? []), name ?? '']);
     }
     const columns = rows.map(({ name }) => name ?? '');
     const marked = (mark: string) => columns.filter((_, at) => rows[at]?.[mark] === '1');
-    const cascades = await ask(session, CASCADES[dialect], dialect === 'mysql' ? [...place, ...place] : place);
-    const view = (dialect === 'postgres' ? rows : (await ask(session, MYSQL_VIEW, place)).rows)[0]?.['definition'];
+    const cascades = await askCatalog(session, CASCADES, spelt);
+    const view = (dialect === 'postgres' ? rows : await askCatalog(session, MYSQL_VIEW, spelt))[0]?.['definition'];
     return {
       id: rows[0]?.['id'] ?? '',
       columns,
@@ -144,7 +143,7 @@ async function relationOf(session: Session, path: readonly string[]): Promise<Re
       uniques: [...uniques.values()],
       conflicts: [...uniques.values(), ...partial.values()],
       numbered: marked('numbered'),
-      cascades: cascades.rows.map(({ parent, fields, deletes }) => ({
+      cascades: cascades.map(({ parent, fields, deletes }) => ({
         parent: parent ?? '',
         columns: fields?.split(',') ?? [],
         deletes: deletes === '1',

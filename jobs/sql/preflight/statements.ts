@@ -6,7 +6,7 @@ import { errorText } from '../../../src/base/errors.ts';
 import { NOT_AWAY, nullOn } from '../connection/failures.ts';
 import { ask, codeOf, reading, type Session } from '../connection/session.ts';
 import { outerKeys } from '../keys/key-queries.ts';
-import { catalogName } from '../keys/names.ts';
+import { askCatalog, OF_TABLE } from '../keys/names.ts';
 import type { Table } from '../keys/table.ts';
 import { cutMistake, rangeColumns, rangeMistakes, roundsKey, shiftsKey } from '../syntax/range.ts';
 import { bind, fromCheck, type Statement, usesRows } from '../syntax/statement.ts';
@@ -31,7 +31,7 @@ const COMPUTED = {
   postgres: `SELECT a.attname AS name, pg_get_expr(d.adbin, d.adrelid) AS expression FROM pg_attribute a
     JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum WHERE a.attrelid = to_regclass(?) AND a.attgenerated <> ''`,
   mysql: `SELECT column_name AS name, nullif(generation_expression, '') AS expression FROM information_schema.columns
-    WHERE table_schema = coalesce(?, database()) AND table_name = ?
+    WHERE ${OF_TABLE}
     AND (generation_expression <> '' OR lower(extra) LIKE '%on update%')`,
 };
 
@@ -211,7 +211,7 @@ async function checkAssignments(subject: Subject): Promise<void> {
   const assigned = writes.flatMap(({ columns }) => columns);
   if (assigned.length === 0) return;
   const isAssigned = (name: string) => assigned.some((column) => isSameName(column, name));
-  const { rows } = await ask(session, COMPUTED[session.dialect], catalogName(table.path, session.dialect));
+  const rows = await askCatalog(session, COMPUTED, table.path);
   for (const { name } of table.columns) {
     if (isAssigned(name)) return movesKey(subject, `the job assigns ${name}`);
     const expression = rows.find((row) => row['name'] === name)?.['expression'];

@@ -7,7 +7,7 @@
 
 import { orNull } from '../../../src/base/or-null.ts';
 import { ask, type Row, type Session } from '../connection/session.ts';
-import { pathSpellings, quoted } from '../keys/names.ts';
+import { OF_TABLE, pathSpellings, quoted } from '../keys/names.ts';
 import { isSameName, type Terms, termsOf } from '../syntax/syntax.ts';
 import { callsOf, viewedTables, type Write, writesOf } from '../syntax/writes.ts';
 
@@ -65,7 +65,7 @@ const MYSQL_TABLE = `SELECT t.table_schema AS place, concat(t.table_schema, '.',
   (SELECT e.transactions FROM information_schema.engines e WHERE e.engine = t.engine) AS transactions
   FROM information_schema.tables t WHERE t.table_schema = coalesce(?, database()) AND t.table_name = ?`;
 export const MYSQL_VIEW = `SELECT view_definition AS definition FROM information_schema.views
-  WHERE table_schema = coalesce(?, database()) AND table_name = ?`;
+  WHERE ${OF_TABLE}`;
 const MYSQL_COLUMNS = `SELECT column_name AS name FROM information_schema.columns
   WHERE table_schema = ? AND table_name = ?`;
 const MYSQL_TRIGGERS = `SELECT concat('the trigger ', trigger_name) AS through, action_statement AS \`body\`,
