@@ -19,14 +19,14 @@ import type { TaskContext } from '../../src/jobtype/client.ts';
 import { runBatch, WrongRows } from './batch-run.ts';
 import { SLOW_FIX } from './batch-size.ts';
 import { type Batch, takePoints } from './batches.ts';
-import { dependsOnOtherRows } from './connection/failures.ts';
+import { dependsOnOtherRows, type Failure, failureOf } from './connection/failures.ts';
 import { blockerOf } from './connection/lock-watch.ts';
-import type { Limits, Session } from './connection/session.ts';
+import type { Limits } from './connection/session.ts';
 import type { PointRest } from './fence/point-rest.ts';
 import { FenceMoved } from './fence/range-fence.ts';
 import { recordSample } from './fence/stored-plan.ts';
 import type { Effect, TaskProgress } from './fence/task-progress.ts';
-import { countWithin, outerKeys, rowsText } from './keys/key-queries.ts';
+import { countWithin, outerBounds, rowsText } from './keys/key-queries.ts';
 import type { Bounds } from './keys/keys.ts';
 import { awaitRows, countRows, rowsAtOnce } from './row-meter.ts';
 import type { SqlMetadata } from './settings.ts';
@@ -204,8 +204,9 @@ class Backfill {
       await progress.commit({ points, rowsEnd: batch.end, taken: this.#taken }, this.#limits(bounds), effect);
       this.#committed(rows);
     } catch (thrown) {
-      if (this.#isOfRows(session, thrown)) return await this.#narrow(ready, { ...batch, bounds, rows }, thrown);
-      throw this.#isFinal(session, thrown) ? new Error(await failureText(ready, bounds, thrown)) : thrown;
+      const failure = this.#failureOf(thrown);
+      if (failure === 'rows') return await this.#narrow(ready, { ...batch, bounds, rows }, thrown);
+      throw failure === 'wrong' ? new Error(await failureText(ready, bounds, thrown)) : thrown;
     }
   }
 
@@ -273,10 +274,10 @@ class Backfill {
       this.#committed(inCut);
       if (left.length === 0) this.#rest = null;
     } catch (thrown) {
-      const isOfRows = this.#isOfRows(session, thrown);
-      if (!isOfRows && !this.#isFinal(session, thrown)) throw thrown;
+      const failure = this.#failureOf(thrown);
+      if (failure !== 'rows' && failure !== 'wrong') throw thrown;
       const error = await failureText(ready, cut.bounds, thrown);
-      if (!isOfRows) throw new Error(error);
+      if (failure === 'wrong') throw new Error(error);
       if (rest.rowsMax === Number.POSITIVE_INFINITY) await this.#checkExtent(ready, cut.bounds, thrown, true);
       const found = await countWithin(session, table, cut.bounds, rows);
       if (found > 1) rest.halve(found);
@@ -287,7 +288,7 @@ class Backfill {
   async #run({ session, table }: Ready, bounds: Bounds, isFull: boolean): ReturnType<Effect> {
     const { size, slow } = this.#link.pace;
     const { changed, counts, ms } = await runBatch(session, this.#link.settings, table, bounds).catch((thrown) => {
-      if (session.failureOf(thrown) === 'slow' && blockerOf(thrown) === null) slow.took(Infinity);
+      if (failureOf(thrown) === 'slow' && blockerOf(thrown) === null) slow.took(Infinity);
       throw thrown;
     });
     slow.took(ms);
@@ -309,8 +310,8 @@ class Backfill {
     if (allow.includes('no-transactions') || allow.includes('warnings')) return;
     const own = await batches.boundsOf(session, { start, end: progress.end });
     // Slow tasks have few rows. A job with a plan also has those behind them.
-    const [, greatest] = (planned === undefined ? null : await outerKeys(session, table)) ?? [];
-    const bounds = greatest === undefined ? own : { start: own.start, end: greatest, isEndIncluded: true };
+    const all = planned === undefined ? null : await outerBounds(session, table);
+    const bounds = all === null ? own : { ...all, start: own.start };
     const cost = await this.#link.pace.slow.measure(ready, this.#rest?.next ?? bounds, this.#link.limits(false));
     // Only a single row gets the time that it needs, and halving would use up the tries of the batch.
     if (cost.kind === 'per-row') this.#link.pace.size.keepAtLeast(1);
@@ -338,18 +339,13 @@ class Backfill {
     throw this.#task.pauseJob(`${why} with ${where}; they are unchanged. ${fix}`);
   }
 
-  /** Whether one row may be the cause. */
-  #isOfRows(session: Session, thrown: unknown): boolean {
-    if (thrown instanceof WrongRows) return true;
-    if (thrown instanceof PolarisError || thrown instanceof FenceMoved || this.#task.signal.aborted) return false;
-    return session.failureOf(thrown) === 'rows';
-  }
-
-  /** Whether neither a smaller batch nor another try can help. */
-  #isFinal(session: Session, thrown: unknown): boolean {
-    if (thrown instanceof PolarisError || thrown instanceof FenceMoved || this.#task.signal.aborted) return false;
-    const failure = session.failureOf(thrown);
-    return failure === 'wrong' || (failure === 'slow' && this.#link.pace.size.rows === 1);
+  /** Returns null for an error that says nothing about the batch. */
+  #failureOf(thrown: unknown): Failure | null {
+    if (thrown instanceof WrongRows) return 'rows';
+    if (thrown instanceof PolarisError || thrown instanceof FenceMoved || this.#task.signal.aborted) return null;
+    const failure = failureOf(thrown);
+    // Neither a smaller batch nor another try can help a single row that is too slow.
+    return failure === 'slow' && this.#link.pace.size.rows === 1 ? 'wrong' : failure;
   }
 }
 

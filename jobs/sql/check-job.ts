@@ -15,7 +15,7 @@ import type { TaskContext } from '../../src/jobtype/client.ts';
 import { BatchSize } from './batch-size.ts';
 import { Batches, takePoints } from './batches.ts';
 import { connect } from './connection/connect.ts';
-import { nullOn, withoutStack } from './connection/failures.ts';
+import { failureOf, nullOn, withoutStack } from './connection/failures.ts';
 import { databaseAway, type Row, reading, type Session } from './connection/session.ts';
 import { Guards } from './guards/guards.ts';
 import { rowsText } from './keys/key-queries.ts';
@@ -42,7 +42,7 @@ export async function checkRows(task: TaskContext<SqlMetadata>): Promise<void> {
   try {
     await new Checker(task, settings, session, await findTable(session, settings)).run(guards);
   } catch (thrown) {
-    const isPassing = !(thrown instanceof PolarisError) && /^(away|locked|conflict)$/.test(session.failureOf(thrown));
+    const isPassing = !(thrown instanceof PolarisError) && /^(away|locked|conflict)$/.test(failureOf(thrown));
     throw isPassing ? databaseAway(settings.address, thrown) : thrown;
   } finally {
     task.signal.removeEventListener('abort', stop);
@@ -113,7 +113,7 @@ class Checker {
     const isSingle = this.#size.rows === 1;
     const begunAt = performance.now();
     const rows = await this.#select(bounds, isSingle).catch(async (thrown) => {
-      const failure = session.failureOf(thrown);
+      const failure = failureOf(thrown);
       if (failure === 'slow' && !isSingle) return null;
       if (!/^(slow|rows|wrong)$/.test(failure)) throw thrown;
       throw withoutStack(new Error(`${await rowsText(session, this.#table, bounds)}: ${errorText(thrown)}`));

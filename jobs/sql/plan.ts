@@ -7,13 +7,13 @@ import type { Range } from '../../src/base/types.ts';
 import type { Plan } from '../../src/jobtype/master.ts';
 import type { Census, RunMark } from '../../src/protocol/api/backfill-run.ts';
 import { connect } from './connection/connect.ts';
-import { nullOn } from './connection/failures.ts';
+import { failureOf, nullOn } from './connection/failures.ts';
 import { databaseAway, type Session } from './connection/session.ts';
 import { withSession } from './fence/master-session.ts';
 import { transaction } from './fence/task-progress.ts';
 import { countWithin, crowdedError, crowdedKey, estimatedRows, outerBounds } from './keys/key-queries.ts';
 import type { Reading } from './keys/key-rows.ts';
-import { type Bounds, type Key, valueAfter } from './keys/keys.ts';
+import { type Bounds, valueAfter } from './keys/keys.ts';
 import { beyondEdge, COUNTED_ROWS, censusOf, edgeText } from './keys/plan-edge.ts';
 import { type PlannedPoints, planScale, scaleOf } from './keys/points.ts';
 import { findTable, type Table } from './keys/table.ts';
@@ -55,8 +55,8 @@ export async function planRange(
     if (found === null && after !== undefined)
       throw new Error('the rows beyond the plan were just deleted; repeat the command');
     if (found === null) return { start: 0, end: 0 };
-    const { least, greatest, rows, isExact } = found;
-    const bounds = boundsOf(table, least, greatest);
+    const { all, rows, isExact } = found;
+    const bounds = boundsOf(table, all);
     checkBounds(settings, table, bounds);
     if (metadata.batchRows !== undefined || rows > settings.rowsMax) await checkCrowds(session, table, settings);
     const key = table.columns.map(({ name, order }) => ({ name, order }));
@@ -83,7 +83,7 @@ export async function planRange(
       };
     };
     const kind = kinds.length === 1 ? kinds[0] : undefined;
-    const scale = kind === undefined ? null : planScale(kind, [least.join(), greatest.join()], rows, isTight);
+    const scale = kind === undefined ? null : planScale(kind, [all.start.join(), all.end.join()], rows, isTight);
     if (scale !== null) return { start: scale.start, end: scale.end, ...carrying(scale.planned, scale) };
     const isJson = kind?.family !== 'text';
     isReading = true;
@@ -92,7 +92,7 @@ export async function planRange(
       ...carrying(isJson ? { points: 'list' } : undefined),
     };
   } catch (thrown) {
-    throw session.failureOf(thrown) === 'away' ? databaseAway(settings.address, thrown) : thrown;
+    throw failureOf(thrown) === 'away' ? databaseAway(settings.address, thrown) : thrown;
   } finally {
     if (!isReading) session.close();
   }
@@ -104,7 +104,7 @@ export async function checkLastBatch(metadata: SqlMetadata): Promise<void> {
   await withSession(settings, async (session) => {
     const table = await findTable(session, settings);
     const found = await measure(session, table);
-    if (found !== null) checkBounds(settings, table, boundsOf(table, found.least, found.greatest));
+    if (found !== null) checkBounds(settings, table, boundsOf(table, found.all));
   });
 }
 
@@ -129,7 +129,7 @@ async function measure(
   session: Session,
   table: Table,
   edge?: string,
-): Promise<{ readonly least: Key; readonly greatest: Key; readonly rows: number; readonly isExact: boolean } | null> {
+): Promise<{ readonly all: Bounds; readonly rows: number; readonly isExact: boolean } | null> {
   try {
     return await transaction(session, { lockMs: PLAN_MS, statementMs: PLAN_MS }, async () => {
       const search = edge === undefined ? null : await beyondEdge(session, table, edge);
@@ -137,10 +137,10 @@ async function measure(
       if (all === null) return null;
       const estimate = await estimatedRows(session, table, search);
       const counted = estimate > COUNTED_ROWS ? estimate : await countWithin(session, table, all, COUNTED_ROWS + 1);
-      return { least: all.start, greatest: all.end, rows: counted, isExact: counted <= COUNTED_ROWS };
+      return { all, rows: counted, isExact: counted <= COUNTED_ROWS };
     });
   } catch (thrown) {
-    if (session.failureOf(thrown) !== 'slow') throw thrown;
+    if (failureOf(thrown) !== 'slow') throw thrown;
     const why = `the smallest and largest ${table.label} were not found within ${PLAN_MS / 1_000} s`;
     throw new Error(`${why}; give --start and --end`, { cause: thrown });
   }
@@ -157,10 +157,9 @@ async function takeCensus(session: Session, table: Table, bounds: Bounds): Promi
   return counted?.count === Number(bounds.end[0]) - Number(bounds.start[0]) ? counted : take(true);
 }
 
-function boundsOf({ columns }: Table, least: Key, greatest: Key): Bounds {
-  const [only, ...others] = columns;
-  const after = only !== undefined && others.length === 0 ? valueAfter(only.kind, greatest.join()) : null;
-  return after === null ? { start: least, end: greatest, isEndIncluded: true } : { start: least, end: [after] };
+function boundsOf({ kinds }: Table, all: Bounds): Bounds {
+  const after = kinds.length === 1 ? valueAfter(kinds[0]!, all.end.join()) : null;
+  return after === null ? all : { start: all.start, end: [after] };
 }
 
 async function checkCrowds(session: Session, table: Table, { rowsMax }: Settings): Promise<void> {

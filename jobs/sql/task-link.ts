@@ -18,7 +18,7 @@ import { recordEmptied } from './fence/stored-plan.ts';
 import { fenceOf, TaskProgress, transaction } from './fence/task-progress.ts';
 import { type Connected, type Handover, handOver, takeOver } from './handover.ts';
 import { HotRow, type Isolation, lockingOwnRows, lockingWrittenRows } from './hot-rows.ts';
-import { outerKeys, rowsText } from './keys/key-queries.ts';
+import { outerBounds, rowsText } from './keys/key-queries.ts';
 import { type Bounds, keyText } from './keys/keys.ts';
 import { parseName } from './keys/names.ts';
 import { findTable } from './keys/table.ts';
@@ -218,7 +218,7 @@ export class TaskLink {
     if (table === undefined) return text(whole, blockerOf(thrown));
     // If the whole table is locked, this query fails, and shows who holds it.
     const read = async () =>
-      bounds === null ? outerKeys(session, table).then(() => whole) : rowsText(session, table, bounds);
+      bounds === null ? outerBounds(session, table).then(() => whole) : rowsText(session, table, bounds);
     return transaction(session, this.limits(false), read).then(
       (rows) => text(rows, blockerOf(thrown)),
       (again) => text(whole, blockerOf(again) ?? blockerOf(thrown)),

@@ -86,9 +86,11 @@ export class LineProgram {
   }
 
   get isOver(): boolean {
-    return (
-      this.#end !== null || this.#closing !== null || this.#child.exitCode !== null || this.#child.signalCode !== null
-    );
+    return this.#end !== null || this.#closing !== null || this.#hasExited;
+  }
+
+  get #hasExited(): boolean {
+    return this.#child.exitCode !== null || this.#child.signalCode !== null;
   }
 
   /** @throws NotStarted; CutOff; Error with the cause if the program ends first */
@@ -113,14 +115,13 @@ export class LineProgram {
 
   async #close(): Promise<void> {
     const child = this.#child;
-    const hasExited = () => child.exitCode !== null || child.signalCode !== null;
     const exitedWithin = (ms: number) => Promise.race([this.#exited, sleep(ms, null, { ref: false })]);
     const graceEnd = performance.now() + nodeStop.graceMs;
     if (this.#waiting === null) {
       child.stdin?.end();
       await exitedWithin(Math.min(ABORT_GRACE_MS, nodeStop.graceMs));
     }
-    if (child.pid === undefined || hasExited()) return;
+    if (child.pid === undefined || this.#hasExited) return;
     const seen = terminateTree(child.pid);
     child.stdin?.end();
     await exitedWithin(Math.max(0, graceEnd - performance.now()));
@@ -136,8 +137,8 @@ export class LineProgram {
   }
 
   #kill(): void {
-    const { pid, exitCode, signalCode } = this.#child;
-    if (pid === undefined || exitCode !== null || signalCode !== null) return;
+    const { pid } = this.#child;
+    if (pid === undefined || this.#hasExited) return;
     killTree(pid);
     this.#child.kill('SIGKILL');
   }

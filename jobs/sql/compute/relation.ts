@@ -10,6 +10,7 @@
  */
 
 import { abridged } from '../../../src/base/cut-text.ts';
+import { append } from '../../../src/base/maps.ts';
 import { NonRetryableError } from '../../../src/base/non-retryable.ts';
 import { orNull } from '../../../src/base/or-null.ts';
 import { nullOn } from '../connection/failures.ts';
@@ -98,13 +99,11 @@ export class Relation {
     const placesOf = (relation: Relation, isWanted: (reference: Reference) => boolean) =>
       table.dialect === 'postgres'
         ? relation.#postgresPlaces(session, isWanted)
-        : mysqlPlaces(session, table, uses, isWanted);
+        : relation.#mysqlPlaces(session, isWanted);
     const computed = asTexts.#columns.filter(({ selected }) => selected === null);
     const places = await placesOf(asTexts, ({ column }) => computed.some(({ name }) => isSameName(name, column)));
     const columns = asTexts.#columns.map((column): RelationColumn => {
-      const type = agreed(
-        (places.get(column.name.toLowerCase()) ?? []).map((place) => carrierOf(place, table.dialect)),
-      );
+      const type = agreed(places.get(column.name.toLowerCase()) ?? [], table.dialect);
       return type === null ? column : { ...type, name: column.name, selected: null };
     });
     const typed = new Relation(columns, options, uses);
@@ -271,6 +270,17 @@ export class Relation {
     throw new NonRetryableError(`"${name}" is ${abridged(cell, SHOWN_LENGTH)}, which is not ${wanted}`);
   }
 
+  /** Only the job's table is looked at. */
+  async #mysqlPlaces(session: Session, isWanted: (reference: Reference) => boolean): Promise<Places> {
+    const places: Places = new Map();
+    for (const { column, assigned } of this.#uses.flatMap(({ references }) => references).filter(isWanted)) {
+      if (assigned === null) continue;
+      const type = await describeOrNone(session, this.#options.table.name, assigned);
+      if (type !== null) append(places, column.toLowerCase(), type);
+    }
+    return places;
+  }
+
   /** The server infers the type of a parameter from its place, so each whole value is replaced by one. */
   async #postgresPlaces(session: Session, isWanted: (reference: Reference) => boolean): Promise<Places> {
     const places: Places = new Map();
@@ -289,7 +299,7 @@ export class Relation {
         const own = prepared(0).values.length;
         const oids = await parameterTypes(session, prepared(own + 1).text);
         const types = await postgresTypes(session, oids.slice(own));
-        for (const [at, type] of types.entries()) addPlace(places, wholes[at]!.column, type);
+        for (const [at, type] of types.entries()) append(places, wholes[at]!.column.toLowerCase(), type);
         if (types.length > 0) break;
       }
     }
@@ -307,14 +317,11 @@ function isSameType(one: ValueType, other: ValueType): boolean {
   return one.declared === other.declared && one.fromCell === other.fromCell;
 }
 
-/** Null unless there is exactly one type. */
-function agreed([type, ...others]: readonly ValueType[]): ValueType | null {
+/** The type that carries a value to all these places; null unless there is exactly one. */
+function agreed(places: readonly ValueType[], dialect: Dialect): ValueType | null {
+  const [type, ...others] = dialect === 'postgres' ? places : places.map(mysqlCarrier);
   if (type === undefined || !others.every((other) => isSameType(type, other))) return null;
   return { ...type, takesUtc: [type, ...others].every(({ takesUtc }) => takesUtc === true) };
-}
-
-function carrierOf(place: ValueType, dialect: Dialect): ValueType {
-  return dialect === 'postgres' ? place : mysqlCarrier(place);
 }
 
 /**
@@ -334,7 +341,7 @@ function withReplacement(
   const isMysql = dialect === 'mysql';
   const mayRound = /^(time|float)$/.test(column.kind) || (isMysql && column.kind === 'decimal');
   const isUnknown = isMysql && stores.length === 0 && (mayRound || column.kind === 'text');
-  const type = isUnknown ? textType({ dialect }) : agreed(stores.map((place) => carrierOf(place, dialect)));
+  const type = isUnknown ? textType({ dialect }) : agreed(stores, dialect);
   // Bytes have no text.
   const isBytesAsText = isMysql && column.kind === 'binary' && type?.fromCell === '?';
   if (isOnlyStored && type !== null && !isBytesAsText)
@@ -346,11 +353,7 @@ function withReplacement(
 }
 
 /** By the name of a column in lower case: the types of the places where it is stored. */
-type Places = Map<string, readonly ValueType[]>;
-
-function addPlace(places: Places, column: string, type: ValueType): void {
-  places.set(column.toLowerCase(), [...(places.get(column.toLowerCase()) ?? []), type]);
-}
+type Places = Map<string, ValueType[]>;
 
 /** None if the server cannot tell; the statement itself then shows what is wrong. */
 async function parameterTypes(session: Session, text: string): Promise<readonly number[]> {
@@ -363,22 +366,6 @@ async function parameterTypes(session: Session, text: string): Promise<readonly 
     return rows.map((row) => Number(row['oid']));
   };
   return (await nullOn(['wrong', 'rows'], reading(session, find))) ?? [];
-}
-
-/** Only the job's table is looked at. */
-async function mysqlPlaces(
-  session: Session,
-  table: Table,
-  uses: readonly Use[],
-  isWanted: (reference: Reference) => boolean,
-): Promise<Places> {
-  const places: Places = new Map();
-  for (const { column, assigned } of uses.flatMap(({ references }) => references).filter(isWanted)) {
-    if (assigned === null) continue;
-    const type = await describeOrNone(session, table.name, assigned);
-    if (type !== null) addPlace(places, column, type);
-  }
-  return places;
 }
 
 function columnsOf(uses: readonly Use[], { table, source, computed }: RelationOptions): readonly RelationColumn[] {

@@ -37,7 +37,7 @@ export async function transformStep(task: StepTask, columns: readonly Column[]):
     throw task.pauseJob('the job has "transform", and no function was sent');
   const opening = pythonEntry(code.manifest.entry) === null ? importFunction(code) : task.openPython();
   const callee = await opening.catch((thrown) => {
-    throw notLoaded(task, code, thrown);
+    throw notLoaded(task, thrown);
   });
   return functionStep(task, columns, callee);
 }
@@ -50,12 +50,13 @@ async function importFunction({ directory, manifest }: UnpackedCode): Promise<Jo
   return exported.default as JobFunction<unknown>;
 }
 
-function notLoaded(task: StepTask, code: UnpackedCode | null, thrown: unknown): Error {
-  const why = `${code?.manifest.label} cannot be loaded: ${placeOf(thrown, code)}${errorText(thrown)}`;
+function notLoaded(task: StepTask, thrown: unknown): Error {
+  const why = `${sentCode()?.manifest.label} cannot be loaded: ${placeOf(thrown)}${errorText(thrown)}`;
   return thrown instanceof SetUpError && !thrown.isLasting ? task.retryAfter(1, why) : task.pauseJob(why);
 }
 
-function placeOf(thrown: unknown, code: UnpackedCode | null): string {
+function placeOf(thrown: unknown): string {
+  const code = sentCode();
   return code === null ? '' : placeIn(thrown, code.directory);
 }
 
@@ -100,7 +101,7 @@ async function callFunction(
       // Rows are not points, so each call has the first point of the task.
       points: isChunk ? undefined : rows.map(() => task.start),
       batches: null,
-      given: new SelectedRows(task.job, columns, rows, isChunk),
+      given: givenRows(task.job, columns, rows, isChunk),
       signal,
       take,
       returned(value) {
@@ -117,7 +118,7 @@ async function callFunction(
       },
       threw(thrown) {
         const setback = outcomeOf(thrown);
-        const place = placeOf(thrown, sentCode());
+        const place = placeOf(thrown);
         outcomes.push(setback.kind === 'failed' ? { ...setback, error: place + setback.error } : setback);
       },
       lost() {
@@ -125,7 +126,7 @@ async function callFunction(
       },
     });
   } catch (thrown) {
-    outcomes.push(outcomeOf(notLoaded(task, sentCode(), thrown), 'none'));
+    outcomes.push(outcomeOf(notLoaded(task, thrown), 'none'));
   }
   return outcomes;
 }
@@ -143,34 +144,18 @@ function inputOf(columns: readonly Column[], cells: Cells): object {
   return Object.fromEntries(columns.map(({ name, kind }, at) => [name, plainOf(kind, cells[at] ?? null)]));
 }
 
-class SelectedRows implements GivenRows {
-  readonly #job: string;
-  readonly #columns: readonly Column[];
-  readonly #rows: readonly Cells[];
-  readonly #isChunk: boolean;
-  #keys: readonly string[] | undefined;
-
-  constructor(job: string, columns: readonly Column[], rows: readonly Cells[], isChunk: boolean) {
-    this.#isChunk = isChunk;
-    this.#job = job;
-    this.#columns = columns;
-    this.#rows = rows;
-  }
-
-  get keys(): readonly string[] {
-    this.#keys ??= (this.#isChunk ? [this.#rows] : this.#rows.map((row) => [row])).map(
-      (rows) => `${this.#job}/rows/${hash('sha256', JSON.stringify(rows)).slice(0, 32)}`,
-    );
-    return this.#keys;
-  }
-
-  row(at: number): object {
-    return inputOf(this.#columns, this.#rows[at]!);
-  }
-
-  tagged(): readonly (readonly [string, readonly string[]])[] {
-    return this.#columns.map(({ name, kind }, at) => [name, this.#rows.map((row) => taggedOf(kind, row[at] ?? null))]);
-  }
+function givenRows(job: string, columns: readonly Column[], rows: readonly Cells[], isChunk: boolean): GivenRows {
+  let keys: readonly string[] | undefined;
+  return {
+    get keys() {
+      keys ??= (isChunk ? [rows] : rows.map((row) => [row])).map(
+        (ofCall) => `${job}/rows/${hash('sha256', JSON.stringify(ofCall)).slice(0, 32)}`,
+      );
+      return keys;
+    },
+    row: (at) => inputOf(columns, rows[at]!),
+    tagged: () => columns.map(({ name, kind }, at) => [name, rows.map((row) => taggedOf(kind, row[at] ?? null))]),
+  };
 }
 
 function sentRows(columns: readonly Column[], rows: readonly Cells[]): SentRows {

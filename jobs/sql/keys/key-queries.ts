@@ -82,24 +82,14 @@ export async function keysOf(
   return slices.map((_, at) => rows.filter((row) => row['slice_index'] === String(at)).map((row) => keyOf(table, row)));
 }
 
-/** Minimum and maximum key within the bounds, or of the whole table without bounds; null if there are no rows. */
-export async function outerKeys(
-  session: Session,
-  table: Table,
-  bounds: Bounds | null = null,
-): Promise<readonly [least: Key, greatest: Key] | null> {
-  const [[least] = [], [greatest] = []] = await keysOf(session, table, bounds, [FIRST, LAST]);
-  return least === undefined || greatest === undefined ? null : [least, greatest];
-}
-
-/** The same as bounds, which have all those rows. */
+/** The minimum and maximum key within the bounds, or of the whole table without bounds; null if there are no rows. */
 export async function outerBounds(
   session: Session,
   table: Table,
   bounds: Bounds | null = null,
 ): Promise<Bounds | null> {
-  const outer = await outerKeys(session, table, bounds);
-  return outer && { start: outer[0], end: outer[1], isEndIncluded: true };
+  const [[start] = [], [end] = []] = await keysOf(session, table, bounds, [FIRST, LAST]);
+  return start === undefined || end === undefined ? null : { start, end, isEndIncluded: true };
 }
 
 /** Counts up to `max`. */
@@ -132,7 +122,8 @@ export function crowdedError(table: Table, key: Key, rowsMax: number): Error {
 
 /** `users.id = 6`, or `users.id from 1 to 9`, with the keys that exist. */
 export async function rowsText(session: Session, table: Table, bounds: Bounds): Promise<string> {
-  const [first, last] = ((await outerKeys(session, table, bounds)) ?? [bounds.start, bounds.end]).map(keyText);
+  const { start, end } = (await outerBounds(session, table, bounds)) ?? bounds;
+  const [first, last] = [start, end].map(keyText);
   return first === last ? `${table.label} = ${first}` : `${table.label} from ${first} to ${last}`;
 }
 
@@ -147,7 +138,7 @@ export async function estimatedRows(session: Session, table: Table, bounds: Boun
 
 /** The planner's estimate for bounds; null if that would be a guess. */
 export async function estimatedRowsWithin(session: Session, table: Table, bounds: Bounds): Promise<number | null> {
-  const [all, within] = [await outerKeys(session, table), await outerKeys(session, table, bounds)];
+  const [all, within] = [await outerBounds(session, table), await outerBounds(session, table, bounds)];
   if (JSON.stringify(all) === JSON.stringify(within)) return estimatedRows(session, table);
   if (table.dialect === 'postgres') {
     const unknown = "SELECT 1 FROM pg_class WHERE oid = to_regclass($1) AND relkind = 'r' AND reltuples <= 0";

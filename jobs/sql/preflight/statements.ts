@@ -5,7 +5,7 @@
 import { errorText } from '../../../src/base/errors.ts';
 import { NOT_AWAY, nullOn } from '../connection/failures.ts';
 import { ask, codeOf, reading, type Session } from '../connection/session.ts';
-import { outerKeys } from '../keys/key-queries.ts';
+import { outerBounds } from '../keys/key-queries.ts';
 import { askCatalog, OF_TABLE } from '../keys/names.ts';
 import type { Table } from '../keys/table.ts';
 import { cutMistake, rangeColumns, rangeMistakes, roundsKey, shiftsKey } from '../syntax/range.ts';
@@ -69,7 +69,7 @@ export async function checkTransactions({ session, queries, refuse, warn }: Subj
 /** The server parses each query, and checks its names and the rights of the user. */
 export async function checkSyntax(subject: Subject): Promise<void> {
   const { session, table, queries } = subject;
-  const [least] = (await reading(session, () => outerKeys(session, table))) ?? [];
+  const least = (await reading(session, () => outerBounds(session, table)))?.start;
   const key = least ?? table.columns.map(() => '');
   // No server explains a CALL, so the trials find its mistakes.
   for (const query of queries.filter(({ verb }) => verb !== 'CALL')) {
@@ -101,9 +101,9 @@ export async function checkEmptyRange(subject: Subject): Promise<void> {
 }
 
 async function returnsAlways({ session, table }: Subject, query: Statement | null): Promise<boolean> {
-  const outer = query === null ? null : await reading(session, () => outerKeys(session, table));
+  const outer = query === null ? null : await reading(session, () => outerBounds(session, table));
   if (query === null || outer === null) return false;
-  const { text, values } = bind(query, table, { start: outer[1], end: outer[0] });
+  const { text, values } = bind(query, table, { start: outer.end, end: outer.start });
   const select = () => session.query(`${fromCheck('1', text)} LIMIT 1`, values);
   const found = await nullOn(NOT_AWAY, reading(session, select, { lockMs: 1_000, statementMs: 1_000 }));
   return found !== null && found.rows.length > 0;

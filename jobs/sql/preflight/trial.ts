@@ -10,9 +10,9 @@
 
 import { errorText } from '../../../src/base/errors.ts';
 import { SLOW_FIX } from '../batch-size.ts';
-import { nullOn } from '../connection/failures.ts';
+import { failureOf, nullOn } from '../connection/failures.ts';
 import { type Limits, reading, type Session } from '../connection/session.ts';
-import { countWithin, keysOf, outerBounds, outerKeys } from '../keys/key-queries.ts';
+import { countWithin, FIRST, keysOf, LAST, outerBounds } from '../keys/key-queries.ts';
 import { type Bounds, type Key, keyText } from '../keys/keys.ts';
 import { rangeColumns } from '../syntax/range.ts';
 import { bind, type Statement } from '../syntax/statement.ts';
@@ -167,7 +167,7 @@ class Trials {
     if (ordinals === null || bounds !== null || startsLater || !isOpen('range')) return;
     const keys = await reading(session, async () => [
       ...(await keysOf(session, table, watched, [{ limit: WATCHED_ROWS }])).flat(),
-      ...((await outerKeys(session, table)) ?? []),
+      ...(await keysOf(session, table, null, [FIRST, LAST])).flat(),
     ]);
     const numbers = keys.flatMap(([text = '']) => ordinals.of(text) ?? []).sort((left, right) => Number(left - right));
     const [least, greatest] = [numbers[0], numbers.at(-1)];
@@ -219,7 +219,7 @@ class Trials {
     const { session, table, bounds } = this.#subject;
     const look = async () => {
       const [keys = []] = await keysOf(session, table, watched, [{ limit: 3 * WATCHED_ROWS }]);
-      return { keys: tally(keys), ends: JSON.stringify(await outerKeys(session, table, bounds)) };
+      return { keys: tally(keys), ends: JSON.stringify(await outerBounds(session, table, bounds)) };
     };
     const before = await reading(session, look);
     const { counts, written, during } = await this.#trial(async () => {
@@ -298,7 +298,7 @@ class Trials {
         const { counts, written } = await this.#runAll(bounds, [query]);
         return counts.some((count) => count > 0) || totalOf(written) > 0;
       } catch (thrown) {
-        if (session.failureOf(thrown) !== 'slow' || !isWriteCounted(session, query)) throw thrown;
+        if (failureOf(thrown) !== 'slow' || !isWriteCounted(session, query)) throw thrown;
         if (session.dialect === 'postgres') await session.query('ROLLBACK TO trial');
         if ((await rowsWritten(session)) - before > TRIGGERED_ROWS_MAX) return true;
         throw thrown;
@@ -335,9 +335,7 @@ class Trials {
       const isHidden = before !== null && /^(SELECT|WITH|CALL)$/.test(query.verb);
       const earlier = isHidden ? await postgresWritten(subject) : null;
       const answer = await session.query(text, values).catch((thrown) => {
-        throw session.failureOf(thrown) === 'wrong'
-          ? new Refusal(errorText(refusalOf(subject, query, thrown)))
-          : thrown;
+        throw failureOf(thrown) === 'wrong' ? new Refusal(errorText(refusalOf(subject, query, thrown))) : thrown;
       });
       const hidden = earlier === null ? 0 : totalOf(await postgresWritten(subject)) - totalOf(earlier);
       counts.push(changedBy(query, answer) || hidden);
@@ -356,10 +354,10 @@ class Trials {
       try {
         return await body();
       } catch (thrown) {
-        const isFinal = thrown instanceof Refusal || session.failureOf(thrown) === 'away';
+        const isFinal = thrown instanceof Refusal || failureOf(thrown) === 'away';
         throw isFinal
           ? thrown
-          : new Inconclusive(errorText(thrown) + (session.failureOf(thrown) === 'slow' ? `; ${SLOW_FIX}` : ''));
+          : new Inconclusive(errorText(thrown) + (failureOf(thrown) === 'slow' ? `; ${SLOW_FIX}` : ''));
       } finally {
         if (session.dialect === 'mysql') await this.#checkRollback();
       }

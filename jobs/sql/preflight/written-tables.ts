@@ -111,7 +111,7 @@ async function postgresTables(session: Session, write: Write, { through }: Body)
       lacksTransactions: row['kind'] === 'f' ? 'is a foreign table, which does not commit together with the job' : null,
       isUnlogged: row['persistence'] === 'u' && row['kind'] === 'r',
     }));
-    const views = rows.flatMap((row) => viewBody(session, row['name'], row['definition'], write));
+    const views = rows.flatMap((row) => viewBody(session, row, write));
     return { tables, bodies: [...views, ...fired.rows.map((row) => storedBody(session, row))] };
   }
   return NOTHING;
@@ -128,7 +128,7 @@ async function mysqlTables(session: Session, write: Write, { through, schema }: 
   }
   if (engine === null) {
     const [view] = (await ask(session, MYSQL_VIEW, [place, own])).rows;
-    return { tables: [], bodies: viewBody(session, name, view?.['definition'], write) };
+    return { tables: [], bodies: viewBody(session, { ...view, name }, write) };
   }
   const lacksTransactions = transactions === 'YES' ? null : `has the engine ${engine}, which has no transactions`;
   const triggers = (await ask(session, MYSQL_TRIGGERS, [place, own])).rows;
@@ -152,12 +152,7 @@ async function routinesOf(session: Session, { calls, through }: Body): Promise<F
 }
 
 /** A write to a view is one to the tables in its FROM. */
-function viewBody(
-  session: Session,
-  name: string | null | undefined,
-  definition: string | null | undefined,
-  write: Write,
-): readonly Body[] {
+function viewBody(session: Session, { name, definition }: Row, write: Write): readonly Body[] {
   if (definition == null) return [];
   const writes = viewedTables(readable(session, definition)).map((path) => ({ ...write, path, isCertain: true }));
   return [{ writes, calls: [], through: `the view ${name}`, schema: null }];

@@ -83,8 +83,8 @@ export function shiftsKey(terms: Terms, key: string): boolean {
 
 /** Why a query takes only some of the `rowsMax` rows of a batch; null if it takes all. */
 export function cutMistake(terms: Terms, rowsMax: number): string | null {
-  const cut = cutOf(terms, rowsMax) ?? null;
-  return cut === null ? null : `${cut} leaves out rows of a batch, which runs only once`;
+  const cut = cutOf(terms, rowsMax);
+  return cut == null ? null : `${cut} leaves out rows of a batch, which runs only once`;
 }
 
 /** The columns that the parameters are compared with; null if they have any other use. */
