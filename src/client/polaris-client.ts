@@ -37,14 +37,13 @@ import type {
   MapOptions,
   RetryOptions,
 } from './client-options.ts';
-import { CodeSender, packedFor, packedJob } from './code/code-sender.ts';
+import { packedFor, packedJob, sendWithCode } from './code/code-sender.ts';
 import type { CodeOptions, CodeSource } from './code/code-source.ts';
 import { Datasets, type KeepOptions, type ReadOptions } from './datasets.ts';
 import { type EventsOptions, followEvents } from './events.ts';
 import { type Health, healthOf } from './health.ts';
 import { jobLogs, type LogOptions } from './job-logs.ts';
-import type { WaitOptions } from './job-wait.ts';
-import { waitForJob } from './job-wait.ts';
+import { type WaitOptions, waitForJob } from './job-wait.ts';
 import { Keys } from './keys.ts';
 import type { MapItemsOptions } from './map/map-call.ts';
 import { type Items, isItems, mapItems } from './map/map-items.ts';
@@ -134,7 +133,6 @@ export class PolarisClient {
   /** Quotas of namespaces, for administrators. */
   readonly namespaces: Namespaces;
   readonly #api: Api;
-  readonly #code: CodeSender;
   readonly #submitter: Submitter;
   readonly #onWarning: (warning: string) => void;
 
@@ -152,8 +150,7 @@ export class PolarisClient {
     this.results = new Results(api);
     this.tokens = new AccessTokens(api);
     this.namespaces = new Namespaces(api);
-    this.#code = new CodeSender(api);
-    this.#submitter = new Submitter(api, this.#code, this.#onWarning);
+    this.#submitter = new Submitter(api, this.#onWarning);
   }
 
   /**
@@ -426,7 +423,7 @@ export class PolarisClient {
   ): Promise<JobJson> {
     if (options.code === undefined) return change();
     const code = await packedFor(options.code, () => this.show(id));
-    return this.#code.send(code, options, async (named) => {
+    return sendWithCode(this.#api, code, options, async (named) => {
       const job = await change(named);
       if (job.code?.version === code.version) return job;
       // Another client was first, or the answer is that of a node which does not know the field.
@@ -631,7 +628,7 @@ export class PolarisClient {
       this.#submitter.warned(this.#api.send<ScheduleJson>('PUT', schedulePath(key), { body }));
     if (schedule.job?.code === undefined) return put(schedule);
     const { code, ...job } = await packedJob(schedule.job);
-    return this.#code.send(code, options, (named) => put({ ...schedule, job: { ...job, ...named } }));
+    return sendWithCode(this.#api, code, options, (named) => put({ ...schedule, job: { ...job, ...named } }));
   }
 
   /**

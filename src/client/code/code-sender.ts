@@ -7,14 +7,11 @@
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { hasCode } from '../../base/expected-errors.ts';
-import { CLIENT_SEND_TRIES_MIN } from '../../base/limits.ts';
 import type { Archive } from '../../jobtype/code/archive.ts';
 import { badCode } from '../../jobtype/code/manifest.ts';
 import { CODE_TYPE, CODE_UPLOADS_MAX, type CodeReferenceJson } from '../../protocol/api/code.ts';
-import type { JobJson } from '../../protocol/api/jobs.ts';
 import { sentTypeName } from '../../state/model/job-code.ts';
-import type { Retries } from '../transport/retries.ts';
-import { Upload } from '../transport/upload.ts';
+import type { Api } from '../transport/api.ts';
 import { type CodeOptions, type CodeSource, type PackOptions, transformOf } from './code-source.ts';
 
 interface Job {
@@ -31,8 +28,7 @@ export type NamingCode<T> = Omit<T, 'name' | 'code'> & { readonly code?: CodeRef
 /** The job with its archive, and with the name that follows from it. */
 export async function packedJob<T extends Job>(job: T): Promise<Packed<T>> {
   const code = job.code ?? transformOf(job);
-  if (code === undefined) return { ...job, name: job.name, code: undefined };
-  return withArchive(job, await packedFor(code, async () => job));
+  return withArchive(job, code === undefined ? undefined : await packedFor(code, async () => job));
 }
 
 /** Jobs with the same code share its archive. */
@@ -55,10 +51,7 @@ function withArchive<T extends Job>(job: T, code: Archive | undefined): Packed<T
 }
 
 /** @param jobOf the job for which a path is read */
-export async function packedFor(
-  code: CodeSource | Archive,
-  jobOf: () => Promise<Job | Pick<JobJson, 'name' | 'metadata'>>,
-): Promise<Archive> {
+export async function packedFor(code: CodeSource | Archive, jobOf: () => Promise<Omit<Job, 'code'>>): Promise<Archive> {
   if (typeof code === 'function' || code === null) {
     throw badCode('the code must be a path, such as ./score.ts: a function is sent as the file that exports it');
   }
@@ -83,60 +76,53 @@ function packOptionsOf(job: Pick<Job, 'name' | 'metadata'>): PackOptions {
   return { python: wordsOf(python), command: wordsOf(command), isTransform: transformOf(job) !== undefined };
 }
 
-export class CodeSender {
-  readonly #retries: Retries;
-
-  constructor(retries: Retries) {
-    this.#retries = retries;
-  }
-
-  /** @param request gets the fields that name the code */
-  async send<T>(
-    code: Archive | undefined,
-    { onCode }: CodeOptions,
-    request: (named: { readonly code?: CodeReferenceJson }) => Promise<T>,
-  ): Promise<T> {
-    if (code === undefined) return request({});
-    let reference: CodeReferenceJson = { version: code.version };
-    for (let uploads = 0; ; uploads++) {
-      const answer = await request({ code: reference }).catch((thrown: unknown) => {
-        if (!isMissing(thrown) || uploads === CODE_UPLOADS_MAX) throw explained(thrown);
-        return null;
-      });
-      if (answer !== null) {
-        onCode?.({ version: code.version, files: code.files.length, bytes: code.contentBytes, sent: uploads > 0 });
-        return answer;
-      }
-      reference = await this.#upload(code);
+/** @param request gets the fields that name the code */
+export async function sendWithCode<T>(
+  api: Api,
+  code: Archive | undefined,
+  { onCode }: CodeOptions,
+  request: (named: { readonly code?: CodeReferenceJson }) => Promise<T>,
+): Promise<T> {
+  if (code === undefined) return request({});
+  let reference: CodeReferenceJson = { version: code.version };
+  for (let uploads = 0; ; uploads++) {
+    const answer = await request({ code: reference }).catch((thrown: unknown) => {
+      if (!isMissing(thrown) || uploads === CODE_UPLOADS_MAX) throw explained(thrown);
+      return null;
+    });
+    if (answer !== null) {
+      onCode?.({ version: code.version, files: code.files.length, bytes: code.contentBytes, sent: uploads > 0 });
+      return answer;
     }
+    reference = await upload(api, code);
   }
+}
 
-  /** After an upload all refused jobs are sent again, since one may follow a job that lacked its code. */
-  async sendBatch<T, Result extends { readonly error: PolarisError | null }>(
-    jobs: readonly Packed<T>[],
-    request: (named: readonly NamingCode<T>[]) => Promise<readonly Result[]>,
-  ): Promise<readonly Result[]> {
-    const uploaded = new Map<string, CodeReferenceJson>();
-    const named = ({ code, ...job }: Packed<T>) =>
-      ({ ...job, ...(code && { code: uploaded.get(code.version) ?? { version: code.version } }) }) as NamingCode<T>;
-    const results = new Map<Packed<T>, Result>();
-    let open = jobs;
-    for (let uploads = 0; ; uploads++) {
-      const answers = await request(open.map(named)).catch((thrown: unknown) => {
-        throw explained(thrown);
-      });
-      for (const [at, job] of open.entries()) results.set(job, must(answers[at], 'each job has a result'));
-      open = open.filter((job) => results.get(job)?.error !== null);
-      const missing = open.flatMap((job) => (isMissing(results.get(job)?.error) ? (job.code ?? []) : []));
-      if (missing.length === 0 || uploads === CODE_UPLOADS_MAX) return [...results.values()];
-      for (const code of new Set(missing)) uploaded.set(code.version, await this.#upload(code));
-    }
+/** After an upload all refused jobs are sent again, since one may follow a job that lacked its code. */
+export async function sendBatchWithCode<T, Result extends { readonly error: PolarisError | null }>(
+  api: Api,
+  jobs: readonly Packed<T>[],
+  request: (named: readonly NamingCode<T>[]) => Promise<readonly Result[]>,
+): Promise<readonly Result[]> {
+  const uploaded = new Map<string, CodeReferenceJson>();
+  const named = ({ code, ...job }: Packed<T>) =>
+    ({ ...job, ...(code && { code: uploaded.get(code.version) ?? { version: code.version } }) }) as NamingCode<T>;
+  const results = new Map<Packed<T>, Result>();
+  let open = jobs;
+  for (let uploads = 0; ; uploads++) {
+    const answers = await request(open.map(named)).catch((thrown: unknown) => {
+      throw explained(thrown);
+    });
+    for (const [at, job] of open.entries()) results.set(job, must(answers[at], 'each job has a result'));
+    open = open.filter((job) => results.get(job)?.error !== null);
+    const missing = open.flatMap((job) => (isMissing(results.get(job)?.error) ? (job.code ?? []) : []));
+    if (missing.length === 0 || uploads === CODE_UPLOADS_MAX) return [...results.values()];
+    for (const code of new Set(missing)) uploaded.set(code.version, await upload(api, code));
   }
+}
 
-  #upload({ bytes, version }: Archive): Promise<CodeReferenceJson> {
-    const upload = new Upload(bytes, { path: `/v1/code/${version}`, headers: { 'content-type': CODE_TYPE } });
-    return this.#retries.run({ triesMin: CLIENT_SEND_TRIES_MIN }, (node, tryMs) => upload.send(node, tryMs));
-  }
+function upload(api: Api, { bytes, version }: Archive): Promise<CodeReferenceJson> {
+  return api.upload(bytes, { path: `/v1/code/${version}`, headers: { 'content-type': CODE_TYPE } });
 }
 
 function isMissing(thrown: unknown): boolean {

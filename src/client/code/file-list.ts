@@ -101,7 +101,7 @@ export class FileList {
       if ((entry.isFile() && !isWanted) || (entry.name === 'node_modules' && !selection.entersPackages)) continue;
       const path = join(folder, entry.name);
       if (entry.name.includes('\ufffd') && lstatSync(path, { throwIfNoEntry: false }) === undefined) {
-        if (!isWanted || this.rules.ignores(path, entry.isDirectory())) continue;
+        if (!isWanted || this.rules.gitIgnore.ignores(path, entry.isDirectory())) continue;
         throw badCode(
           `the name of ${relative(this.rules.root, path)} is not UTF-8: rename it, or add it to .gitignore`,
         );
@@ -222,10 +222,5 @@ function isCycle(link: string, target: string): boolean {
 
 /** A folder of another user, as /tmp has them, has no module that this user's code could import. */
 function isSearchable(folder: string): boolean {
-  try {
-    accessSync(folder, constants.R_OK | constants.X_OK);
-    return true;
-  } catch {
-    return false;
-  }
+  return orNull(() => accessSync(folder, constants.R_OK | constants.X_OK)) !== null;
 }

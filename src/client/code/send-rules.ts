@@ -4,7 +4,7 @@
 import { existsSync, readdirSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import type { PolarisError } from '../../base/errors.ts';
-import { ownOutputTest } from '../../base/file-version.ts';
+import { ownOutputTest, statsAt } from '../../base/file-version.ts';
 import { movedRunsDir } from '../../base/runs-dir.ts';
 import { badCode } from '../../jobtype/code/manifest.ts';
 import { GitIgnore } from './git-ignore.ts';
@@ -21,7 +21,7 @@ const IGNORED = '.gitignore leaves it out: add a rule with "!" for it there';
 export class SendRules {
   /** Real path of the folder of the code. */
   readonly root: string;
-  readonly #gitIgnore: GitIgnore;
+  readonly gitIgnore: GitIgnore;
   readonly #folderBans = new Map<string, string | null>();
   readonly #runFolders = runFolders();
   readonly #isOwnOutput = ownOutputTest();
@@ -31,7 +31,7 @@ export class SendRules {
     const ban = nameBan(basename(root));
     if (ban !== null) throw badCode(`${root} cannot be sent, since ${ban}`);
     this.root = root;
-    this.#gitIgnore = GitIgnore.around(root, cwd);
+    this.gitIgnore = GitIgnore.around(root, cwd);
   }
 
   /** Why no rule of the user can have it sent; null if one can. */
@@ -46,11 +46,7 @@ export class SendRules {
 
   /** Why it is left out; null if it is sent. */
   reason(path: string, stats: Stats): string | null {
-    return this.ban(path, stats) ?? (this.#gitIgnore.ignores(path, stats.isDirectory()) ? IGNORED : null);
-  }
-
-  ignores(path: string, isFolder: boolean): boolean {
-    return this.#gitIgnore.ignores(path, isFolder);
+    return this.ban(path, stats) ?? (this.gitIgnore.ignores(path, stats.isDirectory()) ? IGNORED : null);
   }
 
   /** For a path that may lead through links: both it and its target count. */
@@ -91,7 +87,7 @@ function markBan(folder: string): string | null {
 /** Real paths of what stands in place of `.polaris`. The directory itself counts unless the user has files in it. */
 function runFolders(): readonly string[] {
   const moved = movedRunsDir(process.env);
-  if (moved === null || !existsSync(moved) || !statSync(moved).isDirectory()) return [];
+  if (moved === null || !statsAt(moved)?.isDirectory()) return [];
   const top = realpathSync(moved);
   const isOwn = readdirSync(top).every((name) => name === 'runs' || name === '.gitignore');
   return [join(top, 'runs'), ...(isOwn ? [top] : [])];

@@ -8,10 +8,9 @@ import { PolarisError } from '../../base/errors.ts';
 import { unless } from '../../base/expected-errors.ts';
 import { MASTER_CALL_MS } from '../../base/limits.ts';
 import { readTraceparent } from '../../base/traceparent.ts';
-import type { JobJson } from '../../protocol/api/jobs.ts';
-import { JOBS_PER_REQUEST_MAX, type SubmitResultJson } from '../../protocol/api/jobs.ts';
+import { JOBS_PER_REQUEST_MAX, type JobJson, type SubmitResultJson } from '../../protocol/api/jobs.ts';
 import { REUSE_WAIT_MS } from '../../protocol/api/reuse.ts';
-import { type CodeSender, type NamingCode, packedJob, packedJobs } from '../code/code-sender.ts';
+import { type NamingCode, packedJob, packedJobs, sendBatchWithCode, sendWithCode } from '../code/code-sender.ts';
 import { errorIn } from '../transport/answers.ts';
 import type { Api } from '../transport/api.ts';
 import { bodiesOf } from '../transport/exchange.ts';
@@ -23,12 +22,10 @@ export const COMPARING = { isLong: true, timeoutMs: REUSE_WAIT_MS, lasting: ['OV
 
 export class Submitter {
   readonly #api: Api;
-  readonly #code: CodeSender;
   readonly #onWarning: (warning: string) => void;
 
-  constructor(api: Api, code: CodeSender, onWarning: (warning: string) => void) {
+  constructor(api: Api, onWarning: (warning: string) => void) {
     this.#api = api;
-    this.#code = code;
     this.#onWarning = onWarning;
   }
 
@@ -45,7 +42,7 @@ export class Submitter {
     const long =
       job.reuse !== undefined ? COMPARING : isLong ? { isLong, timeoutMs: this.#api.timeoutMs + MASTER_CALL_MS } : {};
     const call = { headers: headersOf(options), ...long };
-    return this.#code.send(code, options, (named) =>
+    return sendWithCode(this.#api, code, options, (named) =>
       this.warned<JobJson>(this.#api.send('POST', '/v1/jobs', { ...call, body: { ...job, id, ...named } })),
     );
   }
@@ -59,7 +56,7 @@ export class Submitter {
     const jobs = packed.map((job) => ({ ...job, id: job.id ?? crypto.randomUUID() }));
     const results: SubmitResult[] = [];
     for (const body of bodiesOf(jobs, JOBS_PER_REQUEST_MAX, (job) => ({ ...job, code: job.code?.version }))) {
-      results.push(...(await this.#code.sendBatch(body, (named) => this.#submitMany(named, trace))));
+      results.push(...(await sendBatchWithCode(this.#api, body, (named) => this.#submitMany(named, trace))));
     }
     this.#warn(results);
     return results;
