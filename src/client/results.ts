@@ -16,8 +16,7 @@ import type { JobState } from '../state/model/job-types.ts';
 import type { ReadOptions } from './datasets.ts';
 import { arrowFor, type FollowEnd, followPages, type ResultFollowOptions } from './result-pages.ts';
 import { queryText } from './transport/answers.ts';
-import type { Api } from './transport/api.ts';
-import { jobPath } from './transport/api.ts';
+import { type Api, jobPath } from './transport/api.ts';
 import type { Content } from './transport/download.ts';
 import { isBroken, loadWhole } from './transport/resumed.ts';
 import { arrayOf, countedBatches } from './whole-reads.ts';
@@ -177,48 +176,36 @@ export class Results {
   }
 
   async *#followed(id: string, options: ResultLoadOptions): AsyncGenerator<RecordBatch> {
-    const { job, partitions } = await this.info(id, options);
-    yield* partitions === undefined ? this.#followedOutputs(job, options) : this.#followedPartitions(job, options);
+    yield* this.#reconnecting(await this.info(id, options), options);
   }
 
-  /** Merges reorder the rows of different partitions, so after a reconnect each partition continues at its own next row. */
-  async *#followedPartitions(
-    id: string,
-    { beats = false, numbered = false, ...rest }: ResultLoadOptions,
-    first?: ResultContent,
-  ): AsyncGenerator<RecordBatch> {
-    const { readArrowStream } = await import('../data/arrow/arrow-stream.ts');
-    const { countRows, withoutNumbers } = await import('../data/keyed/row-numbers.ts');
-    let options: ResultGetOptions = { ...rest, numbered: true };
-    for (let tries = 1, opened = first; ; tries++, opened = undefined) {
-      try {
-        const { body, from = [] } = opened ?? (await this.#open(id, options));
-        const next = [...from];
-        // The next node must have the rows that this one has sent.
-        options = { ...options, from: next, consistency: 'linearizable' };
-        for await (const batch of readArrowStream(body, { keepsEmpty: true })) {
-          countRows(batch, next);
-          tries = 0;
-          if (beats || batch.numRows > 0) yield numbered ? batch : withoutNumbers(batch);
-        }
-        return;
-      } catch (thrown) {
-        if (!isBroken(thrown) || tries >= CLIENT_LOAD_TRIES_MAX) throw thrown;
-      }
-    }
-  }
-
-  /** Every node sends the same rows in the same order, so after a reconnect the known ones are skipped by count. */
-  async *#followedOutputs(
-    id: string,
+  /**
+   * Continues after a broken transfer. Every node sends outputs in the same order, so the known rows are skipped by count.
+   * Merges reorder the rows of different partitions, so each partition continues at its own next row.
+   */
+  async *#reconnecting(
+    { job, partitions }: ResultInfoJson,
     { beats = false, shownAs, ...rest }: ResultGetOptions & Pick<ResultFollowOptions, 'beats' | 'shownAs'>,
     first?: ResultContent,
   ): AsyncGenerator<RecordBatch> {
     const { readArrowStream } = await import('../data/arrow/arrow-stream.ts');
+    const numbers = partitions && (await import('../data/keyed/row-numbers.ts'));
+    let options: ResultGetOptions = numbers ? { ...rest, numbered: true } : { accept: arrowFor(shownAs), ...rest };
     let yielded = 0;
     for (let tries = 1, opened = first; ; tries++, opened = undefined) {
       try {
-        const { body } = opened ?? (await this.#open(id, { accept: arrowFor(shownAs), ...rest }));
+        const { body, from = [] } = opened ?? (await this.#open(job, options));
+        if (numbers) {
+          const next = [...from];
+          // The next node must have the rows that this one has sent.
+          options = { ...options, from: next, consistency: 'linearizable' };
+          for await (const batch of readArrowStream(body, { keepsEmpty: true })) {
+            numbers.countRows(batch, next);
+            tries = 0;
+            if (beats || batch.numRows > 0) yield rest.numbered ? batch : numbers.withoutNumbers(batch);
+          }
+          return;
+        }
         let received = 0;
         for await (const batch of readArrowStream(body, { keepsEmpty: beats })) {
           const known = Math.min(batch.numRows, yielded - received);
@@ -246,13 +233,9 @@ export class Results {
     const cancelled = new AbortController();
     const signal = AbortSignal.any([given.signal, cancelled.signal].filter((one) => one !== undefined));
     const options = { ...given, signal, accept: name === 'arrow' ? accept : arrowFor(name) };
-    const { job, partitions } = await this.info(id, options);
-    const first = await this.#open(job, partitions === undefined ? options : { ...options, numbered: true });
-    const batches = withSameColumns(
-      partitions === undefined
-        ? this.#followedOutputs(job, { ...options, beats: true }, first)
-        : this.#followedPartitions(job, { ...options, beats: true }, first),
-    );
+    const info = await this.info(id, options);
+    const first = await this.#open(info.job, info.partitions === undefined ? options : { ...options, numbered: true });
+    const batches = withSameColumns(this.#reconnecting(info, { ...options, beats: true }, first));
     const body = name === 'arrow' ? writeArrowStream(batches, undefined, { keepsEmpty: true }) : write(batches);
     const cancel = async (): Promise<void> => {
       await first.cancel();
