@@ -5,6 +5,7 @@
  * Invariants: every record is in one group; each group of CSV begins with the header, if it has one; the pipe is read no further ahead than
  * HELD_BYTES_MAX.
  */
+import { deferred } from '../base/deferred.ts';
 import { PolarisError } from '../base/errors.ts';
 import { LINE_BYTES_MAX } from '../base/limits.ts';
 import { MIB } from '../base/units.ts';
@@ -65,40 +66,40 @@ export class RecordCutter {
 
 /** Reads the source while the consumer is busy with the last group. @throws errors of the source, after the records before it */
 export async function* recordGroups(source: ByteSource, cutter: RecordCutter): AsyncGenerator<Uint8Array> {
-  let wake = (): void => {};
-  const nextWake = (): Promise<void> => new Promise((resolve) => (wake = resolve));
-  let arrived = nextWake();
-  let makeRoom = (): void => {};
+  let arrived = deferred<void>();
+  let room = deferred<void>();
   let isEnd = false;
-  let failure: { readonly thrown: unknown } | null = null;
+  const sourceErrors: unknown[] = [];
   const pieces = source[Symbol.asyncIterator]();
   const read = async (): Promise<void> => {
     try {
       for (let next = await pieces.next(); next.done !== true; next = await pieces.next()) {
         cutter.add(next.value);
-        wake();
-        if (cutter.bytes >= HELD_BYTES_MAX) await new Promise<void>((resolve) => (makeRoom = resolve));
+        arrived.resolve();
+        if (cutter.bytes < HELD_BYTES_MAX) continue;
+        room = deferred();
+        await room.promise;
       }
     } catch (thrown) {
-      failure = { thrown };
+      sourceErrors.push(thrown);
     }
     isEnd = true;
-    wake();
+    arrived.resolve();
   };
   void read();
   try {
     for (;;) {
       const isLast = isEnd;
-      const group = cutter.take(isLast && failure === null);
-      makeRoom();
+      const group = cutter.take(isLast && sourceErrors.length === 0);
+      room.resolve();
       if (group !== null) yield group;
       else if (isLast) break;
       else {
-        await arrived;
-        arrived = nextWake();
+        await arrived.promise;
+        arrived = deferred();
       }
     }
-    if (failure !== null) throw (failure as { readonly thrown: unknown }).thrown;
+    if (sourceErrors.length > 0) throw sourceErrors[0];
   } finally {
     // A pipe that is silent would answer with its next piece.
     void pieces.return?.().catch(() => {});

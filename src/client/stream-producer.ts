@@ -54,15 +54,34 @@ export class StreamProducer {
   }
 
   async #send(source: DataSource, options: PartOptions, isFirstTry = true): Promise<AppendJson> {
+    const { contentType, signal, onProgress, spellings } = options;
     const unsure = { outcome: false };
     try {
-      return await this.#sendNext(source, options, unsure);
+      const sequence = this.#sequence + 1;
+      const answer = await this.#api.upload<AppendJson>(source, {
+        method: 'POST',
+        path: `/v1/streams/${encodeURIComponent(this.#stream)}${queryText({ ...readingOf(options) })}`,
+        headers: {
+          'content-type': contentType,
+          'polaris-producer': this.#id,
+          'polaris-sequence': String(sequence),
+          ...(spellings !== undefined && { 'polaris-spellings': spellings }),
+          // A node takes any number of small appends at a time, if it knows that they are small.
+          ...(source instanceof Uint8Array && { 'content-length': String(source.length) }),
+        },
+        signal,
+        onProgress,
+        unsure,
+      });
+      this.#sequence = sequence;
+      return answer;
     } catch (thrown) {
       // An abort may have any reason, and INTERNAL also stands for an answer that cannot be read.
-      const isKnown = !unsure.outcome && options.signal?.aborted !== true;
+      const isKnown = !unsure.outcome && signal?.aborted !== true;
       const isRefused = isKnown && thrown instanceof PolarisError && thrown.code !== 'INTERNAL';
       if (isRefused && thrown.code !== 'BAD_SEQUENCE') throw thrown;
-      this.#begin();
+      this.#id = crypto.randomUUID();
+      this.#sequence = 0;
       // The cluster forgets producers that are silent for long.
       if (isRefused && isFirstTry) return this.#send(source, options, false);
       if (unsure.outcome && isMisfit(thrown)) {
@@ -71,35 +90,5 @@ export class StreamProducer {
       }
       throw thrown;
     }
-  }
-
-  async #sendNext(
-    source: DataSource,
-    { contentType, signal, onProgress, spellings, ...reading }: PartOptions,
-    unsure: { outcome: boolean },
-  ): Promise<AppendJson> {
-    const sequence = this.#sequence + 1;
-    const answer = await this.#api.upload<AppendJson>(source, {
-      method: 'POST',
-      path: `/v1/streams/${encodeURIComponent(this.#stream)}${queryText({ ...readingOf(reading) })}`,
-      headers: {
-        'content-type': contentType,
-        'polaris-producer': this.#id,
-        'polaris-sequence': String(sequence),
-        ...(spellings !== undefined && { 'polaris-spellings': spellings }),
-        // A node takes any number of small appends at a time, if it knows that they are small.
-        ...(source instanceof Uint8Array && { 'content-length': String(source.length) }),
-      },
-      signal,
-      onProgress,
-      unsure,
-    });
-    this.#sequence = sequence;
-    return answer;
-  }
-
-  #begin(): void {
-    this.#id = crypto.randomUUID();
-    this.#sequence = 0;
   }
 }

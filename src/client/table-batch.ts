@@ -78,11 +78,11 @@ function conflictError(error: PolarisError, unsure: boolean): PolarisError {
 
 async function* framesOf(
   tables: readonly SizedTable[],
-  { ttlMs = null, pinned = false, ifVersion = null }: { readonly [Key in keyof KeepOptions]: KeepOptions[Key] | null },
+  { ttlMs, pinned = false, ifVersion }: KeepOptions,
 ): AsyncGenerator<Uint8Array> {
-  const expected = ifVersion === 'none' ? 0 : ifVersion;
+  const expected = ifVersion === 'none' ? 0 : (ifVersion ?? null);
   for (const { name, bytes, open } of tables) {
-    yield Buffer.from(`${JSON.stringify({ name, bytes, ttlMs, pinned, expected })}\n`);
+    yield Buffer.from(`${JSON.stringify({ name, bytes, ttlMs: ttlMs ?? null, pinned, expected })}\n`);
     yield* open();
   }
 }

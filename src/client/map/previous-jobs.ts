@@ -34,7 +34,7 @@ export async function unnamedFacts(
   // A job with the present code comes first, so that undoing an edit continues it.
   const withCode = sameItems.find((job) => !hasOtherCode(job, call.code));
   const found = withCode ?? sameItems.find(hasLabels(callLabel(call)));
-  const own = found === undefined ? null : knownJob(found, codeChanges(call, found), false);
+  const own = found === undefined ? null : knownJob(found, codeChanges(call, found));
   const facts = { ...factsWithoutJobs(call), own };
   if (facts.again) return facts;
   const keys = keysOfMap(digest, [call.code.version, call.code.fingerprint]);
@@ -49,7 +49,7 @@ export async function unnamedFacts(
   const sameCall = similar.filter((job) => job.continuedBy === undefined && isSameCall(call, job));
   const resized = sameCall.find((job) => job.options.delivery === deliveryOf(call));
   if (resized !== undefined && replacesOwn(resized, own, otherRows)) {
-    return { ...facts, own: knownJob(resized, codeChanges(call, resized), false) };
+    return { ...facts, own: knownJob(resized, codeChanges(call, resized)) };
   }
   if (own === null) {
     return { ...facts, otherRows, otherFields: otherOptions(call, sameCall), otherCall: otherCall(call, similar[0]) };
@@ -62,7 +62,7 @@ export async function unnamedFacts(
 
 /** @param rows the digest of the items */
 export function factsUnderName(call: MapCall, newest: JobJson | null, rows: string): Facts<KnownJob> {
-  const job = newest && knownJob(newest, [...fieldChanges(call, newest), ...codeChanges(call, newest)], false);
+  const job = newest && knownJob(newest, [...fieldChanges(call, newest), ...codeChanges(call, newest)]);
   return { ...factsWithoutJobs(call), ...namedFacts(job, rows) };
 }
 
@@ -84,7 +84,7 @@ async function laterJobs(client: MapClient, call: MapCall, own: KnownJob | null)
     // A job that was handed over still has its answers if its successor is gone.
     if (own !== null && !own.isHandedOver && json.createdAt <= own.createdAt) break;
     const mixed: Change[] = (json.versions?.length ?? 0) > 1 ? [{ kind: 'mixed-versions' }] : [];
-    const job = knownJob(json, [...codeChanges(call, json), ...mixed], false);
+    const job = knownJob(json, [...codeChanges(call, json), ...mixed]);
     if (job.state !== 'running') return [{ ...job, isLatest: true }, ...running];
     running.push(job);
   }
@@ -114,15 +114,15 @@ function otherOptions(call: MapCall, sameCall: readonly JobJson[]): KnownJob[] {
     const { delivery } = job.options;
     const isNewest = job === sameCall.find(({ options }) => options.delivery === delivery);
     if (!isNewest || job.progress.done + job.progress.uncertain === 0) return [];
-    if (delivery !== deliveryOf(call)) return knownJob(job, [{ kind: 'delivery' }], false);
-    return hasEnded(job) ? knownJob(job, [{ kind: 'fields', names: ['chunk'] }], false) : [];
+    if (delivery !== deliveryOf(call)) return knownJob(job, [{ kind: 'delivery' }]);
+    return hasEnded(job) ? knownJob(job, [{ kind: 'fields', names: ['chunk'] }]) : [];
   });
 }
 
 function otherCall(call: MapCall, latest: JobJson | undefined): KnownJob | undefined {
   const isStopped = latest?.state === 'failed' || latest?.state === 'paused';
   if (!isStopped || latest.continuedBy !== undefined || isSameCall(call, latest)) return undefined;
-  return knownJob(latest, fieldChanges(call, latest), false);
+  return knownJob(latest, fieldChanges(call, latest));
 }
 
 function codeChanges({ code }: MapCall, job: JobJson): Change[] {

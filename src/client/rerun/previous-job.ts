@@ -14,7 +14,7 @@ export interface KnownJob extends PreviousJob {
 }
 
 /** @param isLocal the job is in a folder, where no other process works on it */
-export function knownJob(json: JobJson, changes: readonly Change[], isLocal: boolean): KnownJob {
+export function knownJob(json: JobJson, changes: readonly Change[], isLocal = false): KnownJob {
   const { id, createdAt, progress, partitions, options, continuedBy } = json;
   return {
     json,

@@ -139,7 +139,8 @@ export class RunnerAttempt {
   #makeCalls(): RunnerCalls {
     const { order, sendDemand, demanded, failed } = this.#options;
     return new RunnerCalls({
-      ...{ order, demanded },
+      order,
+      demanded,
       send: (demand) =>
         sendDemand(demand).catch((thrown) => {
           failed(thrown);

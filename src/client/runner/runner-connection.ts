@@ -8,6 +8,7 @@
 import { PolarisError } from '../../base/errors.ts';
 import { hasCode } from '../../base/expected-errors.ts';
 import { CLIENT_TRY_MS, EXTENDED_TTL_MS_MAX, SLOTS_MAX } from '../../base/limits.ts';
+import { append } from '../../base/maps.ts';
 import { ORIGINS_HEADER, ORIGINS_HEADER_LENGTH_MAX } from '../../base/row-origins.ts';
 import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import {
@@ -60,7 +61,7 @@ export class RunnerConnection {
   readonly #detours = new Map<number, { readonly since: number; readonly ms: number }>();
   /** No request has been answered since the last one that failed. */
   #isSearching = false;
-  #waiting: Waiting[] = [];
+  readonly #waiting: Waiting[] = [];
   /** Until then, reports are sent one by one. */
   #aloneUntil = Number.NEGATIVE_INFINITY;
 
@@ -83,13 +84,8 @@ export class RunnerConnection {
   }
 
   #sendReports(): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
     const bySession = new Map<string, Waiting[]>();
-    for (const one of waiting) {
-      const key = JSON.stringify(one.sender);
-      bySession.set(key, [...(bySession.get(key) ?? []), one]);
-    }
+    for (const one of this.#waiting.splice(0)) append(bySession, JSON.stringify(one.sender), one);
     for (const session of bySession.values()) {
       for (const reports of bodiesOf(session, SLOTS_MAX, ({ report }) => report)) {
         if (reports.length === 1 || performance.now() < this.#aloneUntil) this.#sendAlone(reports);
@@ -156,7 +152,7 @@ export class RunnerConnection {
       this.#detours.delete(at);
       return result;
     } catch (thrown) {
-      if (signal?.aborted === true) throw signal.reason;
+      signal?.throwIfAborted();
       const error = asPolarisError(thrown);
       // Of several requests that fail together, only the first one selects the next node.
       if (error.row.retry && at === this.#preferred) this.#avoid(at, error);

@@ -7,8 +7,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isCpuShort } from '../../base/cpu-shortage.ts';
-import type { ErrorCode } from '../../base/errors.ts';
-import { PolarisError } from '../../base/errors.ts';
+import { deferred } from '../../base/deferred.ts';
+import { type ErrorCode, PolarisError } from '../../base/errors.ts';
 import { hasCode } from '../../base/expected-errors.ts';
 import { KEEP_ALIVES_PER_TTL, SLOTS_MAX } from '../../base/limits.ts';
 import { runnerId } from '../../base/runner-id.ts';
@@ -83,7 +83,7 @@ class Runner {
   #tickedAt = uptimeMs();
   #storesOutput = true;
   #deadline = Number.NEGATIVE_INFINITY;
-  #over: () => void = () => {};
+  readonly #over = deferred<void>();
   readonly #executor: LeaseExecutor<RunnerOrder> = {
     run: (order) => this.#start(order),
     committed: (epoch, ...answer) => this.#attempts.get(epoch)?.committed(...answer),
@@ -129,14 +129,11 @@ class Runner {
   async run(): Promise<number> {
     const { signal } = this.#options;
     const finish = () => this.#turn(() => this.#protocol.leases.finish());
-    const over = new Promise<void>((resolve) => {
-      this.#over = resolve;
-    });
     signal?.addEventListener('abort', finish);
     this.#tickLater();
     if (signal?.aborted === true) finish();
     else this.#turn(() => {});
-    await over;
+    await this.#over.promise;
     signal?.removeEventListener('abort', finish);
     this.#deadlineTimer.cancel();
     if (this.#protocol.error !== null) throw this.#protocol.error;
@@ -156,7 +153,7 @@ class Runner {
       this.#protocol.fail(asPolarisError(thrown));
     }
     if (this.#protocol.error !== null) this.#broken.abort();
-    if (this.#isOver) this.#over();
+    if (this.#isOver) this.#over.resolve();
   }
 
   #fenced(): void {

@@ -11,8 +11,7 @@ import { CONNECTION_SILENCE_MS } from '../../base/limits.ts';
 import { causeText, noAnswer, type Tried } from './answers.ts';
 import { EndCheck } from './end-check.ts';
 import type { Endpoint } from './endpoint.ts';
-import type { Question } from './exchange.ts';
-import { answerOf, askJson, headOf, isGood, refusalIn, sendQuestion } from './exchange.ts';
+import { answerOf, askJson, headOf, isGood, type Question, refusalIn, sendQuestion } from './exchange.ts';
 import { StallTimer } from './stall-timer.ts';
 
 /** The node of a broken transfer may be lost, and another one should be asked soon. */
@@ -69,7 +68,7 @@ export async function download<T extends object>(
     response.destroy();
     throw new PolarisError('INTERNAL', `unexpected response from ${url}; is it a Polaris node?`);
   } catch (thrown) {
-    if (signal?.aborted === true) throw signal.reason;
+    signal?.throwIfAborted();
     if (thrown instanceof PolarisError) throw thrown;
     return { ok: false, error: noAnswer(thrown, url, !stall.isOver) };
   } finally {
@@ -118,7 +117,7 @@ async function* receive(response: IncomingMessage, { stall, signal, node, end }:
     try {
       return await chunks.next();
     } catch (cause) {
-      if (signal?.aborted === true) throw signal.reason;
+      signal?.throwIfAborted();
       failure = broken(stall.isOver ? 'no more data arrived in time' : causeText(cause), cause);
       // The iterator leaves out what had arrived before the connection closed.
       const rest: Buffer | null = response.read();

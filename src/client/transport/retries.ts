@@ -99,7 +99,7 @@ export class Retries {
     for (let tries = 1; ; tries++) {
       const leftMs = Math.max(deadline - now(), tries <= triesMin ? CLIENT_TRY_MS : 1);
       const tryMs = options.isLong === true ? leftMs : Math.min(leftMs, CLIENT_TRY_MS);
-      const result = await tryOnce(this.nodes[at] as Endpoint, tryMs);
+      const result = await tryOnce(this.nodes[at]!, tryMs);
       if (result.ok) return result.value;
       const { error, final = false } = result;
       if (UNSURE.includes(error.code)) unsure.outcome = true;

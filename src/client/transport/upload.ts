@@ -13,8 +13,7 @@ import { KIB } from '../../base/units.ts';
 import { COPY_BYTES_PER_MS, PROGRESS_HEADERS, READ_ROWS_HEADER } from '../../protocol/api/upload-progress.ts';
 import { noAnswer, type Tried } from './answers.ts';
 import type { Endpoint } from './endpoint.ts';
-import type { Answer } from './exchange.ts';
-import { answerOf, ask, jsonIn, openRequest } from './exchange.ts';
+import { type Answer, answerOf, ask, jsonIn, openRequest } from './exchange.ts';
 import { StallTimer } from './stall-timer.ts';
 
 /** 128 KiB/s: a node that still answers other requests is waited for at this rate, below which it gives up on a bucket itself. */
@@ -38,11 +37,6 @@ export interface UploadOptions {
   readonly onRead?: ((rows: number) => void) | undefined;
 }
 
-/** An error of the source is rethrown unchanged. */
-interface Failure {
-  readonly thrown: unknown;
-}
-
 export class Upload {
   readonly #source: DataSource;
   readonly #options: UploadOptions;
@@ -58,7 +52,8 @@ export class Upload {
     const { url } = node;
     const { method = 'PUT', path, headers, signal, onRead } = this.#options;
     const stall = new StallTimer(signal);
-    const failed: { failure: Failure | null } = { failure: null };
+    // An error of the source is rethrown unchanged.
+    const sourceErrors: unknown[] = [];
     try {
       stall.await(tryMs);
       const options = {
@@ -66,15 +61,15 @@ export class Upload {
         headers: { ...headers, ...PROGRESS_HEADERS },
         signal: stall.signal,
       };
-      const answer = await request(node, path, options, this.#chunks(node, stall, tryMs, failed), (rows) => {
+      const answer = await request(node, path, options, this.#chunks(node, stall, tryMs, sourceErrors), (rows) => {
         stall.restart();
         onRead?.(rows);
       });
       const tried = jsonIn<T>(answer, node);
       return tried.ok ? tried : this.#failed(tried.error);
     } catch (thrown) {
-      if (failed.failure !== null) throw failed.failure.thrown;
-      if (signal?.aborted === true) throw signal.reason;
+      if (sourceErrors.length > 0) throw sourceErrors[0];
+      signal?.throwIfAborted();
       if (thrown instanceof PolarisError) throw thrown;
       return this.#failed(noAnswer(thrown, url, !stall.isOver));
     } finally {
@@ -96,7 +91,7 @@ export class Upload {
     node: Endpoint,
     stall: StallTimer,
     tryMs: number,
-    failed: { failure: Failure | null },
+    sourceErrors: unknown[],
   ): AsyncGenerator<Uint8Array> {
     const { answerMs = 0, onProgress } = this.#options;
     const chunks = this.#open();
@@ -105,7 +100,7 @@ export class Upload {
       for (;;) {
         stall.pause();
         const { done, value } = await chunks.next().catch((thrown: unknown) => {
-          failed.failure = { thrown };
+          sourceErrors.push(thrown);
           throw thrown;
         });
         const waitMs = silenceMs(tryMs, answerMs, bytes);
