@@ -3,8 +3,8 @@
  */
 import { abridged } from '../../../src/base/cut-text.ts';
 import type { TaskContext } from '../../../src/jobtype/client.ts';
+import { KeyWalk } from '../batches.ts';
 import { estimatedRowsWithin } from '../keys/key-queries.ts';
-import { KeyWalk } from '../keys/key-walk.ts';
 import type { Subject } from '../preflight/subject.ts';
 import type { SqlMetadata } from '../settings.ts';
 import { type Statement, shown } from '../syntax/statement.ts';

@@ -3,10 +3,12 @@
  */
 
 import { errorText } from '../../../src/base/errors.ts';
+import { ownSecrets } from '../../../src/base/secrets/job-secrets.ts';
+import { withSecrets } from '../../../src/base/secrets/placeholders.ts';
+import { serverOf } from '../../../src/base/secrets/rules-file.ts';
 import { type Address, type Endpoint, endpointText, placeOf, type Target } from './address.ts';
 import { failureOf } from './failures.ts';
 import { findPassword } from './password-file.ts';
-import { withSecretPassword } from './secret-password.ts';
 import { databaseAway, type Opened, type Session } from './session.ts';
 
 /** Why a server was passed over. */
@@ -87,4 +89,26 @@ function adviceFor(why: string, { tls }: Address, passwordHint: string): string 
 function shuffled(endpoints: readonly Endpoint[]): readonly Endpoint[] {
   const ranked = endpoints.map((endpoint) => ({ endpoint, rank: Math.random() }));
   return ranked.toSorted((one, other) => one.rank - other.rank).map(({ endpoint }) => endpoint);
+}
+
+/**
+ * Fills in a password that the URL names as `{secret.NAME}`. Anyone who may submit chooses the URL, so the secret must be for the
+ * server that is connected to, whatever the URL calls it.
+ *
+ * @throws RulesError unless the secret is for all servers of the address
+ */
+export function withSecretPassword(address: Address): Address {
+  if (address.password === null) return address;
+  const password = withSecrets(address.password, (name) => {
+    const [value = ''] = address.endpoints.map((endpoint) => ownSecrets().value(name, targetOf(address, endpoint)));
+    return value;
+  });
+  return { ...address, password };
+}
+
+/** PostgreSQL names a socket by its directory and port, MySQL by its path. */
+function targetOf({ dialect }: Address, { host, ip, port, socket }: Endpoint): string {
+  if (dialect === 'postgres' || socket === null) return serverOf(dialect, ip ?? host, port);
+  // A relative path must not pass for the name of a host.
+  return serverOf(dialect, socket.startsWith('/') ? socket : `${process.cwd()}/${socket}`, null);
 }

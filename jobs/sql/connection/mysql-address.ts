@@ -7,9 +7,8 @@
 import { userInfo } from 'node:os';
 import type { Endpoint, MysqlAddress } from './address.ts';
 import { passwordFileOf } from './password-file.ts';
-import { fromPrisma } from './prisma-url.ts';
 import { SSL_MODES, type SslMode, SYSTEM_ROOTS, TLS_VERSIONS, type TlsSettings } from './tls.ts';
-import { checkHostCount, choiceOf, connectMsOf, portOf, splitUrl, type UrlParts } from './url.ts';
+import { checkHostCount, choiceOf, connectMsOf, fromPrisma, portOf, splitUrl, type UrlParts } from './url.ts';
 
 type Parameters = ReadonlyMap<string, string>;
 

@@ -11,10 +11,9 @@ import { join } from 'node:path';
 import { quoted } from '../keys/names.ts';
 import { type Endpoint, type PostgresAddress, TARGETS } from './address.ts';
 import { passwordFileOf } from './password-file.ts';
-import { fromPrisma } from './prisma-url.ts';
 import { readService } from './service-file.ts';
 import { SSL_MODES, SYSTEM_ROOTS, TLS_VERSIONS, type TlsSettings } from './tls.ts';
-import { checkHostCount, choiceOf, connectMsOf, portOf, splitUrl } from './url.ts';
+import { checkHostCount, choiceOf, connectMsOf, fromPrisma, portOf, splitUrl } from './url.ts';
 
 type Parameters = ReadonlyMap<string, string>;
 

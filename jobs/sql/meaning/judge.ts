@@ -4,13 +4,13 @@
  * That holds if rows that meet, in a group, a join or a written row, are always in one batch: the columns in which they agree must
  * determine those that have the range. Only the text and the catalog are read, so the verdict does not depend on today's rows.
  */
+
 import type { Statement } from '../syntax/statement.ts';
 import { has, levelsOf } from '../syntax/syntax.ts';
 import type { Block, Grouping } from './block.ts';
-import { cascadedRead, foreignRead } from './foreign-reads.ts';
+import { cascadedRead, foreignRead, type Parsed } from './foreign-reads.ts';
 import { BlockReader, type Catalog, TooManyBlocks } from './read-blocks.ts';
 import { redrawn } from './redrawn.ts';
-import { repeatedWrite } from './repeated-writes.ts';
 import { isUpsert, judgeTarget, type Mistake, movedRow, storeFirst, type Target, targetsOf } from './targets.ts';
 
 export type Judged = Pick<Statement, 'label' | 'terms'>;
@@ -138,4 +138,32 @@ function unsteady({ terms }: Judged, blocks: readonly Block[], statementCount: n
     why: `${clock.word.toLowerCase()}() gives each statement another time, so they would select different rows`,
     fix: 'write now(), or a cutoff from "params"',
   };
+}
+
+/** Writes that several batches repeat. One does no harm by itself, unless it undoes other batches or its RETURNING feeds another write. */
+export function repeatedWrite({ blocks, targets }: Parsed, all: readonly Parsed[]): Mistake | null {
+  const hasRange = blocks.some(({ ranges }) => ranges.length > 0);
+  for (const target of targets) {
+    const { block, source } = target;
+    const table = source.relation?.id;
+    const feeds = targets.length > 1 && blocks.some(({ sources }) => sources.some(({ query }) => query === block));
+    if (block.ranges.length === 0) {
+      if (!(feeds && hasRange) && !all.some((one) => one.targets.some((other) => undoes(target, other)))) continue;
+      return { why: `each batch repeats a write to ${table} that has no range`, fix: 'run it once, before the job' };
+    }
+    const mayRepeat = block.verb === 'INSERT' ? isUpsert(block) && target.assigned.size > 0 : block.verb !== 'DELETE';
+    if (!feeds || !mayRepeat || block.isOneBatch([...source.columns.values()], 'without nulls')) continue;
+    return {
+      why: `RETURNING gives a row of ${table} once for each batch that writes it`,
+      fix: `name ${table} as "table", and put the range on its key`,
+    };
+  }
+  return null;
+}
+
+/** The catalog has no columns of a temporary table, which belongs to one batch at a time. */
+function undoes({ block, source, assigned }: Target, other: Target): boolean {
+  if (source.isOpen || source.relation?.id !== other.source.relation?.id) return false;
+  if (other.block.ranges.flat().length === 0 || other.block.verb === 'DELETE') return false;
+  return block.verb === 'DELETE' || [...assigned.keys()].some((name) => other.assigned.has(name));
 }

@@ -5,8 +5,8 @@
 
 import type { RecordBatch } from 'apache-arrow';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { KeyWalk } from '../../../jobs/sql/batches.ts';
 import { readKeys } from '../../../jobs/sql/keys/key-rows.ts';
-import { KeyWalk } from '../../../jobs/sql/keys/key-walk.ts';
 import { givenBounds } from '../../../jobs/sql/keys/points.ts';
 import { findTable } from '../../../jobs/sql/keys/table.ts';
 import { planRange } from '../../../jobs/sql/plan.ts';
