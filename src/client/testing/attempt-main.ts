@@ -11,7 +11,7 @@ import { errorText } from '../../base/errors.ts';
 import { exportedType } from '../../jobtype/exported-type.ts';
 import { showSourceLines } from '../../worker/jobhost/protocol/source-lines.ts';
 import { attempt } from './attempt.ts';
-import type { AttemptOrder, AttemptReport } from './attempt-messages.ts';
+import type { AttemptOrder, AttemptReport } from './attempt-threads.ts';
 import { secretFrom } from './tested-secrets.ts';
 
 const port = must(parentPort, 'this module is the main of a worker thread');

@@ -6,8 +6,11 @@ import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { PolarisError } from '../../base/errors.ts';
 import { builtPath } from '../../base/package.ts';
+import type { FoundCheckpoint } from '../../jobtype/checkpoint-plan.ts';
 import type { WorkOrder } from '../../worker/jobhost/thread/running-task.ts';
-import type { AttemptOrder, AttemptReport, StoredCheckpoint } from './attempt-messages.ts';
+import type { Position } from './continuation.ts';
+import type { Step } from './stepped-task.ts';
+import type { TestedSecrets } from './tested-secrets.ts';
 
 /** An attempt at a few points takes milliseconds; a longer one hangs. */
 const ATTEMPT_MS_MAX = 30_000;
@@ -70,3 +73,36 @@ function start(): Worker {
 function ended(): never {
   throw new PolarisError('BAD_OPTION', 'the job code ended its process');
 }
+
+/** The last checkpoint of a pipeline, which the next attempt continues from. */
+export interface StoredCheckpoint extends FoundCheckpoint {
+  /** An Arrow stream; null without rows. */
+  readonly rows: Uint8Array | null;
+}
+
+/** The message that starts the thread of an attempt. */
+export interface AttemptOrder {
+  /** Absolute path of the module. */
+  readonly module: string;
+  readonly order: WorkOrder;
+  /** An Arrow stream; null without input. */
+  readonly input: Uint8Array | null;
+  readonly checkpoint: StoredCheckpoint | null;
+  readonly secrets: TestedSecrets;
+  /** Index of the step at which the thread waits to be terminated; null: it runs to the end. */
+  readonly stopAt: number | null;
+}
+
+/** The one answer of that thread. */
+export type AttemptReport = { readonly checkpoint: StoredCheckpoint | null } & (
+  | { readonly kind: 'reached'; readonly step: Step; readonly position: Position }
+  | {
+      readonly kind: 'ended';
+      readonly ending: 'complete' | 'release' | 'fail';
+      readonly error: string;
+      /** Number of steps of the attempt. */
+      readonly steps: number;
+      /** Points below are acknowledged. */
+      readonly cursor: number;
+    }
+);
