@@ -1,11 +1,15 @@
 /**
  * The dry run of a backfill: runs the first batches, rolls them back, and says what the job would do.
  */
+import { abridged } from '../../src/base/cut-text.ts';
 import { errorText } from '../../src/base/errors.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
 import { runBatch } from './batch-run.ts';
 import { BatchSize } from './batch-size.ts';
 import { KeyWalk, type Step } from './batches.ts';
+import { openStep } from './compute/open-step.ts';
+import { Source, TooMuch } from './compute/source.ts';
+import { objectOf, type StepTask } from './compute/step.ts';
 import { connect } from './connection/connect.ts';
 import { type Row, reading } from './connection/session.ts';
 import { Guards } from './guards/guards.ts';
@@ -22,6 +26,10 @@ const TARGET_MS = 250;
 const BATCHES_MAX = 4;
 /** Lines of the plan of one statement. */
 const PLAN_LINES_MAX = 12;
+
+/** Rows of the table that are read for a job with `select`. */
+const SAMPLE_ROWS = 256;
+const LINE_LENGTH_MAX = 2_000;
 
 interface Trial {
   readonly changed: number;
@@ -41,11 +49,10 @@ export async function describeRun(task: Task): Promise<void> {
   try {
     const table = await findTable(session, settings);
     // The preflight has given its warnings.
-    const job = { metadata: task.metadata, delivery: task.delivery, range: null, warn: () => {} };
-    const subject = subjectOf(session, settings, table, job);
+    const subject = subjectOf(session, settings, table, { metadata: task.metadata, delivery: task.delivery });
     const hold = await guards.holds(session);
     if (settings.select === null) await describeBatches(task, subject);
-    else await (await import('./compute/dry-run.ts')).describeRows(task, subject, settings.select);
+    else await describeRows(task, subject, settings.select);
     if (hold !== null) task.log(`The job would wait now: ${hold.reason}.`);
   } finally {
     guards.close();
@@ -149,4 +156,36 @@ function count(value: number, what: string): string {
 function duration(seconds: number): string {
   if (seconds < 90) return `${Math.ceil(seconds)} s`;
   return seconds < 5_400 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3_600)} h`;
+}
+
+/** The dry run of a job with `select`: reads the first rows, and shows what the step would get. It calls and writes nothing. */
+export async function describeRows(
+  task: Task,
+  { session, table, settings }: Subject,
+  select: Statement,
+): Promise<void> {
+  const source = await Source.open(session, table, select);
+  const step = await openStep(task as StepTask, source.columns);
+  for (let span = Math.min(SAMPLE_ROWS, settings.rowsMax); ; span = Math.floor(span / 4)) {
+    const walk = new KeyWalk(table, task);
+    const first = await walk.next(session, span);
+    if (first === null) return task.log(`${settings.table} has no rows in this range`);
+    const read = await source.read(session, first.bounds, settings).catch((thrown) => {
+      if (thrown instanceof TooMuch && span >= 4) return null;
+      throw thrown;
+    });
+    if (read === null) continue;
+    const [row] = read.rows;
+    const total = await estimatedRowsWithin(session, table, await walk.batches.boundsOf(session, task));
+    const lines = [
+      'The first batch, for which nothing was called or written:',
+      shown(select, table, first.bounds).trim(),
+      `It returns ${read.rows.length} ${read.rows.length === 1 ? 'row' : 'rows'}${row === undefined ? '.' : ', such as:'}`,
+      ...(row === undefined ? [] : [objectOf(source.columns, row), ...step.describe(read.rows)]),
+      ...settings.statements.map((statement) => shown(statement, table, first.bounds).trim()),
+      ...(total === null ? [] : [`There are about ${total.toLocaleString('en-US')} rows in ${settings.table}.`]),
+    ];
+    for (const line of lines) task.log(abridged(line, LINE_LENGTH_MAX));
+    return;
+  }
 }

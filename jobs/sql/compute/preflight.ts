@@ -1,5 +1,5 @@
 /**
- * What the preflight and the dry run do for a job with `select`. Neither calls its step.
+ * What the preflight does for a job with `select`. It never calls the step.
  */
 
 import { errorText, PolarisError } from '../../../src/base/errors.ts';

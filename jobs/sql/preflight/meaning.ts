@@ -99,8 +99,7 @@ export async function warnOfMeaning(task: TaskContext<SqlMetadata>): Promise<voi
 
 /** The same as `otherMeaning`, for a job that has begun. */
 export async function meaningOfBegun(session: Session, table: Table, metadata: SqlMetadata): Promise<string | null> {
-  const job = { metadata, delivery: 'exactly-once', range: null, warn: () => {} } as const;
-  const subject = subjectOf(session, readSettings(metadata), table, job);
+  const subject = subjectOf(session, readSettings(metadata), table, { metadata });
   return subject.isOpen('range') ? otherMeaning(subject) : null;
 }
 

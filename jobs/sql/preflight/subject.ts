@@ -36,11 +36,11 @@ export function subjectOf(
   session: Session,
   settings: Settings,
   table: Table,
-  job: Pick<StartingJob<SqlMetadata>, 'metadata' | 'delivery' | 'range' | 'startsLater' | 'warn'>,
+  job: Partial<StartingJob<SqlMetadata>> & { readonly metadata: SqlMetadata },
 ): Subject {
-  const { metadata, range } = job;
+  const { metadata, range = null, delivery = 'exactly-once' } = job;
   const { kinds } = table;
-  const isExactlyOnce = job.delivery === 'exactly-once';
+  const isExactlyOnce = delivery === 'exactly-once';
   const allowed = new Set(metadata.allow);
   const warned = new Set<CheckName>();
   const refuse = (check: CheckName, text: string): void => {
@@ -64,10 +64,10 @@ export function subjectOf(
     refuse,
     repeats(check, text) {
       if (isExactlyOnce || settings.select !== null) return refuse(check, text);
-      if (!allowed.has(check) && !warned.has(check)) job.warn(text);
+      if (!allowed.has(check) && !warned.has(check)) job.warn?.(text);
       warned.add(check);
     },
-    warn: (text) => job.warn(text),
+    warn: (text) => job.warn?.(text),
   };
 }
 
