@@ -6,6 +6,7 @@
  *
  * Invariant: an answer goes to at most one of the rows that are selected together.
  */
+import { append } from '../../../src/base/maps.ts';
 import type { FailedRow } from '../../../src/jobtype/calls/call-rows.ts';
 import type { Cells } from './source.ts';
 
@@ -86,9 +87,6 @@ function isDiscarded({ conflicts, outcome }: HeldRow): boolean {
 
 function groupsOf<Item>(items: Iterable<Item>, nameOf: (item: Item) => string): ReadonlyMap<string, readonly Item[]> {
   const groups = new Map<string, Item[]>();
-  for (const item of items) {
-    const name = nameOf(item);
-    if (groups.get(name)?.push(item) === undefined) groups.set(name, [item]);
-  }
+  for (const item of items) append(groups, nameOf(item), item);
   return groups;
 }

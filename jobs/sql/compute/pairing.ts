@@ -156,7 +156,7 @@ function joinedKeys(reader: Reader, alias: string, keys: readonly (readonly KeyC
 
 /** Whether the select list has an aggregate, or a function that returns a set. */
 async function changesRowCount(session: Session, query: Terms): Promise<boolean> {
-  const names = callsOf(clausesOf(query, /^SELECT$/).flat()).map((path) => path.at(-1)!.toLowerCase());
+  const names = callsOf(clausesOf(query, /^SELECT$/).flat());
   if (session.dialect === 'mysql')
     return names.some((name) => /^(count|sum|avg|min|max|group_concat|.*agg)$/.test(name));
   const text = `SELECT 1 FROM pg_proc WHERE (proretset OR prokind = 'a')

@@ -42,8 +42,7 @@ const SWALLOWING =
 
 /** Whether a statement calls a function of the user, which may hide a subquery. */
 export async function callsReader(session: Session, statements: readonly Statement[]): Promise<boolean> {
-  const calls = statements.flatMap(({ terms }) => callsOf(terms));
-  const names = [...new Set(calls.flatMap((path) => path.slice(-1)).map((name) => name.toLowerCase()))];
+  const names = statements.flatMap(({ terms }) => callsOf(terms));
   if (names.length === 0) return false;
   return (
     (await ask(session, `${READERS[session.dialect]} (${names.map(() => '?').join(', ')})`, names)).rows.length > 0

@@ -25,7 +25,7 @@ export interface WrittenTable {
 /** SQL that runs because of a statement. */
 interface Body {
   readonly writes: readonly Write[];
-  readonly calls: readonly (readonly string[])[];
+  readonly calls: readonly string[];
   readonly through: string | null;
   /** Of names without one, on MySQL. */
   readonly schema: string | null;
@@ -140,7 +140,7 @@ async function mysqlTables(session: Session, write: Write, { through, schema }: 
 }
 
 async function routinesOf(session: Session, { calls, through }: Body): Promise<Found> {
-  const names = [...new Set(calls.map((path) => path.at(-1)?.toLowerCase() ?? ''))].slice(0, CALLS_MAX);
+  const names = calls.slice(0, CALLS_MAX);
   if (names.length === 0) return NOTHING;
   const query = session.dialect === 'postgres' ? POSTGRES_ROUTINES : MYSQL_ROUTINES;
   const { rows } = await ask(session, `${query} (${names.map(() => '?').join(', ')})`, names);

@@ -1,7 +1,7 @@
 /**
  * Which tables a text of SQL writes, and which routines it calls. The names are as written; the catalog says what they mean.
  */
-import { has, isSameName, levelsOf, splitAt, type Terms, until } from './syntax.ts';
+import { has, isSameName, levelsOf, namesIn, splitAt, type Terms, until } from './syntax.ts';
 
 export interface Write {
   /** `upsert` inserts rows, or changes or replaces existing ones. */
@@ -67,11 +67,11 @@ export function keepsColumn(terms: Terms, column: string): boolean {
     );
 }
 
-/** Names before brackets, or behind CALL. Most are built-in functions and keywords. */
-export function callsOf(terms: Terms): readonly (readonly string[])[] {
+/** The names before brackets or behind CALL, as `namesIn` gives them. Most are built-in functions and keywords. */
+export function callsOf(terms: Terms): readonly string[] {
   const isCall = (level: Terms, at: number) => level[at + 1]?.word === '(' || level[at - 1]?.word === 'CALL';
-  return levelsOf(terms).flatMap((level) =>
-    level.filter(({ path }, at) => path.length > 0 && isCall(level, at)).map(({ path }) => path),
+  return namesIn(
+    levelsOf(terms).flatMap((level) => level.filter(({ path }, at) => path.length > 0 && isCall(level, at))),
   );
 }
 
