@@ -1,6 +1,7 @@
 /**
  * Flow: the source, the step and the target of a task, and the rows that are held between them.
  */
+
 import { must } from '../../../src/base/assert.ts';
 import { errorText } from '../../../src/base/errors.ts';
 import type { ThreadWindow } from '../../../src/jobtype/calls/task-window.ts';
@@ -16,7 +17,7 @@ import { ReadSize } from './read-size.ts';
 import { fieldOf, Relation } from './relation.ts';
 import { type Cells, Source } from './source.ts';
 import type { Answer, Receiver, Step, StepTask } from './step.ts';
-import { Result, Statements, type Target } from './target.ts';
+import { resultTarget, Statements, type Target } from './target.ts';
 import { LostField } from './unused-fields.ts';
 import { textOf } from './values.ts';
 import { Versions } from './versions.ts';
@@ -79,7 +80,7 @@ export class Flow {
     const { source, relation, versions } = parts;
     const { link, window } = options;
     const { task, settings, pace } = link;
-    this.target = relation === null ? new Result(source.columns, window) : new Statements(link, relation, versions);
+    this.target = relation === null ? resultTarget(source.columns, window) : new Statements(link, relation, versions);
     const spanMax = Math.min(settings.rowsMax, task.commitEvery);
     this.size =
       sizes.get(pace) ?? new ReadSize({ roundRows: step.roundRows, spanMax, readMs: READ_TARGETS * settings.batchMs });

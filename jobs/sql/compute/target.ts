@@ -231,41 +231,34 @@ function hasRange({ tokens }: Statement): boolean {
 const KEPT_AS_TEXT: readonly ValueKind[] = ['decimal', 'json', 'list'];
 
 /** The selected columns, and those of the answer beside them or in their place. */
-export class Result implements Target<object> {
-  readonly keepsParts = false;
-  readonly rows = Number.POSITIVE_INFINITY;
-  readonly #columns: readonly Column[];
-  readonly #window: ThreadWindow;
+export function resultTarget(columns: readonly Column[], window: ThreadWindow): Target<object> {
+  return {
+    keepsParts: false,
+    rows: Number.POSITIVE_INFINITY,
 
-  constructor(columns: readonly Column[], window: ThreadWindow) {
-    this.#columns = columns;
-    this.#window = window;
-  }
-
-  outputOf(cells: Cells, answer: Answer): object {
-    const computed = new Map(Object.entries(answer).filter(([, value]) => value !== undefined));
-    const selected = this.#columns.map(({ name, kind }, at) => {
-      const [cell, value] = [cells[at] ?? null, computed.get(name)];
-      computed.delete(name);
-      if (value !== undefined && !isEcho(value, kind, cell))
-        return [name, KEPT_AS_TEXT.includes(kind) ? textOf(value) : copyOf(value)];
-      if (cell === null || !KEPT_AS_TEXT.includes(kind)) return [name, plainOf(kind, cell)];
-      return [name, kind === 'list' ? jsonOf(kind, cell) : cell];
-    });
-    return Object.fromEntries([...selected, ...[...computed].map(([name, value]) => [name, copyOf(value)])]);
-  }
-
-  room(): number {
-    return Number.POSITIVE_INFINITY;
-  }
-
-  /** The commit comes first: after a lost connection it is repeated, and an `emit` must not be. */
-  async deliver(_: Connected, { outputs, points, commit }: Delivery<object>): Promise<void> {
-    await commit(null);
-    for (let at = 0; at < outputs.length; at += EMITTED_ROWS_MAX) {
-      await this.#window.emit(outputs.slice(at, at + EMITTED_ROWS_MAX), points).catch((cause) => {
-        throw new NotEmitted(errorText(cause), { cause });
+    outputOf(cells, answer) {
+      const computed = new Map(Object.entries(answer).filter(([, value]) => value !== undefined));
+      const selected = columns.map(({ name, kind }, at) => {
+        const [cell, value] = [cells[at] ?? null, computed.get(name)];
+        computed.delete(name);
+        if (value !== undefined && !isEcho(value, kind, cell))
+          return [name, KEPT_AS_TEXT.includes(kind) ? textOf(value) : copyOf(value)];
+        if (cell === null || !KEPT_AS_TEXT.includes(kind)) return [name, plainOf(kind, cell)];
+        return [name, kind === 'list' ? jsonOf(kind, cell) : cell];
       });
-    }
-  }
+      return Object.fromEntries([...selected, ...[...computed].map(([name, value]) => [name, copyOf(value)])]);
+    },
+
+    room: () => Number.POSITIVE_INFINITY,
+
+    /** The commit comes first: after a lost connection it is repeated, and an `emit` must not be. */
+    async deliver(_, { outputs, points, commit }) {
+      await commit(null);
+      for (let at = 0; at < outputs.length; at += EMITTED_ROWS_MAX) {
+        await window.emit(outputs.slice(at, at + EMITTED_ROWS_MAX), points).catch((cause) => {
+          throw new NotEmitted(errorText(cause), { cause });
+        });
+      }
+    },
+  };
 }
