@@ -3,14 +3,12 @@
  * lines.
  */
 
-import { StringDecoder } from 'node:string_decoder';
 import { CLIENT_LOAD_TRIES_MAX } from '../base/limits.ts';
 import type { RangeJson } from '../protocol/api/jobs.ts';
 import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
 import type { OutputLineJson } from '../protocol/api/output-lines.ts';
 import { queryText } from './transport/answers.ts';
-import type { Api } from './transport/api.ts';
-import { jobPath } from './transport/api.ts';
+import { type Api, jobPath } from './transport/api.ts';
 import { withHeader } from './transport/download.ts';
 import { isBroken, loadWhole } from './transport/resumed.ts';
 import { arrayOf } from './whole-reads.ts';
@@ -103,10 +101,10 @@ async function* linesOf(
   });
   const wanted = { path: `${jobPath(id)}/logs${query}`, headers: { accept: MEDIA_TYPES.jsonl }, signal, isLong: true };
   const content = await api.download(wanted, withHeader('polaris-job'));
-  const decoder = new StringDecoder('utf8');
+  const decoder = new TextDecoder();
   let rest = '';
   for await (const bytes of content.body) {
-    const lines = (rest + decoder.write(Buffer.from(bytes))).split('\n');
+    const lines = (rest + decoder.decode(bytes, { stream: true })).split('\n');
     rest = lines.pop() ?? '';
     for (const line of lines) yield JSON.parse(line) as OutputLineJson;
   }

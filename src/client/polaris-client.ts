@@ -139,8 +139,7 @@ export class PolarisClient {
   /** @param relocate for the command line, whose node of a run moves between processes */
   constructor(options: ClientOptions, relocate?: Relocate) {
     this.#onWarning = options.onWarning ?? ((warning) => process.emitWarning(warning, 'PolarisWarning'));
-    const { tls, token, namespace } = options;
-    const api = new Api(options.urls, options.timeoutMs ?? CLIENT_TIMEOUT_MS, { tls, token, namespace }, relocate);
+    const api = new Api(options.urls, options.timeoutMs ?? CLIENT_TIMEOUT_MS, options, relocate);
     this.#api = api;
     this.datasets = new Datasets(api);
     this.streams = new Streams(api);

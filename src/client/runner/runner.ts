@@ -111,8 +111,7 @@ class Runner {
       throw new PolarisError('USAGE', `maxTasks must be a positive integer, not ${maxTasks}`);
     }
     this.#options = options;
-    const { urls, tls, token, namespace } = options;
-    this.#connection = new RunnerConnection(urls, { tls, token, namespace });
+    this.#connection = new RunnerConnection(options.urls, options);
     this.#protocol = new RunnerProtocol({
       worker,
       instance: crypto.randomUUID(),

@@ -30,10 +30,10 @@ export interface Endpoint extends Access {
 }
 
 /** @throws PolarisError USAGE */
-export function endpointsOf(urls: readonly string[], access: Access): readonly Endpoint[] {
+export function endpointsOf(urls: readonly string[], { tls, token, namespace }: Access): readonly Endpoint[] {
   // The error must not show it.
-  if (access.token !== undefined && !/^[\x21-\x7e]+$/.test(access.token)) {
+  if (token !== undefined && !/^[\x21-\x7e]+$/.test(token)) {
     throw new PolarisError('USAGE', 'the access token is empty, or has spaces or other characters that no token has');
   }
-  return urls.map((text) => ({ ...access, url: baseUrl(text) }));
+  return urls.map((text) => ({ tls, token, namespace, url: baseUrl(text) }));
 }
