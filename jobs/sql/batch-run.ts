@@ -9,7 +9,7 @@ import type { Table } from './keys/table.ts';
 import type { Settings } from './settings.ts';
 import { bind, fromCheck } from './syntax/statement.ts';
 
-export interface BatchRun {
+interface BatchRun {
   /** As the server reports them for each statement. */
   readonly changed: number;
   /** The same by statement. */

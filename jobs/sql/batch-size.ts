@@ -17,7 +17,7 @@ const LIMIT_SHARE = 0.75;
 
 export const SLOW_FIX = 'if each statement reads a whole table, create the index that it lacks, or raise batchSeconds';
 
-export interface SizeOptions {
+interface SizeOptions {
   readonly targetMs: number;
   readonly rowsMax: number;
   /** A longer statement is cancelled. Without it the target is never raised. */

@@ -38,7 +38,7 @@ export interface Cut {
   readonly rest: Bounds | null;
 }
 
-export type BatchedTask = Pick<TaskContext<SqlMetadata>, 'job' | 'start' | 'end' | 'metadata' | 'input'>;
+type BatchedTask = Pick<TaskContext<SqlMetadata>, 'job' | 'start' | 'end' | 'metadata' | 'input'>;
 
 /**
  * Takes the points of a batch from its task, and up to `wanted` points in all. If the keys are far apart, a whole window has only a

@@ -159,11 +159,7 @@ function duration(seconds: number): string {
 }
 
 /** The dry run of a job with `select`: reads the first rows, and shows what the step would get. It calls and writes nothing. */
-export async function describeRows(
-  task: Task,
-  { session, table, settings }: Subject,
-  select: Statement,
-): Promise<void> {
+async function describeRows(task: Task, { session, table, settings }: Subject, select: Statement): Promise<void> {
   const source = await Source.open(session, table, select);
   const step = await openStep(task as StepTask, source.columns);
   for (let span = Math.min(SAMPLE_ROWS, settings.rowsMax); ; span = Math.floor(span / 4)) {

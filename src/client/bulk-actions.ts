@@ -41,7 +41,7 @@ export interface ActionResult {
   readonly error: PolarisError | null;
 }
 
-export interface ActingClient extends Record<'pause' | 'resume' | 'cancel', (id: string) => Promise<JobJson>> {
+interface ActingClient extends Record<'pause' | 'resume' | 'cancel', (id: string) => Promise<JobJson>> {
   list(options: { readonly labels: Labels; readonly limit: number }): Promise<readonly JobJson[]>;
   retry(id: string, options: { readonly uncertain: boolean }): Promise<JobJson>;
   deleteJob(id: string): Promise<JobJson>;

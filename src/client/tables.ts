@@ -95,7 +95,7 @@ async function sizedTable(name: string, table: TableLike): Promise<SizedTable> {
 /** Time for the commit of each table's name, on a slow disk. */
 const CLIENT_NAMING_MS = 500;
 
-export interface SizedTable {
+interface SizedTable {
   readonly name: string;
   readonly bytes: number;
   /** Returns the same bytes from the start at each call. */
@@ -114,7 +114,7 @@ interface BatchOutcome {
  *
  * @throws any error of a source
  */
-export async function sendTables(
+async function sendTables(
   retries: Retries,
   tables: readonly SizedTable[],
   options: KeepOptions,

@@ -132,7 +132,7 @@ const MYSQL_TYPES = {
 };
 
 /** @param collation `binary` for all but texts. A text keeps its own, so that it can be compared with its column. */
-export function mysqlType({ type, scale = 0, isUnsigned, isJson }: Field, collation: string): ValueType {
+function mysqlType({ type, scale = 0, isUnsigned, isJson }: Field, collation: string): ValueType {
   const text = textType({ dialect: 'mysql' });
   const cast = (kind: ValueKind, to: string, asCell = 'CAST(? AS CHAR)'): ValueType => {
     return { kind, asCell, declared: MYSQL_TEXT, fromCell: `CAST(? AS ${to})` };

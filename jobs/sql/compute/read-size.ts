@@ -24,7 +24,7 @@ export interface Measured {
   readonly callsMs: number;
 }
 
-export interface ReadSizeOptions {
+interface ReadSizeOptions {
   readonly roundRows: number;
   /** `batchRows`. */
   readonly spanMax: number;

@@ -29,7 +29,7 @@ import { orderedAsText } from './text-order.ts';
 import { checkUnused, LostField } from './unused-fields.ts';
 import { isEcho, jsonTextOf, literalOf, textOf } from './values.ts';
 
-export interface RelationColumn extends Column {
+interface RelationColumn extends Column {
   /** Its place among the selected columns; null if only an answer has it. */
   readonly selected: number | null;
   /** Of a selected column: the type of an answer that replaces it, if that is not its own. `none`: no type fits all its uses. */

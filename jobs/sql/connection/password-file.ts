@@ -12,7 +12,7 @@ import { shellWord } from '../../../src/base/shell.ts';
 import type { Address, Endpoint } from './address.ts';
 import { codeOf } from './session.ts';
 
-export interface FoundPassword {
+interface FoundPassword {
   readonly password: string | null;
   /** Why there is none, for the error of a server that wants one. */
   readonly hint: string;

@@ -6,7 +6,7 @@
 import { ask, type Row, type Session } from '../connection/session.ts';
 import type { Dialect } from '../syntax/syntax.ts';
 
-export interface NamePart {
+interface NamePart {
   readonly text: string;
   readonly isQuoted: boolean;
 }

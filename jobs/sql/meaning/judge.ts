@@ -141,7 +141,7 @@ function unsteady({ terms }: Judged, blocks: readonly Block[], statementCount: n
 }
 
 /** Writes that several batches repeat. One does no harm by itself, unless it undoes other batches or its RETURNING feeds another write. */
-export function repeatedWrite({ blocks, targets }: Parsed, all: readonly Parsed[]): Mistake | null {
+function repeatedWrite({ blocks, targets }: Parsed, all: readonly Parsed[]): Mistake | null {
   const hasRange = blocks.some(({ ranges }) => ranges.length > 0);
   for (const target of targets) {
     const { block, source } = target;

@@ -10,7 +10,7 @@ import { callsOf } from '../syntax/writes.ts';
 import type { Subject } from './subject.ts';
 import { POSTGRES_BODY, readable } from './written-tables.ts';
 
-export interface Routine {
+interface Routine {
   readonly label: string;
   /** The body has `:start` and `:end` in place of the parameters that get them. */
   readonly body: Terms;
@@ -100,7 +100,7 @@ export function routineMistake(routine: Routine, mayRepeat: boolean): string | n
 }
 
 /** The whole statement would wait for a locked row, but a batch gets an error there. */
-export function swallowedTimeout(label: string, body: Terms): string | null {
+function swallowedTimeout(label: string, body: Terms): string | null {
   if (!SWALLOWING.test(` ${body.map(({ word }) => word).join(' ')} `)) return null;
   return `${label} catches the lock timeout of a batch, and would skip locked rows; catch only the errors that you expect`;
 }

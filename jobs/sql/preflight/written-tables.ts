@@ -11,7 +11,7 @@ import { OF_TABLE, pathSpellings, quoted } from '../keys/names.ts';
 import { isSameName, type Terms, termsOf } from '../syntax/syntax.ts';
 import { callsOf, viewedTables, type Write, writesOf } from '../syntax/writes.ts';
 
-export interface WrittenTable {
+interface WrittenTable {
   /** With its schema, for texts. */
   readonly name: string;
   /** Such as `the trigger audit`; null if a statement names it. */

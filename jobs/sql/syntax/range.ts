@@ -8,7 +8,7 @@
 import { has, isSameName, levelsOf, splitAt, type Term, type Terms } from './syntax.ts';
 import { writesOf } from './writes.ts';
 
-export interface RangeMistake {
+interface RangeMistake {
   /** Whether rows are changed by several batches, or by none. */
   readonly effect: 'repeats' | 'omits';
   readonly text: string;

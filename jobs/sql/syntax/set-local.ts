@@ -5,7 +5,7 @@
 import { split } from './statement.ts';
 import { type Dialect, isSpace } from './syntax.ts';
 
-export interface Locals {
+interface Locals {
   /** The texts without SET LOCAL. */
   readonly sources: readonly string[];
   readonly session: Readonly<Record<string, string>>;

@@ -33,7 +33,7 @@ export interface BoundRows {
 /** The rows that `select` has read, with their answers. */
 export const ROWS = ':rows';
 
-export interface BoundStatement {
+interface BoundStatement {
   readonly text: string;
   readonly values: readonly string[];
 }

@@ -28,7 +28,7 @@ const ADDON_LOADER = /^(?:bindings|node-gyp-build.*|(?:@\w+\/)?node-pre-gyp|preb
 const FOR_PLATFORM = /\b(?:linux|darwin|win32)-(?:x64|arm64)\b/;
 
 /** Null for a file that is not below a `node_modules`. */
-export function installedIn(path: string): { readonly folder: string; readonly name: string } | null {
+function installedIn(path: string): { readonly folder: string; readonly name: string } | null {
   const [, folder, name] = INSTALLED.exec(path) ?? [];
   return folder === undefined || name === undefined ? null : { folder, name };
 }

@@ -44,7 +44,7 @@ export function isPipeline(type: Work | RunnerPipeline | undefined): type is Run
   return typeof type === 'function' && 'kind' in type && type.kind === 'pipeline';
 }
 
-export interface RunnerAttemptOptions {
+interface RunnerAttemptOptions {
   readonly order: RunnerOrder;
   readonly worker: string;
   readonly work: Work | RunnerPipeline;

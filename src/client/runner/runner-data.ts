@@ -36,7 +36,7 @@ export interface MadeOutput extends Range {
 /** An Arrow stream of the rows [from, to), which may break off. */
 export type ReadRows = (from: Point, to: Point, signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>;
 
-export interface RunnerDataOptions {
+interface RunnerDataOptions {
   readonly order: Pick<TaskJson, 'job' | 'input' | 'keepsKinds'>;
   readonly signal: AbortSignal;
   readonly read: ReadRows;

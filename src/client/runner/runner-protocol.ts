@@ -26,7 +26,7 @@ import { clipText } from '../../state/model/text.ts';
 import { LeaseHolder, type LeaseOrder } from '../../worker/core/lease-holder.ts';
 
 /** A request waits for this part of the TTL: two nodes may hang, and the answer of the third is in time. */
-export const RUNNER_TRIES_PER_TTL = 4;
+const RUNNER_TRIES_PER_TTL = 4;
 
 /**
  * A request waits longer by this multiple of the last latency. To give up on a slow leader adds a new connection, a forward and a
@@ -49,7 +49,7 @@ const REPORT_RENEWS_PACES = 1.25;
 /** The pause before a retry varies by at least this. */
 const RETRY_SPREAD_MS_MIN = 100;
 
-export interface RunnerProtocolOptions {
+interface RunnerProtocolOptions {
   readonly worker: string;
   /** A UUIDv4 of this process. */
   readonly instance: string;

@@ -11,7 +11,7 @@ import type { WorkOrder } from '../../worker/jobhost/thread/running-task.ts';
 import { MemoryData, type SavedCheckpoint } from './memory-data.ts';
 import { type Step, SteppedTask } from './stepped-task.ts';
 
-export interface AttemptOptions {
+interface AttemptOptions {
   readonly type: ClientClass;
   readonly isWhole: boolean;
   readonly order: WorkOrder;
@@ -23,12 +23,12 @@ export interface AttemptOptions {
   readonly step: (step: Step, state: AttemptState) => void;
 }
 
-export interface AttemptState {
+interface AttemptState {
   readonly progress: SharedProgress;
   readonly data: MemoryData;
 }
 
-export interface Attempted extends ReturnType<SteppedTask['finish']>, AttemptState {
+interface Attempted extends ReturnType<SteppedTask['finish']>, AttemptState {
   /** Null if the code did not take. */
   readonly spent: Units | null;
 }

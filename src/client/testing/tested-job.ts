@@ -48,7 +48,7 @@ export type OrderOptions = WorkOrder['options'];
 /** The name of the job type, and of its input, in errors. */
 export const TESTED = 'tested';
 
-export interface TestedOptions {
+interface TestedOptions {
   /** For its tasks. */
   readonly options: OrderOptions;
   /** That of the submit, which a dry run does not use. */

@@ -18,7 +18,7 @@ import type { Emitted } from './memory-data.ts';
 import { type Row, rangeOf, rowsIn, TESTED, type TestedJob } from './tested-job.ts';
 
 /** The points of a job, and the rows that its code can read. */
-export interface TestedPlan extends Range {
+interface TestedPlan extends Range {
   readonly input: Table | null;
   /** What the plan adds to the metadata. Absent: nothing. */
   readonly fields?: MetadataFields | undefined;

@@ -12,7 +12,7 @@ import { loadProblem } from '../../worker/jobhost/node/load-problem.ts';
 import { openType } from '../../worker/jobhost/node/type-loader.ts';
 import { type TypeFolder, typeFolder } from '../../worker/jobhost/node/type-modules.ts';
 
-export interface TestedModule extends Disposable {
+interface TestedModule extends Disposable {
   /** Absolute path. */
   readonly path: string;
   readonly description: Description;

@@ -7,7 +7,7 @@ import { MIB } from '../../base/units.ts';
 /** The longest event has the texts of one error and one job. */
 const EVENT_LENGTH_MAX = 1 * MIB;
 
-export interface ServerEvent {
+interface ServerEvent {
   /** From which to resume; null if this event does not change it. */
   readonly id: string | null;
   /** Empty if the event only has an id. */
