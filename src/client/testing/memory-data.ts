@@ -22,7 +22,9 @@ export interface SavedCheckpoint extends FoundCheckpoint {
 
 export class MemoryData implements TaskData {
   readonly #input: readonly RecordBatch[] | null;
-  #emitted: Emitted[] = [];
+  /** Batches of acknowledged points. */
+  readonly emitted: Emitted[] = [];
+  #unacknowledged: Emitted[] = [];
   readonly #rows: (Range & { readonly rows: PlainRows })[] = [];
   #columns: ColumnNames | null = null;
   #cursor: Point = Number.MIN_SAFE_INTEGER;
@@ -54,12 +56,12 @@ export class MemoryData implements TaskData {
     if (this.#columns !== null) throw mixedWithArrow();
     // Imported on demand: it needs Arrow, which takes longer to load than most attempts run.
     const { plainBatches } = await import('../../worker/jobhost/thread/plain-batches.ts');
-    for (const plain of plainBatches(batch)) this.#emitted.push({ ...work, batch: plain });
+    for (const plain of plainBatches(batch)) this.#unacknowledged.push({ ...work, batch: plain });
   }
 
   #emitRows(rows: PlainRows, work: Range): void {
     if (rows.count === 0) return;
-    if (this.#emitted.length > 0) throw mixedWithArrow();
+    if (this.emitted.length + this.#unacknowledged.length > 0) throw mixedWithArrow();
     this.#columns ??= new ColumnNames();
     this.#columns.add(rows);
     this.#rows.push({ ...work, rows });
@@ -69,7 +71,7 @@ export class MemoryData implements TaskData {
   async outputs(): Promise<readonly Emitted[]> {
     const done = this.#rows.filter(({ end }) => end <= this.#cursor);
     const [first, last] = [done[0], done.at(-1)];
-    if (first === undefined || last === undefined) return this.#emitted.filter(({ end }) => end <= this.#cursor);
+    if (first === undefined || last === undefined) return this.emitted;
     const { batchesOfRows } = await import('../../data/rows/row-batches.ts');
     const batches = batchesOfRows(() => done.map(({ rows }) => rows));
     return Array.from(batches, (batch) => ({ start: first.start, end: last.end, batch }));
@@ -77,10 +79,12 @@ export class MemoryData implements TaskData {
 
   acknowledged(cursor: Point): void {
     this.#cursor = cursor;
+    this.emitted.push(...this.#unacknowledged.filter(({ end }) => end <= cursor));
+    this.#unacknowledged = this.#unacknowledged.filter(({ end }) => end > cursor);
   }
 
   close(): void {
-    this.#emitted = this.#emitted.filter(({ end }) => end <= this.#cursor);
+    this.#unacknowledged = [];
   }
 
   seal(): void {}
