@@ -282,7 +282,7 @@ describe('messages from a job host', () => {
     ]) {
       const { data } = hosted();
       expect(messages.map((message) => data.receive(message)).at(-1)).toBe(false);
-      data.close(false);
+      data.close();
     }
     const { data } = hosted();
     expect([sealed(1, 12, 14), sealed(2, 14, 15), sealed(3, 19, 20)].map((message) => data.receive(message))).toEqual([
@@ -290,6 +290,6 @@ describe('messages from a job host', () => {
       true,
       true,
     ]);
-    data.close(false);
+    data.close();
   });
 });

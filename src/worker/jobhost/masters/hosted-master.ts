@@ -13,16 +13,13 @@ import type { HostOrder, HostReport, MasterOrder, MasterReturn } from '../protoc
 /** Questions about datasets that one plan may ask. */
 export const MASTER_QUESTIONS_MAX = 1_000;
 
-/** Callbacks of one order. */
-export interface MasterEvents {
-  /** Number of rows of a dataset, for `plan`. */
-  readonly rows?: (dataset: string) => Promise<number>;
-  readonly returned: (returned: MasterReturn) => void;
-}
+/** Returns the number of rows of a dataset, for `plan`. */
+export type CountRows = (dataset: string) => Promise<number>;
 
 interface PendingOrder {
-  readonly events: MasterEvents;
-  timeout: NodeJS.Timeout;
+  readonly returned: (answer: MasterReturn) => void;
+  readonly rows: CountRows | undefined;
+  readonly timeout: NodeJS.Timeout;
   questions: number;
 }
 
@@ -51,9 +48,14 @@ export class HostedMaster {
     return this.#orders.size === 0;
   }
 
-  run(order: MasterOrder, events: MasterEvents): void {
+  run(order: MasterOrder, returned: PendingOrder['returned'], rows?: CountRows): void {
     const id = ++this.#lastId;
-    this.#orders.set(id, { events, timeout: this.#startTimer(), questions: 0 });
+    this.#orders.set(id, {
+      returned,
+      rows,
+      timeout: setTimeout(this.#options.timedOut, MASTER_TIMEOUT_MS),
+      questions: 0,
+    });
     this.#options.send({ type: 'master', id, order });
   }
 
@@ -63,7 +65,7 @@ export class HostedMaster {
     if (report.type === 'master-returned') this.#end(report.id, order, report.returned);
     else if (report.type === 'ask') this.#answer(order, report);
     // Orders that wait for this one get more time, too.
-    else for (const each of this.#orders.values()) this.#restartTimer(each);
+    else for (const each of this.#orders.values()) each.timeout.refresh();
   }
 
   /** The host has ended. */
@@ -71,24 +73,15 @@ export class HostedMaster {
     for (const [id, order] of [...this.#orders]) this.#end(id, order, lostWith(reason));
   }
 
-  #startTimer(): NodeJS.Timeout {
-    return setTimeout(this.#options.timedOut, MASTER_TIMEOUT_MS);
-  }
-
-  #restartTimer(order: PendingOrder): void {
-    clearTimeout(order.timeout);
-    order.timeout = this.#startTimer();
-  }
-
-  #end(id: number, { events, timeout }: PendingOrder, { error, ...returned }: MasterReturn): void {
+  #end(id: number, { returned, timeout }: PendingOrder, { error, ...answer }: MasterReturn): void {
     this.#orders.delete(id);
     clearTimeout(timeout);
-    events.returned({ ...returned, error: error === null ? null : headOf(String(error), ERROR_TEXT_MAX) });
+    returned({ ...answer, error: error === null ? null : headOf(String(error), ERROR_TEXT_MAX) });
     this.#options.ended();
   }
 
   #answer(order: PendingOrder, { id, question, dataset }: Extract<HostReport, { type: 'ask' }>): void {
-    const { rows } = order.events;
+    const { rows } = order;
     order.questions += 1;
     // Beyond the limit nothing is answered, and the order times out.
     if (rows === undefined || order.questions > MASTER_QUESTIONS_MAX) return;

@@ -20,9 +20,8 @@ import { join, resolve } from 'node:path';
 import { assert, must } from '../../../base/assert.ts';
 import { PolarisError } from '../../../base/errors.ts';
 import { ABORT_GRACE_MS, STOP_GRACE_MS, THREAD_HEAP_MB } from '../../../base/limits.ts';
-import type { Logger } from '../../../base/logger.ts';
 import { secretVariables } from '../../../base/secrets/variables.ts';
-import type { Epoch, NodeId, Point } from '../../../base/types.ts';
+import type { Epoch, Point } from '../../../base/types.ts';
 import { uptimeMs } from '../../../base/uptime.ts';
 import { intervalOfMachine } from '../../../jobtype/calls/commit-clock.ts';
 import type {
@@ -44,8 +43,6 @@ import type {
 import type { TaskOrder } from '../../../protocol/wire/messages.ts';
 import { type Coded, isFunction } from '../../../state/model/job-code.ts';
 import type { BrokenType, JobTypeInfo } from '../../../state/model/job-type.ts';
-import type { StampedCheckpoint } from '../../../state/model/job-types.ts';
-import type { SetAside } from '../../../state/model/set-aside.ts';
 import { DEFAULT_NAMESPACE } from '../../../state/namespaces/namespace.ts';
 import type { HostReference } from '../masters/collect-step.ts';
 import { prepareJob } from '../masters/job-preparation.ts';
@@ -63,10 +60,10 @@ import { recordsDirOf } from '../protocol/process-records.ts';
 import { machineMb } from '../protocol/processes.ts';
 import { setUpMsOf } from '../protocol/set-up.ts';
 import { emptySpool } from '../protocol/spool-files.ts';
-import { CodeCache } from './code-cache.ts';
+import { CodeCache, type CodeCacheOptions } from './code-cache.ts';
 import { type HostedJob, HostProcess } from './host-process.ts';
 import { type HostedType, hostedType, openModule } from './hosted-type.ts';
-import { JobLines, type OutputSink } from './job-lines.ts';
+import { JobLines, type JobLinesOptions } from './job-lines.ts';
 import { type ForkedHost, forkHost, keptHost } from './kept-host.ts';
 import type { LoadedType, LoadedTypes } from './type-loader.ts';
 
@@ -84,23 +81,16 @@ export const TASKS_AHEAD = 64;
 
 export { endLeftoverHosts } from '../protocol/process-records.ts';
 
-export interface ExecutorOptions {
+export interface ExecutorOptions
+  extends Pick<CodeCacheOptions, 'dataDir' | 'localCwd' | 'writtenDir'>,
+    JobLinesOptions {
   readonly types: LoadedTypes;
   readonly brokenTypes?: readonly BrokenType[];
   readonly slots: number;
-  readonly dataDir: string;
-  readonly log: Logger;
   /** Path of the compiled host-main.js. */
   readonly hostEntry: string;
-  readonly nodeId: NodeId;
-  /** Where the output of tasks is stored; absent: only in the log. */
-  readonly output?: OutputSink;
   /** Whether it runs sent code. Absent: yes. */
   readonly takesCode?: boolean;
-  /** A local run passes the working directory of its command. */
-  readonly localCwd?: string | undefined;
-  /** This has the same meaning as in `CodeCacheOptions`. */
-  readonly writtenDir?: string | undefined;
   /** Time limit for the set-up of sent code in a thread. Shorter in tests. */
   readonly setUpMs?: number;
   /** Time between SIGTERM and SIGKILL. Absent: STOP_GRACE_MS. */
@@ -148,7 +138,7 @@ class HostExecutor implements NodeExecutor {
   readonly #spoolDir: string;
   #handler: ExecutorHandler | null = null;
   /** Each idle host has a timer. Hosts are in order of last use: the one that was idle longest comes first. */
-  readonly #hosts = new Map<HostProcess, NodeJS.Timeout | null>();
+  readonly #hosts = new Map<HostProcess, NodeJS.Timeout | undefined>();
   /** This process waits for the first job of a function. */
   #spare: ForkedHost | undefined;
   readonly #hostOf = new Map<Epoch, HostProcess>();
@@ -162,9 +152,9 @@ class HostExecutor implements NodeExecutor {
   readonly #overdueTimer = new DeadlineTimer(() => this.#killOverdue());
   #endMemoryWatch: (() => void) | null = null;
   #stopped: (() => void) | null = null;
-  /** Each is called when a task or a host has ended, until it returns true. */
-  readonly #waits = new Set<() => boolean>();
-  #blobs: TaskBlobs | null = null;
+  /** Each is called when a task or a host has ended, until it removes itself. */
+  readonly #waits = new Set<() => void>();
+  #blobs = NO_BLOBS;
   readonly #masterInstances: MasterInstances;
   readonly #masterPlanner: MasterPlanner;
 
@@ -177,12 +167,12 @@ class HostExecutor implements NodeExecutor {
     // Hosts of sent code have another working directory.
     const dataDir = resolve(options.dataDir);
     this.takesCode = takesCode;
-    this.#codeCache = new CodeCache({ dataDir, takesCode, localCwd, writtenDir, blobs: () => this.#blobs ?? NO_BLOBS });
+    this.#codeCache = new CodeCache({ dataDir, takesCode, localCwd, writtenDir, blobs: () => this.#blobs });
     this.#recordsDir = recordsDirOf(dataDir);
     this.#spoolDir = emptySpool(dataDir);
     this.#masterInstances = new MasterInstances({
       directory: join(dataDir, 'folds'),
-      blobs: () => this.#blobs ?? NO_BLOBS,
+      blobs: () => this.#blobs,
       hostReference: (order) => this.#hostReference(order),
     });
     this.#masterPlanner = new MasterPlanner((...call) => this.#askMaster(...call), this.#spoolDir);
@@ -207,7 +197,7 @@ class HostExecutor implements NodeExecutor {
   }
 
   useBlobs(blobs: TaskBlobs): void {
-    assert(this.#blobs === null, 'the blob store is set once');
+    assert(this.#blobs === NO_BLOBS, 'the blob store is set once');
     this.#blobs = blobs;
   }
 
@@ -253,32 +243,16 @@ class HostExecutor implements NodeExecutor {
   }
 
   oversee(call: MasterCall, done: (error: string | null) => void): void {
-    if (this.#stopped !== null) return;
-    const type = this.#typeOf(call);
-    const host = this.#hostFor({ ...call, job: call.report.job }, type);
-    this.#occupy(host);
-    const returned = ({ error }: MasterReturn) => {
-      if (this.#stopped === null) done(error);
-    };
-    host.runMaster({ kind: 'notify', call }, { returned });
+    this.#tellMaster({ ...call, job: call.report.job }, { kind: 'notify', call }, ({ error }) => done(error));
   }
 
   inspect(question: SinkQuestion, done: (inspection: Inspection) => void): void {
-    if (this.#stopped !== null) return;
-    const type = this.#typeOf(question);
-    const host = this.#hostFor(question, type);
-    this.#occupy(host);
-    const returned = (answer: MasterReturn) => {
-      if (this.#stopped === null) done(inspectionOf(answer));
-    };
-    host.runMaster({ kind: 'inspect', question }, { returned });
+    this.#tellMaster(question, { kind: 'inspect', question }, (answer) => done(inspectionOf(answer)));
   }
 
   fold(order: CollectOrder, done: (ending: CollectResult) => void): () => void {
     if (this.#stopped !== null) return () => {};
-    return this.#masterInstances.fold(order, (ending) => {
-      if (this.#stopped === null) done(ending);
-    });
+    return this.#masterInstances.fold(order, this.#unlessStopped(done));
   }
 
   plan(request: PlanRequest): Promise<MadePlan> {
@@ -298,9 +272,7 @@ class HostExecutor implements NodeExecutor {
   }
 
   prepare(order: StartOrder, done: (result: StartResult) => void): void {
-    void prepareJob(this.#masterPlanner, this.#blobs ?? NO_BLOBS, order).then((result) => {
-      if (this.#stopped === null) done(result);
-    });
+    void prepareJob(this.#masterPlanner, this.#blobs, order).then(this.#unlessStopped(done));
   }
 
   release(epoch: Epoch): void {
@@ -339,16 +311,14 @@ class HostExecutor implements NodeExecutor {
 
   #until(isMet: () => boolean): Promise<void> {
     return new Promise((resolve) => {
-      const check = (): boolean => {
-        if (isMet()) resolve();
-        return isMet();
+      const check = (): void => {
+        if (!isMet()) return;
+        this.#waits.delete(check);
+        resolve();
       };
-      if (!check()) this.#waits.add(check);
+      this.#waits.add(check);
+      check();
     });
-  }
-
-  #checkWaits(): void {
-    for (const check of this.#waits) if (check()) this.#waits.delete(check);
   }
 
   stop(done: () => void): void {
@@ -366,19 +336,17 @@ class HostExecutor implements NodeExecutor {
   }
 
   #makePartitionHosts(): PartitionHosts {
-    const { log, nodeId, output = null } = this.#options;
     return new PartitionHosts({
       recordsDir: this.#recordsDir,
-      log,
-      blobs: () => this.#blobs ?? NO_BLOBS,
+      log: this.#options.log,
+      blobs: () => this.#blobs,
       moduleOf: (job) => openModule(this.#typeOf(job), this.#codeCache),
       linesOf: ({ id, name }) => {
-        const lines = new JobLines({ worker: nodeId, jobType: name, log, output });
+        const lines = new JobLines(name, this.#options);
         return (line) => lines.pass(id, line, null);
       },
       warm: (job) => {
-        const host = this.#hostFor({ ...job, job: job.id }, this.#typeOf(job));
-        this.#occupy(host);
+        const host = this.#occupy({ ...job, job: job.id });
         return { ready: host.warm(), release: host.retain() };
       },
     });
@@ -410,7 +378,7 @@ class HostExecutor implements NodeExecutor {
       if (free <= 0 && !waitsInHost && !order.sharesSlot) break;
       const host = atWork ?? this.#hostFor(job, type);
       this.#waiting.delete(order.epoch);
-      this.#occupy(host);
+      this.#use(host);
       this.#hostOf.set(order.epoch, host);
       const begins = free > 0 || order.sharesSlot ? 1 : 0;
       // The lanes are set also when the task only waits: the host may have had more slots before.
@@ -455,61 +423,59 @@ class HostExecutor implements NodeExecutor {
 
   /** Keeps the host of a job alive for several orders to its Master. */
   #hostReference(hosted: HostedJob): HostReference {
-    const type = this.#typeOf(hosted);
-    const host = this.#hostFor(hosted, type);
-    this.#occupy(host);
-    const release = host.retain();
+    const host = this.#occupy(hosted);
     return {
       host: host.tenure,
-      release,
-      run: (order) => new Promise((returned) => host.runMaster(order, { returned })),
+      release: host.retain(),
+      run: (order) => new Promise((returned) => host.runMaster(order, returned)),
     };
   }
 
   #askMaster(job: MasterJob, order: MasterOrder, rows?: PlanRequest['rows']): Promise<MasterReturn> {
-    const type = this.#typeOf(job);
     if (this.#stopped !== null) throw new PolarisError('STOPPING');
-    const host = this.#hostFor(job, type);
-    this.#occupy(host);
-    return new Promise((returned) => host.runMaster(order, { returned, ...(rows && { rows }) }));
+    return new Promise((returned) => this.#occupy(job).runMaster(order, returned, rows));
+  }
+
+  #tellMaster(job: HostedJob, order: MasterOrder, done: (answer: MasterReturn) => void): void {
+    if (this.#stopped === null) this.#occupy(job).runMaster(order, this.#unlessStopped(done));
+  }
+
+  #unlessStopped<T>(done: (result: T) => void): (result: T) => void {
+    return (result) => this.#stopped === null && done(result);
   }
 
   #spawn(order: HostedJob, type: HostedType): HostProcess {
-    const { log, nodeId, hostEntry, slots, localCwd, output = null } = this.#options;
+    const { log, nodeId, hostEntry, slots, localCwd } = this.#options;
     const { maxConcurrency, parallel } = order.options ?? {};
     // The user's code shares a local node with no other job, and may use what it could in a loop.
     const isUnlimited = localCwd !== undefined && (type.code !== undefined || type.info.isBundled !== true);
     const memoryMb = order.memoryMb ?? (isUnlimited ? machineMb() : null);
-    const lines = new JobLines({ worker: nodeId, jobType: type.info.name, log, output });
+    const lines = new JobLines(type.info.name, this.#options);
     const host = new HostProcess({
       entry: hostEntry,
       forked: isFunction(type.code) ? this.#takeSpare() : undefined,
       job: order,
       type,
       module: openModule(type, this.#codeCache),
-      setUpMs: type.code === undefined || type.kind === 'program' ? 0 : (this.#options.setUpMs ?? setUpMsOf(type.code)),
-      stopGraceMs: this.#options.stopGraceMs ?? STOP_GRACE_MS,
-      isLocal: localCwd !== undefined,
-      worker: nodeId,
-      recordsDir: this.#recordsDir,
-      spoolDir: this.#spoolDir,
-      blobs: this.#blobs ?? NO_BLOBS,
-      deadline: this.#deadline,
-      tasksAtOnce: Math.min(slots, maxConcurrency ?? slots, parallel ?? slots),
-      heapMb: memoryMb ?? THREAD_HEAP_MB,
-      residentMb: memoryMb === null ? HOST_MEMORY_MB : HOST_BASE_MB + slots * memoryMb,
-      handler: {
-        progress: (...progress) => this.#progress(...progress),
-        setAside: (epoch, range) => this.#setAside(epoch, range),
-        settleLate: (epoch, outcome) => this.#stopped === null && this.#handler?.settleLate(epoch, outcome),
-        checkpoint: (epoch, checkpoint) => this.#checkpoint(epoch, checkpoint),
-        ready: (epoch) => this.#stopped === null && this.#handler?.ready?.(epoch),
-        demanded: (demand) => this.#stopped === null && this.#handler?.demanded?.(demand),
-        ended: (ending) => this.#ended(ending),
+      blobs: this.#blobs,
+      settings: {
+        setUpMs:
+          type.code === undefined || type.kind === 'program' ? 0 : (this.#options.setUpMs ?? setUpMsOf(type.code)),
+        stopGraceMs: this.#options.stopGraceMs ?? STOP_GRACE_MS,
+        isLocal: localCwd !== undefined,
+        worker: nodeId,
+        recordsDir: this.#recordsDir,
+        spoolDir: this.#spoolDir,
+        deadline: this.#deadline,
+        tasksAtOnce: Math.min(slots, maxConcurrency ?? slots, parallel ?? slots),
+        heapMb: memoryMb ?? THREAD_HEAP_MB,
+        residentMb: memoryMb === null ? HOST_MEMORY_MB : HOST_BASE_MB + slots * memoryMb,
       },
+      handler: () => this.#liveHandler,
+      ended: (ending) => this.#ended(ending),
       narrowed: ({ epoch, end, slots: kept }) => {
         this.#slotsOf.set(epoch, kept);
-        if (this.#stopped === null) this.#handler?.narrowed?.(epoch, end, kept.length);
+        this.#liveHandler?.narrowed?.(epoch, end, kept.length);
       },
       line: (...printed) => lines.pass(...printed),
       idle: () => {
@@ -523,7 +489,7 @@ class HostExecutor implements NodeExecutor {
     });
     log.info({ jobId: order.job, jobType: order.name, pid: host.pid }, 'job host started');
     // Neither timer runs on an idle node, since each wakes it several times a second.
-    this.#endMemoryWatch ??= watchMemory(() => this.#checkMemory());
+    this.#endMemoryWatch ??= watchMemory(() => Math.min(...Array.from(this.#hosts.keys(), (one) => one.checkMemory())));
     if (uptimeMs() < this.#deadline) this.#overdueTimer.move(this.#deadline + ABORT_GRACE_MS);
     return host;
   }
@@ -535,14 +501,16 @@ class HostExecutor implements NodeExecutor {
     return pid !== undefined && connected && exitCode === null && signalCode === null ? spare : undefined;
   }
 
-  #occupy(host: HostProcess): void {
-    const idle = this.#hosts.get(host);
-    if (idle) clearTimeout(idle);
-    this.#use(host, null);
+  /** Returns a host for the job, which no longer counts as idle. */
+  #occupy(job: HostedJob): HostProcess {
+    const host = this.#hostFor(job, this.#typeOf(job));
+    this.#use(host);
+    return host;
   }
 
   /** Moves the host to the end of the order of use. */
-  #use(host: HostProcess, idleTimer: NodeJS.Timeout | null): void {
+  #use(host: HostProcess, idleTimer?: NodeJS.Timeout): void {
+    clearTimeout(this.#hosts.get(host));
     this.#hosts.delete(host);
     this.#hosts.set(host, idleTimer);
   }
@@ -556,26 +524,16 @@ class HostExecutor implements NodeExecutor {
 
   #endLongestIdle(): void {
     for (const [host, idleTimer] of this.#hosts) {
-      if (idleTimer === null || !host.open) continue;
+      if (idleTimer === undefined || !host.open) continue;
       clearTimeout(idleTimer);
       host.close('idle, and its place is needed');
       return;
     }
   }
 
-  #progress(...progress: Parameters<ExecutorHandler['progress']>): void {
-    if (this.#stopped === null)
-      must(this.#handler, 'the executor is started before it runs tasks').progress(...progress);
-  }
-
-  #setAside(epoch: Epoch, range: SetAside): void {
-    if (this.#stopped === null)
-      must(this.#handler, 'the executor is started before it runs tasks').setAside(epoch, range);
-  }
-
-  #checkpoint(epoch: Epoch, checkpoint: StampedCheckpoint): void {
-    if (this.#stopped === null)
-      must(this.#handler, 'the executor is started before it runs tasks').checkpoint(epoch, checkpoint);
+  /** The handler is null once the executor stops, since nothing is reported from then on. */
+  get #liveHandler(): ExecutorHandler | null {
+    return this.#stopped === null ? must(this.#handler, 'the executor is started before it runs tasks') : null;
   }
 
   #ended(ending: ExecutorEnding): void {
@@ -585,27 +543,22 @@ class HostExecutor implements NodeExecutor {
     this.#hostOf.delete(ending.epoch);
     this.#slotsOf.delete(ending.epoch);
     this.#sharing.delete(ending.epoch);
-    this.#checkWaits();
-    if (this.#stopped !== null) return;
-    must(this.#handler, 'the executor is started before it runs tasks').ended(ending);
+    for (const check of this.#waits) check();
+    if (isStopped) return;
+    this.#liveHandler?.ended(ending);
     if (this.#waiting.size > 0 || this.#hostOf.size > 0) this.#startWaiting();
   }
 
   #hostExited(host: HostProcess, reason: string): void {
-    const idleTimer = this.#hosts.get(host);
-    if (idleTimer) clearTimeout(idleTimer);
+    clearTimeout(this.#hosts.get(host));
     this.#hosts.delete(host);
-    this.#checkWaits();
+    for (const check of this.#waits) check();
     this.#options.log.info({ jobId: host.job, pid: host.pid, reason }, 'job host ended');
     if (this.#hosts.size > 0) return;
     this.#endMemoryWatch?.();
     this.#endMemoryWatch = null;
     this.#overdueTimer.cancel();
     this.#stopped?.();
-  }
-
-  #checkMemory(): number {
-    return Math.min(...Array.from(this.#hosts.keys(), (host) => host.checkMemory()));
   }
 
   /** Hosts stop their tasks at the deadline themselves; one that did not is killed ABORT_GRACE_MS later. */

@@ -13,7 +13,7 @@
  */
 
 import type { Readable } from 'node:stream';
-import { assert, must, unreachable } from '../../../base/assert.ts';
+import { assert, unreachable } from '../../../base/assert.ts';
 import { headOf } from '../../../base/cut-text.ts';
 import { errorText } from '../../../base/errors.ts';
 import { ABORT_GRACE_MS, ERROR_TEXT_MAX, PIPES_CLOSE_MS, TERMINATE_GRACE_MS } from '../../../base/limits.ts';
@@ -25,7 +25,7 @@ import type { ExecutorHandler, TaskBlobs } from '../../../protocol/interfaces/en
 import type { Demand, TaskOrder } from '../../../protocol/wire/messages.ts';
 import type { Coded } from '../../../state/model/job-code.ts';
 import { traitsOf } from '../../../state/model/job-traits.ts';
-import { HostedMaster, lostWith, type MasterEvents } from '../masters/hosted-master.ts';
+import { type CountRows, HostedMaster, lostWith } from '../masters/hosted-master.ts';
 import { releaseGraceMs, timeoutOfTask, timeoutReason, withTimeout } from '../process/attempt.ts';
 import type {
   AttemptEnding,
@@ -34,6 +34,7 @@ import type {
   HostSettings,
   JobLine,
   MasterOrder,
+  MasterReturn,
   ModuleSetup,
   Position,
   SetUpOrder,
@@ -74,7 +75,8 @@ export interface HostedJob extends Coded {
   readonly options?: Partial<Pick<TaskOrder['options'], 'maxConcurrency' | 'parallel'>>;
 }
 
-export interface HostProcessOptions extends HostSettings {
+export interface HostProcessOptions {
+  readonly settings: HostSettings;
   readonly entry: string;
   /** This process was started ahead. Absent: a new one is started. */
   readonly forked?: ForkedHost | undefined;
@@ -82,7 +84,9 @@ export interface HostProcessOptions extends HostSettings {
   readonly type: HostedType;
   readonly module: HostModule;
   readonly blobs: TaskBlobs;
-  readonly handler: ExecutorHandler;
+  /** Returns null once the executor stops. */
+  readonly handler: () => ExecutorHandler | null;
+  readonly ended: ExecutorHandler['ended'];
   /** `order` is that of the running task that printed it; null when that is not known. */
   readonly line: (job: JobId, line: JobLine, order: TaskOrder | null) => void;
   readonly narrowed: (report: Extract<HostReport, { type: 'narrowed' }>) => void;
@@ -94,6 +98,10 @@ export interface HostProcessOptions extends HostSettings {
 
 export class HostProcess {
   readonly type: HostedType;
+  /** Stands for this process and the job that it runs now. What its Master keeps is gone with either. */
+  tenure: object = {};
+  /** The host has started a process that stays between calls. */
+  keepsProcesses = false;
   readonly #options: HostProcessOptions;
   readonly #child: SupervisedChild<string>;
   /** The marks of the processes that it starts begin with it. */
@@ -108,7 +116,6 @@ export class HostProcess {
   #retainCount = 0;
   #warmed: () => void = () => {};
   #job: HostedJob;
-  #tenure: object = {};
   /** Orders of this turn of the event loop. They are sent together, since a message costs more than a small task. */
   readonly #orders: HostOrder[] = [];
   /** These orders are sent with the next ones. HELD_SEGMENT_BYTES_MAX bounds those of a task. */
@@ -124,8 +131,6 @@ export class HostProcess {
   #lanesMax = 0;
   /** Every task so far ended by itself. Otherwise its code may have left something behind. */
   #isClean = true;
-  /** The host has started a process that stays between calls. */
-  #keeps = false;
   /** This timer runs while such processes exit, and kills the host when it fires. */
   #closing: { readonly reason: string; readonly timer: NodeJS.Timeout; readonly isKept: boolean } | null = null;
   #isNodeStopping = false;
@@ -148,7 +153,7 @@ export class HostProcess {
     const { child, mark } = forked ?? forkHost(entry, keepsPriority(type) ? [KEEPS_PRIORITY] : [], flags);
     this.#mark = mark;
     this.#child = new SupervisedChild(child, {
-      recordsDir: options.recordsDir,
+      recordsDir: options.settings.recordsDir,
       receive: (reports: readonly HostReport[]) => {
         for (const report of reports) this.#receive(report);
       },
@@ -176,11 +181,6 @@ export class HostProcess {
     return this.#job.job;
   }
 
-  /** Stands for this process and the job that it runs now. What its Master keeps is gone with either. */
-  get tenure(): object {
-    return this.#tenure;
-  }
-
   /** Whether it takes a further task or call of its own job. A submit may claim the id of a job of another namespace. */
   runs(job: HostedJob, type: HostedType): boolean {
     return this.job === job.job && !this.#isDiscarded && this.#serves(job, type);
@@ -203,7 +203,7 @@ export class HostProcess {
 
   take(job: HostedJob): void {
     this.#job = job;
-    this.#tenure = {};
+    this.tenure = {};
     this.#send({ type: 'job' });
   }
 
@@ -222,10 +222,6 @@ export class HostProcess {
   /** Whether the host accepts tasks. */
   get open(): boolean {
     return this.#child.isAlive && this.#closing === null;
-  }
-
-  get keepsProcesses(): boolean {
-    return this.#keeps;
   }
 
   get taskCount(): number {
@@ -276,9 +272,9 @@ export class HostProcess {
   }
 
   /** Runs one order to the Master. `returned` is called once, at the latest when the process has ended. */
-  runMaster(order: MasterOrder, events: MasterEvents): void {
-    if (this.#isClosed) setImmediate(() => events.returned(lostWith('the job host has ended')));
-    else this.#master.run(order, events);
+  runMaster(order: MasterOrder, returned: (answer: MasterReturn) => void, rows?: CountRows): void {
+    if (this.#isClosed) setImmediate(returned, lostWith('the job host has ended'));
+    else this.#master.run(order, returned, rows);
   }
 
   /** Keeps the host from becoming idle between orders to its Master, until the returned function is called. */
@@ -343,7 +339,7 @@ export class HostProcess {
       // The programs of the task run on. An abort, the deadline and the cut-off still end them.
       task.mustStop = true;
       if (task.ending === null) this.#send(order);
-    } else this.#stopTask(epoch, order, releaseGraceMs(task.order) + this.#endingMs);
+    } else this.#stopTask(order, releaseGraceMs(task.order) + this.#endingMs);
   }
 
   /** The node stops, and releases the tasks next. */
@@ -361,7 +357,7 @@ export class HostProcess {
   /** Ends an idle host after the processes that it keeps have exited. Any other host is killed at once. */
   close(reason: string): void {
     if (!this.open) return;
-    if (!this.#keeps || this.#tasks.size > 0) return this.kill(reason);
+    if (!this.keepsProcesses || this.#tasks.size > 0) return this.kill(reason);
     // The heap limit of a thread is fixed at its start.
     const hasSpareThreads = this.type.code?.kind === 'python' && this.#job.memoryMb === null;
     const isKept = keptHost.isEnabled && hasSpareThreads && this.#setUp === 'done' && this.isIdle;
@@ -380,13 +376,14 @@ export class HostProcess {
 
   /** The time that a host may take to end code: the grace, a moment to settle calls, and one to kill what is left. */
   get #endingMs(): number {
-    const graceMs = this.type.kind === 'program' || this.#keeps ? this.#options.stopGraceMs + ABORT_GRACE_MS : 0;
+    const graceMs =
+      this.type.kind === 'program' || this.keepsProcesses ? this.#options.settings.stopGraceMs + ABORT_GRACE_MS : 0;
     return graceMs + ABORT_GRACE_MS + TERMINATE_GRACE_MS;
   }
 
   abort(epoch: Epoch): void {
     const searchMs = this.type.kind === 'program' && !hasProc() ? PS_SEARCH_MS : 0;
-    this.#stopTask(epoch, { type: 'abort', epoch }, ABORT_GRACE_MS + searchMs);
+    this.#stopTask({ type: 'abort', epoch }, ABORT_GRACE_MS + searchMs);
   }
 
   /** Monotonic milliseconds. */
@@ -399,13 +396,16 @@ export class HostProcess {
     if (this.#child.isAlive) this.#child.kill(reason);
   }
 
+  get #limitMb(): number {
+    return residentLimitMb(this.#options.settings.residentMb, this.#lanesMax);
+  }
+
   /** Returns the megabytes that are left below the limit. */
   checkMemory(): number {
     const { pid } = this.#child;
     if (pid === undefined || !this.open) return Number.POSITIVE_INFINITY;
-    const limitMb = residentLimitMb(this.#options.residentMb, this.#lanesMax);
-    const leftMb = limitMb - (residentMb(pid) ?? 0);
-    if (leftMb < 0) this.kill(memoryReason(limitMb));
+    const leftMb = this.#limitMb - (residentMb(pid) ?? 0);
+    if (leftMb < 0) this.kill(memoryReason(this.#limitMb));
     return leftMb;
   }
 
@@ -413,27 +413,24 @@ export class HostProcess {
   #taskTimer(order: TaskOrder): TaskTimer | null {
     const taskTimeoutMs = timeoutOfTask(order, this.type.kind);
     if (taskTimeoutMs === null) return null;
-    const limitMs = Math.min(taskTimeoutMs + ABORT_GRACE_MS + this.#options.setUpMs, 2 ** 31 - 1);
+    const limitMs = Math.min(taskTimeoutMs + ABORT_GRACE_MS + this.#options.settings.setUpMs, 2 ** 31 - 1);
     const kill = (): void => this.kill(timeoutReason(taskTimeoutMs));
     return new TaskTimer(limitMs, () => {
       const task = this.#tasks.get(order.epoch);
       // Only now is it known whether the code has started processes, which get their grace.
-      if (task === undefined || (this.type.kind !== 'program' && !this.#keeps)) kill();
-      else task.timeout = new TaskTimer(this.#options.stopGraceMs + ABORT_GRACE_MS, kill);
+      if (task === undefined || (this.type.kind !== 'program' && !this.keepsProcesses)) kill();
+      else task.timeout = new TaskTimer(this.#options.settings.stopGraceMs + ABORT_GRACE_MS, kill);
     });
   }
 
   #sendSetup(module: ModuleSetup): void {
-    const { worker, recordsDir, spoolDir, deadline, heapMb, residentMb, setUpMs, stopGraceMs, tasksAtOnce } =
-      this.#options;
     const { kind, reuse, info } = this.type;
     const waiting = this.#orders.splice(0);
     if (module.code !== undefined) this.#withoutFolder = relativeTo(module.code.directory);
     this.#hasSetup = true;
     this.#send({
       ...{ type: 'setup', ...module, kind, reuse, codeHash: info.hash, secrets: this.#variables },
-      ...{ worker, recordsDir, spoolDir, deadline, heapMb, residentMb, setUpMs, stopGraceMs, tasksAtOnce },
-      isLocal: this.#options.isLocal === true,
+      ...this.#options.settings,
       ...(keptHost.isEnabled && { variables: inheritedVariables() }),
     });
     for (const order of waiting) this.#send(order);
@@ -481,7 +478,7 @@ export class HostProcess {
   #started(task: HostedTask): void {
     const { epoch, code } = task.order;
     task.timeout = this.#taskTimer(task.order);
-    if (code !== undefined) setImmediate(() => this.#tasks.has(epoch) && this.#options.handler.ready?.(epoch));
+    if (code !== undefined) setImmediate(() => this.#tasks.has(epoch) && this.#options.handler()?.ready?.(epoch));
   }
 
   #sendFor({ held }: HostedTask, order: HostOrder): void {
@@ -489,8 +486,8 @@ export class HostProcess {
     else held.push(order);
   }
 
-  #stopTask(epoch: Epoch, order: HostOrder, killAfterMs: number): void {
-    const task = this.#tasks.get(epoch);
+  #stopTask(order: HostOrder & { epoch: Epoch }, killAfterMs: number): void {
+    const task = this.#tasks.get(order.epoch);
     if (task === undefined) return;
     if (task.held !== null) {
       clearTimeout(task.stopping);
@@ -513,26 +510,27 @@ export class HostProcess {
     }, killAfterMs);
   }
 
-  #openData(order: TaskOrder): HostedData {
+  #openData(task: HostedTask): HostedData {
+    const { order } = task;
     const { epoch } = order;
-    const { spoolDir, blobs, handler } = this.#options;
+    const { settings, blobs, handler } = this.#options;
     return new HostedData({
       order,
       blobs,
       isForMaster: this.type.info.collects != null,
-      spool: spoolOf(spoolDir, epoch),
+      spool: spoolOf(settings.spoolDir, epoch),
       answer: (answer, canWait = false) => {
         const order = { type: 'data', epoch, answer } as const;
         if (canWait && this.type.kind !== 'program') this.#deferred.push(order);
         else this.#send(order);
       },
       // All points below the end of a segment are acknowledged.
-      sealed: (end) => must(this.#tasks.get(epoch), 'a segment belongs to a running task').advance(end),
-      stored: () => this.#reportProgress(epoch),
-      setAside: (range) => handler.setAside(epoch, range),
-      settleLate: (outcome) => handler.settleLate(epoch, outcome),
-      checkpoint: (checkpoint) => handler.checkpoint(epoch, checkpoint),
-      failed: (error) => this.#outputsFailed(epoch, error),
+      sealed: (end) => task.advance(end),
+      stored: () => this.#reportProgress(task),
+      setAside: (range) => handler()?.setAside(epoch, range),
+      settleLate: (outcome) => handler()?.settleLate(epoch, outcome),
+      checkpoint: (checkpoint) => handler()?.checkpoint(epoch, checkpoint),
+      failed: (error) => this.#outputsFailed(task, error),
     });
   }
 
@@ -610,7 +608,7 @@ export class HostProcess {
         setImmediate(() => setImmediate(() => this.#send({ type: 'node-stop', step: 'pong' })));
         break;
       case 'keeps':
-        this.#keeps = true;
+        this.keepsProcesses = true;
         break;
       case 'closed':
         this.#closed();
@@ -628,7 +626,7 @@ export class HostProcess {
     const task = this.#tasks.get(epoch);
     if (task === undefined || !task.isValid(position)) return;
     task.advance(cursor, begun);
-    this.#reportProgress(epoch, Number.isSafeInteger(piece) ? piece : undefined);
+    this.#reportProgress(task, Number.isSafeInteger(piece) ? piece : undefined);
   }
 
   #demanded(demand: Demand | null): void {
@@ -636,41 +634,38 @@ export class HostProcess {
     const task = this.#tasks.get(demand.epoch);
     if (task === undefined) return;
     task.timeout?.demanded(demand);
-    this.#options.handler.demanded?.(demand);
+    this.#options.handler()?.demanded?.(demand);
   }
 
   #data(epoch: Epoch, request: unknown): void {
     const task = this.#tasks.get(epoch);
     if (task === undefined || task.ending !== null) return;
-    task.data ??= this.#openData(task.order);
+    task.data ??= this.#openData(task);
     if (!task.data.receive(request)) this.kill('job host was killed: it sent an invalid message about batches');
   }
 
   /** Reports new progress up to the last point whose outputs are stored, or the end of the task when all are. */
-  #reportProgress(epoch: Epoch, piece?: number): void {
-    const task = this.#tasks.get(epoch);
-    if (task === undefined) return;
+  #reportProgress(task: HostedTask, piece?: number): void {
     if (task.ending !== null) {
       if (task.data?.isStoring !== true) this.#close(task, task.ending);
       return;
     }
     const { cursor, begun, isNew, outputs } = task.takeProgress();
-    if (isNew || piece !== undefined) this.#options.handler.progress(epoch, cursor, begun, outputs, piece);
+    if (isNew || piece !== undefined)
+      this.#options.handler()?.progress(task.order.epoch, cursor, begun, outputs, piece);
   }
 
-  #outputsFailed(epoch: Epoch, error: string): void {
-    const task = this.#tasks.get(epoch);
-    if (task === undefined) return;
+  #outputsFailed(task: HostedTask, error: string): void {
     const failure = `what it emitted cannot be stored: ${error}`;
     task.storeFailure = failure;
-    if (task.ending === null) this.#send({ type: 'fail', epoch, error: failure });
+    if (task.ending === null) this.#send({ type: 'fail', epoch: task.order.epoch, error: failure });
     else task.ending = { ...task.ending, ending: 'fail', error: failure };
   }
 
   #ended(ending: AttemptEnding): void {
     const task = this.#tasks.get(ending.epoch);
     if (task === undefined || task.ending !== null) return;
-    if (task.acceptEnding(ending)) this.#reportProgress(ending.epoch);
+    if (task.acceptEnding(ending)) this.#reportProgress(task);
     else this.kill('job host was killed: it reported a position outside of its task');
   }
 
@@ -685,9 +680,9 @@ export class HostProcess {
     this.#tasks.delete(ending.epoch);
     const { cursor, outputs } = task.takeProgress(ending.cursor);
     const isComplete = ending.ending === 'complete';
-    // Other code may have left a file that it did not announce.
-    if (task.data !== null) task.data.close(isComplete);
-    else if (!isComplete) this.#openData(task.order).close(false);
+    // Code that has not completed its task may have left a file that it did not announce.
+    if (task.data !== null) task.data.close();
+    else if (!isComplete) this.#openData(task).close();
     // A task that had to stop before it began has run no code.
     const wasStopped = task.mustStop && ending.workedUs !== 0;
     if (ending.ending === 'fail' || ending.error !== '' || wasStopped) this.#isClean = false;
@@ -696,7 +691,7 @@ export class HostProcess {
     const error = headOf(ending.error, ERROR_TEXT_MAX);
     // Without a measurement, the leader would count the set-up as time of the points.
     const measured = task.resumedAt === null ? {} : { workedUs: Math.ceil(1_000 * (uptimeMs() - task.resumedAt)) };
-    this.#options.handler.ended({
+    this.#options.ended({
       ...measured,
       ...ending,
       cursor,
@@ -740,7 +735,7 @@ export class HostProcess {
   /** Lasting if the code took too much memory or crashed the process, and not if something else ended it. */
   #diedInSetUp(reason: string): FailedSetUp {
     const hasCrashed = ![null, 'SIGKILL'].includes(this.#child.process.signalCode);
-    const isLasting = hasCrashed || reason === memoryReason(residentLimitMb(this.#options.residentMb, this.#lanesMax));
+    const isLasting = hasCrashed || reason === memoryReason(this.#limitMb);
     return { error: reason, setUp: isLasting ? 'lasting' : 'transient' };
   }
 }

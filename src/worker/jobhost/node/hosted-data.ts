@@ -90,7 +90,6 @@ export class HostedData {
   /** Reported, but not known to be committed. */
   #reportedCheckpoint: StageCheckpoint | null = null;
   readonly #pendingReads = new Set<Promise<void>>();
-  #hasFiles = false;
 
   constructor(options: HostedDataOptions) {
     // Each segment that waits for another attempt listens.
@@ -109,7 +108,6 @@ export class HostedData {
   receive(message: unknown): boolean {
     const { success, data: request } = DATA_REQUEST.safeParse(message);
     if (!success) return false;
-    this.#hasFiles = true;
     switch (request.kind) {
       case 'sealed':
         return this.#sealed(request);
@@ -121,7 +119,7 @@ export class HostedData {
         this.#store(() => this.#storeCheckpoint(request));
         return true;
       case 'read':
-        this.#inputs ??= this.#openInputs();
+        this.#inputs ??= new TaskInputs({ ...this.#options, open: (source) => this.#open(source) });
         this.#track(this.#inputs.read(request.reader, request.source));
         return true;
       case 'close':
@@ -155,12 +153,8 @@ export class HostedData {
     this.#options.answer({ kind: 'checkpointed', stage });
   }
 
-  /**
-   * The attempt ended. Code that completed its task has announced every file that it wrote; other code may have left one
-   * that it did not.
-   */
-  close(isComplete: boolean): void {
-    if (isComplete && !this.#hasFiles) return;
+  /** Removes the files of the attempt, which has ended. */
+  close(): void {
     this.#closing.abort();
     const settled = Promise.allSettled([this.#inputs?.end(), this.#storing, ...this.#pendingReads]);
     // Files that cannot be removed are removed at the next start.
@@ -262,11 +256,6 @@ export class HostedData {
       await rm(path, { force: true });
       return stored;
     });
-  }
-
-  #openInputs(): TaskInputs {
-    const { spool, answer } = this.#options;
-    return new TaskInputs({ spool, answer, open: (source) => this.#open(source) });
   }
 
   #track(read: Promise<void>): void {

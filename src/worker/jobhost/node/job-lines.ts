@@ -14,11 +14,10 @@ import { LineLimiter } from '../protocol/log-lines.ts';
 export type OutputSink = Pick<OutputStore, 'print' | 'ended'>;
 
 export interface JobLinesOptions {
-  readonly worker: NodeId;
-  readonly jobType: string;
+  readonly nodeId: NodeId;
   readonly log: Logger;
-  /** Null where no output is stored. */
-  readonly output: OutputSink | null;
+  /** The output of tasks is stored here. Absent: it is only logged. */
+  readonly output?: OutputSink;
 }
 
 export class JobLines {
@@ -27,11 +26,10 @@ export class JobLines {
   #fields: object = {};
   readonly #limiter: LineLimiter;
 
-  constructor(options: JobLinesOptions) {
+  constructor(jobType: string, options: JobLinesOptions) {
     this.#options = options;
-    const { log, jobType } = options;
     this.#limiter = new LineLimiter(JOB_LOG_LINES_PER_SECOND, (line) =>
-      log.info({ ...this.#fields, jobType, line }, 'job output'),
+      options.log.info({ ...this.#fields, jobType, line }, 'job output'),
     );
   }
 
@@ -45,13 +43,13 @@ export class JobLines {
       attempt: order === null ? 0 : order.attempts + 1,
       start: range?.start ?? null,
       end: range?.end ?? null,
-      worker: this.#options.worker,
+      worker: this.#options.nodeId,
       kind: source,
       text: line,
       dropped,
     });
     this.#fields = { jobId: job, epoch, source };
-    if (dropped > 0) this.#limiter.drop(dropped);
+    this.#limiter.drop(dropped);
     // A call of `task.log` is one record, whatever its text.
     const lines = source === 'log' ? [line] : line.split('\n');
     for (const one of lines) this.#limiter.line(one);
@@ -65,10 +63,7 @@ export class JobLines {
 
 /** The points that the code was working on, if they can be true; otherwise all that the attempt may work on. */
 function rangeOf(order: TaskOrder, points: Range | undefined): Range {
-  const { start, end } = pointsOfOrder(order);
-  const isInside =
-    Number.isSafeInteger(points?.start) && Number.isSafeInteger(points?.end) && points !== undefined
-      ? points.start >= start && points.start < points.end && points.end <= end
-      : false;
-  return isInside && points !== undefined ? points : { start, end };
+  const all = pointsOfOrder(order);
+  if (!points || !Number.isSafeInteger(points.start) || !Number.isSafeInteger(points.end)) return all;
+  return all.start <= points.start && points.start < points.end && points.end <= all.end ? points : all;
 }

@@ -110,7 +110,7 @@ class Host {
     nodeStop.isStopping = false;
     nodeStop.graceMs = stopGraceMs;
     nodeStop.onKeep = () => report({ type: 'keeps' });
-    nodeStop.pingNode = setup.isLocal === true ? () => report({ type: 'ping' }) : null;
+    nodeStop.pingNode = setup.isLocal ? () => report({ type: 'ping' }) : null;
     const unpacked = code && {
       directory: code.directory,
       cwd: code.cwd,

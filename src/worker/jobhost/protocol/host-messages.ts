@@ -75,8 +75,8 @@ export interface HostSettings {
   readonly setUpMs: number;
   /** Time between SIGTERM and SIGKILL. */
   readonly stopGraceMs: number;
-  /** Whether the node is that of a local run, which answers pings (node-stop.ts). Absent: false. */
-  readonly isLocal?: boolean;
+  /** Whether the node is that of a local run, which answers pings (node-stop.ts). */
+  readonly isLocal: boolean;
 }
 
 /** First message to a host: what all its jobs share. */
