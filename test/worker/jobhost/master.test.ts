@@ -4,7 +4,6 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MASTER_CALL_MS } from '../../../src/base/limits.ts';
 import type { MasterCall } from '../../../src/protocol/interfaces/env.ts';
 import { MasterThread } from '../../../src/worker/jobhost/masters/master-thread.ts';
-import type { MasterReturn } from '../../../src/worker/jobhost/protocol/host-messages.ts';
 import { type Bench, openBench } from './harness.ts';
 import { TYPES_DIR } from './paths.ts';
 
@@ -77,23 +76,26 @@ describe('a Master', () => {
       heapMb: 64,
       secrets: { namespace: null, variables: {} },
     };
+    const errors: (string | null)[] = [];
+    const answers = new Map<number, () => void>();
     const thread = new MasterThread(
       setup,
       `test/${process.pid}`,
-      ({ line }) => {
-        lines.push(line);
-        begun();
+      (report) => {
+        if (report.type === 'line') {
+          lines.push(report.line);
+          begun();
+        } else if (report.type === 'master-returned') {
+          errors.push(report.returned.error);
+          answers.get(report.id)?.();
+        }
       },
       () => {},
     );
-    const errors: (string | null)[] = [];
     const run = (id: number, metadata: object): Promise<void> =>
       new Promise((resolve) => {
-        const returned = ({ error }: MasterReturn): void => {
-          errors.push(error);
-          resolve();
-        };
-        thread.run(id, { kind: 'notify', call: call('progress', metadata) }, { progressed() {}, ask() {}, returned });
+        answers.set(id, resolve);
+        thread.run(id, { kind: 'notify', call: call('progress', metadata) });
       });
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     onTestFinished(() => void vi.useRealTimers());

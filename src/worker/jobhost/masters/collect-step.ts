@@ -91,7 +91,10 @@ export class CollectStep {
 
   async run({ number: instance }: MasterInstance): Promise<CollectResult> {
     const { order } = this.#options;
-    if (order.outputs === null) return this.#finish(instance);
+    if (order.outputs === null) {
+      const { handle: result, stamp } = await this.#storeWritten('finish', instance, 'finish()');
+      return { kind: 'finished', result, stamp };
+    }
     await this.#collect(instance, order.outputs);
     if (order.kept !== undefined) return { kind: 'collected' };
     const { handle: state, stamp } = await this.#storeWritten('save', instance, 'state()');
@@ -122,11 +125,6 @@ export class CollectStep {
     if (output.bytes <= HELD_SEGMENT_BYTES_MAX) return bytesOf((await blobs.open(output)).read());
     const path = file();
     return (await blobs.link?.(output, path)) ? path : this.#download(output);
-  }
-
-  async #finish(instance: number): Promise<CollectResult> {
-    const { handle: result, stamp } = await this.#storeWritten('finish', instance, 'finish()');
-    return { kind: 'finished', result, stamp };
   }
 
   /** Runs an order that writes a file, and stores it. The handle is null when the Master returned nothing. */

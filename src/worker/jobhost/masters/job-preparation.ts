@@ -37,8 +37,11 @@ async function planOf(planner: Planner, blobs: TaskBlobs, order: StartOrder): Pr
   };
   const made = await planner.plan({ ...order, rows: async (name) => find(name).rows });
   const metadata = JSON.stringify(made.metadata ?? {});
-  if (made.rowsPath !== undefined) {
-    const { handle, stamp } = await storeRows(blobs, made.rowsPath);
+  const { rowsPath } = made;
+  if (rowsPath !== undefined) {
+    const { handle, stamp } = await blobs
+      .storeFile(rowsPath, new AbortController().signal)
+      .finally(() => rm(rowsPath, { force: true }));
     const range = plannedRange(made, { name: 'inputRows', rows: handle.rows });
     return { ...range, input: handle, inputName: null, stamp, metadata };
   }
@@ -52,12 +55,4 @@ async function pauseOf(planner: Planner, order: StartOrder, plan: StartPlan | nu
   const { start, end } = plan ?? order.pause;
   const { metadata } = withFields({ metadata: order.metadata }, plan?.metadata ?? '{}');
   return start < end ? planner.placePause({ ...order, ...order.pause, metadata, start, end }) : null;
-}
-
-async function storeRows(blobs: TaskBlobs, path: string): ReturnType<TaskBlobs['storeFile']> {
-  try {
-    return await blobs.storeFile(path, new AbortController().signal);
-  } finally {
-    await rm(path, { force: true });
-  }
 }

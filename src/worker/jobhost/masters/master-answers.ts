@@ -68,7 +68,10 @@ export function checkedPlan(name: string, { plan: value, hasRows }: PlanReturn):
   if (input !== null && typeof input !== 'string') return reject('the input of its plan is not the name of a dataset');
   if (!hasRows && input === null && (start === null || end === null))
     return reject('its plan has neither an input nor a range');
-  const points = { input, start: pointOf(start, 'start', reject), end: pointOf(end, 'end', reject) };
+  for (const [field, point] of Object.entries({ start, end })) {
+    if (point !== null && !Number.isSafeInteger(point)) reject(`${field} of its plan is not an integer`);
+  }
+  const points = { input, start, end } as MadePlan;
   const fields = metadata === null ? {} : fieldsOf(metadata, reject);
   if (Object.keys(fields).length === 0) return points;
   return { ...points, metadata: fields, ...(isMetadataOptional === true && { isMetadataOptional }) };
@@ -82,13 +85,6 @@ export function checkedPause({ name, start, end }: PauseQuestion, value: unknown
     return { point: Math.min(Math.max(point, start + 1), end), total };
   }
   throw new PolarisError('BAD_PLAN', `the Master of "${name}": placePause() must return the integers point and total`);
-}
-
-function pointOf(value: unknown, field: string, reject: (reason: string) => never): Point | null {
-  if (value === null) return null;
-  return typeof value === 'number' && Number.isSafeInteger(value)
-    ? value
-    : reject(`${field} of its plan is not an integer`);
 }
 
 function fieldsOf(value: unknown, reject: (reason: string) => never): MetadataFields {

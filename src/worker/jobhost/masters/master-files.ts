@@ -18,7 +18,7 @@ import { plainSchema } from '../../../data/arrow/table-schema.ts';
 import { isPlainRows, PlainRows } from '../../../data/rows/plain-rows.ts';
 import { typedBatch } from '../../../data/rows/shown-columns.ts';
 import { writeAll } from '../../../data/spool.ts';
-import type { Batches, CollectedTask, CollectingJob, Master } from '../../../jobtype/master.ts';
+import type { Batches, CollectedTask, Master } from '../../../jobtype/master.ts';
 import { batchesIn } from '../thread/plain-batches.ts';
 import { resultBatches, stateBatches } from './master-rows.ts';
 
@@ -60,18 +60,7 @@ export async function saveState(master: Master, path: string, progressed: Progre
   return write(path, eachBatch(await master.state(), 'state'), MASTER_STATE_BYTES_MAX, progressed);
 }
 
-/** Calls `finish` and returns whether there is a result. @throws PolarisError BAD_SCHEMA, BLOB_TOO_LARGE */
-export async function writeResult(
-  master: Master,
-  path: string,
-  job: CollectingJob,
-  progressed: Progressed,
-): Promise<boolean> {
-  const result = (await master.finish?.(job)) ?? [];
-  return write(path, eachBatch(result), BLOB_BYTES_MAX, progressed);
-}
-
-/** Writes the rows of a plan, and returns whether there is any batch. @throws PolarisError BAD_SCHEMA, BLOB_TOO_LARGE */
+/** Writes the rows of a plan or of a result, and returns whether there is any batch. @throws PolarisError BAD_SCHEMA, BLOB_TOO_LARGE */
 export async function writeRows(path: string, rows: Batches, progressed: Progressed): Promise<boolean> {
   return write(path, eachBatch(rows), BLOB_BYTES_MAX, progressed);
 }
@@ -90,19 +79,15 @@ async function write(
 ): Promise<boolean> {
   const batches = await begun(source);
   if (batches === null) return false;
-  const handle = await open(path, 'wx', 0o600);
-  try {
-    let bytes = 0;
-    for await (const piece of writeArrowFile(batches)) {
-      bytes += piece.byteLength;
-      if (bytes > bytesMax) throw new PolarisError('BLOB_TOO_LARGE', `it has more than ${bytesMax} bytes`);
-      await writeAll(handle, path, piece);
-      progressed();
-    }
-    return true;
-  } finally {
-    await handle.close();
+  await using handle = await open(path, 'wx', 0o600);
+  let bytes = 0;
+  for await (const piece of writeArrowFile(batches)) {
+    bytes += piece.byteLength;
+    if (bytes > bytesMax) throw new PolarisError('BLOB_TOO_LARGE', `it has more than ${bytesMax} bytes`);
+    await writeAll(handle, path, piece);
+    progressed();
   }
+  return true;
 }
 
 /**

@@ -12,7 +12,7 @@ import { headOf } from '../../../base/cut-text.ts';
 import { errorText, outageReason, PolarisError } from '../../../base/errors.ts';
 import { ERROR_TEXT_MAX, JOB_LOG_LINES_PER_SECOND, WARNINGS_MAX } from '../../../base/limits.ts';
 import { exportedType } from '../../../jobtype/exported-type.ts';
-import type { Master, OverseenJob, PlannedJob } from '../../../jobtype/master.ts';
+import type { Master } from '../../../jobtype/master.ts';
 import type { Inspection, MasterCall, SinkQuestion } from '../../../protocol/interfaces/env.ts';
 import type {
   InstanceOrder,
@@ -21,6 +21,7 @@ import type {
   MasterReturn,
   MasterThreadOrder,
   PlanReturn,
+  RowsAnswer,
   ThreadSetup,
 } from '../protocol/host-messages.ts';
 import { importModule } from '../protocol/job-module.ts';
@@ -34,14 +35,11 @@ import { readSinkContents } from './sink-contents.ts';
 /** Interval at which progress is reported: much shorter than MASTER_CALL_MS. */
 export const MASTER_PROGRESSED_MS = 1_000;
 
-interface Instance {
-  readonly order: Extract<MasterOrder, { kind: 'create' }>;
-  readonly master: Master;
-}
+type Order<Kind> = Extract<MasterOrder, { kind: Kind }>;
 
-interface PendingRows {
-  readonly resolve: (rows: number) => void;
-  readonly reject: (error: PolarisError) => void;
+interface Instance {
+  readonly order: Order<'create'>;
+  readonly master: Master;
 }
 
 const port = must(parentPort, 'this module is the main of a worker thread');
@@ -50,7 +48,7 @@ const limiter = new LineLimiter(JOB_LOG_LINES_PER_SECOND, (line) => report({ typ
 const { mask, forCode: secret } = openThreadSecrets(setup.secrets, report);
 const log = (line: string) => limiter.line(mask.hide(String(line)));
 /** Open questions of the current `plan`, by number. */
-const pendingRows = new Map<number, PendingRows>();
+const pendingRows = new Map<number, (answer: RowsAnswer) => void>();
 let questionCount = 0;
 let progressedAt = 0;
 /** Gets all calls; replaced by each instance that collects. */
@@ -75,11 +73,14 @@ function progressed(): void {
 }
 
 async function run(order: MasterOrder): Promise<void> {
-  const success = { error: null, code: null, lost: false, value: null };
+  const answer = (outcome: Partial<MasterReturn>): void =>
+    report({ type: 'returned', returned: { error: null, code: null, lost: false, value: null, ...outcome } });
+  if ('instance' in order && order.kind !== 'create' && collecting?.order.instance !== order.instance)
+    return answer({ error: 'the instance is gone', lost: true });
   try {
-    const returned = await call(order);
+    const value = await call(order);
     saveCodeCache();
-    report({ type: 'returned', ...success, ...returned });
+    answer({ value: value ?? null });
   } catch (thrown) {
     if (thrown instanceof Error) log(traceOf(thrown));
     const known = thrown instanceof PolarisError ? thrown.code : null;
@@ -88,7 +89,7 @@ async function run(order: MasterOrder): Promise<void> {
     const code = outageReason(thrown) !== null || thrown instanceof SetUpError ? 'SERVICE_UNAVAILABLE' : known;
     const place = code === null && setup.code !== undefined ? placeIn(thrown, setup.code.directory) : '';
     const error = place + (errorText(thrown) || 'the Master threw something without a message');
-    report({ type: 'returned', ...success, error, code });
+    answer({ error, code });
   }
 }
 
@@ -98,118 +99,87 @@ function traceOf(error: Error): string {
   return setup.code === undefined && setup.installed === undefined ? String(error.stack) : authorsTrace(error);
 }
 
-async function call(order: MasterOrder): Promise<Partial<MasterReturn>> {
+async function call(order: MasterOrder): Promise<unknown> {
+  if (order.kind === 'create') return create(order);
+  if ('instance' in order) return collect(collecting!, order);
+  master ??= load();
+  const called = await master;
   switch (order.kind) {
     case 'notify':
-      await notify(order.call);
-      return {};
+      return notify(called, order.call);
     case 'preflight':
-      return { value: await preflight(order) };
+      return preflight(called, order);
     case 'validate':
-      await validate(order);
-      return {};
+      return validate(called, order);
     case 'place-pause':
-      return { value: await placePause(order) };
+      return placePause(called, order);
     case 'plan':
-      return { value: await plan(order) };
+      return plan(called, order);
     case 'inspect':
-      return { value: await inspect(order.question) };
-    case 'create':
-      await create(order);
-      return {};
-    case 'collect':
-    case 'save':
-    case 'finish':
-      if (collecting?.order.instance !== order.instance) return { error: 'the instance is gone', lost: true };
-      return { value: await collect(collecting, order) };
+      return inspect(called, order.question);
     default:
       return unreachable(order);
   }
 }
 
-async function preflight(order: Extract<MasterOrder, { kind: 'preflight' }>): Promise<readonly string[]> {
-  const { job: id, metadata, delivery, range, startsLater = false } = order;
+/** Returns what all calls of a Master know of their job. */
+function jobOf({ job, metadata }: { readonly job: string; readonly metadata: string }) {
+  return { id: job, metadata: JSON.parse(metadata), log, secret };
+}
+
+async function preflight(called: Master, order: Order<'preflight'>): Promise<readonly string[]> {
+  const { delivery, range, startsLater = false } = order;
   const warnings: string[] = [];
   const warn = (text: string): void => {
     if (warnings.length < WARNINGS_MAX) warnings.push(headOf(mask.hide(String(text)), ERROR_TEXT_MAX));
   };
-  master ??= load();
-  await (await master).preflight?.({
-    id,
-    metadata: JSON.parse(metadata),
-    delivery,
-    range,
-    startsLater,
-    warn,
-    log,
-    secret,
-  });
+  await called.preflight?.({ ...jobOf(order), delivery, range, startsLater, warn });
   return warnings;
 }
 
-async function validate({ job: id, metadata, change }: Extract<MasterOrder, { kind: 'validate' }>): Promise<void> {
+async function validate(called: Master, { job: id, metadata, change }: Order<'validate'>): Promise<void> {
   const job = change && { id, ...change, before: JSON.parse(change.before), log, secret };
-  master ??= load();
-  await (await master).validate?.(JSON.parse(metadata), job);
+  await called.validate?.(JSON.parse(metadata), job);
 }
 
-async function plan(order: Extract<MasterOrder, { kind: 'plan' }>): Promise<PlanReturn> {
-  master ??= load();
-  const made = await planWithoutSecrets(await master, plannedJob(order), mask);
+async function plan(called: Master, order: Order<'plan'>): Promise<PlanReturn> {
+  const made = await planWithoutSecrets(called, { ...jobOf(order), datasets: { rows: askRows } }, mask);
   if (typeof made !== 'object' || made?.inputRows === undefined) return { plan: made, hasRows: false };
   const { inputRows, ...rest } = made;
   const { writeRows } = await import('./master-files.ts');
   return { plan: rest, hasRows: await writeRows(order.path, inputRows, progressed) };
 }
 
-async function placePause(order: Extract<MasterOrder, { kind: 'place-pause' }>): Promise<unknown> {
-  const { job: id, metadata, start, end, pauseAfter } = order;
-  master ??= load();
-  const called = await master;
+async function placePause(called: Master, order: Order<'place-pause'>): Promise<unknown> {
+  const { start, end, pauseAfter } = order;
   if (called.placePause === undefined) return null;
-  const placed = await called.placePause({ id, metadata: JSON.parse(metadata), start, end, pauseAfter, log, secret });
+  const placed = await called.placePause({ ...jobOf(order), start, end, pauseAfter });
   return { point: Number(placed?.point), total: Number(placed?.total) };
 }
 
-async function notify(call: MasterCall): Promise<void> {
-  master ??= load();
-  const called = await master;
-  if (call.kind === 'progress') await called.onProgress?.(overseenJob(call));
-  else await called.onComplete?.(overseenJob(call));
+async function notify(called: Master, { kind, metadata, report: { job, ...more } }: MasterCall): Promise<void> {
+  const overseen = { ...jobOf({ job, metadata }), ...more, key: `${job}/${more.run}` };
+  if (kind === 'progress') await called.onProgress?.(overseen);
+  else await called.onComplete?.(overseen);
 }
 
-async function inspect({ job: id, metadata, start, end, isFinal }: SinkQuestion): Promise<Inspection> {
-  master ??= load();
-  const contents = await (await master).inspectSink?.({
-    id,
-    metadata: JSON.parse(metadata),
-    start,
-    end,
-    isFinal,
-    log,
-    secret,
-  });
-  return readSinkContents(contents, { start, end });
-}
-
-function overseenJob({ metadata, report: { job: id, ...more } }: MasterCall): OverseenJob {
-  const key = `${id}/${more.run}`;
-  return { id, ...more, metadata: JSON.parse(metadata), key, log, secret };
-}
-
-function plannedJob({ job: id, metadata }: Extract<MasterOrder, { kind: 'plan' }>): PlannedJob {
-  return { id, metadata: JSON.parse(metadata), datasets: { rows: askRows }, log, secret };
+async function inspect(called: Master, question: SinkQuestion): Promise<Inspection> {
+  const { start, end, isFinal } = question;
+  return readSinkContents(await called.inspectSink?.({ ...jobOf(question), start, end, isFinal }), question);
 }
 
 function askRows(dataset: string): Promise<number> {
   if (typeof dataset !== 'string') throw new PolarisError('BAD_REQUEST', 'the name of a dataset must be a string');
   const question = ++questionCount;
   report({ type: 'ask', question, dataset });
-  return new Promise((resolve, reject) => pendingRows.set(question, { resolve, reject }));
+  return new Promise<RowsAnswer>((resolve) => pendingRows.set(question, resolve)).then((answer) => {
+    if (answer.rows === null) throw new PolarisError(answer.code, answer.detail);
+    return answer.rows;
+  });
 }
 
 /** Always restores into a new instance, so that no output counts twice. */
-async function create(order: Extract<MasterOrder, { kind: 'create' }>): Promise<void> {
+async function create(order: Order<'create'>): Promise<void> {
   collecting = null;
   const created = await load();
   master = Promise.resolve(created);
@@ -219,7 +189,7 @@ async function create(order: Extract<MasterOrder, { kind: 'create' }>): Promise<
 
 async function collect({ order: { job, metadata }, master }: Instance, order: InstanceOrder): Promise<unknown> {
   // Imported on demand: Masters that do not collect need no Arrow.
-  const { collectOutput, saveState, writeResult } = await import('./master-files.ts');
+  const { collectOutput, saveState, writeRows } = await import('./master-files.ts');
   const context = { job, metadata: JSON.parse(metadata), log, secret };
   switch (order.kind) {
     case 'collect': {
@@ -229,16 +199,14 @@ async function collect({ order: { job, metadata }, master }: Instance, order: In
     case 'save':
       return saveState(master, order.path, progressed);
     case 'finish':
-      return writeResult(master, order.path, context, progressed);
+      return writeRows(order.path, (await master.finish?.(context)) ?? [], progressed);
     default:
       return unreachable(order);
   }
 }
 
 port.on('message', (message: MasterThreadOrder) => {
-  if (message.type === 'order') return void run(message.order);
-  const pending = pendingRows.get(message.question);
+  if ('kind' in message) return void run(message);
+  pendingRows.get(message.question)?.(message);
   pendingRows.delete(message.question);
-  if (message.rows !== null) pending?.resolve(message.rows);
-  else pending?.reject(new PolarisError(message.code, message.detail));
 });

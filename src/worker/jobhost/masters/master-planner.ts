@@ -82,8 +82,11 @@ export class MasterPlanner implements Planner {
 
   async preflight(order: PreflightOrder, signal?: AbortSignal): Promise<readonly string[]> {
     const { name, job, metadata, delivery, range, startsLater = false } = order;
-    const checked = { job, metadata, delivery, range, startsLater };
-    const returned = await this.#check(order, { kind: 'preflight', ...checked }, signal);
+    const returned = await this.#check(
+      order,
+      { kind: 'preflight', job, metadata, delivery, range, startsLater },
+      signal,
+    );
     return checkedWarnings(returnedValue(name, returned));
   }
 

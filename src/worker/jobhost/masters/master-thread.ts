@@ -7,14 +7,13 @@
  * Invariant: every order is answered exactly once.
  */
 
-import { Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import { must, unreachable } from '../../../base/assert.ts';
 import { errorText } from '../../../base/errors.ts';
-import { JOB_LOG_LINES_PER_SECOND, MASTER_CALL_MS } from '../../../base/limits.ts';
-import { ownSecrets } from '../../../base/secrets/job-secrets.ts';
+import { MASTER_CALL_MS } from '../../../base/limits.ts';
 import { codeEntry } from '../protocol/code-entries.ts';
 import type {
-  JobLine,
+  HostReport,
   MasterOrder,
   MasterReport,
   MasterReturn,
@@ -22,18 +21,11 @@ import type {
   RowsAnswer,
   ThreadSetup,
 } from '../protocol/host-messages.ts';
-import { captureLines } from '../protocol/log-lines.ts';
 import type { RevealedSecret } from '../protocol/revealed-secrets.ts';
-import { endStarted, MARK_VARIABLE } from '../protocol/started-processes.ts';
+import { endStarted } from '../protocol/started-processes.ts';
+import { captureWorker, startWorker } from '../protocol/worker-threads.ts';
 
-/** Callbacks of one order. */
-export interface OrderEvents {
-  readonly progressed: () => void;
-  readonly ask: (question: number, dataset: string) => void;
-  readonly returned: (returned: MasterReturn) => void;
-}
-
-interface QueuedOrder extends OrderEvents {
+interface QueuedOrder {
   readonly id: number;
   readonly order: MasterOrder;
 }
@@ -44,7 +36,7 @@ export class MasterThread {
   readonly #setup: ThreadSetup;
   /** Of the processes that its code starts. */
   readonly #mark: string;
-  readonly #line: (line: JobLine) => void;
+  readonly #report: (report: HostReport) => void;
   readonly #secret: (revealed: RevealedSecret) => void;
   readonly #queue: QueuedOrder[] = [];
   #thread: Worker | null = null;
@@ -55,12 +47,12 @@ export class MasterThread {
   constructor(
     setup: ThreadSetup,
     mark: string,
-    line: (line: JobLine) => void,
+    report: (report: HostReport) => void,
     secret: (revealed: RevealedSecret) => void,
   ) {
     this.#setup = setup;
     this.#mark = mark;
-    this.#line = line;
+    this.#report = report;
     this.#secret = secret;
   }
 
@@ -68,9 +60,9 @@ export class MasterThread {
     return this.#thread !== null;
   }
 
-  run(id: number, order: MasterOrder, events: OrderEvents): void {
+  run(id: number, order: MasterOrder): void {
     this.hasOnlyChecked &&= order.kind === 'preflight';
-    this.#queue.push({ id, order, ...events });
+    this.#queue.push({ id, order });
     if (this.#queue.length === 1) this.#runNext();
   }
 
@@ -79,7 +71,7 @@ export class MasterThread {
    * running.
    */
   answer(answer: RowsAnswer): void {
-    if (this.#queue[0]?.id === answer.id) this.#post({ type: 'answer', ...answer });
+    if (this.#queue[0]?.id === answer.id) this.#post(answer);
   }
 
   /** Ends the thread; it has no order. */
@@ -90,7 +82,7 @@ export class MasterThread {
   #runNext(): void {
     const { order } = must(this.#queue[0], 'an order is queued');
     this.#thread ??= this.#spawn();
-    this.#post({ type: 'order', order });
+    this.#post(order);
     this.#restartTimer();
   }
 
@@ -104,14 +96,7 @@ export class MasterThread {
   }
 
   #spawn(): Worker {
-    const thread = new Worker(codeEntry('master', this.#setup), {
-      workerData: this.#setup,
-      env: { ...process.env, [MARK_VARIABLE]: this.#mark },
-      execArgv: [],
-      resourceLimits: { maxOldGenerationSizeMb: this.#setup.heapMb },
-      stdout: true,
-      stderr: true,
-    });
+    const thread = startWorker(codeEntry('master', this.#setup), this.#mark, this.#setup.heapMb, this.#setup);
     this.#error = null;
     thread.on('message', (report: MasterReport) => this.#receive(report));
     thread.on('error', (error) => {
@@ -122,13 +107,10 @@ export class MasterThread {
       const error = this.#error ?? `the Master ended its thread: process.exit(${code})`;
       const hasOrder = this.#queue.length > 0;
       void endStarted([this.#mark]).then(() => {
-        if (hasOrder) this.#fail(error);
+        if (hasOrder) this.#finish({ error, code: null, lost: false, value: null });
       });
     });
-    for (const source of ['stdout', 'stderr'] as const) {
-      const line = (text: string) => this.#line({ type: 'line', job: null, epoch: null, source, line: text });
-      captureLines(thread[source], JOB_LOG_LINES_PER_SECOND, line, ownSecrets().mask);
-    }
+    captureWorker(thread, this.#report);
     return thread;
   }
 
@@ -138,40 +120,35 @@ export class MasterThread {
   }
 
   #receive(report: MasterReport): void {
+    const id = this.#queue[0]?.id;
     switch (report.type) {
-      case 'returned': {
-        const { type: _, ...returned } = report;
+      case 'returned':
         // An order that timed out is answered when its thread exits.
-        if (this.#error === null) this.#finish(returned);
+        if (this.#error === null) this.#finish(report.returned);
         break;
-      }
       case 'progressed':
         if (this.#error !== null) break;
         this.#restartTimer();
-        this.#queue[0]?.progressed();
+        if (id !== undefined) this.#report({ type: 'master-progressed', id });
         break;
       case 'secret':
         this.#secret(report);
         break;
       case 'ask':
-        this.#queue[0]?.ask(report.question, report.dataset);
+        if (id !== undefined) this.#report({ ...report, id });
         break;
       case 'line':
-        this.#line({ type: 'line', job: null, epoch: null, source: 'log', line: report.line });
+        this.#report({ type: 'line', job: null, epoch: null, source: 'log', line: report.line });
         break;
       default:
         unreachable(report);
     }
   }
 
-  #fail(error: string): void {
-    this.#finish({ error, code: null, lost: false, value: null });
-  }
-
   #finish(returned: MasterReturn): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = null;
-    must(this.#queue.shift(), 'an order that ends is queued').returned(returned);
+    const { id } = must(this.#queue.shift(), 'an order that ends is queued');
+    this.#report({ type: 'master-returned', id, returned });
     if (this.#queue.length > 0) this.#runNext();
   }
 }

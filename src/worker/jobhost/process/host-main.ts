@@ -70,6 +70,10 @@ let withoutFolder: ((text: string) => string) | null = null;
 /** Threads outlive their `Host` if it is recycled, so their marks are numbered for the whole process. */
 let markCount = 0;
 
+function nextMark(): string {
+  return threadMark(HOST_MARK, ++markCount);
+}
+
 class Host {
   readonly #setup: HostSetup;
   readonly #threadSetup: ThreadSetup;
@@ -127,7 +131,7 @@ class Host {
       setup: { ...this.#threadSetup, codeHash, spoolDir, isWhole: kind === 'pipeline', reuse, stopGraceMs, variables },
       sent: code && { setUpMs, tasksAtOnce: setup.tasksAtOnce, restore: () => this.#restore() },
       spares,
-      nextMark: () => this.#nextMark(),
+      nextMark,
       deadline: () => this.#deadline,
       line: report,
       secret: (revealed) => this.#secrets.revealed(revealed),
@@ -136,7 +140,7 @@ class Host {
     this.#standingPrograms = new StandingPrograms({
       folder: this.#folder,
       records: this.#records,
-      nextMark: () => this.#nextMark(),
+      nextMark,
       line: report,
       stuck: (reason) => this.#dieWith(reason),
     });
@@ -207,11 +211,9 @@ class Host {
       case 'master':
         this.#runMaster(order.id, order.order);
         break;
-      case 'answer': {
-        const { type: _, ...answer } = order;
-        this.#masterThread?.answer(answer);
+      case 'answer':
+        this.#masterThread?.answer(order);
         break;
-      }
       default:
         unreachable(order);
     }
@@ -350,22 +352,14 @@ class Host {
     const failed = this.#masterThread?.hasThread ? null : this.#restore();
     // The node ends the host, and with it the order.
     if (failed !== null) return report({ type: 'set-up', failed });
-    this.#masterThread ??= new MasterThread(this.#threadSetup, this.#nextMark(), report, (revealed) =>
+    const pass = (message: HostReport): void => {
+      if (message.type === 'master-returned') this.#warnOfWrites();
+      report(message);
+    };
+    this.#masterThread ??= new MasterThread(this.#threadSetup, nextMark(), pass, (revealed) =>
       this.#secrets.revealed(revealed),
     );
-    this.#masterThread.run(id, order, {
-      progressed: () => report({ type: 'master-progressed', id }),
-      ask: (question, dataset) => report({ type: 'ask', id, question, dataset }),
-      returned: (returned) => {
-        this.#warnOfWrites();
-        report({ type: 'master-returned', id, returned });
-      },
-    });
-  }
-
-  #nextMark(): string {
-    markCount += 1;
-    return threadMark(HOST_MARK, markCount);
+    this.#masterThread.run(id, order);
   }
 
   #moveDeadline(at: number): void {

@@ -18,8 +18,7 @@ import type { EventEmitter } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { assert, must, unreachable } from '../../../base/assert.ts';
 import { errorText, waitReason } from '../../../base/errors.ts';
-import { ABORT_GRACE_MS, JOB_LOG_LINES_PER_SECOND, TERMINATE_GRACE_MS } from '../../../base/limits.ts';
-import { ownSecrets } from '../../../base/secrets/job-secrets.ts';
+import { ABORT_GRACE_MS, TERMINATE_GRACE_MS } from '../../../base/limits.ts';
 import type { ServiceReport } from '../../../base/services.ts';
 import type { Units } from '../../../base/spending.ts';
 import type { Epoch, JobId, Point } from '../../../base/types.ts';
@@ -39,13 +38,13 @@ import type {
   ThreadOrder,
   ThreadReport,
 } from '../protocol/host-messages.ts';
-import { captureLines } from '../protocol/log-lines.ts';
 import { nodeStop } from '../protocol/node-stop.ts';
 import type { RevealedSecret } from '../protocol/revealed-secrets.ts';
 import type { FailedSetUp } from '../protocol/set-up.ts';
 import { SharedProgress } from '../protocol/shared-progress.ts';
 import { placeIn } from '../protocol/source-lines.ts';
-import { endStarted, MARK_VARIABLE } from '../protocol/started-processes.ts';
+import { endStarted } from '../protocol/started-processes.ts';
+import { captureWorker, startWorker } from '../protocol/worker-threads.ts';
 import { type Attempt, type AttemptEvents, releaseGraceMs, timesCalls } from './attempt.ts';
 import { watchBlocking } from './blocked-thread.ts';
 
@@ -185,24 +184,6 @@ export interface JobThreadEvents {
   readonly exited: () => void;
   /** It has crashed before it began any attempt, as after a rejection that its import left unhandled. */
   readonly neverWorked: (failed: FailedSetUp) => void;
-}
-
-export function startWorker(entry: string, mark: string, heapMb: number, workerData?: JobThreadData): Worker {
-  return new Worker(entry, {
-    workerData,
-    env: { ...process.env, [MARK_VARIABLE]: mark },
-    execArgv: [],
-    resourceLimits: { maxOldGenerationSizeMb: heapMb },
-    stdout: true,
-    stderr: true,
-    // A thread that fails while it is spare is not taken, and the one that replaces it reports the error.
-  }).on('error', () => {});
-}
-
-/** Passes on what Node.js prints in a thread that does not capture its output itself, or not yet. */
-export function captureWorker(worker: Worker, pass: (line: Pick<JobLine, 'source' | 'line'>) => void): void {
-  for (const source of ['stdout', 'stderr'] as const)
-    captureLines(worker[source], JOB_LOG_LINES_PER_SECOND, (line) => pass({ source, line }), ownSecrets().mask);
 }
 
 /** A worker thread, or a lane with the same events. The second argument of `exit` is true if the thread of the lane goes on. */

@@ -22,9 +22,10 @@ import type { DataAnswer } from '../protocol/data-messages.ts';
 import type { AttemptEnding, HostSettings, JobThreadSetup, Position, SetUpOrder } from '../protocol/host-messages.ts';
 import { machineMb } from '../protocol/processes.ts';
 import type { FailedSetUp } from '../protocol/set-up.ts';
+import { startWorker } from '../protocol/worker-threads.ts';
 import type { Attempt, AttemptEvents } from './attempt.ts';
 import { withTimeout } from './attempt.ts';
-import { JobThread, type JobThreadEvents, startWorker, THREAD_LOAD_MAX, type ThreadAttempt } from './job-thread.ts';
+import { JobThread, type JobThreadEvents, THREAD_LOAD_MAX, type ThreadAttempt } from './job-thread.ts';
 import { SHARED_THREADS_MAX, SharedThreads } from './shared-threads.ts';
 import type { SpareThread, SpareThreads } from './spare-threads.ts';
 
@@ -154,7 +155,7 @@ export class JobThreads {
       options.setup.code?.manifest.kind === 'python'
         ? new SharedThreads({
             start: () => this.#startShared(),
-            line: (line) => options.line({ ...line, type: 'line', job: null, epoch: null }),
+            line: options.line,
           })
         : null;
   }

@@ -8,10 +8,12 @@
  * - A lane exits after its processes, or together with its thread.
  * - A thread is terminated as soon as all its lanes are, unless it is recycled.
  */
+
 import { EventEmitter } from 'node:events';
 import type { JobLine, LaneOrder, LaneReport } from '../protocol/host-messages.ts';
 import { markListeners } from '../protocol/listeners.ts';
-import { captureWorker, type ThreadLink } from './job-thread.ts';
+import { captureWorker } from '../protocol/worker-threads.ts';
+import type { ThreadLink } from './job-thread.ts';
 import type { SpareThread } from './spare-threads.ts';
 
 /** One thread would limit the rate of cheap calls, since it converts all rows and answers. So many fit under `ulimit -v` of 8 GB. */
@@ -20,7 +22,7 @@ export const SHARED_THREADS_MAX = 4;
 export interface SharedThreadsOptions {
   /** Returns a thread that waits for its first message. */
   readonly start: () => SpareThread;
-  readonly line: (line: Pick<JobLine, 'source' | 'line'>) => void;
+  readonly line: (line: JobLine) => void;
 }
 
 interface SharedThread extends SpareThread {

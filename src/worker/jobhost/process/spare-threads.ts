@@ -10,7 +10,7 @@ import { FUNCTION_ENTRY } from '../protocol/code-entries.ts';
 import type { ExpectOrder } from '../protocol/host-messages.ts';
 import { machineMb } from '../protocol/processes.ts';
 import { threadMark } from '../protocol/started-processes.ts';
-import { startWorker } from './job-thread.ts';
+import { startWorker } from '../protocol/worker-threads.ts';
 
 /** Each takes some 20 MB, and the job may need only one. */
 const SPARE_THREADS = 2;

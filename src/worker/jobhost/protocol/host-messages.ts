@@ -146,7 +146,7 @@ export type HostOrder =
   | { readonly type: 'masked' }
   | { readonly type: 'deadline'; readonly at: number }
   | { readonly type: 'master'; readonly id: number; readonly order: MasterOrder }
-  | ({ readonly type: 'answer' } & RowsAnswer);
+  | RowsAnswer;
 
 /** Points below `cursor` are acknowledged, points below `begun` may have run. */
 export interface Position {
@@ -360,19 +360,17 @@ export interface PlanReturn {
 }
 
 /** Number of rows of a dataset, or the error. `id` is the order that asked. */
-export type RowsAnswer = { readonly id: number; readonly question: number } & (
+export type RowsAnswer = { readonly type: 'answer'; readonly id: number; readonly question: number } & (
   | { readonly rows: number }
   | { readonly rows: null; readonly code: ErrorCode; readonly detail: string }
 );
 
 /** A host sends these orders to the thread of a Master. */
-export type MasterThreadOrder =
-  | { readonly type: 'order'; readonly order: MasterOrder }
-  | ({ readonly type: 'answer' } & RowsAnswer);
+export type MasterThreadOrder = MasterOrder | RowsAnswer;
 
 /** The thread of a Master sends these reports to its host. */
 export type MasterReport =
-  | ({ readonly type: 'returned' } & MasterReturn)
+  | { readonly type: 'returned'; readonly returned: MasterReturn }
   | { readonly type: 'progressed' }
   | RevealedSecret
   | { readonly type: 'ask'; readonly question: number; readonly dataset: string }
