@@ -15,13 +15,13 @@ import { constants } from 'node:os';
 import type { Duplex } from 'node:stream';
 import { isDeepStrictEqual } from 'node:util';
 import { errorText } from '../../../base/errors.ts';
-import { PIPES_CLOSE_MS } from '../../../base/limits.ts';
 import { LineSplitter } from '../protocol/log-lines.ts';
 import { watchMemory } from '../protocol/memory-watch.ts';
 import { nodeStop } from '../protocol/node-stop.ts';
 import { lowerProgram } from '../protocol/priority.ts';
 import { proportionalMb, residentMb } from '../protocol/processes.ts';
 import {
+  drainPipes,
   endStarted,
   killTree,
   MARK_VARIABLE,
@@ -197,10 +197,7 @@ export class PythonProcess {
     clearTimeout(this.#graceTimer);
     await endStarted([this.#mark], this.#seen);
     // A process that has cleared its environment may keep the pipes open.
-    const closePipes = (): void => child.stdio?.forEach((stream) => void stream?.destroy());
-    const pipesTimer = setTimeout(() => setImmediate(closePipes), PIPES_CLOSE_MS);
-    await closed;
-    clearTimeout(pipesTimer);
+    await drainPipes(child.stdio ?? [], closed);
     splitter.end();
     return killed ?? cause;
   }

@@ -16,21 +16,36 @@ export interface Attempt {
   position(): Position;
   /** The cursor is committed, and points below `limit` may be begun. */
   committed(cursor: Point, limit: Point, reportGapMs?: number): void;
-  /** Gives up the second half of the points that are not begun, or with `atBegun` all of them, if possible. Returns the new end. */
-  split(atBegun?: true): Point;
+  /**
+   * Gives up the second half of the points that are not begun, or with `atBegun` all of them, if possible. Returns the new end.
+   * An attempt whose end is fixed lacks this method.
+   */
+  split?(atBegun?: true): Point;
   /** Gives the calls in progress this time-out, counted from now. Absent: the attempt has only the time-out of its task. */
   retime?(taskTimeoutMs: number | null): void;
   /** A message about its batches, from the node. */
-  data(answer: DataAnswer): void;
+  data?(answer: DataAnswer): void;
   /** So many of its calls may have begun in all. Absent: it takes none. */
   admitted?(calls: number): void;
-  moveDeadline(at: number): void;
+  /** Only threads read the deadline. Programs are killed by the timer of the host. */
+  moveDeadline?(at: number): void;
   /** Stops at the next point. Ends the code after `releaseGraceMs`, except programs per point. */
   release(): void;
   /** The lease is over: kills the code at once, also during a grace. */
   terminate(): void;
   /** Ends the code, after the grace of its processes, and the attempt as failed, unless it reports its own end first. */
   fail(error: string): void;
+}
+
+/** How an attempt ends that has not completed its task. */
+export type Setback = Pick<AttemptEnding, 'error' | 'nonRetryable' | 'services' | 'setUp'> & {
+  readonly ending: 'fail' | 'release';
+};
+
+export const RELEASED: Setback = { ending: 'release', error: '' };
+
+export function failure(error: string): Setback {
+  return { ending: 'fail', error };
 }
 
 /** What an attempt reports to its host. */

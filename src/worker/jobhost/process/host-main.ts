@@ -19,6 +19,7 @@ import { saveCodeCache } from '../../../base/compiled-code.ts';
 import { ignoreDebuggerSignal } from '../../../base/debugger-signal.ts';
 import { errorText } from '../../../base/errors.ts';
 import { PIPES_CLOSE_MS } from '../../../base/limits.ts';
+import { orNull } from '../../../base/or-null.ts';
 import { ownSecrets } from '../../../base/secrets/job-secrets.ts';
 import type { Epoch } from '../../../base/types.ts';
 import { INTERVAL_VARIABLE } from '../../../jobtype/calls/commit-clock.ts';
@@ -57,7 +58,7 @@ import { JobThreads } from './job-threads.ts';
 import { preparePipes } from './output-pipes.ts';
 import { PointPrograms } from './point-programs.ts';
 import { Program } from './program.ts';
-import { type StandingCommand, standingCommandOf } from './program-command.ts';
+import { standingCommandOf } from './program-command.ts';
 import { SpareThreads } from './spare-threads.ts';
 import { StandingPrograms } from './standing-programs.ts';
 
@@ -178,7 +179,7 @@ class Host {
         this.#attempts.get(order.epoch)?.fail(order.error);
         break;
       case 'data':
-        this.#attempts.get(order.epoch)?.data(order.answer);
+        this.#attempts.get(order.epoch)?.data?.(order.answer);
         break;
       case 'masked':
         this.#secrets.masked();
@@ -222,7 +223,7 @@ class Host {
   /** Kills this process and everything that it started. */
   die(): never {
     // The search for processes takes a while, and each point that a thread began meanwhile would run twice.
-    for (const attempt of this.#attempts.values()) attempt.moveDeadline(0);
+    for (const attempt of this.#attempts.values()) attempt.moveDeadline?.(0);
     killMarked([
       threadMark(HOST_MARK, null),
       ...[...this.#attempts.keys()].map((epoch) => programMark(HOST_MARK, epoch)),
@@ -274,8 +275,8 @@ class Host {
   }
 
   #split(epoch: Epoch, atBegun: true | undefined): void {
-    const end = this.#attempts.get(epoch)?.split(atBegun);
-    if (end !== undefined) report({ type: 'split', epoch, end });
+    const attempt = this.#attempts.get(epoch);
+    if (attempt !== undefined) report({ type: 'split', epoch, end: attempt.split?.(atBegun) ?? attempt.order.end });
   }
 
   #retime(epoch: Epoch, taskTimeoutMs: number | null): void {
@@ -306,11 +307,6 @@ class Host {
     }
   }
 
-  #start(order: TaskOrder, slots: readonly number[]): Attempt {
-    if (this.#setup.kind === 'program') return this.#startProgram(order, slots, this.#events);
-    return this.#threads.run(order, this.#events);
-  }
-
   #ended(ending: AttemptEnding): void {
     this.#attempts.delete(ending.epoch);
     this.#timers.get(ending.epoch)?.cancel();
@@ -326,21 +322,18 @@ class Host {
     if (this.#attempts.size === 0) this.#folder?.warnOfWrites(this.#setup.worker);
   }
 
-  #startProgram(order: TaskOrder, slots: readonly number[], events: AttemptEvents): Attempt {
-    const records = this.#records;
-    let standing: StandingCommand | null = null;
-    try {
-      standing = standingCommandOf(order);
-    } catch {
-      // The attempt fails with the reason.
-    }
+  #start(order: TaskOrder, slots: readonly number[]): Attempt {
+    const events = this.#events;
+    if (this.#setup.kind !== 'program') return this.#threads.run(order, events);
+    // A dry run starts no program. If the command is invalid, the attempt fails with the reason.
+    const standing = order.options.dryRun ? null : orNull(() => standingCommandOf(order));
     if (standing !== null) return this.#standingPrograms.run(standing, order, events);
     const spool = spoolOf(this.#setup.spoolDir, order.epoch);
     const options = {
       order,
       slots,
       folder: this.#folder,
-      records,
+      records: this.#records,
       mark: programMark(HOST_MARK, order.epoch),
       spool,
       events,
@@ -365,7 +358,7 @@ class Host {
   #moveDeadline(at: number): void {
     this.#deadline = at;
     this.#deadlineTimer.move(at);
-    for (const attempt of this.#attempts.values()) attempt.moveDeadline(at);
+    for (const attempt of this.#attempts.values()) attempt.moveDeadline?.(at);
   }
 
   #terminateAll(): void {

@@ -167,7 +167,7 @@ export class JobThreads {
     this.#assign();
   }
 
-  run(order: TaskOrder, events: AttemptEvents): Attempt {
+  run(order: TaskOrder, events: AttemptEvents): PooledAttempt {
     const attempt = new PooledAttempt(order, events, this);
     this.#waiting.set(order.epoch, attempt);
     this.#assign();

@@ -16,29 +16,19 @@ import type { Point, Range } from '../../../base/types.ts';
 import { CUT_OFF, type Outcome, outcomeOf } from '../../../jobtype/calls/outcome.ts';
 import { type Callee, runCalls } from '../../../jobtype/calls/run-calls.ts';
 import { ONE_REQUEST, type Taken } from '../../../jobtype/meter.ts';
-import type { TaskOrder } from '../../../protocol/wire/messages.ts';
 import { selectionOf } from '../../../state/model/selection.ts';
 import type { DataAnswer } from '../protocol/data-messages.ts';
 import type { Position } from '../protocol/host-messages.ts';
-import type { SendingMeter } from '../protocol/sending-meter.ts';
+import { CallTimers } from '../protocol/work-timer.ts';
 import { InputReader } from '../thread/input-reader.ts';
-import { type Attempt, timeoutReason } from './attempt.ts';
+import { type Attempt, failure, RELEASED, type Setback, timeoutReason } from './attempt.ts';
+import { ProgramAttempt } from './program-attempt.ts';
 import { metadataOf, pointCommandOf } from './program-command.ts';
 import { NEEDS_INPUT } from './program-input.ts';
 import { planOfPoints } from './program-plan.ts';
 import type { PointsOutput, ProgramResults } from './program-results.ts';
 import type { ProgramRow, ProgramRows } from './program-rows.ts';
-import {
-  closeMeter,
-  isRefusal,
-  meterOf,
-  openResults,
-  type ProgramOptions,
-  ProgramRun,
-  RELEASED,
-  refusalOf,
-  type Setback,
-} from './program-run.ts';
+import { isRefusal, openResults, type ProgramOptions, ProgramRun, refusalOf } from './program-run.ts';
 import { ProgramWindow } from './program-window.ts';
 
 /** A task that could begin nothing in its free slots for up to so long gives them back. A commit takes much less. */
@@ -51,11 +41,10 @@ const UNJUDGED_SHARE = 1 / 4;
 interface Prepared {
   readonly row: ProgramRow | null;
   /** The bytes for its stdin, or why the row cannot be written in that format. */
-  readonly input: Buffer | Error | null;
+  readonly input: Uint8Array | Error | null;
 }
 
-export class PointPrograms implements Attempt {
-  readonly order: TaskOrder;
+export class PointPrograms extends ProgramAttempt implements Attempt {
   readonly #options: ProgramOptions;
   readonly #window: ProgramWindow;
   /** Fast programs share a segment. After half a window the commit still arrives before the other half is used up. */
@@ -63,9 +52,7 @@ export class PointPrograms implements Attempt {
   readonly #freeSlots: number[];
   /** Each has its slot. */
   readonly #running = new Map<ProgramRun, number>();
-  readonly #timers = new Map<ProgramRun, NodeJS.Timeout | undefined>();
-  /** Absent: that of the order. */
-  #changedTimeoutMs: number | null | undefined;
+  readonly #timeouts = new CallTimers(this.order.options.taskTimeoutMs);
   /** These programs have succeeded and given up their slots, and wait for their verdict. */
   readonly #unjudged = new Set<ProgramRun>();
   #hurry = newHurry();
@@ -77,20 +64,18 @@ export class PointPrograms implements Attempt {
   /** Aborts when nothing more may be read or written. */
   readonly #failing = new AbortController();
   readonly #reader: InputReader;
-  /** The meter is null unless the task is metered. */
-  readonly #meter: SendingMeter | null;
   #results: ProgramResults | null = null;
   #rows: ProgramRows | null = null;
   #prepared: Prepared | null = null;
   /** The turn at the limits of the job that the next program has. */
   #turn: Taken | null = null;
   #isPreparing = false;
-  #failure: string | null = null;
+  #failure: Setback | null = null;
   #segmentStored = (): void => {};
 
   constructor(options: ProgramOptions) {
     const { order, slots, spool, events } = options;
-    this.order = order;
+    super(order, events);
     this.#options = options;
     this.#window = new ProgramWindow(options);
     const { commitIntervalMs, commitEvery } = order.options;
@@ -101,7 +86,6 @@ export class PointPrograms implements Attempt {
       send: events.data.bind(events, order.epoch),
       signal: this.#stopping.signal,
     });
-    this.#meter = meterOf(options);
     // The work begins in a later turn, so that the host knows the attempt before it can end.
     setImmediate(() => void this.#work());
   }
@@ -122,8 +106,7 @@ export class PointPrograms implements Attempt {
   }
 
   retime(taskTimeoutMs: number | null): void {
-    this.#changedTimeoutMs = taskTimeoutMs;
-    for (const run of this.#timers.keys()) this.#limitTime(run);
+    this.#timeouts.change(taskTimeoutMs);
   }
 
   data(answer: DataAnswer): void {
@@ -133,17 +116,10 @@ export class PointPrograms implements Attempt {
     } else if (answer.kind !== 'checkpointed') this.#reader.arrived(answer);
   }
 
-  admitted(calls: number): void {
-    this.#meter?.admitted(calls);
-  }
-
-  /** Only threads read the deadline; programs are killed by the timer of the host. */
-  moveDeadline(): void {}
-
   /** Running programs go on, however long they take: one that is stopped would have to begin again. */
   release(): void {
     this.#stopping.abort();
-    this.#meter?.stop();
+    this.meter?.stop();
     this.#segmentStored();
   }
 
@@ -153,7 +129,7 @@ export class PointPrograms implements Attempt {
   }
 
   fail(error: string): void {
-    this.#failure ??= error;
+    this.#failure ??= failure(error);
     this.#failing.abort();
     this.terminate();
   }
@@ -161,15 +137,13 @@ export class PointPrograms implements Attempt {
   async #work(): Promise<void> {
     const stallTimer = this.#watchStalls();
     const setback = await (this.order.options.dryRun ? this.#describe() : this.#runAll()).catch((thrown) => {
-      return this.#stopping.signal.aborted ? RELEASED : { ending: 'fail' as const, error: errorText(thrown) };
+      return this.#stopping.signal.aborted ? RELEASED : failure(errorText(thrown));
     });
     clearInterval(stallTimer);
     this.release();
     for (const { output } of this.#outputs) output.discard();
     const isComplete = this.#window.cursor === this.#window.end;
-    const failed = this.#failure === null ? null : { ending: 'fail' as const, error: this.#failure };
-    const ending = failed ?? setback ?? (isComplete ? { ending: 'complete' as const, error: '' } : RELEASED);
-    this.#options.events.ended({ ...this.position(), ...ending, ...closeMeter(this.#meter) });
+    this.reportEnd(this.#failure ?? setback ?? (isComplete ? null : RELEASED));
   }
 
   /** Returns the refusal with which the attempt ends, if a program has asked to wait. @throws if the input cannot be read */
@@ -183,7 +157,7 @@ export class PointPrograms implements Attempt {
       call: async (range) => [{ range, outcome: await this.#run(range.start) }],
       emit: (outputs, { end }) => this.#write(outputs, end),
     };
-    const task = { delivery, signal: this.#stopping.signal, log: (line: string) => this.#log(line) };
+    const task = { delivery, signal: this.#stopping.signal, log: (line: string) => this.log(line) };
     const { interruption } = await runCalls(callee, this.#window, task).finally(() =>
       this.#turn?.settle({ requests: 0 }),
     );
@@ -200,8 +174,7 @@ export class PointPrograms implements Attempt {
       const isStalled = isBlocked && this.#running.size > 0 && begun === begunBefore;
       begunBefore = isBlocked ? begun : null;
       // This is repeated at each check, since the message to the leader may be lost.
-      if (isStalled)
-        this.#options.events.narrowed(this.order.epoch, this.#window.lowerEnd(begun), [...this.#running.values()]);
+      if (isStalled) this.events.narrowed(this.order.epoch, this.#window.lowerEnd(begun), [...this.#running.values()]);
     }, STALLED_MS / 2);
   }
 
@@ -210,13 +183,13 @@ export class PointPrograms implements Attempt {
       const point = this.#pointsAt(this.order.cursor + place).start;
       return pointCommandOf(this.order, 0, point, await this.#rowAt(point));
     });
-    for (const line of lines) this.#log(line);
+    for (const line of lines) this.log(line);
     this.#window.cursor = this.#window.begun = this.#window.lowerEnd(this.order.end);
     return null;
   }
 
   async #prepare(place: Point): Promise<1 | null> {
-    const [window, meter] = [this.#window, this.#meter];
+    const [window, meter] = [this.#window, this.meter];
     if (this.#freeSlots.length === 0) await new Promise<void>((resolve) => (this.#slotFreed = resolve));
     this.#isPreparing = true;
     try {
@@ -261,24 +234,17 @@ export class PointPrograms implements Attempt {
         ...{ command: pointCommandOf(this.order, slot, points.start, row), points, progress: null },
         exited: (isGone) => this.#exited(run, isGone),
         ended: (setback) => {
-          clearTimeout(this.#timers.get(run));
-          this.#timers.delete(run);
+          timer.cancel();
           this.#unjudged.delete(run);
           this.#freeSlot(run);
           resolve(setback === null ? this.#succeeded(run, points, place) : this.#outcomeOf(setback, run));
         },
       });
-      this.#limitTime(run);
+      const timer = this.#timeouts.start(() => run.kill(timeoutReason(this.#timeouts.ms!)));
       this.#freeSlots.pop();
       this.#running.set(run, slot);
       if (input !== null) run.process.stdin?.end(input);
     }).catch((thrown) => outcomeOf(thrown, 'none'));
-  }
-
-  #limitTime(run: ProgramRun): void {
-    const ms = this.#changedTimeoutMs === undefined ? this.order.options.taskTimeoutMs : this.#changedTimeoutMs;
-    clearTimeout(this.#timers.get(run));
-    this.#timers.set(run, ms === null ? undefined : setTimeout(() => run.kill(timeoutReason(ms)), ms));
   }
 
   #exited(run: ProgramRun, isGone: boolean): AbortSignal | undefined {
@@ -314,8 +280,8 @@ export class PointPrograms implements Attempt {
     const { ending, error, nonRetryable: isFinal = false, services } = setback;
     if (isRefusal(setback)) {
       // The next programs would be told to wait, too.
-      this.#meter?.refused();
-      this.#meter?.stop();
+      this.meter?.refused();
+      this.meter?.stop();
       return { kind: 'wait', reason: error, ms: null, service: '', effect: 'none' };
     }
     if (ending === 'release' && services === undefined) return CUT_OFF;
@@ -344,11 +310,6 @@ export class PointPrograms implements Attempt {
   #pointsAt(place: Point): Range {
     const point = selectionOf(this.order)?.at(place) ?? place;
     return { start: point, end: point + 1 };
-  }
-
-  #log(line: string): void {
-    const { job, epoch } = this.order;
-    this.#options.events.line({ type: 'line', job, epoch, source: 'log', line, dropped: 0 });
   }
 }
 

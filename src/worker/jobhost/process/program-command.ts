@@ -91,16 +91,8 @@ export function pointCommandOf(order: TaskOrder, slot: number, point: Point, row
   return { ...command, tag: `${text}\t` };
 }
 
-/**
- * The program for all tasks of a job; null when each task has its own, and for a dry run, which starts none.
- * @throws PolarisError BAD_METADATA; RulesError
- */
+/** Returns the program for all tasks of a job, or null if each task has its own. @throws PolarisError BAD_METADATA; RulesError */
 export function standingCommandOf(order: TaskOrder): StandingCommand | null {
-  return order.options.dryRun ? null : staying(order);
-}
-
-/** Does what `standingCommandOf` does, also for a dry run. */
-export function staying(order: TaskOrder): StandingCommand | null {
   const { stays, linePoints, line } = metadataOf(order);
   if (!stays) return null;
   const { job } = order;

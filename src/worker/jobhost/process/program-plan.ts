@@ -7,14 +7,20 @@ import { shellLine, shellWord } from '../../../base/shell.ts';
 import { TASK_SIZE_FIRST, TASK_TARGET_MS } from '../../../leader/dispatch/rate-estimator.ts';
 import type { TaskOrder } from '../../../protocol/wire/messages.ts';
 import { forward } from '../../../state/job/lease.ts';
-import { commandOf, metadataOf, type ProgramCommand, type StandingCommand, staying } from './program-command.ts';
+import {
+  commandOf,
+  metadataOf,
+  type ProgramCommand,
+  type StandingCommand,
+  standingCommandOf,
+} from './program-command.ts';
 
 /** Commands or lines that are shown: enough to see how they differ. */
 const SHOWN_MAX = 3;
 
 /** @throws PolarisError BAD_METADATA */
 export function planOf(order: TaskOrder): readonly string[] {
-  const standing = staying(order);
+  const standing = standingCommandOf(order);
   if (standing !== null) return planOfLines(order, standing);
   return [...planOfTasks(order), ...stdinNote(order, 'rows')];
 }

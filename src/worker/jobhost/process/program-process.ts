@@ -28,6 +28,7 @@ import { lowerProgram } from '../protocol/priority.ts';
 import type { ProgramRecords } from '../protocol/process-records.ts';
 import { signalGroup } from '../protocol/processes.ts';
 import {
+  drainPipes,
   endStarted,
   killTree,
   MARK_VARIABLE,
@@ -54,10 +55,11 @@ export interface ProgramProcessOptions {
   readonly mark: string;
   /** Whether it reads lines that are written to `stdin`. */
   readonly isAsked: boolean;
-  /** Whether it can open its stdout and stderr by path. */
+  /**
+   * Whether the program can open its stdout and stderr by path. After a success it then ends only when no process of its group has
+   * them open, as in `tee >(gzip > copy.gz)`.
+   */
   readonly hasPipes?: boolean;
-  /** After a success, the program ends only when no process of its group has its stdout or stderr open, as in `tee >(gzip > copy.gz)`. */
-  readonly awaitsChildren?: boolean;
   readonly line: (source: JobLine['source'], line: string, dropped: number) => void;
   /** Takes its stdout, which then is not a part of the log. */
   readonly stdout?: (chunk: Buffer) => void;
@@ -187,21 +189,22 @@ export class ProgramProcess {
     const { mask } = ownSecrets();
     const outputs = this.#outputs;
     if (stdout !== undefined) outputs.stdout?.on('data', stdout).on('error', (error) => (this.#readError = error));
-    const captures = (stdout === undefined ? (['stdout', 'stderr'] as const) : (['stderr'] as const)).map((source) => {
-      const stream = outputs[source];
-      return stream === null ? () => {} : captureOutput(stream, (text, dropped) => line(source, text, dropped), mask);
-    });
+    const logged = stdout === undefined ? (['stdout', 'stderr'] as const) : (['stderr'] as const);
+    const captures = logged.map(
+      (source) =>
+        outputs[source] && captureOutput(outputs[source], (text, dropped) => line(source, text, dropped), mask),
+    );
     const [decoder, stderr] = [new StringDecoder('utf8'), new MaskedStream(mask)];
     outputs.stderr?.on('data', (bytes: Buffer) => this.#addToTail(stderr.write(decoder.write(bytes))));
     const splitter = progress === null ? null : new LineSplitter(progress);
     const answers = child.stdio[PROGRESS_FD] as Readable | undefined;
     answers?.on('data', (bytes: Buffer) => splitter?.write(bytes)).on('error', () => {});
-    const pipesClosed = new Promise<void>((done) => afterClose([child, outputs.stdout, outputs.stderr], done));
+    const pipesClosed = allClosed([child, outputs.stdout, outputs.stderr]);
     child.once('exit', async (code, signal) => {
       const exit = signal === null ? `exit ${code}` : `killed by ${signal}`;
       await this.#end(code, exit, pipesClosed);
       splitter?.end();
-      for (const end of captures) end();
+      for (const end of captures) end?.();
       this.#addToTail(stderr.end());
       const tail = decodeCut(this.#stderrTail).trim();
       const end =
@@ -226,7 +229,7 @@ export class ProgramProcess {
   /** Waits, after the exit of the program, for its other processes as long as they may run, then kills those that are left. */
   async #end(code: number | null, exit: string, pipesClosed: Promise<void>): Promise<void> {
     const { pid = 0 } = this.#child;
-    if (code === 0 && this.#options.awaitsChildren === true) await this.#awaitChildren(pid, pipesClosed);
+    if (code === 0 && this.#options.hasPipes === true) await this.#awaitChildren(pid, pipesClosed);
     this.#isWorking = false;
     const { exited } = this.#options;
     const isGone = exited !== undefined && code === 0 && !signalGroup(pid, 0) && (await closeSoon(pipesClosed));
@@ -237,12 +240,10 @@ export class ProgramProcess {
     if (this.#isCutOff) await treeEnded(pid, this.#seen, () => this.#killTimer !== undefined);
     // Processes that it left in its group would keep the pipes open and work beyond the lease.
     signalGroup(pid, 'SIGKILL');
-    // A host that was busy meanwhile first reads what the program has left in them.
-    const pipesTimer = setTimeout(() => setImmediate(() => this.#closePipes()), PIPES_CLOSE_MS);
+    const drained = drainPipes([...this.#child.stdio, ...Object.values(this.#outputs)], pipesClosed);
     // After a success, a process with a session of its own is a service that was started on purpose.
     if (code !== 0 || this.#isCutOff) await endStarted([this.#options.mark], this.#seen);
-    await pipesClosed;
-    clearTimeout(pipesTimer);
+    await drained;
   }
 
   /** The pipes close with the last child, unless a service in another session has them too. */
@@ -263,10 +264,6 @@ export class ProgramProcess {
       this.#wake = () => resolve(null);
       void wait.then(resolve);
     });
-  }
-
-  #closePipes(): void {
-    for (const stream of [...this.#child.stdio, ...Object.values(this.#outputs)]) stream?.destroy();
   }
 
   #close(end: ProgramEnd): void {
@@ -313,14 +310,8 @@ function closeSoon(pipesClosed: Promise<void>): Promise<boolean> {
   });
 }
 
-function afterClose(sources: readonly (EventEmitter | null)[], closed: () => void): void {
-  const open = new Set(sources.filter((source) => source !== null));
-  for (const source of open) {
-    source.once('close', () => {
-      open.delete(source);
-      if (open.size === 0) closed();
-    });
-  }
+async function allClosed(sources: readonly (EventEmitter | null)[]): Promise<void> {
+  await Promise.all(sources.map((source) => source && new Promise((closed) => source.once('close', closed))));
 }
 
 function spawnFailure(error: NodeJS.ErrnoException, program: string, cwd: string | undefined): string {

@@ -1,12 +1,14 @@
 /**
  * ProgramRows: the rows of a task's input, one at a time and in order, for programs per point.
  */
+
 import type { RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../../base/errors.ts';
 import type { Point } from '../../../base/types.ts';
 import { readArrowStream } from '../../../data/arrow/arrow-stream.ts';
 import { sliceRows } from '../../../data/arrow/batch-cutter.ts';
 import { reader } from '../../../data/arrow/column-values.ts';
+import { bytesOf, sourceOf } from '../../../data/arrow/sources.ts';
 import { fieldWriter } from '../../../data/text/json-writer.ts';
 import type { TaskOrder } from '../../../protocol/wire/messages.ts';
 import { ALL_POINTS, selectionOf } from '../../../state/model/selection.ts';
@@ -17,7 +19,7 @@ import type { TextRow } from './program-template.ts';
 
 export interface ProgramRow extends TextRow {
   /** What a program reads on stdin. @throws PolarisError BAD_METADATA, BAD_DATA */
-  bytes(format: InputFormat): Promise<Buffer>;
+  bytes(format: InputFormat): Promise<Uint8Array>;
 }
 
 export class ProgramRows {
@@ -64,14 +66,9 @@ function* rowsOf(batch: RecordBatch): Generator<ProgramRow> {
       columns,
       text: (column) => texts[column]!(row),
       async bytes(format) {
-        const pieces: Uint8Array[] = [];
-        for await (const piece of (await writerOf(format))(only(sliceRows(batch, row, row + 1)))) pieces.push(piece);
-        return Buffer.concat(pieces);
+        const write = await writerOf(format);
+        return bytesOf(write(sourceOf(sliceRows(batch, row, row + 1))));
       },
     };
   }
-}
-
-async function* only(batch: RecordBatch): AsyncGenerator<RecordBatch> {
-  yield batch;
 }

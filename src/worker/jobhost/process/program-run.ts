@@ -10,13 +10,9 @@ import { isNonRetryable } from '../../../base/non-retryable.ts';
 import type { ServiceRefusal } from '../../../base/services.ts';
 import type { Range } from '../../../base/types.ts';
 import type { TaskOrder } from '../../../protocol/wire/messages.ts';
-import type { CodeFolder } from '../protocol/code-folder.ts';
-import type { AttemptEnding } from '../protocol/host-messages.ts';
-import type { ProgramRecords } from '../protocol/process-records.ts';
-import { SendingMeter } from '../protocol/sending-meter.ts';
 import { stdoutFile } from '../protocol/spool-files.ts';
-import type { AttemptEvents } from './attempt.ts';
-import { metadataOf, type ProgramCommand } from './program-command.ts';
+import { type AttemptEvents, failure, RELEASED, type Setback } from './attempt.ts';
+import { metadataOf } from './program-command.ts';
 import { ProgramOutput } from './program-output.ts';
 import { type ProgramEnd, ProgramProcess, type ProgramProcessOptions } from './program-process.ts';
 import type { ProgramResults } from './program-results.ts';
@@ -26,31 +22,18 @@ const EXIT_TRY_AGAIN = 75;
 /** A row may have a megabyte, which no line of a log can hold. */
 const LOG_TAG_LENGTH = 200;
 
-/** How an attempt ends at points whose program has not succeeded. */
-export type Setback = Pick<AttemptEnding, 'error' | 'nonRetryable' | 'services'> & {
-  readonly ending: 'fail' | 'release';
-};
-
 /** What the programs of one task share. */
-export interface ProgramOptions {
+export interface ProgramOptions extends Pick<ProgramProcessOptions, 'folder' | 'records' | 'mark'> {
   readonly order: TaskOrder;
   /** The values of `{slot}`, one for each program that may run at a time. */
   readonly slots: readonly number[];
-  /** Only a job with sent code has a folder. */
-  readonly folder?: CodeFolder | undefined;
-  readonly records: ProgramRecords;
-  /** The processes that the program starts carry this mark. */
-  readonly mark: string;
   /** Folder for rows from the node, and for results. */
   readonly spool: string;
   readonly events: AttemptEvents;
 }
 
-export interface RunOptions extends Pick<ProgramProcessOptions, 'exited'> {
-  readonly command: ProgramCommand;
+export interface RunOptions extends Pick<ProgramProcessOptions, 'command' | 'progress' | 'exited'> {
   readonly points: Range;
-  /** A line on file descriptor 3; null: the program has no such descriptor. */
-  readonly progress: ((line: string) => void) | null;
   /** This is called once, in a later turn, when no process of the program runs any more. Null means success. */
   readonly ended: (setback: Setback | null) => void;
 }
@@ -80,30 +63,20 @@ export class ProgramRun {
     const logTag = abridged(command.tag ?? '', LOG_TAG_LENGTH);
     this.#order = order;
     this.#mayDefer = placeholders !== 'first';
+    const line: ProgramProcessOptions['line'] = (source, text, dropped) =>
+      events.line({ type: 'line', job, epoch, source, line: logTag + text, dropped, points });
     this.process = new ProgramProcess({
       ...{ command, folder, records, progress, exited },
       mark: `${mark}${points.start}/`,
       isAsked: stdin !== null,
       hasPipes: placeholders !== 'first',
-      awaitsChildren: placeholders !== 'first',
-      line: (source, line, dropped) =>
-        events.line({ type: 'line', job, epoch, source, line: logTag + line, dropped, points }),
+      line,
       ...(output !== null && { stdout: (chunk) => output.write(chunk) }),
       closed: (end) => {
         const printed = end.code === 0 && this.#interruption === null ? undefined : output?.lastWords();
         const setback = this.#interruption ?? this.#setbackOf(end, printed?.quoted ?? '');
         // Linters, test runners and `diff` explain themselves on stdout, which is about to be dropped.
-        if (setback?.ending === 'fail' && printed?.logged) {
-          events.line({
-            type: 'line',
-            job,
-            epoch,
-            source: 'stdout',
-            line: logTag + printed.logged,
-            dropped: 0,
-            points,
-          });
-        }
+        if (setback?.ending === 'fail' && printed?.logged) line('stdout', printed.logged, 0);
         if (setback !== null) output?.discard();
         ended(setback);
       },
@@ -117,7 +90,7 @@ export class ProgramRun {
       this.#interruption ??= RELEASED;
       this.process.kill();
     } else if (this.process.isWorking && !this.process.isCutOff) {
-      this.#interruption = { ending: 'fail', error };
+      this.#interruption = failure(error);
       this.process.stop();
     }
   }
@@ -126,12 +99,15 @@ export class ProgramRun {
     if (isCutOff === true) return RELEASED;
     if (code === 0) {
       const problem = this.output?.end() ?? null;
-      return problem === null ? null : failureOf(problem);
+      return problem === null
+        ? null
+        : { ...failure(errorText(problem)), ...(isNonRetryable(problem) && { nonRetryable: true }) };
     }
     const cause = isSilent === true && stdout !== '' ? `${ending}: stdout: ${stdout}` : ending;
-    if (!this.#mayDefer) return { ending: 'fail', error: cause };
-    if (!this.process.hasStarted) return failureBeforeStart(this.#order, cause);
-    return code === EXIT_TRY_AGAIN ? refusalOf(cause, 'refused') : { ending: 'fail', error: cause };
+    if (!this.#mayDefer) return failure(cause);
+    // If no program ran, its points fail with at-most-once, and are not uncertain.
+    if (!this.process.hasStarted && this.#order.options.delivery === 'at-most-once') return refusalOf(cause, 'failed');
+    return code === EXIT_TRY_AGAIN ? refusalOf(cause, 'refused') : failure(cause);
   }
 }
 
@@ -142,30 +118,9 @@ export async function openResults({ order, spool, events }: ProgramOptions): Pro
   );
 }
 
-/** A program cannot take, so each run of a metered task counts as a request. Null for other tasks. */
-export function meterOf({ order, events }: Pick<ProgramOptions, 'order' | 'events'>): SendingMeter | null {
-  return order.metered === true && !order.options.dryRun ? new SendingMeter(order, events.demand) : null;
-}
-
-export function closeMeter(meter: SendingMeter | null): Pick<AttemptEnding, 'spent'> {
-  meter?.close();
-  return meter === null ? {} : { spent: meter.spent };
-}
-
 /** Whether the program has asked to be run again later. */
 export function isRefusal(setback: Setback | null): boolean {
   return setback?.services?.refusal?.outcome === 'refused';
-}
-
-export const RELEASED: Setback = { ending: 'release', error: '' };
-
-export function failureOf(thrown: unknown): Setback {
-  return { ending: 'fail', error: errorText(thrown), ...(isNonRetryable(thrown) && { nonRetryable: true }) };
-}
-
-/** No program ran, so with at-most-once its points fail, and are not uncertain. */
-export function failureBeforeStart({ options }: TaskOrder, thrown: unknown): Setback {
-  return options.delivery === 'at-most-once' ? refusalOf(errorText(thrown), 'failed') : failureOf(thrown);
 }
 
 /** To the leader, the program is the one service of its job (base/services.ts). */

@@ -11,25 +11,15 @@
 import { errorText } from '../../../base/errors.ts';
 import type { Point } from '../../../base/types.ts';
 import { ONE_REQUEST } from '../../../jobtype/meter.ts';
-import type { TaskOrder } from '../../../protocol/wire/messages.ts';
 import type { DataAnswer } from '../protocol/data-messages.ts';
 import type { Position } from '../protocol/host-messages.ts';
 import { nodeStop } from '../protocol/node-stop.ts';
-import type { SendingMeter } from '../protocol/sending-meter.ts';
-import type { Attempt } from './attempt.ts';
+import { type Attempt, failure, RELEASED, type Setback } from './attempt.ts';
+import { ProgramAttempt } from './program-attempt.ts';
 import { commandOf, metadataOf } from './program-command.ts';
 import { NEEDS_INPUT, ProgramInput } from './program-input.ts';
 import { planOf } from './program-plan.ts';
-import {
-  closeMeter,
-  isRefusal,
-  meterOf,
-  openResults,
-  type ProgramOptions,
-  ProgramRun,
-  RELEASED,
-  type Setback,
-} from './program-run.ts';
+import { isRefusal, openResults, type ProgramOptions, ProgramRun } from './program-run.ts';
 
 const PROGRESS_LINE = /^-?\d{1,16}$/;
 
@@ -39,8 +29,7 @@ export function readPoint(line: string): Point | null {
   return PROGRESS_LINE.test(line) && Number.isSafeInteger(point) ? point : null;
 }
 
-export class Program implements Attempt {
-  readonly order: TaskOrder;
+export class Program extends ProgramAttempt implements Attempt {
   readonly #options: ProgramOptions;
   #run: ProgramRun | null = null;
   /** The input is null unless the metadata asks for rows. */
@@ -54,19 +43,15 @@ export class Program implements Attempt {
   /** Ends the writing of its result. */
   readonly #aborting = new AbortController();
   #failure: Setback | null = null;
-  #isOver = false;
-  /** The meter is null unless the task is metered. */
-  readonly #meter: SendingMeter | null;
 
   constructor(options: ProgramOptions) {
     const { order } = options;
-    this.order = order;
+    super(order, options.events);
     this.#options = options;
     this.#cursor = order.cursor;
     this.#nudged = order.cursor;
     this.#begun = order.cursor;
     this.#limit = order.claimed;
-    this.#meter = meterOf(options);
     // In a later turn, so that the host knows the attempt before it can end.
     setImmediate(() => this.#start());
   }
@@ -81,21 +66,9 @@ export class Program implements Attempt {
     if (this.#waitsForClaim && limit === this.order.end) this.#start();
   }
 
-  /** The range of the program was fixed when it was started. */
-  split(): Point {
-    return this.order.end;
-  }
-
   data(answer: DataAnswer): void {
     this.#input?.answer(answer);
   }
-
-  admitted(calls: number): void {
-    this.#meter?.admitted(calls);
-  }
-
-  /** Only threads read the deadline; a program is killed by the timer of the host. */
-  moveDeadline(): void {}
 
   /** When the node stops, the program is left alone until the cut-off. */
   release(): void {
@@ -110,20 +83,20 @@ export class Program implements Attempt {
   }
 
   fail(error: string): void {
-    if (this.#run === null) return this.#end({ ending: 'fail', error });
+    if (this.#run === null) return this.#end(failure(error));
     // A program that has exited may have lacked some of its rows.
-    if (!this.#run.process.isCutOff) this.#failure ??= { ending: 'fail', error };
+    if (!this.#run.process.isCutOff) this.#failure ??= failure(error);
     this.#run.kill(error);
   }
 
   #start(): void {
-    if (this.#isOver) return;
+    if (this.isOver) return;
     const { order } = this;
     const { dryRun, delivery } = order.options;
     this.#waitsForClaim = !dryRun && delivery === 'at-most-once' && this.#limit < order.end;
     if (this.#waitsForClaim) return;
-    if (this.#meter === null) this.#begin();
-    else if (!this.#meter.isUsed) this.#meter.request(ONE_REQUEST, (taken) => taken !== null && this.#begin());
+    if (this.meter === null) this.#begin();
+    else if (!this.meter.isUsed) this.meter.request(ONE_REQUEST, (taken) => taken !== null && this.#begin());
   }
 
   #begin(): void {
@@ -137,7 +110,7 @@ export class Program implements Attempt {
         ended: (setback) => void this.#ended(setback),
       });
     } catch (thrown) {
-      return this.#end({ ending: 'fail', error: errorText(thrown) });
+      return this.#end(failure(errorText(thrown)));
     }
     if (this.#run.process.hasStarted) this.#begun = order.end;
     this.#writeRows();
@@ -159,11 +132,8 @@ export class Program implements Attempt {
 
   /** A dry run: says which programs would run. */
   #describe(): void {
-    const { epoch, job, end } = this.order;
-    for (const line of planOf(this.order)) {
-      this.#options.events.line({ type: 'line', job, epoch, source: 'log', line, dropped: 0 });
-    }
-    this.#begun = end;
+    for (const line of planOf(this.order)) this.log(line);
+    this.#begun = this.order.end;
     this.#end(null);
   }
 
@@ -177,7 +147,7 @@ export class Program implements Attempt {
     // Reported at once after half of `commitEvery`, as in threads; more frequent lines wait for the next sample.
     if (cursor - this.#nudged < this.order.options.commitEvery / 2) return;
     this.#nudged = cursor;
-    this.#options.events.nudge();
+    this.events.nudge();
   }
 
   async #ended(setback: Setback | null): Promise<void> {
@@ -193,25 +163,21 @@ export class Program implements Attempt {
     if (output === null || output.bytes === 0) return this.#end(null);
     const { signal } = this.#aborting;
     const { cursor: start, end } = order;
-    let failure: Setback | null = null;
+    let unwritten: Setback | null = null;
     try {
       await (await openResults(this.#options)).write([{ points: { start, end }, place: start, output }], end, signal);
     } catch (thrown) {
-      failure = signal.aborted
-        ? RELEASED
-        : { ending: 'fail', error: `its stdout cannot be stored: ${errorText(thrown)}` };
+      unwritten = signal.aborted ? RELEASED : failure(`its stdout cannot be stored: ${errorText(thrown)}`);
     }
     output.discard();
-    this.#end(failure);
+    this.#end(unwritten);
   }
 
   /** @param setback null if it has completed its task */
   #end(setback: Setback | null): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.isOver) return;
     if (setback === null) this.#cursor = this.order.end;
-    if (isRefusal(setback)) this.#meter?.refused();
-    const spent = closeMeter(this.#meter);
-    this.#options.events.ended({ ...this.position(), ...(setback ?? { ending: 'complete', error: '' }), ...spent });
+    if (isRefusal(setback)) this.meter?.refused();
+    this.reportEnd(setback);
   }
 }

@@ -16,20 +16,17 @@ import { ownSecrets } from '../../../base/secrets/job-secrets.ts';
 import type { Point } from '../../../base/types.ts';
 import { KIB } from '../../../base/units.ts';
 import { ONE_REQUEST } from '../../../jobtype/meter.ts';
-import type { ExecutorEnding } from '../../../protocol/interfaces/env.ts';
 import type { TaskOrder } from '../../../protocol/wire/messages.ts';
 import { windowEnd } from '../../../state/job/lease.ts';
-import type { CodeFolder } from '../protocol/code-folder.ts';
 import type { Position } from '../protocol/host-messages.ts';
 import { JOB_LOG_LINE_MAX } from '../protocol/log-lines.ts';
 import { nodeStop } from '../protocol/node-stop.ts';
-import type { ProgramRecords } from '../protocol/process-records.ts';
 import type { SendingMeter } from '../protocol/sending-meter.ts';
-import type { Attempt, AttemptEvents } from './attempt.ts';
+import { type Attempt, type AttemptEvents, failure, RELEASED, type Setback } from './attempt.ts';
 import { readPoint } from './program.ts';
+import { ProgramAttempt } from './program-attempt.ts';
 import type { StandingCommand } from './program-command.ts';
-import { type ProgramEnd, ProgramProcess } from './program-process.ts';
-import { closeMeter, meterOf } from './program-run.ts';
+import { type ProgramEnd, ProgramProcess, type ProgramProcessOptions } from './program-process.ts';
 
 /** A program without a task gets the end of its stdin after this time: long before its host ends. */
 const IDLE_MS = 3_000;
@@ -38,13 +35,9 @@ const PIECE_CHARACTERS = 16 * KIB;
 /** Characters of a wrong answer that are quoted in the error. */
 const QUOTED_MAX = 80;
 
-export interface StandingProgramsOptions {
-  /** Only a job with sent code has a folder. */
-  readonly folder?: CodeFolder | undefined;
-  readonly records: ProgramRecords;
+export interface StandingProgramsOptions extends Pick<ProgramProcessOptions, 'folder' | 'records' | 'stuck'> {
   readonly nextMark: () => string;
   readonly line: AttemptEvents['line'];
-  readonly stuck: AttemptEvents['stuck'];
 }
 
 export class StandingPrograms {
@@ -56,10 +49,13 @@ export class StandingPrograms {
   }
 
   run(command: StandingCommand, order: TaskOrder, events: AttemptEvents): Attempt {
-    return new StandingAttempt(command, order, events, {
-      take: () => this.#take(command, order),
-      give: (program) => this.#idle.add(program.wait(() => this.#idle.delete(program))),
-    });
+    return new StandingAttempt(command, order, events, this);
+  }
+
+  /** Takes back a program whose task has ended. */
+  give(program: StandingProgram): void {
+    this.#idle.add(program);
+    program.wait(() => this.#idle.delete(program));
   }
 
   /** Another job begins: ends the programs of the last one. */
@@ -68,7 +64,7 @@ export class StandingPrograms {
     this.#idle.clear();
   }
 
-  #take(command: StandingCommand, order: TaskOrder): StandingProgram {
+  take(command: StandingCommand, order: TaskOrder): StandingProgram {
     // `job set` may have changed the command or its variables. A program that is ended leaves the set.
     for (const program of this.#idle) if (program.metadata !== order.metadata) program.end();
     const [idle] = this.#idle;
@@ -78,20 +74,11 @@ export class StandingPrograms {
   }
 }
 
-/** The task that a program works for. */
-interface Asker {
-  readonly order: TaskOrder;
-  answered(line: string): void;
-  /** The program reads on. */
-  drained(): void;
-  closed(end: ProgramEnd): void;
-}
-
 class StandingProgram {
   /** The metadata with which the program was started. */
   readonly metadata: string;
-  readonly #process: ProgramProcess;
-  #asker: Asker | null = null;
+  readonly process: ProgramProcess;
+  #asker: StandingAttempt | null = null;
   #timer: NodeJS.Timeout | null = null;
   #ended: () => void = () => {};
   #closed: () => void = () => {};
@@ -105,7 +92,7 @@ class StandingProgram {
     { folder, records, nextMark, line, stuck }: StandingProgramsOptions,
   ) {
     this.metadata = metadata;
-    this.#process = new ProgramProcess({
+    this.process = new ProgramProcess({
       command,
       folder,
       records,
@@ -132,72 +119,50 @@ class StandingProgram {
         return new Promise((resolve) => (this.#closed = resolve));
       },
     });
-    this.#process.stdin?.on('drain', () => this.#asker?.drained());
+    this.process.stdin?.on('drain', () => this.#asker?.askSoon());
   }
 
   #passAnswers(): void {
     const answers = this.#answers.splice(0);
-    if (this.#process.isSignalled) this.stop();
+    if (this.process.isSignalled) this.stop();
     else for (const answer of answers) this.#asker?.answered(answer);
   }
 
-  serve(asker: Asker): void {
+  serve(asker: StandingAttempt): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#asker = asker;
   }
 
   /** Lets the program wait without a task. `ended` is called when it can take no further one. */
-  wait(ended: () => void): this {
+  wait(ended: () => void): void {
     this.#asker = null;
     this.#ended = ended;
     this.#timer = setTimeout(() => this.end(), IDLE_MS);
-    return this;
-  }
-
-  get hasStarted(): boolean {
-    return this.#process.hasStarted;
   }
 
   /** A program takes no lines while it reads slower than it is asked, and after it was cut off. */
   get takesLines(): boolean {
-    return this.#process.stdin?.writableNeedDrain !== true && !this.#process.isCutOff;
-  }
-
-  ask(lines: string): void {
-    this.#process.stdin?.write(lines);
+    return this.process.stdin?.writableNeedDrain !== true && !this.process.isCutOff;
   }
 
   /** Ends its stdin, and stops it if it does not end. */
   end(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#ended();
-    this.#process.stdin?.end();
+    this.process.stdin?.end();
     this.#timer = setTimeout(() => this.stop(), ABORT_GRACE_MS);
   }
 
   /** A program that traps SIGTERM would otherwise wait for its next line. */
   stop(): void {
-    this.#process.stop();
-    this.#process.stdin?.end();
-  }
-
-  kill(): void {
-    this.#process.kill();
+    this.process.stop();
+    this.process.stdin?.end();
   }
 }
 
-interface Pool {
-  readonly take: () => StandingProgram;
-  readonly give: (program: StandingProgram) => void;
-}
-
-class StandingAttempt implements Attempt, Asker {
-  readonly order: TaskOrder;
+class StandingAttempt extends ProgramAttempt implements Attempt {
   readonly #command: StandingCommand;
-  readonly #events: AttemptEvents;
-  readonly #pool: Pool;
-  /** The meter is null unless the task is metered. */
-  readonly #meter: SendingMeter | null;
+  readonly #pool: StandingPrograms;
   #awaitsTurn = false;
   #program: StandingProgram | null = null;
   #cursor: Point;
@@ -213,20 +178,17 @@ class StandingAttempt implements Attempt, Asker {
   /** Why the program was killed, if that counts as a failure. */
   #failure: string | null = null;
   #graceTimer: NodeJS.Timeout | null = null;
-  #isOver = false;
 
-  constructor(command: StandingCommand, order: TaskOrder, events: AttemptEvents, pool: Pool) {
-    this.order = order;
+  constructor(command: StandingCommand, order: TaskOrder, events: AttemptEvents, pool: StandingPrograms) {
+    super(order, events);
     this.#command = command;
-    this.#events = events;
     this.#pool = pool;
-    this.#meter = meterOf({ order, events });
     this.#cursor = order.cursor;
     this.#asked = order.cursor;
     this.#begun = order.cursor;
     this.#nudged = order.cursor;
     this.#limit = windowEnd(order, order.options);
-    this.#askSoon();
+    this.askSoon();
   }
 
   position(): Position {
@@ -235,45 +197,32 @@ class StandingAttempt implements Attempt, Asker {
 
   committed(_cursor: Point, limit: Point): void {
     this.#limit = Math.max(this.#limit, limit);
-    this.#askSoon();
+    this.askSoon();
   }
-
-  /** The end of the task is fixed, as that of every program. */
-  split(): Point {
-    return this.order.end;
-  }
-
-  data(): void {}
-
-  admitted(calls: number): void {
-    this.#meter?.admitted(calls);
-  }
-
-  moveDeadline(): void {}
 
   /** The program gets no further line, and has a moment for those that it got, or until the cut-off if the node stops. */
   release(): void {
-    if (this.#released || this.#isOver) return;
+    if (this.#released || this.isOver) return;
     this.#released = true;
-    if (this.#cursor === this.#asked) this.#end('release', '');
+    if (this.#cursor === this.#asked) this.#end(RELEASED);
     else if (!nodeStop.isStopping) this.#graceTimer = setTimeout(() => this.#program?.stop(), ABORT_GRACE_MS);
   }
 
   terminate(): void {
     this.#released = true;
-    if (this.#program === null) this.#end('release', '');
-    else this.#program.kill();
+    if (this.#program === null) this.#end(RELEASED);
+    else this.#program.process.kill();
   }
 
   fail(error: string): void {
     if (this.#released || this.#failure !== null) return;
     this.#failure = error;
-    if (this.#program === null) this.#end('fail', error);
+    if (this.#program === null) this.#end(failure(error));
     else this.#program.stop();
   }
 
   answered(line: string): void {
-    if (this.#isOver || this.#failure !== null) return;
+    if (this.isOver || this.#failure !== null) return;
     const point = readPoint(line);
     if (point === null || point > this.#asked) {
       const bounds = `a point up to ${this.#asked}, below which all are done`;
@@ -287,49 +236,45 @@ class StandingAttempt implements Attempt, Asker {
     if (point <= this.#cursor) return;
     if (this.#program !== null) this.#program.hasAnswered = true;
     this.#cursor = point;
-    if (point === this.order.end) return this.#end('complete', '');
-    if (this.#released && point === this.#asked) return this.#end('release', '');
-    this.#askSoon();
+    if (point === this.order.end) return this.#end(null);
+    if (this.#released && point === this.#asked) return this.#end(RELEASED);
+    this.askSoon();
     if (point - this.#nudged < this.order.options.commitEvery / 2 && point < this.#limit) return;
     this.#nudged = point;
-    this.#events.nudge();
-  }
-
-  drained(): void {
-    this.#askSoon();
+    this.events.nudge();
   }
 
   closed({ code, cause, isCutOff }: ProgramEnd): void {
     const { order } = this;
     const hasAnswered = this.#program?.hasAnswered === true;
     this.#program = null;
-    if (this.#failure !== null) return this.#end('fail', this.#failure);
-    if (this.#released || isCutOff === true) return this.#end('release', '');
+    if (this.#failure !== null) return this.#end(failure(this.#failure));
+    if (this.#released || isCutOff === true) return this.#end(RELEASED);
     // What a program began and did not answer is not repeated at most once.
     const isRepeatable = order.options.delivery !== 'at-most-once' || this.#cursor === this.#begun;
-    if (code !== 0) return this.#end('fail', cause);
+    if (code !== 0) return this.#end(failure(cause));
     if (!hasAnswered || !isRepeatable) {
-      return this.#end('fail', `the program ended without an answer for the points from ${this.#cursor}: ${cause}`);
+      return this.#end(failure(`the program ended without an answer for the points from ${this.#cursor}: ${cause}`));
     }
     this.#asked = this.#cursor;
-    this.#askSoon();
+    this.askSoon();
   }
 
   /** Asks once for all answers that arrive together. */
-  #askSoon(): void {
+  askSoon(): void {
     if (this.#isAsking) return;
     this.#isAsking = true;
     setImmediate(() => {
       this.#isAsking = false;
-      if (this.#meter === null) this.#ask(Number.POSITIVE_INFINITY);
-      else this.#askInTurn(this.#meter);
+      if (this.meter === null) this.#ask(Number.POSITIVE_INFINITY);
+      else this.#askInTurn(this.meter);
     });
   }
 
   /** End of the range of the next line; null if none may be sent now. */
   get #nextEnd(): Point | null {
     const { end, options } = this.order;
-    if (this.#isOver || this.#released || this.#failure !== null || this.#program?.takesLines === false) return null;
+    if (this.isOver || this.#released || this.#failure !== null || this.#program?.takesLines === false) return null;
     const next = Math.min(this.#asked + Math.min(this.#command.linePoints, options.commitEvery), end);
     return this.#asked < end && next <= this.#limit ? next : null;
   }
@@ -354,22 +299,20 @@ class StandingAttempt implements Attempt, Asker {
     }
     if (lines === '') return;
     if (this.#program === null) {
-      this.#program = this.#pool.take();
+      this.#program = this.#pool.take(this.#command, this.order);
       this.#program.serve(this);
     }
-    if (this.#program.hasStarted) this.#begun = Math.max(this.#begun, this.#asked);
-    this.#program.ask(lines);
+    if (this.#program.process.hasStarted) this.#begun = Math.max(this.#begun, this.#asked);
+    this.#program.process.stdin?.write(lines);
     // The rest of the window, unless the program has to read first.
-    this.#askSoon();
+    this.askSoon();
   }
 
-  #end(ending: ExecutorEnding['ending'], error: string): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+  #end(setback: Setback | null): void {
+    if (this.isOver) return;
     if (this.#graceTimer !== null) clearTimeout(this.#graceTimer);
-    const program = this.#program;
+    if (this.#program !== null) this.#pool.give(this.#program);
     this.#program = null;
-    if (program !== null) this.#pool.give(program);
-    this.#events.ended({ ...this.position(), ending, error, ...closeMeter(this.#meter) });
+    this.reportEnd(setback);
   }
 }

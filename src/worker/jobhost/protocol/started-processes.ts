@@ -9,6 +9,7 @@
  */
 
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { PIPES_CLOSE_MS } from '../../../base/limits.ts';
 import type { Epoch } from '../../../base/types.ts';
 import { awaitTableBy, type ProcessTable, tableBy } from './process-table.ts';
 import { signalGroup, signalProcess } from './processes.ts';
@@ -82,6 +83,20 @@ export async function treeEnded(leader: number, seen: readonly SeenProcess[], is
     }
     await sleep(table.pollMs);
   }
+}
+
+/** Resolves with `closed`. The pipes are closed by force if a process that was not found keeps them open. */
+export async function drainPipes(
+  pipes: readonly ({ destroy(): void } | null | undefined)[],
+  closed: Promise<unknown>,
+): Promise<void> {
+  const timer = setTimeout(async () => {
+    // A thread that was busy meanwhile first reads what is left in them.
+    await nextTurn();
+    for (const pipe of pipes) pipe?.destroy();
+  }, PIPES_CLOSE_MS);
+  await closed;
+  clearTimeout(timer);
 }
 
 function seenOf(table: ProcessTable, pids: readonly number[]): readonly SeenProcess[] {
