@@ -191,18 +191,10 @@ async function collect({ order: { job, metadata }, master }: Instance, order: In
   // Imported on demand: Masters that do not collect need no Arrow.
   const { collectOutput, saveState, writeRows } = await import('./master-files.ts');
   const context = { job, metadata: JSON.parse(metadata), log, secret };
-  switch (order.kind) {
-    case 'collect': {
-      const { start, end } = order;
-      return collectOutput(master, order, { ...context, start, end }, progressed);
-    }
-    case 'save':
-      return saveState(master, order.path, progressed);
-    case 'finish':
-      return writeRows(order.path, (await master.finish?.(context)) ?? [], progressed);
-    default:
-      return unreachable(order);
-  }
+  if (order.kind === 'collect')
+    return collectOutput(master, order, { ...context, start: order.start, end: order.end }, progressed);
+  if (order.kind === 'save') return saveState(master, order.path, progressed);
+  return writeRows(order.path, (await master.finish?.(context)) ?? [], progressed);
 }
 
 port.on('message', (message: MasterThreadOrder) => {

@@ -37,7 +37,7 @@ import type {
   MasterReturn,
   ModuleSetup,
   Position,
-  SetUpOrder,
+  SetUpJob,
 } from '../protocol/host-messages.ts';
 import type { HostModule } from '../protocol/host-module.ts';
 import { captureOutput, type PassLines } from '../protocol/log-lines.ts';
@@ -436,7 +436,7 @@ export class HostProcess {
     for (const order of waiting) this.#send(order);
   }
 
-  #askSetUp({ job, metadata }: Omit<SetUpOrder, 'type'>): void {
+  #askSetUp({ job, metadata }: SetUpJob): void {
     if (this.#setUp !== 'needed') return;
     this.#setUp = 'asked';
     this.#send({ type: 'set-up', job, metadata });

@@ -38,7 +38,7 @@ import type {
   HostSetup,
   MasterOrder,
   Position,
-  SetUpOrder,
+  SetUpJob,
   ThreadSetup,
 } from '../protocol/host-messages.ts';
 import { closeInheritedFiles } from '../protocol/inherited-files.ts';
@@ -102,7 +102,7 @@ class Host {
   readonly #standingPrograms: StandingPrograms;
   readonly #records: ProgramRecords;
   #masterThread: MasterThread | null = null;
-  readonly #sampler: ProgressSampler;
+  readonly #sampler = new ProgressSampler(this.#attempts);
   readonly #deadlineTimer = new DeadlineTimer(() => this.#terminateAll());
   readonly #endMemoryWatch: () => void;
   #deadline: number;
@@ -145,7 +145,6 @@ class Host {
       line: report,
       stuck: (reason) => this.#dieWith(reason),
     });
-    this.#sampler = new ProgressSampler(this.#attempts, (positions) => report({ type: 'progress', positions }));
     this.#deadlineTimer.move(setup.deadline);
     // The node checks as well; this check also works while the node is stopped.
     this.#endMemoryWatch = watchMemory(() => this.#checkMemory());
@@ -288,7 +287,7 @@ class Host {
     this.#limitTime(withTimeout(attempt.order, taskTimeoutMs));
   }
 
-  #setUp(order: SetUpOrder): void {
+  #setUp(order: SetUpJob): void {
     const done = (failed: FailedSetUp | null): void => {
       if (failed === null && isFunction(this.#setup.code?.manifest)) this.#folder?.acceptSetUp();
       report({ type: 'set-up', failed });
@@ -311,7 +310,6 @@ class Host {
     this.#attempts.delete(ending.epoch);
     this.#timers.get(ending.epoch)?.cancel();
     this.#timers.delete(ending.epoch);
-    this.#sampler.ended(ending.epoch);
     this.#warnOfWrites();
     saveCodeCache();
     report({ type: 'ended', ending });
@@ -458,15 +456,13 @@ main();
  */
 class ProgressSampler {
   readonly #attempts: ReadonlyMap<Epoch, Attempt>;
-  readonly #report: (positions: readonly Position[]) => void;
-  readonly #reported = new Map<Epoch, Position>();
+  readonly #reported = new WeakMap<Attempt, Position>();
   #timer: NodeJS.Timeout | null = null;
   #intervalMs = 0;
   #isScheduled = false;
 
-  constructor(attempts: ReadonlyMap<Epoch, Attempt>, report: (positions: readonly Position[]) => void) {
+  constructor(attempts: ReadonlyMap<Epoch, Attempt>) {
     this.#attempts = attempts;
-    this.#report = report;
   }
 
   began({ options: { commitIntervalMs } }: TaskOrder): void {
@@ -474,10 +470,6 @@ class ProgressSampler {
     this.#stop();
     this.#intervalMs = commitIntervalMs;
     this.#timer = setInterval(() => this.#sample(), commitIntervalMs);
-  }
-
-  ended(epoch: Epoch): void {
-    this.#reported.delete(epoch);
   }
 
   nudge(): void {
@@ -500,11 +492,11 @@ class ProgressSampler {
     const moved: Position[] = [];
     for (const attempt of this.#attempts.values()) {
       const position = attempt.position();
-      const last = this.#reported.get(position.epoch);
+      const last = this.#reported.get(attempt);
       if (last?.cursor === position.cursor && last.begun === position.begun && last.piece === position.piece) continue;
-      this.#reported.set(position.epoch, position);
+      this.#reported.set(attempt, position);
       moved.push(position);
     }
-    if (moved.length > 0) this.#report(moved);
+    if (moved.length > 0) report({ type: 'progress', positions: moved });
   }
 }

@@ -19,22 +19,20 @@ import { Worker } from 'node:worker_threads';
 import { assert, must, unreachable } from '../../../base/assert.ts';
 import { errorText, waitReason } from '../../../base/errors.ts';
 import { ABORT_GRACE_MS, TERMINATE_GRACE_MS } from '../../../base/limits.ts';
-import type { ServiceReport } from '../../../base/services.ts';
-import type { Units } from '../../../base/spending.ts';
 import type { Epoch, JobId, Point } from '../../../base/types.ts';
 import { uptimeMs } from '../../../base/uptime.ts';
-import type { ExecutorEnding } from '../../../protocol/interfaces/env.ts';
 import type { TaskOrder } from '../../../protocol/wire/messages.ts';
 import { windowEnd } from '../../../state/job/lease.ts';
 import { isFunction } from '../../../state/model/job-code.ts';
 import { traitsOf } from '../../../state/model/job-traits.ts';
-import type { DataAnswer, DataRequest } from '../protocol/data-messages.ts';
+import type { DataRequest } from '../protocol/data-messages.ts';
 import type {
+  AttemptEnding,
   JobLine,
   JobThreadData,
   JobThreadSetup,
   Position,
-  SetUpOrder,
+  SetUpJob,
   ThreadOrder,
   ThreadReport,
 } from '../protocol/host-messages.ts';
@@ -45,7 +43,7 @@ import { SharedProgress } from '../protocol/shared-progress.ts';
 import { placeIn } from '../protocol/source-lines.ts';
 import { endStarted } from '../protocol/started-processes.ts';
 import { captureWorker, startWorker } from '../protocol/worker-threads.ts';
-import { type Attempt, type AttemptEvents, releaseGraceMs, timesCalls } from './attempt.ts';
+import { type AttemptEvents, failure, RELEASED, releaseGraceMs, timesCalls } from './attempt.ts';
 import { watchBlocking } from './blocked-thread.ts';
 
 /**
@@ -66,24 +64,15 @@ interface Cell {
   readonly progress: SharedProgress;
 }
 
-interface Outcome {
-  readonly ending: ExecutorEnding['ending'];
-  readonly error: string;
-  readonly nonRetryable?: boolean;
-  readonly services?: ServiceReport;
-  readonly setUp?: FailedSetUp['setUp'];
-  readonly spent?: Units;
-}
-
-const RELEASED: Outcome = { ending: 'release', error: '' };
+type Outcome = Omit<AttemptEnding, keyof Position>;
 
 /** An attempt that was given to a thread. A class, because closures for each would cost as much as a small task. */
-export class ThreadAttempt implements Attempt {
+export class ThreadAttempt {
   readonly order: TaskOrder;
   readonly events: AttemptEvents;
   readonly cell: Cell;
   readonly progress: SharedProgress;
-  readonly #thread: JobThread;
+  readonly thread: JobThread;
   grace: NodeJS.Timeout | null = null;
   /** Of a function with a time limit. */
   blockingWatch: NodeJS.Timeout | null = null;
@@ -99,7 +88,7 @@ export class ThreadAttempt implements Attempt {
     this.events = events;
     this.cell = cell;
     this.progress = cell.progress;
-    this.#thread = thread;
+    this.thread = thread;
     this.#reported = order.cursor;
   }
 
@@ -137,42 +126,8 @@ export class ThreadAttempt implements Attempt {
     return end;
   }
 
-  retime(taskTimeoutMs: number | null): void {
-    this.#thread.watchCalls(this, taskTimeoutMs);
-    this.#thread.post({ type: 'retime', epoch: this.order.epoch, taskTimeoutMs });
-  }
-
-  data(answer: DataAnswer): void {
-    this.#thread.post({ type: 'data', epoch: this.order.epoch, answer });
-  }
-
-  admitted(calls: number): void {
-    this.#thread.post({ type: 'admitted', epoch: this.order.epoch, calls });
-  }
-
-  moveDeadline(at: number): void {
-    this.progress.moveDeadline(at);
-  }
-
-  release(): void {
-    this.#thread.release(this);
-  }
-
-  terminate(): void {
-    this.#thread.terminate(this, TERMINATE_GRACE_MS);
-  }
-
-  fail(error: string): void {
-    this.#thread.fail(this, error);
-  }
-
-  /** Takes it back; false when the thread has begun it. */
-  withdraw(): boolean {
-    return this.#thread.withdraw(this);
-  }
-
   #wake(): void {
-    if (this.progress.waiting) this.#thread.post({ type: 'wake' });
+    if (this.progress.waiting) this.thread.post({ type: 'wake' });
   }
 }
 
@@ -293,7 +248,7 @@ export class JobThread {
     attempt.progress.stop();
     this.post({ type: 'stop', epoch: attempt.order.epoch });
     this.post({ type: 'node-stop', step: 'cut-off' });
-    this.#closing = setTimeout(() => this.terminate(attempt, TERMINATE_GRACE_MS), SETTLE_MS);
+    this.#closing = setTimeout(() => this.terminate(attempt), SETTLE_MS);
   }
 
   /** Terminates the thread, but first lets the processes that it keeps exit. The thread enforces their grace, unless it is blocked. */
@@ -336,16 +291,12 @@ export class JobThread {
     // Python cannot block a shared thread.
     if (taskTimeoutMs === null || !timesCalls(attempt.order) || !(this.#worker instanceof Worker)) return;
     attempt.blockingWatch = watchBlocking(this.#worker, attempt.progress, taskTimeoutMs, (error) =>
-      attempt.fail(error),
+      this.fail(attempt, error),
     );
   }
 
   /** Loads sent code, and calls back once. After a failure the thread is retired. */
-  setUp(
-    { job, metadata }: Omit<SetUpOrder, 'type'>,
-    limitMs: number,
-    done: (failed: FailedSetUp | null) => void,
-  ): void {
+  setUp({ job, metadata }: SetUpJob, limitMs: number, done: (failed: FailedSetUp | null) => void): void {
     const error = `the code was not loaded after ${limitMs / 1_000} s`;
     const timer = setTimeout(() => this.#setUpEnded?.({ error, setUp: 'lasting' }), limitMs);
     this.#setUpEnded = (failed) => {
@@ -373,6 +324,7 @@ export class JobThread {
     });
   }
 
+  /** Takes the attempt back. Returns false if the thread has begun it. */
   withdraw(attempt: ThreadAttempt): boolean {
     if (!attempt.progress.withdraw()) return false;
     this.#forget(attempt);
@@ -396,7 +348,7 @@ export class JobThread {
    * Stops the thread. If it has not exited after `exitMs`, its host ends, and with it the other tasks of the job.
    * A later call can only shorten that time.
    */
-  terminate(attempt: ThreadAttempt, exitMs: number): void {
+  terminate(attempt: ThreadAttempt, exitMs = TERMINATE_GRACE_MS): void {
     if (!this.#attempts.includes(attempt) || this.#hasStopped) return;
     const at = uptimeMs() + exitMs;
     if (this.#terminating !== null && this.#terminating.at <= at) return;
@@ -412,7 +364,7 @@ export class JobThread {
   fail(attempt: ThreadAttempt, error: string): void {
     // A task that must stop is released, however long that takes.
     if (!this.#attempts.includes(attempt) || attempt.grace !== null || this.#isEnding) return;
-    attempt.outcome = { ending: 'fail', error };
+    attempt.outcome = failure(error);
     this.#close(attempt, FAILED_THREAD_EXIT_MS);
   }
 
@@ -482,10 +434,14 @@ export class JobThread {
     const { ending, error, nonRetryable, services, setUp, spent, threw, tookMs } = report;
     // The task was stopped in order to fail.
     if (this.#closing !== null && attempt.outcome !== null && ending === 'release') return;
-    attempt.outcome = nonRetryable ? { ending, error, nonRetryable } : { ending, error };
-    if (services !== undefined) attempt.outcome = { ...attempt.outcome, services };
-    if (setUp !== undefined) attempt.outcome = { ...attempt.outcome, setUp };
-    if (spent !== undefined) attempt.outcome = { ...attempt.outcome, spent };
+    attempt.outcome = {
+      ending,
+      error,
+      ...(nonRetryable && { nonRetryable }),
+      ...(services && { services }),
+      ...(setUp && { setUp }),
+      ...(spent && { spent }),
+    };
     if (threw || this.#closing !== null) this.#close(attempt, FAILED_THREAD_EXIT_MS);
     else if (this.#terminating === null) this.#end(attempt, attempt.outcome, tookMs);
   }
@@ -513,8 +469,7 @@ export class JobThread {
     // A lane has ended its own processes, and the mark is also that of its neighbours.
     if (!hasThreadStayed) await endStarted([this.#mark]);
     if (last === undefined && !this.#isRetired) this.#line({ source: 'log', line: `idle thread ended: ${reason}` });
-    const crashed: Outcome =
-      this.#outage === null ? { ending: 'fail', error: reason } : { ending: 'release', error: this.#outage };
+    const crashed: Outcome = this.#outage === null ? failure(reason) : { ending: 'release', error: this.#outage };
     for (const attempt of [...this.#attempts]) {
       const unreported = attempt === last ? (stopped ? RELEASED : crashed) : outcomeBefore(attempt);
       this.#end(attempt, attempt.outcome ?? unreported);

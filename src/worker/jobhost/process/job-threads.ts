@@ -19,12 +19,11 @@ import type { Epoch, JobId, Point } from '../../../base/types.ts';
 import { pythonEntry } from '../../../jobtype/code/manifest.ts';
 import type { TaskOrder } from '../../../protocol/wire/messages.ts';
 import type { DataAnswer } from '../protocol/data-messages.ts';
-import type { AttemptEnding, HostSettings, JobThreadSetup, Position, SetUpOrder } from '../protocol/host-messages.ts';
+import type { HostSettings, JobThreadSetup, Position, SetUpJob } from '../protocol/host-messages.ts';
 import { machineMb } from '../protocol/processes.ts';
 import type { FailedSetUp } from '../protocol/set-up.ts';
 import { startWorker } from '../protocol/worker-threads.ts';
-import type { Attempt, AttemptEvents } from './attempt.ts';
-import { withTimeout } from './attempt.ts';
+import { type Attempt, type AttemptEvents, failure, RELEASED, type Setback, withTimeout } from './attempt.ts';
 import { JobThread, type JobThreadEvents, THREAD_LOAD_MAX, type ThreadAttempt } from './job-thread.ts';
 import { SHARED_THREADS_MAX, SharedThreads } from './shared-threads.ts';
 import type { SpareThread, SpareThreads } from './spare-threads.ts';
@@ -34,14 +33,12 @@ const QUICK_MS = 1;
 /** Tasks that have waited in a thread for as long are taken back. */
 const WITHDRAW_MS = 5;
 
-export interface SentCode extends Pick<HostSettings, 'tasksAtOnce'> {
-  /** Time limit for its set-up in a thread. */
-  readonly setUpMs: number;
+export interface SentCode extends Pick<HostSettings, 'tasksAtOnce' | 'setUpMs'> {
   /** Makes its folder ready for a new thread; null if that has succeeded. */
   readonly restore: () => FailedSetUp | null;
 }
 
-export interface JobThreadsOptions {
+export interface JobThreadsOptions extends Pick<JobThreadEvents, 'line' | 'secret'> {
   readonly entry: string;
   readonly setup: JobThreadSetup;
   /** Present for sent code. */
@@ -50,8 +47,6 @@ export interface JobThreadsOptions {
   /** Mark of the processes that the next thread starts. */
   readonly nextMark: () => string;
   readonly deadline: () => number;
-  readonly line: AttemptEvents['line'];
-  readonly secret: JobThreadEvents['secret'];
 }
 
 /** An attempt that waits for a thread, in one or in the host. */
@@ -60,7 +55,6 @@ class PooledAttempt implements Attempt {
   readonly events: AttemptEvents;
   readonly #pool: JobThreads;
   given: ThreadAttempt | null = null;
-  thread: JobThread | null = null;
   /** The claim of an at-most-once task may be committed before a thread has the task. */
   lastCommit: Parameters<Attempt['committed']> | null = null;
 
@@ -82,7 +76,8 @@ class PooledAttempt implements Attempt {
 
   retime(taskTimeoutMs: number | null): void {
     this.order = withTimeout(this.order, taskTimeoutMs);
-    this.given?.retime(taskTimeoutMs);
+    this.given?.thread.watchCalls(this.given, taskTimeoutMs);
+    this.given?.thread.post({ type: 'retime', epoch: this.order.epoch, taskTimeoutMs });
   }
 
   split(atBegun?: true): Point {
@@ -97,30 +92,30 @@ class PooledAttempt implements Attempt {
   }
 
   data(answer: DataAnswer): void {
-    this.given?.data(answer);
+    this.given?.thread.post({ type: 'data', epoch: this.order.epoch, answer });
   }
 
   admitted(calls: number): void {
-    this.given?.admitted(calls);
+    this.given?.thread.post({ type: 'admitted', epoch: this.order.epoch, calls });
   }
 
   moveDeadline(at: number): void {
-    this.given?.moveDeadline(at);
+    this.given?.progress.moveDeadline(at);
   }
 
   release(): void {
-    if (this.#pool.isBegun(this)) this.given?.release();
-    else this.#pool.end(this, { ending: 'release', error: '' });
+    if (this.#pool.isBegun(this)) this.given?.thread.release(this.given);
+    else this.#pool.end(this, RELEASED);
   }
 
   terminate(): void {
-    if (this.#pool.isBegun(this)) this.given?.terminate();
-    else this.#pool.end(this, { ending: 'release', error: '' });
+    if (this.#pool.isBegun(this)) this.given?.thread.terminate(this.given);
+    else this.#pool.end(this, RELEASED);
   }
 
   fail(error: string): void {
-    if (this.#pool.isBegun(this)) this.given?.fail(error);
-    else this.#pool.end(this, { ending: 'fail', error });
+    if (this.#pool.isBegun(this)) this.given?.thread.fail(this.given, error);
+    else this.#pool.end(this, failure(error));
   }
 }
 
@@ -142,7 +137,7 @@ export class JobThreads {
   /** Threads that load sent code, and are not among the others yet. */
   #loadingCount = 0;
   /** This order is set while the first thread imports a Python function. */
-  #firstImport: Omit<SetUpOrder, 'type'> | null = null;
+  #firstImport: SetUpJob | null = null;
   /** These threads have started Python, and are set up after that import. */
   readonly #ahead = new Set<JobThread>();
   /** Each thread has the smallest number that was free at its start. */
@@ -182,7 +177,7 @@ export class JobThreads {
   }
 
   /** Starts the first thread of sent code. Calls back once, in a later turn. After a failure the node ends the host. */
-  setUp(order: Omit<SetUpOrder, 'type'>, done: (failed: FailedSetUp | null) => void): void {
+  setUp(order: SetUpJob, done: (failed: FailedSetUp | null) => void): void {
     this.#load(order, (failed) => {
       this.#firstImport = null;
       done(failed);
@@ -207,7 +202,7 @@ export class JobThreads {
   }
 
   /** Has a new thread load the sent code. Calls back once, in a later turn. */
-  #load(order: Omit<SetUpOrder, 'type'>, done: (failed: FailedSetUp | null) => void, ahead?: JobThread): void {
+  #load(order: SetUpJob, done: (failed: FailedSetUp | null) => void, ahead?: JobThread): void {
     const { restore, setUpMs } = must(this.#options.sent, 'only sent code is set up');
     const ended = (failed: FailedSetUp | null): void => {
       this.#loadingCount -= 1;
@@ -229,28 +224,19 @@ export class JobThreads {
 
   /** Retires the idle threads, and resolves when they and their processes have ended. */
   async close(): Promise<void> {
-    const idle = [...this.#threads].filter((thread) => thread.load === 0);
-    for (const thread of idle) thread.retire();
-    await Promise.all(idle.map((thread) => thread.gone));
+    await retire([...this.#threads].filter((thread) => thread.load === 0));
   }
 
   /** Requires that no attempt is left. Resolves when the processes of all threads have ended, and the threads are spare again. */
   async recycle(): Promise<void> {
-    const retireAll = (): Promise<unknown> => {
-      const threads = [...this.#started];
-      for (const thread of threads) thread.retire();
-      return Promise.all(threads.map((thread) => thread.gone));
-    };
+    const retireAll = () => retire([...this.#started]);
     const { spares } = this.#options;
     if (this.#shared === null || spares === undefined) await retireAll();
     else for (const thread of await this.#shared.recycle(retireAll)) spares.put(thread);
   }
 
   /** Ends an attempt that no thread has begun. */
-  end(
-    { order: { epoch, cursor }, events }: PooledAttempt,
-    how: Pick<AttemptEnding, 'ending' | 'error' | 'setUp'>,
-  ): void {
+  end({ order: { epoch, cursor }, events }: PooledAttempt, how: Setback): void {
     this.#waiting.delete(epoch);
     events.ended({ epoch, cursor, begun: cursor, ...how, workedUs: 0 });
     // Its thread may have been waiting for it alone.
@@ -260,10 +246,9 @@ export class JobThreads {
   /** Takes the attempt back if its thread has not begun it. */
   isBegun(attempt: PooledAttempt): boolean {
     if (attempt.given === null) return false;
-    if (!attempt.given.withdraw()) return true;
+    if (!attempt.given.thread.withdraw(attempt.given)) return true;
     this.#given.delete(attempt.order.epoch);
     attempt.given = null;
-    attempt.thread = null;
     return false;
   }
 
@@ -364,7 +349,6 @@ export class JobThreads {
     if (thread.load > 0) this.#watch();
     this.#waiting.delete(order.epoch);
     this.#given.set(order.epoch, attempt);
-    attempt.thread = thread;
     attempt.given = thread.run(order, this.#options.deadline(), events);
     if (attempt.lastCommit !== null) attempt.given.committed(...attempt.lastCommit);
     events.given?.(order);
@@ -392,7 +376,13 @@ export class JobThreads {
     // The last one first: the thread goes on meanwhile, and would begin one behind those that are taken back.
     const taken = [...this.#given]
       .reverse()
-      .filter(([, attempt]) => (from === null || attempt.thread === from) && !this.isBegun(attempt));
+      .filter(([, attempt]) => (from === null || attempt.given?.thread === from) && !this.isBegun(attempt));
     for (const [epoch, attempt] of [...taken.reverse(), ...later]) this.#waiting.set(epoch, attempt);
   }
+}
+
+/** Resolves when the threads and their processes have ended. */
+function retire(threads: readonly JobThread[]): Promise<unknown> {
+  for (const thread of threads) thread.retire();
+  return Promise.all(threads.map((thread) => thread.gone));
 }

@@ -48,13 +48,7 @@ export interface ModuleSetup<Code extends UnpackedCode = CodeSetup> {
 }
 
 /** The task for which sent code is set up. */
-export type SetUpOrder = { readonly type: 'set-up' } & Pick<TaskOrder, 'job' | 'metadata'>;
-
-/** The answer to that. */
-export interface SetUpReport {
-  readonly type: 'set-up';
-  readonly failed: FailedSetUp | null;
-}
+export type SetUpJob = Pick<TaskOrder, 'job' | 'metadata'>;
 
 /** The executor chooses these for each host. */
 export interface HostSettings {
@@ -91,14 +85,29 @@ export interface HostSetup extends ModuleSetup, HostSettings {
   readonly variables?: Readonly<NodeJS.ProcessEnv>;
 }
 
-/** Orders that a host passes on to its threads (node-stop.ts). */
-export type StopOrder =
+/** A host gets these orders from its node, and passes them on to its threads. */
+type RelayedOrder =
+  /** Load the code of the job before its first task. Answered by `warm`. */
+  | { readonly type: 'warm'; readonly job: JobId }
+  /** The first task of sent code waits for the answer to this order. */
+  | ({ readonly type: 'set-up' } & SetUpJob)
+  | ({ readonly type: 'admitted' } & Admission)
+  /** The calls in progress get this time-out, counted from now. */
+  | { readonly type: 'retime'; readonly epoch: Epoch; readonly taskTimeoutMs: number | null }
+  | { readonly type: 'data'; readonly epoch: Epoch; readonly answer: DataAnswer }
   | { readonly type: 'node-stop'; readonly step: StopStep }
   /** Let the kept processes exit. Answered by `closed`. A host that is recycled then waits for another setup. */
   | { readonly type: 'close'; readonly isRecycled?: boolean };
 
-/** `keeps`: there is a process that stays between calls, so `close` must precede the end of the thread or host. */
-export type StopReport = { readonly type: 'keeps' } | { readonly type: 'closed' };
+/** A host gets these reports from its threads, and passes them on to its node. */
+type RelayedReport =
+  | { readonly type: 'warm' }
+  | { readonly type: 'set-up'; readonly failed: FailedSetUp | null }
+  | { readonly type: 'data'; readonly epoch: Epoch; readonly request: DataRequest }
+  | { readonly type: 'demand'; readonly demand: Demand }
+  /** A process stays between calls, so `close` must precede the end of the thread or host. */
+  | { readonly type: 'keeps' }
+  | { readonly type: 'closed' };
 
 /** A recycled host gets this order before its next setup, and its threads start Python. It has no answer. */
 export interface ExpectOrder {
@@ -111,17 +120,13 @@ export interface ExpectOrder {
 
 /** A node sends these orders to its host, several in one message. */
 export type HostOrder =
+  | RelayedOrder
   | HostSetup
   | ExpectOrder
-  | StopOrder
   /** The host runs another job from now on. */
   | { readonly type: 'job' }
   /** No job is known yet: load what most tasks of this kind need. */
   | { readonly type: 'preload' }
-  /** Load the code of the job before its first task. Answered by `warm`. */
-  | { readonly type: 'warm'; readonly job: JobId }
-  /** Comes before the first task of sent code, which waits for the answer. */
-  | SetUpOrder
   /** Tasks that may run at the same time; the others wait in the host. */
   | { readonly type: 'lanes'; readonly count: number }
   /** `slots` are the values of `{slot}` for its programs; absent for job code. */
@@ -133,15 +138,11 @@ export type HostOrder =
       readonly limit: Point;
       readonly reportGapMs?: number | undefined;
     }
-  | ({ readonly type: 'admitted' } & Admission)
   /** Give up the second half of the points that are not begun, or with `atBegun` all of them. Answered by `split`. */
   | { readonly type: 'split'; readonly epoch: Epoch; readonly atBegun?: true }
-  | RetimeOrder
-  | { readonly type: 'release'; readonly epoch: Epoch }
-  | { readonly type: 'abort'; readonly epoch: Epoch }
+  | { readonly type: 'release' | 'abort'; readonly epoch: Epoch }
   /** End the task as failed: what it emitted cannot be stored. */
   | { readonly type: 'fail'; readonly epoch: Epoch; readonly error: string }
-  | { readonly type: 'data'; readonly epoch: Epoch; readonly answer: DataAnswer }
   /** The answer to `secret`. */
   | { readonly type: 'masked' }
   | { readonly type: 'deadline'; readonly at: number }
@@ -177,6 +178,7 @@ export interface JobLine {
 
 /** A host sends these reports to its node, several in one message. */
 export type HostReport =
+  | RelayedReport
   | { readonly type: 'progress'; readonly positions: readonly Position[] }
   | { readonly type: 'ended'; readonly ending: AttemptEnding }
   /** The task now ends before `end`. */
@@ -185,16 +187,11 @@ export type HostReport =
   | { readonly type: 'narrowed'; readonly epoch: Epoch; readonly end: Point; readonly slots: readonly number[] }
   /** The node answers with the step `pong` (node-stop.ts). */
   | { readonly type: 'ping' }
-  | { readonly type: 'data'; readonly epoch: Epoch; readonly request: DataRequest }
-  | { readonly type: 'demand'; readonly demand: Demand }
   | { readonly type: 'master-returned'; readonly id: number; readonly returned: MasterReturn }
   /** The Master finished one batch of its order, so its time limit starts again. */
   | { readonly type: 'master-progressed'; readonly id: number }
   /** The Master wants to know how many rows a dataset has. */
   | { readonly type: 'ask'; readonly id: number; readonly question: number; readonly dataset: string }
-  | { readonly type: 'warm' }
-  | SetUpReport
-  | StopReport
   | JobLine
   /** Job code is about to use this secret (revealed-secrets.ts). The answer is `masked`. */
   | { readonly type: 'secret'; readonly value: string }
@@ -235,26 +232,13 @@ export interface JobThreadData extends JobThreadSetup {
 
 /** A host sends these orders to a thread, several in one message. */
 export type ThreadOrder =
+  | RelayedOrder
   | { readonly type: 'run'; readonly order: TaskOrder; readonly cell: number; readonly ticket: number }
-  | { readonly type: 'data'; readonly epoch: Epoch; readonly answer: DataAnswer }
-  | ({ readonly type: 'admitted' } & Admission)
   /** The committed cursor moved while the thread was waiting for it. */
   | { readonly type: 'wake' }
-  | { readonly type: 'warm'; readonly job: JobId }
   /** May precede the set-up of a Python function, which then has the same fields. It has no answer. */
-  | ({ readonly type: 'start-python' } & Omit<SetUpOrder, 'type'>)
-  /** A thread of sent code gets no task before it has answered this order. */
-  | SetUpOrder
-  | StopOrder
-  | RetimeOrder
+  | ({ readonly type: 'start-python' } & SetUpJob)
   | { readonly type: 'stop'; readonly epoch: Epoch };
-
-/** The calls in progress get this time-out, counted from now. */
-interface RetimeOrder {
-  readonly type: 'retime';
-  readonly epoch: Epoch;
-  readonly taskTimeoutMs: number | null;
-}
 
 /** A thread that several lanes share gets their messages in this form. The first one of each lane is its data. */
 export interface LaneOrder {
@@ -271,23 +255,19 @@ export type ThreadMessage = JobThreadData | readonly ThreadOrder[] | LaneOrder |
 
 /** A thread sends these reports to its host, several in one message. The position is in shared memory. */
 export type ThreadReport =
+  | RelayedReport
   /** Half a window is acknowledged, or the thread waits for a commit: report the position now. */
   | { readonly type: 'nudge' }
   /** A terminated lane has sent SIGKILL to its process, and exits when that has ended. */
   | { readonly type: 'killed' }
   | RevealedSecret
-  | { readonly type: 'warm' }
-  | SetUpReport
-  | StopReport
-  | { readonly type: 'data'; readonly epoch: Epoch; readonly request: DataRequest }
-  | { readonly type: 'demand'; readonly demand: Demand }
   | ({ readonly type: 'line' } & Pick<JobLine, 'source' | 'line' | 'dropped' | 'points'>)
   | {
       readonly type: 'ended';
       readonly epoch: Epoch;
       readonly ending: ExecutorEnding['ending'];
       readonly error: string;
-      readonly nonRetryable: boolean;
+      readonly nonRetryable?: boolean | undefined;
       readonly services?: ServiceReport | undefined;
       readonly setUp?: ExecutorEnding['setUp'] | undefined;
       readonly spent?: ExecutorEnding['spent'] | undefined;
@@ -339,8 +319,7 @@ export type InstanceOrder =
       readonly start: Point;
       readonly end: Point;
     }
-  | { readonly kind: 'save'; readonly instance: number; readonly path: string }
-  | { readonly kind: 'finish'; readonly instance: number; readonly path: string };
+  | { readonly kind: 'save' | 'finish'; readonly instance: number; readonly path: string };
 
 /** The outcome of an order. `value` comes from job code and is validated by its reader. */
 export interface MasterReturn {

@@ -15,7 +15,6 @@ import { errorText, PolarisError, waitReason } from '../../../base/errors.ts';
 import { isNonRetryable } from '../../../base/non-retryable.ts';
 import type { JobSecrets } from '../../../base/secrets/job-secrets.ts';
 import { TaskServices } from '../../../base/services.ts';
-import type { Units } from '../../../base/spending.ts';
 import type { JobId } from '../../../base/types.ts';
 import type { FunctionCallee, FunctionMetadata } from '../../../jobtype/calls/function-callee.ts';
 import { type ClientClass, exportedType } from '../../../jobtype/exported-type.ts';
@@ -25,7 +24,7 @@ import { traitsOf } from '../../../state/model/job-traits.ts';
 import { maySetAside } from '../../../state/model/width.ts';
 import type { Surroundings } from '../function/python-callee.ts';
 import { runsBundledCode } from '../protocol/code-entries.ts';
-import type { JobThreadData, SetUpOrder, ThreadOrder, ThreadReport } from '../protocol/host-messages.ts';
+import type { JobThreadData, SetUpJob, ThreadOrder, ThreadReport } from '../protocol/host-messages.ts';
 import { type KeptProcess, nodeStop } from '../protocol/node-stop.ts';
 import { openThreadSecrets } from '../protocol/revealed-secrets.ts';
 import { SendingMeter } from '../protocol/sending-meter.ts';
@@ -154,7 +153,7 @@ export class Lane {
   }
 
   /** Loads sent code, which is of one job. */
-  async #setUpCode({ job, metadata }: SetUpOrder): Promise<void> {
+  async #setUpCode({ job, metadata }: SetUpJob): Promise<void> {
     const code = must(this.#setup.code, 'only sent code is set up');
     try {
       if (isFunction(code.manifest)) {
@@ -174,7 +173,7 @@ export class Lane {
   }
 
   /** Errors are left to the set-up, which then starts Python itself. */
-  async #startPython({ job, metadata }: Omit<SetUpOrder, 'type'>): Promise<void> {
+  async #startPython({ job, metadata }: SetUpJob): Promise<void> {
     const code = must(this.#setup.code, 'a Python function was sent');
     await importsForFunctions()
       .then(([functions]) => functions.startPython(code, JSON.parse(metadata), job))
@@ -219,8 +218,12 @@ export class Lane {
       const begunAt = performance.now();
       const { epoch, services: known } = order.order;
       const called = known === undefined ? null : new TaskServices(known);
-      const { ending, error, nonRetryable, setUp, threw } = await this.#attempt(order, progress, called);
-      const spent = this.#closeMeter();
+      const options = this.#optionsOf(order, progress, called);
+      const { ending, error, nonRetryable, setUp, threw } = await this.#workParts(order, progress, options);
+      options.reportTimer?.close();
+      this.#meter?.close();
+      const spent = this.#meter?.spent;
+      this.#meter = null;
       this.#output.end();
       progress.detach();
       this.#running = null;
@@ -252,26 +255,6 @@ export class Lane {
     this.#reportEndings();
   }
 
-  #closeMeter(): Units | undefined {
-    const closed = this.#meter;
-    this.#meter = null;
-    closed?.close();
-    return closed?.spent;
-  }
-
-  async #attempt(order: RunOrder, progress: SharedProgress, services: TaskServices | null): Promise<Outcome> {
-    const reportTimer = order.order.reportGapMs === undefined ? undefined : new ReportTimer(progress);
-    try {
-      return await this.#workParts(
-        order,
-        progress,
-        Object.assign(this.#optionsOf(order, progress, services), { reportTimer }),
-      );
-    } finally {
-      reportTimer?.close();
-    }
-  }
-
   async #workParts(order: RunOrder, progress: SharedProgress, options: RunningTaskOptions): Promise<Outcome> {
     // The leader knows a job type by its name, which a user's type may have taken.
     const isScattered = options.order.hasDoneGaps === true && runsBundledCode(this.#setup);
@@ -281,7 +264,7 @@ export class Lane {
       if (outcome.ending !== 'complete') return outcome;
     }
     const ending = progress.cursor === progress.end ? 'complete' : 'release';
-    return { ending, error: '', nonRetryable: false, threw: false };
+    return { ending, error: '', threw: false };
   }
 
   async #work(task: RunningTask, { order }: RunOrder): Promise<Outcome> {
@@ -292,18 +275,16 @@ export class Lane {
       await task.settle();
       const { ending, error } = task.finish();
       task.close();
-      return { ending, error, nonRetryable: false, threw: false };
+      return { ending, error, threw: false };
     } catch (thrown) {
       task.close();
       this.#meter?.close();
-      if (thrown instanceof SetUpError)
-        return { ending: 'release', ...failedSetUp(thrown), nonRetryable: false, threw: true };
+      if (thrown instanceof SetUpError) return { ending: 'release', ...failedSetUp(thrown), threw: true };
       const outage = waitReason(thrown);
       // Code that names a refusal has ended its requests, so the thread can take the next task.
-      if (outage !== null && task.services?.refusal)
-        return { ending: 'release', error: outage, nonRetryable: false, threw: false };
-      if (task.stopped) return { ending: 'release', error: '', nonRetryable: false, threw: true };
-      if (outage !== null) return { ending: 'release', error: outage, nonRetryable: false, threw: true };
+      if (outage !== null && task.services?.refusal) return { ending: 'release', error: outage, threw: false };
+      if (task.stopped) return { ending: 'release', error: '', threw: true };
+      if (outage !== null) return { ending: 'release', error: outage, threw: true };
       // Code that refuses a point has not broken. Its thread goes on, since a new one costs some 30 ms of CPU.
       const nonRetryable = isNonRetryable(thrown);
       if (!nonRetryable && thrown instanceof Error && thrown.stack !== undefined) task.log(thrown.stack);
@@ -323,6 +304,7 @@ export class Lane {
       order,
       progress,
       services,
+      reportTimer: order.reportGapMs === undefined ? undefined : new ReportTimer(progress),
       worker: this.#setup.worker,
       codeHash: this.#setup.codeHash,
       isWhole: this.#setup.isWhole,
