@@ -105,17 +105,13 @@ export class TaskInputs {
   /** Returns whether it was the last piece. */
   async #write(path: string, bytes: AsyncIterator<Uint8Array>): Promise<boolean> {
     await mkdir(this.#options.spool, { recursive: true, mode: 0o700 });
-    const file = await open(path, 'wx', 0o600);
-    try {
-      for (let written = 0; written < INPUT_PIECE_BYTES; ) {
-        const { value, done } = await bytes.next();
-        if (done === true) return true;
-        await writeAll(file, path, value, 'input');
-        written += value.byteLength;
-      }
-      return false;
-    } finally {
-      await file.close();
+    await using file = await open(path, 'wx', 0o600);
+    for (let written = 0; written < INPUT_PIECE_BYTES; ) {
+      const { value, done } = await bytes.next();
+      if (done === true) return true;
+      await writeAll(file, path, value, 'input');
+      written += value.byteLength;
     }
+    return false;
   }
 }

@@ -113,7 +113,7 @@ export class PointPrograms extends ProgramAttempt implements Attempt {
     if (answer.kind === 'stored') {
       this.#results?.stored(answer.segment);
       this.#segmentStored();
-    } else if (answer.kind !== 'checkpointed') this.#reader.arrived(answer);
+    } else this.#reader.arrived(answer);
   }
 
   /** Running programs go on, however long they take: one that is stopped would have to begin again. */

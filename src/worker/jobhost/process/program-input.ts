@@ -8,33 +8,30 @@ import { pipeline } from 'node:stream/promises';
 import type { RecordBatch } from 'apache-arrow';
 import { errorText, PolarisError } from '../../../base/errors.ts';
 import type { Range } from '../../../base/types.ts';
-import type { DataAnswer, DataRequest } from '../protocol/data-messages.ts';
-import { InputReader } from '../thread/input-reader.ts';
+import { InputReader, type InputReaderOptions } from '../thread/input-reader.ts';
 
 export const INPUT_FORMATS = ['csv', 'jsonl', 'text'] as const;
 export type InputFormat = (typeof INPUT_FORMATS)[number];
 
 export const NEEDS_INPUT = 'metadata.stdin needs the rows of a dataset or stream: submit the job with --input';
 
-export interface ProgramInputOptions {
+export interface ProgramInputOptions extends Omit<InputReaderOptions, 'signal'> {
   readonly format: InputFormat;
   /** Points whose rows the program gets. */
   readonly points: Range;
-  readonly spool: string;
-  readonly send: (request: DataRequest) => void;
   readonly stdin: Writable;
   /** The rows cannot be read, or not written in this format. */
   readonly failed: (error: string) => void;
 }
 
 export class ProgramInput {
-  readonly #reader: InputReader;
+  readonly reader: InputReader;
   readonly #closing = new AbortController();
 
   constructor(options: ProgramInputOptions) {
     const { spool, send, stdin } = options;
     const { signal } = this.#closing;
-    this.#reader = new InputReader({ spool, send, signal });
+    this.reader = new InputReader({ spool, send, signal });
     let isReadable = true;
     const failed = (thrown: unknown): void => {
       isReadable = false;
@@ -47,11 +44,6 @@ export class ProgramInput {
     });
   }
 
-  /** A message about the rows, from the node. */
-  answer(answer: DataAnswer): void {
-    if (answer.kind === 'piece' || answer.kind === 'unreadable') this.#reader.arrived(answer);
-  }
-
   /** The program has ended. */
   close(): void {
     this.#closing.abort();
@@ -60,7 +52,7 @@ export class ProgramInput {
   /** Arrow is loaded here, since few programs need it. */
   async *#text({ format, points: { start, end } }: ProgramInputOptions): AsyncGenerator<Uint8Array> {
     const { readArrowStream } = await import('../../../data/arrow/arrow-stream.ts');
-    const batches = readArrowStream(this.#reader.bytes({ of: 'input', start, end }));
+    const batches = readArrowStream(this.reader.bytes({ of: 'input', start, end }));
     yield* (await writerOf(format))(batches);
   }
 }

@@ -3,7 +3,6 @@
  */
 
 import type { RecordBatch } from 'apache-arrow';
-import { PolarisError } from '../../../base/errors.ts';
 import type { Point } from '../../../base/types.ts';
 import { readArrowStream } from '../../../data/arrow/arrow-stream.ts';
 import { sliceRows } from '../../../data/arrow/batch-cutter.ts';
@@ -14,6 +13,7 @@ import type { TaskOrder } from '../../../protocol/wire/messages.ts';
 import { ALL_POINTS, selectionOf } from '../../../state/model/selection.ts';
 import { pointsOfOrder } from '../../core/placed-leases.ts';
 import type { InputReader } from '../thread/input-reader.ts';
+import { missingRow } from '../thread/input-rows.ts';
 import { type InputFormat, plainText, writerOf } from './program-input.ts';
 import type { TextRow } from './program-template.ts';
 
@@ -41,7 +41,7 @@ export class ProgramRows {
       this.#rows = this.#read(point);
     }
     const { done, value } = await this.#rows.next();
-    if (done === true) throw new PolarisError('BAD_DATA', `the input has no row for point ${point}`);
+    if (done === true) throw missingRow(point);
     this.#next = point + 1;
     return value;
   }

@@ -67,7 +67,7 @@ export class Program extends ProgramAttempt implements Attempt {
   }
 
   data(answer: DataAnswer): void {
-    this.#input?.answer(answer);
+    this.#input?.reader.arrived(answer);
   }
 
   /** When the node stops, the program is left alone until the cut-off. */

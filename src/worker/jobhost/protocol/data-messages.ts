@@ -6,6 +6,7 @@
  */
 
 import { z } from 'zod';
+import type { ErrorCode } from '../../../base/errors.ts';
 import { FINGERPRINT_LENGTH_MAX, STAGES_MAX } from '../../../base/limits.ts';
 import { LATE_HOWS } from '../../../state/model/overtaken.ts';
 import { SET_ASIDE_HOWS } from '../../../state/model/set-aside.ts';
@@ -84,6 +85,6 @@ export type DataAnswer =
       readonly isLast: boolean;
       readonly content?: Uint8Array;
     }
-  | { readonly kind: 'unreadable'; readonly reader: number; readonly code: string; readonly detail: string }
+  | { readonly kind: 'unreadable'; readonly reader: number; readonly code: ErrorCode; readonly detail: string }
   /** The checkpoint after this stage is committed. */
   | { readonly kind: 'checkpointed'; readonly stage: number };

@@ -6,15 +6,13 @@
  * positions are places among its points.
  */
 
-import { assert } from '../../../base/assert.ts';
 import { PolarisError } from '../../../base/errors.ts';
 import type { Point, Range } from '../../../base/types.ts';
-import type { LateOutcome } from '../../../state/model/overtaken.ts';
 import { selectionOf } from '../../../state/model/selection.ts';
-import type { SetAside } from '../../../state/model/set-aside.ts';
 import type { RunningTaskOptions, TaskProgress, WorkOrder } from './running-task.ts';
 import { takingPlaces } from './scattered-task.ts';
 import type { TaskData } from './task-data.ts';
+import { TranslatedData } from './translated-data.ts';
 
 /** The parts to work one after the other, each after the one before it was completed. */
 export function* gaplessParts(options: RunningTaskOptions): Generator<RunningTaskOptions> {
@@ -22,11 +20,10 @@ export function* gaplessParts(options: RunningTaskOptions): Generator<RunningTas
   const selection = selectionOf(order);
   if (selection === null) return yield options;
   const { epoch, job, attempts, metadata, pointsMax = Number.POSITIVE_INFINITY } = order;
-  const { worker, codeHash, isWhole, isInOrder, log, secret, meter, openPython, reportTimer } = options;
+  const { worker, codeHash, isWhole, isInOrder, log, secret, meter, openPython, nudge, reportTimer } = options;
   const { skipsBeyondWindow = false, services = null } = options;
   const rare = rareFieldsOf(order);
   const lease = new Lease(order.hasDoneGaps === true ? takingPlaces(options) : options);
-  const nudge = () => lease.nudge();
   try {
     let place = order.cursor;
     for (const run of selection.within(selection.at(place), selection.at(selection.points - 1) + 1)) {
@@ -97,13 +94,9 @@ class Lease {
   }
 
   get data(): TaskData {
-    this.#data ??= this.options.data?.(this.#abort.signal) ?? null;
-    if (this.#data === null) throw new PolarisError('BAD_OPTION', 'this worker supports neither input nor emit()');
+    // A part has data only if its lease has.
+    this.#data ??= this.options.data!(this.#abort.signal);
     return this.#data;
-  }
-
-  nudge(): void {
-    this.options.nudge();
   }
 
   /** A part may be too short to ask for a commit itself, after half a window. */
@@ -111,7 +104,7 @@ class Lease {
     this.progress.acknowledge(cursor);
     if (cursor - this.#nudged < this.options.order.options.commitEvery / 2) return;
     this.#nudged = cursor;
-    this.nudge();
+    this.options.nudge();
   }
 
   stop(): void {
@@ -194,46 +187,25 @@ class PartProgress implements TaskProgress {
 }
 
 /** Batches of the lease, for one part. Its outputs join those of the parts around it. */
-class PartData implements TaskData {
+class PartData extends TranslatedData implements TaskData {
   readonly #lease: Lease;
   readonly #shift: number;
   #isClosed = false;
 
   constructor(lease: Lease, shift: number) {
+    super(lease.data, (point) => point - shift);
     this.#lease = lease;
     this.#shift = shift;
   }
 
-  get checkpoint(): TaskData['checkpoint'] {
-    return this.#lease.data.checkpoint;
-  }
-
   rows(start: Point, end: Point): ReturnType<TaskData['rows']> {
     const shift = this.#lease.options.order.hasDoneGaps === true ? this.#shift : 0;
-    return this.#lease.data.rows(start - shift, end - shift);
+    return this.inner.rows(start - shift, end - shift);
   }
 
-  async emit(batch: unknown, { start, end }: Range): Promise<void> {
+  override async emit(batch: unknown, work: Range): Promise<void> {
     if (this.#isClosed) throw new PolarisError('WRONG_STATE', 'emit() was called after the task had ended');
-    await this.#lease.data.emit(batch, { start: start - this.#shift, end: end - this.#shift });
-  }
-
-  acknowledged(cursor: Point): void {
-    this.#lease.data.acknowledged(cursor - this.#shift);
-  }
-
-  setAside(range: SetAside): void {
-    const { data } = this.#lease;
-    assert(data.setAside !== undefined, 'only job hosts get tasks with a width');
-    data.setAside({ ...range, start: range.start - this.#shift, end: range.end - this.#shift });
-  }
-
-  settleLate(outcome: Omit<LateOutcome, 'output'>): void {
-    this.#lease.data.settleLate?.({ ...outcome, start: outcome.start - this.#shift, end: outcome.end - this.#shift });
-  }
-
-  seal(): void {
-    this.#lease.data.seal();
+    await super.emit(batch, work);
   }
 
   close(): void {

@@ -5,7 +5,7 @@
  * memory, however long the range. Ending the iteration closes the reader.
  */
 import { readFileSync, unlinkSync } from 'node:fs';
-import { ERRORS, type ErrorCode, PolarisError } from '../../../base/errors.ts';
+import { PolarisError } from '../../../base/errors.ts';
 import type { DataAnswer, DataRequest, InputSource } from '../protocol/data-messages.ts';
 import { pieceFile } from '../protocol/spool-files.ts';
 
@@ -17,22 +17,16 @@ export interface InputReaderOptions {
   readonly signal: AbortSignal;
 }
 
-interface PendingPiece {
-  readonly resolve: (piece: Piece) => void;
-  readonly reject: (reason: unknown) => void;
-}
-
 export class InputReader {
   readonly #options: InputReaderOptions;
   #last = 0;
-  /** Readers that wait for their next piece, and pieces that arrived before they were awaited. */
-  readonly #pending = new Map<number, PendingPiece>();
-  readonly #arrived = new Map<number, Piece>();
+  /** Each open reader has the callback of its last request, which gets null if the task must stop. */
+  readonly #pending = new Map<number, (piece: Piece | null) => void>();
 
   constructor(options: InputReaderOptions) {
     this.#options = options;
     options.signal.addEventListener('abort', () => {
-      for (const { reject } of this.#pending.values()) reject(options.signal.reason);
+      for (const resolve of this.#pending.values()) resolve(null);
     });
   }
 
@@ -44,40 +38,32 @@ export class InputReader {
   async *bytes(source: InputSource): AsyncGenerator<Uint8Array> {
     const { send, spool, signal } = this.#options;
     const reader = ++this.#last;
-    send({ kind: 'read', reader, source });
+    const request = () =>
+      new Promise<Piece | null>((resolve) => {
+        this.#pending.set(reader, resolve);
+        send({ kind: 'read', reader, source });
+        if (signal.aborted) resolve(null);
+      });
     try {
-      for (;;) {
-        const piece = await this.#next(reader);
-        if (piece.kind === 'unreadable') throw new PolarisError(codeOf(piece.code), piece.detail);
+      for (let next = request(); ; ) {
+        const piece = await next;
+        if (piece === null) throw signal.reason;
+        if (piece.kind === 'unreadable') throw new PolarisError(piece.code, piece.detail);
         const bytes = piece.content ?? takeFile(pieceFile(spool, reader, piece.piece));
-        if (!piece.isLast) send({ kind: 'read', reader, source });
+        if (!piece.isLast) next = request();
         yield bytes;
         if (piece.isLast) return;
         signal.throwIfAborted();
       }
     } finally {
-      this.#arrived.delete(reader);
+      this.#pending.delete(reader);
       send({ kind: 'close', reader });
     }
   }
 
-  /** A piece, or the error, from the node. */
-  arrived(piece: Piece): void {
-    const pending = this.#pending.get(piece.reader);
-    if (pending === undefined) this.#arrived.set(piece.reader, piece);
-    else pending.resolve(piece);
-  }
-
-  async #next(reader: number): Promise<Piece> {
-    const arrived = this.#arrived.get(reader);
-    this.#arrived.delete(reader);
-    if (arrived !== undefined) return arrived;
-    this.#options.signal.throwIfAborted();
-    try {
-      return await new Promise<Piece>((resolve, reject) => this.#pending.set(reader, { resolve, reject }));
-    } finally {
-      this.#pending.delete(reader);
-    }
+  /** Takes a piece or an error from the node, and ignores its other answers. */
+  arrived(answer: DataAnswer): void {
+    if ('reader' in answer) this.#pending.get(answer.reader)?.(answer);
   }
 }
 
@@ -85,8 +71,4 @@ function takeFile(path: string): Uint8Array {
   const bytes = readFileSync(path);
   unlinkSync(path);
   return bytes;
-}
-
-function codeOf(code: string): ErrorCode {
-  return code in ERRORS ? (code as ErrorCode) : 'BLOB_STORE_FAILED';
 }

@@ -4,7 +4,7 @@
  * A row is read before its point is begun, so a task that stops while it waits for rows has begun nothing in vain.
  * Otherwise the points decide: they wait for commits, and end early when the task was split or must stop.
  */
-import type { RecordBatch, StructRowProxy } from 'apache-arrow';
+import type { RecordBatch } from 'apache-arrow';
 import { must } from '../../../base/assert.ts';
 import { PolarisError } from '../../../base/errors.ts';
 import type { Point, Range } from '../../../base/types.ts';
@@ -20,11 +20,11 @@ export async function* eachRow(
     for (let at = 0; at < batch.numRows; at++) {
       const { value: point, done } = await points.next();
       if (done === true) return;
-      yield { point, row: rowOf(batch, at) };
+      yield { point, row: must(batch.get(at), 'a batch has each of its rows') };
     }
   }
   const { value, done } = await points.next();
-  if (done !== true) throw tooShort(value);
+  if (done !== true) throw missingRow(value);
 }
 
 /** Pairs ranges and batches, for `TaskContext.batches`. `take` begins at most the given number of points. */
@@ -43,7 +43,7 @@ export async function* eachPiece(
     }
   }
   const { value, done } = await take(1);
-  if (done !== true) throw tooShort(value.start);
+  if (done !== true) throw missingRow(value.start);
 }
 
 /** When the task must stop, the rows end without an error, as its points do. */
@@ -55,10 +55,6 @@ async function* untilStopped(batches: AsyncIterable<RecordBatch>, signal: AbortS
   }
 }
 
-function rowOf(batch: RecordBatch, at: number): StructRowProxy {
-  return must(batch.get(at), 'a batch has each of its rows');
-}
-
-function tooShort(point: Point): PolarisError {
+export function missingRow(point: Point): PolarisError {
   return new PolarisError('BAD_DATA', `the input has no row for point ${point}`);
 }

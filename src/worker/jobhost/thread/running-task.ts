@@ -83,6 +83,8 @@ export interface RunningTaskOptions {
   readonly openPython?: ((metadata: FunctionMetadata) => Promise<FunctionCallee>) | undefined;
 }
 
+const DONE = { done: true, value: undefined } as const;
+
 /** The last job whose code was told why its pieces are smaller than it asked. */
 let explainedJob: JobId | null = null;
 
@@ -133,7 +135,7 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
   #skipped = 0;
   /** Points are paired with rows of the input. */
   #isPaired = false;
-  #wakeUps: (() => void)[] = [];
+  readonly #wakeUps: (() => void)[] = [];
   /** Pending emits, and the error of the last one for the current point. */
   readonly #emits = new Set<Promise<void>>();
   #emitFailure: { readonly thrown: unknown } | null = null;
@@ -268,7 +270,7 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
   }
 
   async commit(): Promise<void> {
-    await this.#awaitEmits();
+    await this.settle();
     this.acknowledge();
     this.throwIfDenied();
     const reached = await this.#await(() => this.#options.progress.committed >= this.#cursor);
@@ -414,9 +416,7 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
 
   /** The committed cursor or the end moved: wakes code that waits for it. */
   wake(): void {
-    const wakeUps = this.#wakeUps;
-    this.#wakeUps = [];
-    for (const wakeUp of wakeUps) wakeUp();
+    for (const wakeUp of this.#wakeUps.splice(0)) wakeUp();
   }
 
   /** The points that the code is working on: the current one or the current piece; undefined between them. */
@@ -450,9 +450,10 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
     return mayHaveLeft && this.#begun > this.#cursor;
   }
 
-  /** Waits for pending emits after `work` returned. @throws the error of an emit that was not awaited */
+  /** Waits for pending emits. @throws the error of an emit that was not awaited */
   async settle(): Promise<void> {
-    await this.#awaitEmits();
+    while (this.#emits.size > 0) await Promise.allSettled(this.#emits);
+    if (this.#emitFailure !== null) throw this.#emitFailure.thrown;
   }
 
   /** Ends the outputs: those of the current point are discarded unless it was acknowledged. */
@@ -477,26 +478,26 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
     this.#takes(size);
     const next = async (): Promise<IteratorResult<T>> => {
       if (isPending) throw new PolarisError('BAD_OPTION', 'next() was called again before the last call resolved');
-      if (this.#emits.size > 0 || this.#emitFailure !== null) await this.#awaitEmits();
-      if (this.#isInterrupted) return { done: true, value: undefined };
+      if (this.#emits.size > 0 || this.#emitFailure !== null) await this.settle();
+      if (this.#isInterrupted) return DONE;
       this.#isExhausted =
         this.#nextPoint === null && this.#pieceEnd(size, this.#options.progress.endSeen) === this.#begun;
-      if (this.#isExhausted) return { done: true, value: undefined };
+      if (this.#isExhausted) return DONE;
       this.#acknowledge(this.#begun);
       this.#skip();
       let end = this.#pieceEnd(size, this.#options.progress.endSeen);
       for (; end > this.#limit || this.#nextPoint !== null; end = this.#pieceEnd(size)) {
-        if (end === this.#begun || this.#mustStop()) return { done: true, value: undefined };
+        if (end === this.#begun || this.#mustStop()) return DONE;
         isPending = true;
         const isFree = await this.#awaitLimit(size);
         isPending = false;
-        if (!isFree) return { done: true, value: undefined };
+        if (!isFree) return DONE;
         this.#skip();
       }
-      if (this.#mustStop()) return { done: true, value: undefined };
+      if (this.#mustStop()) return DONE;
       // The host may split the task at this moment, which lowers its end.
       for (;;) {
-        if (end === this.#begun) return { done: true, value: undefined };
+        if (end === this.#begun) return DONE;
         if (this.#options.progress.begin(end)) return { done: false, value: shape(this.#begin(end)) };
         end = this.#pieceEnd(size);
       }
@@ -504,7 +505,7 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
     return {
       next,
       // A `break` and a throw both end the loop here, so the last point cannot be acknowledged.
-      return: async () => ({ done: true, value: undefined }),
+      return: async () => DONE,
       [Symbol.asyncIterator]() {
         return this;
       },
@@ -529,11 +530,6 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
     this.#data ??= this.#options.data?.(this.#signal) ?? null;
     if (this.#data !== null) return this.#data;
     throw new PolarisError('BAD_OPTION', 'this worker supports neither input nor emit()');
-  }
-
-  async #awaitEmits(): Promise<void> {
-    while (this.#emits.size > 0) await Promise.allSettled(this.#emits);
-    if (this.#emitFailure !== null) throw this.#emitFailure.thrown;
   }
 
   #pieceEnd(size: number, taskEnd = this.#options.progress.end): Point {

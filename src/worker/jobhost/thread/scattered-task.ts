@@ -9,11 +9,10 @@
 import type { RecordBatch } from 'apache-arrow';
 import { must } from '../../../base/assert.ts';
 import type { Point, Range } from '../../../base/types.ts';
-import type { LateOutcome } from '../../../state/model/overtaken.ts';
 import { type Selection, selectionOf } from '../../../state/model/selection.ts';
-import type { SetAside } from '../../../state/model/set-aside.ts';
 import { RunningTask, type RunningTaskOptions, type WorkOrder } from './running-task.ts';
 import type { TaskData, ThreadDataOptions } from './task-data.ts';
+import { TranslatedData } from './translated-data.ts';
 
 export class ScatteredTask extends RunningTask {
   /** The point of each place. */
@@ -29,7 +28,7 @@ export class ScatteredTask extends RunningTask {
 
   override get workedPoints(): Range | undefined {
     const places = super.workedPoints;
-    return places && pointsIn(this.scattered, places);
+    return places && { start: this.scattered[places.start]!, end: this.scattered[places.end - 1]! + 1 };
   }
 }
 
@@ -65,56 +64,27 @@ function listPoints(order: WorkOrder): Point[] {
   return points;
 }
 
-function pointsIn(points: readonly Point[], { start, end }: Range): Range {
-  return { start: points[start]!, end: points[end - 1]! + 1 };
-}
-
 /** Takes places, and passes on points. */
-class ScatteredData implements TaskData {
-  readonly #data: TaskData;
+class ScatteredData extends TranslatedData implements TaskData {
   readonly #points: readonly Point[];
 
   constructor(data: TaskData, points: readonly Point[]) {
-    this.#data = data;
+    super(data, (place) => points[place]!);
     this.#points = points;
-  }
-
-  get checkpoint(): TaskData['checkpoint'] {
-    return this.#data.checkpoint;
   }
 
   /** The rows of the gaps are read too, since a request for each hole would cost far more. */
   rows(start: number, end: number): AsyncIterable<RecordBatch> {
     const points = this.#points.slice(start, end);
-    return rowsOf(points, this.#data.rows(points[0]!, points.at(-1)! + 1));
-  }
-
-  emit(batch: unknown, work: Range): Promise<void> {
-    return this.#data.emit(batch, pointsIn(this.#points, work));
-  }
-
-  acknowledged(cursor: number): void {
-    this.#data.acknowledged(this.#points[cursor - 1]! + 1);
-  }
-
-  setAside(range: SetAside): void {
-    this.#data.setAside?.({ ...range, ...pointsIn(this.#points, range) });
-  }
-
-  settleLate(outcome: Omit<LateOutcome, 'output'>): void {
-    this.#data.settleLate?.({ ...outcome, ...pointsIn(this.#points, outcome) });
-  }
-
-  seal(): void {
-    this.#data.seal();
+    return rowsOf(points, this.inner.rows(points[0]!, points.at(-1)! + 1));
   }
 
   close(): void {
-    this.#data.close();
+    this.inner.close();
   }
 
   wake(): void {
-    this.#data.wake();
+    this.inner.wake();
   }
 }
 

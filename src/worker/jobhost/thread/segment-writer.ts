@@ -87,7 +87,7 @@ export class SegmentWriter {
   /** Sizes of the segments that are sealed and not stored, by number. */
   readonly #pending = new Map<number, number>();
   #pendingBytes = 0;
-  #wakeUps: (() => void)[] = [];
+  readonly #wakeUps: (() => void)[] = [];
   #isClosed = false;
 
   constructor(options: SegmentWriterOptions) {
@@ -187,9 +187,7 @@ export class SegmentWriter {
   }
 
   wake(): void {
-    const wakeUps = this.#wakeUps;
-    this.#wakeUps = [];
-    for (const wakeUp of wakeUps) wakeUp();
+    for (const wakeUp of this.#wakeUps.splice(0)) wakeUp();
   }
 
   #writeRows(rows: PlainRows, work: Range): void {

@@ -8,13 +8,13 @@ import { PolarisError } from '../../../base/errors.ts';
 import type { Point, Range } from '../../../base/types.ts';
 import type { Routing } from '../../../data/keyed/routing.ts';
 import type { FoundCheckpoint } from '../../../jobtype/checkpoint-plan.ts';
-import type { Checkpoint, CheckpointStore } from '../../../jobtype/pipeline.ts';
+import type { CheckpointStore } from '../../../jobtype/pipeline.ts';
 import type { LateOutcome } from '../../../state/model/overtaken.ts';
 import type { SetAside } from '../../../state/model/set-aside.ts';
-import type { DataAnswer, DataRequest, InputSource } from '../protocol/data-messages.ts';
+import type { DataAnswer, InputSource } from '../protocol/data-messages.ts';
 import type { SharedProgress } from '../protocol/shared-progress.ts';
 import type { CheckpointWriter } from './checkpoint-writer.ts';
-import { InputReader } from './input-reader.ts';
+import { InputReader, type InputReaderOptions } from './input-reader.ts';
 import type { SegmentWriter } from './segment-writer.ts';
 
 /** What `RunningTask` needs for batches. Implemented here for job hosts, and in the SDK for runners. */
@@ -43,20 +43,21 @@ export interface TaskData {
   wake(): void;
 }
 
-export interface ThreadDataOptions {
+export interface ThreadDataOptions extends InputReaderOptions {
   readonly hasInput: boolean;
   /** The order has this field. */
   readonly keepsKinds: boolean;
   /** Returns the routing of the job type, once that is loaded; undefined without partitions. */
   readonly routing: () => Routing | undefined;
   readonly checkpoint: FoundCheckpoint | null;
-  readonly spool: string;
   readonly progress: Pick<SharedProgress, 'hold' | 'seal'>;
-  readonly send: (request: DataRequest) => void;
-  readonly signal: AbortSignal;
 }
 
-export class ThreadData implements TaskData, CheckpointStore {
+export class ThreadData implements TaskData {
+  readonly checkpoint: CheckpointStore = {
+    load: async () => (await this.#checkpointStore()).load(),
+    save: async (...saved) => (await this.#checkpointStore()).save(...saved),
+  };
   readonly #options: ThreadDataOptions;
   readonly #inputReader: InputReader;
   #segmentWriter: SegmentWriter | null = null;
@@ -65,10 +66,6 @@ export class ThreadData implements TaskData, CheckpointStore {
   constructor(options: ThreadDataOptions) {
     this.#options = options;
     this.#inputReader = new InputReader(options);
-  }
-
-  get checkpoint(): CheckpointStore {
-    return this;
   }
 
   rows(start: Point, end: Point): AsyncIterable<RecordBatch> {
@@ -126,14 +123,6 @@ export class ThreadData implements TaskData, CheckpointStore {
 
   wake(): void {
     this.#segmentWriter?.wake();
-  }
-
-  async load(): Promise<Checkpoint | null> {
-    return (await this.#checkpointStore()).load();
-  }
-
-  async save(stage: number, fingerprint: string, batches: AsyncIterable<RecordBatch>): Promise<void> {
-    await (await this.#checkpointStore()).save(stage, fingerprint, batches);
   }
 
   /** A message from the node. */

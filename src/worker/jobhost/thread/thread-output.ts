@@ -18,15 +18,13 @@ interface Written {
 }
 
 export class ThreadOutput {
-  readonly #log: OutputCapture;
-  readonly #streams: Readonly<Record<Stream, OutputCapture>>;
+  readonly #captures: Readonly<Record<JobLine['source'], OutputCapture>>;
   readonly #decoders = { stdout: new TextDecoder(), stderr: new TextDecoder() };
 
   constructor(pass: (line: Line) => void, mask: Mask) {
     const capture = (source: JobLine['source']): OutputCapture =>
-      new OutputCapture((line, dropped) => pass({ source, line, ...(dropped > 0 && { dropped }) }), mask);
-    this.#log = capture('log');
-    this.#streams = { stdout: capture('stdout'), stderr: capture('stderr') };
+      new OutputCapture((line, dropped) => pass({ source, line, dropped }), mask);
+    this.#captures = { log: capture('log'), stdout: capture('stdout'), stderr: capture('stderr') };
   }
 
   /** Writes to the streams of the thread come here. Everything else about them stays as Node.js made it. */
@@ -42,16 +40,16 @@ export class ThreadOutput {
 
   print(source: Stream, chunk: string | Uint8Array): void {
     const text = typeof chunk === 'string' ? chunk : this.#decoders[source].decode(chunk, { stream: true });
-    this.#streams[source].write(text);
+    this.#captures[source].write(text);
   }
 
   log(line: string): void {
-    this.#log.write(`${line}\n`);
+    this.#captures.log.write(`${line}\n`);
   }
 
   /** The task has ended: passes on what it has printed without the end of a line. */
   end(): void {
-    for (const capture of [this.#log, this.#streams.stdout, this.#streams.stderr]) capture.end();
+    for (const capture of Object.values(this.#captures)) capture.end();
   }
 }
 

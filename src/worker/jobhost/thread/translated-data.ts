@@ -1,0 +1,48 @@
+/**
+ * TranslatedData: the batches of a task whose code counts positions differently from the data beneath it.
+ */
+import { assert } from '../../../base/assert.ts';
+import type { Range } from '../../../base/types.ts';
+import type { LateOutcome } from '../../../state/model/overtaken.ts';
+import type { SetAside } from '../../../state/model/set-aside.ts';
+import type { TaskData } from './task-data.ts';
+
+export abstract class TranslatedData {
+  protected readonly inner: TaskData;
+  readonly #at: (position: number) => number;
+
+  /** @param at returns the position of `inner` for one of the code */
+  constructor(inner: TaskData, at: (position: number) => number) {
+    this.inner = inner;
+    this.#at = at;
+  }
+
+  get checkpoint(): TaskData['checkpoint'] {
+    return this.inner.checkpoint;
+  }
+
+  emit(batch: unknown, work: Range): Promise<void> {
+    return this.inner.emit(batch, this.#translate(work));
+  }
+
+  acknowledged(cursor: number): void {
+    this.inner.acknowledged(this.#at(cursor - 1) + 1);
+  }
+
+  setAside(range: SetAside): void {
+    assert(this.inner.setAside !== undefined, 'only job hosts get tasks with a width');
+    this.inner.setAside({ ...range, ...this.#translate(range) });
+  }
+
+  settleLate(outcome: Omit<LateOutcome, 'output'>): void {
+    this.inner.settleLate?.({ ...outcome, ...this.#translate(outcome) });
+  }
+
+  seal(): void {
+    this.inner.seal();
+  }
+
+  #translate({ start, end }: Range): Range {
+    return { start: this.#at(start), end: this.#at(end - 1) + 1 };
+  }
+}
