@@ -1,6 +1,7 @@
 /**
  * Tables on their way through a function: read as the input of a job, answered in several outputs, put beside their input, and written.
  */
+
 import { randomUUID } from 'node:crypto';
 import { realpathSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -46,6 +47,7 @@ import { rowOf } from '../../src/worker/jobhost/process/program-output.ts';
 import { needs } from '../support/needs.ts';
 import { barePython } from '../support/python-interpreter.ts';
 import { testDirectory } from '../support/test-directory.ts';
+import { SURROUNDINGS } from '../worker/jobhost/function/surroundings.ts';
 import { batchesOf, bytesOfAll, collect, inPieces, KINDS, rangesOf, SEED, tableOf, tables } from './arbitrary.ts';
 import { rowsOf, styled, workbookOf } from './xlsx/workbooks.ts';
 
@@ -136,7 +138,7 @@ async function python(body: string): Promise<FunctionCallee> {
     `from datetime import *\nfrom decimal import Decimal\ndef f(row):\n    ${body}\n`,
   );
   const manifest = { kind: 'python', entry: 'f.py:f', label: 'f.py' } as const;
-  const surroundings = { memoryMb: 1_024, output: () => {} };
+  const surroundings = { ...SURROUNDINGS, memoryMb: 1_024, output: () => {} };
   const callee = await openPython(
     { directory, cwd: directory, manifest, version: '' },
     { python: barePython() },

@@ -2,6 +2,7 @@
  * The callees of contract.test.ts. A row says how to start one on a task, so that each call asks the service of contract-job.ts
  * and ends as its status says. Where a part of a rule cannot apply to it, the row gives the reason.
  */
+
 import { readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -34,6 +35,7 @@ import { RunningTask } from '../../../src/worker/jobhost/thread/running-task.ts'
 import { needs } from '../../support/needs.ts';
 import { barePython } from '../../support/python-interpreter.ts';
 import { testDirectory } from '../../support/test-directory.ts';
+import { SURROUNDINGS } from '../../worker/jobhost/function/surroundings.ts';
 import { type Ending, type Job, type Lease, pointsOf, type Running, type Start } from './contract-job.ts';
 
 /** The parts of the rules that a callee may lack. One that lacks `waits` also lacks `pauses` and `refusals`. */
@@ -203,7 +205,7 @@ function unpackedCode(manifest: CodeManifest, source: string): UnpackedCode {
 async function openFunction(job: Job, code: UnpackedCode, more: object = {}): Promise<Start> {
   const { width } = job.settings;
   const metadata = { ...functionMetadata(job), ...more };
-  const type = await functionType(code, metadata, job.id);
+  const type = await functionType(code, metadata, job.id, SURROUNDINGS);
   return (lease) => inThread(lease, { width }, metadata, async (task) => new type().work(task));
 }
 

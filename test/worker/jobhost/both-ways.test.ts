@@ -10,7 +10,7 @@ import { PACKAGE_DIR } from '../../../src/base/package.ts';
 import { packCode } from '../../../src/client/code/pack-code.ts';
 import { loadTypes } from '../../../src/worker/jobhost/node/type-loader.ts';
 import { testDirectory } from '../../support/test-directory.ts';
-import { BUNDLED_DIR, DESCRIBER_ENTRY } from './paths.ts';
+import { BUNDLED_DIR } from './paths.ts';
 
 /** How the Master collects, or why the type cannot be loaded: installed, and sent. No package is installed. */
 async function loadedBothWays(files: Readonly<Record<string, string>>): Promise<unknown[]> {
@@ -23,7 +23,6 @@ async function loadedBothWays(files: Readonly<Record<string, string>>): Promise<
     bundledDir: BUNDLED_DIR,
     userDir,
     compiledDir,
-    describerEntry: DESCRIBER_ENTRY,
   });
   const sent = await packCode(folder).then(
     ({ manifest }) => manifest.description?.collects,

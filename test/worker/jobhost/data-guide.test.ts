@@ -10,7 +10,7 @@ import type { Epoch } from '../../../src/base/types.ts';
 import { loadTypes } from '../../../src/worker/jobhost/node/type-loader.ts';
 import { Bench } from './harness.ts';
 import { MemoryTaskBlobs } from './memory-task-blobs.ts';
-import { BUNDLED_DIR, DESCRIBER_ENTRY } from './paths.ts';
+import { BUNDLED_DIR } from './paths.ts';
 
 const PAGES = ['extend', 'reference']
   .map((folder) => readFileSync(new URL(`../../../docs/${folder}/job-types.md`, import.meta.url), 'utf8'))
@@ -46,7 +46,6 @@ test('lengths and slugs emit what the guide says', async () => {
     bundledDir: BUNDLED_DIR,
     userDir,
     compiledDir: userDir,
-    describerEntry: DESCRIBER_ENTRY,
   });
   expect(types.get('slugs')).toMatchObject({ kind: 'pipeline', info: { exposure: 'task' } });
   bench = new Bench(types, true, 2, blobs);

@@ -14,7 +14,7 @@ import { Client, type TaskContext } from '../../../src/index.ts';
 import { loadTypes } from '../../../src/worker/jobhost/node/type-loader.ts';
 import { testDirectory } from '../../support/test-directory.ts';
 import { openCollectBench } from './collect-bench.ts';
-import { BUNDLED_DIR, DESCRIBER_ENTRY } from './paths.ts';
+import { BUNDLED_DIR } from './paths.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 
@@ -37,7 +37,6 @@ it('counts orders: plans, collects and finishes without a state', async () => {
     bundledDir: BUNDLED_DIR,
     userDir,
     compiledDir: userDir,
-    describerEntry: DESCRIBER_ENTRY,
   });
   expect(types.get('orders')?.info).toMatchObject({
     overseen: true,

@@ -27,7 +27,6 @@ export async function loadTestTypes(): Promise<LoadedTypes> {
     bundledDir: BUNDLED_DIR,
     userDir: TYPES_DIR,
     compiledDir: TYPES_DIR,
-    describerEntry: DESCRIBER_ENTRY,
   };
   const { types, broken } = await loadTypes(options);
   assert(broken.length === 0, JSON.stringify(broken));

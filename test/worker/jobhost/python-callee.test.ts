@@ -30,6 +30,7 @@ import { SetUpError } from '../../../src/worker/jobhost/protocol/set-up.ts';
 import { needs, PANDAS_PYTHON } from '../../support/needs.ts';
 import { isRunning } from '../../support/processes.ts';
 import { barePython } from '../../support/python-interpreter.ts';
+import { SURROUNDINGS } from './function/surroundings.ts';
 
 const root = realpathSync(mkdtempSync(join(tmpdir(), 'polaris-callee-')));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
@@ -60,7 +61,7 @@ async function open(files: Record<string, string>, entry: string, metadata: Func
   const callee = await openPython(
     { directory, cwd: directory, manifest: { kind: 'python', entry, label: entry }, version: '' },
     { python: barePython(), ...metadata },
-    { memoryMb, output: (source, bytes) => (printed[source] += bytes) },
+    { ...SURROUNDINGS, memoryMb, output: (source, bytes) => (printed[source] += bytes) },
   );
   onTestFinished(() => callee.close());
   const call = async (wish: Wish): Promise<Answer[]> => {

@@ -14,7 +14,7 @@ import { MARK_VARIABLE } from '../../../src/worker/jobhost/protocol/started-proc
 import { needs } from '../../support/needs.ts';
 import { Bench, makeDataDir, shareBench } from './harness.ts';
 import { MemoryTaskBlobs } from './memory-task-blobs.ts';
-import { BUNDLED_DIR, DESCRIBER_ENTRY } from './paths.ts';
+import { BUNDLED_DIR } from './paths.ts';
 import { FILES, storeCode } from './sent-code.ts';
 
 const blobs = new MemoryTaskBlobs();
@@ -240,7 +240,7 @@ test('an installed type whose code has changed since the start runs no task and 
   write('index.js', "export * from './lib.js'; export class M { plan() { return { start: 0, end: 1 }; } }");
   write('lib.js', saying('old'));
   write('cache.json', '1');
-  const options = { bundledDir: BUNDLED_DIR, userDir, compiledDir: userDir, describerEntry: DESCRIBER_ENTRY };
+  const options = { bundledDir: BUNDLED_DIR, userDir, compiledDir: userDir };
   const own = ownBench((await loadTypes(options)).types, true, 1);
   const job = { job: 'greet-job', name: 'greet', metadata: '{}', memoryMb: null, rows: async () => 0 };
   const plan = () => (own.executor as NodeExecutor).plan(job);

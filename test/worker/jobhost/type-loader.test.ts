@@ -27,7 +27,7 @@ function write(name: string, source: string): string {
 
 function loadAll(userDir: string | null = directory) {
   const compiledDir = join(directory, '.compiled');
-  return loadTypes({ bundledDir: BUNDLED_DIR, userDir, compiledDir, describerEntry: DESCRIBER_ENTRY });
+  return loadTypes({ bundledDir: BUNDLED_DIR, userDir, compiledDir });
 }
 
 async function load(userDir: string | null = directory) {
@@ -180,7 +180,7 @@ describe('a directory of job types', () => {
       export class Late { work() {} }`;
     write('late', source);
     const options = { bundledDir: BUNDLED_DIR, userDir: directory, compiledDir: join(directory, '.compiled') };
-    const { broken } = await loadTypes({ ...options, describerEntry: DESCRIBER_ENTRY, describeMs: 1_000 });
+    const { broken } = await loadTypes({ ...options, describeMs: 1_000 });
     expect(broken).toMatchObject([{ name: 'late', reason: expect.stringContaining('was not loaded after') }]);
     const loaded: string[] = [];
     await retryTypes({

@@ -9,7 +9,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { lineOf } from '../../../src/worker/jobhost/node/load-problem.ts';
 import { loadTypes } from '../../../src/worker/jobhost/node/type-loader.ts';
 import { readVersion } from '../../../src/worker/jobhost/node/type-version.ts';
-import { BUNDLED_DIR, DESCRIBER_ENTRY } from './paths.ts';
+import { BUNDLED_DIR } from './paths.ts';
 
 let project: string;
 
@@ -28,7 +28,7 @@ function write(files: Readonly<Record<string, string>>): void {
 
 async function load() {
   const [userDir, compiledDir] = [join(project, 'jobs'), join(project, 'compiled')];
-  return loadTypes({ bundledDir: BUNDLED_DIR, userDir, compiledDir, describerEntry: DESCRIBER_ENTRY });
+  return loadTypes({ bundledDir: BUNDLED_DIR, userDir, compiledDir });
 }
 
 /** What a program prints that imports the compiled module as a job host does. */

@@ -34,8 +34,8 @@ const ARGUMENTS_SHOWN = 3;
 const PLAIN_PYTHON = /^(?:\S*\/)?python[\d.]*$/;
 
 /** Starts the interpreter that `functionType` will use with these arguments. It imports no job code yet. @throws errors of the disk */
-export function startPython(code: UnpackedCode, metadata: unknown, job: JobId): void {
-  const words = pythonWords(metadata as FunctionMetadata);
+export function startPython(code: UnpackedCode, metadata: FunctionMetadata, job: JobId): void {
+  const words = pythonWords(metadata);
   if (!PLAIN_PYTHON.test(words.join(' '))) return;
   const { directory, manifest } = code;
   const { file } = must(pythonEntry(manifest.entry), 'the entry of an archive is checked');
@@ -59,13 +59,13 @@ export function startSparePython({ count, directory }: ExpectOrder): void {
  */
 export async function functionType(
   code: UnpackedCode,
-  metadata: unknown,
+  metadata: FunctionMetadata,
   job: JobId,
-  surroundings?: Surroundings,
+  surroundings: Surroundings,
 ): Promise<ClientClass> {
   const inPlace = code.manifest.entry === IN_PLACE_ENTRY ? new InPlaceModule(code) : null;
   const watched = watchFiles(code, job, inPlace?.folders);
-  const { callee, takesContext } = await calleeOf(code, metadata as FunctionMetadata, inPlace, surroundings);
+  const { callee, takesContext } = await calleeOf(code, metadata, inPlace, surroundings);
   const loop = new FunctionLoop(watched(callee), code.directory, takesContext);
   return class {
     async work(task: unknown): Promise<void> {
@@ -80,7 +80,7 @@ async function calleeOf(
   code: UnpackedCode,
   metadata: FunctionMetadata,
   inPlace: InPlaceModule | null,
-  surroundings: Surroundings | undefined,
+  surroundings: Surroundings,
 ): Promise<{ readonly callee: FunctionCallee; readonly takesContext: () => boolean }> {
   const { directory, manifest } = code;
   if (manifest.kind === 'python') {

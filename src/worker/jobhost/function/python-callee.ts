@@ -12,7 +12,6 @@
 import { must, unreachable } from '../../../base/assert.ts';
 import { errorText, PolarisError } from '../../../base/errors.ts';
 import { keysWithin } from '../../../base/kept-keys.ts';
-import { THREAD_HEAP_MB } from '../../../base/limits.ts';
 import type { Units } from '../../../base/spending.ts';
 import { keyColumn } from '../../../jobtype/calls/answer-matching.ts';
 import { REORDERED } from '../../../jobtype/calls/answers.ts';
@@ -76,19 +75,12 @@ export interface Surroundings extends Pick<PythonOptions, 'memoryMb' | 'output' 
   keep(kept: KeptProcess & { kill(): Promise<void> }): () => void;
 }
 
-const DEFAULT_SURROUNDINGS: Surroundings = {
-  memoryMb: THREAD_HEAP_MB,
-  output: (source, bytes) => void process[source].write(bytes),
-  keep: (kept) => nodeStop.keep(kept),
-};
-
 /** Resolves when the function is imported. @throws SetUpError */
 export async function openPython(
   code: UnpackedCode,
   metadata: FunctionMetadata,
-  given: Partial<Surroundings> = {},
+  surroundings: Surroundings,
 ): Promise<PythonCallee> {
-  const surroundings = { ...DEFAULT_SURROUNDINGS, ...given };
   const callee = new PythonCallee(metadata, (fields) => new Interpreter(code, fields, surroundings));
   await callee.interpreter().ready;
   return callee;

@@ -10,7 +10,6 @@
  */
 
 import { fork } from 'node:child_process';
-import type { Dirent } from 'node:fs';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join, relative, resolve } from 'node:path';
 import { z } from 'zod';
@@ -103,8 +102,6 @@ export interface LoadOptions {
   readonly userDir: string | null;
   /** For job types in TypeScript: where they are compiled to. */
   readonly compiledDir: string;
-  /** Path of the compiled describe-main.js. Default: next to this file, which must be compiled then. */
-  readonly describerEntry?: string;
   /** Shorter than DESCRIBE_MS in tests. */
   readonly describeMs?: number;
 }
@@ -113,7 +110,6 @@ const NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]*$/;
 
 /** @throws PolarisError USAGE when a directory cannot be read or has too many job types. */
 export async function loadTypes(options: LoadOptions): Promise<LoadResult> {
-  const describerEntry = options.describerEntry ?? describerPath();
   const bundled = await bundledTypes(options.bundledDir);
   const user = options.userDir === null ? [] : await typeFolders(options.userDir);
   const count = bundled.length + user.length;
@@ -124,25 +120,20 @@ export async function loadTypes(options: LoadOptions): Promise<LoadResult> {
   const modules = new Map(user.map((folder) => [folder, typeModule(folder, compiledDir)]));
   const found = await Promise.allSettled(modules.values());
   const described = await describeTogether(
-    describerEntry,
     found.flatMap((module) => (module.status === 'fulfilled' ? module.value.path : [])),
   );
-  const describeAlone = (module: string) => describeInChild(describerEntry, module, options.describeMs);
+  const describeAlone = (module: string) => describeInChild(describerPath(), module, options.describeMs);
   const describeUser = async (module: string) => described.get(module) ?? describeAlone(module);
   // Compiled again, so that the hash is that of the code which runs.
   const reload = (folder: TypeFolder): Promise<LoadedType | BrokenFolder> =>
     load(folder, () => openType(folder, compiledDir, describeAlone), reload).finally(stopCompiler);
-  const loads = Array.from(
-    modules,
-    ([folder, module]) =>
-      () =>
-        load(folder, () => openType(folder, compiledDir, describeUser, module), reload),
-  );
+  // The concurrent loops share this iterator.
+  const unloaded = modules.entries();
   const types = new Map(bundled.flatMap((type) => (userNames.has(type.info.name) ? [] : [[type.info.name, type]])));
   const broken: BrokenFolder[] = [];
   const loadNext = async (): Promise<void> => {
-    for (let next = loads.shift(); next !== undefined; next = loads.shift()) {
-      const loaded = await next();
+    for (const [folder, module] of unloaded) {
+      const loaded = await load(folder, () => openType(folder, compiledDir, describeUser, module), reload);
       if ('reason' in loaded) broken.push(loaded);
       else types.set(loaded.info.name, loaded);
     }
@@ -180,13 +171,10 @@ async function bundledTypes(directory: string): Promise<LoadedType[]> {
 }
 
 async function typeFolders(directory: string): Promise<readonly TypeFolder[]> {
-  let entries: Dirent[];
-  try {
-    entries = await readdir(directory, { withFileTypes: true });
-  } catch (thrown) {
+  const entries = await readdir(directory).catch((thrown) => {
     throw new PolarisError('USAGE', `the job types of ${directory} cannot be read: ${errorText(thrown)}`);
-  }
-  const names = entries.map((entry) => entry.name).filter((name) => !name.startsWith('.'));
+  });
+  const names = entries.filter((name) => !name.startsWith('.'));
   return names.sort().flatMap((name) => typeFolder(name, resolve(directory, name)) ?? []);
 }
 
@@ -265,10 +253,7 @@ export async function describeInChild(
   { cwd, onWarning }: { readonly cwd?: string; readonly onWarning?: (text: string) => void } = {},
 ): Promise<Description> {
   let answer: unknown;
-  const answered = (message: unknown): void => {
-    answer = message;
-  };
-  await runDescriber(describerEntry, [module], limitMs, answered, cwd);
+  await runDescriber(describerEntry, [module], limitMs, (message) => (answer = message), cwd);
   const parsed = ANSWER.safeParse(answer);
   if (!parsed.success) throw new Error('its description is malformed');
   if (!parsed.data.ok) throw new (parsed.data.isUnlinked === true ? LinkError : Error)(parsed.data.error);
@@ -277,14 +262,11 @@ export async function describeInChild(
 }
 
 /** Describes job types in one child process, by module. Those that fail there are missing, and so may be later ones. */
-async function describeTogether(
-  describerEntry: string,
-  modules: readonly string[],
-): Promise<ReadonlyMap<string, Description>> {
+async function describeTogether(modules: readonly string[]): Promise<ReadonlyMap<string, Description>> {
   const described = new Map<string, Description>();
   if (modules.length < 2) return described;
   try {
-    await runDescriber(describerEntry, modules, DESCRIBE_NEXT_MS, (message) => {
+    await runDescriber(describerPath(), modules, DESCRIBE_NEXT_MS, (message) => {
       const { success, data } = ANSWER.safeParse(message);
       if (success && data.ok) described.set(data.module, data.description);
     });

@@ -47,8 +47,8 @@ export function recordsDirOf(dataDir: string): string {
 }
 
 /** Writes the record of a process that the node itself started. Call it in the same turn as the spawn. */
-export function writeRecord(directory: string, pid: number, host: null, mark: string | null = null): void {
-  const line = lineOf(pid, host, mark);
+export function writeRecord(directory: string, pid: number, mark: string | null = null): void {
+  const line = lineOf(pid, null, mark);
   if (line !== null) writeFileSync(join(directory, String(pid)), line);
 }
 

@@ -6,7 +6,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { orNull } from '../../../base/or-null.ts';
 import { groupOf, hasProc, pidsInProc, startTimeOf } from './processes.ts';
-import type { Listing } from './ps-listing.ts';
+import { type Listing, listEnvironments } from './ps-listing.ts';
 
 export interface ProcessTable {
   /** A caller that waits for processes reads the table at this interval. */
@@ -39,9 +39,9 @@ export function tableBy(list: () => Listing): ProcessTable {
   return hasProc() ? PROC : tableOf(list());
 }
 
-/** @param list is called only without `/proc` */
-export async function awaitTableBy(list: () => Promise<Listing>): Promise<ProcessTable> {
-  return hasProc() ? PROC : tableOf(await list());
+/** Resolves with a table that has the environments, and is not older than this call. */
+export async function freshTable(): Promise<ProcessTable> {
+  return hasProc() ? PROC : tableOf(await listEnvironments());
 }
 
 function tableOf(listing: Listing): ProcessTable {

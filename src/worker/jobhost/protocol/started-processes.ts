@@ -11,9 +11,9 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { PIPES_CLOSE_MS } from '../../../base/limits.ts';
 import type { Epoch } from '../../../base/types.ts';
-import { awaitTableBy, type ProcessTable, tableBy } from './process-table.ts';
+import { freshTable, type ProcessTable, tableBy } from './process-table.ts';
 import { signalGroup, signalProcess } from './processes.ts';
-import { listEnvironments, listEnvironmentsNow, listNow, sampledListing } from './ps-listing.ts';
+import { listEnvironmentsNow, listNow, sampledListing } from './ps-listing.ts';
 
 /** Environment variable of everything that a job host starts. */
 export const MARK_VARIABLE = 'POLARIS_STARTED_BY';
@@ -72,7 +72,7 @@ export function terminateTree(leader: number): readonly SeenProcess[] {
 export async function treeEnded(leader: number, seen: readonly SeenProcess[], isOver: () => boolean): Promise<void> {
   let left = seen;
   while (!isOver() && (left.length > 0 || signalGroup(leader, 0))) {
-    const table = await awaitTableBy(listEnvironments);
+    const table = await freshTable();
     left = runningOf(table, left);
     if (left.length === 0) {
       if (!signalGroup(leader, 0)) return;
@@ -116,7 +116,7 @@ function runningOf(table: ProcessTable, seen: readonly SeenProcess[]): readonly 
  */
 export async function endStarted(marks: readonly string[], seen: readonly SeenProcess[] = []): Promise<void> {
   for (let waitedMs = 0; waitedMs < ENDING_MS; ) {
-    const table = await awaitTableBy(listEnvironments);
+    const table = await freshTable();
     const found = runningOf(table, seen).map(({ pid }) => pid);
     for (const [at, pid] of table.pids().entries()) {
       if (hasMark(table, pid, marks)) found.push(pid);

@@ -78,7 +78,7 @@ export class SupervisedChild<Reason> {
 
   /** Writes the record by which the next start of the node finds a leftover process. @throws errors of the disk */
   record(mark?: string): void {
-    if (this.pid !== undefined) writeRecord(this.#supervisor.recordsDir, this.pid, null, mark);
+    if (this.pid !== undefined) writeRecord(this.#supervisor.recordsDir, this.pid, mark);
   }
 
   /** A message that cannot be sent is dropped, since the end of the process follows. */
