@@ -393,13 +393,9 @@ export class JobOutput {
   }
 
   #pathOf({ first, missing: lines }: Segment): string {
-    const name = segmentName(this.#options.job, first);
+    const name = `${this.#options.job}.${first}`;
     return join(this.#options.directory, lines === undefined ? name : `${name}.${lines}`);
   }
-}
-
-export function segmentName(job: JobId, first: number): string {
-  return `${job}.${first}`;
 }
 
 async function replaceFile(path: string, bytes: Uint8Array): Promise<void> {

@@ -64,7 +64,7 @@ export class OutputStore {
   readonly #running = new Map<Epoch, JobOutput>();
   readonly #changed = new Set<JobId>();
   #flushTimer: NodeJS.Timeout | null = null;
-  #sweepTimer: NodeJS.Timeout | null = null;
+  #sweepTimer: NodeJS.Timeout | undefined;
   #flushing: Promise<void> = Promise.resolve();
   #faultAt = Number.NEGATIVE_INFINITY;
   #checkedAt = Number.NEGATIVE_INFINITY;
@@ -124,8 +124,7 @@ export class OutputStore {
   }
 
   endSweeps(): void {
-    if (this.#sweepTimer !== null) clearInterval(this.#sweepTimer);
-    this.#sweepTimer = null;
+    clearInterval(this.#sweepTimer);
   }
 
   async stop(): Promise<void> {

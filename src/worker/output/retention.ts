@@ -6,8 +6,10 @@
  *
  * Invariant: what was dropped is counted, in a record in its place.
  */
+
 import type { Epoch } from '../../base/types.ts';
 import { KIB, MIB } from '../../base/units.ts';
+import { countLines } from '../jobhost/protocol/log-lines.ts';
 import type { OutputRecord } from './record.ts';
 
 /** An attempt that runs, has failed, or has printed much. */
@@ -100,8 +102,5 @@ export function linesIn(records: Iterable<OutputRecord>): number {
 }
 
 function linesOf({ kind, text }: OutputRecord): number {
-  if (kind === 'dropped') return Number(text) || 0;
-  let count = 1;
-  for (let at = text.indexOf('\n'); at >= 0; at = text.indexOf('\n', at + 1)) count += 1;
-  return count;
+  return kind === 'dropped' ? Number(text) || 0 : countLines(text);
 }

@@ -40,7 +40,7 @@ export class MasterThread {
   readonly #secret: (revealed: RevealedSecret) => void;
   readonly #queue: QueuedOrder[] = [];
   #thread: Worker | null = null;
-  #timer: NodeJS.Timeout | null = null;
+  #timer: NodeJS.Timeout | undefined;
   /** Why the thread will exit, if that is known before. */
   #error: string | null = null;
 
@@ -91,7 +91,7 @@ export class MasterThread {
   }
 
   #restartTimer(): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    clearTimeout(this.#timer);
     this.#timer = setTimeout(() => this.#timedOut(), MASTER_CALL_MS);
   }
 
@@ -146,7 +146,7 @@ export class MasterThread {
   }
 
   #finish(returned: MasterReturn): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    clearTimeout(this.#timer);
     const { id } = must(this.#queue.shift(), 'an order that ends is queued');
     this.#report({ type: 'master-returned', id, returned });
     if (this.#queue.length > 0) this.#runNext();

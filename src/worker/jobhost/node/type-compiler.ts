@@ -108,9 +108,9 @@ const OWN_PLACES: Plugin = {
     build.onLoad({ filter: /\.(?:[cm]?[jt]s|tsx)$/ }, async ({ path }) => {
       const source = await readFile(path, 'utf8');
       if (!MODULE_PLACE.test(source)) return undefined;
-      const [url, folder, file] = [pathToFileURL(path).href, dirname(path), path].map((text) =>
-        JSON.stringify(text),
-      ) as [string, string, string];
+      const url = JSON.stringify(pathToFileURL(path).href);
+      const folder = JSON.stringify(dirname(path));
+      const file = JSON.stringify(path);
       const define = {
         'import.meta.url': url,
         'import.meta.dirname': folder,

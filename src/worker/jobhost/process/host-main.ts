@@ -22,6 +22,7 @@ import { PIPES_CLOSE_MS } from '../../../base/limits.ts';
 import { orNull } from '../../../base/or-null.ts';
 import { ownSecrets } from '../../../base/secrets/job-secrets.ts';
 import type { Epoch } from '../../../base/types.ts';
+import { MIB } from '../../../base/units.ts';
 import { INTERVAL_VARIABLE } from '../../../jobtype/calls/commit-clock.ts';
 import type { TaskOrder } from '../../../protocol/wire/messages.ts';
 import { isFunction } from '../../../state/model/job-code.ts';
@@ -46,7 +47,7 @@ import { watchMemory } from '../protocol/memory-watch.ts';
 import { nodeStop } from '../protocol/node-stop.ts';
 import { KEEPS_PRIORITY, lowerOwnPriority } from '../protocol/priority.ts';
 import { killHostGroups, ProgramRecords } from '../protocol/process-records.ts';
-import { BYTES_PER_MB, memoryReason, residentLimitMb } from '../protocol/processes.ts';
+import { memoryReason, residentLimitMb } from '../protocol/processes.ts';
 import { HostSecrets } from '../protocol/revealed-secrets.ts';
 import { type FailedSetUp, failedSetUp } from '../protocol/set-up.ts';
 import { relativeTo } from '../protocol/source-lines.ts';
@@ -365,7 +366,7 @@ class Host {
 
   #checkMemory(): number {
     const residentMb = residentLimitMb(this.#setup.residentMb, this.#lanesMax);
-    const leftMb = residentMb - process.memoryUsage.rss() / BYTES_PER_MB;
+    const leftMb = residentMb - process.memoryUsage.rss() / MIB;
     if (leftMb < 0) this.#dieWith(memoryReason(residentMb));
     return leftMb;
   }

@@ -75,7 +75,7 @@ export class ThreadAttempt {
   readonly thread: JobThread;
   grace: NodeJS.Timeout | null = null;
   /** Of a function with a time limit. */
-  blockingWatch: NodeJS.Timeout | null = null;
+  blockingWatch: NodeJS.Timeout | undefined;
   /** The outcome to report when the thread has exited, if it is known before. */
   outcome: Outcome | null = null;
   /** Segments that the thread has announced. */
@@ -287,7 +287,7 @@ export class JobThread {
 
   /** Fails the attempt if one of its calls blocks the thread for longer than this. */
   watchCalls(attempt: ThreadAttempt, taskTimeoutMs: number | null): void {
-    clearInterval(attempt.blockingWatch ?? undefined);
+    clearInterval(attempt.blockingWatch);
     // Python cannot block a shared thread.
     if (taskTimeoutMs === null || !timesCalls(attempt.order) || !(this.#worker instanceof Worker)) return;
     attempt.blockingWatch = watchBlocking(this.#worker, attempt.progress, taskTimeoutMs, (error) =>
@@ -332,7 +332,7 @@ export class JobThread {
   }
 
   #forget(attempt: ThreadAttempt): void {
-    if (attempt.blockingWatch !== null) clearInterval(attempt.blockingWatch);
+    clearInterval(attempt.blockingWatch);
     this.#attempts.splice(this.#attempts.indexOf(attempt), 1);
     this.#cells.push(attempt.cell);
   }

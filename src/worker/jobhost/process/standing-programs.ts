@@ -79,7 +79,7 @@ class StandingProgram {
   readonly metadata: string;
   readonly process: ProgramProcess;
   #asker: StandingAttempt | null = null;
-  #timer: NodeJS.Timeout | null = null;
+  #timer: NodeJS.Timeout | undefined;
   #ended: () => void = () => {};
   #closed: () => void = () => {};
   readonly #answers: string[] = [];
@@ -105,7 +105,7 @@ class StandingProgram {
       progress: (text) => this.#answers.push(text) === 1 && setImmediate(() => this.#passAnswers()),
       closed: (end) => {
         this.#passAnswers();
-        if (this.#timer !== null) clearTimeout(this.#timer);
+        clearTimeout(this.#timer);
         forget();
         this.#closed();
         this.#ended();
@@ -129,7 +129,7 @@ class StandingProgram {
   }
 
   serve(asker: StandingAttempt): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    clearTimeout(this.#timer);
     this.#asker = asker;
   }
 
@@ -147,7 +147,7 @@ class StandingProgram {
 
   /** Ends its stdin, and stops it if it does not end. */
   end(): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    clearTimeout(this.#timer);
     this.#ended();
     this.process.stdin?.end();
     this.#timer = setTimeout(() => this.stop(), ABORT_GRACE_MS);
@@ -177,7 +177,7 @@ class StandingAttempt extends ProgramAttempt implements Attempt {
   #released = false;
   /** Why the program was killed, if that counts as a failure. */
   #failure: string | null = null;
-  #graceTimer: NodeJS.Timeout | null = null;
+  #graceTimer: NodeJS.Timeout | undefined;
 
   constructor(command: StandingCommand, order: TaskOrder, events: AttemptEvents, pool: StandingPrograms) {
     super(order, events);
@@ -310,7 +310,7 @@ class StandingAttempt extends ProgramAttempt implements Attempt {
 
   #end(setback: Setback | null): void {
     if (this.isOver) return;
-    if (this.#graceTimer !== null) clearTimeout(this.#graceTimer);
+    clearTimeout(this.#graceTimer);
     if (this.#program !== null) this.#pool.give(this.#program);
     this.#program = null;
     this.reportEnd(setback);

@@ -117,11 +117,8 @@ export class CodeFolder {
   }
 
   #isUnchanged(path: string): boolean {
-    try {
-      return this.#stamps.has(path) && this.#stamps.get(path) === stampOf(lstatSync(join(this.#setup.directory, path)));
-    } catch {
-      return false;
-    }
+    const stamp = this.#stamps.get(path);
+    return stamp !== undefined && stamp === orNull(() => stampOf(lstatSync(join(this.#setup.directory, path))));
   }
 
   /** By rename, since other programs of the job may be reading or running the file. */

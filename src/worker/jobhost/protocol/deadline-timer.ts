@@ -12,7 +12,7 @@ export class DeadlineTimer {
   readonly #reached: () => void;
   readonly #now: () => number;
   #at = Number.POSITIVE_INFINITY;
-  #timer: NodeJS.Timeout | null = null;
+  #timer: NodeJS.Timeout | undefined;
 
   constructor(reached: () => void, now = uptimeMs) {
     this.#reached = reached;
@@ -27,8 +27,7 @@ export class DeadlineTimer {
   }
 
   cancel(): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = null;
+    clearTimeout(this.#timer);
   }
 
   #arm(): void {

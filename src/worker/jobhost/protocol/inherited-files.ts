@@ -16,14 +16,6 @@ const USUAL_DESCRIPTORS = 1_024;
 /** Closes every regular file that is open. Call it before the process opens one itself. */
 export function closeInheritedFiles(): void {
   const open = orNull(() => readdirSync('/dev/fd').map(Number)) ?? Array(USUAL_DESCRIPTORS).keys();
-  for (const fd of open) if (fd >= STANDARD_STREAMS && isFile(fd)) closeSync(fd);
-}
-
-/** False for the descriptor of the directory listing, which is closed by now. */
-function isFile(fd: number): boolean {
-  try {
-    return fstatSync(fd).isFile();
-  } catch {
-    return false;
-  }
+  // The descriptor of the directory listing is closed by now, so its `fstat` fails.
+  for (const fd of open) if (fd >= STANDARD_STREAMS && orNull(() => fstatSync(fd).isFile())) closeSync(fd);
 }

@@ -266,7 +266,7 @@ function tidyLine(line: string): string {
   return abridged(shown, OUTPUT_LINE_MAX);
 }
 
-function countLines(lines: string): number {
+export function countLines(lines: string): number {
   let count = 1;
   for (let at = lines.indexOf('\n'); at >= 0; at = lines.indexOf('\n', at + 1)) count += 1;
   return count;

@@ -94,11 +94,8 @@ export class ProgramRecords {
 
 /** Errors are ignored: a record whose process has ended is harmless. */
 export function removeRecord(directory: string, pid: number): void {
-  try {
-    rmSync(join(directory, String(pid)), { force: true });
-  } catch {
-    // A disk error also fails the Raft log, which reports it.
-  }
+  // A disk error also fails the Raft log, which reports it.
+  orNull(() => rmSync(join(directory, String(pid)), { force: true }));
 }
 
 /** Kills the programs of a host and the host's own group. A host that calls this for itself ends here. */
@@ -118,7 +115,7 @@ export function killHostGroups(directory: string, host: number): void {
  */
 export async function endLeftoverHosts(dataDir: string): Promise<void> {
   const directory = recordsDirOf(dataDir);
-  const left = readRecords(directory);
+  const left = (orNull(() => readdirSync(directory)) ?? []).flatMap((name) => readFile(join(directory, name)));
   // A program that has ended may have started a service on purpose; its record stays until another takes its line.
   const marks = left.flatMap((record) => {
     return record.mark !== null && (record.host === null || isRunning(record)) ? [record.mark] : [];
@@ -145,17 +142,8 @@ function isRunning({ pid, startTime }: ProcessRecord): boolean | null {
   return listed === undefined ? null : listed.state !== 'Z' && listed.startedAt <= startTime;
 }
 
-function readRecords(directory: string): readonly ProcessRecord[] {
-  return (orNull(() => readdirSync(directory)) ?? []).flatMap((name) => readFile(join(directory, name)));
-}
-
 function readFile(path: string): readonly ProcessRecord[] {
-  let text: string;
-  try {
-    text = readFileSync(path, 'utf8');
-  } catch {
-    return [];
-  }
+  const text = orNull(() => readFileSync(path, 'utf8')) ?? '';
   return text.split(/[\n\0]+/).flatMap((line) => readRecord(line) ?? []);
 }
 
@@ -164,12 +152,7 @@ function readFile(path: string): readonly ProcessRecord[] {
  * itself.
  */
 function readRecord(line: string): ProcessRecord | null {
-  let value: Partial<ProcessRecord> | null;
-  try {
-    value = JSON.parse(line);
-  } catch {
-    return null;
-  }
+  const value = orNull((): Partial<ProcessRecord> => JSON.parse(line));
   const { pid, startTime, host = null, mark = null } = value ?? {};
   const isTime = typeof startTime === 'string' || typeof startTime === 'number';
   if (!isPid(pid) || !isTime || !(host === null || isPid(host))) return null;

@@ -3,9 +3,9 @@
  *
  * A table may be empty although processes run, as in a sandbox. So it only adds to what a signal to a process group reaches.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { orNull } from '../../../base/or-null.ts';
-import { groupOf, hasProc, pidsInProc, startTimeOf } from './processes.ts';
+import { groupOf, hasProc, pidsInProc, readProc, startTimeOf } from './processes.ts';
 import { type Listing, listEnvironments } from './ps-listing.ts';
 
 export interface ProcessTable {
@@ -27,11 +27,11 @@ const PROC: ProcessTable = {
   // The kernel lists children by the thread that started them.
   childrenOf: (pid) =>
     (orNull(() => readdirSync(`/proc/${pid}/task`)) ?? [])
-      .flatMap((thread) => read(`/proc/${pid}/task/${thread}/children`).match(/\d+/g) ?? [])
+      .flatMap((thread) => readProc(pid, `task/${thread}/children`).match(/\d+/g) ?? [])
       .map(Number),
   groupOf,
   startTimeOf,
-  environmentOf: (pid) => read(`/proc/${pid}/environ`),
+  environmentOf: (pid) => readProc(pid, 'environ'),
 };
 
 /** @param list is called only without `/proc` */
@@ -57,8 +57,4 @@ function tableOf(listing: Listing): ProcessTable {
     },
     environmentOf: (pid) => listing.get(pid)?.command ?? '',
   };
-}
-
-function read(path: string): string {
-  return orNull(() => readFileSync(path, 'latin1')) ?? '';
 }

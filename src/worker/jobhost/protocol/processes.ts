@@ -8,9 +8,9 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { orNull } from '../../../base/or-null.ts';
+import { MIB } from '../../../base/units.ts';
 import { sampledListing } from './ps-listing.ts';
 
-export const BYTES_PER_MB = 1024 * 1024;
 /** Page size of Linux with the default configuration; with 64 KiB pages the memory limit is less strict. */
 const PAGE_BYTES = 4_096;
 /** Field 22 of /proc/PID/stat, counted after the name in parentheses, which is field 2. */
@@ -71,30 +71,33 @@ export function cpuMsOf(pid: number): number {
   return CPU_TIME_FIELDS.reduce((sum, field) => sum + Number(fields[field] ?? 0) * MS_PER_TICK, 0);
 }
 
+/** Returns no text if the file cannot be read, as when the process has ended. */
+export function readProc(pid: number, file: string): string {
+  return orNull(() => readFileSync(`/proc/${pid}/${file}`, 'utf8')) ?? '';
+}
+
 /** The fields after the name, which may contain blanks; none when the process has ended. */
 function statOf(pid: number): readonly string[] {
-  const stat = orNull(() => readFileSync(`/proc/${pid}/stat`, 'utf8'));
-  return stat === null ? [] : stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  const stat = readProc(pid, 'stat');
+  return stat === '' ? [] : stat.slice(stat.lastIndexOf(')') + 2).split(' ');
 }
 
 /** Returns null when the size cannot be read. */
 export function residentMb(pid: number): number | null {
   if (!hasProc()) return sampledListing().get(pid)?.residentMb ?? null;
-  const statm = orNull(() => readFileSync(`/proc/${pid}/statm`, 'utf8'));
-  const pages = Number(statm?.split(' ')[RESIDENT_COLUMN]);
-  return Number.isFinite(pages) ? (pages * PAGE_BYTES) / BYTES_PER_MB : null;
+  const pages = Number(readProc(pid, 'statm').split(' ')[RESIDENT_COLUMN]);
+  return Number.isFinite(pages) ? (pages * PAGE_BYTES) / MIB : null;
 }
 
 /** Each page is divided among the processes that share it. The kernel visits all pages for this, in some 10 ms per GB. */
 export function proportionalMb(pid: number): number | null {
-  const [, kilobytes] =
-    /^Pss: +(\d+)/m.exec(orNull(() => readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8')) ?? '') ?? [];
+  const [, kilobytes] = /^Pss: +(\d+)/m.exec(readProc(pid, 'smaps_rollup')) ?? [];
   return kilobytes === undefined ? residentMb(pid) : Number(kilobytes) / 1024;
 }
 
 /** This stands for no limit, since V8 needs a number for a heap, and no process can have more resident memory. */
 export function machineMb(): number {
-  return Math.ceil(totalmem() / BYTES_PER_MB);
+  return Math.ceil(totalmem() / MIB);
 }
 
 /** The error of tasks whose host used too much memory; both the host and the node check this. */
