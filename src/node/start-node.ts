@@ -163,7 +163,7 @@ export async function startNode(
     api: node.api,
     log,
     prng: systemPrng,
-    planner: executor,
+    planner: executor.planner,
     tls,
     data,
     queries: data.queries,

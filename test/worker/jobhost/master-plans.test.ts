@@ -14,7 +14,7 @@ function plan(bench: CollectBench, metadata: object) {
     return count;
   };
   const request = { job: 'planned-job', name: 'planning', metadata: JSON.stringify(metadata), memoryMb: null, rows };
-  return bench.executor.plan(request);
+  return bench.executor.planner.plan(request);
 }
 
 function errorLike(code: string, detail: string | RegExp): object {

@@ -46,7 +46,7 @@ it('counts orders: plans, collects and finishes without a state', async () => {
   });
   const bench = await openCollectBench(types);
   const request = { job: 'orders-job', name: 'orders', metadata: '{"dataset":"march"}', memoryMb: null };
-  const plan = await bench.executor.plan({ ...request, rows: async () => 3 });
+  const plan = await bench.executor.planner.plan({ ...request, rows: async () => 3 });
   expect(plan).toEqual({ input: 'march', start: null, end: null });
 
   const output = (start: number, product: string[], count: number[]) =>

@@ -227,9 +227,7 @@ describe('messages from a job host', () => {
       answer: (answer) => answers.push(answer),
       sealed: silent,
       stored,
-      setAside: () => {},
-      settleLate: () => {},
-      checkpoint: silent,
+      handler: () => null,
       failed: silent,
     });
     return { data, answers };

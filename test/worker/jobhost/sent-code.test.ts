@@ -87,7 +87,7 @@ test('a sent type has the packages of its host, its Master plans, and its errors
   const job = { job: 'typed', name: './x', code, metadata: '{}', memoryMb: null };
   const keyed = { ...job, id: 'typed', partitions: 2 };
   const loaded = new Promise((done) => executor.partitions.load({ job: keyed, parts: [] }, done));
-  expect(await executor.plan({ ...job, rows: async () => 0 })).toMatchObject({ start: 3, end: 7 });
+  expect(await executor.planner.plan({ ...job, rows: async () => 0 })).toMatchObject({ start: 3, end: 7 });
   expect(await loaded).toEqual({ kind: 'loaded' });
   const ending = await bench().ending(bench().run('./x', { job: 'typed', code, partitions: 2 }));
   expect(ending).toMatchObject({ ending: 'fail', error: 'index.ts:4: Utf8' });
@@ -243,7 +243,7 @@ test('an installed type whose code has changed since the start runs no task and 
   const options = { bundledDir: BUNDLED_DIR, userDir, compiledDir: userDir };
   const own = ownBench((await loadTypes(options)).types, true, 1);
   const job = { job: 'greet-job', name: 'greet', metadata: '{}', memoryMb: null, rows: async () => 0 };
-  const plan = () => (own.executor as NodeExecutor).plan(job);
+  const plan = () => (own.executor as NodeExecutor).planner.plan(job);
   write('lib.js', saying('new'));
   const error = expect.stringContaining('lib.js has changed since the node started');
   expect(await own.ending(own.run('greet', {}))).toMatchObject({ ...UNTOUCHED, error, setUp: 'transient' });

@@ -30,24 +30,11 @@ export interface ChangeRequest extends MasterJob {
   readonly change?: MetadataChange;
 }
 
-export interface Planner {
-  /** @throws PolarisError BAD_PLAN, OVERLOADED, and errors of `rows` that the Master did not catch */
-  plan(request: PlanRequest): Promise<MadePlan>;
-  /**
-   * Resolves with the warnings.
-   * @param signal the result is no longer wanted: a check that still waits for its turn is dropped.
-   * @throws PolarisError BAD_PLAN, OVERLOADED
-   */
-  preflight(order: PreflightOrder, signal?: AbortSignal): Promise<readonly string[]>;
-  /** @throws PolarisError BAD_METADATA, OVERLOADED, SERVICE_UNAVAILABLE */
-  validate(job: ChangeRequest): Promise<void>;
-  /** Null if the Master leaves `pauseAfter` to count points. @throws PolarisError BAD_PLAN, OVERLOADED */
-  placePause(question: PauseQuestion): Promise<PlacedPause | null>;
-}
+export type Planner = Pick<MasterPlanner, keyof MasterPlanner>;
 
 export type RunMaster = (job: MasterJob, order: MasterOrder, rows?: PlanRequest['rows']) => Promise<MasterReturn>;
 
-export class MasterPlanner implements Planner {
+export class MasterPlanner {
   readonly #runMaster: RunMaster;
   readonly #spoolDir: string;
   #files = 0;
@@ -61,6 +48,7 @@ export class MasterPlanner implements Planner {
     this.#spoolDir = spoolDir;
   }
 
+  /** @throws PolarisError BAD_PLAN, OVERLOADED, and errors of `rows` that the Master did not catch */
   async plan(request: PlanRequest): Promise<MadePlan> {
     if (this.#planning >= PLANS_AT_ONCE_MAX) {
       throw new PolarisError('OVERLOADED', `${PLANS_AT_ONCE_MAX} jobs are being planned; try again`);
@@ -80,6 +68,11 @@ export class MasterPlanner implements Planner {
     }
   }
 
+  /**
+   * Resolves with the warnings.
+   * @param signal the result is no longer wanted: a check that still waits for its turn is dropped.
+   * @throws PolarisError BAD_PLAN, OVERLOADED
+   */
   async preflight(order: PreflightOrder, signal?: AbortSignal): Promise<readonly string[]> {
     const { name, job, metadata, delivery, range, startsLater = false } = order;
     const returned = await this.#check(
@@ -90,6 +83,7 @@ export class MasterPlanner implements Planner {
     return checkedWarnings(returnedValue(name, returned));
   }
 
+  /** @throws PolarisError BAD_METADATA, OVERLOADED, SERVICE_UNAVAILABLE */
   async validate({ change, ...job }: ChangeRequest): Promise<void> {
     const order = { kind: 'validate', job: job.job, metadata: job.metadata, ...(change && { change }) } as const;
     const { error, code, lost } = await this.#check(job, order);
@@ -99,6 +93,7 @@ export class MasterPlanner implements Planner {
     throw new PolarisError('BAD_METADATA', `the job type "${job.name}" does not accept this metadata: ${text}`);
   }
 
+  /** Null if the Master leaves `pauseAfter` to count points. @throws PolarisError BAD_PLAN, OVERLOADED */
   async placePause(question: PauseQuestion): Promise<PlacedPause | null> {
     const { name, job, metadata, start, end, pauseAfter } = question;
     const returned = await this.#check(question, { kind: 'place-pause', job, metadata, start, end, pauseAfter });

@@ -33,8 +33,6 @@ import type {
   Inspection,
   MasterCall,
   MasterJob,
-  PauseQuestion,
-  PreflightOrder,
   SinkQuestion,
   StartOrder,
   StartResult,
@@ -46,9 +44,8 @@ import type { BrokenType, JobTypeInfo } from '../../../state/model/job-type.ts';
 import { DEFAULT_NAMESPACE } from '../../../state/namespaces/namespace.ts';
 import type { HostReference } from '../masters/collect-step.ts';
 import { prepareJob } from '../masters/job-preparation.ts';
-import type { MadePlan } from '../masters/master-answers.ts';
 import { MasterInstances } from '../masters/master-instances.ts';
-import { MasterPlanner, type Planner, type PlanRequest } from '../masters/master-planner.ts';
+import { MasterPlanner, type PlanRequest } from '../masters/master-planner.ts';
 import { inspectionOf } from '../masters/sink-contents.ts';
 import { PartitionHosts } from '../partitions/partition-hosts.ts';
 import { withTimeout } from '../process/attempt.ts';
@@ -97,17 +94,8 @@ export interface ExecutorOptions
   readonly stopGraceMs?: number;
 }
 
-export interface NodeExecutor extends Executor, Planner {
-  /** A type that was broken has been loaded. */
-  addType(type: LoadedType): void;
-  /** Starts an idle host for the next job of this type in the default namespace, or for ANY_FUNCTION. Has no effect for an unknown type. */
-  startHost(name: string): void;
-  /** Lets the processes of idle hosts exit, such as Python, and resolves when they have. */
-  closeKept(): Promise<void>;
-}
-
 export function createExecutor(options: ExecutorOptions): NodeExecutor {
-  return new HostExecutor(options);
+  return new NodeExecutor(options);
 }
 
 /** Used on a node without a blob store: job code that needs batches gets an error. */
@@ -123,13 +111,14 @@ function rejectBatches(): never {
   throw new PolarisError('BAD_OPTION', 'this node has no blob store for batches');
 }
 
-class HostExecutor implements NodeExecutor {
+export class NodeExecutor implements Executor {
   types: readonly JobTypeInfo[];
   brokenTypes: readonly BrokenType[];
   /** Tasks that it accepts beyond its slots. */
   readonly ahead = TASKS_AHEAD;
   readonly takesCode: boolean;
   readonly reportGapMsMin = intervalOfMachine();
+  readonly planner: MasterPlanner;
   readonly partitions: PartitionHosts;
   readonly #options: ExecutorOptions;
   readonly #loaded: Map<string, LoadedType>;
@@ -156,7 +145,6 @@ class HostExecutor implements NodeExecutor {
   readonly #waits = new Set<() => void>();
   #blobs = NO_BLOBS;
   readonly #masterInstances: MasterInstances;
-  readonly #masterPlanner: MasterPlanner;
 
   constructor(options: ExecutorOptions) {
     this.#options = options;
@@ -175,18 +163,20 @@ class HostExecutor implements NodeExecutor {
       blobs: () => this.#blobs,
       hostReference: (order) => this.#hostReference(order),
     });
-    this.#masterPlanner = new MasterPlanner((...call) => this.#askMaster(...call), this.#spoolDir);
+    this.planner = new MasterPlanner((...call) => this.#askMaster(...call), this.#spoolDir);
     this.partitions = this.#makePartitionHosts();
     // Now, since the rules file may be gone when the first job starts.
     secretVariables(process.env);
   }
 
+  /** A type that was broken has been loaded. */
   addType(type: LoadedType): void {
     this.#loaded.set(type.info.name, type);
     this.types = [...this.types, type.info].sort((left, right) => (left.name < right.name ? -1 : 1));
     this.brokenTypes = this.brokenTypes.filter(({ name }) => name !== type.info.name);
   }
 
+  /** Starts an idle host for the next job of this type in the default namespace, or for ANY_FUNCTION. Has no effect for an unknown type. */
   startHost(name: string): void {
     if (name === ANY_FUNCTION) this.#spare = this.#takeSpare() ?? forkHost(this.#options.hostEntry, [ANY_FUNCTION]);
     const type = this.#loaded.get(name);
@@ -255,24 +245,8 @@ class HostExecutor implements NodeExecutor {
     return this.#masterInstances.fold(order, this.#unlessStopped(done));
   }
 
-  plan(request: PlanRequest): Promise<MadePlan> {
-    return this.#masterPlanner.plan(request);
-  }
-
-  preflight(order: PreflightOrder, signal?: AbortSignal): Promise<readonly string[]> {
-    return this.#masterPlanner.preflight(order, signal);
-  }
-
-  placePause(question: PauseQuestion): ReturnType<Planner['placePause']> {
-    return this.#masterPlanner.placePause(question);
-  }
-
-  validate(job: MasterJob): Promise<void> {
-    return this.#masterPlanner.validate(job);
-  }
-
   prepare(order: StartOrder, done: (result: StartResult) => void): void {
-    void prepareJob(this.#masterPlanner, this.#blobs, order).then(this.#unlessStopped(done));
+    void prepareJob(this.planner, this.#blobs, order).then(this.#unlessStopped(done));
   }
 
   release(epoch: Epoch): void {
@@ -302,6 +276,7 @@ class HostExecutor implements NodeExecutor {
     return true;
   }
 
+  /** Lets the processes of idle hosts exit, such as Python, and resolves when they have. */
   closeKept(): Promise<void> {
     // A host that runs an order of its Master is closed with the executor.
     const idle = [...this.#hosts.keys()].filter((host) => host.keepsProcesses && host.isIdle);
@@ -450,8 +425,7 @@ class HostExecutor implements NodeExecutor {
     // The user's code shares a local node with no other job, and may use what it could in a loop.
     const isUnlimited = localCwd !== undefined && (type.code !== undefined || type.info.isBundled !== true);
     const memoryMb = order.memoryMb ?? (isUnlimited ? machineMb() : null);
-    const lines = new JobLines(type.info.name, this.#options);
-    const host = new HostProcess({
+    const host: HostProcess = new HostProcess({
       entry: hostEntry,
       forked: isFunction(type.code) ? this.#takeSpare() : undefined,
       job: order,
@@ -477,15 +451,9 @@ class HostExecutor implements NodeExecutor {
         this.#slotsOf.set(epoch, kept);
         this.#liveHandler?.narrowed?.(epoch, end, kept.length);
       },
-      line: (...printed) => lines.pass(...printed),
-      idle: () => {
-        lines.end();
-        this.#idle(host);
-      },
-      exited: (reason) => {
-        lines.end();
-        this.#hostExited(host, reason);
-      },
+      lines: new JobLines(type.info.name, this.#options),
+      idle: () => this.#idle(host),
+      exited: (reason) => this.#hostExited(host, reason),
     });
     log.info({ jobId: order.job, jobType: order.name, pid: host.pid }, 'job host started');
     // Neither timer runs on an idle node, since each wakes it several times a second.

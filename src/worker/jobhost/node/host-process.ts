@@ -45,7 +45,6 @@ import { nodeStop } from '../protocol/node-stop.ts';
 import { KEEPS_PRIORITY } from '../protocol/priority.ts';
 import { hasProc, memoryReason, residentLimitMb, residentMb } from '../protocol/processes.ts';
 import type { FailedSetUp } from '../protocol/set-up.ts';
-import { relativeTo } from '../protocol/source-lines.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
 import { endStarted, programMark, threadMark } from '../protocol/started-processes.ts';
 import { SupervisedChild } from '../protocol/supervised-child.ts';
@@ -54,6 +53,7 @@ import { type HostVariables, hostVariables } from './host-environment.ts';
 import { HostedData } from './hosted-data.ts';
 import { HostedTask } from './hosted-task.ts';
 import { type HostedType, isSameType, keepsPriority } from './hosted-type.ts';
+import type { JobLines } from './job-lines.ts';
 import { type ForkedHost, forkHost, inheritedVariables, keptHost } from './kept-host.ts';
 
 /** Code that takes longer to load, or ends its thread, is left to the first task. */
@@ -87,8 +87,7 @@ export interface HostProcessOptions {
   /** Returns null once the executor stops. */
   readonly handler: () => ExecutorHandler | null;
   readonly ended: ExecutorHandler['ended'];
-  /** `order` is that of the running task that printed it; null when that is not known. */
-  readonly line: (job: JobId, line: JobLine, order: TaskOrder | null) => void;
+  readonly lines: JobLines;
   readonly narrowed: (report: Extract<HostReport, { type: 'narrowed' }>) => void;
   /** The last task or call ended; the process stays alive. */
   readonly idle: () => void;
@@ -126,7 +125,6 @@ export class HostProcess {
   #setUp: 'needed' | 'asked' | 'done';
   #failedSetUp: FailedSetUp | null = null;
   #isDiscarded = false;
-  #withoutFolder = (text: string): string => text;
   #lanes = 0;
   #lanesMax = 0;
   /** Every task so far ended by itself. Otherwise its code may have left something behind. */
@@ -426,7 +424,6 @@ export class HostProcess {
   #sendSetup(module: ModuleSetup): void {
     const { kind, reuse, info } = this.type;
     const waiting = this.#orders.splice(0);
-    if (module.code !== undefined) this.#withoutFolder = relativeTo(module.code.directory);
     this.#hasSetup = true;
     this.#send({
       ...{ type: 'setup', ...module, kind, reuse, codeHash: info.hash, secrets: this.#variables },
@@ -527,9 +524,7 @@ export class HostProcess {
       // All points below the end of a segment are acknowledged.
       sealed: (end) => task.advance(end),
       stored: () => this.#reportProgress(task),
-      setAside: (range) => handler()?.setAside(epoch, range),
-      settleLate: (outcome) => handler()?.settleLate(epoch, outcome),
-      checkpoint: (checkpoint) => handler()?.checkpoint(epoch, checkpoint),
+      handler,
       failed: (error) => this.#outputsFailed(task, error),
     });
   }
@@ -543,7 +538,7 @@ export class HostProcess {
 
   #capture(stream: Readable, source: 'stdout' | 'stderr'): void {
     const pass: PassLines = (printed, dropped) => {
-      const line = this.#withoutFolder(printed);
+      const line = this.#options.module.withoutFolder(printed);
       if (source === 'stderr') this.#lastErrorLine = line.slice(line.lastIndexOf('\n') + 1);
       this.#line({ type: 'line', job: null, epoch: this.#onlyEpoch(), source, line, dropped });
     };
@@ -558,7 +553,7 @@ export class HostProcess {
 
   #line(line: JobLine): void {
     const order = line.epoch === null ? undefined : this.#tasks.get(line.epoch)?.order;
-    this.#options.line(line.job ?? this.job, line, order ?? null);
+    this.#options.lines.pass(line.job ?? this.job, line, order ?? null);
   }
 
   #receive(report: HostReport): void {
@@ -670,7 +665,9 @@ export class HostProcess {
   }
 
   #maybeIdle(): void {
-    if (this.isIdle && this.open) this.#options.idle();
+    if (!this.isIdle || !this.open) return;
+    this.#options.lines.end();
+    this.#options.idle();
   }
 
   /** Ends the task. Outputs that are not stored by now are dropped, and their points stay unacknowledged. */
@@ -723,6 +720,7 @@ export class HostProcess {
     for (const task of tasks) this.#close(task, this.#endingAfterExit(task, atWork.has(task), reason));
     this.#master.close(reason);
     this.#options.module.release();
+    this.#options.lines.end();
     this.#options.exited(reason);
   }
 

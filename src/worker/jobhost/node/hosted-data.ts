@@ -21,11 +21,10 @@ import { ERROR_TEXT_MAX } from '../../../base/limits.ts';
 import { rangeText } from '../../../base/range-text.ts';
 import type { Point, Range } from '../../../base/types.ts';
 import { withRetry } from '../../../data/blobs/blob-retry.ts';
-import type { BlobRows, TaskBlobs } from '../../../protocol/interfaces/env.ts';
+import type { BlobRows, ExecutorHandler, TaskBlobs } from '../../../protocol/interfaces/env.ts';
 import type { TaskOrder } from '../../../protocol/wire/messages.ts';
-import type { StageCheckpoint, StampedCheckpoint, StampedOutput } from '../../../state/model/job-types.ts';
-import { type LateOutcome, rangeWith, withoutRange } from '../../../state/model/overtaken.ts';
-import type { SetAside } from '../../../state/model/set-aside.ts';
+import type { StageCheckpoint, StampedOutput } from '../../../state/model/job-types.ts';
+import { rangeWith, withoutRange } from '../../../state/model/overtaken.ts';
 import { slicesOf } from '../../../state/streams/slices.ts';
 import { pointsOfOrder } from '../../core/placed-leases.ts';
 import {
@@ -51,9 +50,8 @@ export interface HostedDataOptions {
   readonly sealed: (end: Point) => void;
   /** A segment was stored, so a higher cursor may be reportable or the task may end. */
   readonly stored: () => void;
-  readonly setAside: (range: SetAside) => void;
-  readonly settleLate: (outcome: LateOutcome) => void;
-  readonly checkpoint: (checkpoint: StampedCheckpoint) => void;
+  /** Returns null once the executor stops. */
+  readonly handler: () => ExecutorHandler | null;
   /** Outputs cannot be stored, and a retry would not help. */
   readonly failed: (error: string) => void;
 }
@@ -180,13 +178,13 @@ export class HostedData {
   }
 
   #setAside({ start, end, how, error, hadNoEffect, isOvertaken }: Request<'set-aside'>): boolean {
-    const { order, setAside } = this.#options;
+    const { order, handler } = this.#options;
     if (start < this.#end || end <= start || end > order.end) return false;
     if ((hadNoEffect || isOvertaken) && !order.mayOvertake) return false;
     this.#end = end;
     if (isOvertaken) this.#overtaken = [...this.#overtaken, { start, end }];
     const marks = { ...(hadNoEffect && { hadNoEffect }), ...(isOvertaken && { isOvertaken }) };
-    setAside({ start, end, how, error: headOf(error, ERROR_TEXT_MAX), ...marks });
+    handler()?.setAside(order.epoch, { start, end, how, error: headOf(error, ERROR_TEXT_MAX), ...marks });
     return true;
   }
 
@@ -200,7 +198,8 @@ export class HostedData {
     // The segment is stored first, and if that fails, the points get no outcome.
     this.#store(async () => {
       const stored = segment?.output && { output: segment.output };
-      this.#options.settleLate({ ...range, how, error: headOf(error, ERROR_TEXT_MAX), ...marks, ...stored });
+      const { order, handler } = this.#options;
+      handler()?.settleLate(order.epoch, { ...range, how, error: headOf(error, ERROR_TEXT_MAX), ...marks, ...stored });
     });
     return true;
   }
@@ -235,7 +234,8 @@ export class HostedData {
   async #storeCheckpoint({ number, stage, fingerprint }: WrittenCheckpoint): Promise<void> {
     const { handle, stamp } = await this.#storeFile(checkpointFile(this.#options.spool, number));
     this.#reportedCheckpoint = { stage, fingerprint, handle };
-    this.#options.checkpoint({ stage, fingerprint, handle, stamp });
+    const { order, handler } = this.#options;
+    handler()?.checkpoint(order.epoch, { stage, fingerprint, handle, stamp });
   }
 
   async #storeContent(content: Uint8Array): Stored {

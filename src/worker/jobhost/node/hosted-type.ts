@@ -10,6 +10,7 @@ import { traitsOfName } from '../../../state/model/job-traits.ts';
 import type { JobTypeInfo } from '../../../state/model/job-type.ts';
 import type { HostModule } from '../protocol/host-module.ts';
 import { failedSetUp } from '../protocol/set-up.ts';
+import { relativeTo } from '../protocol/source-lines.ts';
 import type { CodeCache } from './code-cache.ts';
 import type { LoadedType, LoadedTypes } from './type-loader.ts';
 
@@ -53,10 +54,14 @@ export function openModule({ module, files: installed, code }: HostedType, cache
   const lease = code && cache.lease(code);
   return {
     path: module,
+    withoutFolder: (text) => text,
     whenReady(ready, failed) {
       if (lease === undefined) return ready({ module: must(module, 'an installed type has a module'), installed });
       lease.ready.then(
-        (setup) => ready({ module: module ?? join(setup.directory, setup.manifest.entry), installed, code: setup }),
+        (setup) => {
+          this.withoutFolder = relativeTo(setup.directory);
+          ready({ module: module ?? join(setup.directory, setup.manifest.entry), installed, code: setup });
+        },
         (thrown) => failed(failedSetUp(thrown)),
       );
     },

@@ -16,7 +16,6 @@ import type { JobLine, ModuleSetup } from '../protocol/host-messages.ts';
 import type { HostModule } from '../protocol/host-module.ts';
 import { captureOutput } from '../protocol/log-lines.ts';
 import { residentMb } from '../protocol/processes.ts';
-import { relativeTo } from '../protocol/source-lines.ts';
 import { forkDetached, SupervisedChild } from '../protocol/supervised-child.ts';
 import { PARTITION_HOST_REPORT, type PartitionHostOrder, type PartitionHostReport } from './partition-host-messages.ts';
 
@@ -52,7 +51,6 @@ export class PartitionHost {
   #silentMs = 0;
   /** Orders that wait for the setup; null once that is sent. */
   #held: PartitionHostOrder[] | null = [];
-  #withoutFolder = (text: string): string => text;
   /** Code that cannot be set up has not crashed. */
   #culprit: 'host' | 'node' = 'host';
 
@@ -70,7 +68,7 @@ export class PartitionHost {
       capture: (stream, source) =>
         captureOutput(stream, (line, dropped) => {
           if (line.includes('JavaScript heap out of memory')) this.#child.expectEnd(this.#memoryReason);
-          options.line({ type: 'line', job: null, epoch: null, source, line: this.#withoutFolder(line), dropped });
+          options.line({ type: 'line', job: null, epoch: null, source, line: module.withoutFolder(line), dropped });
         }),
       unstarted: (error) => `their process cannot be started: ${errorText(error)}`,
       exited: () => `their process ended (${child.signalCode ?? `exit ${child.exitCode}`})`,
@@ -110,7 +108,6 @@ export class PartitionHost {
   #begin(setup: ModuleSetup): void {
     const held = this.#held ?? [];
     this.#held = null;
-    if (setup.code !== undefined) this.#withoutFolder = relativeTo(setup.code.directory);
     for (const order of [{ ...setup, type: 'setup', job: this.#options.job } as const, ...held]) this.#send(order);
   }
 
@@ -136,7 +133,7 @@ export class PartitionHost {
     if (report.type === 'read') void this.#read(report);
     else if (report.type === 'unfit') this.#setUpFailed(report.error);
     else if (report.type === 'failed')
-      this.#answer(report.call, { ...report, error: this.#withoutFolder(report.error) });
+      this.#answer(report.call, { ...report, error: this.#options.module.withoutFolder(report.error) });
     else if (report.type !== 'progressed') this.#answer(report.type === 'loaded' ? 'load' : 'step', report);
   }
 

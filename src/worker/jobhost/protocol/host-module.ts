@@ -10,6 +10,8 @@ export interface HostModule {
   readonly path: string | undefined;
   /** Calls one of the two, once: at once for an installed type. */
   whenReady(ready: (setup: ModuleSetup) => void, failed: (failed: FailedSetUp) => void): void;
+  /** Makes the paths of sent code in a text relative, once that code is ready. */
+  withoutFolder(text: string): string;
   /** The cached files may be damaged, so the next host gets them anew. */
   discard(): void;
   /** The process has ended. Called once. */
