@@ -19,6 +19,7 @@ import {
   decodeRecords,
   encodeRecord,
   gapRecord,
+  NOWHERE,
   type OutputRecord,
   type RecordKind,
 } from './record.ts';
@@ -141,16 +142,7 @@ export class JobOutput {
     if (attempt === undefined || attempt.state !== 'running') return;
     const isFailed = end === 'fail' || end === 'lost';
     attempt.state = isFailed ? 'failed' : 'done';
-    this.#add({
-      kind: 'ended',
-      epoch,
-      attempt: 0,
-      start: null,
-      end: null,
-      worker: '-',
-      offset: attempt.printed,
-      text: end,
-    });
+    this.#add({ ...NOWHERE, kind: 'ended', epoch, offset: attempt.printed, text: end });
     if (!isFailed && attempt.printed <= LARGE_OUTPUT) this.attempts.delete(epoch);
   }
 

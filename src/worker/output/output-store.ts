@@ -57,6 +57,8 @@ interface Stored {
   open: JobOutput | null;
 }
 
+type Entry = readonly [JobId, Stored];
+
 export class OutputStore {
   readonly #options: Required<OutputStoreOptions>;
   readonly #jobs = new Map<JobId, Stored>();
@@ -169,7 +171,7 @@ export class OutputStore {
       job,
       segments: stored.segments,
       now: nowUs,
-      failed: (error) => this.#failed(error),
+      failed: this.#failed,
     });
     return stored.open;
   }
@@ -195,14 +197,17 @@ export class OutputStore {
       if (stored === undefined || !output) continue;
       await output.flush();
       stored.writtenAt = nowUs();
-      if (output.bytes > jobBytesMax) await output.shrink(jobBytesMax).catch((error) => this.#failed(error));
+      if (output.bytes > jobBytesMax) await output.shrink(jobBytesMax).catch(this.#failed);
     }
     if (performance.now() - this.#checkedAt < CHECK_MS) return;
     const { nodeBytesMax } = this.#options;
     const { bytesMax, filesMax } = await this.#limits();
     if (bytesMax === nodeBytesMax) this.#checkedAt = performance.now();
-    if (this.bytes > bytesMax) await this.#shrink(0.9 * bytesMax);
-    if (this.#files > filesMax) await this.#removeOldest(0.9 * filesMax).catch((error) => this.#failed(error));
+    if (this.bytes > bytesMax) {
+      for (const { jobs, excess } of excesses(this.#oldestFirst(), bytesOf, 0.9 * bytesMax))
+        await this.#drop(jobs, excess);
+    }
+    if (this.#files > filesMax) await this.#removeOldest(0.9 * filesMax).catch(this.#failed);
   }
 
   get #files(): number {
@@ -236,16 +241,12 @@ export class OutputStore {
     }
   }
 
-  #oldestFirst(): readonly (readonly [JobId, Stored])[] {
+  #oldestFirst(): readonly Entry[] {
     return [...this.#jobs].sort(([, one], [, other]) => one.writtenAt - other.writtenAt);
   }
 
-  async #shrink(target: number): Promise<void> {
-    for (const { jobs, excess } of excesses(this.#oldestFirst(), bytesOf, target)) await this.#drop(jobs, excess);
-  }
-
   /** Drops output of the jobs that printed longest ago: first that of successful attempts, then all. */
-  async #drop(oldest: readonly (readonly [JobId, Stored])[], bytes: number): Promise<void> {
+  async #drop(oldest: readonly Entry[], bytes: number): Promise<void> {
     let excess = bytes;
     for (const onlyDone of [true, false]) {
       for (const [id, { segments }] of oldest) {
@@ -253,7 +254,7 @@ export class OutputStore {
         if (segments.every(({ bytes }) => bytes === 0)) continue;
         const output = this.open(id);
         const before = output.bytes;
-        await output.shrink(Math.max(0, before - excess), onlyDone).catch((error) => this.#failed(error));
+        await output.shrink(Math.max(0, before - excess), onlyDone).catch(this.#failed);
         excess -= before - output.bytes;
       }
     }
@@ -278,12 +279,12 @@ export class OutputStore {
     if (output.isIdle && !this.#changed.has(id) && stored.segments.length === 0) this.#jobs.delete(id);
   }
 
-  #failed(error: Error | string): void {
+  readonly #failed = (error: Error | string): void => {
     const now = performance.now();
     if (now - this.#faultAt < FAULT_REPEAT_MS) return;
     this.#faultAt = now;
     this.#options.log.warn({ reason: errorText(error) }, 'output-dropped');
-  }
+  };
 }
 
 function bytesOf({ segments }: Stored): number {
@@ -292,16 +293,12 @@ function bytesOf({ segments }: Stored): number {
 
 interface Excess {
   /** Those of one namespace. */
-  readonly jobs: (readonly [JobId, Stored])[];
+  readonly jobs: Entry[];
   readonly excess: number;
 }
 
 /** What each namespace must give up for all to have `target` together: the largest are cut to one size (max-min fairness). */
-function excesses(
-  all: readonly (readonly [JobId, Stored])[],
-  sizeOf: (stored: Stored) => number,
-  target: number,
-): Excess[] {
+function excesses(all: readonly Entry[], sizeOf: (stored: Stored) => number, target: number): Excess[] {
   const groups = new Map<string | undefined, { jobs: Excess['jobs']; size: number }>();
   for (const [id, stored] of all) {
     const group = groups.get(stored.namespace) ?? { jobs: [], size: 0 };

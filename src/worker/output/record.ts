@@ -44,10 +44,12 @@ const INDENT = ' ';
 const FIELDS = 8;
 const NONE = '-';
 
+/** These fields are those of a record that belongs to no attempt, points or worker. */
+export const NOWHERE = { epoch: 0, attempt: 0, start: null, end: null, worker: NONE, offset: 0 };
+
 /** Stands for lines of any attempts, for which the node had no space. */
 export function gapRecord(stamp: number, lines: number): OutputRecord {
-  const place = { epoch: 0, attempt: 0, start: null, end: null, worker: NONE, offset: 0 };
-  return { kind: 'dropped', stamp, ...place, text: String(lines) };
+  return { kind: 'dropped', stamp, ...NOWHERE, text: String(lines) };
 }
 
 export function isGap({ kind, worker }: Pick<OutputRecord, 'kind' | 'worker'>): boolean {

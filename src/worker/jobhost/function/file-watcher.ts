@@ -230,47 +230,53 @@ const USES: Readonly<Record<string, readonly (Use | 'flags')[]>> = {
   mkdir: ['make'],
 };
 
+/** Shows the arguments of each call of a method to `before`. A method that this version of Node.js lacks is skipped. */
+function intercept(owner: object, name: string, before: (args: unknown[]) => void): void {
+  const apply = (target: () => unknown, self: unknown, args: unknown[]): unknown => {
+    before(args);
+    return Reflect.apply(target, self, args);
+  };
+  if (name in owner) Reflect.set(owner, name, new Proxy(Reflect.get(owner, name), { apply }));
+}
+
 /** Streams call `fs.open`. A native module calls none of these. */
 function interceptOpens(notice: (path: string, use: Use) => void): void {
   // The watcher opens files itself.
   let isNoticing = false;
-  const intercept = (owner: object, name: string, uses: (typeof USES)[string]): void => {
-    const apply = (target: () => unknown, self: unknown, args: unknown[]): unknown => {
-      if (isNoticing) return Reflect.apply(target, self, args);
-      isNoticing = true;
-      try {
-        for (const [at, use] of uses.entries()) {
-          const path = pathOf(args[at]);
-          if (path !== null) notice(path, use !== 'flags' ? use : writes(args[1]) ? 'write' : 'read');
-        }
-      } finally {
-        isNoticing = false;
+  const noticeAs = (uses: (typeof USES)[string]) => (args: unknown[]) => {
+    if (isNoticing) return;
+    isNoticing = true;
+    try {
+      for (const [at, use] of uses.entries()) {
+        const path = pathOf(args[at]);
+        if (path !== null) notice(path, use !== 'flags' ? use : writes(args[1]) ? 'write' : 'read');
       }
-      return Reflect.apply(target, self, args);
-    };
-    if (name in owner) Reflect.set(owner, name, new Proxy(Reflect.get(owner, name), { apply }));
+    } finally {
+      isNoticing = false;
+    }
   };
   for (const [name, uses] of Object.entries(USES)) {
-    intercept(fs, name, uses);
-    intercept(fs, `${name}Sync`, uses);
-    intercept(fs.promises, name, uses);
+    intercept(fs, name, noticeAs(uses));
+    intercept(fs, `${name}Sync`, noticeAs(uses));
+    intercept(fs.promises, name, noticeAs(uses));
   }
-  intercept(fs, 'existsSync', ['test']);
+  intercept(fs, 'existsSync', noticeAs(['test']));
   syncBuiltinESMExports();
 }
 
 /** `promisify` bypasses a wrapper of `execFile`, so the method is wrapped through which all asynchronous starts go. */
 function interceptCommands(notice: (command: string) => void): void {
-  const intercept = (owner: object, name: string, wordsOf: (args: unknown[]) => unknown[]): void => {
-    const apply = (target: () => unknown, self: unknown, args: unknown[]): unknown => {
-      const words = wordsOf(args).filter((word) => typeof word === 'string');
-      notice(words.join(' '));
-      return Reflect.apply(target, self, args);
-    };
-    Reflect.set(owner, name, new Proxy(Reflect.get(owner, name), { apply }));
-  };
-  for (const name of ['execSync', 'execFileSync', 'spawnSync']) intercept(childProcess, name, (args) => args.flat());
-  intercept(childProcess.ChildProcess.prototype, 'spawn', ([options]) => (options as { args?: string[] }).args ?? []);
+  const noticeWords = (words: unknown[] = []) =>
+    notice(
+      words
+        .flat()
+        .filter((word) => typeof word === 'string')
+        .join(' '),
+    );
+  for (const name of ['execSync', 'execFileSync', 'spawnSync']) intercept(childProcess, name, noticeWords);
+  intercept(childProcess.ChildProcess.prototype, 'spawn', ([options]) =>
+    noticeWords((options as { args?: string[] }).args),
+  );
   syncBuiltinESMExports();
 }
 

@@ -20,11 +20,11 @@ import {
 } from '../../../jobtype/code/compiler.ts';
 import { COMPILED_SUFFIX } from '../protocol/source-lines.ts';
 
-export interface CompiledModule {
+export interface TypeModule {
   /** Absolute path. */
   readonly path: string;
-  /** Its code with the names of packages, as in the source. */
-  readonly source: string;
+  /** Its code, with the names of packages as its author wrote them; null for a module of Polaris. */
+  readonly source: string | null;
 }
 
 /** These become part of the module; Node loads all others itself. */
@@ -38,7 +38,7 @@ export async function compileInstalled(
   folder: { readonly name: string; readonly entry: string },
   directory: string,
   { withScripts }: { readonly withScripts: boolean },
-): Promise<CompiledModule> {
+): Promise<TypeModule> {
   const entry = await realpath(folder.entry);
   const root = dirname(entry);
   const packages = new Map<string, string>();

@@ -27,8 +27,8 @@ import { cpuMsOf, isRunnable } from '../protocol/processes.ts';
 import { killTree } from '../protocol/started-processes.ts';
 import { loadProblem } from './load-problem.ts';
 import { reuseOf } from './thread-reuse.ts';
-import { compileInstalled } from './type-compiler.ts';
-import { type TypeFolder, type TypeModule, typeFolder, typeModule } from './type-modules.ts';
+import { compileInstalled, type TypeModule } from './type-compiler.ts';
+import { type TypeFolder, typeFolder, typeModule } from './type-modules.ts';
 import { readVersion } from './type-version.ts';
 
 /**

@@ -6,7 +6,7 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { compileInstalled } from './type-compiler.ts';
+import { compileInstalled, type TypeModule } from './type-compiler.ts';
 
 const SCRIPT = 'index.js';
 const SOURCE = 'index.ts';
@@ -26,13 +26,6 @@ export function typeFolder(name: string, path: string): TypeFolder | null {
   const [hasScript, hasSource] = [SCRIPT, SOURCE].map((file) => existsSync(join(path, file)));
   if (!hasScript && !hasSource) return null;
   return { name, path, entry: join(path, hasScript ? SCRIPT : SOURCE), hasUnusedSource: hasScript === hasSource };
-}
-
-export interface TypeModule {
-  /** Absolute path. */
-  readonly path: string;
-  /** Its code, with the names of packages as its author wrote them; null for a module of Polaris. */
-  readonly source: string | null;
 }
 
 /** @throws Error that names file and line */

@@ -104,7 +104,9 @@ class Host {
   readonly #records: ProgramRecords;
   #masterThread: MasterThread | null = null;
   readonly #sampler = new ProgressSampler(this.#attempts);
-  readonly #deadlineTimer = new DeadlineTimer(() => this.#terminateAll());
+  readonly #deadlineTimer = new DeadlineTimer(() => {
+    for (const attempt of this.#attempts.values()) attempt.terminate();
+  });
   readonly #endMemoryWatch: () => void;
   #deadline: number;
 
@@ -136,7 +138,7 @@ class Host {
       nextMark,
       deadline: () => this.#deadline,
       line: report,
-      secret: (revealed) => this.#secrets.revealed(revealed),
+      secret: this.#secrets.revealed,
     });
     this.#records = new ProgramRecords(setup.recordsDir);
     this.#standingPrograms = new StandingPrograms({
@@ -144,7 +146,7 @@ class Host {
       records: this.#records,
       nextMark,
       line: report,
-      stuck: (reason) => this.#dieWith(reason),
+      stuck: this.#events.stuck,
     });
     this.#deadlineTimer.move(setup.deadline);
     // The node checks as well; this check also works while the node is stopped.
@@ -152,34 +154,36 @@ class Host {
   }
 
   receive(order: Exclude<HostOrder, HostSetup | ExpectOrder>): void {
+    const attempt = 'epoch' in order ? this.#attempts.get(order.epoch) : undefined;
     switch (order.type) {
       case 'run':
         this.#run(order.order, order.slots ?? []);
         break;
       case 'committed':
-        this.#attempts.get(order.epoch)?.committed(order.cursor, order.limit, order.reportGapMs);
+        attempt?.committed(order.cursor, order.limit, order.reportGapMs);
         break;
       case 'admitted':
         this.#timers.get(order.epoch)?.admitted(order.calls);
-        this.#attempts.get(order.epoch)?.admitted?.(order.calls);
+        attempt?.admitted?.(order.calls);
         break;
       case 'split':
-        this.#split(order.epoch, order.atBegun);
+        if (attempt)
+          report({ type: 'split', epoch: order.epoch, end: attempt.split?.(order.atBegun) ?? attempt.order.end });
         break;
       case 'retime':
-        this.#retime(order.epoch, order.taskTimeoutMs);
+        if (attempt) this.#retime(attempt, order.taskTimeoutMs);
         break;
       case 'release':
-        this.#attempts.get(order.epoch)?.release();
+        attempt?.release();
         break;
       case 'abort':
-        this.#attempts.get(order.epoch)?.terminate();
+        attempt?.terminate();
         break;
       case 'fail':
-        this.#attempts.get(order.epoch)?.fail(order.error);
+        attempt?.fail(order.error);
         break;
       case 'data':
-        this.#attempts.get(order.epoch)?.data?.(order.answer);
+        attempt?.data?.(order.answer);
         break;
       case 'masked':
         this.#secrets.masked();
@@ -274,14 +278,8 @@ class Host {
     this.#timers.set(epoch, timer);
   }
 
-  #split(epoch: Epoch, atBegun: true | undefined): void {
-    const attempt = this.#attempts.get(epoch);
-    if (attempt !== undefined) report({ type: 'split', epoch, end: attempt.split?.(atBegun) ?? attempt.order.end });
-  }
-
-  #retime(epoch: Epoch, taskTimeoutMs: number | null): void {
-    const attempt = this.#attempts.get(epoch);
-    if (attempt === undefined) return;
+  #retime(attempt: Attempt, taskTimeoutMs: number | null): void {
+    const { epoch } = attempt.order;
     attempt.retime?.(taskTimeoutMs);
     this.#timers.get(epoch)?.cancel();
     this.#timers.delete(epoch);
@@ -348,9 +346,7 @@ class Host {
       if (message.type === 'master-returned') this.#warnOfWrites();
       report(message);
     };
-    this.#masterThread ??= new MasterThread(this.#threadSetup, nextMark(), pass, (revealed) =>
-      this.#secrets.revealed(revealed),
-    );
+    this.#masterThread ??= new MasterThread(this.#threadSetup, nextMark(), pass, this.#secrets.revealed);
     this.#masterThread.run(id, order);
   }
 
@@ -358,10 +354,6 @@ class Host {
     this.#deadline = at;
     this.#deadlineTimer.move(at);
     for (const attempt of this.#attempts.values()) attempt.moveDeadline?.(at);
-  }
-
-  #terminateAll(): void {
-    for (const attempt of this.#attempts.values()) attempt.terminate();
   }
 
   #checkMemory(): number {

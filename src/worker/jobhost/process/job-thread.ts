@@ -162,7 +162,7 @@ export class JobThread {
     progress: new SharedProgress(this.#memory, cell),
   }));
   /** Of this turn of the event loop, for one message. */
-  #orders: ThreadOrder[] = [];
+  readonly #orders: ThreadOrder[] = [];
   #job: JobId | null = null;
   /** An attempt left something behind that the next job could notice. */
   #isUsed = false;
@@ -318,10 +318,7 @@ export class JobThread {
 
   post(order: ThreadOrder): void {
     if (this.#orders.push(order) > 1) return;
-    queueMicrotask(() => {
-      this.#worker.postMessage(this.#orders);
-      this.#orders = [];
-    });
+    queueMicrotask(() => this.#worker.postMessage(this.#orders.splice(0)));
   }
 
   /** Takes the attempt back. Returns false if the thread has begun it. */

@@ -153,36 +153,31 @@ function parseMetadata(name: string, text: string): ProgramMetadata {
   // Other job types of this kind may have their own fields with these names.
   const ofExec: typeof metadata = traitsOfName(name).runsPrograms ? metadata : {};
   const { perPoint, stdout, numberedFrom, tag = false } = ofExec;
-  const refuse = (rule: string): never => {
-    throw new PolarisError('BAD_METADATA', `metadata.${rule}`);
-  };
-  if (typeof shell !== 'boolean') return refuse('shell must be true or false');
+  if (typeof shell !== 'boolean') refuse('shell must be true or false');
   const words = shell && typeof given === 'string' ? [given] : given;
   if (!isStrings(words) || words[0] === undefined || words[0] === '') {
-    return refuse(`command must be a list of strings, ${shell ? 'or one' : 'the program first'}`);
+    refuse(`command must be a list of strings, ${shell ? 'or one' : 'the program first'}`);
   }
-  if (cwd !== undefined && typeof cwd !== 'string') return refuse('cwd must be a string');
+  if (cwd !== undefined && typeof cwd !== 'string') refuse('cwd must be a string');
   if (typeof env !== 'object' || env === null || !isStrings(Object.values(env))) {
-    return refuse('env must be an object of strings');
+    refuse('env must be an object of strings');
   }
-  if (typeof stays !== 'boolean') return refuse('stays must be true or false');
-  if (typeof line !== 'string' || line.includes('\n')) return refuse('line must be a text of one line');
-  if (!Number.isSafeInteger(linePoints) || Number(linePoints) < 1)
-    return refuse('linePoints must be a positive integer');
+  if (typeof stays !== 'boolean') refuse('stays must be true or false');
+  if (typeof line !== 'string' || line.includes('\n')) refuse('line must be a text of one line');
+  if (!Number.isSafeInteger(linePoints) || Number(linePoints) < 1) refuse('linePoints must be a positive integer');
   const format = INPUT_FORMATS.find((known) => known === stdin);
-  if (stdin !== null && format === undefined) return refuse(`stdin must be one of ${INPUT_FORMATS.join(', ')}`);
-  if (stdin !== null && stays) return refuse('stdin is for the ranges of a program that stays, and not for rows');
-  if (perPoint !== undefined && typeof perPoint !== 'boolean') return refuse('perPoint must be true or false');
+  if (stdin !== null && format === undefined) refuse(`stdin must be one of ${INPUT_FORMATS.join(', ')}`);
+  if (stdin !== null && stays) refuse('stdin is for the ranges of a program that stays, and not for rows');
+  if (perPoint !== undefined && typeof perPoint !== 'boolean') refuse('perPoint must be true or false');
   const use = STDOUT_USES.find((known) => known === (stdout ?? 'log'));
-  if (use === undefined) return refuse(`stdout must be one of ${STDOUT_USES.join(', ')}`);
-  if (stays && perPoint === true) return refuse('perPoint starts a program for each point, so none stays');
-  if (stays && use !== 'log') return refuse('stdout must be log for a program that stays');
-  if (numberedFrom !== undefined && !Number.isSafeInteger(numberedFrom))
-    return refuse('numberedFrom must be an integer');
-  if (typeof tag !== 'boolean' && typeof tag !== 'string') return refuse('tag must be true, false or a text');
+  if (use === undefined) refuse(`stdout must be one of ${STDOUT_USES.join(', ')}`);
+  if (stays && perPoint === true) refuse('perPoint starts a program for each point, so none stays');
+  if (stays && use !== 'log') refuse('stdout must be log for a program that stays');
+  if (numberedFrom !== undefined && !Number.isSafeInteger(numberedFrom)) refuse('numberedFrom must be an integer');
+  if (typeof tag !== 'boolean' && typeof tag !== 'string') refuse('tag must be true, false or a text');
   if (tag !== false && perPoint !== true)
-    return refuse('tag needs one program per row: name the row with {}, or set perPoint=true');
-  if (tag !== false && use === 'jsonl') return refuse('tag would break the lines of stdout=jsonl; use --with-input');
+    refuse('tag needs one program per row: name the row with {}, or set perPoint=true');
+  if (tag !== false && use === 'jsonl') refuse('tag would break the lines of stdout=jsonl; use --with-input');
   const isFirst = stays || (perPoint === undefined && stdout === undefined);
   const placeholders = isFirst
     ? 'first'
@@ -205,6 +200,10 @@ function parseMetadata(name: string, text: string): ProgramMetadata {
     ...{ stdin: format ?? null, stdout: use },
     ...{ stays, line: partsOf(line, 'first'), linePoints: Number(linePoints) },
   };
+}
+
+function refuse(rule: string): never {
+  throw new PolarisError('BAD_METADATA', `metadata.${rule}`);
 }
 
 function isStrings(value: unknown): value is readonly string[] {

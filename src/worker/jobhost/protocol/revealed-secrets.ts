@@ -39,11 +39,11 @@ export class HostSecrets {
     this.#tellNode = tellNode;
   }
 
-  revealed({ value, isMasked }: RevealedSecret): void {
+  readonly revealed = ({ value, isMasked }: RevealedSecret): void => {
     this.#secrets.mask.add(value);
     this.#waiting.push(isMasked);
     this.#tellNode(value);
-  }
+  };
 
   /** The node has answered the oldest message. */
   masked(): void {

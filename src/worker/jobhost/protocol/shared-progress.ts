@@ -79,11 +79,11 @@ export class SharedProgress {
     this.#words.fill(0n);
     this.#flags.fill(0);
     // The end first: `begin` checks it.
-    Atomics.store(this.#words, END, BigInt(end));
+    this.#store(END, end);
     this.begin(cursor);
     this.acknowledge(cursor);
-    Atomics.store(this.#words, COMMITTED, BigInt(cursor));
-    Atomics.store(this.#words, LIMIT, BigInt(limit));
+    this.#store(COMMITTED, cursor);
+    this.#store(LIMIT, limit);
     this.hold(null);
     this.moveDeadline(deadline);
     this.#ticket = (this.#ticket % TICKET_MAX) + 1;
@@ -111,10 +111,10 @@ export class SharedProgress {
    * never read as begun.
    */
   begin(begun: Point): boolean {
-    Atomics.store(this.#words, WANTED, BigInt(begun));
+    this.#store(WANTED, begun);
     this.#endSeen = this.end;
     if (begun > this.#endSeen) return false;
-    Atomics.store(this.#words, BEGUN, BigInt(begun));
+    this.#store(BEGUN, begun);
     this.#ownBegun = begun;
     return true;
   }
@@ -126,12 +126,12 @@ export class SharedProgress {
 
   /** Number of points that were begun only to be skipped, because they do not exist. */
   set skipped(count: number) {
-    Atomics.store(this.#words, SKIPPED, BigInt(count));
+    this.#store(SKIPPED, count);
   }
 
   acknowledge(cursor: Point): void {
     assert(cursor <= this.#ownBegun, 'only points that were begun are acknowledged');
-    Atomics.store(this.#words, CURSOR, BigInt(cursor));
+    this.#store(CURSOR, cursor);
   }
 
   /**
@@ -169,7 +169,7 @@ export class SharedProgress {
     const wallMs = Date.now();
     // The deadline moves back only as the host dies, and after a suspension the wall clock has moved on.
     if (wallMs === this.#aheadAt) return false;
-    if (uptimeMs() * NANOSECONDS_PER_MS >= Number(Atomics.load(this.#words, DEADLINE))) return true;
+    if (uptimeMs() * NANOSECONDS_PER_MS >= this.#load(DEADLINE)) return true;
     this.#aheadAt = wallMs;
     return false;
   }
@@ -188,8 +188,8 @@ export class SharedProgress {
 
   /** Points below `limit` may be begun. Neither value ever decreases, so messages may arrive out of order. */
   commit(cursor: Point, limit: Point): void {
-    Atomics.store(this.#words, COMMITTED, BigInt(Math.max(cursor, this.committed)));
-    Atomics.store(this.#words, LIMIT, BigInt(Math.max(limit, this.limit)));
+    this.#store(COMMITTED, Math.max(cursor, this.committed));
+    this.#store(LIMIT, Math.max(limit, this.limit));
   }
 
   /**
@@ -201,10 +201,10 @@ export class SharedProgress {
   keepHalf(callPoints = 1, share = 1 / 2): Point {
     const { begun, end } = this;
     const middle = Math.min(end, begun + Math.ceil(((end - begun) * share) / callPoints) * callPoints);
-    Atomics.store(this.#words, END, BigInt(middle));
+    this.#store(END, middle);
     // The thread may have begun more before it could read the new end.
-    const newEnd = Math.min(end, Math.max(middle, Number(Atomics.load(this.#words, WANTED))));
-    Atomics.store(this.#words, END, BigInt(newEnd));
+    const newEnd = Math.min(end, Math.max(middle, this.#load(WANTED)));
+    this.#store(END, newEnd);
     return newEnd;
   }
 
@@ -229,19 +229,19 @@ export class SharedProgress {
    */
   reportableCursor(segments: number): Point | null {
     const { cursor } = this;
-    const held = Number(Atomics.load(this.#words, HELD));
-    return Number(Atomics.load(this.#words, SEALED)) > segments ? null : Math.min(cursor, held);
+    const held = this.#load(HELD);
+    return this.#load(SEALED) > segments ? null : Math.min(cursor, held);
   }
 
   // ---- used by both ----
 
   /** When reading both, read the cursor before `begun`, which only grows. */
   get cursor(): Point {
-    return Number(Atomics.load(this.#words, CURSOR));
+    return this.#load(CURSOR);
   }
 
   get begun(): Point {
-    return Number(Atomics.load(this.#words, BEGUN));
+    return this.#load(BEGUN);
   }
 
   /** The points that the code of a task with a moving window takes at a time; 0 before the first ones. */
@@ -262,18 +262,26 @@ export class SharedProgress {
   }
 
   get skipped(): number {
-    return Number(Atomics.load(this.#words, SKIPPED));
+    return this.#load(SKIPPED);
   }
 
   get committed(): Point {
-    return Number(Atomics.load(this.#words, COMMITTED));
+    return this.#load(COMMITTED);
   }
 
   get end(): Point {
-    return Number(Atomics.load(this.#words, END));
+    return this.#load(END);
   }
 
   get limit(): Point {
-    return Number(Atomics.load(this.#words, LIMIT));
+    return this.#load(LIMIT);
+  }
+
+  #load(word: number): number {
+    return Number(Atomics.load(this.#words, word));
+  }
+
+  #store(word: number, value: number): void {
+    Atomics.store(this.#words, word, BigInt(value));
   }
 }

@@ -67,7 +67,7 @@ export class Lane {
   readonly #kept = new Set<KeptPython>();
   readonly #waiting: RunOrder[] = [];
   /** Ends of tasks that are reported with the next message. */
-  #endings: Ended[] = [];
+  readonly #endings: Ended[] = [];
   /** Reports them while further tasks run. */
   #reporting: NodeJS.Immediate | undefined;
   #running: RunningTask | null = null;
@@ -108,6 +108,10 @@ export class Lane {
     };
   }
 
+  get #code() {
+    return must(this.#setup.code, 'only sent code is set up or runs in Python');
+  }
+
   /** All that the thread prints, and the processes that it keeps, belong to this lane. */
   ownThread(): void {
     this.#output.captureThread();
@@ -134,13 +138,11 @@ export class Lane {
   #report(message: ThreadReport): void {
     // The whole thread waits for the answer to a secret.
     if (this.#isTerminated) return message.type === 'secret' ? this.#send([message]) : undefined;
-    this.#send([...this.#endings, message]);
-    this.#endings = [];
+    this.#send([...this.#endings.splice(0), message]);
   }
 
   #reportEndings(): void {
-    if (this.#endings.length > 0 && !this.#isTerminated) this.#send(this.#endings);
-    this.#endings = [];
+    if (this.#endings.length > 0 && !this.#isTerminated) this.#send(this.#endings.splice(0));
   }
 
   /** The class of the job type. Another job gets the variables of `index.js` anew, if they could hold something of the last one. */
@@ -154,7 +156,7 @@ export class Lane {
 
   /** Loads sent code, which is of one job. */
   async #setUpCode({ job, metadata }: SetUpJob): Promise<void> {
-    const code = must(this.#setup.code, 'only sent code is set up');
+    const code = this.#code;
     try {
       if (isFunction(code.manifest)) {
         const [{ functionType }] = await importsForFunctions();
@@ -174,9 +176,8 @@ export class Lane {
 
   /** Errors are left to the set-up, which then starts Python itself. */
   async #startPython({ job, metadata }: SetUpJob): Promise<void> {
-    const code = must(this.#setup.code, 'a Python function was sent');
     await importsForFunctions()
-      .then(([functions]) => functions.startPython(code, JSON.parse(metadata), job))
+      .then(([functions]) => functions.startPython(this.#code, JSON.parse(metadata), job))
       .catch(() => {});
   }
 
@@ -185,9 +186,8 @@ export class Lane {
     const fields = JSON.stringify([metadata.python, metadata.params, metadata.chunk !== undefined]);
     if (this.#python?.fields === fields) return this.#python.callee;
     await this.#python?.callee.close();
-    const code = must(this.#setup.code, 'a Python function was sent');
     const { openPython } = await import('../function/python-callee.ts');
-    this.#python = { fields, callee: await openPython(code, metadata, this.#surroundings) };
+    this.#python = { fields, callee: await openPython(this.#code, metadata, this.#surroundings) };
     return this.#python.callee;
   }
 
@@ -200,7 +200,7 @@ export class Lane {
   /** Whether something that the task has started is still running. */
   #hasLeftWork(): boolean {
     clearImmediate(this.#reporting);
-    return leftSomething();
+    return process.getActiveResourcesInfo().some((name) => !QUIET.has(name));
   }
 
   /** A backfill without a step leaves only its idle connection, which its next task takes over. */
@@ -230,7 +230,7 @@ export class Lane {
       this.#data = null;
       // This would count as a resource that the task left behind.
       clearImmediate(this.#reporting);
-      const isBusy = this.#setup.reuse !== 'never' && (this.#module.isUsedUp || leftSomething());
+      const isBusy = this.#setup.reuse !== 'never' && (this.#module.isUsedUp || this.#hasLeftWork());
       const tookMs = performance.now() - begunAt;
       // Not with a spread: V8 of Node.js 20 takes 1 µs for each property after it.
       this.#endings.push({
@@ -300,6 +300,10 @@ export class Lane {
   }
 
   #optionsOf({ order }: RunOrder, progress: SharedProgress, services: TaskServices | null): RunningTaskOptions {
+    // Code that an earlier attempt left running would take the answers of the present one.
+    const requireRunning = (): void => {
+      if (this.#running?.epoch !== order.epoch) throw new PolarisError('STALE_EPOCH', 'this task is over');
+    };
     return {
       order,
       progress,
@@ -318,13 +322,12 @@ export class Lane {
       secret: this.#secrets.forCode,
       openPython: (metadata) => this.#openPython(metadata),
       meter: () => {
-        if (this.#running?.epoch !== order.epoch) throw new PolarisError('STALE_EPOCH', 'this task is over');
+        requireRunning();
         this.#meter ??= new SendingMeter(order, (demand) => this.#report({ type: 'demand', demand }));
         return this.#meter;
       },
       data: (signal) => {
-        // Code that an earlier attempt left running would take the answers of this one.
-        if (this.#running?.epoch !== order.epoch) throw new PolarisError('STALE_EPOCH', 'this task is over');
+        requireRunning();
         const options: ThreadDataOptions = {
           progress,
           signal,
@@ -367,15 +370,17 @@ export class Lane {
   }
 
   #receive(order: ThreadOrder): void {
+    // An order for an attempt may arrive after its end.
+    if ('epoch' in order && order.epoch !== this.#running?.epoch) return;
     switch (order.type) {
       case 'run':
         this.#waiting.push(order);
         break;
       case 'data':
-        if (this.#running?.epoch === order.epoch) this.#data?.answer(order.answer);
+        this.#data?.answer(order.answer);
         break;
       case 'admitted':
-        if (this.#running?.epoch === order.epoch) this.#meter?.admitted(order.calls);
+        this.#meter?.admitted(order.calls);
         break;
       case 'warm':
         void this.#warmUp(order.job);
@@ -390,10 +395,10 @@ export class Lane {
         this.#running?.wake();
         break;
       case 'retime':
-        if (this.#running?.epoch === order.epoch) this.#running.timeouts.change(order.taskTimeoutMs);
+        this.#running?.timeouts.change(order.taskTimeoutMs);
         break;
       case 'stop':
-        if (this.#running?.epoch === order.epoch) this.#running.stop();
+        this.#running?.stop();
         break;
       case 'node-stop':
         nodeStop.advance(order.step);
@@ -405,8 +410,4 @@ export class Lane {
         unreachable(order);
     }
   }
-}
-
-function leftSomething(): boolean {
-  return process.getActiveResourcesInfo().some((name) => !QUIET.has(name));
 }
