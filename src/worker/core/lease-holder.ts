@@ -34,7 +34,6 @@ import type {
   ChangedTask,
   Demand,
   ReportResult,
-  SetUpFailure,
   TaskOrder,
   TaskReport,
 } from '../../protocol/wire/messages.ts';
@@ -123,17 +122,14 @@ interface Lease<Order extends LeaseOrder> {
   end: Point;
   ending: TaskReport['ending'];
   error: string;
-  /** Whether the task has ended with a failure that must not be retried. */
-  nonRetryable: boolean;
+  /** The executor has given these details with the end of the task. They are empty before that. */
+  details: Partial<ExecutorEnding>;
   services: ServiceReport | null;
-  setUp: SetUpFailure | null;
   /**
    * True while the job's code is being set up, which may take minutes. The task claims nothing meanwhile, since a crash
    * would make those points uncertain.
    */
   isSettingUp: boolean;
-  skipped: number;
-  workedUs: number | null;
   /** The task's latest request for the admission of rate-limited calls. */
   demand: Demand | null;
   /** The number of calls that the leader has admitted. */
@@ -434,7 +430,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
 
   /** Handles the end of a task, after all its code has stopped. */
   ended(ended: ExecutorEnding, now: number): void {
-    const { epoch, cursor, begun, outputs, ending, error, skipped = 0, workedUs = null, nonRetryable = false } = ended;
+    const { epoch, cursor, begun, outputs, ending, error } = ended;
     const lease = this.#leases.get(epoch);
     if (lease === undefined) return;
     // Check the deadline first, because the executor enforces it too and may have stopped the task for that reason.
@@ -442,15 +438,12 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     if (lease.phase === 'lost') this.#forget(epoch);
     else if (lease.phase === 'running') {
       this.#advance(lease, cursor, begun, outputs);
-      lease.skipped = skipped;
-      lease.workedUs = workedUs;
+      lease.details = ended;
       lease.spent = ended.spent ?? null;
-      lease.nonRetryable = nonRetryable;
       // Clamp `begun`, because the figure from a crashed host may include points that the task gave up in a split.
       if (this.#options.exposure(lease.order) === 'reported') lease.begun = Math.min(lease.begun, lease.end);
       // A task that this worker has aborted is released, and does not count as failed.
       const wasStopped = (lease.isFenced || lease.isRefused) && ending !== 'complete' && ended.setUp === undefined;
-      lease.setUp = ended.setUp ?? null;
       if (wasStopped) lease.begun = Math.max(lease.begun, this.#exposedEnd(lease));
       lease.services = wasStopped ? null : (ended.services ?? null);
       this.#finish(epoch, lease, wasStopped ? 'release' : ending, wasStopped ? '' : error);
@@ -513,7 +506,8 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     this.#due.delete(epoch);
     const lease = this.#leases.get(epoch);
     if (lease === undefined || lease.phase === 'lost' || (lease.isRefused && lease.ending === null)) return null;
-    const { begun, pending, skipped, workedUs, spent } = lease;
+    const { begun, pending, spent, services } = lease;
+    const { skipped = 0, workedUs = null, nonRetryable, setUp } = lease.details;
     const { checkpoint } = pending;
     const { cursor, outputs, setAside, late, isCut } = pending.portion(lease.cursor, outputsMax);
     if (isCut) this.#due.add(epoch);
@@ -539,9 +533,9 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       ...(skipped > 0 && { skipped }),
       ...(workedUs !== null && { workedUs }),
       ...(spent !== null && { spent }),
-      ...(ending === 'fail' && lease.nonRetryable && { nonRetryable: true }),
-      ...(ending !== null && !lease.isRefused && lease.services !== null && { services: lease.services }),
-      ...(ending !== null && !lease.isRefused && lease.setUp !== null && { setUp: lease.setUp }),
+      ...(ending === 'fail' && nonRetryable && { nonRetryable: true }),
+      ...(ending !== null && !lease.isRefused && services && { services }),
+      ...(ending !== null && !lease.isRefused && setUp && { setUp }),
     };
   }
 
@@ -562,12 +556,9 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       end,
       ending: null,
       error: '',
-      nonRetryable: false,
+      details: {},
       services: null,
-      setUp: null,
       isSettingUp: order.code !== undefined,
-      skipped: 0,
-      workedUs: null,
       demand: null,
       admitted: 0,
       spent: null,
