@@ -38,14 +38,17 @@ export interface MasterInstance {
   readonly kept: number | undefined;
 }
 
-export interface CollectStepOptions {
+export interface CollectRequest {
   readonly order: CollectOrder;
   readonly hostReference: HostReference;
+  readonly blobs: TaskBlobs;
+}
+
+interface CollectStepOptions extends CollectRequest {
   /** Aborts when the order is cancelled. */
   readonly signal: AbortSignal;
   /** Returns the path of a new file. */
   readonly file: () => string;
-  readonly blobs: TaskBlobs;
 }
 
 type Culprit = Extract<CollectResult, { kind: 'failed' }>['culprit'];

@@ -11,49 +11,41 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { JobId } from '../../../base/types.ts';
-import type { CollectOrder, CollectResult, TaskBlobs } from '../../../protocol/interfaces/env.ts';
-import { CollectStep, failureOf, type HostReference, type MasterInstance } from './collect-step.ts';
-
-export interface MasterInstancesOptions {
-  /** Directory for its files. Emptied before the first order. */
-  readonly directory: string;
-  readonly blobs: () => TaskBlobs;
-  /** Keeps the job host of the order alive until it is released. */
-  readonly hostReference: (order: CollectOrder) => HostReference;
-}
+import type { CollectResult } from '../../../protocol/interfaces/env.ts';
+import { type CollectRequest, CollectStep, failureOf, type MasterInstance } from './collect-step.ts';
 
 export class MasterInstances {
-  readonly #options: MasterInstancesOptions;
+  readonly #directory: string;
   /** Idle instances. */
   readonly #idle = new Map<JobId, MasterInstance>();
   #instanceCount = 0;
   #fileCount = 0;
   #isDirectoryReady = false;
 
-  constructor(options: MasterInstancesOptions) {
-    this.#options = options;
+  /** @param directory gets the files of the orders, and is emptied before the first one */
+  constructor(directory: string) {
+    this.#directory = directory;
   }
 
   /**
    * Runs an order and calls `done` once, in a later turn. The returned function cancels the order, and `done` is not
-   * called then.
+   * called then. The host is released in any case.
    */
-  fold(order: CollectOrder, done: (ending: CollectResult) => void): () => void {
+  fold(request: CollectRequest, done: (ending: CollectResult) => void): () => void {
     const cancel = new AbortController();
-    void this.#run(order, cancel.signal).then((ending) => {
+    void this.#run(request, cancel.signal).then((ending) => {
       if (!cancel.signal.aborted) done(ending);
     });
     return () => cancel.abort();
   }
 
-  async #run(order: CollectOrder, signal: AbortSignal): Promise<CollectResult> {
+  async #run({ order, hostReference, blobs }: CollectRequest, signal: AbortSignal): Promise<CollectResult> {
     const previous = this.#idle.get(order.job);
     // While an instance works, its state matches none in the log.
     this.#idle.delete(order.job);
-    const hostReference = this.#options.hostReference(order);
     const file = () => this.#file();
     try {
-      const step = new CollectStep({ order, hostReference, signal, file, blobs: this.#options.blobs() });
+      const step = new CollectStep({ order, hostReference, signal, file, blobs });
       const instance = await step.instance(previous, ++this.#instanceCount);
       const ending = await step.run(instance);
       if (signal.aborted) return ending;
@@ -71,7 +63,7 @@ export class MasterInstances {
 
   /** Path for a new file. */
   #file(): string {
-    const { directory } = this.#options;
+    const directory = this.#directory;
     if (!this.#isDirectoryReady) {
       rmSync(directory, { recursive: true, force: true });
       mkdirSync(directory, { recursive: true, mode: 0o700 });

@@ -158,11 +158,7 @@ export class NodeExecutor implements Executor {
     this.#codeCache = new CodeCache({ dataDir, takesCode, localCwd, writtenDir, blobs: () => this.#blobs });
     this.#recordsDir = recordsDirOf(dataDir);
     this.#spoolDir = emptySpool(dataDir);
-    this.#masterInstances = new MasterInstances({
-      directory: join(dataDir, 'folds'),
-      blobs: () => this.#blobs,
-      hostReference: (order) => this.#hostReference(order),
-    });
+    this.#masterInstances = new MasterInstances(join(dataDir, 'folds'));
     this.planner = new MasterPlanner((...call) => this.#askMaster(...call), this.#spoolDir);
     this.partitions = this.#makePartitionHosts();
     // Now, since the rules file may be gone when the first job starts.
@@ -242,7 +238,10 @@ export class NodeExecutor implements Executor {
 
   fold(order: CollectOrder, done: (ending: CollectResult) => void): () => void {
     if (this.#stopped !== null) return () => {};
-    return this.#masterInstances.fold(order, this.#unlessStopped(done));
+    return this.#masterInstances.fold(
+      { order, hostReference: this.#hostReference(order), blobs: this.#blobs },
+      this.#unlessStopped(done),
+    );
   }
 
   prepare(order: StartOrder, done: (result: StartResult) => void): void {

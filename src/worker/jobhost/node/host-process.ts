@@ -275,13 +275,10 @@ export class HostProcess {
     else this.#master.run(order, returned, rows);
   }
 
-  /** Keeps the host from becoming idle between orders to its Master, until the returned function is called. */
+  /** Keeps the host from becoming idle between orders to its Master, until the returned function is called once. */
   retain(): () => void {
     this.#retainCount += 1;
-    let isRetained = true;
     return () => {
-      if (!isRetained) return;
-      isRetained = false;
       this.#retainCount -= 1;
       this.#maybeIdle();
     };

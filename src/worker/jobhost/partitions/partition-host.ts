@@ -12,7 +12,7 @@ import { withoutSecrets } from '../../../base/secrets/variables.ts';
 import type { TaskBlobs } from '../../../protocol/interfaces/env.ts';
 import type { KeyedJob } from '../../../protocol/wire/partition-messages.ts';
 import { codeEntry } from '../protocol/code-entries.ts';
-import type { JobLine, ModuleSetup } from '../protocol/host-messages.ts';
+import type { JobLine } from '../protocol/host-messages.ts';
 import type { HostModule } from '../protocol/host-module.ts';
 import { captureOutput } from '../protocol/log-lines.ts';
 import { residentMb } from '../protocol/processes.ts';
@@ -29,16 +29,15 @@ type Call = Extract<PartitionHostOrder, { type: 'load' | 'step' }>;
 export type CallReport = Extract<PartitionHostReport, { type: 'loaded' | 'stepped' | 'failed' }>;
 
 export interface PartitionHostOptions {
-  readonly job: KeyedJob;
-  readonly module: HostModule;
   readonly recordsDir: string;
-  readonly blobs: Pick<TaskBlobs, 'readBytes'>;
-  readonly line: (line: JobLine) => void;
-  readonly exited: (reason: string) => void;
+  readonly blobs: () => TaskBlobs;
+  readonly moduleOf: (job: KeyedJob) => HostModule;
+  readonly linesOf: (job: KeyedJob) => (line: JobLine) => void;
 }
 
 export class PartitionHost {
-  readonly #options: PartitionHostOptions;
+  readonly #module: HostModule;
+  readonly #blobs: TaskBlobs;
   readonly #heapMb: number;
   readonly #child: SupervisedChild<string>;
   readonly #calls = new Map<
@@ -54,9 +53,15 @@ export class PartitionHost {
   /** Code that cannot be set up has not crashed. */
   #culprit: 'host' | 'node' = 'host';
 
-  constructor(options: PartitionHostOptions) {
-    const { job, module, recordsDir } = options;
-    this.#options = options;
+  constructor(
+    job: KeyedJob,
+    { recordsDir, blobs, moduleOf, linesOf }: PartitionHostOptions,
+    exited: (reason: string) => void,
+  ) {
+    const module = moduleOf(job);
+    const print = linesOf(job);
+    this.#module = module;
+    this.#blobs = blobs();
     this.#heapMb = job.memoryMb ?? PARTITION_HEAP_MB;
     const child = forkDetached(codeEntry('partition', { module: module.path }), [], {
       execArgv: [`--max-old-space-size=${this.#heapMb}`],
@@ -68,11 +73,14 @@ export class PartitionHost {
       capture: (stream, source) =>
         captureOutput(stream, (line, dropped) => {
           if (line.includes('JavaScript heap out of memory')) this.#child.expectEnd(this.#memoryReason);
-          options.line({ type: 'line', job: null, epoch: null, source, line: module.withoutFolder(line), dropped });
+          print({ type: 'line', job: null, epoch: null, source, line: module.withoutFolder(line), dropped });
         }),
       unstarted: (error) => `their process cannot be started: ${errorText(error)}`,
       exited: () => `their process ended (${child.signalCode ?? `exit ${child.exitCode}`})`,
-      ended: (reason) => this.#ended(reason),
+      ended: (reason) => {
+        exited(reason);
+        this.#ended(reason);
+      },
     });
     try {
       this.#child.record();
@@ -80,7 +88,7 @@ export class PartitionHost {
       this.kill(`the record of their process could not be written: ${errorText(thrown)}`);
     }
     module.whenReady(
-      (setup) => this.#begin(setup),
+      (setup) => this.#begin({ ...setup, type: 'setup', job }),
       ({ error }) => this.#setUpFailed(error),
     );
   }
@@ -105,15 +113,15 @@ export class PartitionHost {
     this.#child.kill(reason);
   }
 
-  #begin(setup: ModuleSetup): void {
+  #begin(setup: PartitionHostOrder): void {
     const held = this.#held ?? [];
     this.#held = null;
-    for (const order of [{ ...setup, type: 'setup', job: this.#options.job } as const, ...held]) this.#send(order);
+    for (const order of [setup, ...held]) this.#send(order);
   }
 
   #setUpFailed(error: string): void {
     this.#culprit = 'node';
-    this.#options.module.discard();
+    this.#module.discard();
     this.kill(error);
   }
 
@@ -133,7 +141,7 @@ export class PartitionHost {
     if (report.type === 'read') void this.#read(report);
     else if (report.type === 'unfit') this.#setUpFailed(report.error);
     else if (report.type === 'failed')
-      this.#answer(report.call, { ...report, error: this.#options.module.withoutFolder(report.error) });
+      this.#answer(report.call, { ...report, error: this.#module.withoutFolder(report.error) });
     else if (report.type !== 'progressed') this.#answer(report.type === 'loaded' ? 'load' : 'step', report);
   }
 
@@ -143,7 +151,7 @@ export class PartitionHost {
       return this.#send({ type: 'bytes', read, bytes: 'no call names these bytes' });
     }
     this.#readCount += 1;
-    const bytes = await this.#options.blobs.readBytes(handle, { start, end }).catch(errorText);
+    const bytes = await this.#blobs.readBytes(handle, { start, end }).catch(errorText);
     this.#readCount -= 1;
     this.#send({ type: 'bytes', read, bytes });
   }
@@ -164,8 +172,7 @@ export class PartitionHost {
 
   #ended(error: string): void {
     clearInterval(this.#timer);
-    this.#options.module.release();
-    this.#options.exited(error);
+    this.#module.release();
     const culprit = this.#culprit;
     for (const call of [...this.#calls.keys()]) this.#answer(call, { type: 'failed', call, culprit, error });
   }

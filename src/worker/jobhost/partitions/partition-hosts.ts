@@ -4,7 +4,6 @@
 import { errorText } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { JobId } from '../../../base/types.ts';
-import type { TaskBlobs } from '../../../protocol/interfaces/env.ts';
 import type {
   LoadCall,
   PartitionExecutor,
@@ -13,9 +12,7 @@ import type {
 } from '../../../protocol/interfaces/partition-executor.ts';
 import type { KeyedJob, OrderFailure } from '../../../protocol/wire/partition-messages.ts';
 import type { LogName } from '../../../state/model/partition-types.ts';
-import type { JobLine } from '../protocol/host-messages.ts';
-import type { HostModule } from '../protocol/host-module.ts';
-import { type CallReport, PartitionHost } from './partition-host.ts';
+import { type CallReport, PartitionHost, type PartitionHostOptions } from './partition-host.ts';
 
 /** A job host that has loaded the code of a job's tasks, and stays until it is released. */
 export interface WarmHost {
@@ -23,12 +20,8 @@ export interface WarmHost {
   readonly release: () => void;
 }
 
-export interface PartitionHostsOptions {
-  readonly recordsDir: string;
+export interface PartitionHostsOptions extends PartitionHostOptions {
   readonly log: Logger;
-  readonly blobs: () => TaskBlobs;
-  readonly moduleOf: (job: KeyedJob) => HostModule;
-  readonly linesOf: (job: KeyedJob) => (line: JobLine) => void;
   /** All partitions wait for each task, so none is to wait for the start of a process. */
   readonly warm: (job: KeyedJob) => WarmHost;
 }
@@ -36,9 +29,7 @@ export interface PartitionHostsOptions {
 interface OpenJob {
   /** Null after a crash, until the next call. */
   host: PartitionHost | null;
-  tasks: WarmHost;
-  /** Of its sent code. */
-  version: string | undefined;
+  readonly tasks: WarmHost;
 }
 
 export class PartitionHosts implements PartitionExecutor {
@@ -80,16 +71,10 @@ export class PartitionHosts implements PartitionExecutor {
     for (const job of this.#jobs.keys()) this.close(job);
   }
 
+  /** The code of an open job never changes, since PartitionHolder closes the job first. */
   #run<T>(job: KeyedJob, done: (result: T) => void, call: (host: PartitionHost, tasks: WarmHost) => Promise<T>): void {
-    const version = job.code?.version;
-    const open = this.#jobs.get(job.id) ?? { host: null, tasks: this.#options.warm(job), version };
+    const open = this.#jobs.get(job.id) ?? { host: null, tasks: this.#options.warm(job) };
     this.#jobs.set(job.id, open);
-    if (open.version !== version) {
-      // As after a crash, the keys are loaded again.
-      open.host?.kill('their job has other code now');
-      open.tasks.release();
-      Object.assign(open, { host: null, tasks: this.#options.warm(job), version } satisfies OpenJob);
-    }
     open.host ??= this.#spawn(job, open);
     void call(open.host, open.tasks).then((result) => {
       if (this.#jobs.get(job.id) === open) done(result);
@@ -97,18 +82,10 @@ export class PartitionHosts implements PartitionExecutor {
   }
 
   #spawn(job: KeyedJob, open: OpenJob): PartitionHost {
-    const { recordsDir, log, blobs, moduleOf, linesOf } = this.#options;
-    const exited = (reason: string): void => {
+    const { log } = this.#options;
+    const host: PartitionHost = new PartitionHost(job, this.#options, (reason) => {
       if (open.host === host) open.host = null;
       log.info({ jobId: job.id, pid: host.pid, reason }, 'partition host ended');
-    };
-    const host: PartitionHost = new PartitionHost({
-      job,
-      module: moduleOf(job),
-      recordsDir,
-      blobs: blobs(),
-      line: linesOf(job),
-      exited,
     });
     log.info({ jobId: job.id, jobType: job.name, pid: host.pid }, 'partition host started');
     return host;
