@@ -17,7 +17,7 @@ const THREAD = `
       if (type !== 'run') continue;
       const { epoch } = order;
       if (seen.has(epoch)) {
-        const ended = { type: 'ended', epoch, ending: 'complete', error: '', threw: false, tookMs: 0, isBusy: false };
+        const ended = { type: 'ended', epoch, outcome: { ending: 'complete', error: '' }, threw: false, tookMs: 0, isBusy: false };
         parentPort.postMessage([{ type: 'line', line: epoch + ' ends at ' + order.end }, ended]);
         if (epoch === 3) parentPort.close();
       }

@@ -27,7 +27,7 @@ import { isFunction } from '../../../state/model/job-code.ts';
 import { traitsOf } from '../../../state/model/job-traits.ts';
 import type { DataRequest } from '../protocol/data-messages.ts';
 import type {
-  AttemptEnding,
+  AttemptOutcome,
   JobLine,
   JobThreadData,
   JobThreadSetup,
@@ -64,8 +64,6 @@ interface Cell {
   readonly progress: SharedProgress;
 }
 
-type Outcome = Omit<AttemptEnding, keyof Position>;
-
 /** An attempt that was given to a thread. A class, because closures for each would cost as much as a small task. */
 export class ThreadAttempt {
   readonly order: TaskOrder;
@@ -77,7 +75,7 @@ export class ThreadAttempt {
   /** Of a function with a time limit. */
   blockingWatch: NodeJS.Timeout | undefined;
   /** The outcome to report when the thread has exited, if it is known before. */
-  outcome: Outcome | null = null;
+  outcome: AttemptOutcome | null = null;
   /** Segments that the thread has announced. */
   #segments = 0;
   /** The last cursor that could be reported. */
@@ -428,17 +426,10 @@ export class JobThread {
   }
 
   #reportedEnd(attempt: ThreadAttempt, report: Extract<ThreadReport, { type: 'ended' }>): void {
-    const { ending, error, nonRetryable, services, setUp, spent, threw, tookMs } = report;
+    const { outcome, threw, tookMs } = report;
     // The task was stopped in order to fail.
-    if (this.#closing !== null && attempt.outcome !== null && ending === 'release') return;
-    attempt.outcome = {
-      ending,
-      error,
-      ...(nonRetryable && { nonRetryable }),
-      ...(services && { services }),
-      ...(setUp && { setUp }),
-      ...(spent && { spent }),
-    };
+    if (this.#closing !== null && attempt.outcome !== null && outcome.ending === 'release') return;
+    attempt.outcome = outcome;
     if (threw || this.#closing !== null) this.#close(attempt, FAILED_THREAD_EXIT_MS);
     else if (this.#terminating === null) this.#end(attempt, attempt.outcome, tookMs);
   }
@@ -466,14 +457,15 @@ export class JobThread {
     // A lane has ended its own processes, and the mark is also that of its neighbours.
     if (!hasThreadStayed) await endStarted([this.#mark]);
     if (last === undefined && !this.#isRetired) this.#line({ source: 'log', line: `idle thread ended: ${reason}` });
-    const crashed: Outcome = this.#outage === null ? failure(reason) : { ending: 'release', error: this.#outage };
+    const crashed: AttemptOutcome =
+      this.#outage === null ? failure(reason) : { ending: 'release', error: this.#outage };
     for (const attempt of [...this.#attempts]) {
       const unreported = attempt === last ? (stopped ? RELEASED : crashed) : outcomeBefore(attempt);
       this.#end(attempt, attempt.outcome ?? unreported);
     }
   }
 
-  #end(attempt: ThreadAttempt, outcome: Outcome, tookMs = Number.POSITIVE_INFINITY): void {
+  #end(attempt: ThreadAttempt, outcome: AttemptOutcome, tookMs = Number.POSITIVE_INFINITY): void {
     if (attempt.grace !== null) clearTimeout(attempt.grace);
     this.#hasWorked = true;
     const { skipped } = attempt.progress;
@@ -488,7 +480,7 @@ export class JobThread {
 }
 
 /** Of an attempt whose end the thread could not report, because the next one ended the thread. */
-function outcomeBefore({ progress }: ThreadAttempt): Outcome {
+function outcomeBefore({ progress }: ThreadAttempt): AttemptOutcome {
   return progress.cursor === progress.end ? { ending: 'complete', error: '' } : RELEASED;
 }
 

@@ -124,8 +124,8 @@ export class JobThreads {
   /** Null unless the job is a Python function. */
   readonly #shared: SharedThreads | null;
   readonly #threads = new Set<JobThread>();
-  /** These threads have not exited, including those that still load sent code. */
-  readonly #started = new Set<JobThread>();
+  /** These threads have not exited, including those that still load sent code. Each has the smallest slot that was free. */
+  readonly #started = new Map<number, JobThread>();
   /** The waiting attempts are kept by epoch, in the order in which they came. */
   readonly #waiting = new Map<Epoch, PooledAttempt>();
   /** Given to a thread. */
@@ -140,8 +140,6 @@ export class JobThreads {
   #firstImport: SetUpJob | null = null;
   /** These threads have started Python, and are set up after that import. */
   readonly #ahead = new Set<JobThread>();
-  /** Each thread has the smallest number that was free at its start. */
-  readonly #slots = new Set<number>();
   #withdrawTimer: NodeJS.Timeout | null = null;
 
   constructor(options: JobThreadsOptions) {
@@ -229,7 +227,7 @@ export class JobThreads {
 
   /** Requires that no attempt is left. Resolves when the processes of all threads have ended, and the threads are spare again. */
   async recycle(): Promise<void> {
-    const retireAll = () => retire([...this.#started]);
+    const retireAll = () => retire([...this.#started.values()]);
     const { spares } = this.#options;
     if (this.#shared === null || spares === undefined) await retireAll();
     else for (const thread of await this.#shared.recycle(retireAll)) spares.put(thread);
@@ -294,8 +292,7 @@ export class JobThreads {
   #start(): JobThread {
     const { entry, nextMark, line, spares } = this.#options;
     let slot = 0;
-    while (this.#slots.has(slot)) slot += 1;
-    this.#slots.add(slot);
+    while (this.#started.has(slot)) slot += 1;
     const setup = { ...this.#options.setup, slotVariables: this.#variablesOf(slot) };
     const events: JobThreadEvents = {
       line,
@@ -310,8 +307,7 @@ export class JobThreads {
         if (this.#options.sent !== undefined) this.#releaseFirst(failed);
       },
       exited: () => {
-        this.#slots.delete(slot);
-        this.#started.delete(thread);
+        this.#started.delete(slot);
         this.#threads.delete(thread);
         this.#ahead.delete(thread);
         this.#withdraw(thread);
@@ -320,7 +316,7 @@ export class JobThreads {
     };
     const spare = this.#shared?.openLane() ?? spares?.take(entry, setup.heapMb);
     const thread: JobThread = new JobThread(entry, setup, spare?.mark ?? nextMark(), events, spare?.worker);
-    this.#started.add(thread);
+    this.#started.set(slot, thread);
     return thread;
   }
 

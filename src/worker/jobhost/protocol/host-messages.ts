@@ -11,7 +11,6 @@
 
 import type { ErrorCode } from '../../../base/errors.ts';
 import type { SecretsSetup } from '../../../base/secrets/job-secrets.ts';
-import type { ServiceReport } from '../../../base/services.ts';
 import type { Epoch, JobId, NodeId, Point, Range } from '../../../base/types.ts';
 import type { JobTypeKind } from '../../../jobtype/exported-type.ts';
 import type {
@@ -161,6 +160,8 @@ export interface Position {
 /** How an attempt ended, as reported by its host. */
 export type AttemptEnding = Omit<ExecutorEnding, 'outputs'>;
 
+export type AttemptOutcome = Omit<AttemptEnding, keyof Position>;
+
 /** Output of job code. `epoch` is null when no attempt was running in that thread. */
 export interface JobLine {
   readonly type: 'line';
@@ -265,12 +266,7 @@ export type ThreadReport =
   | {
       readonly type: 'ended';
       readonly epoch: Epoch;
-      readonly ending: ExecutorEnding['ending'];
-      readonly error: string;
-      readonly nonRetryable?: boolean | undefined;
-      readonly services?: ServiceReport | undefined;
-      readonly setUp?: ExecutorEnding['setUp'] | undefined;
-      readonly spent?: ExecutorEnding['spent'] | undefined;
+      readonly outcome: AttemptOutcome;
       /** `work` threw, so parts of a `Promise.all` may still be running. */
       readonly threw: boolean;
       readonly tookMs: number;

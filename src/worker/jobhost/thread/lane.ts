@@ -24,7 +24,7 @@ import { traitsOf } from '../../../state/model/job-traits.ts';
 import { maySetAside } from '../../../state/model/width.ts';
 import type { Surroundings } from '../function/python-callee.ts';
 import { runsBundledCode } from '../protocol/code-entries.ts';
-import type { JobThreadData, SetUpJob, ThreadOrder, ThreadReport } from '../protocol/host-messages.ts';
+import type { AttemptOutcome, JobThreadData, SetUpJob, ThreadOrder, ThreadReport } from '../protocol/host-messages.ts';
 import { type KeptProcess, nodeStop } from '../protocol/node-stop.ts';
 import { openThreadSecrets } from '../protocol/revealed-secrets.ts';
 import { SendingMeter } from '../protocol/sending-meter.ts';
@@ -49,8 +49,6 @@ interface Loaded {
   readonly type: ClientClass;
   readonly partition: PartitionType | null;
 }
-
-type Outcome = Pick<Ended, 'ending' | 'error' | 'nonRetryable' | 'setUp' | 'threw'>;
 
 type KeptPython = Parameters<Surroundings['keep']>[0];
 
@@ -80,6 +78,8 @@ export class Lane {
   #python: { readonly fields: string; readonly callee: FunctionCallee & KeptProcess } | null = null;
   /** The host terminates this lane and gives what waits here to another one. */
   #isOver = false;
+  /** Job code has thrown, and parts of it may still run. */
+  #hasThrown = false;
   #isClosing = false;
   #isTerminated = false;
   /** Resolves when the last set-up has been answered. */
@@ -219,10 +219,12 @@ export class Lane {
       const { epoch, services: known } = order.order;
       const called = known === undefined ? null : new TaskServices(known);
       const options = this.#optionsOf(order, progress, called);
-      const { ending, error, nonRetryable, setUp, threw } = await this.#workParts(order, progress, options);
+      const outcome = await this.#workParts(order, progress, options);
       options.reportTimer?.close();
       this.#meter?.close();
-      const spent = this.#meter?.spent;
+      const services = called?.report;
+      // The fields are assigned, since V8 of Node.js 20 takes 1 µs for each property after a spread.
+      Object.assign(outcome, services && { services }, this.#meter && { spent: this.#meter.spent });
       this.#meter = null;
       this.#output.end();
       progress.detach();
@@ -232,22 +234,9 @@ export class Lane {
       clearImmediate(this.#reporting);
       const isBusy = this.#setup.reuse !== 'never' && (this.#module.isUsedUp || this.#hasLeftWork());
       const tookMs = performance.now() - begunAt;
-      // Not with a spread: V8 of Node.js 20 takes 1 µs for each property after it.
-      this.#endings.push({
-        type: 'ended',
-        epoch,
-        ending,
-        error,
-        nonRetryable,
-        services: called?.report,
-        setUp,
-        spent,
-        threw,
-        tookMs,
-        isBusy,
-      });
+      this.#endings.push({ type: 'ended', epoch, outcome, threw: this.#hasThrown, tookMs, isBusy });
       saveCodeCache();
-      this.#isOver ||= threw;
+      this.#isOver ||= this.#hasThrown;
       if (this.#isOver) break;
       // A task that only resolves promises never lets the event loop run.
       if (this.#waiting.length > 0) this.#reporting = setImmediate(() => this.#reportEndings());
@@ -255,7 +244,7 @@ export class Lane {
     this.#reportEndings();
   }
 
-  async #workParts(order: RunOrder, progress: SharedProgress, options: RunningTaskOptions): Promise<Outcome> {
+  async #workParts(order: RunOrder, progress: SharedProgress, options: RunningTaskOptions): Promise<AttemptOutcome> {
     // The leader knows a job type by its name, which a user's type may have taken.
     const isScattered = options.order.hasDoneGaps === true && runsBundledCode(this.#setup);
     for (const part of isScattered ? [options] : gaplessParts(options)) {
@@ -264,38 +253,35 @@ export class Lane {
       if (outcome.ending !== 'complete') return outcome;
     }
     const ending = progress.cursor === progress.end ? 'complete' : 'release';
-    return { ending, error: '', threw: false };
+    return { ending, error: '' };
   }
 
-  async #work(task: RunningTask, { order }: RunOrder): Promise<Outcome> {
+  async #work(task: RunningTask, { order }: RunOrder): Promise<AttemptOutcome> {
     try {
       const { type, partition } = await this.#load(task.job);
       if (!task.dryRun) requirePartitions(partition, order);
       await new type().work(task);
       await task.settle();
-      const { ending, error } = task.finish();
+      const outcome = task.finish();
       task.close();
-      return { ending, error, threw: false };
+      return outcome;
     } catch (thrown) {
       task.close();
       this.#meter?.close();
-      if (thrown instanceof SetUpError) return { ending: 'release', ...failedSetUp(thrown), threw: true };
       const outage = waitReason(thrown);
       // Code that names a refusal has ended its requests, so the thread can take the next task.
-      if (outage !== null && task.services?.refusal) return { ending: 'release', error: outage, threw: false };
-      if (task.stopped) return { ending: 'release', error: '', threw: true };
-      if (outage !== null) return { ending: 'release', error: outage, threw: true };
+      if (outage !== null && task.services?.refusal) return { ending: 'release', error: outage };
+      this.#hasThrown = true;
+      if (thrown instanceof SetUpError) return { ending: 'release', ...failedSetUp(thrown) };
+      if (task.stopped) return { ending: 'release', error: '' };
+      if (outage !== null) return { ending: 'release', error: outage };
       // Code that refuses a point has not broken. Its thread goes on, since a new one costs some 30 ms of CPU.
       const nonRetryable = isNonRetryable(thrown);
       if (!nonRetryable && thrown instanceof Error && thrown.stack !== undefined) task.log(thrown.stack);
       const place = this.#setup.code?.manifest.kind === 'type' ? placeIn(thrown, this.#setup.code.directory) : '';
       const error = place + (errorText(thrown) || 'work() threw something without a message');
-      return {
-        ending: 'fail',
-        error,
-        nonRetryable,
-        threw: !nonRetryable || (!this.#keepsConnection(order) && this.#hasLeftWork()),
-      };
+      this.#hasThrown = !nonRetryable || (!this.#keepsConnection(order) && this.#hasLeftWork());
+      return { ending: 'fail', error, ...(nonRetryable && { nonRetryable }) };
     }
   }
 
