@@ -71,7 +71,6 @@ export class PointPrograms extends ProgramAttempt implements Attempt {
   #turn: Taken | null = null;
   #isPreparing = false;
   #failure: Setback | null = null;
-  #segmentStored = (): void => {};
 
   constructor(options: ProgramOptions) {
     const { order, slots, spool, events } = options;
@@ -110,17 +109,15 @@ export class PointPrograms extends ProgramAttempt implements Attempt {
   }
 
   data(answer: DataAnswer): void {
-    if (answer.kind === 'stored') {
-      this.#results?.stored(answer.segment);
-      this.#segmentStored();
-    } else this.#reader.arrived(answer);
+    if (answer.kind === 'stored') this.#results?.writer.stored(answer.segment);
+    else this.#reader.arrived(answer);
   }
 
   /** Running programs go on, however long they take: one that is stopped would have to begin again. */
   release(): void {
     this.#stopping.abort();
     this.meter?.stop();
-    this.#segmentStored();
+    this.#results?.writer.wake();
   }
 
   terminate(): void {
@@ -291,11 +288,7 @@ export class PointPrograms extends ProgramAttempt implements Attempt {
   async #write(outputs: readonly PointsOutput[], end: Point): Promise<void> {
     try {
       this.#results ??= await openResults(this.#options);
-      while (this.#results.isFull && !this.#stopping.signal.aborted) {
-        await new Promise<void>((resolve) => {
-          this.#segmentStored = resolve;
-        });
-      }
+      while (this.#results.isFull && !this.#stopping.signal.aborted) await this.#results.writer.waitForSpace();
       await this.#results.write(outputs, end, this.#failing.signal);
     } catch (thrown) {
       this.fail(`its stdout cannot be stored: ${errorText(thrown)}`);

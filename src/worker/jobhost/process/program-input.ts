@@ -1,5 +1,5 @@
 /**
- * ProgramInput: the rows of a task on the stdin of its program, as CSV, JSON lines or plain lines.
+ * Writes the rows of a task to the stdin of its program, as CSV, JSON lines or plain lines.
  *
  * The program reads as fast as it likes, and may end before it has read everything, as `head` does. Only its exit code counts.
  */
@@ -24,53 +24,33 @@ export interface ProgramInputOptions extends Omit<InputReaderOptions, 'signal'> 
   readonly failed: (error: string) => void;
 }
 
-export class ProgramInput {
-  readonly reader: InputReader;
-  readonly #closing = new AbortController();
-
-  constructor(options: ProgramInputOptions) {
-    const { spool, send, stdin } = options;
-    const { signal } = this.#closing;
-    this.reader = new InputReader({ spool, send, signal });
-    let isReadable = true;
-    const failed = (thrown: unknown): void => {
-      isReadable = false;
-      if (!signal.aborted) options.failed(errorText(thrown));
-    };
-    const source = Readable.from(reported(this.#text(options), failed));
-    // After the program has closed its stdin nothing is left to do.
-    pipeline(source, stdin, { signal }).catch(() => {
-      if (isReadable) this.#closing.abort();
-    });
-  }
-
-  /** The program has ended. */
-  close(): void {
-    this.#closing.abort();
-  }
-
-  /** Arrow is loaded here, since few programs need it. */
-  async *#text({ format, points: { start, end } }: ProgramInputOptions): AsyncGenerator<Uint8Array> {
-    const { readArrowStream } = await import('../../../data/arrow/arrow-stream.ts');
-    const batches = readArrowStream(this.reader.bytes({ of: 'input', start, end }));
-    yield* (await writerOf(format))(batches);
-  }
-}
-
-/** Tells of an error of a source where it happens: the other end of a pipe has errors of its own. */
-async function* reported(source: AsyncIterable<Uint8Array>, failed: (thrown: unknown) => void) {
-  // A stream may throw the error of the other end in at a `yield`, as those of Node.js 24 do.
-  let isYielding = false;
-  try {
-    for await (const piece of source) {
-      isYielding = true;
-      yield piece;
-      isYielding = false;
+/** Begins to write the rows, until `closing` aborts. Returns the reader, which needs the answers of the node. */
+export function writeInput(
+  { format, points, spool, send, stdin, failed }: ProgramInputOptions,
+  closing: AbortController,
+): InputReader {
+  const { signal } = closing;
+  const reader = new InputReader({ spool, send, signal });
+  async function* text(): AsyncGenerator<Uint8Array> {
+    // Only errors of the source are reported. A stream may throw those of the other end in at a `yield`, as in Node.js 24.
+    let isYielding = false;
+    try {
+      // Arrow is loaded here, since few programs need it.
+      const { readArrowStream } = await import('../../../data/arrow/arrow-stream.ts');
+      const write = await writerOf(format);
+      for await (const piece of write(readArrowStream(reader.bytes({ of: 'input', ...points })))) {
+        isYielding = true;
+        yield piece;
+        isYielding = false;
+      }
+    } catch (thrown) {
+      if (!isYielding && !signal.aborted) failed(errorText(thrown));
+      throw thrown;
     }
-  } catch (thrown) {
-    if (!isYielding) failed(thrown);
-    throw thrown;
   }
+  // After the program has closed its stdin nothing is left to do.
+  pipeline(Readable.from(text()), stdin, { signal }).catch(() => closing.abort());
+  return reader;
 }
 
 type Write = (batches: AsyncIterable<RecordBatch>) => AsyncIterable<Uint8Array>;

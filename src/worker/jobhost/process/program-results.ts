@@ -34,18 +34,16 @@ export interface PointsOutput {
 }
 
 export class ProgramResults {
-  readonly #writer: SegmentWriter;
+  readonly writer: SegmentWriter;
   /** Place at which the present segment starts. */
   #start = 0;
-  #sealed = 0;
-  #stored = 0;
 
   constructor(spool: string, keepsKinds: boolean, sealed: (segment: SealedSegment) => void) {
-    this.#writer = new SegmentWriter({
+    this.writer = new SegmentWriter({
       spool,
       keepsKinds,
       // The cursor moves only after `write`, so there is nothing to hold back.
-      progress: { hold: () => {}, seal: () => this.#sealed++ },
+      progress: { hold: () => {}, seal: () => {} },
       bytesMax: BLOB_BYTES_MAX,
       sealed: (segment) => sealed({ ...segment, start: this.#start }),
     });
@@ -53,12 +51,7 @@ export class ProgramResults {
 
   /** Whether the node is so far behind that the next segment should wait. */
   get isFull(): boolean {
-    return this.#writer.isFull || this.#sealed - this.#stored >= OUTPUTS_PER_REPORT_MAX;
-  }
-
-  stored(segment: number): void {
-    this.#stored = segment;
-    this.#writer.stored(segment);
+    return this.writer.isFull || this.writer.pendingCount >= OUTPUTS_PER_REPORT_MAX;
   }
 
   /**
@@ -71,17 +64,17 @@ export class ProgramResults {
     this.#start = first.place;
     try {
       for await (const [rows, work] of first.output.use === 'jsonl' ? rowsOf(outputs) : bytesOf(outputs)) {
-        this.#writer.write(rows, work);
+        this.writer.write(rows, work);
         // The host has deadlines and other programs to look after.
         await nextTurn();
         signal.throwIfAborted();
       }
     } catch (thrown) {
-      this.#writer.close();
+      this.writer.close();
       throw thrown;
     }
-    this.#writer.acknowledged(end);
-    this.#writer.seal();
+    this.writer.acknowledged(end);
+    this.writer.seal();
   }
 }
 

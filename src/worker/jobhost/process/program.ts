@@ -14,10 +14,11 @@ import { ONE_REQUEST } from '../../../jobtype/meter.ts';
 import type { DataAnswer } from '../protocol/data-messages.ts';
 import type { Position } from '../protocol/host-messages.ts';
 import { nodeStop } from '../protocol/node-stop.ts';
+import type { InputReader } from '../thread/input-reader.ts';
 import { type Attempt, failure, RELEASED, type Setback } from './attempt.ts';
 import { ProgramAttempt } from './program-attempt.ts';
 import { commandOf, metadataOf } from './program-command.ts';
-import { NEEDS_INPUT, ProgramInput } from './program-input.ts';
+import { NEEDS_INPUT, writeInput } from './program-input.ts';
 import { planOf } from './program-plan.ts';
 import { isRefusal, openResults, type ProgramOptions, ProgramRun } from './program-run.ts';
 
@@ -33,7 +34,8 @@ export class Program extends ProgramAttempt implements Attempt {
   readonly #options: ProgramOptions;
   #run: ProgramRun | null = null;
   /** The input is null unless the metadata asks for rows. */
-  #input: ProgramInput | null = null;
+  #input: InputReader | null = null;
+  readonly #closingInput = new AbortController();
   #cursor: Point;
   /** Cursor at the last nudge. */
   #nudged: Point;
@@ -67,7 +69,7 @@ export class Program extends ProgramAttempt implements Attempt {
   }
 
   data(answer: DataAnswer): void {
-    this.#input?.reader.arrived(answer);
+    this.#input?.arrived(answer);
   }
 
   /** When the node stops, the program is left alone until the cut-off. */
@@ -123,11 +125,14 @@ export class Program extends ProgramAttempt implements Attempt {
     if (format === null || stdin === null) return;
     const { epoch, cursor: start, end } = order;
     if (order.input === null && order.slices === undefined) return this.fail(NEEDS_INPUT);
-    this.#input = new ProgramInput({
-      ...{ format, points: { start, end }, spool, stdin },
-      send: (request) => events.data(epoch, request),
-      failed: (error) => this.fail(error),
-    });
+    this.#input = writeInput(
+      {
+        ...{ format, points: { start, end }, spool, stdin },
+        send: (request) => events.data(epoch, request),
+        failed: (error) => this.fail(error),
+      },
+      this.#closingInput,
+    );
   }
 
   /** A dry run: says which programs would run. */
@@ -151,7 +156,7 @@ export class Program extends ProgramAttempt implements Attempt {
   }
 
   async #ended(setback: Setback | null): Promise<void> {
-    this.#input?.close();
+    this.#closingInput.abort();
     const { order } = this;
     if (this.#failure !== null) {
       this.#run?.output?.discard();

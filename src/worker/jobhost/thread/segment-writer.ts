@@ -14,7 +14,7 @@
  * - A call that throws has written nothing.
  */
 
-import type { RecordBatch, Schema } from 'apache-arrow';
+import type { Schema } from 'apache-arrow';
 import { assert } from '../../../base/assert.ts';
 import { PolarisError } from '../../../base/errors.ts';
 import { OUTPUT_BYTES_MAX, OUTPUT_SEAL_BYTES } from '../../../base/limits.ts';
@@ -106,7 +106,10 @@ export class SegmentWriter {
       routing === undefined
         ? emitted
         : emitted.filter(({ numRows }) => numRows > 0).map((batch) => withPartitions(batch, routing));
-    for (const batch of batches) this.#checkSchema(batch);
+    for (const batch of batches) {
+      this.#schema ??= batch.schema;
+      requireSameSchema(this.#schema, batch.schema);
+    }
     if (batches.every((batch) => batch.numRows === 0)) return;
     const bytes = this.#withPoint(batches.reduce((sum, batch) => sum + batchBytes(batch), 0));
     this.#segment ??= this.#begin(work.start);
@@ -176,6 +179,10 @@ export class SegmentWriter {
     this.wake();
   }
 
+  get pendingCount(): number {
+    return this.#pending.size;
+  }
+
   /** Whether `emit` should wait before the next batch. */
   get isFull(): boolean {
     return this.#pendingBytes > OUTPUT_PENDING_BYTES_MAX;
@@ -221,11 +228,6 @@ export class SegmentWriter {
       'BLOB_TOO_LARGE',
       `one point, or one task of a pipeline, may emit at most ${bytesMax} bytes`,
     );
-  }
-
-  #checkSchema(batch: RecordBatch): void {
-    this.#schema ??= batch.schema;
-    requireSameSchema(this.#schema, batch.schema);
   }
 
   #begin(start: Point): Segment {

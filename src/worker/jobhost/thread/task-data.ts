@@ -78,12 +78,10 @@ export class ThreadData implements TaskData {
   async emit(batch: unknown, work: Range): Promise<void> {
     if (this.#segmentWriter === null) {
       const { SegmentWriter } = await import('./segment-writer.ts');
-      const { spool, progress, send, routing, keepsKinds } = this.#options;
+      const { send, routing } = this.#options;
       this.#segmentWriter ??= new SegmentWriter({
+        ...this.#options,
         routing: routing(),
-        keepsKinds,
-        spool,
-        progress,
         sealed: (segment) => send({ kind: 'sealed', ...segment }),
       });
     }
