@@ -44,7 +44,6 @@ import { placeIn } from '../protocol/source-lines.ts';
 import { endStarted } from '../protocol/started-processes.ts';
 import { captureWorker, startWorker } from '../protocol/worker-threads.ts';
 import { type AttemptEvents, failure, RELEASED, releaseGraceMs, timesCalls } from './attempt.ts';
-import { watchBlocking } from './blocked-thread.ts';
 
 /**
  * A terminated thread exits only when its pending system calls return. The longest that a lookup of a host name takes by
@@ -54,6 +53,10 @@ import { watchBlocking } from './blocked-thread.ts';
 const FAILED_THREAD_EXIT_MS = 60_000;
 /** A function that is cut off has this time to settle its series. It is part of the moment that the node allows for that. */
 const SETTLE_MS = ABORT_GRACE_MS / 2;
+
+/** A call counts as blocking only so long after its time limit, since the position moves only after a series of calls. */
+const BLOCKED_GRACE_MS = 2_000;
+const BLOCKED_CHECK_MS = 250;
 
 /** Attempts that a thread can have at a time. */
 export const THREAD_LOAD_MAX = 32;
@@ -283,14 +286,28 @@ export class JobThread {
     return attempt;
   }
 
-  /** Fails the attempt if one of its calls blocks the thread for longer than this. */
+  /**
+   * Fails the attempt if one of its calls blocks the thread for longer than this: points are in progress, the position stays, and the
+   * event loop is never idle. The thread itself can end only a call that waits.
+   */
   watchCalls(attempt: ThreadAttempt, taskTimeoutMs: number | null): void {
     clearInterval(attempt.blockingWatch);
     // Python cannot block a shared thread.
     if (taskTimeoutMs === null || !timesCalls(attempt.order) || !(this.#worker instanceof Worker)) return;
-    attempt.blockingWatch = watchBlocking(this.#worker, attempt.progress, taskTimeoutMs, (error) =>
-      this.fail(attempt, error),
-    );
+    const worker = this.#worker;
+    let seen = '';
+    let blockedMs = 0;
+    attempt.blockingWatch = setInterval(() => {
+      const { cursor, begun } = attempt.progress;
+      const state = `${cursor} ${begun} ${worker.performance.eventLoopUtilization().idle}`;
+      blockedMs = state === seen && begun > cursor ? blockedMs + BLOCKED_CHECK_MS : 0;
+      seen = state;
+      if (blockedMs < taskTimeoutMs + BLOCKED_GRACE_MS) return;
+      this.fail(
+        attempt,
+        `timed out: a call blocked its thread for longer than the taskTimeoutMs of ${taskTimeoutMs} ms`,
+      );
+    }, BLOCKED_CHECK_MS);
   }
 
   /** Loads sent code, and calls back once. After a failure the thread is retired. */
