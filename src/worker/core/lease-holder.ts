@@ -73,7 +73,7 @@ export type LeaseOrder = Omit<TaskOrder, 'options'> & {
 };
 
 /** A command for the executor. The driver must perform the actions in order. */
-export type LeaseAction<Order> =
+type LeaseAction<Order> =
   | { readonly type: 'run'; readonly order: Order }
   | {
       readonly type: 'committed';

@@ -56,7 +56,7 @@ interface HeldJob {
   readonly lanes: Readonly<Record<Order['type'], Lane>>;
 }
 
-export interface PartitionHolderOptions {
+interface PartitionHolderOptions {
   readonly executor: PartitionExecutor;
   readonly prng: Prng;
   readonly send: (message: OwnerMessage) => void;

@@ -23,7 +23,7 @@ import { type LateOutcome, rangeWith } from '../../state/model/overtaken.ts';
 import { type SetAside, weightOf } from '../../state/model/set-aside.ts';
 
 /** The part of a task's progress that one report contains. */
-export interface Portion {
+interface Portion {
   readonly cursor: Point;
   readonly outputs: readonly StampedOutput[];
   readonly setAside: readonly SetAside[];

@@ -51,7 +51,7 @@ export const REPORTS_IN_FLIGHT_MAX = 4;
  */
 export const GATHER_MS = 5;
 
-export interface WorkerOptions {
+interface WorkerOptions {
   readonly env: Env;
   readonly instanceId: InstanceId;
   readonly address: Address;

@@ -51,7 +51,7 @@ export interface Printed extends Omit<OutputRecord, 'stamp' | 'offset'> {
   readonly isOutside?: boolean;
 }
 
-export interface JobOutputOptions {
+interface JobOutputOptions {
   readonly directory: string;
   readonly job: JobId;
   /** In the order of their stamps. The list is changed. */

@@ -37,7 +37,7 @@ const CHECK_MS = 1_000;
 /** A full disk is logged once per minute. */
 const FAULT_REPEAT_MS = 60_000;
 
-export interface OutputStoreOptions {
+interface OutputStoreOptions {
   readonly directory: string;
   readonly log: Logger;
   readonly jobBytesMax?: number;
@@ -45,7 +45,7 @@ export interface OutputStoreOptions {
 }
 
 /** The namespace of each of these jobs that has a record; null if that cannot be told now. */
-export type KnownJobs = (jobs: readonly JobId[]) => Promise<ReadonlyMap<JobId, string> | null>;
+type KnownJobs = (jobs: readonly JobId[]) => Promise<ReadonlyMap<JobId, string> | null>;
 
 interface Stored {
   /** Absent until the first sweep: orders of tasks do not name it. */

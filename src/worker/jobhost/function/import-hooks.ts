@@ -11,7 +11,7 @@ import nodeModule from 'node:module';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { orNull } from '../../../base/or-null.ts';
 
-export interface HookOptions {
+interface HookOptions {
   /** The URL of the module in the job's copy. */
   readonly url: string;
   /** The URL of the user's folder. */

@@ -23,7 +23,7 @@ import { batchesIn } from '../thread/plain-batches.ts';
 import { resultBatches, stateBatches } from './master-rows.ts';
 
 /** Called after each batch, so that the time limit starts again. */
-export type Progressed = () => void;
+type Progressed = () => void;
 
 const NEEDS_STATE = 'the Master needs state() and restore(), because this job drops the outputs that were collected';
 

@@ -33,7 +33,7 @@ import { planWithoutSecrets } from './plan-secrets.ts';
 import { readSinkContents } from './sink-contents.ts';
 
 /** Interval at which progress is reported: much shorter than MASTER_CALL_MS. */
-export const MASTER_PROGRESSED_MS = 1_000;
+const MASTER_PROGRESSED_MS = 1_000;
 
 type Order<Kind> = Extract<MasterOrder, { kind: Kind }>;
 

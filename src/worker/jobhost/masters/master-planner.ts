@@ -26,13 +26,13 @@ export interface PlanRequest extends MasterJob {
 }
 
 /** A job with the metadata that it would have. */
-export interface ChangeRequest extends MasterJob {
+interface ChangeRequest extends MasterJob {
   readonly change?: MetadataChange;
 }
 
 export type Planner = Pick<MasterPlanner, keyof MasterPlanner>;
 
-export type RunMaster = (job: MasterJob, order: MasterOrder, rows?: PlanRequest['rows']) => Promise<MasterReturn>;
+type RunMaster = (job: MasterJob, order: MasterOrder, rows?: PlanRequest['rows']) => Promise<MasterReturn>;
 
 export class MasterPlanner {
   readonly #runMaster: RunMaster;

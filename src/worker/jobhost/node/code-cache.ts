@@ -31,7 +31,7 @@ export const CODE_CACHE_VERSIONS_MAX = 32;
 /** On the disk, of those versions: four of the largest. */
 export const CODE_CACHE_BYTES_MAX = 256 * MIB;
 /** The largest archive at 5 Mbit/s. */
-export const CODE_FETCH_MS = 120_000;
+const CODE_FETCH_MS = 120_000;
 /** An archive is in memory until it is unpacked, so larger ones are fetched one at a time. */
 const SMALL_ARCHIVE_BYTES = 4 * MIB;
 /** What a file takes on the disk beyond its content, at most. */
@@ -53,7 +53,7 @@ export interface CodeCacheOptions {
 }
 
 /** A version and a folder, for one host. */
-export interface CodeLease {
+interface CodeLease {
   /** Rejects with a SetUpError. */
   readonly ready: Promise<CodeSetup>;
   /** The cached files may be damaged, so the next lease fetches them again. */

@@ -69,7 +69,7 @@ export const HOST_MEMORY_MB = 1_024;
 /** The limit of a job with `memoryMb` is this, for Node itself and for Buffers, plus `memoryMb` per slot. */
 export const HOST_BASE_MB = 256;
 /** How long a job host stays alive after its last task. */
-export const HOST_IDLE_MS = 10_000;
+const HOST_IDLE_MS = 10_000;
 /** Idle hosts that may stay alive in addition to one per slot; the one that was idle longest is killed first. */
 export const HOSTS_SPARE = 4;
 

@@ -75,7 +75,7 @@ export interface HostedJob extends Coded {
   readonly options?: Partial<Pick<TaskOrder['options'], 'maxConcurrency' | 'parallel'>>;
 }
 
-export interface HostProcessOptions {
+interface HostProcessOptions {
   readonly settings: HostSettings;
   readonly entry: string;
   /** This process was started ahead. Absent: a new one is started. */

@@ -38,7 +38,7 @@ import {
 import { checkpointFile, HELD_SEGMENT_BYTES_MAX, segmentFile } from '../protocol/spool-files.ts';
 import { TaskInputs } from './task-inputs.ts';
 
-export interface HostedDataOptions {
+interface HostedDataOptions {
   readonly order: TaskOrder;
   readonly spool: string;
   readonly blobs: TaskBlobs;

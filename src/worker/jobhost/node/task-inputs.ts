@@ -13,7 +13,7 @@ import type { DataAnswer, InputSource } from '../protocol/data-messages.ts';
 import { pieceFile } from '../protocol/spool-files.ts';
 
 /** Size of a piece. */
-export const INPUT_PIECE_BYTES = 4 * MIB;
+const INPUT_PIECE_BYTES = 4 * MIB;
 /** A source up to this size is sent in the answer. Deadlines and releases share that channel, and must not wait behind it. */
 export const SENT_BYTES_MAX = 16 * KIB;
 /** Open readers per task: enough for a few iterations over its input, and a checkpoint. */
@@ -28,7 +28,7 @@ interface Reader {
   writing: Promise<unknown> | null;
 }
 
-export interface TaskInputsOptions {
+interface TaskInputsOptions {
   readonly spool: string;
   /** Opens an Arrow stream, which may lend its chunks. */
   readonly open: (source: InputSource) => AsyncIterable<Uint8Array>;

@@ -87,7 +87,7 @@ class LoadTimeout extends Error {}
 /** Node.js could not parse a module or find what it imports. */
 class LinkError extends Error {}
 
-export interface LoadResult {
+interface LoadResult {
   readonly types: LoadedTypes;
   readonly broken: readonly BrokenFolder[];
   /** Folders of users that take the place of bundled types. */
@@ -96,7 +96,7 @@ export interface LoadResult {
   readonly unused: readonly TypeFolder[];
 }
 
-export interface LoadOptions {
+interface LoadOptions {
   readonly bundledDir: string;
   /** From `--jobs`; null when there is none. */
   readonly userDir: string | null;

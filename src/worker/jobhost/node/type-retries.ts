@@ -11,7 +11,7 @@ const RETRY_MS_MIN = 5_000;
 /** The last attempt comes after some six hours. A type that times out in all of them never finishes loading. */
 const RETRIES_MAX = 12;
 
-export interface TypeRetryOptions {
+interface TypeRetryOptions {
   readonly broken: readonly BrokenFolder[];
   readonly loaded: (type: LoadedType) => void;
   readonly log: Logger;

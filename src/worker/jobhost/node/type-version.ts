@@ -23,7 +23,7 @@ const IMPORTED_JSON = /\b(?:from|import|require)\s*\(?\s*['"]\.[^'"\n]*?([^'"/\n
 /** Coarser than the clock of common file systems. */
 const CLOCK_TICK_MS = 2_000;
 
-export interface TypeVersion {
+interface TypeVersion {
   readonly hash: string;
   /** Those with code. */
   readonly files: readonly InstalledFile[];

@@ -15,12 +15,12 @@ import type { LogName } from '../../../state/model/partition-types.ts';
 import { type CallReport, PartitionHost, type PartitionHostOptions } from './partition-host.ts';
 
 /** A job host that has loaded the code of a job's tasks, and stays until it is released. */
-export interface WarmHost {
+interface WarmHost {
   readonly ready: Promise<void>;
   readonly release: () => void;
 }
 
-export interface PartitionHostsOptions extends PartitionHostOptions {
+interface PartitionHostsOptions extends PartitionHostOptions {
   readonly log: Logger;
   /** All partitions wait for each task, so none is to wait for the start of a process. */
   readonly warm: (job: KeyedJob) => WarmHost;

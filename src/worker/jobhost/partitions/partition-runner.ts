@@ -20,7 +20,7 @@ const RESTORE_ROWS = 1_024;
 /** Blobs of a changelog that are fetched ahead. Most are small, and cost a round trip to another node. */
 const LOAD_AHEAD = 2;
 
-export interface PartitionRunnerOptions extends Pick<PartitionStepOptions, 'progressed' | 'log'> {
+interface PartitionRunnerOptions extends Pick<PartitionStepOptions, 'progressed' | 'log'> {
   readonly job: Pick<KeyedJob, 'id' | 'metadata'>;
   readonly type: PartitionType;
   /** Begins to fetch a blob. */
@@ -28,7 +28,7 @@ export interface PartitionRunnerOptions extends Pick<PartitionStepOptions, 'prog
 }
 
 /** Both kinds of rows are in the order of the partitions. */
-export interface StepRows {
+interface StepRows {
   readonly outcomes: readonly PartitionOutcome[];
   readonly changes: readonly RecordBatch[];
   readonly results: readonly RecordBatch[];

@@ -38,7 +38,7 @@ export interface SentCode extends Pick<HostSettings, 'tasksAtOnce' | 'setUpMs'> 
   readonly restore: () => FailedSetUp | null;
 }
 
-export interface JobThreadsOptions extends Pick<JobThreadEvents, 'line' | 'secret'> {
+interface JobThreadsOptions extends Pick<JobThreadEvents, 'line' | 'secret'> {
   readonly entry: string;
   readonly setup: JobThreadSetup;
   /** Present for sent code. */

@@ -47,7 +47,7 @@ export interface StandingCommand extends ProgramCommand {
 const STDOUT_USES = ['log', 'bytes', 'jsonl'] as const;
 export type StdoutUse = (typeof STDOUT_USES)[number];
 
-export interface ProgramMetadata {
+interface ProgramMetadata {
   readonly command: CommandTemplate;
   readonly cwd: string | undefined;
   readonly env: readonly (readonly [name: string, value: readonly Part[]])[];

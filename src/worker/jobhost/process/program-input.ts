@@ -15,7 +15,7 @@ export type InputFormat = (typeof INPUT_FORMATS)[number];
 
 export const NEEDS_INPUT = 'metadata.stdin needs the rows of a dataset or stream: submit the job with --input';
 
-export interface ProgramInputOptions extends Omit<InputReaderOptions, 'signal'> {
+interface ProgramInputOptions extends Omit<InputReaderOptions, 'signal'> {
   readonly format: InputFormat;
   /** Points whose rows the program gets. */
   readonly points: Range;

@@ -65,7 +65,7 @@ function scriptOperand(words: readonly string[], first: number): number {
 /** Text, or the placeholder whose value takes this place. */
 export type Part = string | { readonly name: string };
 
-export interface ScriptVariable {
+interface ScriptVariable {
   readonly variable: string;
   /** The script calculates with it, and bash runs commands that it finds in an operand. */
   needsInteger: boolean;

@@ -19,7 +19,7 @@ import type { SpareThread } from './spare-threads.ts';
 /** One thread would limit the rate of cheap calls, since it converts all rows and answers. So many fit under `ulimit -v` of 8 GB. */
 export const SHARED_THREADS_MAX = 4;
 
-export interface SharedThreadsOptions {
+interface SharedThreadsOptions {
   /** Returns a thread that waits for its first message. */
   readonly start: () => SpareThread;
   readonly line: (line: JobLine) => void;

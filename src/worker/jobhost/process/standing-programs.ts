@@ -35,7 +35,7 @@ const PIECE_CHARACTERS = 16 * KIB;
 /** Characters of a wrong answer that are quoted in the error. */
 const QUOTED_MAX = 80;
 
-export interface StandingProgramsOptions extends Pick<ProgramProcessOptions, 'folder' | 'records' | 'stuck'> {
+interface StandingProgramsOptions extends Pick<ProgramProcessOptions, 'folder' | 'records' | 'stuck'> {
   readonly nextMark: () => string;
   readonly line: AttemptEvents['line'];
 }

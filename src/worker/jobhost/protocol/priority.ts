@@ -22,7 +22,7 @@ import { leadsSession, startTimeOf } from './processes.ts';
 export const KEEPS_PRIORITY = '--keep-priority';
 
 /** A node of a cluster tells its child processes the nice value for its slots, and its own, as `SLOTS,OWN`. */
-export const NICE_VARIABLE = '_POLARIS_NICE';
+const NICE_VARIABLE = '_POLARIS_NICE';
 
 /** Each step of nice divides the weight of a process by this. */
 const WEIGHT_PER_STEP = 1.25;

@@ -23,9 +23,9 @@ import { listNow } from './ps-listing.ts';
 import { endStarted, killTree } from './started-processes.ts';
 
 /** How long a starting node waits for the killed processes to end: long enough for a core dump to a slow disk. */
-export const LEFTOVER_WAIT_MS = 10_000;
+const LEFTOVER_WAIT_MS = 10_000;
 /** Interval at which it checks them. */
-export const LEFTOVER_POLL_MS = 10;
+const LEFTOVER_POLL_MS = 10;
 
 /** Bytes of a line. */
 const LINE_BYTES = 256;

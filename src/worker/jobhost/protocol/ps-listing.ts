@@ -7,7 +7,7 @@
 import { execFile, spawnSync } from 'node:child_process';
 import { MIB } from '../../../base/units.ts';
 
-export interface ListedProcess {
+interface ListedProcess {
   readonly parent: number;
   readonly group: number;
   /** This is one letter, as in `/proc`. */

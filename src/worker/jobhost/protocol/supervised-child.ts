@@ -23,7 +23,7 @@ export function forkDetached(entry: string, args: readonly string[], options: Fo
   });
 }
 
-export interface Supervisor<Reason> {
+interface Supervisor<Reason> {
   readonly recordsDir: string;
   receive(message: unknown): void;
   capture(stream: Readable, source: 'stdout' | 'stderr'): void;

@@ -17,7 +17,7 @@ import { checkpointFile } from '../protocol/spool-files.ts';
 import { plainBatches } from './plain-batches.ts';
 import { SpoolFile } from './spool-file.ts';
 
-export interface CheckpointWriterOptions {
+interface CheckpointWriterOptions {
   readonly spool: string;
   /** The last checkpoint of earlier attempts, from the order. */
   readonly found: FoundCheckpoint | null;

@@ -6,7 +6,7 @@
  * that node/thread-reuse.ts accepts: it imports known modules only, and exports nothing of others.
  */
 
-export interface RepeatableModule {
+interface RepeatableModule {
   /** A module that exports the function `evaluate`, which returns an object with the exports of the source. */
   readonly code: string;
   /** What it exports. If Node.js finds other names in the source, the text was misread and must not be used. */

@@ -34,14 +34,14 @@ import { SpoolFile } from './spool-file.ts';
  * A segment is sealed after this time at the latest: about the length of a task, which bounds the work at risk and the
  * number of outputs of slow tasks.
  */
-export const OUTPUT_SEAL_MS = 5_000;
+const OUTPUT_SEAL_MS = 5_000;
 /**
  * `emit` waits while more than this is sealed and not stored: four segments, so that the next one is written while
  * others are copied.
  */
 export const OUTPUT_PENDING_BYTES_MAX = 4 * OUTPUT_SEAL_BYTES;
 
-export interface SegmentWriterOptions {
+interface SegmentWriterOptions {
   readonly spool: string;
   readonly progress: Pick<SharedProgress, 'hold' | 'seal'>;
   /** Of the outputs of one point. Absent: OUTPUT_BYTES_MAX. */

@@ -15,13 +15,13 @@ import { cutBatch } from '../../../data/arrow/batch-cutter.ts';
 import { awaitRoomSync } from '../../../raft/store/disk-room.ts';
 
 /** A position in the file to truncate to. */
-export interface SpoolMark {
+interface SpoolMark {
   readonly bytes: number;
   readonly writing: EncoderPosition;
   readonly emitted: number;
 }
 
-export interface SpoolFileOptions {
+interface SpoolFileOptions {
   /** The caller has checked the disk. */
   readonly hasRoom?: boolean;
   /** Up to this size no file is created. Absent: 0. */
