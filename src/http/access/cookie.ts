@@ -11,8 +11,7 @@ import type { FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import { TOKEN_COOKIE } from '../../protocol/api/tokens.ts';
 import { ANY_OBJECT } from '../openapi/operation.ts';
-import { expectNothing, parse } from '../request/request-schema.ts';
-import { jsonBody } from '../route/body.ts';
+import { objectBody } from '../route/body.ts';
 import { checkedRoute, PUBLIC, type Route, rawRoute } from '../route/route.ts';
 import { SECRET_LENGTH_MAX } from './secret.ts';
 import type { FinderContext } from './token-finder.ts';
@@ -37,18 +36,16 @@ export const OWN_TOKEN_ROUTES: readonly Route<FinderContext>[] = [
     errors: ['UNAUTHORIZED'],
     handle: async ({ finder }, request, reply) => reply.send(await finder.findAnew(request)),
   }),
-  rawRoute('POST /v1/access/cookie', {
+  checkedRoute('POST /v1/access/cookie', {
     id: 'setCookie',
     summary: 'Sets an access token as the cookie of the web page',
     // Checks the token in its body.
     access: PUBLIC,
-    body: jsonBody(bodySchema),
+    body: objectBody(bodySchema),
     answer: 'AccessJson',
     errors: ['UNAUTHORIZED'],
     /** Answers as `GET /v1/access` will. @throws PolarisError UNAUTHORIZED, BAD_REQUEST */
-    async handle({ finder }, request, reply) {
-      expectNothing(request.query, 'the query');
-      const { token: secret } = parse(bodySchema, request.body ?? {}, 'the body');
+    async handle({ context: { finder }, request, reply, body: { token: secret } }) {
       const access = await finder.find({ headers: { authorization: `Bearer ${secret}` } });
       // A cluster without tokens has no use for a secret.
       if (access.token === null) return reply.send(access);

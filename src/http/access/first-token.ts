@@ -12,11 +12,11 @@ import { PolarisError } from '../../base/errors.ts';
 import { type TokenSpec, tokenId } from '../../state/access/token.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import type { HttpContext } from '../request/context.ts';
-import { atLeader, onLeader } from '../request/forward.ts';
+import { atLeader } from '../request/forward.ts';
 import { change, readTable } from '../request/node-calls.ts';
 import { parse } from '../request/request-schema.ts';
-import { requesterOf } from '../request/requester.ts';
 import { peerRoute, type Route } from '../route/route.ts';
+import { changeOnLeader } from '../route/state-routes.ts';
 
 export const FIRST_TOKEN: Omit<TokenSpec, 'hash'> = {
   name: 'POLARIS_AUTH_TOKEN',
@@ -45,9 +45,9 @@ export const FIRST_TOKEN_ROUTES: readonly Route<FirstTokenContext>[] = [
     acceptsOlderNodes: true,
     async handle(context, request, reply) {
       const { hash } = parse(firstSchema, request.body, 'the body');
-      return onLeader(context, { request, reply, write: true }, async () => {
-        await putFirst(context, hash, context.firstTokenHash ?? null, requesterOf(context, request).from);
-        return reply.send({});
+      return changeOnLeader({ context, request, reply }, {}, async ({ by }) => {
+        await putFirst(context, hash, context.firstTokenHash ?? null, by.from);
+        return {};
       });
     },
   }),

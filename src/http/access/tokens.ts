@@ -22,14 +22,11 @@ import { NAMESPACE_RULE } from '../namespaces/choice.ts';
 import { json } from '../openapi/operation.ts';
 import { ref } from '../openapi/schema.ts';
 import type { HttpContext } from '../request/context.ts';
-import { onLeader } from '../request/forward.ts';
-import { change, readTable, requireProtocol } from '../request/node-calls.ts';
-import { expectNothing, parse } from '../request/request-schema.ts';
-import { requesterOf } from '../request/requester.ts';
+import { readTable, requireProtocol } from '../request/node-calls.ts';
 import type { ReadContext } from '../request/state-reads.ts';
-import { jsonBody } from '../route/body.ts';
-import { type Route, rawRoute } from '../route/route.ts';
-import { leaderRoute, pageRoute } from '../route/state-routes.ts';
+import { objectBody } from '../route/body.ts';
+import { checkedRoute, type Route } from '../route/route.ts';
+import { changeOnLeader, leaderRoute, pageRoute } from '../route/state-routes.ts';
 import { claimFirstToken } from './first-token.ts';
 import type { FinderContext } from './token-finder.ts';
 import { tokenJson } from './token-json.ts';
@@ -71,25 +68,26 @@ export const TOKEN_ROUTES: readonly Route<ReadContext & FinderContext>[] = [
     cursorOf: tokenId,
     look: (token, { api }) => tokenJson(token, api.time()),
   }),
-  rawRoute('POST /v1/tokens', {
+  checkedRoute('POST /v1/tokens', {
     id: 'putToken',
     summary: 'Creates an access token from the hash of its secret. If the token exists, updates its settings',
     access: { role: 'admin', namespace: 'request', showsMetadata: false },
-    body: jsonBody(tokenSchema),
+    body: objectBody(tokenSchema),
     answer: { 201: json(ref('TokenJson')) },
     errors: ['TOKEN_CONFLICT'],
-    async handle(context, request, reply) {
-      expectNothing(request.query, 'the query');
-      const token = parseToken(request.body, context.api.time());
+    async handle(call) {
+      const { context, reply, body } = call;
+      const token = parseToken(body, context.api.time());
       // An older leader would not enforce these limits.
       if (token.role === 'worker' && token.jobTypes.length > 0) requireProtocol(context.api, SINCE.workerTypes);
       if (token.requestsPerSecond !== null) requireProtocol(context.api, SINCE.tokenRates);
       // The first administrator must be the first token. Its node may not have added it yet.
       const { unclaimedHash } = context.finder;
       if (unclaimedHash !== null) await claimFirstToken(context, unclaimedHash);
-      return onLeader(context, { request, reply, write: true }, async () => {
-        await change(context.api, { kind: 'put-token', token }, requesterOf(context, request));
-        return reply.code(201).send(await show(context, tokenId(token)));
+      return changeOnLeader(call, {}, async ({ change }) => {
+        await change({ kind: 'put-token', token });
+        reply.code(201);
+        return show(context, tokenId(token));
       });
     },
   }),
@@ -117,8 +115,7 @@ function show({ api }: HttpContext, id: string): Promise<object> {
 }
 
 /** @throws PolarisError BAD_REQUEST */
-function parseToken(body: unknown, now: number): TokenSpec {
-  const { jobTypes, expiresAt, ...rest } = parse(tokenSchema, body ?? {}, 'the body');
+function parseToken({ jobTypes, expiresAt, ...rest }: z.infer<typeof tokenSchema>, now: number): TokenSpec {
   if (rest.role === 'admin' && rest.namespace !== DEFAULT_NAMESPACE) {
     throw new PolarisError('BAD_REQUEST', 'an administrator chooses a namespace in each request; leave it out here');
   }

@@ -22,7 +22,6 @@ import type { Change } from '../../state/commands/table.ts';
 import type { Labels } from '../../state/model/annotations.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { findJob } from '../request/find-job.ts';
-import { readTable } from '../request/node-calls.ts';
 import { problemOf } from '../request/problem.ts';
 import { booleanSchema, checkLabels, parse, refuseLabel } from '../request/request-schema.ts';
 import type { ReadContext } from '../request/state-reads.ts';
@@ -53,14 +52,15 @@ export const BULK_ACTION_ROUTES: readonly Route<ReadContext>[] = [
     body: { ...jsonBody(actionsSchema), read: parseActions },
     answer: 'ActionResultsJson',
     errors: ['BAD_LABEL', 'NOT_FOUND'],
-    async run({ context, body, change, read }): Promise<ActionResultsJson> {
+    async run({ body, ...leader }): Promise<ActionResultsJson> {
       const { ids, labels = {} } = body;
       // This read also makes sure that the later ones see every job that was submitted before the request.
-      const all = await readTable(context.api, 'linearizable', (table) =>
-        ids === undefined ? labelled(table, labels, body) : [...new Set(ids)],
+      const all = await leader.read(
+        (table) => (ids === undefined ? labelled(table, labels, body) : [...new Set(ids)]),
+        'linearizable',
       );
       const taken = all.slice(0, JOBS_PER_REQUEST_MAX);
-      const results = await Promise.all(taken.map((given) => actOnOne({ change, read }, body, given)));
+      const results = await Promise.all(taken.map((given) => actOnOne(leader, body, given)));
       return { results, remaining: all.length - taken.length };
     },
   }),

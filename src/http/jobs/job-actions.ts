@@ -7,14 +7,12 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { SINCE } from '../../base/protocol.ts';
 import type { JobId, Json } from '../../base/types.ts';
 import { refuseRestored } from '../../protocol/api/restored-jobs.ts';
-import type { Change } from '../../state/commands/table.ts';
 import { CODE_ERRORS } from '../code/sent-code.ts';
 import { METADATA, RANGE } from '../openapi/operation.ts';
 import { ref } from '../openapi/schema.ts';
 import type { HttpContext } from '../request/context.ts';
 import { findJob, isFullId, JOB_ERRORS, pathId } from '../request/find-job.ts';
-import { onLeader } from '../request/forward.ts';
-import { change, readTable, requireProtocol } from '../request/node-calls.ts';
+import { requireProtocol } from '../request/node-calls.ts';
 import {
   expectNothing,
   parseRetry,
@@ -23,9 +21,9 @@ import {
   retrySchema,
   skipSchema,
 } from '../request/request-schema.ts';
-import { requesterOf } from '../request/requester.ts';
 import { jsonBody, optionalBody } from '../route/body.ts';
 import { type Route, rawRoute } from '../route/route.ts';
+import { changeOnLeader, type LeaderState } from '../route/state-routes.ts';
 import { presentTroubles } from './acknowledgements.ts';
 import { changesSchema, parseChanges } from './control-schema.ts';
 import { deletionOf } from './deletion.ts';
@@ -62,8 +60,8 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
       const options = (controls ?? settings) && { ...controls, ...settings };
       const body = { ...(options && { options }), ...(metadata && { metadata }), ...annotations };
       const warnings = passwordWarnings({ metadata });
-      const make = async (id: JobId, commit: (command: Change) => Promise<unknown>): Promise<void> => {
-        for (const command of await changesOf(context, request, id, changes)) await commit(command);
+      const make = async (id: JobId, { change }: LeaderState): Promise<void> => {
+        for (const command of await changesOf(context, request, id, changes)) await change(command);
       };
       return act(context, request, reply, body, make, warnings);
     },
@@ -77,9 +75,9 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
     errors: [...JOB_ERRORS, 'WRONG_STATE'],
     handle(context, request, reply) {
       expectNothing(request.body ?? undefined, 'the body');
-      return act(context, request, reply, undefined, async (id, commit) => {
-        const deletion = await readTable(context.api, 'linearizable', (table) => deletionOf(table, id));
-        if (deletion !== null) await commit(deletion);
+      return act(context, request, reply, undefined, async (id, { change, read }) => {
+        const deletion = await read((table) => deletionOf(table, id), 'linearizable');
+        if (deletion !== null) await change(deletion);
       });
     },
   }),
@@ -93,9 +91,9 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
     handle(context, request, reply) {
       const { code: reference } = RESUME_BODY.read(request.body);
       if (reference !== undefined) checkCodeProtocol(context.api);
-      return act(context, request, reply, reference && { code: reference }, (id, commit) =>
+      return act(context, request, reply, reference && { code: reference }, (id, { change }) =>
         commitWithCode(context, request, { id, reference }, (code) =>
-          commit({ kind: 'control-job', id, action: 'resume', ...code }),
+          change({ kind: 'control-job', id, action: 'resume', ...code }),
         ),
       );
     },
@@ -111,11 +109,9 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
     handle(context, request, reply) {
       expectNothing(request.body, 'the body');
       const { api } = context;
-      return act(context, request, reply, undefined, async (id, commit) => {
-        const troubles = await readTable(api, 'linearizable', (table) =>
-          presentTroubles(api, table, findJob(table, id)),
-        );
-        await commit({ kind: 'acknowledge-job', id, troubles });
+      return act(context, request, reply, undefined, async (id, { change, read }) => {
+        const troubles = await read((table) => presentTroubles(api, table, findJob(table, id)), 'linearizable');
+        await change({ kind: 'acknowledge-job', id, troubles });
       });
     },
   }),
@@ -134,16 +130,16 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
         ...(range === null ? {} : { range: [range.start, range.end] }),
         ...(reference && { code: { ...reference } }),
       };
-      return act(context, request, reply, body, async (id, commit) => {
+      return act(context, request, reply, body, async (id, { change, read }) => {
         // A retry also resumes its job.
-        await readTable(context.api, 'local', (table) => {
+        await read((table) => {
           const job = table.job(id);
           // A failed job cannot be resumed, so `uncertain` is the operator's consent.
           if (job !== undefined && !(uncertain && job.state === 'failed'))
             refuseRestored({ id, options: job.spec.options, state: job.state, reason: job.reason });
         });
         await commitWithCode(context, request, { id, reference }, (code) =>
-          commit({ kind: 'retry-job', id, range, uncertain, ...code }),
+          change({ kind: 'retry-job', id, range, uncertain, ...code }),
         );
       });
     },
@@ -158,7 +154,7 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
     async handle(context, request, reply) {
       const range = parseSkip(request.body);
       const body: Json = range === null ? {} : { range: [range.start, range.end] };
-      return act(context, request, reply, body, (id, commit) => commit({ kind: 'skip-rows', id, range }));
+      return act(context, request, reply, body, (id, { change }) => change({ kind: 'skip-rows', id, range }));
     },
   }),
 ];
@@ -171,8 +167,8 @@ function controlRoute(action: 'pause' | 'cancel' | 'approve', summary: string): 
     errors: [...JOB_ERRORS, 'WRONG_STATE'],
     handle: (context, request, reply) => {
       expectNothing(request.body, 'the body');
-      return act(context, request, reply, undefined, (id, commit) =>
-        commit(action === 'approve' ? { kind: 'approve-job', id } : { kind: 'control-job', id, action }),
+      return act(context, request, reply, undefined, (id, { change }) =>
+        change(action === 'approve' ? { kind: 'approve-job', id } : { kind: 'control-job', id, action }),
       );
     },
   });
@@ -184,22 +180,21 @@ async function act(
   request: FastifyRequest,
   reply: FastifyReply,
   body: Json | undefined,
-  make: (id: JobId, commit: (command: Change) => Promise<unknown>) => Promise<unknown>,
+  make: (id: JobId, leader: LeaderState) => Promise<unknown>,
   warnings: readonly string[] | null = null,
 ): Promise<FastifyReply> {
   expectNothing(request.query, 'the query');
   const given = pathId(request);
-  return onLeader(context, { request, reply, write: true, body }, async () => {
+  return changeOnLeader({ context, request, reply }, { body }, async (leader) => {
     // A complete id needs no read: the state machine rejects unknown ones.
     const id = isFullId(given)
       ? given.toLowerCase()
-      : await readTable(context.api, 'linearizable', (table) => findJob(table, given).spec.id);
-    await make(id, (command) => change(context.api, command, requesterOf(context, request)));
-    const job = await readTable(context.api, 'local', (table) => showJob(context, request, id, table));
-    const all =
-      warnings === null
-        ? []
-        : [...warnings, ...(await readTable(context.api, 'local', (table) => parallelWarnings(table, id)))];
-    return reply.send(all.length === 0 ? job : { ...job, warnings: all });
+      : await leader.read((table) => findJob(table, given).spec.id, 'linearizable');
+    await make(id, leader);
+    return leader.read((table) => {
+      const job = showJob(context, request, id, table);
+      const all = warnings === null ? [] : [...warnings, ...parallelWarnings(table, id)];
+      return all.length === 0 ? job : { ...job, warnings: all };
+    });
   });
 }

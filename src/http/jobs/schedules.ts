@@ -16,13 +16,11 @@ import type { Schedule, StateView } from '../../state/model/views.ts';
 import { codeJson, proposeWithCode, withCode } from '../code/sent-code.ts';
 import { JOB_FIELDS, json } from '../openapi/operation.ts';
 import { accepted, ref } from '../openapi/schema.ts';
-import { onLeader } from '../request/forward.ts';
-import { callNode, readTable, requireProtocol } from '../request/node-calls.ts';
-import { expectNothing, jobSchema } from '../request/request-schema.ts';
-import { requesterOf } from '../request/requester.ts';
-import { pathText, type ReadContext } from '../request/state-reads.ts';
-import { type Route, rawRoute } from '../route/route.ts';
-import { leaderRoute, pageRoute, readRoute } from '../route/state-routes.ts';
+import { callNode, requireProtocol } from '../request/node-calls.ts';
+import { jobSchema } from '../request/request-schema.ts';
+import type { ReadContext } from '../request/state-reads.ts';
+import { checkedRoute, type Route } from '../route/route.ts';
+import { changeOnLeader, leaderRoute, pageRoute, readRoute } from '../route/state-routes.ts';
 import { type ParsedSchedule, parseKey, parseSchedule, scheduleSchema } from './control-schema.ts';
 import { withPreflight } from './job-preflight.ts';
 import { admitJob, checkProtocol, requestBody } from './job-submission.ts';
@@ -50,38 +48,40 @@ export const SCHEDULE_ROUTES: readonly Route<ReadContext>[] = [
     errors: ['NOT_FOUND'],
     look: (table, { context, params }) => scheduleJson(find(table, params.key), context.api),
   }),
-  rawRoute('PUT /v1/schedules/:key', {
+  checkedRoute('PUT /v1/schedules/:key', {
     id: 'putSchedule',
     summary: 'Creates or replaces a schedule',
     // It submits jobs even after its token was revoked.
     access: { role: 'operate', namespace: 'request', showsMetadata: true, submits: true },
-    body: { media: () => json(accepted(scheduleSchema, { job: accepted(jobSchema, JOB_FIELDS) })) },
+    params: { key: parseKey },
+    body: {
+      media: () => json(accepted(scheduleSchema, { job: accepted(jobSchema, JOB_FIELDS) })),
+      read: parseSchedule,
+    },
     answer: { 200: json(ref('ScheduleJson')), 201: json(ref('ScheduleJson')) },
     errors: [...SUBMIT_ERRORS, 'BAD_RANGE', 'BAD_PLAN'],
-    async handle(context, request, reply) {
-      expectNothing(request.query, 'the query');
-      const key = parseKey(pathText(request, 'key'));
-      const parsed = parseSchedule(request.body);
+    async handle(call) {
+      const { context, reply, body: parsed } = call;
+      const { key } = call.params;
       const { cron, timeZone, job } = parsed;
       const checked = checkJob(job);
       checkProtocol(context.api, checked);
       if (job.range === null) requireProtocol(context.api, SINCE.specChanges, 'a schedule without start and end: ');
       checkTimes(parsed, checked.spec.options);
       const body = { cron, timeZone, job: requestBody(job) };
-      return onLeader(context, { request, reply, write: true, body }, async () => {
-        const isNew = await readTable(context.api, 'local', (table) => table.schedule(key) === undefined);
+      return changeOnLeader(call, { body }, async ({ by, read }) => {
+        const isNew = await read((table) => table.schedule(key) === undefined);
         const found = await withCode(context, checked, null);
         const spec = await admitJob(context, found, null);
         const id = derivedId('polaris schedule preflight', key);
         const warnings = submitWarnings(await withPreflight(context, { id, job: found }, true));
         const schedule = { key, cron, timeZone, spec, annotations: job.annotations };
-        const by = requesterOf(context, request);
         await proposeWithCode(context, found.sent, (stamp) =>
           callNode((done) => context.api.putSchedule(schedule, done, by, stamp ?? undefined)),
         );
         if (isNew) reply.code(201).header('location', `/v1/schedules/${key}`);
-        const stored = await readTable(context.api, 'local', (table) => scheduleJson(find(table, key), context.api));
-        return reply.send({ ...stored, ...warnings });
+        const stored = await read((table) => scheduleJson(find(table, key), context.api));
+        return { ...stored, ...warnings };
       });
     },
   }),
@@ -92,8 +92,8 @@ export const SCHEDULE_ROUTES: readonly Route<ReadContext>[] = [
     params: { key: parseKey },
     answer: 'ScheduleJson',
     errors: ['NOT_FOUND'],
-    async run({ context: { api }, params: { key }, change }) {
-      const dropped = await readTable(api, 'linearizable', (table) => scheduleJson(find(table, key), api));
+    async run({ context: { api }, params: { key }, change, read }) {
+      const dropped = await read((table) => scheduleJson(find(table, key), api), 'linearizable');
       await change({ kind: 'drop-schedule', key });
       return dropped;
     },

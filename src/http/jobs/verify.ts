@@ -5,14 +5,12 @@ import { COMMIT_WAIT_MS, MASTER_CALL_MS } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { Range } from '../../base/types.ts';
 import { findJob, JOB_ERRORS, parseGivenId, pathId } from '../request/find-job.ts';
-import { onLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
-import { callNode, readTable } from '../request/node-calls.ts';
+import { callNode } from '../request/node-calls.ts';
 import { expectNothing } from '../request/request-schema.ts';
-import { requesterOf } from '../request/requester.ts';
 import type { ReadContext } from '../request/state-reads.ts';
 import { type Route, rawRoute } from '../route/route.ts';
-import { readRoute } from '../route/state-routes.ts';
+import { changeOnLeader, readRoute } from '../route/state-routes.ts';
 import { verifyJson } from './job-json.ts';
 
 /** The call of the Master may wait for one other. */
@@ -40,13 +38,13 @@ export const VERIFY_ROUTES: readonly Route<ReadContext>[] = [
       expectNothing(request.body, 'the body');
       const given = pathId(request);
       const patient = { kind: 'plan', waitMs: INSPECTION_WAIT_MS, gone: goneWith(reply).signal } as const;
-      return onLeader(context, { request, reply, write: true, patient }, async () => {
-        const id = await readTable(context.api, 'linearizable', (table) => findJob(table, given).spec.id);
+      return changeOnLeader({ context, request, reply }, { patient }, async ({ by, read }) => {
+        const id = await read((table) => findJob(table, given).spec.id, 'linearizable');
         const held = await callNode<readonly Range[]>(
-          (done) => context.api.inspectSink(id, done, requesterOf(context, request)),
+          (done) => context.api.inspectSink(id, done, by),
           INSPECTION_WAIT_MS,
         );
-        return reply.send(await readTable(context.api, 'local', (table) => verifyJson(findJob(table, id), held)));
+        return read((table) => verifyJson(findJob(table, id), held));
       });
     },
   }),

@@ -10,7 +10,6 @@ import { type LimitUseJson, type NamedLimitJson, WAITING_LISTED_MAX } from '../.
 import type { LimitUse, NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { isLimitName, missingLimitText, type NamedLimit, readLimit } from '../../state/model/named-limits.ts';
 import type { StateView } from '../../state/model/views.ts';
-import { readTable } from '../request/node-calls.ts';
 import type { ReadContext } from '../request/state-reads.ts';
 import { type Body, jsonBody } from '../route/body.ts';
 import type { Route } from '../route/route.ts';
@@ -70,8 +69,8 @@ export const NAMED_LIMIT_ROUTES: readonly Route<ReadContext>[] = [
     params: { name: parseName },
     answer: 'NamedLimitJson',
     errors: ['NOT_FOUND', 'WRONG_STATE'],
-    async run({ context: { api }, params: { name }, change }) {
-      const dropped = await readTable(api, 'linearizable', (table) => findLimit(table, name, api));
+    async run({ context: { api }, params: { name }, change, read }) {
+      const dropped = await read((table) => findLimit(table, name, api), 'linearizable');
       await change({ kind: 'drop-limit', name });
       return dropped;
     },

@@ -1,6 +1,7 @@
 /**
  * What the handlers of routes get from their node.
  */
+import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { PeerTls } from '../../base/tls/peer-tls.ts';
@@ -41,6 +42,13 @@ export interface HttpContext {
   readonly data?: DataPlane;
   /** Each run of a folder has a node of its own. While a command compares rows, this gives the node with the earlier job. */
   readonly earlierNode?: (() => EarlierNode | null) | undefined;
+}
+
+/** One request, with its reply and the context of its namespace. */
+export interface RouteCall<C = HttpContext> {
+  readonly context: C;
+  readonly request: FastifyRequest;
+  readonly reply: FastifyReply;
 }
 
 export type EarlierNode = Pick<DataContext, 'api' | 'data'>;

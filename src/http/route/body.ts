@@ -19,7 +19,12 @@ export function jsonBody<T>(schema: z.ZodType<T>, later?: Later): Body<T> {
 }
 
 /** A request without a body is read as `{}`. */
-export function optionalBody<T>(schema: z.ZodType<T>, later?: Later): Body<T> {
+export function objectBody<T>(schema: z.ZodType<T>, later?: Later): Body<T> {
   const { media, read } = jsonBody(schema, later);
-  return { media, isOptional: true, read: (given) => read(given ?? {}) };
+  return { media, read: (given) => read(given ?? {}) };
+}
+
+/** As `objectBody`, for a schema that accepts `{}`. */
+export function optionalBody<T>(schema: z.ZodType<T>, later?: Later): Body<T> {
+  return { ...objectBody(schema, later), isOptional: true };
 }

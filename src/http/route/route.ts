@@ -7,6 +7,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { z } from 'zod';
 import type { Role } from '../../state/access/token.ts';
 import type { Operation } from '../openapi/operation.ts';
+import type { RouteCall } from '../request/context.ts';
 import { expectNothing, parse } from '../request/request-schema.ts';
 import { pathText } from '../request/state-reads.ts';
 import type { Body } from './body.ts';
@@ -102,10 +103,7 @@ export interface CheckedDeclaration<P, Q, B> extends Pick<Declaration<never>, 'a
 }
 
 /** A request with its validated input. */
-export interface CheckedCall<C, P, Q, B> {
-  readonly context: C;
-  readonly request: FastifyRequest;
-  readonly reply: FastifyReply;
+export interface CheckedCall<C, P, Q, B> extends RouteCall<C> {
   readonly query: Q;
   readonly params: P;
   readonly body: B;

@@ -3,6 +3,7 @@
  *
  * Each validates the request on the node that receives it. A route that would need a further option here is a `checkedRoute`.
  */
+import type { FastifyReply } from 'fastify';
 import type { Json } from '../../base/types.ts';
 import type { Change } from '../../state/commands/table.ts';
 import type { Outcome } from '../../state/model/outcomes.ts';
@@ -10,7 +11,8 @@ import type { Requester } from '../../state/model/requester.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { pageOf } from '../openapi/operation.ts';
 import type { SchemaName } from '../openapi/schema.ts';
-import { onLeader } from '../request/forward.ts';
+import type { RouteCall } from '../request/context.ts';
+import { type ForwardOptions, onLeader } from '../request/forward.ts';
 import { change, readTable } from '../request/node-calls.ts';
 import { pageText } from '../request/page.ts';
 import { pageSchema, parseConsistency, readSchema } from '../request/query-parameters.ts';
@@ -79,15 +81,14 @@ export function pageRoute<T extends object>(name: RouteName, declared: PageDecla
   });
 }
 
-interface LeaderCall<P, Q, B> extends Omit<CheckedCall<ReadContext, P, Q, B>, 'reply'>, LeaderState {
-  readonly by: Requester;
-}
+interface LeaderCall<P, Q, B> extends Omit<CheckedCall<ReadContext, P, Q, B>, 'reply'>, LeaderState {}
 
 export interface LeaderState {
+  readonly by: Requester;
   /** Commits a command in the name of the requester. */
   readonly change: (command: Change) => Promise<Outcome>;
   /** Reads the leader's own state, which has every change that it has committed. */
-  readonly read: <T>(look: (table: StateView) => T) => Promise<T>;
+  readonly read: <T>(look: (table: StateView) => T, consistency?: 'linearizable') => Promise<T>;
 }
 
 interface LeaderDeclaration<P, Q, B> extends CheckedDeclaration<P, Q, B> {
@@ -100,19 +101,26 @@ export function leaderRoute<P, Q, B>(name: RouteName, declared: LeaderDeclaratio
   return checkedRoute<ReadContext, P, Q, B>(name, {
     ...declared,
     handle: (call) => {
-      const { context, request, reply } = call;
       // An optional body is forwarded with its defaults written out. It was parsed from JSON.
-      const forwarded = declared.body?.isOptional && { body: call.body as Json };
-      return onLeader(context, { request, reply, write: true, ...forwarded }, async () => {
-        const by = requesterOf(context, request);
-        const answer = await declared.run({
-          ...call,
-          by,
-          change: (command) => change(context.api, command, by),
-          read: (look) => readTable(context.api, 'local', look),
-        });
-        return reply.send(answer);
-      });
+      const body = declared.body?.isOptional && (call.body as Json);
+      return changeOnLeader(call, { body }, (leader) => declared.run({ ...call, ...leader }));
     },
+  });
+}
+
+/** Sends what `run` returns if this node leads, and otherwise forwards the request. */
+export function changeOnLeader(
+  { context, request, reply }: RouteCall,
+  forward: Pick<ForwardOptions, 'body' | 'patient'>,
+  run: (leader: LeaderState) => Promise<object>,
+): Promise<FastifyReply> {
+  return onLeader(context, { request, reply, write: true, ...forward }, async () => {
+    const by = requesterOf(context, request);
+    const answer = await run({
+      by,
+      change: (command) => change(context.api, command, by),
+      read: (look, consistency) => readTable(context.api, consistency ?? 'local', look),
+    });
+    return reply.send(answer);
   });
 }

@@ -3,20 +3,16 @@
  * their rows through the node that got the request, and only numbers and handles go to the leader.
  */
 
-import type { FastifyRequest } from 'fastify';
 import { SINCE } from '../../base/protocol.ts';
 import { STREAM_HEADER } from '../../protocol/api/streams.ts';
+import type { Change } from '../../state/commands/table.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
-import { type Operation, TABLE } from '../openapi/operation.ts';
-import { onLeader } from '../request/forward.ts';
-import { change, readTable, requireProtocol } from '../request/node-calls.ts';
-import { expectNothing, parse } from '../request/request-schema.ts';
-import { requesterOf } from '../request/requester.ts';
-import { pathText } from '../request/state-reads.ts';
+import { TABLE } from '../openapi/operation.ts';
+import { requireProtocol } from '../request/node-calls.ts';
 import { onReplica } from '../results/result-relay.ts';
 import { jsonBody, optionalBody } from '../route/body.ts';
-import { type Access, type Route, type RouteName, rawRoute } from '../route/route.ts';
-import { type LeaderState, leaderRoute, pageRoute, readRoute } from '../route/state-routes.ts';
+import { checkedRoute, type Route, rawRoute } from '../route/route.ts';
+import { changeOnLeader, type LeaderState, leaderRoute, pageRoute, readRoute } from '../route/state-routes.ts';
 import { APPEND_ROUTES, appendingOf } from './appends.ts';
 import { readRows } from './read-rows.ts';
 import { findStream, requireSameStream, streamJson } from './stream-json.ts';
@@ -68,46 +64,47 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
       return streamJson(stream);
     },
   }),
-  changeRoute('PATCH /v1/streams/:name', {
+  checkedRoute('PATCH /v1/streams/:name', {
     id: 'changeStream',
     summary: 'Changes the columns of a stream, or how long it keeps rows. Creates the stream if there is none',
     access: { role: 'operate', namespace: 'request', showsMetadata: false },
-    body: optionalBody(streamChangesSchema),
+    since: SINCE.streams,
+    params: { name: parseStreamName },
+    answer: 'StreamJson',
+    body: { ...optionalBody(streamChangesSchema), read: parseChanges },
     errors: ['NAME_TAKEN', 'BAD_SCHEMA', 'STREAM_SEALED', 'WRONG_STATE'],
     /** Creates the stream if there is none, so that a job can wait for its first row. */
-    prepare(request, context) {
-      const { retention: changes, columns: wanted } = parseChanges(request.body);
-      const name = nameOf(request);
+    handle(call) {
+      const {
+        context,
+        request,
+        params: { name },
+      } = call;
+      const { retention: changes, columns: wanted } = call.body;
       const command = { kind: 'set-stream', name, changes, create: true, seal: false } as const;
-      if (wanted.length === 0) return (commit) => commit(command);
+      if (wanted.length === 0) return changeOnLeader(call, {}, (leader) => changed(leader, command));
       // An older leader would answer that there is no such field.
       requireProtocol(context.api, SINCE.columnChanges);
-      return async (commit) => {
+      return changeOnLeader(call, {}, async ({ change, read }) => {
         const { addColumns } = await import('./add-columns.ts');
         await addColumns(await appendingOf(context), request, {
-          ...{ name, wanted },
-          commit: (columns) => commit({ ...command, ...(columns !== null && { columns }) }),
+          name,
+          wanted,
+          commit: (columns) => change({ ...command, ...(columns && { columns }) }),
         });
-      };
+        return read((table) => streamJson(findStream(table, name)));
+      });
     },
   }),
-  changeRoute('POST /v1/streams/:name/seal', {
+  leaderRoute('POST /v1/streams/:name/seal', {
     id: 'sealStream',
     summary: 'Seals a stream: it gets no more rows, and its jobs can end',
     access: { role: 'submit', namespace: 'request', showsMetadata: false },
     errors: ['NOT_FOUND'],
-    prepare(request) {
-      expectNothing(request.body ?? undefined, 'the body');
-      const name = nameOf(request);
-      return (commit) =>
-        commit({
-          kind: 'set-stream',
-          name,
-          changes: {},
-          create: false,
-          seal: true,
-        });
-    },
+    since: SINCE.streams,
+    params: { name: parseStreamName },
+    answer: 'StreamJson',
+    run: (call) => changed(call, { kind: 'set-stream', ...call.params, changes: {}, create: false, seal: true }),
   }),
   leaderRoute('DELETE /v1/streams/:name', {
     id: 'deleteStream',
@@ -117,13 +114,13 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
     params: { name: parseStreamName },
     answer: 'StreamJson',
     errors: ['NOT_FOUND', 'WRONG_STATE'],
-    async run({ context: { api }, params: { name }, change }) {
-      const before = await readTable(api, 'linearizable', (table) => streamJson(findStream(table, name)));
+    async run({ params: { name }, change, read }) {
+      const before = await read((table) => streamJson(findStream(table, name)), 'linearizable');
       await change({ kind: 'drop-stream', name });
       return before;
     },
   }),
-  changeRoute('PUT /v1/streams/:name/readers/:reader', {
+  leaderRoute('PUT /v1/streams/:name/readers/:reader', {
     id: 'setReader',
     summary: 'Saves your read position under the name `:reader`. The stream keeps the rows from there on',
     // A reader keeps rows from being dropped.
@@ -131,68 +128,33 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
     headers: ['polaris-stream'],
     body: jsonBody(positionSchema),
     errors: ['NOT_FOUND', 'ROWS_DROPPED'],
-    prepare(request, context) {
-      const { row: position } = parse(positionSchema, request.body, 'the body');
-      const [name, reader] = [nameOf(request), readerOf(request)];
-      return async (commit) => {
-        if (STREAM_HEADER in request.headers) {
-          await readTable(context.api, 'linearizable', (table) =>
-            requireSameStream(context, request, findStream(table, name)),
-          );
-        }
-        await commit({ kind: 'set-reader', name, reader, position });
-      };
+    since: SINCE.streams,
+    params: { name: parseStreamName, reader: parseReaderName },
+    answer: 'StreamJson',
+    async run({ context, request, params, body, ...leader }) {
+      if (STREAM_HEADER in request.headers) {
+        await leader.read(
+          (table) => requireSameStream(context, request, findStream(table, params.name)),
+          'linearizable',
+        );
+      }
+      return changed(leader, { kind: 'set-reader', ...params, position: body.row });
     },
   }),
-  changeRoute('DELETE /v1/streams/:name/readers/:reader', {
+  leaderRoute('DELETE /v1/streams/:name/readers/:reader', {
     id: 'deleteReader',
     summary: 'Removes a saved read position, so that unread rows may be dropped',
     access: { role: 'submit', namespace: 'request', showsMetadata: false },
     errors: ['NOT_FOUND'],
-    prepare(request) {
-      expectNothing(request.body ?? undefined, 'the body');
-      const reader = readerOf(request);
-      const name = nameOf(request);
-      return (commit) =>
-        commit({
-          kind: 'set-reader',
-          name,
-          reader,
-          position: null,
-        });
-    },
+    since: SINCE.streams,
+    params: { name: parseStreamName, reader: parseReaderName },
+    answer: 'StreamJson',
+    run: (call) => changed(call, { kind: 'set-reader', ...call.params, position: null }),
   }),
 ];
 
-interface ChangeDeclaration extends Omit<Operation, 'answer'> {
-  readonly access: Access;
-  /** Validates the request where it arrives, and returns the part that runs on the leader. */
-  prepare(request: FastifyRequest, context: DatasetContext): (commit: LeaderState['change']) => Promise<unknown>;
-}
-
-/** Changes a stream, and responds with the stream as it is after that. */
-function changeRoute(name: RouteName, declared: ChangeDeclaration): Route<DatasetContext> {
-  return rawRoute(name, {
-    ...declared,
-    since: SINCE.streams,
-    answer: 'StreamJson',
-    async handle(context, request, reply) {
-      const make = declared.prepare(request, context);
-      expectNothing(request.query, 'the query');
-      return onLeader(context, { request, reply, write: true }, async () => {
-        await make((command) => change(context.api, command, requesterOf(context, request)));
-        return reply.send(
-          await readTable(context.api, 'local', (table) => streamJson(findStream(table, nameOf(request)))),
-        );
-      });
-    },
-  });
-}
-
-function nameOf(request: FastifyRequest): string {
-  return parseStreamName(pathText(request, 'name'));
-}
-
-function readerOf(request: FastifyRequest): string {
-  return parseReaderName(pathText(request, 'reader'));
+/** Commits the command, and returns the stream as it is after that. */
+async function changed({ change, read }: LeaderState, command: Change<'set-stream' | 'set-reader'>): Promise<object> {
+  await change(command);
+  return read((table) => streamJson(findStream(table, command.name)));
 }
