@@ -174,7 +174,7 @@ test('a worker relays a limited number of results until another connection close
   const request = { headers: {}, raw: { socket: {} } } as FastifyRequest;
   const through = (raw: EventEmitter): Promise<FastifyReply> => {
     const reply = { raw } as unknown as FastifyReply;
-    return onReplica(context, request, reply, async () => reply);
+    return onReplica({ context, request, reply }, async () => reply);
   };
   const connections = Array.from({ length: RESULTS_RELAYED_MAX }, () => new EventEmitter());
   for (const raw of connections) await through(raw);

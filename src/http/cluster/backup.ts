@@ -10,11 +10,10 @@ import { BINARY } from '../openapi/operation.ts';
 import type { HttpContext } from '../request/context.ts';
 import { onLeader } from '../request/forward.ts';
 import { callNode } from '../request/node-calls.ts';
-import { parse } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
 import { sendBytes } from '../request/send-bytes.ts';
 import { pathText } from '../request/state-reads.ts';
-import { checkedRoute, type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route } from '../route/route.ts';
 
 const BYTES_TYPE = 'application/octet-stream';
 
@@ -42,25 +41,24 @@ export const BACKUP_ROUTES: readonly Route<HttpContext>[] = [
 ];
 
 export const BACKUP_BLOB_ROUTES: readonly Route<DatasetContext>[] = [
-  rawRoute('GET /v1/cluster/backup/blobs/:hash', {
+  checkedRoute('GET /v1/cluster/backup/blobs/:hash', {
     id: 'readBackupBlob',
     summary: 'Streams a data file that a backup refers to',
     access: { role: 'admin', namespace: 'request', showsMetadata: false },
     query: querySchema,
     answer: { 200: { [BYTES_TYPE]: BINARY } },
     errors: ['BLOB_MISSING'],
-    async handle(context, request, reply) {
+    async handle({ context, request, reply, query: { start } }) {
       const { data, streams } = context;
       const hash = pathText(request, 'hash');
       checkHash(hash);
-      const { start } = parse(querySchema, request.query, 'the query');
       const blob = await data.blobStore.open(hash);
       const from = Math.min(start, blob.bytes);
       reply.type(BYTES_TYPE).header(BYTES_HEADER, String(blob.bytes));
       reply.header('content-length', String(blob.bytes - from));
       if (request.method === 'HEAD') return reply.send();
       streams.enter(context, reply);
-      return sendBytes(data, reply, [hash], async () => blob.read({ start: from, end: blob.bytes }));
+      return sendBytes(data, reply, [{ hash }], async () => blob.read({ start: from, end: blob.bytes }));
     },
   }),
 ];

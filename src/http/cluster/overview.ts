@@ -14,11 +14,11 @@ import type { JobView, StateView } from '../../state/model/views.ts';
 import { acknowledgedAt, examinedJob } from '../jobs/acknowledgements.ts';
 import { jobReasons, undeliveredOf } from '../jobs/job-reasons.ts';
 import { lastErrorOf } from '../jobs/schedules.ts';
-import { parseConsistency, readSchema } from '../request/query-parameters.ts';
+import { readSchema } from '../request/query-parameters.ts';
 import { tokenOf } from '../request/requester.ts';
 import type { SharingContext } from '../request/shared-answers.ts';
 import { answerText } from '../request/state-reads.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route } from '../route/route.ts';
 import { recentDisks } from './disks.ts';
 import { workerLook } from './workers.ts';
 
@@ -29,15 +29,14 @@ const EXAMINED_MAX = 100;
 const EXAMINED: readonly JobState[] = ['running', 'pending', 'paused', 'failed'];
 
 export const OVERVIEW_ROUTES: readonly Route<SharingContext>[] = [
-  rawRoute('GET /v1/overview', {
+  checkedRoute('GET /v1/overview', {
     id: 'getOverview',
     summary: 'Returns the number of jobs per state, and problems that need an operator',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     query: readSchema,
     answer: 'OverviewJson',
-    async handle(context, request, reply) {
+    async handle({ context, request, reply, query: { consistency } }) {
       const disks = await recentDisks(context);
-      const consistency = parseConsistency(request.query);
       const rights = hookRights(tokenOf(request));
       const key = `overview ${context.namespace} ${rights.join()}`;
       const look = (table: StateView): Buffer =>

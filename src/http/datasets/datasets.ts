@@ -24,16 +24,15 @@ import { type Dataset, expiresAt } from '../../state/model/dataset-registry.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { json, SENT_TABLE, TABLE, TEXT } from '../openapi/operation.ts';
 import { accepted } from '../openapi/schema.ts';
-import { atLeader, isForwarded, onLeader } from '../request/forward.ts';
+import { atLeader, isForwarded, onLeader, readAtLeader } from '../request/forward.ts';
 import { parseJsonBody } from '../request/json-body.ts';
 import { change, readTable } from '../request/node-calls.ts';
-import { parseConsistency, readSchema } from '../request/query-parameters.ts';
-import { expectNothing } from '../request/request-schema.ts';
+import { readSchema } from '../request/query-parameters.ts';
 import { requesterOf } from '../request/requester.ts';
-import { sendBytes } from '../request/send-bytes.ts';
+import { sendTable } from '../request/send-bytes.ts';
 import { pathText, type ReadContext } from '../request/state-reads.ts';
 import { optionalBody } from '../route/body.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route, rawRoute } from '../route/route.ts';
 import { leaderRoute, pageRoute, readRoute } from '../route/state-routes.ts';
 import type { DatasetContext } from './dataset-context.ts';
 import {
@@ -65,7 +64,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
     cursorOf: ({ name }) => name,
     look: datasetJson,
   }),
-  rawRoute('GET /v1/datasets/:name', {
+  checkedRoute('GET /v1/datasets/:name', {
     id: 'readDataset',
     summary: 'Streams the rows of a dataset',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
@@ -73,21 +72,24 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
     headers: ['If-None-Match'],
     answer: { 200: TABLE, 304: {} },
     errors: ['NOT_FOUND', 'NOT_ACCEPTABLE'],
-    async handle(context, request, reply) {
+    async handle(call) {
+      const {
+        context,
+        request,
+        reply,
+        query: { consistency },
+      } = call;
       const name = nameOf(request);
-      const consistency = parseConsistency(request.query);
-      const { data, api } = context;
-      const look = (): Promise<DatasetJson> => readTable(api, consistency, (table) => datasetJson(find(table, name)));
-      const info = { request, method: 'GET', path: `${LIST}/${name}/info`, write: false };
-      const { handle, version } = consistency === 'local' ? await look() : await atLeader(context, info, look);
+      const look = (table: StateView): DatasetJson => datasetJson(find(table, name));
+      const { handle, version } = await (consistency === 'local'
+        ? readTable(context.api, 'local', look)
+        : readAtLeader(context, request, `${LIST}/${name}/info`, look));
       reply.header('etag', etagOf(version));
       if (request.headers['if-none-match']?.trim() === etagOf(version)) return reply.code(304).send();
       const { giveOut } = await import('./table-bytes.ts');
-      const { contentType, open } = giveOut(data, { first: handle }, request.headers.accept);
-      reply.type(contentType).header('vary', 'accept').header('polaris-rows', String(handle.rows));
-      if (request.method === 'HEAD') return reply.send();
-      context.streams.enter(context, reply);
-      return sendBytes(data, reply, [handle.hash], open);
+      const table = giveOut(context.data, { first: handle }, request.headers.accept);
+      reply.header('polaris-rows', String(handle.rows));
+      return sendTable(call, table, [handle]);
     },
   }),
   rawRoute('PUT /v1/datasets/:name', {
@@ -133,16 +135,14 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
       return sendPut(reply, { ...dataset, ...described });
     },
   }),
-  rawRoute('DELETE /v1/datasets/:name', {
+  checkedRoute('DELETE /v1/datasets/:name', {
     id: 'deleteDataset',
     summary: 'Deletes a dataset',
     access: { role: 'operate', namespace: 'request', showsMetadata: false },
     headers: ['If-Match'],
     answer: 'DatasetJson',
     errors: ['NOT_FOUND', 'DATASET_CONFLICT'],
-    async handle(context, request, reply) {
-      expectNothing(request.query, 'the query');
-      expectNothing(request.body ?? undefined, 'the body');
+    async handle({ context, request, reply }) {
       const name = nameOf(request);
       const expected = parseExpected(request.headers);
       return onLeader(context, { request, reply, write: true }, async () =>
@@ -180,7 +180,7 @@ async function storeAnswer(
   sql: string,
 ): Promise<TakenIn> {
   if (queries === undefined) throw new PolarisError('NO_QUERY_ENGINE', 'this node runs no queries; use another one');
-  const result = await runQuery({ ...context, queries }, request, reply, sql);
+  const result = await runQuery({ context: { ...context, queries }, request, reply }, sql);
   try {
     const { storeBatches } = await import('./table-bytes.ts');
     return await storeBatches(context.data, result.batches());

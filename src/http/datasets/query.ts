@@ -5,18 +5,18 @@
  * Invariants: a query changes nothing; it ends when its client disconnects.
  */
 import { Readable } from 'node:stream';
-import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import { PolarisError } from '../../base/errors.ts';
 import { QUERY_DATASETS_MAX } from '../../base/limits.ts';
 import type { PlanJson } from '../../protocol/api/datasets.ts';
 import { TABLE } from '../openapi/operation.ts';
 import type { QueryRequest, QueryResult, QueryService } from '../query/query-service.ts';
+import type { RouteCall } from '../request/context.ts';
 import { onLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
-import { expectNothing, parse } from '../request/request-schema.ts';
+import { parse } from '../request/request-schema.ts';
 import { jsonBody } from '../route/body.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route, rawRoute } from '../route/route.ts';
 import type { DatasetContext } from './dataset-context.ts';
 import { LOOK, type ReadTable, resolveTables, tablesNow } from './queried-tables.ts';
 
@@ -30,20 +30,19 @@ const lookSchema = z.strictObject({
 });
 
 export const QUERY_ROUTES: readonly Route<QueryContext>[] = [
-  rawRoute('POST /v1/query', {
+  checkedRoute('POST /v1/query', {
     id: 'query',
     summary: 'Runs an SQL query, and streams its rows',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     body: jsonBody(querySchema),
     answer: { 200: TABLE },
     errors: ['BAD_QUERY', 'NOT_FOUND', 'QUERY_TOO_LARGE', 'NO_QUERY_ENGINE'],
-    async handle(context, request, reply) {
-      expectNothing(request.query, 'the query');
-      const { sql } = parse(querySchema, request.body, 'the body');
+    async handle(call) {
+      const { request, reply, body } = call;
       const { formatFor } = await import('../../data/formats.ts');
       const { write, mediaTypes } = formatFor(request.headers.accept);
       if (write === null) throw new PolarisError('NOT_ACCEPTABLE', 'this format can be read but not written');
-      const result = await runQuery(context, request, reply, sql);
+      const result = await runQuery(call, body.sql);
       reply
         .type(mediaTypes[0] ?? '')
         .header('vary', 'accept')
@@ -62,7 +61,7 @@ export const QUERY_ROUTES: readonly Route<QueryContext>[] = [
     /** `POST /v1/query/plan` runs nothing. */
     async handle(context, request, reply) {
       const { sql } = parse(querySchema, request.body, 'the body');
-      const { tables, planned } = await context.queries.plan(queryOf(context, request, reply, sql));
+      const { tables, planned } = await context.queries.plan(queryOf({ context, request, reply }, sql));
       const datasets = tables
         .flatMap(({ datasets: read }) => read)
         .map(({ name, version, handle: { rows, bytes } }) => ({ name, version, rows, bytes }));
@@ -86,27 +85,17 @@ export const QUERY_ROUTES: readonly Route<QueryContext>[] = [
 ];
 
 /** Runs a query over the current versions of its datasets. The result is closed when the response ends. */
-export async function runQuery(
-  context: QueryContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
-  sql: string,
-): Promise<QueryResult<ReadTable>> {
-  const query = queryOf(context, request, reply, sql);
-  const result = await context.queries.run(query);
+export async function runQuery(call: RouteCall<QueryContext>, sql: string): Promise<QueryResult<ReadTable>> {
+  const query = queryOf(call, sql);
+  const result = await call.context.queries.run(query);
   if (query.signal.aborted) await result.close();
   else query.signal.addEventListener('abort', () => void result.close().catch(() => {}), { once: true });
   return result;
 }
 
-function queryOf(
-  context: QueryContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
-  sql: string,
-): QueryRequest<ReadTable> {
+function queryOf({ context, request, reply }: RouteCall<QueryContext>, sql: string): QueryRequest<ReadTable> {
   const resolve = (names: readonly string[]) => resolveTables(context, request, names);
-  return { sql, resolve, signal: goneWith(reply).signal, namespace: context.namespace };
+  return { sql, resolve, signal: goneWith(reply), namespace: context.namespace };
 }
 
 /** All datasets of a pattern are as new as the newest, since they are read at one point of the log. Keys have their row instead, results 0. */

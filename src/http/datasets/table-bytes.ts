@@ -37,6 +37,7 @@ import { shapesOfFields } from '../../data/text/json-shapes.ts';
 import type { TableReading } from '../../protocol/api/table-reading.ts';
 import type { ColumnRule } from '../../state/model/stream-types.ts';
 import type { DataPlane } from '../request/context.ts';
+import type { GivenOut } from '../request/send-bytes.ts';
 import type { UploadProgress } from './upload-progress.ts';
 
 /** Data that is on enough disks to be committed. */
@@ -70,13 +71,6 @@ interface TableParts {
   readonly known?: readonly Part[] | undefined;
   /** Send a heartbeat in each pause, if the format has one. */
   readonly beats?: boolean;
-}
-
-/** A table in the format that the client accepts. */
-export interface GivenOut {
-  readonly contentType: string;
-  /** With `lends`, a chunk is valid only until the next one is requested. */
-  open(lends?: boolean): Promise<ByteSource>;
 }
 
 interface TakeOptions extends TableReading, Pick<Reading, 'asWritten' | 'suggestsDetect'> {

@@ -14,13 +14,13 @@ import type { EventLog } from '../live/events/event-log.ts';
 import { EventReader } from '../live/events/event-reader.ts';
 import { textOf } from '../openapi/operation.ts';
 import { caughtUp } from '../request/caught-up.ts';
-import type { HttpContext } from '../request/context.ts';
+import type { HttpContext, RouteCall } from '../request/context.ts';
 import { findJob, JOB_ERRORS } from '../request/find-job.ts';
 import { atLeader, onLeader } from '../request/forward.ts';
-import { goneWith } from '../request/long-poll-limiter.ts';
-import { clientGone, readTable } from '../request/node-calls.ts';
+import { whileConnected } from '../request/long-poll-limiter.ts';
+import { readTable } from '../request/node-calls.ts';
 import { parameterSchema, parse } from '../request/request-schema.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type QueryCall, type Route } from '../route/route.ts';
 import type { EventStreams } from './event-streams.ts';
 
 /** Time between two questions to a leader that does not answer: about one election. */
@@ -46,7 +46,7 @@ export interface EventsContext extends HttpContext {
 }
 
 export const EVENTS_ROUTES: readonly Route<EventsContext>[] = [
-  rawRoute('GET /v1/events', {
+  checkedRoute('GET /v1/events', {
     id: 'readEvents',
     summary: 'Streams events of the cluster, as server-sent events',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
@@ -58,13 +58,14 @@ export const EVENTS_ROUTES: readonly Route<EventsContext>[] = [
   }),
 ];
 
-async function follow(context: EventsContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
-  const { job, topic, ...query } = parse(querySchema, request.query, 'the query');
+async function follow(call: QueryCall<EventsContext, typeof querySchema>): Promise<FastifyReply> {
+  const { context, request, reply, query } = call;
+  const { job, topic } = query;
   const last = request.headers['last-event-id'];
   // After a lost connection, a browser repeats the query and adds the header.
   const since = last === undefined ? query.since : parse(index, last, 'Last-Event-ID');
   const { live } = context;
-  if (live === undefined || context.api.status().protocol === null) return relay(context, request, reply);
+  if (live === undefined || context.api.status().protocol === null) return relay(call);
   const wanted = { namespace: context.namespace, job, topic, since };
   const open = () => readTable(context.api, 'local', (table) => readerFor(live.events, table, wanted));
   const reader = await open().catch(async (thrown: unknown) => {
@@ -117,9 +118,8 @@ function readerFor(log: EventLog, table: StateView, { namespace, job, topic, sin
 }
 
 /** For a node without a state. */
-async function relay(context: EventsContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
-  const { signal: gone } = goneWith(reply);
-  if (gone.aborted) throw clientGone();
+async function relay({ context, request, reply }: RouteCall<EventsContext>): Promise<FastifyReply> {
+  const gone = whileConnected(reply);
   gone.addEventListener('abort', context.events.relay(context), { once: true });
   const patient = { kind: 'events', waitMs: 0, gone } as const;
   return onLeader(context, { request, reply, write: false, patient }, async () => {

@@ -7,7 +7,7 @@
 
 import { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { z } from 'zod';
 import { ANSWER_PIECE_CHARACTERS } from '../../base/limits.ts';
 import type { Point, Range } from '../../base/types.ts';
@@ -28,11 +28,11 @@ import { ref } from '../openapi/schema.ts';
 import { caughtUp, readJob } from '../request/caught-up.ts';
 import { findJob, JOB_ERRORS, pathId } from '../request/find-job.ts';
 import { countSchema, flagSchema, rangeOf, rangeSchema, readSchema } from '../request/query-parameters.ts';
-import { parameterSchema, parse } from '../request/request-schema.ts';
+import { parameterSchema } from '../request/request-schema.ts';
 import { answerLook, JSON_TYPE, type ReadContext } from '../request/state-reads.ts';
 import { onReplica } from '../results/result-relay.ts';
 import { hasInput } from '../results/result-shape.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route } from '../route/route.ts';
 import { type GroupedFailure, groupsOf } from './failure-groups.ts';
 import type { FailureInputs } from './failure-inputs.ts';
 import { failedJson, uncertainJson } from './job-json.ts';
@@ -89,18 +89,17 @@ interface InputWish {
 }
 
 export const FAILURES_ROUTES: readonly Route<FailuresContext>[] = [
-  rawRoute('GET /v1/jobs/:id/failures', {
+  checkedRoute('GET /v1/jobs/:id/failures', {
     id: 'listFailures',
     summary: 'Lists ranges that have failed, are uncertain, or will be retried after an error',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     query: failuresSchema,
     answer: { 200: { ...json(ref('FailuresJson')), 'text/csv': TEXT } },
     errors: JOB_ERRORS,
-    async handle(context, request, reply) {
+    async handle({ context, request, reply, query }) {
       const id = pathId(request);
-      const query = parse(failuresSchema, request.query, 'the query');
       const { consistency, format, input, limit = Infinity, groups } = query;
-      const asCsv = (format ?? wantedForm(request)) === 'csv';
+      const asCsv = format === undefined ? /^text\/csv\b/i.test(request.headers.accept ?? '') : format === 'csv';
       const wish = { ...query, range: rangeOf(query.range) };
       const { data, live } = context;
       const form = { asCsv, groups, history: live?.history };
@@ -115,7 +114,7 @@ export const FAILURES_ROUTES: readonly Route<FailuresContext>[] = [
         );
       }
       const withData = { ...context, data };
-      return onReplica(withData, request, reply, async () => {
+      return onReplica({ context: withData, request, reply }, async () => {
         const failures = await readJob(context, await caughtUp(context, request, consistency), (job) =>
           failuresOf(job, wish),
         );
@@ -127,10 +126,6 @@ export const FAILURES_ROUTES: readonly Route<FailuresContext>[] = [
     },
   }),
 ];
-
-function wantedForm(request: FastifyRequest): 'json' | 'csv' {
-  return /^text\/csv\b/i.test(request.headers.accept ?? '') ? 'csv' : 'json';
-}
 
 function failuresOf(job: JobView, wish: FailuresWish): Failures {
   const { spec, failures, uncertain, tried, partitions } = job;

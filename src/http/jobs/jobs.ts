@@ -12,10 +12,9 @@ import { pageOf } from '../openapi/operation.ts';
 import type { HttpContext } from '../request/context.ts';
 import { findJob, JOB_ERRORS, parseGivenId, pathId } from '../request/find-job.ts';
 import { rangeOf, rangeSchema, readSchema } from '../request/query-parameters.ts';
-import { parse } from '../request/request-schema.ts';
 import { tokenOf } from '../request/requester.ts';
 import { answerSteps, answerText, type ReadContext } from '../request/state-reads.ts';
-import { checkedRoute, type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route } from '../route/route.ts';
 import { readRoute } from '../route/state-routes.ts';
 import { acknowledgedAt } from './acknowledgements.ts';
 import { evictedJson, jobJson, rangesJson } from './job-json.ts';
@@ -49,16 +48,15 @@ export const JOB_ROUTES: readonly Route<ReadContext>[] = [
     errors: JOB_ERRORS,
     look: (table, { context, request, params }) => showJob(context, request, params.id, table),
   }),
-  rawRoute('GET /v1/jobs/:id/ranges', {
+  checkedRoute('GET /v1/jobs/:id/ranges', {
     id: 'getRanges',
     summary: 'Returns which ranges are done, pending, failed, or held by a worker',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     query: rangesSchema,
     answer: 'RangesJson',
     errors: JOB_ERRORS,
-    handle(context, request, reply) {
+    handle({ context, request, reply, query: { consistency, range: text } }) {
       const id = pathId(request);
-      const { consistency, range: text } = parse(rangesSchema, request.query, 'the query');
       const range = rangeOf(text) ?? undefined;
       return answerText(context, { request, reply, consistency }, (table) =>
         JSON.stringify(rangesJson(findJob(table, id), range)),

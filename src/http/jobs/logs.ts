@@ -33,8 +33,8 @@ import {
 } from '../output/output-sources.ts';
 import { findJob, JOB_ERRORS, pathId } from '../request/find-job.ts';
 import { readAtLeader } from '../request/forward.ts';
-import { goneWith } from '../request/long-poll-limiter.ts';
-import { clientGone, peekTable, readTable } from '../request/node-calls.ts';
+import { whileConnected } from '../request/long-poll-limiter.ts';
+import { peekTable, readTable } from '../request/node-calls.ts';
 import { flagSchema, rangeOf, rangeSchema } from '../request/query-parameters.ts';
 import { parameterSchema, parse } from '../request/request-schema.ts';
 import { type Route, rawRoute } from '../route/route.ts';
@@ -86,8 +86,7 @@ export const LOGS_ROUTES: readonly Route<LogsContext>[] = [
       reply.header('x-accel-buffering', 'no');
       if (request.method === 'HEAD') return reply.send();
       context.open.reading.enter(context, reply);
-      const { signal } = goneWith(reply);
-      if (signal.aborted) throw clientGone();
+      const signal = whileConnected(reply);
       const parts = logParts({ context, request, job, signal }, query);
       // A job may print nothing for hours, and a client or a proxy would give up waiting for the headers.
       if (query.follow) reply.raw.once('pipe', () => reply.raw.flushHeaders());

@@ -14,8 +14,8 @@ import type { HttpContext } from '../request/context.ts';
 import { onLeader } from '../request/forward.ts';
 import { readTable } from '../request/node-calls.ts';
 import { problemOf } from '../request/problem.ts';
-import { type CheckedSubmission, expectNothing, manySchema, parseSubmissions } from '../request/request-schema.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { type CheckedSubmission, manySchema, parseSubmissions } from '../request/request-schema.ts';
+import { checkedRoute, type Route } from '../route/route.ts';
 import { isKnown, needsPlan } from './job-plan.ts';
 import { withPreflight } from './job-preflight.ts';
 import { readSubmission, submitOnLeader } from './job-submission.ts';
@@ -23,17 +23,16 @@ import { describeSubmission } from './submit-route.ts';
 import { submitWarnings } from './submit-warnings.ts';
 
 export const MANY_JOBS_ROUTES: readonly Route<HttpContext>[] = [
-  rawRoute('POST /v1/jobs/batch', {
+  checkedRoute('POST /v1/jobs/batch', {
     id: 'submitJobs',
     summary: 'Submits many jobs in one request',
     access: { role: 'submit', namespace: 'request', showsMetadata: false, submits: true },
     headers: ['traceparent'],
-    body: { media: () => json(accepted(manySchema, { jobs: listOf(describeSubmission()) })) },
+    body: { media: () => json(accepted(manySchema, { jobs: listOf(describeSubmission()) })), read: parseSubmissions },
     answer: { 200: json(objectOf({ results: listOf(ref('SubmitResultJson')) })) },
     errors: ['BAD_RANGE', 'BAD_OPTION', 'TOO_MANY_JOBS'],
-    async handle(context, request, reply) {
-      expectNothing(request.query, 'the query');
-      const submissions = parseSubmissions(request.body).map((job, at) => checked(context, job, at));
+    async handle({ context, request, reply, body: jobs }) {
+      const submissions = jobs.map((job, at) => checked(context, job, at));
       const body = { jobs: submissions.map((one) => one.body) };
       return onLeader(context, { request, reply, write: true, body }, async () => {
         const results = await Promise.all(submissions.map((one) => submitOne(context, request, one)));

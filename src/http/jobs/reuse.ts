@@ -73,7 +73,7 @@ export const REUSE_ROUTES: readonly Route<HttpContext>[] = [
 
 /** Aborts when the client has disconnected, or has waited too long. */
 export function untilGone(reply: FastifyReply): AbortSignal {
-  return AbortSignal.any([goneWith(reply).signal, AbortSignal.timeout(REUSE_WAIT_MS)]);
+  return AbortSignal.any([goneWith(reply), AbortSignal.timeout(REUSE_WAIT_MS)]);
 }
 
 export interface Reusing {

@@ -154,7 +154,7 @@ function forwardOf({ request, reply }: Submit, submission: CheckedSubmission): O
   const forward = { request, write: true, body: submission.body };
   if (!needsPlan(submission) && submission.reuse === undefined) return forward;
   const waitMs = submission.reuse === undefined ? MASTER_CALL_MS : REUSE_WAIT_MS;
-  return { ...forward, patient: { kind: 'plan', waitMs, gone: goneWith(reply).signal } };
+  return { ...forward, patient: { kind: 'plan', waitMs, gone: goneWith(reply) } };
 }
 
 async function commitAtLeader(submit: Submit, submission: CheckedSubmission): Promise<JsonAnswer<JobJson>> {

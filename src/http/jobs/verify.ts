@@ -37,7 +37,7 @@ export const VERIFY_ROUTES: readonly Route<ReadContext>[] = [
       expectNothing(request.query, 'the query');
       expectNothing(request.body, 'the body');
       const given = pathId(request);
-      const patient = { kind: 'plan', waitMs: INSPECTION_WAIT_MS, gone: goneWith(reply).signal } as const;
+      const patient = { kind: 'plan', waitMs: INSPECTION_WAIT_MS, gone: goneWith(reply) } as const;
       return changeOnLeader({ context, request, reply }, { patient }, async ({ by, read }) => {
         const id = await read((table) => findJob(table, given).spec.id, 'linearizable');
         const held = await callNode<readonly Range[]>(

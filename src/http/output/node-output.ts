@@ -25,7 +25,7 @@ export const NODE_OUTPUT_ROUTES: readonly Route<OutputContext>[] = [
     async handle(context, request, reply) {
       const job = pathText(request, 'job');
       if (!UUID_V4.test(job)) throw new PolarisError('BAD_REQUEST', 'the path has no complete job id');
-      const { signal } = goneWith(reply);
+      const signal = goneWith(reply);
       return reply.send(await readHere(context.output, job, parsePageRequest(request.query), signal));
     },
   }),

@@ -12,6 +12,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { CLAIMS_WAITING_MAX } from '../../base/limits.ts';
 import { Pool, totalOf } from '../../base/pool.ts';
 import { MIB } from '../../base/units.ts';
+import { clientGone } from './node-calls.ts';
 import { type InNamespace, RequestPool } from './request-pool.ts';
 
 /** Tasks in responses that are not yet read: 30 of the longest responses. */
@@ -95,11 +96,11 @@ export class LongPollLimiter {
 }
 
 /** Aborts when the connection closes or the response is sent. */
-export function goneWith(reply: FastifyReply): AbortController {
+export function goneWith(reply: FastifyReply): AbortSignal {
   const control = new AbortController();
   if (reply.raw.destroyed) control.abort();
   else reply.raw.once('close', () => control.abort());
-  return control;
+  return control.signal;
 }
 
 /**
@@ -114,4 +115,10 @@ export function whenGone({ raw }: FastifyReply, leave: () => void): () => void {
   if (raw.destroyed) closed();
   else raw.once('close', closed);
   return () => raw.off('close', closed);
+}
+
+/** Returns the signal of `goneWith` for a client that is still there. @throws PolarisError OUTCOME_UNKNOWN */
+export function whileConnected(reply: FastifyReply): AbortSignal {
+  if (reply.raw.destroyed) throw clientGone();
+  return goneWith(reply);
 }

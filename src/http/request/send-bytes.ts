@@ -9,30 +9,48 @@ import type { OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Readable } from 'node:stream';
 import type { FastifyReply } from 'fastify';
 import type { BlobHash } from '../../base/handle.ts';
-import type { ByteSource } from '../../data/arrow/sources.ts';
-import { begun, sourceOf } from '../../data/arrow/sources.ts';
+import { type ByteSource, begun, sourceOf } from '../../data/arrow/sources.ts';
 import { sendChunks } from '../../data/send-chunks.ts';
-import type { DataPlane } from './context.ts';
+import type { DataContext, DataPlane, RouteCall } from './context.ts';
+import type { RequestPool } from './request-pool.ts';
 import { discardUnread } from './unread-body.ts';
+
+/** A table in the format that the client accepts. */
+export interface GivenOut {
+  readonly contentType: string;
+  /** With `lends`, a chunk is valid only until the next one is requested. */
+  open(lends?: boolean): Promise<ByteSource>;
+}
+
+type Blobs = readonly { readonly hash: BlobHash }[];
 
 /** An error before the first chunk becomes an error response; a later one closes the connection. */
 export async function sendBytes(
   data: Pick<DataPlane, 'blobStore'>,
   reply: FastifyReply,
-  hashes: readonly BlobHash[],
-  open: (lends: boolean) => Promise<ByteSource>,
+  blobs: Blobs,
+  open: GivenOut['open'],
 ): Promise<FastifyReply> {
-  if (!reply.raw.destroyed) reply.raw.once('close', data.blobStore.retain(hashes));
+  if (!reply.raw.destroyed) reply.raw.once('close', data.blobStore.retain(blobs.map(({ hash }) => hash)));
   const source = (await begun(await open(true))) ?? sourceOf();
   await sendChunks(hijacked(reply), source).catch(() => {});
   return reply;
 }
 
-/** For a follower. An error closes the connection only behind the bytes before it, since asking again may not get further. */
-export async function sendFollowed(
-  reply: FastifyReply,
-  open: (lends: boolean) => Promise<ByteSource>,
+/** Sends a table that is made of these blobs, and counts its transfer. @throws PolarisError OVERLOADED */
+export async function sendTable(
+  { context, request, reply }: RouteCall<DataContext & { readonly streams: RequestPool }>,
+  { contentType, open }: GivenOut,
+  blobs: Blobs,
 ): Promise<FastifyReply> {
+  reply.type(contentType).header('vary', 'accept');
+  if (request.method === 'HEAD') return reply.send();
+  context.streams.enter(context, reply);
+  return sendBytes(context.data, reply, blobs, open);
+}
+
+/** For a follower. An error closes the connection only behind the bytes before it, since asking again may not get further. */
+export async function sendFollowed(reply: FastifyReply, open: GivenOut['open']): Promise<FastifyReply> {
   const source = await open(true);
   // JSON lines have no byte before their next row, and a client or a node that relays them would give up.
   hijacked(reply).flushHeaders();

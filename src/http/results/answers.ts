@@ -16,9 +16,8 @@ import { caughtUp, readJob } from '../request/caught-up.ts';
 import { JOB_ERRORS } from '../request/find-job.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { readSchema } from '../request/query-parameters.ts';
-import { parse } from '../request/request-schema.ts';
-import { sendBytes } from '../request/send-bytes.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { sendTable } from '../request/send-bytes.ts';
+import { checkedRoute, type Route } from '../route/route.ts';
 import type { ListedJob } from './all-rows.ts';
 import { answerShapeOf } from './answer-shape.ts';
 import { onReplica } from './result-relay.ts';
@@ -26,7 +25,7 @@ import { hasInput, shapeOf } from './result-shape.ts';
 import { partOf, resultState } from './result-state.ts';
 
 export const ANSWER_ROUTES: readonly Route<DatasetContext>[] = [
-  rawRoute('GET /v1/jobs/:id/answers', {
+  checkedRoute('GET /v1/jobs/:id/answers', {
     id: 'countAnswers',
     summary: 'Counts the done points without a result row. Also counts the empty values in each result column',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
@@ -34,10 +33,10 @@ export const ANSWER_ROUTES: readonly Route<DatasetContext>[] = [
     query: readSchema,
     answer: 'AnswersJson',
     errors: JOB_ERRORS,
-    handle(context, request, reply) {
-      const { consistency } = parse(readSchema, request.query, 'the query');
-      return onReplica(context, request, reply, async () => {
-        const id = await caughtUp(context, request, consistency);
+    handle(call) {
+      const { context, request, reply, query } = call;
+      return onReplica(call, async () => {
+        const id = await caughtUp(context, request, query.consistency);
         const { shape, ...job } = await readJob(context, id, (view) => ({
           shape: answerShapeOf(view.spec),
           done: countPoints(view).covered - view.uncertainPoints,
@@ -52,11 +51,11 @@ export const ANSWER_ROUTES: readonly Route<DatasetContext>[] = [
         }
         context.streams.enter(context, reply);
         const { countAnswers } = await import('./answer-counts.ts');
-        return reply.send(await countAnswers(context, { ...job, id, shape }, goneWith(reply).signal));
+        return reply.send(await countAnswers(context, { ...job, id, shape }, goneWith(reply)));
       });
     },
   }),
-  rawRoute('GET /v1/jobs/:id/rows', {
+  checkedRoute('GET /v1/jobs/:id/rows', {
     id: 'readAllRows',
     summary: 'Streams each input row together with its result or error',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
@@ -64,21 +63,14 @@ export const ANSWER_ROUTES: readonly Route<DatasetContext>[] = [
     query: readSchema,
     answer: { 200: TABLE },
     errors: [...JOB_ERRORS, 'NO_RESULT', 'NOT_ACCEPTABLE', 'ROWS_DROPPED'],
-    handle(context, request, reply) {
-      const { consistency } = parse(readSchema, request.query, 'the query');
-      return onReplica(context, request, reply, async () => {
-        const job = await readJob(context, await caughtUp(context, request, consistency), listedJob);
+    handle(call) {
+      const { context, request, reply, query } = call;
+      return onReplica(call, async () => {
+        const job = await readJob(context, await caughtUp(context, request, query.consistency), listedJob);
         const { giveAllRows } = await import('./result-bytes.ts');
-        const { contentType, open } = giveAllRows(context, job, request.headers.accept);
-        reply.type(contentType).headers({ vary: 'accept', 'polaris-job': job.id });
-        if (request.method === 'HEAD') return reply.send();
-        context.streams.enter(context, reply);
-        return sendBytes(
-          context.data,
-          reply,
-          job.parts.map(({ hash }) => hash),
-          open,
-        );
+        const table = giveAllRows(context, job, request.headers.accept);
+        reply.header('polaris-job', job.id);
+        return sendTable(call, table, job.parts);
       });
     },
   }),

@@ -5,7 +5,7 @@
  *
  * Loaded on demand, because it needs Arrow.
  */
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { RESULT_WAIT_MS } from '../../base/limits.ts';
 import type { JobId } from '../../base/types.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
@@ -19,6 +19,7 @@ import { evenBatches } from '../partitions/even-batches.ts';
 import { type LogBatch, LogReader } from '../partitions/log-reader.ts';
 import { firstRows } from '../partitions/log-runs.ts';
 import { readJob } from '../request/caught-up.ts';
+import type { RouteCall } from '../request/context.ts';
 import { partitionsOf } from '../request/find-job.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { sendBytes, sendFollowed } from '../request/send-bytes.ts';
@@ -26,9 +27,7 @@ import { enterFollower } from './result-follow.ts';
 import { noResult } from './result-state.ts';
 import { neverComplete, noRowsYet, ResultWatch } from './result-watch.ts';
 
-export interface KeyedRequest {
-  readonly request: FastifyRequest;
-  readonly reply: FastifyReply;
+export interface KeyedRequest extends RouteCall<DatasetContext> {
   readonly id: JobId;
   readonly numbered: boolean;
   /** The first row of each partition; null for the first that is left. */
@@ -37,8 +36,7 @@ export interface KeyedRequest {
 
 /** Sends the rows that this log has, which are some. @throws PolarisError ROWS_DROPPED, OVERLOADED */
 export async function sendKeyed(
-  context: DatasetContext,
-  { request, reply, id, numbered, from }: KeyedRequest,
+  { context, request, reply, id, numbered, from }: KeyedRequest,
   log: PartitionLogView,
 ): Promise<FastifyReply> {
   const { contentType, write } = writerFor(request.headers.accept);
@@ -48,7 +46,7 @@ export async function sendKeyed(
   reply.type(contentType).headers({ vary: 'accept', 'polaris-rows': String(count), 'polaris-start': first.join() });
   if (request.method === 'HEAD') return reply.send();
   context.streams.enter(context, reply);
-  const reader = readerOf(context, id, log, goneWith(reply).signal);
+  const reader = readerOf(context, id, log, goneWith(reply));
   const columns = await reader.columns();
   async function* rows(): AsyncGenerator<LogBatch> {
     for (const [partition, range] of ranges.entries()) yield* reader.partition(partition, range);
@@ -58,10 +56,14 @@ export async function sendKeyed(
 }
 
 /** @throws PolarisError ROWS_DROPPED, OVERLOADED, NO_RESULT, TIMED_OUT if there are no rows yet */
-export async function followKeyed(
-  context: DatasetContext,
-  { request, reply, id, numbered, from }: KeyedRequest,
-): Promise<FastifyReply> {
+export async function followKeyed({
+  context,
+  request,
+  reply,
+  id,
+  numbered,
+  from,
+}: KeyedRequest): Promise<FastifyReply> {
   const { contentType, write } = writerFor(request.headers.accept, true);
   const gone = enterFollower(context, reply);
   const watch = new ResultWatch(context, id, gone);

@@ -3,7 +3,7 @@
  *
  * Any node with a replica answers; one without relays the answer of the leader.
  */
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { z } from 'zod';
 import { PolarisError } from '../../base/errors.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
@@ -12,11 +12,10 @@ import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { TABLE } from '../openapi/operation.ts';
 import { caughtUp, readJob } from '../request/caught-up.ts';
 import { JOB_ERRORS, partitionsOf } from '../request/find-job.ts';
-import { goneWith } from '../request/long-poll-limiter.ts';
+import { whileConnected } from '../request/long-poll-limiter.ts';
 import { readSchema } from '../request/query-parameters.ts';
-import { parse } from '../request/request-schema.ts';
 import { sendBytes } from '../request/send-bytes.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type QueryCall, type Route } from '../route/route.ts';
 import { onReplica } from './result-relay.ts';
 
 /** Reads of all keys on one node: each may hold 70 MB for as long as its client likes. */
@@ -27,27 +26,31 @@ const keysSchema = readSchema.extend({
 });
 
 export const KEYS_ROUTES: readonly Route<DatasetContext>[] = [
-  rawRoute('GET /v1/jobs/:id/keys', {
+  checkedRoute('GET /v1/jobs/:id/keys', {
     id: 'readKeys',
     summary: 'Streams a consistent snapshot of the keyed state of a job',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     query: keysSchema,
     answer: { 200: TABLE },
     errors: [...JOB_ERRORS, 'NOT_FOUND', 'NOT_ACCEPTABLE'],
-    handle: (context, request, reply) => onReplica(context, request, reply, () => read(context, request, reply)),
+    handle: (call) => onReplica(call, () => read(call)),
   }),
 ];
 
-async function read(context: DatasetContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
-  const { key, consistency } = parse(keysSchema, request.query, 'the query');
+async function read({
+  context,
+  request,
+  reply,
+  query,
+}: QueryCall<DatasetContext, typeof keysSchema>): Promise<FastifyReply> {
+  const { key, consistency } = query;
   const { writerFor } = await import('../datasets/table-bytes.ts');
   const { KeyReader } = await import('../partitions/key-reader.ts');
   const { contentType, write } = writerFor(request.headers.accept);
   const id = await caughtUp(context, request, consistency);
   const partitions = await readJob(context, id, partitionsOf);
   const position = smallestPosition(partitions);
-  const { signal: gone } = goneWith(reply);
-  if (gone.aborted) throw new PolarisError('OUTCOME_UNKNOWN', 'the client has disconnected');
+  const gone = whileConnected(reply);
   if (key === undefined) context.open.scanned.enter(context, reply);
   else context.streams.enter(context, reply);
   const lookAgain = () => readJob(context, id, (job) => partitionsOf(job).changes);

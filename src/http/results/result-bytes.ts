@@ -6,14 +6,14 @@
 import type { RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { emptyBatch } from '../../data/arrow/column-builder.ts';
-import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
-import { begun } from '../../data/arrow/sources.ts';
+import { type BatchSource, type ByteSource, begun } from '../../data/arrow/sources.ts';
 import { pairedFor } from '../../data/paired-text.ts';
 import { stdoutBytes } from '../../data/program-output.ts';
 import { withCleared } from '../../data/rows/row-batches.ts';
 import { RAW_TYPE } from '../../protocol/api/program-result.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
-import { type BlobOpener, commonReader, type GivenOut, giveOut, readPart, writerFor } from '../datasets/table-bytes.ts';
+import { type BlobOpener, commonReader, giveOut, readPart, writerFor } from '../datasets/table-bytes.ts';
+import type { GivenOut } from '../request/send-bytes.ts';
 import { allRows, type ListedJob } from './all-rows.ts';
 import { JobInput } from './job-input.ts';
 import { outputOpener } from './output-opener.ts';

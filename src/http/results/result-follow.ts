@@ -8,13 +8,14 @@
  * Invariants: followers are bounded (request-pools.ts); a response that ends without an error has every row of the requested
  * points.
  */
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { PolarisError } from '../../base/errors.ts';
 import { RESULT_WAIT_MS } from '../../base/limits.ts';
 import type { JobId, Range } from '../../base/types.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { readJob } from '../request/caught-up.ts';
-import { goneWith } from '../request/long-poll-limiter.ts';
+import type { RouteCall } from '../request/context.ts';
+import { whileConnected } from '../request/long-poll-limiter.ts';
 import { RetainedBlobs } from '../request/retained-blobs.ts';
 import { sendFollowed } from '../request/send-bytes.ts';
 import type { ResultShape } from './result-shape.ts';
@@ -34,8 +35,7 @@ export interface FollowRequest {
 /** Counts a follower until it is gone, which the signal tells. @throws PolarisError OVERLOADED */
 export function enterFollower(context: DatasetContext, reply: FastifyReply): AbortSignal {
   context.open.followed.enter(context, reply);
-  const { signal: gone } = goneWith(reply);
-  if (gone.aborted) throw new PolarisError('OUTCOME_UNKNOWN', 'the client has disconnected');
+  const gone = whileConnected(reply);
   // nginx passes rows on as they arrive, and does not collect them first.
   reply.header('x-accel-buffering', 'no').header('vary', 'accept');
   return gone;
@@ -43,9 +43,7 @@ export function enterFollower(context: DatasetContext, reply: FastifyReply): Abo
 
 /** @throws PolarisError OVERLOADED, NO_RESULT, TIMED_OUT if there are no rows yet */
 export async function followOutputs(
-  context: DatasetContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
+  { context, request, reply }: RouteCall<DatasetContext>,
   follow: FollowRequest,
 ): Promise<FastifyReply> {
   const parts = partsOf(context, follow, enterFollower(context, reply));

@@ -3,7 +3,7 @@
  *
  * Unlike `follow`, it passes over failed points, and a reader continues on any node without reading earlier rows again.
  */
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { z } from 'zod';
 import { PolarisError } from '../../base/errors.ts';
 import { RESULT_WAIT_MS } from '../../base/limits.ts';
@@ -17,9 +17,8 @@ import { TABLE } from '../openapi/operation.ts';
 import { caughtUp } from '../request/caught-up.ts';
 import { JOB_ERRORS } from '../request/find-job.ts';
 import { flagSchema, rangeOf, rangeSchema, readSchema } from '../request/query-parameters.ts';
-import { parse } from '../request/request-schema.ts';
 import { sendBytes } from '../request/send-bytes.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type QueryCall, type Route } from '../route/route.ts';
 import { enterFollower } from './result-follow.ts';
 import { nextPage, type ResultPage, refundableBy } from './result-page.ts';
 import { onReplica } from './result-relay.ts';
@@ -48,7 +47,7 @@ const pageSchema = readSchema.extend({
 });
 
 export const RESULT_PAGE_ROUTES: readonly Route<DatasetContext>[] = [
-  rawRoute('GET /v1/jobs/:id/result/page', {
+  checkedRoute('GET /v1/jobs/:id/result/page', {
     id: 'readResultPage',
     summary: 'Returns a result page by page while the job runs. Failed points are left out',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
@@ -56,12 +55,17 @@ export const RESULT_PAGE_ROUTES: readonly Route<DatasetContext>[] = [
     query: pageSchema,
     answer: { 200: TABLE, 204: {} },
     errors: [...JOB_ERRORS, 'NO_RESULT', 'NOT_ACCEPTABLE', 'ROWS_DROPPED'],
-    handle: (context, request, reply) => onReplica(context, request, reply, () => read(context, request, reply)),
+    handle: (call) => onReplica(call, () => read(call)),
   }),
 ];
 
-async function read(context: DatasetContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
-  const { consistency, range, from = null, input, rest } = parse(pageSchema, request.query, 'the query');
+async function read({
+  context,
+  request,
+  reply,
+  query,
+}: QueryCall<DatasetContext, typeof pageSchema>): Promise<FastifyReply> {
+  const { consistency, range, from = null, input, rest } = query;
   const wish = { range: rangeOf(range), from, rest };
   const id = await caughtUp(context, request, consistency);
   const look = (job: JobView, table: StateView) => {
@@ -98,12 +102,7 @@ async function read(context: DatasetContext, request: FastifyRequest, reply: Fas
   );
   reply.type(contentType).headers(headers);
   if (request.method === 'HEAD') return reply.send();
-  return sendBytes(
-    context.data,
-    reply,
-    parts.map(({ hash }) => hash),
-    open,
-  );
+  return sendBytes(context.data, reply, parts, open);
 }
 
 /** Waits for the next page. A node that relays the request waits for RESULT_WAIT_MS, so this takes half of that at most. */

@@ -7,13 +7,12 @@
  * Invariants: relays are bounded (request-pools.ts); the client's speed bounds what is read from the leader; if the
  * leader's response breaks off, so does this one.
  */
-import type { FastifyReply, FastifyRequest } from 'fastify';
-import { PolarisError } from '../../base/errors.ts';
+import type { FastifyReply } from 'fastify';
 import { RESULT_WAIT_MS } from '../../base/limits.ts';
 import type { OpenResults } from '../datasets/dataset-context.ts';
-import type { DataContext } from '../request/context.ts';
+import type { DataContext, RouteCall } from '../request/context.ts';
 import { onLeader } from '../request/forward.ts';
-import { goneWith } from '../request/long-poll-limiter.ts';
+import { whileConnected } from '../request/long-poll-limiter.ts';
 
 interface RelayContext extends DataContext {
   readonly open: Pick<OpenResults, 'relayed'>;
@@ -21,17 +20,14 @@ interface RelayContext extends DataContext {
 
 /** Runs `handle` on a node with a replica; any other relays the answer. @throws PolarisError OVERLOADED, NO_LEADER */
 export async function onReplica(
-  context: RelayContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
+  { context, request, reply }: RouteCall<RelayContext>,
   handle: () => Promise<FastifyReply>,
 ): Promise<FastifyReply> {
   const { data, open } = context;
   // A node without copies has no replica either.
   if (data.copies !== null) return handle();
   open.relayed.enter(context, reply);
-  const { signal: gone } = goneWith(reply);
-  if (gone.aborted) throw new PolarisError('OUTCOME_UNKNOWN', 'the client has disconnected');
+  const gone = whileConnected(reply);
   const patient = { kind: 'result', waitMs: RESULT_WAIT_MS, gone } as const;
   return onLeader(context, { request, reply, write: false, patient }, handle);
 }

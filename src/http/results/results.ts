@@ -7,23 +7,17 @@
  *
  * A result without rows is an error, because its columns are unknown, and an empty table would fail later in the client.
  */
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { PolarisError } from '../../base/errors.ts';
-import type { Range } from '../../base/types.ts';
-import type { ResultInfoJson } from '../../protocol/api/jobs.ts';
 import { RAW_TYPE } from '../../protocol/api/program-result.ts';
-import type { Consistency } from '../../protocol/interfaces/node-api.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { BINARY, TABLE } from '../openapi/operation.ts';
 import { caughtUp, readJob } from '../request/caught-up.ts';
 import { findJob, JOB_ERRORS, pathId } from '../request/find-job.ts';
-import { onLeader } from '../request/forward.ts';
-import { readTable } from '../request/node-calls.ts';
 import { flagSchema, rangeOf, rangeSchema, readSchema } from '../request/query-parameters.ts';
-import { parse } from '../request/request-schema.ts';
-import { sendBytes } from '../request/send-bytes.ts';
-import { JSON_TYPE } from '../request/state-reads.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { sendTable } from '../request/send-bytes.ts';
+import { answerText } from '../request/state-reads.ts';
+import { checkedRoute, type QueryCall, type Route } from '../route/route.ts';
 import { ANSWER_ROUTES } from './answers.ts';
 import { followOutputs } from './result-follow.ts';
 import { onReplica } from './result-relay.ts';
@@ -42,7 +36,7 @@ const resultSchema = infoSchema.extend({
 
 export const RESULT_ROUTES: readonly Route<DatasetContext>[] = [
   ...ANSWER_ROUTES,
-  rawRoute('GET /v1/jobs/:id/result', {
+  checkedRoute('GET /v1/jobs/:id/result', {
     id: 'readResult',
     summary: 'Streams the result of a job',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
@@ -50,38 +44,31 @@ export const RESULT_ROUTES: readonly Route<DatasetContext>[] = [
     headers: ['polaris-start'],
     answer: { 200: { ...TABLE, [RAW_TYPE]: BINARY } },
     errors: [...JOB_ERRORS, 'NO_RESULT', 'NOT_ACCEPTABLE', 'ROWS_DROPPED'],
-    handle: (context, request, reply) => {
-      const query = parseResultQuery(request.query);
-      return onReplica(context, request, reply, () => read(context, request, reply, query));
-    },
+    handle: (call) => onReplica(call, () => read(call)),
   }),
-  rawRoute('GET /v1/jobs/:id/result/info', {
+  checkedRoute('GET /v1/jobs/:id/result/info', {
     id: 'getResultInfo',
     summary: 'Returns the size and completeness of a result',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     query: infoSchema,
     answer: 'ResultInfoJson',
     errors: JOB_ERRORS,
-    async handle(context, request, reply) {
+    async handle({ context, request, reply, query: { consistency, range: text } }) {
       const id = pathId(request);
-      const { consistency, range: text } = parse(infoSchema, request.query, 'the query');
       const range = rangeOf(text);
-      const answer = async () => reply.type(JSON_TYPE).send(JSON.stringify(await infoOf(context, id, range)));
-      if (consistency === 'local' && context.data.copies !== null) return answer();
-      return onLeader(context, { request, reply, write: false }, async () => {
-        await readTable(context.api, 'linearizable', () => null);
-        return answer();
-      });
+      // A node without copies has no replica, so the leader answers.
+      const read = { request, reply, consistency: context.data.copies === null ? 'linearizable' : consistency };
+      return answerText(context, read, (table) =>
+        JSON.stringify(resultInfo(resultState(findJob(table, id), range), table.appliedIndex)),
+      );
     },
   }),
 ];
 
-async function read(
-  context: DatasetContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
-  { range, follow, numbered, input, consistency }: ResultQuery,
-): Promise<FastifyReply> {
+async function read(call: QueryCall<DatasetContext, typeof resultSchema>): Promise<FastifyReply> {
+  const { context, request, reply, query } = call;
+  const { follow, numbered, input, consistency } = query;
+  const range = rangeOf(query.range);
   const from = parseStart(request.headers['polaris-start']);
   const id = await caughtUp(context, request, consistency);
   const { result, shape } = await readJob(context, id, (job) => ({
@@ -91,16 +78,16 @@ async function read(
   const follows = follow && request.method !== 'HEAD';
   if (result.log !== null) {
     const { followKeyed, sendKeyed } = await import('./keyed-result.ts');
-    const keyed = { request, reply, id, numbered, from };
-    if (follows) return followKeyed(context, keyed);
+    const keyed = { ...call, id, numbered, from };
+    if (follows) return followKeyed(keyed);
     if (result.log.schema === null) throw noResult(result);
     reply.headers(headersOf(result));
-    return sendKeyed(context, keyed, result.log);
+    return sendKeyed(keyed, result.log);
   }
   if (numbered || from !== null) {
     throw new PolarisError('BAD_REQUEST', `job ${id} has no partitions, so the rows of its result have no numbers`);
   }
-  if (follows) return followOutputs(context, request, reply, { id, range, shape });
+  if (follows) return followOutputs(call, { id, range, shape });
   const { giveResult, wantsRaw } = await import('./result-bytes.ts');
   const [first, ...rest] = result.outputs.map(partOf);
   reply.header('vary', 'accept');
@@ -109,20 +96,11 @@ async function read(
     if (!wantsRaw(shape, request.headers.accept)) throw noResult(result);
     return reply.type(RAW_TYPE).headers(headersOf(result)).send(Buffer.alloc(0));
   }
-  const { contentType, open } = giveResult(context, shape, { first, rest }, request.headers.accept);
-  reply.type(contentType).headers(headersOf(result));
+  const table = giveResult(context, shape, { first, rest }, request.headers.accept);
+  reply.headers(headersOf(result));
   // Each answer is repeated for the rows of its chunk.
   if (shape.pairing?.isChunked === true) reply.removeHeader('polaris-rows');
-  if (request.method === 'HEAD') return reply.send();
-  const hashes = result.outputs.map(({ handle }) => handle.hash);
-  context.streams.enter(context, reply);
-  return sendBytes(context.data, reply, hashes, open);
-}
-
-function infoOf(context: DatasetContext, id: string, range: Range | null): Promise<ResultInfoJson> {
-  const look = () =>
-    readTable(context.api, 'local', (table) => resultInfo(resultState(findJob(table, id), range), table.appliedIndex));
-  return context.readQueue.run(look);
+  return sendTable(call, table, [first, ...rest]);
 }
 
 /** What a client that reads only the rows needs to know. */
@@ -137,24 +115,6 @@ function headersOf(result: ResultState): Record<string, string> {
     'polaris-rows': String(rowsOf(result.outputs)),
     'polaris-ranges': [...shown, ...more].join(','),
   };
-}
-
-interface ResultQuery {
-  readonly consistency: Consistency;
-  /** Null for all points. */
-  readonly range: Range | null;
-  /** Send further rows as they are committed, until the job ends. */
-  readonly follow: boolean;
-  /** Add the partition of each row, and its number in it. */
-  readonly numbered: boolean;
-  /** Begin each row with the columns of its input row. */
-  readonly input: boolean;
-}
-
-/** @throws PolarisError BAD_REQUEST, BAD_RANGE */
-function parseResultQuery(query: unknown): ResultQuery {
-  const { range: text, ...rest } = parse(resultSchema, query, 'the query');
-  return { ...rest, range: rangeOf(text) };
 }
 
 /** The first row of each partition; null without the header. A URL is too short for them. @throws PolarisError BAD_REQUEST */

@@ -109,6 +109,9 @@ export interface CheckedCall<C, P, Q, B> extends RouteCall<C> {
   readonly body: B;
 }
 
+/** A request with the query that this schema has validated. */
+export type QueryCall<C, Schema> = CheckedCall<C, unknown, z.infer<Schema>, unknown>;
+
 /** A route whose input is validated as it is declared, and whose handler sends the answer. */
 export function checkedRoute<C, P, Q, B>(
   name: RouteName,

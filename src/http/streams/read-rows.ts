@@ -18,13 +18,12 @@ import type { Point } from '../../base/types.ts';
 import { STREAM_HEADER, type StreamJson } from '../../protocol/api/streams.ts';
 import type { StreamView } from '../../state/model/stream-types.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
+import type { RouteCall } from '../request/context.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
-import { parse } from '../request/request-schema.ts';
-import { sendBytes, sendFollowed } from '../request/send-bytes.ts';
-import { pathText } from '../request/state-reads.ts';
+import { sendFollowed, sendTable } from '../request/send-bytes.ts';
 import { requireSameStream, streamAtLeader, streamJson, streamTag } from './stream-json.ts';
 import { rowsOf } from './stream-rows.ts';
-import { parseStreamName, type ReadRowsQuery, readQuerySchema } from './stream-schema.ts';
+import type { ReadRowsQuery } from './stream-schema.ts';
 import { StreamWatch } from './stream-watch.ts';
 
 /** Clients that follow streams on one node: each has a connection, and reads the state after each entry with rows. */
@@ -39,14 +38,12 @@ interface Found extends Pick<StreamView, 'id' | 'name' | 'start' | 'end' | 'colu
 }
 
 export async function readRows(
-  context: DatasetContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
+  { context, request, reply }: RouteCall<DatasetContext>,
+  name: string,
+  query: ReadRowsQuery,
 ): Promise<FastifyReply> {
-  const name = parseStreamName(pathText(request, 'name'));
-  const query = parse(readQuerySchema, request.query, 'the query');
   const follow = query.follow && request.method !== 'HEAD';
-  const { signal: gone } = goneWith(reply);
+  const gone = goneWith(reply);
   const watch = new StreamWatch(context);
   const stream = await findStream(context, request, { name, query, watch, gone });
   requireSameStream(context, request, stream);
@@ -60,21 +57,20 @@ export async function readRows(
   ]);
   const { accept } = request.headers;
   // No rows of the first part, only its columns: the response begins before there are rows.
-  const { contentType, open } =
+  const table =
     hash === null
       ? giveOutNothing(accept)
       : giveOut(context.data, { first: { hash, from: 0, to: 0, columns }, rest: parts, beats: follow }, accept);
-  reply
-    .type(contentType)
-    .headers({ vary: 'accept', 'polaris-start': String(from), [STREAM_HEADER]: streamTag(context, id) });
-  if (!follow) reply.header('polaris-rows', String(stream.end - from));
-  if (request.method === 'HEAD') return reply.send();
-  if (follow && gone.aborted) throw new PolarisError('OUTCOME_UNKNOWN', 'the client has disconnected');
-  if (follow) context.open.streamed.enter(context, reply);
-  else context.streams.enter(context, reply);
+  reply.headers({ 'polaris-start': String(from), [STREAM_HEADER]: streamTag(context, id) });
+  if (!follow) {
+    reply.header('polaris-rows', String(stream.end - from));
+    return sendTable({ context, request, reply }, table, []);
+  }
+  if (gone.aborted) throw new PolarisError('OUTCOME_UNKNOWN', 'the client has disconnected');
+  context.open.streamed.enter(context, reply);
   // nginx passes rows on as they arrive, and does not collect them first.
-  if (follow) reply.header('x-accel-buffering', 'no');
-  return follow ? sendFollowed(reply, open) : sendBytes(context.data, reply, [], open);
+  reply.type(table.contentType).headers({ vary: 'accept', 'x-accel-buffering': 'no' });
+  return sendFollowed(reply, table.open);
 }
 
 interface Search {

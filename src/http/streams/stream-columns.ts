@@ -20,7 +20,8 @@ import {
   typeProblem,
 } from '../../data/text/text-cells.ts';
 import type { ColumnChange, ColumnRule, SchemaChange } from '../../state/model/stream-types.ts';
-import { type GivenOut, writerFor } from '../datasets/table-bytes.ts';
+import { writerFor } from '../datasets/table-bytes.ts';
+import type { GivenOut } from '../request/send-bytes.ts';
 import type { StreamChanges } from './stream-schema.ts';
 
 export interface StreamColumns {

@@ -11,7 +11,7 @@ import { TABLE } from '../openapi/operation.ts';
 import { requireProtocol } from '../request/node-calls.ts';
 import { onReplica } from '../results/result-relay.ts';
 import { jsonBody, optionalBody } from '../route/body.ts';
-import { checkedRoute, type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route } from '../route/route.ts';
 import { changeOnLeader, type LeaderState, leaderRoute, pageRoute, readRoute } from '../route/state-routes.ts';
 import { APPEND_ROUTES, appendingOf } from './appends.ts';
 import { readRows } from './read-rows.ts';
@@ -37,7 +37,7 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
     cursorOf: ({ name }) => name,
     look: streamJson,
   }),
-  rawRoute('GET /v1/streams/:name', {
+  checkedRoute('GET /v1/streams/:name', {
     id: 'readStream',
     summary: 'Reads a stream, starting at any row',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
@@ -46,7 +46,8 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
     headers: ['polaris-stream'],
     answer: { 200: TABLE },
     errors: ['NOT_FOUND', 'ROWS_DROPPED', 'NOT_ACCEPTABLE'],
-    handle: (context, request, reply) => onReplica(context, request, reply, () => readRows(context, request, reply)),
+    params: { name: parseStreamName },
+    handle: (call) => onReplica(call, () => readRows(call, call.params.name, call.query)),
   }),
   ...APPEND_ROUTES,
   readRoute('GET /v1/streams/:name/info', {

@@ -31,7 +31,7 @@ import { onLeader, readAtLeader } from '../request/forward.ts';
 import { readTable } from '../request/node-calls.ts';
 import { parse } from '../request/request-schema.ts';
 import { tokenOf } from '../request/requester.ts';
-import { sendBytes } from '../request/send-bytes.ts';
+import { sendTable } from '../request/send-bytes.ts';
 import { pathText } from '../request/state-reads.ts';
 import { perNamespace } from '../route/per-namespace.ts';
 import { checkedRoute, type Route, rawRoute } from '../route/route.ts';
@@ -57,29 +57,23 @@ export const TASK_DATA_ROUTES: readonly Route<DatasetContext>[] = [
       );
     },
   }),
-  rawRoute('GET /v1/tasks/:epoch/input', {
+  checkedRoute('GET /v1/tasks/:epoch/input', {
     id: 'readInput',
     summary: 'Streams the input of a task, one row per point',
     access: { role: 'worker', namespace: 'request', showsMetadata: false },
     query: inputQuery,
     answer: { 200: TABLE },
     errors: ['STALE_EPOCH', 'NOT_FOUND', 'BAD_RANGE'],
-    async handle(context, request, reply) {
-      const query = parse(inputQuery, request.query, 'the query');
+    async handle(call) {
+      const { context, request, reply, query } = call;
       const lease = await leaseOf(context, request);
       const parts = PARTS[query.of ?? 'input'](lease, query);
       const [first, ...rest] = parts;
       const { giveOut } = await import('../datasets/table-bytes.ts');
       const wish = { first, ...(rest.length > 0 && { rest }) };
-      const { contentType, open } = giveOut(context.data, wish, request.headers.accept);
-      reply
-        .type(contentType)
-        .header('vary', 'accept')
-        .header('polaris-rows', String(parts.reduce((rows, { from, to }) => rows + to - from, 0)));
-      if (request.method === 'HEAD') return reply.send();
-      context.streams.enter(context, reply);
-      const hashes = parts.map(({ hash }) => hash);
-      return sendBytes(context.data, reply, hashes, open);
+      const table = giveOut(context.data, wish, request.headers.accept);
+      reply.header('polaris-rows', String(parts.reduce((rows, { from, to }) => rows + to - from, 0)));
+      return sendTable(call, table, parts);
     },
   }),
   rawRoute('POST /v1/tasks/:epoch/output', {
