@@ -22,7 +22,7 @@ export function appendRows(api: NodeApi, group: AppendGroup): Promise<readonly A
   return callNode((done) => api.appendRows(group, done));
 }
 
-interface Patience {
+export interface Patience {
   readonly waitMs: number;
   /** Calls `leave` when the runner disconnects, until the function that it returns is called. */
   readonly watch: (leave: () => void) => () => void;

@@ -7,21 +7,28 @@
  * is granted for it.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import { must } from '../../base/assert.ts';
+import { type ErrorCode, PolarisError } from '../../base/errors.ts';
 import type { Address, Json } from '../../base/types.ts';
 import type { RunnerAnswer, RunnerReport } from '../../protocol/api/runner-api.ts';
-import { KNOWN_NODES_HEADER, LEADER_HEADER } from '../../protocol/api/tasks.ts';
+import {
+  KNOWN_NODES_HEADER,
+  LEADER_HEADER,
+  type ReportResultJson,
+  type ReportsJson,
+} from '../../protocol/api/tasks.ts';
 import { json, TEXT } from '../openapi/operation.ts';
 import { accepted, listOf } from '../openapi/schema.ts';
-import type { HttpContext } from '../request/context.ts';
+import type { HttpContext, RouteCall } from '../request/context.ts';
 import { onLeader } from '../request/forward.ts';
 import { type LongPollLimiter, whenGone } from '../request/long-poll-limiter.ts';
-import { callForRunner } from '../request/node-calls.ts';
+import { callForRunner, type Patience } from '../request/node-calls.ts';
+import { problemOf } from '../request/problem.ts';
 import { expectNothing } from '../request/request-schema.ts';
 import { tokenOf } from '../request/requester.ts';
 import { JSON_TYPE, pathText } from '../request/state-reads.ts';
 import { jsonBody } from '../route/body.ts';
-import { type Route, rawRoute } from '../route/route.ts';
-import { takeReports } from './many-reports.ts';
+import { checkedRoute, type Route, rawRoute } from '../route/route.ts';
 import {
   aloneSchemas,
   answerText,
@@ -32,7 +39,9 @@ import {
   parseClaim,
   parseDemand,
   parseReport,
+  parseReports,
   type ReportKind,
+  standingJson,
 } from './task-schema.ts';
 
 interface TaskContext extends HttpContext {
@@ -51,12 +60,8 @@ export const TASK_ROUTES: readonly Route<TaskContext>[] = [
       expectNothing(request.query, 'the query');
       const question = { ...parseClaim(request.body), token: tokenOf(request) };
       const waitMs = question.kind === 'claim' ? question.waitMs : 0;
-      return longPoll(context, request, reply, waitMs, async (watch) => {
-        return answer(
-          context,
-          reply,
-          await callForRunner((done) => context.api.runner(question, done), { waitMs, watch }),
-        );
+      return longPoll(context, request, reply, waitMs, async (patience) => {
+        return answer(context, reply, await callForRunner((done) => context.api.runner(question, done), patience));
       });
     },
   }),
@@ -71,8 +76,8 @@ export const TASK_ROUTES: readonly Route<TaskContext>[] = [
       expectNothing(request.query, 'the query');
       const question = { ...parseDemand(pathText(request, 'epoch'), request.body), token: tokenOf(request) };
       const { waitMs } = question;
-      return longPoll(context, request, reply, waitMs, async (watch) => {
-        return reply.send(await callForRunner((done) => context.api.demand(question, done), { waitMs, watch }));
+      return longPoll(context, request, reply, waitMs, async (patience) => {
+        return reply.send(await callForRunner((done) => context.api.demand(question, done), patience));
       });
     },
   }),
@@ -80,14 +85,14 @@ export const TASK_ROUTES: readonly Route<TaskContext>[] = [
   reportRoute('complete', 'Reports that a task is done'),
   reportRoute('release', 'Gives unfinished points back without counting a failed attempt'),
   reportRoute('fail', 'Reports that a point of a task has failed'),
-  rawRoute('POST /v1/tasks/reports', {
+  checkedRoute('POST /v1/tasks/reports', {
     id: 'reportTasks',
     summary: 'Commits the reports of several tasks together',
     access: { role: 'worker', namespace: 'request', showsMetadata: false },
-    body: jsonBody(manySchema),
+    body: { ...jsonBody(manySchema), read: parseReports },
     answer: 'ReportsJson',
     errors: ['SESSION_ENDED', 'INSTANCE_MISMATCH'],
-    handle: (context, request, reply) => takeReports(context, (one) => checkTickets(context, one), request, reply),
+    handle: (call) => takeReports(call, call.body),
   }),
 ];
 
@@ -97,7 +102,7 @@ async function longPoll(
   request: FastifyRequest,
   reply: FastifyReply,
   waitMs: number,
-  handle: (watch: (left: () => void) => () => void) => Promise<FastifyReply>,
+  handle: (patience: Patience) => Promise<FastifyReply>,
 ): Promise<FastifyReply> {
   const { gone, leave } = context.longPolls.enter(context, reply, waitMs);
   nameLeader(context, reply);
@@ -110,7 +115,7 @@ async function longPoll(
     return await onLeader(
       context,
       { request, reply, write: false, patient, redirects: redirectsOf(request, reply), body: request.body as Json },
-      () => handle(watch),
+      () => handle({ waitMs, watch }),
     );
   } finally {
     leave();
@@ -127,7 +132,7 @@ function reportRoute(kind: ReportKind, summary: string): Route<TaskContext> {
     errors: ['STALE_EPOCH', 'SESSION_ENDED'],
     async handle(context, request, reply) {
       expectNothing(request.query, 'the query');
-      const question = { ...parseReport(kind, pathText(request, 'epoch'), request.body), token: tokenOf(request) };
+      const report = parseReport(kind, pathText(request, 'epoch'), request.body);
       nameLeader(context, reply);
       const forward = {
         request,
@@ -137,16 +142,20 @@ function reportRoute(kind: ReportKind, summary: string): Route<TaskContext> {
         body: request.body as Json,
       };
       return onLeader(context, forward, async () => {
-        const checked = await checkTickets(context, question);
-        const watch = (leave: () => void) => whenGone(reply, leave);
-        return answer(
-          context,
-          reply,
-          await callForRunner((done) => context.api.runner(checked, done), { waitMs: 0, watch }),
-        );
+        const result = await takeReport({ context, request, reply }, report, (leave) => whenGone(reply, leave));
+        return answer(context, reply, result);
       });
     },
   });
+}
+
+async function takeReport(
+  { context, request }: RouteCall,
+  report: RunnerReport,
+  watch: Patience['watch'],
+): Promise<RunnerAnswer> {
+  const checked = { ...(await checkTickets(context, report)), token: tokenOf(request) };
+  return callForRunner((done) => context.api.runner(checked, done), { waitMs: 0, watch });
 }
 
 /** A runner that knows this address can spare the cluster the forwarding, which costs as much as the request itself. */
@@ -182,4 +191,55 @@ function answer(context: TaskContext, reply: FastifyReply, result: RunnerAnswer)
   const text = answerText(result);
   context.longPolls.answered(context, reply, text.length);
   return reply.type(JSON_TYPE).send(text);
+}
+
+/** Errors that concern the whole request, although repeating it does not help. */
+const OF_REQUEST: readonly ErrorCode[] = ['SESSION_ENDED', 'INSTANCE_MISMATCH', 'FORBIDDEN', 'INTERNAL'];
+
+/**
+ * An error that concerns one task is the result of that task. Any other is the answer to the whole request: every report may
+ * be repeated, even one that had its effect.
+ */
+async function takeReports(call: RouteCall, reports: readonly RunnerReport[]): Promise<FastifyReply> {
+  const { context, request, reply } = call;
+  return onLeader(context, { request, reply, write: true, body: request.body as Json }, async () => {
+    const leaving = new Set<() => void>();
+    const unwatch = whenGone(reply, () => {
+      for (const leave of leaving) leave();
+    });
+    const watch = (leave: () => void) => {
+      leaving.add(leave);
+      return () => void leaving.delete(leave);
+    };
+    try {
+      const settled = await Promise.all(reports.map((report) => takeReport(call, report, watch).catch(errorOfTask)));
+      return reply.send(answerOf(reports, settled));
+    } finally {
+      unwatch();
+    }
+  });
+}
+
+/** @throws what concerns more than one task */
+function errorOfTask(thrown: unknown): PolarisError {
+  if (thrown instanceof PolarisError && !thrown.row.retry && !OF_REQUEST.includes(thrown.code)) return thrown;
+  throw thrown;
+}
+
+function answerOf(reports: readonly RunnerReport[], settled: readonly (RunnerAnswer | PolarisError)[]): ReportsJson {
+  const results = settled.map((one, at): ReportResultJson => {
+    const { epoch } = must(reports[at], 'each report has a result');
+    if (one instanceof PolarisError) return { epoch, task: null, problem: problemOf(one) };
+    return { epoch, task: one.task === null ? null : standingJson(one.task), problem: null };
+  });
+  const answers = settled.filter((one): one is RunnerAnswer => !(one instanceof PolarisError));
+  const last = answers.at(-1);
+  return {
+    results,
+    release: last?.release ?? [],
+    // Each end is asked for once, in any of the answers.
+    shrink: answers.flatMap(({ shrink }) => shrink),
+    drain: last?.drain ?? false,
+    ...(last?.changed && { changed: last.changed }),
+  };
 }
