@@ -1,23 +1,19 @@
 /**
  * Validates requests about datasets: names, versions as entity tags, retention, and handles of stored data.
  */
+import type { IncomingHttpHeaders } from 'node:http';
 import { z } from 'zod';
 import { PolarisError } from '../../base/errors.ts';
 import { type Handle, isBlobHash, isSchemaHash } from '../../base/handle.ts';
-import { BLOB_BYTES_MAX, DATASET_NAME_LENGTH_MAX, DATASET_TTL_MS_MAX } from '../../base/limits.ts';
+import { BLOB_BYTES_MAX, DATASET_TTL_MS_MAX } from '../../base/limits.ts';
 import type { LogIndex } from '../../base/types.ts';
 import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import { DATE_ORDERS, DECIMAL_MARKS, SKIP_ROWS_MAX, type TableReading } from '../../protocol/api/table-reading.ts';
 import { type ExpectedVersion, isDatasetName } from '../../state/model/dataset-registry.ts';
-import { parse } from '../request/request-schema.ts';
+import { integerSchema } from '../request/query-parameters.ts';
+import { booleanSchema, NAME_RULE, naturalSchema, parameterSchema, parse } from '../request/request-schema.ts';
 
-export const nameSchema = z
-  .string('must be a string')
-  .refine(
-    isDatasetName,
-    `may have 1 to ${DATASET_NAME_LENGTH_MAX} of A-Z a-z 0-9 . _ -, and must begin with a letter or a digit`,
-  );
-const NATURAL = z.number('must be a number').int().min(0).max(Number.MAX_SAFE_INTEGER);
+export const nameSchema = z.string('must be a string').refine(isDatasetName, NAME_RULE);
 
 /** @throws PolarisError BAD_REQUEST */
 export function parseName(text: unknown): string {
@@ -33,28 +29,18 @@ export interface Retention {
 const switchText = z.enum(['true', 'false'], 'must be true or false').transform((text) => text === 'true');
 /** The fields of `TableReading` in a query. */
 export const READING_FIELDS = {
-  types: z.string('may be given only once').optional(),
+  types: parameterSchema.optional(),
   header: switchText.optional(),
   detect: z.enum(['all'], 'must be all').optional(),
   dateOrder: z.enum(DATE_ORDERS, `must be one of ${DATE_ORDERS.join(', ')}`).optional(),
   decimalMark: z.enum(DECIMAL_MARKS, `must be ${DECIMAL_MARKS.join(' or ')}`).optional(),
-  sheet: z.string('may be given only once').optional(),
-  skipRows: z
-    .string('may be given only once')
-    .regex(/^[0-9]{1,5}$/, `must be an integer from 0 to ${SKIP_ROWS_MAX}`)
-    .transform(Number)
-    .refine((rows) => rows <= SKIP_ROWS_MAX, `must be an integer from 0 to ${SKIP_ROWS_MAX}`)
-    .optional(),
+  sheet: parameterSchema.optional(),
+  skipRows: integerSchema(/^[0-9]{1,5}$/, 0, SKIP_ROWS_MAX).optional(),
   quotes: switchText.optional(),
   emptyLines: switchText.optional(),
 };
 export const putQuerySchema = z.strictObject({
-  ttlMs: z
-    .string('may be given only once')
-    .regex(/^[1-9][0-9]{0,12}$/, `must be an integer from 1 to ${DATASET_TTL_MS_MAX}`)
-    .transform(Number)
-    .refine((ttlMs) => ttlMs <= DATASET_TTL_MS_MAX, `must be an integer from 1 to ${DATASET_TTL_MS_MAX}`)
-    .optional(),
+  ttlMs: integerSchema(/^[1-9][0-9]{0,12}$/, 1, DATASET_TTL_MS_MAX).optional(),
   pinned: switchText.optional(),
   ...READING_FIELDS,
   asWritten: switchText.optional(),
@@ -76,10 +62,7 @@ export function etagOf(version: LogIndex): string {
 }
 
 /** The version that If-Match or If-None-Match demands. @throws PolarisError BAD_REQUEST */
-export function parseExpected(headers: {
-  readonly 'if-match'?: string | undefined;
-  readonly 'if-none-match'?: string | undefined;
-}): ExpectedVersion {
+export function parseExpected(headers: IncomingHttpHeaders): ExpectedVersion {
   const match = headers['if-match'];
   const noneMatch = headers['if-none-match'];
   if (noneMatch !== undefined) {
@@ -98,30 +81,30 @@ export function parseExpected(headers: {
 /** A handle as JSON. */
 export const handleSchema = z.strictObject({
   hash: z.string('must be a string').refine(isBlobHash, 'must be 64 lower-case hex digits'),
-  bytes: NATURAL.max(BLOB_BYTES_MAX),
-  rows: NATURAL,
+  bytes: naturalSchema.max(BLOB_BYTES_MAX),
+  rows: naturalSchema,
   schema: z.string('must be a string').refine(isSchemaHash, 'must be 16 lower-case hex digits'),
 });
 const retentionFields = {
-  expected: NATURAL.nullable().default(null),
-  ttlMs: NATURAL.min(1).max(DATASET_TTL_MS_MAX).nullable().default(null),
-  pinned: z.boolean('must be true or false').default(false),
+  expected: naturalSchema.nullable().default(null),
+  ttlMs: naturalSchema.min(1).max(DATASET_TTL_MS_MAX).nullable().default(null),
+  pinned: booleanSchema.default(false),
 };
 export const commitSchema = z.strictObject({
   handle: handleSchema,
-  stamp: NATURAL.nullable().default(null),
+  stamp: naturalSchema.nullable().default(null),
   ...retentionFields,
 });
 const tableSchema = z.strictObject({
   name: nameSchema,
-  bytes: NATURAL,
+  bytes: naturalSchema,
   contentType: z.string('must be a media type').default(MEDIA_TYPES.arrow),
   ...READING_FIELDS,
   types: z.string('must be a string').nullable().default(null),
-  header: z.boolean('must be true or false').optional(),
-  skipRows: NATURAL.max(SKIP_ROWS_MAX).optional(),
-  quotes: z.boolean('must be true or false').optional(),
-  emptyLines: z.boolean('must be true or false').optional(),
+  header: booleanSchema.optional(),
+  skipRows: naturalSchema.max(SKIP_ROWS_MAX).optional(),
+  quotes: booleanSchema.optional(),
+  emptyLines: booleanSchema.optional(),
   ...retentionFields,
 });
 
@@ -134,14 +117,7 @@ export interface DatasetCommit extends Retention {
 }
 
 /** The same in a request. `stamp` is null unless a node sent it. */
-export interface CommitRequest extends Omit<DatasetCommit, 'stamp'> {
-  readonly stamp: LogIndex | null;
-}
-
-/** @throws PolarisError BAD_REQUEST */
-export function parseCommit(body: unknown): CommitRequest {
-  return parse(commitSchema, body, 'the body');
-}
+export type CommitRequest = z.infer<typeof commitSchema>;
 
 /** One table of a request with many. */
 export interface TableToPut extends PutQuery {

@@ -28,6 +28,7 @@ import { atLeader, isForwarded, onLeader, readAtLeader } from '../request/forwar
 import { parseJsonBody } from '../request/json-body.ts';
 import { change, readTable } from '../request/node-calls.ts';
 import { readSchema } from '../request/query-parameters.ts';
+import { booleanSchema, parse } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
 import { sendTable } from '../request/send-bytes.ts';
 import { pathText, type ReadContext } from '../request/state-reads.ts';
@@ -40,7 +41,6 @@ import {
   commitSchema,
   type DatasetCommit,
   etagOf,
-  parseCommit,
   parseExpected,
   parseName,
   parsePutQuery,
@@ -114,7 +114,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
       const expected = parseExpected(request.headers);
       const body = request.body as ByteSource;
       if (mediaType(request) === JSON_TYPE) {
-        const commit = parseCommit(parseJsonBody(await readSmall(body)));
+        const commit = parse(commitSchema, parseJsonBody(await readSmall(body)), 'the body');
         return sendPut(reply, await commitStored(context, request, name, commit));
       }
       if (mediaType(request) === SQL_TYPE) {
@@ -164,7 +164,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
     summary: 'Pins a dataset, so that it does not expire, or unpins it',
     access: { role: 'submit', namespace: 'request', showsMetadata: false },
     params: { name: parseName },
-    body: optionalBody(z.strictObject({ pinned: z.boolean('must be true or false').default(true) })),
+    body: optionalBody(z.strictObject({ pinned: booleanSchema.default(true) })),
     answer: 'DatasetJson',
     errors: ['NOT_FOUND'],
     run: ({ context, request, params: { name }, body: { pinned } }) =>

@@ -7,6 +7,7 @@ import type { FastifyRequest } from 'fastify';
 import { PolarisError } from '../../base/errors.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { JobId, Json } from '../../base/types.ts';
+import { withoutNulls } from '../../base/without-nulls.ts';
 import type { CodeReferenceJson } from '../../protocol/api/code.ts';
 import type { Change } from '../../state/commands/table.ts';
 import type { StampedCode } from '../../state/model/job-code.ts';
@@ -62,8 +63,7 @@ export async function changesOf(
   if (controls !== undefined) parts.push({ kind: 'set-job', id, ...controls });
   if (annotations !== null) parts.push({ kind: 'annotate-job', id, ...annotations });
   if (parts.length < 2 || api.refusalBefore(SINCE.wholeChanges) !== null) return parts;
-  const ofSpec = { ...(metadata && { metadata }), ...(settings && { settings }) };
-  return [{ kind: 'change-job', id, ...ofSpec, ...(controls && { controls }), ...(annotations && { annotations }) }];
+  return [{ kind: 'change-job', id, ...withoutNulls({ metadata, settings, controls, annotations }) }];
 }
 
 /** This runs on the leader. @throws PolarisError JOB_NOT_FOUND, FORBIDDEN, BAD_OPTION, BAD_METADATA, METADATA_TOO_LARGE */

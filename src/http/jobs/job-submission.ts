@@ -20,6 +20,7 @@ import { SINCE } from '../../base/protocol.ts';
 import { isRunner } from '../../base/runner-id.ts';
 import { readTraceparent } from '../../base/traceparent.ts';
 import type { JobId } from '../../base/types.ts';
+import { withoutNulls } from '../../base/without-nulls.ts';
 import { runNameKey } from '../../protocol/api/named-run.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { isAnnotated } from '../../state/model/annotations.ts';
@@ -58,12 +59,7 @@ export function readSubmission(context: HttpContext, body: unknown, idempotencyK
   const submission = parseSubmission(body);
   const id = chooseId(context, submission.id, idempotencyKey);
   const { points, reuse, files, loose, named } = submission;
-  const reusing = {
-    ...(reuse !== undefined && { reuse }),
-    ...(files !== undefined && { files }),
-    ...(loose && { loose }),
-    ...(named && { named: { ...named } }),
-  };
+  const reusing = withoutNulls({ reuse, files, loose, named: named && { ...named } });
   if (named !== undefined) checkFeature(context.api, 'a named run', SINCE.namedRuns);
   if (namesReuse(reusing)) requireProtocol(context.api, SINCE.reuse);
   const sent = { id, ...requestBody(submission), ...reusing, ...(points && { points: points.text }) };
@@ -87,7 +83,6 @@ export async function submitOnLeader(
 ): Promise<SubmitOutcome & Pick<Reusing, 'warnings'>> {
   const { id, job, points } = submission;
   const traceparent = readTraceparent(request.headers['traceparent']);
-  const traced = traceparent === undefined ? {} : { traceparent };
   const by = requesterOf(context, request);
   const full = (await context.data?.disk?.refusalOfJobs()) ?? null;
   const lacksJob = () => readTable(context.api, 'local', (table) => table.job(id) === undefined);
@@ -97,7 +92,7 @@ export async function submitOnLeader(
     const admitted = {
       id,
       ...(await admitJob(context, job, id)),
-      ...traced,
+      ...withoutNulls({ traceparent }),
       ...namedRunOf(context, submission),
       ...(points && { points }),
     };
@@ -201,9 +196,7 @@ export function requestBody(job: ParsedJob): JsonObject {
     name,
     ...(code && { code: { ...code } }),
     ...range,
-    ...(input === null ? {} : { input }),
-    ...(from === null ? {} : { from }),
-    ...(planned === null ? {} : { planned }),
+    ...withoutNulls({ input, from, planned }),
     metadata,
     options,
     // An older leader refuses these fields, so that they are not lost.
@@ -246,10 +239,8 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
     ...typed,
     ...points,
     namespace,
-    ...(routing !== undefined && { routing }),
+    ...withoutNulls({ routing, awaits, workerProtocol }),
     ...(confirms && { confirms }),
-    ...(awaits !== null && { awaits }),
-    ...(workerProtocol !== null && { workerProtocol }),
   };
 }
 

@@ -14,7 +14,7 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import { hasCause } from '../../state/model/reasons.ts';
 import type { HttpContext } from '../request/context.ts';
 import { readAtLeader } from '../request/forward.ts';
-import { parameterSchema } from '../request/request-schema.ts';
+import { integerSchema } from '../request/query-parameters.ts';
 import { showJob } from './jobs.ts';
 
 /** A client that has vanished without closing its connection holds its place no longer than this. */
@@ -24,13 +24,8 @@ export const SUBMITS_WAITING_MAX = 256;
 /** The interval grows with the time that has passed, so that a short job is answered soon after its end. */
 const POLL_MS = { first: 5, last: 250, shareOfElapsed: 0.1 };
 
-const WAIT_RULE = `must be an integer from 1 to ${SUBMIT_WAIT_MS_MAX}`;
-
 export const waitSchema = z.strictObject({
-  waitMs: parameterSchema
-    .regex(/^[1-9]\d{0,6}$/, WAIT_RULE)
-    .transform(Number)
-    .refine((waitMs) => waitMs <= SUBMIT_WAIT_MS_MAX, WAIT_RULE)
+  waitMs: integerSchema(/^[1-9]\d{0,6}$/, 1, SUBMIT_WAIT_MS_MAX)
     .optional()
     .describe('Wait so long for the end of the job. It needs an `id` or an `Idempotency-Key`.'),
 });

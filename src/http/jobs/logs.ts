@@ -35,8 +35,8 @@ import { findJob, JOB_ERRORS, pathId } from '../request/find-job.ts';
 import { readAtLeader } from '../request/forward.ts';
 import { whileConnected } from '../request/long-poll-limiter.ts';
 import { peekTable, readTable } from '../request/node-calls.ts';
-import { flagSchema, rangeOf, rangeSchema } from '../request/query-parameters.ts';
-import { parameterSchema, parse } from '../request/request-schema.ts';
+import { flagSchema, integerSchema, rangeOf, rangeSchema } from '../request/query-parameters.ts';
+import { parse } from '../request/request-schema.ts';
 import { type Route, rawRoute } from '../route/route.ts';
 
 const TEXT_TYPE = 'text/plain; charset=utf-8';
@@ -51,11 +51,7 @@ const logsSchema = z.strictObject({
   follow: flagSchema,
   range: rangeSchema,
   since: z.iso.datetime({ offset: true, error: 'must be a time such as 2026-01-31T00:00:00Z' }).optional(),
-  tail: parameterSchema
-    .regex(/^\d{1,5}$/, `must be an integer from 0 to ${TAIL_LINES_MAX}`)
-    .transform(Number)
-    .refine((lines) => lines <= TAIL_LINES_MAX, `must be an integer from 0 to ${TAIL_LINES_MAX}`)
-    .optional(),
+  tail: integerSchema(/^\d{1,5}$/, 0, TAIL_LINES_MAX).optional(),
 });
 
 type Query = Omit<MergeRequest, 'signal'> & { readonly follow: boolean };

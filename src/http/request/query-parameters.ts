@@ -35,11 +35,16 @@ export const flagSchema = z
 
 /** An integer from 1 to `max`, which has at most four digits. */
 export function countSchema(max: number): z.ZodType<number, string> {
-  const rule = `must be an integer from 1 to ${max}`;
+  return integerSchema(/^[1-9]\d{0,3}$/, 1, max);
+}
+
+/** An integer up to `max`. The pattern `digits` admits none below `min`. */
+export function integerSchema(digits: RegExp, min: 0 | 1, max: number): z.ZodType<number, string> {
+  const rule = `must be an integer from ${min} to ${max}`;
   return parameterSchema
-    .regex(/^[1-9]\d{0,3}$/, rule)
+    .regex(digits, rule)
     .transform(Number)
-    .refine((count) => count <= max, rule);
+    .refine((value) => value <= max, rule);
 }
 
 export const rangeSchema = parameterSchema

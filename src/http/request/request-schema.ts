@@ -87,8 +87,7 @@ export interface SentCode {
 }
 
 /** A job that passed all checks that need no cluster state. The leader adds the rest of its spec. */
-export interface CheckedJob
-  extends Pick<ParsedJob, 'code' | 'range' | 'input' | 'from' | 'planned' | 'metadata' | 'annotations'> {
+export interface CheckedJob extends Omit<ParsedJob, 'name' | 'options'> {
   /** Otherwise the job type may have a default of its own. */
   readonly hasCommitEvery: boolean;
   readonly hasDelivery: boolean;
@@ -140,13 +139,6 @@ export function checkLabels(entries: readonly (readonly [string, string])[]): vo
   for (const [key, value] of entries) refuseLabel(labelComplaint(key, value));
 }
 
-function annotationsOf(title: string | null, labels: { readonly [key: string]: string }): Annotations {
-  checkTitle(title);
-  const entries = Object.entries(labels);
-  checkLabels(entries);
-  return { title, labels: labelsOf(entries) };
-}
-
 const CODE_RULE = 'must be {"version": …} with 64 hexadecimal digits, or the answer to an upload';
 /** A receipt has 129. */
 const UPLOAD_LENGTH_MAX = 256;
@@ -188,7 +180,7 @@ const planSchema = z.strictObject({
 /** A Master's plan: rows of one version of a dataset, or a range, and fields for the metadata. */
 export type JobPlan = z.infer<typeof planSchema>;
 
-const NAME_RULE = `may have 1 to ${DATASET_NAME_LENGTH_MAX} of A-Z a-z 0-9 . _ -, and must begin with a letter or a digit`;
+export const NAME_RULE = `may have 1 to ${DATASET_NAME_LENGTH_MAX} of A-Z a-z 0-9 . _ -, and must begin with a letter or a digit`;
 export const datasetName = z.string('must be the name of a dataset').refine(isDatasetName, NAME_RULE);
 
 const namedSchema = z.strictObject({
@@ -225,22 +217,9 @@ const CODE_OF_FIELD: { readonly [field: string]: ErrorCode } = {
 /** @throws PolarisError BAD_JSON, BAD_REQUEST, BAD_ID, BAD_RANGE, BAD_METADATA, BAD_OPTION or BAD_LABEL */
 export function parseSubmission(body: unknown): Submission {
   if (body === undefined) throw new PolarisError('BAD_JSON', 'the body is empty; send a JSON object');
-  const {
-    id,
-    input = null,
-    from = null,
-    planned = null,
-    start,
-    end,
-    points,
-    reuse,
-    files,
-    loose,
-    named,
-    ...rest
-  } = parse(submissionSchema, body, 'the body');
-  const { metadata = {}, options = {}, name, code, title = null, labels = {} } = rest;
-  const given = start === undefined && end === undefined ? null : parseRange(start, end);
+  const fields = parse(submissionSchema, body, 'the body');
+  const { id, input = null, from = null, planned = null, points, reuse, files, loose, named } = fields;
+  const given = rangeIn(fields);
   const list = points === undefined ? null : readPointList(points);
   if (list !== null) checkPoints(list, given, input);
   if (from !== null && input === null) throw new PolarisError('BAD_REQUEST', 'from needs a stream as input');
@@ -248,10 +227,14 @@ export function parseSubmission(body: unknown): Submission {
   if (named !== undefined && reuse !== undefined && (reuse !== named.previous || loose === true)) {
     throw new PolarisError('BAD_REQUEST', 'a job of a named run can only reuse named.previous, and without loose');
   }
-  const annotations = annotationsOf(title, labels);
   return {
-    ...{ id: id === undefined ? null : parseJobId(id), name, metadata, options, annotations, input, from, planned },
-    ...{ range: list?.range ?? given, points: list, ...codeOf(name, code) },
+    ...describedIn(fields),
+    id: id === undefined ? null : parseJobId(id),
+    input,
+    from,
+    planned,
+    range: list?.range ?? given,
+    points: list,
     ...(reuse !== undefined && { reuse: parseJobId(reuse) }),
     ...(files !== undefined && { files }),
     ...(loose === true && { loose }),
@@ -282,20 +265,28 @@ export function parseSubmissions(body: unknown): readonly unknown[] {
 
 /** A job without an id; `what` names it in errors. @throws PolarisError as parseSubmission does */
 export function parseJob(value: unknown, what: string): ParsedJob {
-  const { name, code, start, end, ...rest } = parse(jobSchema, value, what);
-  const { metadata = {}, options = {}, title = null, labels = {} } = rest;
-  const annotations = annotationsOf(title, labels);
-  return {
-    name,
-    ...codeOf(name, code),
-    range: start === undefined && end === undefined ? null : parseRange(start, end),
-    input: null,
-    from: null,
-    planned: null,
-    metadata,
-    options,
-    annotations,
-  };
+  const fields = parse(jobSchema, value, what);
+  return { ...describedIn(fields), range: rangeIn(fields), input: null, from: null, planned: null };
+}
+
+type JobFields = z.infer<typeof jobSchema>;
+
+function describedIn({
+  name,
+  code,
+  metadata = {},
+  options = {},
+  title = null,
+  labels = {},
+}: JobFields): Omit<ParsedJob, 'range' | 'input' | 'from' | 'planned'> {
+  checkTitle(title);
+  const entries = Object.entries(labels);
+  checkLabels(entries);
+  return { name, ...codeOf(name, code), metadata, options, annotations: { title, labels: labelsOf(entries) } };
+}
+
+function rangeIn({ start, end }: JobFields): Range | null {
+  return start === undefined && end === undefined ? null : parseRange(start, end);
 }
 
 /** A UUIDv4 in lower case; input may be in any case (RFC 9562 §4). @throws PolarisError BAD_ID */

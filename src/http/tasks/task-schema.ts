@@ -22,6 +22,7 @@ import { RETRY_AFTER_MS_MAX, retryAfterText } from '../../base/retry-after.ts';
 import { RUNNER_NAME, runnerId } from '../../base/runner-id.ts';
 import { byUnit, readUnits } from '../../base/spending.ts';
 import type { Epoch } from '../../base/types.ts';
+import { withoutNulls } from '../../base/without-nulls.ts';
 import type { RunnerAnswer, RunnerClaim, RunnerJoin, RunnerReport } from '../../protocol/api/runner-api.ts';
 import type { RunnerJson, TaskJson } from '../../protocol/api/tasks.ts';
 import type { RunnerDemand } from '../../protocol/interfaces/node-api.ts';
@@ -53,15 +54,19 @@ const sender = {
     .regex(UUID_V4, 'must be a UUIDv4, in lower case, and a new one for each process'),
 };
 const epochs = z.array(index, 'must be a list of epochs').max(SLOTS_MAX, `may have ${SLOTS_MAX} epochs`);
+const slotsFrom = (min: number) =>
+  z
+    .number('must be an integer')
+    .refine(
+      (value) => Number.isInteger(value) && value >= min && value <= SLOTS_MAX,
+      `must be from ${min} to ${SLOTS_MAX}`,
+    );
 const withinSession = { ...sender, session: index, draining: booleanSchema.default(false) };
 
 export const joinSchema = z.strictObject({
   ...sender,
   replaces: index.optional(),
-  slots: z
-    .number('must be an integer')
-    .refine((value) => Number.isInteger(value) && value >= 1 && value <= SLOTS_MAX, `must be from 1 to ${SLOTS_MAX}`)
-    .default(1),
+  slots: slotsFrom(1).default(1),
   offers: z
     .array(
       z.strictObject({
@@ -88,10 +93,7 @@ const waitMs = z
 export const claimSchema = z.strictObject({
   ...withinSession,
   epochs: epochs.default([]),
-  max: z
-    .number('must be an integer')
-    .refine((value) => Number.isInteger(value) && value >= 0 && value <= SLOTS_MAX, `must be from 0 to ${SLOTS_MAX}`)
-    .default(SLOTS_MAX),
+  max: slotsFrom(0).default(SLOTS_MAX),
   waitMs,
   movingWindows: booleanSchema.optional(),
 });
@@ -307,8 +309,7 @@ export function standingJson({
     cursor,
     end,
     limit,
-    ...(checkpoint !== null && { checkpoint }),
-    ...(reportGapMs !== undefined && { reportGapMs }),
+    ...withoutNulls({ checkpoint, reportGapMs }),
   };
 }
 
@@ -331,13 +332,10 @@ function orderText(order: TaskOrder): string {
     taskTimeoutMs,
     pointsPerSecond,
     input,
-    ...(order.namespace !== undefined && { namespace: order.namespace }),
-    ...(traceparent !== undefined && { traceparent }),
+    ...withoutNulls({ namespace: order.namespace, traceparent }),
     ...(order.metered === true && { metered: true }),
     ...(order.keepsKinds === true && { keepsKinds: true }),
-    ...(order.reportGapMs !== undefined && { reportGapMs: order.reportGapMs }),
-    ...(checkpoints !== null && { checkpoints }),
-    ...(checkpoint !== null && { checkpoint }),
+    ...withoutNulls({ reportGapMs: order.reportGapMs, checkpoints, checkpoint }),
   };
   return `${JSON.stringify(task).slice(0, -1)},"metadata":${metadata}}`;
 }
