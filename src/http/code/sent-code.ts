@@ -7,6 +7,7 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { NAMING_TRIES_MAX } from '../../base/limits.ts';
 import { isRunner } from '../../base/runner-id.ts';
 import type { JobId, LogIndex } from '../../base/types.ts';
@@ -120,7 +121,7 @@ export async function proposeWithCode<T>(
     try {
       return await propose(stamp);
     } catch (thrown) {
-      if (sent === undefined || !isCondemned(thrown) || tries === NAMING_TRIES_MAX) throw thrown;
+      if (sent === undefined || !hasCode(thrown, 'BLOB_CONDEMNED') || tries === NAMING_TRIES_MAX) throw thrown;
       stamp = await restamp(context, sent.code);
     }
   }
@@ -132,13 +133,8 @@ async function restamp(context: HttpContext, { handle, version }: JobCode): Prom
     return await storing(context).data.blobStore.restamp(handle.hash);
   } catch (thrown) {
     // UNREACHABLE: only a node that is down may still have a copy.
-    const isGone = isCondemned(thrown) || (thrown instanceof PolarisError && thrown.code === 'UNREACHABLE');
-    throw isGone ? missing(version) : thrown;
+    throw hasCode(thrown, 'BLOB_CONDEMNED', 'UNREACHABLE') ? missing(version) : thrown;
   }
-}
-
-function isCondemned(thrown: unknown): boolean {
-  return thrown instanceof PolarisError && thrown.code === 'BLOB_CONDEMNED';
 }
 
 function missing(version: string): PolarisError {

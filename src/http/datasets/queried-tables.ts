@@ -15,7 +15,7 @@ import type { StateView } from '../../state/model/views.ts';
 import { bytesOfLog } from '../../state/partitions/partition-log.ts';
 import { smallestPosition } from '../../state/partitions/positions.ts';
 import { isMatch, isPattern } from '../query/dataset-patterns.ts';
-import type { QueriedKeys, QueriedResult, QueryTable } from '../query/query-tables.ts';
+import type { QueriedRows, QueryTable } from '../query/query-tables.ts';
 import type { DataContext, HttpContext } from '../request/context.ts';
 import { findJob, partitionsOf } from '../request/find-job.ts';
 import { atLeader } from '../request/forward.ts';
@@ -61,7 +61,7 @@ function queriedKeys(
   context: DataContext,
   request: FastifyRequest,
   { job, position, changes }: KeysTableJson,
-): QueriedKeys {
+): QueriedRows {
   const lookAgain = async () => (await lookUp(context, request, [`${job}.keys`])).keys?.[0]?.changes ?? changes;
   return {
     bytes: bytesOfLog(changes),
@@ -72,7 +72,7 @@ function queriedKeys(
   };
 }
 
-function queriedResult({ data }: DataContext, result: ResultTableJson): QueriedResult {
+function queriedResult({ data }: DataContext, result: ResultTableJson): QueriedRows {
   return {
     bytes: result.handles.reduce((sum, { bytes }) => sum + bytes, 0),
     async *rows() {

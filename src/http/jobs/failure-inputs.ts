@@ -3,8 +3,10 @@
  *
  * Loaded on demand, because it needs Arrow.
  */
+
 import type { DataType, RecordBatch } from 'apache-arrow';
-import { type ErrorCode, PolarisError } from '../../base/errors.ts';
+import type { ErrorCode } from '../../base/errors.ts';
+import { unless } from '../../base/expected-errors.ts';
 import type { JobId, Range } from '../../base/types.ts';
 import { reader, type Value } from '../../data/arrow/column-values.ts';
 import { jsonWriter } from '../../data/text/json-writer.ts';
@@ -27,10 +29,7 @@ export class FailureInputs {
   /** From the first point on, as far as they can be read. */
   async *rows({ start, end }: Range): AsyncGenerator<InputRow> {
     for (let point = start; point < end; ) {
-      const found = await this.#input.batchWith(point).catch((thrown: unknown) => {
-        if (thrown instanceof PolarisError && GONE.includes(thrown.code)) return null;
-        throw thrown;
-      });
+      const found = await this.#input.batchWith(point).catch(unless(...GONE));
       if (found === null) return;
       this.columns = found.batch.schema.fields.map(({ name }) => name);
       const rowAt = rowReader(found.batch);

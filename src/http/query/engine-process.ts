@@ -12,6 +12,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { availableCores } from '../../base/available-cores.ts';
 import { headOf } from '../../base/cut-text.ts';
+import { deferred } from '../../base/deferred.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { HOST_MEMORY_CHECK_MS, JOB_LOG_LINES_PER_SECOND, QUERY_ERROR_CHARACTERS_MAX } from '../../base/limits.ts';
 import { orNull } from '../../base/or-null.ts';
@@ -50,10 +51,8 @@ export class EngineProcess {
   constructor(options: EngineOptions) {
     this.#options = options;
     const lost = (how: string) => new PolarisError('QUERY_LOST', `the process of the query ${how} before it answered`);
-    let ended: (reason: unknown) => void = () => {};
-    this.#ended = new Promise((resolve) => {
-      ended = resolve;
-    }).finally(() => {
+    const { promise, resolve: ended } = deferred<unknown>();
+    this.#ended = promise.finally(() => {
       this.#settle(null);
       return rm(options.dir, { recursive: true, force: true }).catch(() => {});
     });

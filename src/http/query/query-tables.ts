@@ -21,22 +21,16 @@ export interface QueryTable {
   /** In the versions that the query reads. */
   readonly datasets: readonly { readonly name: string; readonly handle: Handle }[];
   /** In place of datasets. */
-  readonly keys?: QueriedKeys;
+  readonly keys?: QueriedRows;
   /** In place of datasets. */
-  readonly result?: QueriedResult;
+  readonly result?: QueriedRows;
 }
 
-/** The result of a job. */
-export interface QueriedResult {
+/** The result of a job, or its keyed state with the columns `key` and `value`, which is JSON text. */
+export interface QueriedRows {
+  /** The size of its blobs. */
   readonly bytes: number;
-  rows(): BatchSource;
-}
-
-/** The keyed state of a job. */
-export interface QueriedKeys {
-  /** Of its changelog. */
-  readonly bytes: number;
-  /** The columns `key` and `value`, which is JSON text. The signal aborts when the read has ended. */
+  /** The signal aborts when the read has ended. */
   rows(ended: AbortSignal): BatchSource;
 }
 
@@ -64,7 +58,7 @@ export async function writeTable(
     await writeFile(files[at]!.path, (await blobs.open(handle.hash)).read(), signal);
   }
   if (table.keys !== undefined) await writeKeys(stem, table.keys, signal);
-  if (table.result !== undefined) await writeFile(stem, writeArrowFile(table.result.rows()), signal);
+  if (table.result !== undefined) await writeFile(stem, writeArrowFile(table.result.rows(signal)), signal);
   return { ...withoutFiles(table), files: files.length > 0 ? files : [{ dataset: table.name, path: stem }] };
 }
 
@@ -83,7 +77,7 @@ async function writeFile(path: string, source: ByteSource, signal: AbortSignal):
 }
 
 /** The keys are spooled first, since the type of their values is known only after the last one. */
-async function writeKeys(path: string, keys: QueriedKeys, signal: AbortSignal): Promise<void> {
+async function writeKeys(path: string, keys: QueriedRows, signal: AbortSignal): Promise<void> {
   const { readArrowFile, writeArrowFile } = await import('../../data/arrow/arrow-file.ts');
   const { ValueColumn } = await import('../../data/keyed/value-column.ts');
   const values = new ValueColumn();

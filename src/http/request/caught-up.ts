@@ -13,7 +13,7 @@ import type { HttpContext } from './context.ts';
 import { findJob, pathId } from './find-job.ts';
 import { readAtLeader } from './forward.ts';
 import { readTable } from './node-calls.ts';
-import type { ReadContext } from './state-reads.ts';
+import { type ReadContext, readQueued } from './state-reads.ts';
 
 /** Poll interval while this node's replica catches up. */
 const CATCH_UP_MS = 5;
@@ -49,6 +49,6 @@ export async function caughtUp(
 }
 
 /** In this node's replica. `look` may only return what never changes. @throws PolarisError JOB_NOT_FOUND */
-export function readJob<T>({ api, readQueue }: ReadContext, id: JobId, look: (job: JobView) => T): Promise<T> {
-  return readQueue.run(() => readTable(api, 'local', (table) => look(findJob(table, id))));
+export function readJob<T>(context: ReadContext, id: JobId, look: (job: JobView) => T): Promise<T> {
+  return readQueued(context, (table) => look(findJob(table, id)));
 }

@@ -6,7 +6,7 @@
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { must } from '../../base/assert.ts';
-import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import type { Consistency } from '../../protocol/interfaces/node-api.ts';
 import type { StateView } from '../../state/model/views.ts';
 import type { HttpContext } from './context.ts';
@@ -24,6 +24,14 @@ interface ReadRequest {
   readonly request: FastifyRequest;
   readonly reply: FastifyReply;
   readonly consistency: Consistency;
+}
+
+/** Reads this node's replica when the ReadQueue allows it. */
+export function readQueued<T>(
+  { api, readQueue }: Pick<ReadContext, 'api' | 'readQueue'>,
+  look: (table: StateView) => T,
+): Promise<T> {
+  return readQueue.run(() => readTable(api, 'local', look));
 }
 
 /** Sends the JSON text that `look` returns. It is encoded while the state is read; encoding is half of the cost. */
@@ -46,7 +54,7 @@ export async function answerSteps(
 ): Promise<FastifyReply> {
   const answer = async () => {
     for (;;) {
-      const text = await context.readQueue.run(() => readTable(context.api, 'local', look));
+      const text = await readQueued(context, look);
       if (text !== null) return read.reply.type(JSON_TYPE).send(text);
       if (read.reply.raw.destroyed) throw clientGone();
     }
@@ -61,11 +69,11 @@ export async function answerLook<T>(
   read: ReadRequest,
   { look, send }: { readonly look: (table: StateView) => T; readonly send: (looked: T) => FastifyReply },
 ): Promise<FastifyReply> {
-  const answer = async () => send(await context.readQueue.run(() => readTable(context.api, 'local', look)));
+  const answer = async () => send(await readQueued(context, look));
   if (read.consistency === 'local') {
     return answer().catch((thrown: unknown) => {
       // A node with the worker role has no state. The leader answers without a round of heartbeats.
-      if (!(thrown instanceof PolarisError) || thrown.code !== 'NO_LEADER') throw thrown;
+      if (!hasCode(thrown, 'NO_LEADER')) throw thrown;
       return onLeader(context, { ...read, write: false }, answer);
     });
   }

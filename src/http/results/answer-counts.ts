@@ -7,7 +7,7 @@
  * Invariant: one batch is in memory.
  */
 import type { Data, RecordBatch, Schema } from 'apache-arrow';
-import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { pointsWithRows } from '../../base/row-origins.ts';
 import type { JobId } from '../../base/types.ts';
 import { reader } from '../../data/arrow/column-values.ts';
@@ -125,7 +125,7 @@ async function inputColumns(context: InputContext, { id, parts }: CountedJob): P
   try {
     return (await input.batchWith(parts.at(-1)!.start)).batch.schema.fields.map(({ name }) => name);
   } catch (thrown) {
-    if (thrown instanceof PolarisError && thrown.code === 'ROWS_DROPPED') return [];
+    if (hasCode(thrown, 'ROWS_DROPPED')) return [];
     throw thrown;
   } finally {
     await input.close();

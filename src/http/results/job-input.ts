@@ -13,7 +13,7 @@ import { slicesOf } from '../../state/streams/slices.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { type Part, readPart } from '../datasets/table-bytes.ts';
 import { findJob } from '../request/find-job.ts';
-import { readTable } from '../request/node-calls.ts';
+import { readQueued } from '../request/state-reads.ts';
 
 /** Rows of the input, of which the first belongs to the point `start`. */
 export interface InputBatch {
@@ -57,9 +57,8 @@ export class JobInput {
 
   async #open(point: Point): Promise<RecordBatch> {
     await this.close();
-    const { api, readQueue, data } = this.#context;
-    const part = await readQueue.run(() => readTable(api, 'local', (table) => partFrom(table, this.#id, point)));
-    this.#batches = readPart(data.blobStore, { ...part, lends: this.#lends })[Symbol.asyncIterator]();
+    const part = await readQueued(this.#context, (table) => partFrom(table, this.#id, point));
+    this.#batches = readPart(this.#context.data.blobStore, { ...part, lends: this.#lends })[Symbol.asyncIterator]();
     return (await this.#batches.next()).value;
   }
 }

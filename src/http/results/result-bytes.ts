@@ -21,7 +21,7 @@ import type { Pairing, ResultShape } from './result-shape.ts';
 import { firstParts, type OutputPart } from './result-state.ts';
 import { attributed, attributedTogether, hasSinglePoints, partialColumns, withInput } from './with-input.ts';
 
-export interface ResultParts {
+interface ResultParts {
   readonly first: OutputPart;
   /** Null is a pause of a follower, for which a heartbeat is sent. */
   readonly rest: readonly OutputPart[] | AsyncIterable<OutputPart | null>;

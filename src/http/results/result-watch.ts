@@ -6,8 +6,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { CONNECTION_SILENCE_MS } from '../../base/limits.ts';
 import type { JobId } from '../../base/types.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
-import { readTable } from '../request/node-calls.ts';
-import type { ReadContext } from '../request/state-reads.ts';
+import { type ReadContext, readQueued } from '../request/state-reads.ts';
 
 /** Interval of heartbeats in an Arrow stream: six before a client gives up. */
 const RESULT_BEAT_MS = CONNECTION_SILENCE_MS / 6;
@@ -35,22 +34,24 @@ export class ResultWatch {
    * @throws PolarisError NO_RESULT if the job was removed, NO_LEADER; what `look` throws
    */
   async until<T>(look: (job: JobView, table: StateView) => T | null, waitMs = RESULT_BEAT_MS): Promise<T | null> {
-    const { api, readQueue, live } = this.#context;
+    const { api, live } = this.#context;
     const deadline = performance.now() + waitMs;
     for (;;) {
       const now = performance.now();
-      const read = () =>
-        readTable(api, 'local', (table) => {
-          const job = table.job(this.#id);
-          if (job === undefined) throw neverComplete(this.#id, 'the job has been removed');
-          const found = look(job, table);
-          if (found !== null || now >= deadline) return { found };
-          // In the turn of the read, so no change is missed.
-          const changed = live?.results.next(this.#id, { waitMs: deadline - now, gone: this.#gone });
-          // The readers of a stream are not delayed.
-          return { found, changed, pauseMs: job.isOpenEnded ? 0 : job.outputCount * PAUSE_MS_PER_OUTPUT };
-        });
-      const { found, changed, pauseMs = 0 } = await readQueue.run(read);
+      const {
+        found,
+        changed,
+        pauseMs = 0,
+      } = await readQueued(this.#context, (table) => {
+        const job = table.job(this.#id);
+        if (job === undefined) throw neverComplete(this.#id, 'the job has been removed');
+        const found = look(job, table);
+        if (found !== null || now >= deadline) return { found };
+        // In the turn of the read, so no change is missed.
+        const changed = live?.results.next(this.#id, { waitMs: deadline - now, gone: this.#gone });
+        // The readers of a stream are not delayed.
+        return { found, changed, pauseMs: job.isOpenEnded ? 0 : job.outputCount * PAUSE_MS_PER_OUTPUT };
+      });
       if (found !== null || api.leads() || api.leaderAddress() !== null) this.#leaderSeenAt = now;
       if (now - this.#leaderSeenAt >= RESULT_LEADERLESS_MS) throw new PolarisError('NO_LEADER');
       if (changed === undefined) return found;

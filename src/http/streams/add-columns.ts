@@ -5,7 +5,7 @@
  */
 import { Schema } from 'apache-arrow';
 import type { FastifyRequest } from 'fastify';
-import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { emptyBatch } from '../../data/arrow/column-builder.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
 import { schemaWithRules } from '../../data/changed-columns.ts';
@@ -37,7 +37,7 @@ export async function addColumns(
       await commit(known === null ? null : changeTo(known.schema, wanted));
       return;
     } catch (thrown) {
-      if (!(thrown instanceof PolarisError) || thrown.code !== 'SCHEMA_CONFLICT' || tries === TRIES_MAX) throw thrown;
+      if (!hasCode(thrown, 'SCHEMA_CONFLICT') || tries === TRIES_MAX) throw thrown;
     }
   }
 }

@@ -5,7 +5,7 @@
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { must } from '../../base/assert.ts';
-import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { SINCE } from '../../base/protocol.ts';
 import { type BatchSource, type ByteSource, bytesOf, sourceOf } from '../../data/arrow/sources.ts';
 import type { Format } from '../../data/formats.ts';
@@ -24,7 +24,7 @@ import type { StreamColumns } from './stream-columns.ts';
 import { APPEND_BYTES_SMALL, appendQuerySchema, groupSchema, parseProducer, parseStreamName } from './stream-schema.ts';
 
 /** Refusals that other columns of the stream may explain. None of them has stored a row. */
-const MISFITS: readonly PolarisError['code'][] = ['BAD_DATA', 'BAD_SCHEMA', 'SCHEMA_CONFLICT'];
+const MISFITS = ['BAD_DATA', 'BAD_SCHEMA', 'SCHEMA_CONFLICT'] as const;
 
 export interface Appending {
   readonly appends: StreamAppends;
@@ -101,7 +101,7 @@ async function append(context: DatasetContext, request: FastifyRequest, reply: F
   try {
     return await attempt(sourceOf(bytes), known);
   } catch (thrown) {
-    if (!(thrown instanceof PolarisError) || !MISFITS.includes(thrown.code)) throw thrown;
+    if (!hasCode(thrown, ...MISFITS)) throw thrown;
     const latest = await columns.latest(request, name);
     if (latest === null || latest.changes.length === known?.changes.length) throw thrown;
     return attempt(sourceOf(bytes), latest);

@@ -3,10 +3,12 @@
  *
  * Loaded on demand, because it needs Arrow.
  */
+
 import type { Schema } from 'apache-arrow';
 import type { FastifyRequest } from 'fastify';
 import { LRUCache } from 'lru-cache';
 import { PolarisError } from '../../base/errors.ts';
+import { hasCode, unless } from '../../base/expected-errors.ts';
 import type { Handle, SchemaHash } from '../../base/handle.ts';
 import { schemaWithRules } from '../../data/changed-columns.ts';
 import type { StreamJson } from '../../protocol/api/streams.ts';
@@ -36,12 +38,12 @@ export class KnownColumns {
       return { handle: stream?.chunks.at(-1)?.handle ?? null, columnChanges: stream?.columnChanges ?? [] };
     });
     // A node with the worker role has no state.
-    return (await this.#of(name, await look.catch(nullIf('NO_LEADER')))) ?? this.latest(request, name);
+    return (await this.#of(name, await look.catch(unless('NO_LEADER')))) ?? this.latest(request, name);
   }
 
   /** With every change that was acknowledged before. */
   async latest(request: FastifyRequest, name: string): Promise<StreamColumns | null> {
-    return this.#of(name, await streamAtLeader(this.#context, request, name).catch(nullIf('NOT_FOUND')));
+    return this.#of(name, await streamAtLeader(this.#context, request, name).catch(unless('NOT_FOUND')));
   }
 
   async #of(name: string, stream: Described | null): Promise<StreamColumns | null> {
@@ -56,18 +58,11 @@ export class KnownColumns {
     try {
       return (await openFile(this.#context.data.blobStore, handle)).schema;
     } catch (thrown) {
-      if (!(thrown instanceof PolarisError) || thrown.code !== 'BLOB_MISSING') throw thrown;
+      if (!hasCode(thrown, 'BLOB_MISSING')) throw thrown;
       const advice =
         'If they are lost, as after a restore without --datasets, remove it with stream rm and append again';
       const detail = `the columns of stream "${name}" are stored with its last rows: ${thrown.detail}. ${advice}`;
       throw new PolarisError('BLOB_MISSING', detail, { cause: thrown });
     }
   }
-}
-
-function nullIf(code: PolarisError['code']): (thrown: unknown) => null {
-  return (thrown) => {
-    if (thrown instanceof PolarisError && thrown.code === code) return null;
-    throw thrown;
-  };
 }

@@ -4,8 +4,7 @@
 import type { StreamView } from '../../state/model/stream-types.ts';
 import { qualified } from '../../state/namespaces/namespace.ts';
 import type { Patience } from '../live/wakeups.ts';
-import { readTable } from '../request/node-calls.ts';
-import type { ReadContext } from '../request/state-reads.ts';
+import { type ReadContext, readQueued } from '../request/state-reads.ts';
 
 export class StreamWatch {
   readonly #context: ReadContext;
@@ -25,19 +24,17 @@ export class StreamWatch {
     look: (stream: StreamView | undefined) => T | null,
     { waitMs, gone }: Patience,
   ): Promise<T | null> {
-    const { api, readQueue, live, namespace } = this.#context;
+    const { live, namespace } = this.#context;
     const deadline = performance.now() + waitMs;
     for (;;) {
       const leftMs = deadline - performance.now();
-      const read = () =>
-        readTable(api, 'local', (table) => {
-          const found = look(table.stream(name));
-          const isAwaited = found === null && leftMs > 0 && live !== undefined;
-          // In the turn of the read, so no change is missed.
-          const changed = isAwaited ? live.streams.next(qualified(namespace, name), { waitMs: leftMs, gone }) : null;
-          return { found, changed };
-        });
-      const { found, changed } = await readQueue.run(read);
+      const { found, changed } = await readQueued(this.#context, (table) => {
+        const found = look(table.stream(name));
+        const isAwaited = found === null && leftMs > 0 && live !== undefined;
+        // In the turn of the read, so no change is missed.
+        const changed = isAwaited ? live.streams.next(qualified(namespace, name), { waitMs: leftMs, gone }) : null;
+        return { found, changed };
+      });
       if (changed === null) return found;
       await changed;
       gone.throwIfAborted();

@@ -12,6 +12,7 @@
 import type { FastifyRequest } from 'fastify';
 import { PolarisError } from '../../base/errors.ts';
 import { RUNNER_OUTPUT_BYTES_MAX } from '../../base/limits.ts';
+import { addCount } from '../../base/maps.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { ORIGINS_HEADER } from '../../base/row-origins.ts';
 import type { Epoch, Range } from '../../base/types.ts';
@@ -210,12 +211,8 @@ function enter(uploads: Map<Epoch, number>, epoch: Epoch): () => void {
       `${count} outputs of epoch ${epoch} are being uploaded; wait for their answers`,
     );
   }
-  uploads.set(epoch, count + 1);
-  return () => {
-    const left = (uploads.get(epoch) ?? 1) - 1;
-    if (left > 0) uploads.set(epoch, left);
-    else uploads.delete(epoch);
-  };
+  addCount(uploads, epoch, 1);
+  return () => addCount(uploads, epoch, -1);
 }
 
 function epochOf(request: FastifyRequest): Epoch {
