@@ -64,3 +64,16 @@ export function boundTo(key: TextKey, { form, onChange }: PartProps): Bound {
 export function rowsFor(text: string, least: number): number {
   return Math.min(16, Math.max(least, text.split('\n').length));
 }
+
+/** A field of one line for one of the texts of the form. */
+export function TextField({
+  name,
+  part,
+  ...field
+}: Omit<FieldProps, 'children'> & { readonly name: TextKey; readonly part: PartProps }): JSX.Element {
+  return (
+    <Field {...field} problem={part.problemIn(name)}>
+      {(control) => <input {...control} {...boundTo(name, part)} />}
+    </Field>
+  );
+}

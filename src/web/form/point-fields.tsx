@@ -14,7 +14,7 @@ import { RequestError } from '../data/request.ts';
 import { readRows } from '../data/rows.ts';
 import { Grid } from '../parts/grid.tsx';
 import { plural } from '../text/numbers.ts';
-import { bound, boundTo, Field, type PartProps } from './field.tsx';
+import { bound, boundTo, Field, type PartProps, TextField } from './field.tsx';
 import { earlierInputName, uploadInput } from './inputs.ts';
 import { hasInput, type PointSource } from './job-form.ts';
 
@@ -84,21 +84,15 @@ function StreamStart(part: PartProps): JSX.Element {
 
 /** A range or a list. With an input they choose some of its rows. */
 function Limits(part: PartProps): JSX.Element | null {
-  const { form, problemIn } = part;
+  const { form } = part;
   const isOptional = hasInput(form);
   const list = (
-    <Field label="List" hint="Such as 1,5,100:200." isRequired={!isOptional} problem={problemIn('points')}>
-      {(control) => <input {...control} {...boundTo('points', part)} />}
-    </Field>
+    <TextField name="points" part={part} label="List" hint="Such as 1,5,100:200." isRequired={!isOptional} />
   );
   const range = (
     <div class="pair">
-      <Field label="Start" hint="The first point." isRequired={!isOptional} problem={problemIn('start')}>
-        {(control) => <input {...control} {...boundTo('start', part)} />}
-      </Field>
-      <Field label="End" hint="The one after the last." isRequired={!isOptional} problem={problemIn('end')}>
-        {(control) => <input {...control} {...boundTo('end', part)} />}
-      </Field>
+      <TextField name="start" part={part} label="Start" hint="The first point." isRequired={!isOptional} />
+      <TextField name="end" part={part} label="End" hint="The one after the last." isRequired={!isOptional} />
     </div>
   );
   const [wasLimited] = useState(`${form.start}${form.points}` !== '');

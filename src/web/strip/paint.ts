@@ -38,17 +38,13 @@ export function paintStrip(canvas: Canvas): void {
   context.fillStyle = palette.pending;
   for (const { top, height } of [ROWS.state, ROWS.worker, ROWS.cost]) context.fillRect(0, top, width, height);
   paintStates(canvas);
-  paintRow(canvas, {
-    row: ROWS.worker,
-    colour: (at) => (map.worker[at] === -1 ? null : workerColour(map.workers[map.worker[at] ?? 0] ?? '', palette)),
-  });
+  paintRow(canvas, ROWS.worker, (at) =>
+    map.worker[at] === -1 ? null : workerColour(map.workers[map.worker[at] ?? 0] ?? '', palette),
+  );
   const { low, span } = costBounds(map);
-  paintRow(canvas, {
-    row: ROWS.cost,
-    colour: (at) => {
-      const cost = map.secondsPerPoint[at] ?? null;
-      return cost === null ? null : costColour((Math.log(cost) - low) / span, palette.isDark);
-    },
+  paintRow(canvas, ROWS.cost, (at) => {
+    const cost = map.secondsPerPoint[at] ?? null;
+    return cost === null ? null : costColour((Math.log(cost) - low) / span, palette.isDark);
   });
   paintMarks(canvas);
   paintTasks(canvas);
@@ -110,13 +106,12 @@ function paintStates(canvas: Canvas): void {
   }
 }
 
-interface Row {
-  readonly row: { readonly top: number; readonly height: number };
-  /** Null: nothing is known. */
-  readonly colour: (bucket: number) => string | null;
-}
-
-function paintRow(canvas: Canvas, { row, colour }: Row): void {
+/** `colour` returns null for a bucket of which nothing is known. */
+function paintRow(
+  canvas: Canvas,
+  row: (typeof ROWS)[keyof typeof ROWS],
+  colour: (bucket: number) => string | null,
+): void {
   const { context, width, map } = canvas;
   for (let at = 0; at < map.buckets; ) {
     const here = colour(at);

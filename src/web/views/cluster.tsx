@@ -84,6 +84,12 @@ function Lane({ member, status, shown }: LaneProps): JSX.Element {
   const { id, address, role, matchIndex, unreachableSince } = member;
   const lag = matchIndex === null ? null : Math.max(0, status.commitIndex - matchIndex);
   const isLeader = id === status.leader;
+  const path = `v1/cluster/members/${encodeURIComponent(id)}`;
+  const action = (verb: string, request: Omit<Action, 'command' | 'need'>): Action => ({
+    ...request,
+    command: ['cluster', verb, ...operandWords(id)],
+    need: 'admin',
+  });
   return (
     <li class={unreachableSince === undefined ? '' : 'lost'}>
       <div class="lane-name">
@@ -109,47 +115,29 @@ function Lane({ member, status, shown }: LaneProps): JSX.Element {
         </span>
       </div>
       <div class="buttons end">
-        {role === 'learner' ? <Act action={promoteAction(id)} /> : null}
+        {role === 'learner' ? (
+          <Act action={action('promote', { label: 'Give a vote', method: 'POST', path: `${path}/promote` })} />
+        ) : null}
         {isLeader || role === 'learner' || unreachableSince !== undefined ? null : (
-          <Act action={transferAction(id)} confirm={() => askTransfer(id)} style="quiet" />
+          <Act
+            action={action('transfer', {
+              label: 'Make leader',
+              method: 'POST',
+              path: 'v1/cluster/transfer',
+              body: { to: id },
+            })}
+            confirm={() => askTransfer(id)}
+            style="quiet"
+          />
         )}
-        <Act action={removeAction(id)} confirm={() => askRemoval(id)} style="quiet" />
+        <Act
+          action={action('remove', { label: 'Remove', method: 'DELETE', path })}
+          confirm={() => askRemoval(id)}
+          style="quiet"
+        />
       </div>
     </li>
   );
-}
-
-function transferAction(id: string): Action {
-  return {
-    label: 'Make leader',
-    method: 'POST',
-    path: 'v1/cluster/transfer',
-    body: { to: id },
-    command: ['cluster', 'transfer', ...operandWords(id)],
-    need: 'admin',
-  };
-}
-
-function promoteAction(id: string): Action {
-  const path = `v1/cluster/members/${encodeURIComponent(id)}/promote`;
-  return {
-    label: 'Give a vote',
-    method: 'POST',
-    path,
-    command: ['cluster', 'promote', ...operandWords(id)],
-    need: 'admin',
-  };
-}
-
-function removeAction(id: string): Action {
-  const path = `v1/cluster/members/${encodeURIComponent(id)}`;
-  return {
-    label: 'Remove',
-    method: 'DELETE',
-    path,
-    command: ['cluster', 'remove', ...operandWords(id)],
-    need: 'admin',
-  };
 }
 
 function askTransfer(id: string): Promise<boolean> {

@@ -91,10 +91,8 @@ export function Failures({ job, map, onShow }: FailuresProps): JSX.Element {
   );
 }
 
-interface GroupProps {
-  readonly job: JobJson;
+interface GroupProps extends Omit<FailuresProps, 'map'> {
   readonly group: FailureGroup;
-  readonly onShow: (part: View) => void;
 }
 
 function Group({ job, group: { error, failures }, onShow }: GroupProps): JSX.Element {
@@ -123,12 +121,10 @@ function Group({ job, group: { error, failures }, onShow }: GroupProps): JSX.Ele
   );
 }
 
-interface FailedRangeProps {
-  readonly job: JobJson;
+interface FailedRangeProps extends Omit<FailuresProps, 'map'> {
   readonly failure: Failure;
   /** The error that stands for its group. */
   readonly example: string;
-  readonly onShow: (part: View) => void;
 }
 
 function FailedRange({ job, failure, example, onShow }: FailedRangeProps): JSX.Element {

@@ -11,7 +11,7 @@ import { useMay } from '../data/access.ts';
 import { useFeed } from '../data/feeds.ts';
 import { goTo, linkTo } from '../data/place.ts';
 import { keepWarnings } from '../data/warnings.ts';
-import { bound, boundTo, Field, type PartProps } from '../form/field.tsx';
+import { bound, boundTo, Field, type PartProps, TextField } from '../form/field.tsx';
 import { earlierInputName, storeEarlierInput } from '../form/inputs.ts';
 import { emptyForm, formOfJob, type JobForm, uncopiedText, withType } from '../form/job-form.ts';
 import { MetadataFields } from '../form/metadata-fields.tsx';
@@ -132,9 +132,7 @@ function Form({ types, earlier }: FormProps): JSX.Element {
         <Field label="Title" hint="To find it by.">
           {(control) => <input {...control} maxLength={TITLE_LENGTH_MAX} {...boundTo('title', part)} />}
         </Field>
-        <Field label="Labels" hint="Such as team=growth, kind=backfill." problem={part.problemIn('labels')}>
-          {(control) => <input {...control} {...boundTo('labels', part)} />}
-        </Field>
+        <TextField name="labels" part={part} label="Labels" hint="Such as team=growth, kind=backfill." />
       </div>
       <Buttons form={form} earlier={earlier} onCheck={() => setChecked(true)} />
     </>
