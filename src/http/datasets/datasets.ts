@@ -251,7 +251,7 @@ async function commitAtLeader(
     method: 'PUT',
     path: `${LIST}/${name}`,
     write: true,
-    body: { ...commit, handle: { ...commit.handle } },
+    body: commit,
   };
   return atLeader(context, leaderRequest, async () => {
     if (isForwarded(request)) {

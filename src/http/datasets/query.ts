@@ -77,7 +77,7 @@ export const QUERY_ROUTES: readonly Route<QueryContext>[] = [
     errors: ['NOT_FOUND'],
     async handle(context, request, reply) {
       const { names } = parse(lookSchema, request.body, 'the body');
-      return onLeader(context, { request, reply, write: false, body: { names } }, async () =>
+      return onLeader(context, { request, reply, write: false }, async () =>
         reply.send(await tablesNow(context, names)),
       );
     },

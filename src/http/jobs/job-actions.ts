@@ -5,7 +5,7 @@
 
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { SINCE } from '../../base/protocol.ts';
-import type { JobId, Json } from '../../base/types.ts';
+import type { JobId } from '../../base/types.ts';
 import { refuseRestored } from '../../protocol/api/restored-jobs.ts';
 import { CODE_ERRORS } from '../code/sent-code.ts';
 import { METADATA, RANGE } from '../openapi/operation.ts';
@@ -125,11 +125,7 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
       const { range, uncertain, code: reference } = parseRetry(request.body);
       if (reference !== undefined) checkCodeProtocol(context.api);
       // Written out, because a forwarded request needs a body.
-      const body: Json = {
-        uncertain,
-        ...(range === null ? {} : { range: [range.start, range.end] }),
-        ...(reference && { code: { ...reference } }),
-      };
+      const body = { uncertain, range: range ? [range.start, range.end] : undefined, code: reference };
       return act(context, request, reply, body, async (id, { change, read }) => {
         // A retry also resumes its job.
         await read((table) => {
@@ -153,7 +149,7 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
     errors: [...JOB_ERRORS, 'BAD_RANGE', 'WRONG_STATE'],
     async handle(context, request, reply) {
       const range = parseSkip(request.body);
-      const body: Json = range === null ? {} : { range: [range.start, range.end] };
+      const body = range === null ? {} : { range: [range.start, range.end] };
       return act(context, request, reply, body, (id, { change }) => change({ kind: 'skip-rows', id, range }));
     },
   }),
@@ -179,7 +175,7 @@ async function act(
   context: HttpContext,
   request: FastifyRequest,
   reply: FastifyReply,
-  body: Json | undefined,
+  body: object | undefined,
   make: (id: JobId, leader: LeaderState) => Promise<unknown>,
   warnings: readonly string[] | null = null,
 ): Promise<FastifyReply> {

@@ -37,7 +37,6 @@ import { callNode, readTable, requireProtocol, type SubmitOutcome } from '../req
 import {
   type CheckedJob,
   type CheckedSubmission,
-  type JsonObject,
   type ParsedJob,
   parseSubmission,
   type ReuseFields,
@@ -59,7 +58,7 @@ export function readSubmission(context: HttpContext, body: unknown, idempotencyK
   const submission = parseSubmission(body);
   const id = chooseId(context, submission.id, idempotencyKey);
   const { points, reuse, files, loose, named } = submission;
-  const reusing = withoutNulls({ reuse, files, loose, named: named && { ...named } });
+  const reusing = withoutNulls({ reuse, files, loose, named });
   if (named !== undefined) checkFeature(context.api, 'a named run', SINCE.namedRuns);
   if (namesReuse(reusing)) requireProtocol(context.api, SINCE.reuse);
   const sent = { id, ...requestBody(submission), ...reusing, ...(points && { points: points.text }) };
@@ -190,17 +189,17 @@ function refuseEmpty(api: NodeApi): never {
 }
 
 /** The request as a JSON body, to forward it. */
-export function requestBody(job: ParsedJob): JsonObject {
+export function requestBody(job: ParsedJob): object {
   const { name, code, range, input, from, planned, metadata, options, annotations } = job;
   return {
     name,
-    ...(code && { code: { ...code } }),
+    code,
     ...range,
     ...withoutNulls({ input, from, planned }),
     metadata,
     options,
     // An older leader refuses these fields, so that they are not lost.
-    ...(isAnnotated(annotations) ? { ...annotations } : {}),
+    ...(isAnnotated(annotations) && annotations),
   };
 }
 

@@ -33,7 +33,7 @@ export const NODE_OUTPUT_ROUTES: readonly Route<OutputContext>[] = [
     acceptsOlderNodes: true,
     async handle(context, request, reply) {
       const { jobs } = parse(knownSchema, request.body, 'the body');
-      return onLeader(context, { request, reply, write: false, body: { jobs } }, async () =>
+      return onLeader(context, { request, reply, write: false }, async () =>
         reply.send(await knownHere(context, jobs)),
       );
     },

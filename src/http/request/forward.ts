@@ -17,7 +17,7 @@ import { ERRORS, errorText, PolarisError } from '../../base/errors.ts';
 import { FORWARD_WAIT_MS } from '../../base/limits.ts';
 import { orNull } from '../../base/or-null.ts';
 import { whenConnected } from '../../base/tls/connected.ts';
-import type { Address, Json } from '../../base/types.ts';
+import type { Address } from '../../base/types.ts';
 import { isSuccess, type PeerRequest, sendToPeer } from '../../data/peer-request.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE, pathIn } from '../../state/namespaces/namespace.ts';
@@ -76,7 +76,7 @@ export interface ForwardOptions {
   /** Whether the request changes anything, which decides what a broken connection means. */
   readonly write: boolean;
   /** Replaces the JSON body of the original request. */
-  readonly body?: Json | undefined;
+  readonly body?: unknown;
   /** Whether the client will ask the leader at this address itself, after the error NO_LEADER. Absent: it will not. */
   readonly redirects?: (leader: Address) => boolean;
   /** For long requests: additional time for the response, and a signal that aborts once the client has disconnected. */
@@ -102,13 +102,13 @@ export function isForwarded({ headers }: Pick<FastifyRequest, 'headers'>): boole
   return headers[HOP_HEADER] !== undefined;
 }
 
-/** Runs `handle` if this node leads; otherwise forwards the request. @throws PolarisError NO_LEADER, OUTCOME_UNKNOWN */
+/** Runs `handle` if this node leads; otherwise forwards the request, whose body must be JSON. @throws PolarisError NO_LEADER, OUTCOME_UNKNOWN */
 export async function onLeader(
   context: HttpContext,
   options: ForwardOptions,
   handle: () => Promise<FastifyReply>,
 ): Promise<FastifyReply> {
-  const { request, reply, patient, body = jsonOf(request) } = options;
+  const { request, reply, patient, body = request.body ?? undefined } = options;
   const { method, url: path } = request;
   const response = await requestLeader(context, { ...options, method, path, headers: clientHeaders(request), body });
   if (response === null) return handle();
@@ -244,12 +244,6 @@ async function askLeader(
     clearTimeout(connectTimer);
     clearTimeout(responseTimer);
   }
-}
-
-/** Undefined for a request without a body, or with one that is streamed. */
-function jsonOf({ headers, body }: FastifyRequest): Json | undefined {
-  const isJson = headers['content-type']?.startsWith('application/json') === true;
-  return isJson && body !== null ? (body as Json | undefined) : undefined;
 }
 
 function pickHeaders({ headers }: Requesting, names: readonly string[]): Record<string, string> {

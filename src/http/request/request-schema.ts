@@ -104,7 +104,7 @@ export interface CheckedSubmission extends ReuseFields {
   readonly points?: Uint8Array;
   readonly job: CheckedJob;
   /** The same request with its id, to forward it. */
-  readonly body: JsonObject;
+  readonly body: object;
 }
 
 export const booleanSchema = z.boolean('must be true or false');

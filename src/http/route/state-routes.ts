@@ -4,7 +4,6 @@
  * Each validates the request on the node that receives it. A route that would need a further option here is a `checkedRoute`.
  */
 import type { FastifyReply } from 'fastify';
-import type { Json } from '../../base/types.ts';
 import type { Change } from '../../state/commands/table.ts';
 import type { Outcome } from '../../state/model/outcomes.ts';
 import type { Requester } from '../../state/model/requester.ts';
@@ -101,8 +100,8 @@ export function leaderRoute<P, Q, B>(name: RouteName, declared: LeaderDeclaratio
   return checkedRoute<ReadContext, P, Q, B>(name, {
     ...declared,
     handle: (call) => {
-      // An optional body is forwarded with its defaults written out. It was parsed from JSON.
-      const body = declared.body?.isOptional && (call.body as Json);
+      // An optional body is forwarded with its defaults written out.
+      const body = declared.body?.isOptional && call.body;
       return changeOnLeader(call, { body }, (leader) => declared.run({ ...call, ...leader }));
     },
   });

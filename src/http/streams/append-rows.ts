@@ -125,12 +125,7 @@ export class StreamAppends {
       path: ROWS_ROUTE,
       // Also with a producer: if it remains unknown whether rows were added, the client must learn it, and repeats them itself.
       write: true,
-      body: {
-        ...group,
-        stream: qualified(namespace, group.stream),
-        handle: { ...group.handle },
-        appends: group.appends.map((append) => ({ ...append })),
-      },
+      body: { ...group, stream: qualified(namespace, group.stream) },
     };
     return atLeader({ ...this.#context, namespace: DEFAULT_NAMESPACE }, forwarded, () => appendRows(api, group));
   }

@@ -9,7 +9,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { must } from '../../base/assert.ts';
 import { type ErrorCode, PolarisError } from '../../base/errors.ts';
-import type { Address, Json } from '../../base/types.ts';
+import type { Address } from '../../base/types.ts';
 import type { RunnerAnswer, RunnerReport } from '../../protocol/api/runner-api.ts';
 import {
   KNOWN_NODES_HEADER,
@@ -114,7 +114,7 @@ async function longPoll(
     const patient = { kind: 'claim', waitMs, gone } as const;
     return await onLeader(
       context,
-      { request, reply, write: false, patient, redirects: redirectsOf(request, reply), body: request.body as Json },
+      { request, reply, write: false, patient, redirects: redirectsOf(request, reply) },
       () => handle({ waitMs, watch }),
     );
   } finally {
@@ -134,14 +134,7 @@ function reportRoute(kind: ReportKind, summary: string): Route<TaskContext> {
       expectNothing(request.query, 'the query');
       const report = parseReport(kind, pathText(request, 'epoch'), request.body);
       nameLeader(context, reply);
-      const forward = {
-        request,
-        reply,
-        write: true,
-        redirects: redirectsOf(request, reply),
-        body: request.body as Json,
-      };
-      return onLeader(context, forward, async () => {
+      return onLeader(context, { request, reply, write: true, redirects: redirectsOf(request, reply) }, async () => {
         const result = await takeReport({ context, request, reply }, report, (leave) => whenGone(reply, leave));
         return answer(context, reply, result);
       });
@@ -202,7 +195,7 @@ const OF_REQUEST: readonly ErrorCode[] = ['SESSION_ENDED', 'INSTANCE_MISMATCH', 
  */
 async function takeReports(call: RouteCall, reports: readonly RunnerReport[]): Promise<FastifyReply> {
   const { context, request, reply } = call;
-  return onLeader(context, { request, reply, write: true, body: request.body as Json }, async () => {
+  return onLeader(context, { request, reply, write: true }, async () => {
     const leaving = new Set<() => void>();
     const unwatch = whenGone(reply, () => {
       for (const leave of leaving) leave();
