@@ -44,19 +44,20 @@ export const AUDIT_ROUTES: readonly Route<ReadContext>[] = [
   }),
 ];
 
-function* matching(records: Iterable<AuditRecord>, query: AuditQuery): Generator<AuditRecord> {
-  for (const record of records) if (isWanted(record, query)) yield record;
-}
-
-function isWanted(record: AuditRecord, { after, since, token, action, object }: AuditQuery): boolean {
-  return (
-    (after === undefined || record.index < after) &&
-    (since === undefined || record.at >= since) &&
-    (token === undefined || record.token?.id === token || record.token?.name === token) &&
-    // `job` stands for all actions on jobs.
-    (action === undefined || record.action === action || record.action.startsWith(`${action} `)) &&
-    (object === undefined || record.object === object)
-  );
+function* matching(
+  records: Iterable<AuditRecord>,
+  { after, since, token, action, object }: AuditQuery,
+): Generator<AuditRecord> {
+  for (const record of records) {
+    const isWanted =
+      (after === undefined || record.index < after) &&
+      (since === undefined || record.at >= since) &&
+      (token === undefined || record.token?.id === token || record.token?.name === token) &&
+      // `job` stands for all actions on jobs.
+      (action === undefined || record.action === action || record.action.startsWith(`${action} `)) &&
+      (object === undefined || record.object === object);
+    if (isWanted) yield record;
+  }
 }
 
 function auditJson({ index, at, token, from, action, object, codeVersion }: AuditRecord): AuditJson {

@@ -43,16 +43,14 @@ export const WORKER_ROUTES: readonly Route<ReadContext>[] = [
     errors: ['NOT_FOUND'],
     async run({ context, params: { id }, body, by, read }) {
       await callNode((done) => context.api.drainWorker(id, body.draining, done, by));
-      return read((table) => workerLook(context, table)(workerOf(table, id)));
+      return read((table) => {
+        const worker = table.worker(id);
+        if (worker === undefined) throw new PolarisError('NOT_FOUND', `there is no worker "${id}"`);
+        return workerLook(context, table)(worker);
+      });
     },
   }),
 ];
-
-function workerOf(table: StateView, id: string): WorkerView {
-  const worker = table.worker(id);
-  if (worker === undefined) throw new PolarisError('NOT_FOUND', `there is no worker "${id}"`);
-  return worker;
-}
 
 /** Maps workers with the leader's status of each, which is read once. */
 export function workerLook({ api, live }: HttpContext, table: StateView): (worker: WorkerView) => WorkerJson {

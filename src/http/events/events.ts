@@ -9,8 +9,6 @@ import { PolarisError } from '../../base/errors.ts';
 import type { LogIndex } from '../../base/types.ts';
 import type { ClusterStatus } from '../../protocol/api/cluster.ts';
 import { TOPICS } from '../../protocol/api/events.ts';
-import type { StateView } from '../../state/model/views.ts';
-import type { EventLog } from '../live/events/event-log.ts';
 import { EventReader } from '../live/events/event-reader.ts';
 import { textOf } from '../openapi/operation.ts';
 import { caughtUp } from '../request/caught-up.ts';
@@ -66,8 +64,15 @@ async function follow(call: QueryCall<EventsContext, typeof querySchema>): Promi
   const since = last === undefined ? query.since : parse(index, last, 'Last-Event-ID');
   const { live } = context;
   if (live === undefined || context.api.status().protocol === null) return relay(call);
-  const wanted = { namespace: context.namespace, job, topic, since };
-  const open = () => readTable(context.api, 'local', (table) => readerFor(live.events, table, wanted));
+  const open = () =>
+    readTable(context.api, 'local', (table) => {
+      const filter = {
+        namespace: context.namespace,
+        job: job === undefined ? null : findJob(table, job).spec.id,
+        topics: topic === undefined ? null : new Set(topic),
+      };
+      return new EventReader(live.events, filter, since ?? null, table.appliedIndex);
+    });
   const reader = await open().catch(async (thrown: unknown) => {
     if (job === undefined || !(thrown instanceof PolarisError) || thrown.code !== 'JOB_NOT_FOUND') throw thrown;
     // The job may be newer than this replica.
@@ -103,18 +108,6 @@ async function leaderIndex(
     await sleep(ASK_AGAIN_MS, undefined, { ref: false });
   }
   return null;
-}
-
-type Wanted = z.infer<typeof querySchema> & { readonly namespace: string };
-
-/** @throws PolarisError JOB_NOT_FOUND, AMBIGUOUS_ID */
-function readerFor(log: EventLog, table: StateView, { namespace, job, topic, since }: Wanted): EventReader {
-  const filter = {
-    namespace,
-    job: job === undefined ? null : findJob(table, job).spec.id,
-    topics: topic === undefined ? null : new Set(topic),
-  };
-  return new EventReader(log, filter, since ?? null, table.appliedIndex);
 }
 
 /** For a node without a state. */

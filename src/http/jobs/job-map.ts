@@ -105,15 +105,13 @@ function leasedIn(job: JobView, view: Range, buckets: Buckets): Leased {
     taskCount += 1;
     if (tasks.length < MAP_ITEMS_MAX) tasks.push({ start, end, cursor, epoch, worker, attempts });
     for (const range of open.flatMap((one) => [...holesIn(job.doneGaps, one)])) {
-      for (let at = buckets.find(range.start), left = true; left; at++) {
-        const points = buckets.shared(at, range.start, range.end);
+      buckets.spread(range, (at, points) => {
         leased[at]! += points;
         if (points > most[at]!) {
           most[at] = points;
           holders[at] = worker;
         }
-        left = buckets.continues(at, range.end);
-      }
+      });
     }
   }
   return { leased, holders, tasks, taskCount };
@@ -150,12 +148,11 @@ class Buckets {
   count(ranges: readonly Range[]): number[] {
     const counts = this.zeros();
     for (let next = firstAfter(ranges, this.#view.start); next < ranges.length; next++) {
-      const { start, end } = ranges[next]!;
-      if (start >= this.#view.end) break;
-      for (let at = this.find(start), left = true; left; at++) {
-        counts[at]! += this.shared(at, start, end);
-        left = this.continues(at, end);
-      }
+      const range = ranges[next]!;
+      if (range.start >= this.#view.end) break;
+      this.spread(range, (at, points) => {
+        counts[at]! += points;
+      });
     }
     return counts;
   }
@@ -180,13 +177,11 @@ class Buckets {
     return at;
   }
 
-  /** Points of a range in a bucket. */
-  shared(at: number, start: Point, end: Point): number {
-    return Math.max(0, Math.min(end, this.#borders[at + 1]!) - Math.max(start, this.#borders[at]!));
-  }
-
-  /** Whether a range with this end has points in the next bucket. */
-  continues(at: number, end: Point): boolean {
-    return at + 1 < this.size && this.#borders[at + 1]! < end;
+  /** Calls `add` for each bucket of the range, with the number of points that they share. */
+  spread({ start, end }: Range, add: (at: number, points: number) => void): void {
+    const borders = this.#borders;
+    for (let at = this.find(start); at < this.size && borders[at]! < end; at++) {
+      add(at, Math.max(0, Math.min(end, borders[at + 1]!) - Math.max(start, borders[at]!)));
+    }
   }
 }

@@ -31,14 +31,13 @@ export function jobSpeeds(
     const left = countPoints(job).open;
     const etaSeconds = pace?.etaSeconds ?? (pointsPerSecond > 0 && left > 0 ? left / pointsPerSecond : null);
     // The history counts all points of the range.
-    if (etaSeconds === null || job.spec.points !== undefined)
-      return { ...pace, pointsPerSecond, etaSeconds, etaLowSeconds: null, etaHighSeconds: null };
+    const hasBand = etaSeconds !== null && job.spec.points === undefined;
     return {
       ...pace,
       pointsPerSecond,
       etaSeconds,
-      etaLowSeconds: Math.min(etaSeconds, seen?.etaLowSeconds ?? etaSeconds),
-      etaHighSeconds: Math.max(etaSeconds, seen?.etaHighSeconds ?? etaSeconds),
+      etaLowSeconds: hasBand ? Math.min(etaSeconds, seen?.etaLowSeconds ?? etaSeconds) : null,
+      etaHighSeconds: hasBand ? Math.max(etaSeconds, seen?.etaHighSeconds ?? etaSeconds) : null,
     };
   };
 }

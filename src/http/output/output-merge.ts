@@ -154,25 +154,18 @@ function missingText(node: NodeId, thrown: unknown): string {
   return `${node} does not answer, and what tasks printed there is missing: ${errorText(thrown)}`;
 }
 
-function* lastOf(readers: readonly Reader[], lines: number): Iterable<OutputRecord> {
+function lastOf(readers: readonly Reader[], lines: number): Iterable<OutputRecord> {
   const records = readers.flatMap((reader) => reader.records).sort(orderOf('time'));
   for (const reader of readers) reader.records = [];
-  let count = 0;
-  let first = records.length;
-  while (first > 0 && count < lines) {
-    first -= 1;
-    count += records[first]?.text.split('\n').length ?? 0;
+  const last: OutputRecord[] = [];
+  let left = lines;
+  for (const record of records.reverse()) {
+    if (left === 0) break;
+    const kept = record.text.split('\n').slice(-left);
+    last.push({ ...record, text: kept.join('\n') });
+    left -= kept.length;
   }
-  for (const [at, record] of records.slice(first).entries()) {
-    const text =
-      at === 0 && count > lines
-        ? record.text
-            .split('\n')
-            .slice(count - lines)
-            .join('\n')
-        : record.text;
-    yield { ...record, text };
-  }
+  return last.reverse();
 }
 
 function orderOf(order: OutputOrder): (one: OutputRecord, other: OutputRecord) => number {

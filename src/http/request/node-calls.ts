@@ -47,18 +47,19 @@ export async function callForRunner<T>(start: (done: Done<T>) => () => void, { w
 
 /** Returns what `look` returns. It runs while the state is read, so it must copy what it keeps. @throws what `look` throws */
 export async function readTable<T>(api: NodeApi, consistency: Consistency, look: (table: StateView) => T): Promise<T> {
-  type Looked = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly thrown: unknown };
   // An exception must not reach the node, which calls this.
-  const guarded = (table: StateView): Looked => {
+  const guarded = (table: StateView): (() => T) => {
     try {
-      return { ok: true, value: look(table) };
+      const value = look(table);
+      return () => value;
     } catch (thrown) {
-      return { ok: false, thrown };
+      return () => {
+        throw thrown;
+      };
     }
   };
-  const looked = await callNode<Looked>((done) => api.read(consistency, guarded, done), READ_WAIT_MS, 'NO_LEADER');
-  if (!looked.ok) throw looked.thrown;
-  return looked.value;
+  const outcome = await callNode<() => T>((done) => api.read(consistency, guarded, done), READ_WAIT_MS, 'NO_LEADER');
+  return outcome();
 }
 
 /** Calls the node, and rejects with `lateCode` if it has not called back in time. The defaults suit a change. */

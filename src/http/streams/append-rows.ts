@@ -8,8 +8,8 @@
  * Loaded on demand, because it needs Arrow.
  */
 
-import type { RecordBatch, Schema } from 'apache-arrow';
-import { assert } from '../../base/assert.ts';
+import type { RecordBatch } from 'apache-arrow';
+import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { GroupCollector, type GroupLimits } from '../../base/group-collector.ts';
 import { NAMING_TRIES_MAX } from '../../base/limits.ts';
@@ -44,7 +44,7 @@ type Appended = Exclude<AppendOutcome, { readonly kind: 'refused' }>;
 
 /** An append that fits into memory. */
 interface SmallAppend extends Append {
-  readonly batches: readonly RecordBatch[];
+  readonly batches: RecordBatch[];
   readonly bytes: number;
 }
 
@@ -65,16 +65,18 @@ export class StreamAppends {
     batches: BatchSource,
     columns: StreamColumns | null,
   ): Promise<AppendJson> {
-    const { small, whole, schema } = await headOf(fittedTo(batches, columns));
+    const iterator = fittedTo(batches, columns)[Symbol.asyncIterator]();
+    const head = await headOf(iterator);
     const outcome =
-      small === null
-        ? await this.#appendLarge(stream, producer, whole)
-        : await this.#appendSmall(stream, { ...producer, ...small }, schema);
+      head.bytes > GROUP.bytes
+        ? await this.#appendLarge(stream, producer, joined(head.batches, iterator))
+        : await this.#appendSmall(stream, { ...producer, ...head });
     const { start, rows, isRepeated: repeated } = outcome;
     return { stream, start, end: start === null ? null : start + rows, repeated };
   }
 
-  async #appendSmall(stream: string, append: SmallAppend, schema: Schema): Promise<Appended> {
+  async #appendSmall(stream: string, append: SmallAppend): Promise<Appended> {
+    const { schema } = must(append.batches[0], 'a source of batches yields at least one');
     const key = `${stream} ${schemaHash(schema)}`;
     const collector =
       this.#collectors.get(key) ??
@@ -143,33 +145,17 @@ async function* fittedTo(batches: BatchSource, columns: StreamColumns | null): B
   }
 }
 
-interface Head {
-  /** All rows; null if they are too many to be held in memory. */
-  readonly small: Pick<SmallAppend, 'batches' | 'rows' | 'bytes'> | null;
-  /** All rows, for a single reader. */
-  readonly whole: BatchSource;
-  readonly schema: Schema;
-}
-
-/** Reads the first batches, to learn whether all rows fit into a group. */
-async function headOf(source: BatchSource): Promise<Head> {
-  const iterator = source[Symbol.asyncIterator]();
+/** Reads all batches, or the first ones until they no longer fit into a group. */
+async function headOf(iterator: AsyncIterator<RecordBatch>): Promise<Omit<SmallAppend, keyof Producer>> {
   const batches: RecordBatch[] = [];
   let bytes = 0;
-  let isWhole = false;
-  while (!isWhole && bytes <= GROUP.bytes) {
+  while (bytes <= GROUP.bytes) {
     const { done, value } = await iterator.next();
-    if (done === true) isWhole = true;
-    else {
-      batches.push(value);
-      bytes += batchBytes(value);
-    }
+    if (done === true) break;
+    batches.push(value);
+    bytes += batchBytes(value);
   }
-  const [first] = batches;
-  assert(first !== undefined, 'a source of batches yields at least one');
-  const { schema } = first;
-  const rows = batches.reduce((sum, { numRows }) => sum + numRows, 0);
-  return { small: isWhole ? { batches, rows, bytes } : null, whole: joined(batches, iterator), schema };
+  return { batches, bytes, rows: batches.reduce((sum, { numRows }) => sum + numRows, 0) };
 }
 
 async function* joined(batches: RecordBatch[], rest: AsyncIterator<RecordBatch>): BatchSource {

@@ -45,7 +45,7 @@ export async function readRows(
   const follow = query.follow && request.method !== 'HEAD';
   const gone = goneWith(reply);
   const watch = new StreamWatch(context);
-  const stream = await findStream(context, request, { name, query, watch, gone });
+  const stream = await findStream(context, request, name, query, gone);
   requireSameStream(context, request, stream);
   const from = startOf(stream, query);
   const hash = stream.hash ?? (await firstBlob(watch, name, { waitMs: follow ? RESULT_WAIT_MS : 0, gone }));
@@ -73,18 +73,13 @@ export async function readRows(
   return sendFollowed(reply, table.open);
 }
 
-interface Search {
-  readonly name: string;
-  readonly query: ReadRowsQuery;
-  readonly watch: StreamWatch;
-  readonly gone: AbortSignal;
-}
-
 /** With every row and commit that was acknowledged before, unless the client accepts fewer. @throws PolarisError NOT_FOUND, OVERLOADED */
 async function findStream(
   context: DatasetContext,
   request: FastifyRequest,
-  { name, query, watch, gone }: Search,
+  name: string,
+  query: ReadRowsQuery,
+  gone: AbortSignal,
 ): Promise<Found> {
   const isLocal = query.consistency === 'local';
   const atLeader = isLocal ? null : await streamAtLeader(context, request, name);
@@ -97,7 +92,7 @@ async function findStream(
     const { id, start, end, columnChanges } = stream;
     return { id, name, start, end, columnChanges, hash, position };
   };
-  const found = await watch.until(name, look, { waitMs: isLocal ? 0 : READ_WAIT_MS, gone });
+  const found = await new StreamWatch(context).until(name, look, { waitMs: isLocal ? 0 : READ_WAIT_MS, gone });
   if (found !== null) return found;
   if (isLocal) throw new PolarisError('NOT_FOUND', `there is no stream "${name}"`);
   const detail = `${context.api.id} is more than ${READ_WAIT_MS} ms behind the leader; use another node`;

@@ -39,7 +39,6 @@ const HEADERS = {
 };
 
 interface WebFile {
-  readonly type: string;
   readonly etag: string;
   readonly plain: Buffer;
   readonly compressed: Buffer;
@@ -61,28 +60,21 @@ const files = new Map<string, Promise<WebFile>>();
 async function answer(name: string, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
   const type = TYPES.get(name);
   if (type === undefined) throw new PolarisError('NOT_FOUND', `the web page has no file ${name}`);
-  const file = files.get(name) ?? load(name, type);
+  const file = files.get(name) ?? load(name);
   files.set(name, file);
   // A later request tries again.
   file.catch(() => files.delete(name));
-  return sendFile(await file, request, reply);
-}
-
-async function load(name: string, type: string): Promise<WebFile> {
-  const plain = await readFile(builtPath(`web/${name}`));
-  const hash = createHash('sha256').update(plain).digest('base64url').slice(0, 16);
-  // Weak, since the compressed bytes have the same.
-  return { type, etag: `W/"${hash}"`, plain, compressed: await promisify(gzip)(plain) };
-}
-
-function sendFile(
-  { type, etag, plain, compressed }: WebFile,
-  request: FastifyRequest,
-  reply: FastifyReply,
-): FastifyReply {
+  const { etag, plain, compressed } = await file;
   reply.headers({ ...HEADERS, etag });
   if (request.headers['if-none-match']?.includes(etag) === true) return reply.code(304).send();
   const acceptsGzip = /\bgzip\b/.test(String(request.headers['accept-encoding']));
   if (acceptsGzip) reply.header('content-encoding', 'gzip');
   return reply.type(type).send(acceptsGzip ? compressed : plain);
+}
+
+async function load(name: string): Promise<WebFile> {
+  const plain = await readFile(builtPath(`web/${name}`));
+  const hash = createHash('sha256').update(plain).digest('base64url').slice(0, 16);
+  // Weak, since the compressed bytes have the same.
+  return { etag: `W/"${hash}"`, plain, compressed: await promisify(gzip)(plain) };
 }
