@@ -2,8 +2,9 @@
  * Questions before an action that cannot be undone.
  */
 
-import { type JSX, render } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { showDialog } from './dialog.tsx';
 
 export interface Question {
   readonly title: string;
@@ -15,49 +16,31 @@ export interface Question {
 }
 
 /** Resolves with whether the reader agreed. */
-export function ask(question: Question): Promise<boolean> {
-  const host = document.body.appendChild(document.createElement('div'));
-  return new Promise((resolve) => {
-    const close = (answer: boolean): void => {
-      render(null, host);
-      host.remove();
-      resolve(answer);
-    };
-    render(<Dialog question={question} onClose={close} />, host);
-  });
+export async function ask(question: Question): Promise<boolean> {
+  return (await showDialog(question.title, <Confirmation {...question} />)) === 'yes';
 }
 
-interface DialogProps {
-  readonly question: Question;
-  readonly onClose: (answer: boolean) => void;
-}
-
-function Dialog({ question: { title, text, yes, typed }, onClose }: DialogProps): JSX.Element {
-  const dialog = useRef<HTMLDialogElement>(null);
+function Confirmation({ text, yes, typed }: Question): JSX.Element {
   const [name, setName] = useState('');
-  useEffect(() => dialog.current?.showModal(), []);
   return (
-    <dialog ref={dialog} aria-labelledby="question" onClose={() => onClose(dialog.current?.returnValue === 'yes')}>
-      <form method="dialog">
-        <h2 id="question">{title}</h2>
-        <p>{text}</p>
-        {typed === undefined ? null : (
-          <label class="field">
-            <span>
-              Type <strong>{typed}</strong> to confirm
-            </span>
-            <input value={name} onInput={(event) => setName(event.currentTarget.value)} autocomplete="off" />
-          </label>
-        )}
-        <div class="buttons end">
-          <button type="submit" value="no">
-            Go back
-          </button>
-          <button type="submit" value="yes" class="danger" disabled={typed !== undefined && name !== typed}>
-            {yes}
-          </button>
-        </div>
-      </form>
-    </dialog>
+    <>
+      <p>{text}</p>
+      {typed === undefined ? null : (
+        <label class="field">
+          <span>
+            Type <strong>{typed}</strong> to confirm
+          </span>
+          <input value={name} onInput={(event) => setName(event.currentTarget.value)} autocomplete="off" />
+        </label>
+      )}
+      <div class="buttons end">
+        <button type="submit" value="no">
+          Go back
+        </button>
+        <button type="submit" value="yes" class="danger" disabled={typed !== undefined && name !== typed}>
+          {yes}
+        </button>
+      </div>
+    </>
   );
 }

@@ -2,8 +2,9 @@
  * The keyboard: rows of every list are links or buttons, and `j` and `k` move the focus between them.
  */
 import type { JSX } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect } from 'preact/hooks';
 import { goTo } from '../data/place.ts';
+import { showDialog } from './dialog.tsx';
 
 const KEYS: readonly (readonly [key: string, meaning: string])[] = [
   ['/', 'search jobs'],
@@ -16,8 +17,6 @@ const KEYS: readonly (readonly [key: string, meaning: string])[] = [
 ];
 
 export function Keys(): JSX.Element {
-  const dialog = useRef<HTMLDialogElement>(null);
-  const [isOpen, setOpen] = useState(false);
   useEffect(() => {
     const press = (event: KeyboardEvent): void => {
       if (event.ctrlKey || event.metaKey || event.altKey) return;
@@ -27,42 +26,38 @@ export function Keys(): JSX.Element {
         return;
       }
       if (document.querySelector('dialog[open]') !== null) return;
-      if (event.key === '?') setOpen(true);
+      if (event.key === '?') showKeys();
       else if (!handle(event.key)) return;
       event.preventDefault();
     };
     addEventListener('keydown', press);
     return () => removeEventListener('keydown', press);
   }, []);
-  useEffect(() => {
-    if (isOpen) dialog.current?.showModal();
-  }, [isOpen]);
   return (
+    <button type="button" class="help" onClick={showKeys} aria-label="Keys" title="Keys: ?">
+      ?
+    </button>
+  );
+}
+
+function showKeys(): void {
+  void showDialog(
+    'Keys',
     <>
-      <button type="button" class="help" onClick={() => setOpen(true)} aria-label="Keys" title="Keys: ?">
-        ?
-      </button>
-      {isOpen ? (
-        <dialog ref={dialog} aria-labelledby="keys" onClose={() => setOpen(false)}>
-          <form method="dialog">
-            <h2 id="keys">Keys</h2>
-            <dl class="facts">
-              {KEYS.map(([key, meaning]) => (
-                <div key={key}>
-                  <dt>
-                    <kbd>{key}</kbd>
-                  </dt>
-                  <dd>{meaning}</dd>
-                </div>
-              ))}
-            </dl>
-            <div class="buttons end">
-              <button type="submit">Close</button>
-            </div>
-          </form>
-        </dialog>
-      ) : null}
-    </>
+      <dl class="facts">
+        {KEYS.map(([key, meaning]) => (
+          <div key={key}>
+            <dt>
+              <kbd>{key}</kbd>
+            </dt>
+            <dd>{meaning}</dd>
+          </div>
+        ))}
+      </dl>
+      <div class="buttons end">
+        <button type="submit">Close</button>
+      </div>
+    </>,
   );
 }
 
