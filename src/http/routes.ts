@@ -154,9 +154,9 @@ function where<C extends RouteContext>(
   return routes.map((route) => ({
     ...route,
     isServed,
-    handle: (context, request, reply) => {
+    handle: ({ context, ...call }) => {
       assert(isServed(context), 'a server adds only the routes that it serves');
-      return route.handle(context, request, reply);
+      return route.handle({ ...call, context });
     },
   }));
 }

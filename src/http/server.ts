@@ -170,7 +170,7 @@ function addRoutes(app: FastifyInstance, shared: RouteContext, guard: AccessGuar
       requireProtocol(shared.api, since);
       // Fastify calls no parser for a request with neither a body nor a Content-Type.
       if (streams && request.body === undefined) throw new PolarisError('BAD_REQUEST', 'the request has no body');
-      return handle(contextOf(guard.namespaceOf(request)), request, reply);
+      return handle({ context: contextOf(guard.namespaceOf(request)), request, reply });
     },
   });
   for (const route of routes.filter(({ streams }) => !streams)) app.route(optionsOf(route));

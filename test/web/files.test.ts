@@ -10,7 +10,7 @@ import { WEB_ROUTES } from '../../src/http/web/web-files.ts';
 
 const app = fastify();
 for (const { method, url, handle } of WEB_ROUTES) {
-  app.route({ method, url, handler: (request, reply) => handle(null, request, reply) });
+  app.route({ method, url, handler: (request, reply) => handle({ context: null, request, reply }) });
 }
 afterAll(() => app.close());
 

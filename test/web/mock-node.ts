@@ -17,7 +17,7 @@ export async function startMockNode(answers: Answers): Promise<MockNode> {
   const app = fastify();
   let step = 0;
   for (const { method, url, handle } of WEB_ROUTES) {
-    app.route({ method, url, handler: (request, reply) => handle(null, request, reply) });
+    app.route({ method, url, handler: (request, reply) => handle({ context: null, request, reply }) });
   }
   app.get('/v1/*', async (request, reply) => {
     const { pathname, searchParams } = new URL(request.url, 'http://mock');

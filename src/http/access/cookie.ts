@@ -34,7 +34,7 @@ export const OWN_TOKEN_ROUTES: readonly Route<FinderContext>[] = [
     access: PUBLIC,
     answer: 'AccessJson',
     errors: ['UNAUTHORIZED'],
-    handle: async ({ finder }, request, reply) => reply.send(await finder.findAnew(request)),
+    handle: async ({ context: { finder }, request, reply }) => reply.send(await finder.findAnew(request)),
   }),
   checkedRoute('POST /v1/access/cookie', {
     id: 'setCookie',

@@ -43,10 +43,10 @@ interface FirstTokenContext extends HttpContext {
 export const FIRST_TOKEN_ROUTES: readonly Route<FirstTokenContext>[] = [
   peerRoute(`POST ${PATH}`, {
     acceptsOlderNodes: true,
-    async handle(context, request, reply) {
-      const { hash } = parse(firstSchema, request.body, 'the body');
-      return changeOnLeader({ context, request, reply }, {}, async ({ by }) => {
-        await putFirst(context, hash, context.firstTokenHash ?? null, by.from);
+    async handle(call) {
+      const { hash } = parse(firstSchema, call.request.body, 'the body');
+      return changeOnLeader(call, {}, async ({ by }) => {
+        await putFirst(call.context, hash, call.context.firstTokenHash ?? null, by.from);
         return {};
       });
     },

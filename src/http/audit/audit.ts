@@ -34,9 +34,9 @@ export const AUDIT_ROUTES: readonly Route<ReadContext>[] = [
     access: { role: 'admin', namespace: 'request', showsMetadata: false },
     query: auditSchema,
     answer: pageOf('audit', 'AuditJson'),
-    async handle({ context, request, reply, query }) {
+    async handle({ query, ...call }) {
       const { limit, consistency } = query;
-      return answerText(context, { request, reply, consistency }, (table) => {
+      return answerText(call, consistency, (table) => {
         const items = matching(table.auditRecords(), query);
         return pageText({ name: 'audit', items, limit, look: auditJson, cursorOf: ({ index }) => String(index) });
       });

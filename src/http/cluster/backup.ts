@@ -27,7 +27,7 @@ export const BACKUP_ROUTES: readonly Route<HttpContext>[] = [
     answer: { 200: { [BYTES_TYPE]: BINARY } },
     /** Contains every write that was acknowledged before the request. A follower streams the leader's answer. */
     async handle({ context, request, reply }) {
-      return onLeader(context, { request, reply, write: false }, async () => {
+      return onLeader({ context, request, reply }, { write: false }, async () => {
         const backup = await callNode(
           (done) => context.api.backup(done, requesterOf(context, request)),
           READ_WAIT_MS,

@@ -43,7 +43,7 @@ const lackingSchema = fetchSchema.extend({ fetches: z.boolean() });
 export const BLOB_ROUTES: readonly Route<CopiesContext>[] = [
   peerRoute('GET /data/blobs/:hash', {
     /** Also for HEAD, which asks for the headers only. */
-    async handle({ data }, request, reply) {
+    async handle({ context: { data }, request, reply }) {
       const hash = hashOf(request);
       const stat = await data.copies.store.stat(hash);
       if (stat === null) throw new PolarisError('BLOB_MISSING', `this node has no copy of blob ${hash}`);
@@ -56,7 +56,7 @@ export const BLOB_ROUTES: readonly Route<CopiesContext>[] = [
   }),
   peerRoute('PUT /data/blobs/:hash', {
     streams: true,
-    async handle({ api, data }, request, reply) {
+    async handle({ context: { api, data }, request, reply }) {
       const expected = hashOf(request);
       const stamp = await stampOf(api);
       await data.copies.store.put(request.body as ByteSource, { stamp, maxBytes: BLOB_BYTES_MAX, expected });
@@ -66,7 +66,7 @@ export const BLOB_ROUTES: readonly Route<CopiesContext>[] = [
   peerRoute('POST /data/blobs', {
     streams: true,
     /** For nodes that store no blobs: stores the content as if a client had sent it to this node. */
-    async handle({ data }, request, reply) {
+    async handle({ context: { data }, request, reply }) {
       const { max = BLOB_BYTES_MAX } = parse(keepSchema, request.query, 'the query');
       return reply.code(201).send(await data.blobStore.store(request.body as ByteSource, max));
     },
@@ -74,7 +74,7 @@ export const BLOB_ROUTES: readonly Route<CopiesContext>[] = [
   peerRoute('POST /data/copies', {
     streams: true,
     /** Stores content whose hash the sender learns only while it sends. */
-    async handle({ api, data }, request, reply) {
+    async handle({ context: { api, data }, request, reply }) {
       const { max = BLOB_BYTES_MAX } = parse(keepSchema, request.query, 'the query');
       const stamp = await stampOf(api);
       const stored = await data.copies.store.put(request.body as ByteSource, { stamp, maxBytes: max });
@@ -84,7 +84,7 @@ export const BLOB_ROUTES: readonly Route<CopiesContext>[] = [
   peerRoute('POST /data/packs', {
     streams: true,
     /** Small blobs, which are synced together. */
-    async handle({ api, data }, request, reply) {
+    async handle({ context: { api, data }, request, reply }) {
       const tooLarge = () => new PolarisError('BODY_TOO_LARGE', `a pack has at most ${PACK_BYTES_MAX} bytes`);
       const blobs = decodePack(await readAll(request.body as AsyncIterable<Buffer>, PACK_BYTES_MAX, tooLarge));
       const stamp = await stampOf(api);
@@ -97,7 +97,7 @@ export const BLOB_ROUTES: readonly Route<CopiesContext>[] = [
   }),
   peerRoute('POST /data/packs/fetch', {
     /** The receiver checks the hashes, and fetches what is left out blob by blob. */
-    async handle({ data }, request, reply) {
+    async handle({ context: { data }, request, reply }) {
       const { hashes } = parse(fetchSchema, request.body, 'the body');
       const { store } = data.copies;
       return reply
@@ -106,12 +106,12 @@ export const BLOB_ROUTES: readonly Route<CopiesContext>[] = [
     },
   }),
   peerRoute('GET /data/blobs/:hash/digests', {
-    async handle({ data }, request, reply) {
+    async handle({ context: { data }, request, reply }) {
       return reply.type(BYTES_TYPE).send(Buffer.from(await data.copies.store.digests(hashOf(request))));
     },
   }),
   peerRoute('POST /data/blobs/:hash/stamp', {
-    async handle({ api, data }, request, reply) {
+    async handle({ context: { api, data }, request, reply }) {
       const hash = hashOf(request);
       const stamp = await stampOf(api);
       if (await data.copies.store.restamp(hash, stamp)) return reply.send({ stamp });
@@ -119,19 +119,19 @@ export const BLOB_ROUTES: readonly Route<CopiesContext>[] = [
     },
   }),
   peerRoute('POST /data/condemn', {
-    async handle({ api }, request, reply) {
+    async handle({ context: { api }, request, reply }) {
       const { hashes } = parse(condemnSchema, request.body, 'the body');
       await change(api, { kind: 'condemn', hashes });
       return reply.send({});
     },
   }),
   peerRoute('GET /data/standing', {
-    async handle({ data }, _request, reply) {
+    async handle({ context: { data }, reply }) {
       return reply.send({ lacking: (await data.copies.reconciler.lacking()).length });
     },
   }),
   peerRoute('POST /data/lacking', {
-    async handle({ data }, request, reply) {
+    async handle({ context: { data }, request, reply }) {
       const { hashes, fetches } = parse(lackingSchema, request.body, 'the body');
       return reply.send(await data.copies.reconciler.lackingOf(hashes, fetches));
     },

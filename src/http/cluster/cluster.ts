@@ -21,13 +21,13 @@ export const STATUS_ROUTES: readonly Route<HttpContext>[] = [
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     query: readSchema.extend({ from: fromLeader }),
     answer: 'ClusterStatus',
-    async handle(context, request, reply) {
+    async handle({ context, request, reply }) {
       const { from, ...query } = request.query as { readonly from?: unknown };
       // Accepted as in any read, though the answer is that of one node.
       parseConsistency(query);
       if (from === undefined) return reply.send(context.api.status());
       if (from !== 'leader') throw new PolarisError('BAD_REQUEST', 'from must be leader');
-      return onLeader(context, { request, reply, write: false }, async () => reply.send(context.api.status()));
+      return onLeader({ context, request, reply }, { write: false }, async () => reply.send(context.api.status()));
     },
   }),
   rawRoute('GET /v1/node', {
@@ -35,8 +35,12 @@ export const STATUS_ROUTES: readonly Route<HttpContext>[] = [
     summary: 'Returns the identity of this node',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     answer: 'NodeJson',
-    handle: async ({ api: { id, instanceId, address } }, _request, reply) =>
-      reply.send({ id, instanceId, address } satisfies NodeJson),
+    handle: async ({
+      context: {
+        api: { id, instanceId, address },
+      },
+      reply,
+    }) => reply.send({ id, instanceId, address } satisfies NodeJson),
   }),
 ];
 
@@ -62,7 +66,7 @@ export const HEALTH_ROUTES: readonly Route<HttpContext>[] = [
     access: PUBLIC,
     answer: { 200: PLAIN_TEXT },
     // It must not depend on a quorum: Kubernetes would restart the nodes that are left.
-    handle: async (_context, _request, reply) => reply.type('text/plain').send('ok\n'),
+    handle: async ({ reply }) => reply.type('text/plain').send('ok\n'),
   }),
   rawRoute('GET /readyz', {
     id: 'isReady',
@@ -71,7 +75,7 @@ export const HEALTH_ROUTES: readonly Route<HttpContext>[] = [
     query: z.object({ verbose: z.string().optional() }),
     answer: { 200: PLAIN_TEXT, 503: PLAIN_TEXT },
     /** Requests may be sent to this node. The text has the format of the Kubernetes API server. */
-    async handle(context, request, reply) {
+    async handle({ context, request, reply }) {
       const checks: ReadinessCheck[] = [...context.api.readiness()];
       const copies = context.data?.copies ?? null;
       if (copies !== null) {

@@ -42,7 +42,7 @@ export const DISK_ROUTES: readonly Route<HttpContext>[] = [
       return reply.send({ disks: await collectDisks(context) });
     },
   }),
-  peerRoute(`GET ${OWN_DISK}`, { handle: async (context, _request, reply) => reply.send(ownReport(context) ?? {}) }),
+  peerRoute(`GET ${OWN_DISK}`, { handle: async ({ context, reply }) => reply.send(ownReport(context) ?? {}) }),
 ];
 
 const collections = perNamespace(

@@ -43,7 +43,7 @@ export const OVERVIEW_ROUTES: readonly Route<SharingContext>[] = [
         context.answers.get({ key, consistency, index: table.appliedIndex }, () =>
           JSON.stringify(overviewOf(context, table, disks, rights)),
         );
-      return answerText(context, { request, reply, consistency }, look);
+      return answerText({ context, request, reply }, consistency, look);
     },
   }),
 ];

@@ -32,7 +32,7 @@ export const CODE_ROUTES: readonly Route<DataContext>[] = [
     body: { media: () => ({ [CODE_TYPE]: BINARY }) },
     answer: 'CodeReferenceJson',
     errors: ['BAD_CODE', 'CODE_TOO_LARGE'],
-    async handle(context, request, reply) {
+    async handle({ context, request, reply }) {
       expectNothing(request.query, 'the query');
       const version = parseVersion(pathText(request, 'version'));
       const token = tokenOf(request);
@@ -48,12 +48,12 @@ export const CODE_ROUTES: readonly Route<DataContext>[] = [
     answer: 'CodeInfoJson',
     errors: ['NOT_FOUND'],
     params: { version: parseVersion },
-    async handle({ context, request, reply, params: { version } }) {
-      return onLeader(context, { request, reply, write: false }, async () => {
-        const code = await readTable(context.api, 'linearizable', (table) => table.code(version));
+    async handle({ params: { version }, ...call }) {
+      return onLeader(call, { write: false }, async () => {
+        const code = await readTable(call.context.api, 'linearizable', (table) => table.code(version));
         if (code === undefined) throw new PolarisError('NOT_FOUND', `no job and no schedule has the code ${version}`);
-        const type = await typeOfCode(context, code, sentTypeName(code.label));
-        return reply.send({ ...codeJson(code), jobType: type ? jobTypeJson(type) : null } satisfies CodeInfoJson);
+        const type = await typeOfCode(call.context, code, sentTypeName(code.label));
+        return call.reply.send({ ...codeJson(code), jobType: type ? jobTypeJson(type) : null } satisfies CodeInfoJson);
       });
     },
   }),

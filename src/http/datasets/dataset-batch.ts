@@ -29,7 +29,7 @@ export const DATASET_BATCH_ROUTES: readonly Route<DatasetContext>[] = [
     streams: true,
     body: { media: () => ({ [TABLES_TYPE]: BINARY }) },
     answer: { 200: json(ref('TableResults')), 207: json(ref('TableResults')) },
-    async handle(context, request, reply) {
+    async handle({ context, request, reply }) {
       context.streams.enter(context, reply);
       expectNothing(request.query, 'the query');
       const type = mediaType(request);

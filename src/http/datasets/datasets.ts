@@ -108,7 +108,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
     },
     answer: 'DatasetJson',
     errors: ['BAD_DATA', 'BAD_SCHEMA', 'DATASET_CONFLICT', 'UNSUPPORTED_MEDIA_TYPE', 'QUOTA_EXCEEDED'],
-    async handle(context, request, reply) {
+    async handle({ context, request, reply }) {
       const name = nameOf(request);
       const { ttlMs, pinned, reading } = parsePutQuery(request.query);
       const expected = parseExpected(request.headers);
@@ -145,7 +145,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
     async handle({ context, request, reply }) {
       const name = nameOf(request);
       const expected = parseExpected(request.headers);
-      return onLeader(context, { request, reply, write: true }, async () =>
+      return onLeader({ context, request, reply }, { write: true }, async () =>
         reply.send(await changeDataset(context, request, { kind: 'drop-dataset', name, expected })),
       );
     },

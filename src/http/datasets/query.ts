@@ -59,13 +59,13 @@ export const QUERY_ROUTES: readonly Route<QueryContext>[] = [
     answer: 'PlanJson',
     errors: ['BAD_QUERY', 'NOT_FOUND', 'NO_QUERY_ENGINE'],
     /** `POST /v1/query/plan` runs nothing. */
-    async handle(context, request, reply) {
-      const { sql } = parse(querySchema, request.body, 'the body');
-      const { tables, planned } = await context.queries.plan(queryOf({ context, request, reply }, sql));
+    async handle(call) {
+      const { sql } = parse(querySchema, call.request.body, 'the body');
+      const { tables, planned } = await call.context.queries.plan(queryOf(call, sql));
       const datasets = tables
         .flatMap(({ datasets: read }) => read)
         .map(({ name, version, handle: { rows, bytes } }) => ({ name, version, rows, bytes }));
-      return reply.send({ datasets, ...planned } satisfies PlanJson);
+      return call.reply.send({ datasets, ...planned } satisfies PlanJson);
     },
   }),
   rawRoute(`POST ${LOOK}`, {
@@ -75,11 +75,9 @@ export const QUERY_ROUTES: readonly Route<QueryContext>[] = [
     body: jsonBody(lookSchema),
     answer: 'LookJson',
     errors: ['NOT_FOUND'],
-    async handle(context, request, reply) {
-      const { names } = parse(lookSchema, request.body, 'the body');
-      return onLeader(context, { request, reply, write: false }, async () =>
-        reply.send(await tablesNow(context, names)),
-      );
+    async handle(call) {
+      const { names } = parse(lookSchema, call.request.body, 'the body');
+      return onLeader(call, { write: false }, async () => call.reply.send(await tablesNow(call.context, names)));
     },
   }),
 ];

@@ -111,11 +111,11 @@ async function leaderIndex(
 }
 
 /** For a node without a state. */
-async function relay({ context, request, reply }: RouteCall<EventsContext>): Promise<FastifyReply> {
-  const gone = whileConnected(reply);
-  gone.addEventListener('abort', context.events.relay(context), { once: true });
+async function relay(call: RouteCall<EventsContext>): Promise<FastifyReply> {
+  const gone = whileConnected(call.reply);
+  gone.addEventListener('abort', call.context.events.relay(call.context), { once: true });
   const patient = { kind: 'events', waitMs: 0, gone } as const;
-  return onLeader(context, { request, reply, write: false, patient }, async () => {
+  return onLeader(call, { write: false, patient }, async () => {
     throw new PolarisError('NO_LEADER');
   });
 }

@@ -104,14 +104,10 @@ export const FAILURES_ROUTES: readonly Route<FailuresContext>[] = [
       const { data, live } = context;
       const form = { asCsv, groups, history: live?.history };
       if (input === 'false' || data === undefined) {
-        return answerLook(
-          context,
-          { request, reply, consistency },
-          {
-            look: (table) => failuresOf(findJob(table, id), wish),
-            send: (failures) => send(reply, failures, form, null),
-          },
-        );
+        return answerLook({ context, request, reply }, consistency, {
+          look: (table) => failuresOf(findJob(table, id), wish),
+          send: (failures) => send(reply, failures, form, null),
+        });
       }
       const withData = { ...context, data };
       return onReplica({ context: withData, request, reply }, async () => {

@@ -3,14 +3,14 @@
  * job after the commit.
  */
 
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { SINCE } from '../../base/protocol.ts';
 import type { JobId } from '../../base/types.ts';
 import { refuseRestored } from '../../protocol/api/restored-jobs.ts';
 import { CODE_ERRORS } from '../code/sent-code.ts';
 import { METADATA, RANGE } from '../openapi/operation.ts';
 import { ref } from '../openapi/schema.ts';
-import type { HttpContext } from '../request/context.ts';
+import type { HttpContext, RouteCall } from '../request/context.ts';
 import { findJob, isFullId, JOB_ERRORS, pathId } from '../request/find-job.ts';
 import { requireProtocol } from '../request/node-calls.ts';
 import {
@@ -45,8 +45,8 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
     ...ACTION,
     body: jsonBody(changesSchema, { options: ref('ChangedOptions'), metadata: METADATA }),
     errors: [...JOB_ERRORS, 'BAD_OPTION', 'BAD_METADATA', 'BAD_LABEL', 'BAD_PLAN', 'NOT_FOUND', 'WRONG_STATE'],
-    async handle(context, request, reply) {
-      const changes = parseChanges(request.body);
+    async handle(call) {
+      const changes = parseChanges(call.request.body);
       const { controls, settings, metadata, annotations } = changes;
       // An older leader would answer that there is no such field.
       const version = Math.max(
@@ -56,14 +56,14 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
         controls?.pauseAfter === undefined ? 0 : SINCE.trials,
         ['rate', 'limits', 'budget'].some((name) => Object.hasOwn(controls ?? {}, name)) ? SINCE.namedLimits : 0,
       );
-      requireProtocol(context.api, version);
+      requireProtocol(call.context.api, version);
       const options = (controls ?? settings) && { ...controls, ...settings };
       const body = { ...(options && { options }), ...(metadata && { metadata }), ...annotations };
       const warnings = passwordWarnings({ metadata });
       const make = async (id: JobId, { change }: LeaderState): Promise<void> => {
-        for (const command of await changesOf(context, request, id, changes)) await change(command);
+        for (const command of await changesOf(call, id, changes)) await change(command);
       };
-      return act(context, request, reply, body, make, warnings);
+      return act(call, body, make, warnings);
     },
   }),
   rawRoute('DELETE /v1/jobs/:id', {
@@ -73,9 +73,9 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
     since: SINCE.deletion,
     answer: 'JobJson',
     errors: [...JOB_ERRORS, 'WRONG_STATE'],
-    handle(context, request, reply) {
-      expectNothing(request.body ?? undefined, 'the body');
-      return act(context, request, reply, undefined, async (id, { change, read }) => {
+    handle(call) {
+      expectNothing(call.request.body ?? undefined, 'the body');
+      return act(call, undefined, async (id, { change, read }) => {
         const deletion = await read((table) => deletionOf(table, id), 'linearizable');
         if (deletion !== null) await change(deletion);
       });
@@ -88,11 +88,11 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
     ...ACTION,
     body: RESUME_BODY,
     errors: [...JOB_ERRORS, 'WRONG_STATE', ...CHANGE_ERRORS],
-    handle(context, request, reply) {
-      const { code: reference } = RESUME_BODY.read(request.body);
-      if (reference !== undefined) checkCodeProtocol(context.api);
-      return act(context, request, reply, reference && { code: reference }, (id, { change }) =>
-        commitWithCode(context, request, { id, reference }, (code) =>
+    handle(call) {
+      const { code: reference } = RESUME_BODY.read(call.request.body);
+      if (reference !== undefined) checkCodeProtocol(call.context.api);
+      return act(call, reference && { code: reference }, (id, { change }) =>
+        commitWithCode(call, { id, reference }, (code) =>
           change({ kind: 'control-job', id, action: 'resume', ...code }),
         ),
       );
@@ -106,10 +106,10 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
     ...ACTION,
     since: SINCE.acknowledgements,
     errors: JOB_ERRORS,
-    handle(context, request, reply) {
-      expectNothing(request.body, 'the body');
-      const { api } = context;
-      return act(context, request, reply, undefined, async (id, { change, read }) => {
+    handle(call) {
+      expectNothing(call.request.body, 'the body');
+      const { api } = call.context;
+      return act(call, undefined, async (id, { change, read }) => {
         const troubles = await read((table) => presentTroubles(api, table, findJob(table, id)), 'linearizable');
         await change({ kind: 'acknowledge-job', id, troubles });
       });
@@ -121,12 +121,12 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
     ...ACTION,
     body: optionalBody(retrySchema, { range: RANGE }),
     errors: [...JOB_ERRORS, 'BAD_RANGE', 'WRONG_STATE', ...CHANGE_ERRORS],
-    async handle(context, request, reply) {
-      const { range, uncertain, code: reference } = parseRetry(request.body);
-      if (reference !== undefined) checkCodeProtocol(context.api);
+    async handle(call) {
+      const { range, uncertain, code: reference } = parseRetry(call.request.body);
+      if (reference !== undefined) checkCodeProtocol(call.context.api);
       // Written out, because a forwarded request needs a body.
       const body = { uncertain, range: range ? [range.start, range.end] : undefined, code: reference };
-      return act(context, request, reply, body, async (id, { change, read }) => {
+      return act(call, body, async (id, { change, read }) => {
         // A retry also resumes its job.
         await read((table) => {
           const job = table.job(id);
@@ -134,7 +134,7 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
           if (job !== undefined && !(uncertain && job.state === 'failed'))
             refuseRestored({ id, options: job.spec.options, state: job.state, reason: job.reason });
         });
-        await commitWithCode(context, request, { id, reference }, (code) =>
+        await commitWithCode(call, { id, reference }, (code) =>
           change({ kind: 'retry-job', id, range, uncertain, ...code }),
         );
       });
@@ -147,10 +147,10 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
     since: SINCE.partitions,
     body: optionalBody(skipSchema, { range: RANGE }),
     errors: [...JOB_ERRORS, 'BAD_RANGE', 'WRONG_STATE'],
-    async handle(context, request, reply) {
-      const range = parseSkip(request.body);
+    async handle(call) {
+      const range = parseSkip(call.request.body);
       const body = range === null ? {} : { range: [range.start, range.end] };
-      return act(context, request, reply, body, (id, { change }) => change({ kind: 'skip-rows', id, range }));
+      return act(call, body, (id, { change }) => change({ kind: 'skip-rows', id, range }));
     },
   }),
 ];
@@ -161,9 +161,9 @@ function controlRoute(action: 'pause' | 'cancel' | 'approve', summary: string): 
     summary,
     ...ACTION,
     errors: [...JOB_ERRORS, 'WRONG_STATE'],
-    handle: (context, request, reply) => {
-      expectNothing(request.body, 'the body');
-      return act(context, request, reply, undefined, (id, { change }) =>
+    handle: (call) => {
+      expectNothing(call.request.body, 'the body');
+      return act(call, undefined, (id, { change }) =>
         change(action === 'approve' ? { kind: 'approve-job', id } : { kind: 'control-job', id, action }),
       );
     },
@@ -172,16 +172,15 @@ function controlRoute(action: 'pause' | 'cancel' | 'approve', summary: string): 
 
 /** Runs `make` on the leader with the complete id of the job. `body` replaces that of a forwarded request; `warnings` is null unless it changes settings. */
 async function act(
-  context: HttpContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
+  call: RouteCall,
   body: object | undefined,
   make: (id: JobId, leader: LeaderState) => Promise<unknown>,
   warnings: readonly string[] | null = null,
 ): Promise<FastifyReply> {
+  const { context, request } = call;
   expectNothing(request.query, 'the query');
   const given = pathId(request);
-  return changeOnLeader({ context, request, reply }, { body }, async (leader) => {
+  return changeOnLeader(call, { body }, async (leader) => {
     // A complete id needs no read: the state machine rejects unknown ones.
     const id = isFullId(given)
       ? given.toLowerCase()

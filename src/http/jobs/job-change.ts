@@ -3,7 +3,6 @@
  *
  * Invariant: the requester could have submitted the changed job. A bad value would fail all its tasks.
  */
-import type { FastifyRequest } from 'fastify';
 import { PolarisError } from '../../base/errors.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { JobId, Json } from '../../base/types.ts';
@@ -21,7 +20,7 @@ import { withFields } from '../../state/model/spec-changes.ts';
 import { clipText } from '../../state/model/text.ts';
 import { checkJobChange } from '../access/job-types.ts';
 import { checkMasterRuns, findCode, proposeWithCode, typeOfCode } from '../code/sent-code.ts';
-import type { HttpContext } from '../request/context.ts';
+import type { RouteCall } from '../request/context.ts';
 import { findJob } from '../request/find-job.ts';
 import { readTable, requireProtocol } from '../request/node-calls.ts';
 import type { JsonObject } from '../request/request-schema.ts';
@@ -38,15 +37,10 @@ const SHOWN_LENGTH_MAX = 64;
 const PATH_STEPS = 8;
 
 /** This runs on the leader. Returns one command, or one for each part while a voter has an older version. */
-export async function changesOf(
-  context: HttpContext,
-  request: FastifyRequest,
-  id: JobId,
-  given: JobChanges,
-): Promise<readonly Change[]> {
-  const { api } = context;
-  const metadata = given.metadata && (await checkedChange(context, request, id, given.metadata));
-  if (given.settings !== null) await checkSettings(context, request, id, given.settings, metadata?.fields);
+export async function changesOf(call: RouteCall, id: JobId, given: JobChanges): Promise<readonly Change[]> {
+  const { api } = call.context;
+  const metadata = given.metadata && (await checkedChange(call, id, given.metadata));
+  if (given.settings !== null) await checkSettings(call, id, given.settings, metadata?.fields);
   const settings = given.settings && { changes: given.settings };
   const annotations = given.annotations && { changes: given.annotations };
   let controls: Change<'change-job'>['controls'];
@@ -54,7 +48,7 @@ export async function changesOf(
     const present = await readTable(api, 'local', (table) => findJob(table, id).spec);
     const spec = metadata === null ? present : withFields(present, metadata.fields);
     checkRowRate(api, spec.name, given.controls);
-    controls = { changes: given.controls, ...(await placedPauseOf(context, spec, given.controls.pauseAfter)) };
+    controls = { changes: given.controls, ...(await placedPauseOf(call.context, spec, given.controls.pauseAfter)) };
   }
   const parts: Change[] = [];
   // First, because it is the most likely to be refused.
@@ -68,15 +62,14 @@ export async function changesOf(
 
 /** This runs on the leader. @throws PolarisError JOB_NOT_FOUND, FORBIDDEN, BAD_OPTION, BAD_METADATA, METADATA_TOO_LARGE */
 async function checkedChange(
-  context: HttpContext,
-  request: FastifyRequest,
+  call: RouteCall,
   id: JobId,
   given: JsonObject,
 ): Promise<Pick<Change<'set-metadata'>, 'fields' | 'workerProtocol'>> {
-  const { api, planner } = context;
-  const { spec, type } = await changedJob(context, request, id);
+  const { api, planner } = call.context;
+  const { spec, type } = await changedJob(call, id);
   const { name, namespace, code, options } = spec;
-  const token = tokenOf(request);
+  const token = tokenOf(call.request);
   const settable = type?.settable ?? [];
   const changes = withWholeFields(given, JSON.parse(spec.metadata), settable);
   const fixed = Object.keys(changes).find((field) => !settable.includes(field));
@@ -107,18 +100,17 @@ async function checkedChange(
 
 /** Returns a job and its type, if the requester could have submitted it. @throws PolarisError JOB_NOT_FOUND, FORBIDDEN */
 async function changedJob(
-  context: HttpContext,
-  request: FastifyRequest,
+  call: RouteCall,
   id: JobId,
 ): Promise<{ readonly spec: JobSpec; readonly type: JobTypeInfo | undefined }> {
-  const { api } = context;
+  const { api } = call.context;
   const spec = await readTable(api, 'local', (table) => findJob(table, id).spec);
   const { name, code } = spec;
-  const token = tokenOf(request);
+  const token = tokenOf(call.request);
   if (token !== undefined) checkJobChange(token, spec, api);
   // The leader's Master must not see a job that excludes its code.
   const installed = api.types.find((candidate) => candidate.name === name && exclusionOf(spec, candidate) === null);
-  return { spec, type: (code && (await typeOfCode(context, code, name))) ?? installed };
+  return { spec, type: (code && (await typeOfCode(call.context, code, name))) ?? installed };
 }
 
 /** A name such as `spend.tokens` changes that part of its field, and keeps the rest. */
@@ -155,14 +147,8 @@ function withoutPlannedFields({ metadata, submittedMetadata }: JobSpec, settable
 }
 
 /** This runs on the leader. @param fields of the metadata that change with them @throws PolarisError JOB_NOT_FOUND, FORBIDDEN, BAD_OPTION */
-async function checkSettings(
-  context: HttpContext,
-  request: FastifyRequest,
-  id: JobId,
-  changes: Partial<Settings>,
-  fields?: string,
-): Promise<void> {
-  const { spec: present, type } = await changedJob(context, request, id);
+async function checkSettings(call: RouteCall, id: JobId, changes: Partial<Settings>, fields?: string): Promise<void> {
+  const { spec: present, type } = await changedJob(call, id);
   const spec = fields === undefined ? present : withFields(present, fields);
   // The owner of a partition gets the settings only once.
   if (spec.partitions !== undefined) {
@@ -188,24 +174,23 @@ function checkChunkEdges(spec: JobSpec, settings: Settings): void {
  * @throws PolarisError FORBIDDEN, BAD_METADATA, BAD_OPTION; as `findCode`
  */
 export async function commitWithCode(
-  context: HttpContext,
-  request: FastifyRequest,
+  call: RouteCall,
   { id, reference }: { readonly id: JobId; readonly reference: CodeReferenceJson | undefined },
   commit: (field: { readonly code?: StampedCode }) => Promise<unknown>,
 ): Promise<unknown> {
   if (reference === undefined) return commit({});
-  const spec = await readTable(context.api, 'linearizable', (table) => findJob(table, id).spec);
+  const spec = await readTable(call.context.api, 'linearizable', (table) => findJob(table, id).spec);
   const { name, options } = spec;
   if (spec.code === undefined) {
     throw new PolarisError('BAD_CODE', `job ${id} was submitted without code, and runs the installed type "${name}"`);
   }
-  const token = tokenOf(request);
-  if (token !== undefined) checkJobChange(token, spec, context.api);
-  const sent = await findCode(context, reference, name);
+  const token = tokenOf(call.request);
+  if (token !== undefined) checkJobChange(token, spec, call.context.api);
+  const sent = await findCode(call.context, reference, name);
   if (sent.type !== undefined) {
     const metadata = withoutPlannedFields(spec, sent.type.settable ?? []);
     await checkForType(sent.type, { ...options, name, metadata });
     checkFunction(sent.code, metadata, options);
   }
-  return proposeWithCode(context, sent, (stamp) => commit({ code: { ...sent.code, stamp } }));
+  return proposeWithCode(call.context, sent, (stamp) => commit({ code: { ...sent.code, stamp } }));
 }

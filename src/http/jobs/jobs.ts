@@ -31,11 +31,11 @@ export const JOB_ROUTES: readonly Route<ReadContext>[] = [
     access: { role: 'read', namespace: 'request', showsMetadata: true },
     query: searchSchema,
     answer: pageOf('jobs', 'JobJson'),
-    async handle({ context, request, reply, query: search }) {
+    async handle({ query: search, ...call }) {
       const page = new SearchedPage(search);
       const { consistency } = search;
-      return answerSteps(context, { request, reply, consistency }, (table) =>
-        page.look(table, () => jobViewer(context, request, table)),
+      return answerSteps(call, consistency, (table) =>
+        page.look(table, () => jobViewer(call.context, call.request, table)),
       );
     },
   }),
@@ -55,12 +55,10 @@ export const JOB_ROUTES: readonly Route<ReadContext>[] = [
     query: rangesSchema,
     answer: 'RangesJson',
     errors: JOB_ERRORS,
-    handle({ context, request, reply, query: { consistency, range: text } }) {
-      const id = pathId(request);
+    handle({ query: { consistency, range: text }, ...call }) {
+      const id = pathId(call.request);
       const range = rangeOf(text) ?? undefined;
-      return answerText(context, { request, reply, consistency }, (table) =>
-        JSON.stringify(rangesJson(findJob(table, id), range)),
-      );
+      return answerText(call, consistency, (table) => JSON.stringify(rangesJson(findJob(table, id), range)));
     },
   }),
 ];

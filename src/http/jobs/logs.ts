@@ -36,8 +36,7 @@ import { readAtLeader } from '../request/forward.ts';
 import { whileConnected } from '../request/long-poll-limiter.ts';
 import { peekTable, readTable } from '../request/node-calls.ts';
 import { flagSchema, integerSchema, rangeOf, rangeSchema } from '../request/query-parameters.ts';
-import { parse } from '../request/request-schema.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route } from '../route/route.ts';
 
 const TEXT_TYPE = 'text/plain; charset=utf-8';
 const LINES_TYPE = 'application/x-ndjson; charset=utf-8';
@@ -63,15 +62,15 @@ interface LogsContext extends OutputContext {
 }
 
 export const LOGS_ROUTES: readonly Route<LogsContext>[] = [
-  rawRoute('GET /v1/jobs/:id/logs', {
+  checkedRoute('GET /v1/jobs/:id/logs', {
     id: 'readLogs',
     summary: 'Streams what the tasks of a job printed',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     query: logsSchema,
     answer: { 200: { ...PLAIN_TEXT, [MEDIA_TYPES.jsonl]: textOf('OutputLineJson', 'One value per line.') } },
     errors: JOB_ERRORS,
-    async handle(context, request, reply) {
-      const query = parseQuery(request.query);
+    async handle({ context, request, reply, query }) {
+      const wanted = queryOf(query);
       const job = await findAtLeader(context, request);
       const asLines = /\b(x-ndjson|jsonl|json)\b/i.test(request.headers.accept ?? '');
       reply
@@ -83,7 +82,7 @@ export const LOGS_ROUTES: readonly Route<LogsContext>[] = [
       if (request.method === 'HEAD') return reply.send();
       context.open.reading.enter(context, reply);
       const signal = whileConnected(reply);
-      const parts = logParts({ context, request, job, signal }, query);
+      const parts = logParts({ context, request, job, signal }, wanted);
       // A job may print nothing for hours, and a client or a proxy would give up waiting for the headers.
       if (query.follow) reply.raw.once('pipe', () => reply.raw.flushHeaders());
       return reply.send(Readable.from(pieces(parts, asLines ? JSON.stringify : outputText), { objectMode: false }));
@@ -191,13 +190,12 @@ async function workersOf(context: OutputContext, request: FastifyRequest): Promi
   return workers;
 }
 
-/** @throws PolarisError BAD_REQUEST, BAD_RANGE */
-function parseQuery(given: unknown): Query {
-  const { failed, follow, range: text, since, tail = null } = parse(logsSchema, given, 'the query');
+/** @throws PolarisError BAD_RANGE */
+function queryOf({ failed, follow, range: text, since, tail }: z.infer<typeof logsSchema>): Query {
   const range = rangeOf(text);
   // What arrives later cannot be sorted by its range.
-  const order = failed ? 'failure' : range !== null && !follow && tail === null ? 'range' : 'time';
-  return { order, follow, range, since: since === undefined ? 0 : Date.parse(since) * US_PER_MS, tail };
+  const order = failed ? 'failure' : range !== null && !follow && tail === undefined ? 'range' : 'time';
+  return { order, follow, range, since: since === undefined ? 0 : Date.parse(since) * US_PER_MS, tail: tail ?? null };
 }
 
 // ---- the answer -----------------------------------------------------------------------------------------------------

@@ -31,12 +31,12 @@ export const MANY_JOBS_ROUTES: readonly Route<HttpContext>[] = [
     body: { media: () => json(accepted(manySchema, { jobs: listOf(describeSubmission()) })), read: parseSubmissions },
     answer: { 200: json(objectOf({ results: listOf(ref('SubmitResultJson')) })) },
     errors: ['BAD_RANGE', 'BAD_OPTION', 'TOO_MANY_JOBS'],
-    async handle({ context, request, reply, body: jobs }) {
-      const submissions = jobs.map((job, at) => checked(context, job, at));
+    async handle({ body: jobs, ...call }) {
+      const submissions = jobs.map((job, at) => checked(call.context, job, at));
       const body = { jobs: submissions.map((one) => one.body) };
-      return onLeader(context, { request, reply, write: true, body }, async () => {
-        const results = await Promise.all(submissions.map((one) => submitOne(context, request, one)));
-        return reply.send({ results });
+      return onLeader(call, { write: true, body }, async () => {
+        const results = await Promise.all(submissions.map((one) => submitOne(call.context, call.request, one)));
+        return call.reply.send({ results });
       });
     },
   }),

@@ -40,17 +40,17 @@ export const MAP_ROUTES: readonly Route<SharingContext>[] = [
     query: mapSchema,
     answer: 'JobMapJson',
     errors: [...JOB_ERRORS, 'BAD_RANGE'],
-    async handle({ context, request, reply, query: { consistency, start, end, buckets } }) {
+    async handle({ query: { consistency, start, end, buckets }, ...call }) {
       const look = (table: StateView): Buffer => {
-        const job = findJob(table, pathId(request));
+        const job = findJob(table, pathId(call.request));
         const view = viewOf(job, start, end);
         const key = `map ${job.spec.id} ${view.start} ${view.end} ${buckets}`;
-        const record = context.live?.history.record(job.spec.id) ?? null;
-        return context.answers.get({ key, consistency, index: table.appliedIndex }, () =>
-          JSON.stringify({ ...jobMap(job, view, buckets, record), ...speedsOf(context, table, job) }),
+        const record = call.context.live?.history.record(job.spec.id) ?? null;
+        return call.context.answers.get({ key, consistency, index: table.appliedIndex }, () =>
+          JSON.stringify({ ...jobMap(job, view, buckets, record), ...speedsOf(call.context, table, job) }),
         );
       };
-      return answerText(context, { request, reply, consistency }, look);
+      return answerText(call, consistency, look);
     },
   }),
 ];

@@ -59,7 +59,7 @@ export const REUSE_ROUTES: readonly Route<HttpContext>[] = [
     handle({ context, request, reply, body }) {
       const signal = untilGone(reply);
       const patient = { kind: 'plan', waitMs: REUSE_WAIT_MS, gone: signal } as const;
-      return onLeader(context, { request, reply, write: false, patient }, async () => {
+      return onLeader({ context, request, reply }, { write: false, patient }, async () => {
         const { handle: input } = await findDataset(context, body.input);
         const files = await filesOf(context, body.files, input);
         const { compareRows } = await import('../../data/reuse/comparison.ts');

@@ -74,7 +74,7 @@ async function handle(submit: Submit): Promise<FastifyReply> {
     return reply.send(body);
   };
   if (runsMasterHere(context, read)) return send(await submitWithMaster(submit, read));
-  return onLeader(context, { ...forwardOf(submit, read), reply }, async () => send(await submitHere(submit, read)));
+  return onLeader(submit, forwardOf(submit, read), async () => send(await submitHere(submit, read)));
 }
 
 /** @throws PolarisError BAD_REQUEST, OVERLOADED; as any submit */
@@ -132,7 +132,7 @@ function answerOf(
   const url = new URL(submit.request.url, 'http://node');
   url.searchParams.delete('waitMs');
   const forward = { ...forwardOf(submit, submission), path: url.pathname + url.search, headers };
-  return answerOfLeader(submit.context, forward, handle);
+  return answerOfLeader(submit, forward, handle);
 }
 
 /** Whether this node has a Master that checks or plans the job. */
@@ -150,8 +150,8 @@ async function prepared({ context, request }: Submit, submission: CheckedSubmiss
 }
 
 /** The leader runs the Master if this node has not. */
-function forwardOf({ request, reply }: Submit, submission: CheckedSubmission): Omit<ForwardOptions, 'reply'> {
-  const forward = { request, write: true, body: submission.body };
+function forwardOf({ reply }: Submit, submission: CheckedSubmission): ForwardOptions {
+  const forward = { write: true, body: submission.body };
   if (!needsPlan(submission) && submission.reuse === undefined) return forward;
   const waitMs = submission.reuse === undefined ? MASTER_CALL_MS : REUSE_WAIT_MS;
   return { ...forward, patient: { kind: 'plan', waitMs, gone: goneWith(reply) } };

@@ -33,7 +33,7 @@ export const VERIFY_ROUTES: readonly Route<ReadContext>[] = [
     since: SINCE.sinks,
     answer: 'VerifyJson',
     errors: [...JOB_ERRORS, 'WRONG_STATE', 'SINK_UNREADABLE'],
-    async handle(context, request, reply) {
+    async handle({ context, request, reply }) {
       expectNothing(request.query, 'the query');
       expectNothing(request.body, 'the body');
       const given = pathId(request);

@@ -22,7 +22,7 @@ const knownSchema = z.strictObject({ jobs: z.array(z.string().regex(UUID_V4)).ma
 
 export const NODE_OUTPUT_ROUTES: readonly Route<OutputContext>[] = [
   peerRoute('GET /data/output/:job', {
-    async handle(context, request, reply) {
+    async handle({ context, request, reply }) {
       const job = pathText(request, 'job');
       if (!UUID_V4.test(job)) throw new PolarisError('BAD_REQUEST', 'the path has no complete job id');
       const signal = goneWith(reply);
@@ -31,11 +31,9 @@ export const NODE_OUTPUT_ROUTES: readonly Route<OutputContext>[] = [
   }),
   peerRoute(`POST ${KNOWN}`, {
     acceptsOlderNodes: true,
-    async handle(context, request, reply) {
-      const { jobs } = parse(knownSchema, request.body, 'the body');
-      return onLeader(context, { request, reply, write: false }, async () =>
-        reply.send(await knownHere(context, jobs)),
-      );
+    async handle(call) {
+      const { jobs } = parse(knownSchema, call.request.body, 'the body');
+      return onLeader(call, { write: false }, async () => call.reply.send(await knownHere(call.context, jobs)));
     },
   }),
 ];

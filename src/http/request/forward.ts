@@ -21,7 +21,7 @@ import type { Address } from '../../base/types.ts';
 import { isSuccess, type PeerRequest, sendToPeer } from '../../data/peer-request.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE, pathIn } from '../../state/namespaces/namespace.ts';
-import { type HttpContext, senderOf } from './context.ts';
+import { type HttpContext, type RouteCall, senderOf } from './context.ts';
 import type { LeaderAgents } from './leader-agents.ts';
 import { readTable } from './node-calls.ts';
 import { CODE_HEADER } from './problem.ts';
@@ -71,8 +71,6 @@ const RESPONSE_HEADERS = [
 ] as const;
 
 export interface ForwardOptions {
-  readonly request: FastifyRequest;
-  readonly reply: FastifyReply;
   /** Whether the request changes anything, which decides what a broken connection means. */
   readonly write: boolean;
   /** Replaces the JSON body of the original request. */
@@ -91,9 +89,7 @@ export interface ForwardOptions {
 type Requesting = Pick<FastifyRequest, 'headers'> & Partial<Pick<FastifyRequest, 'raw'>>;
 
 /** A request to the leader. */
-interface LeaderRequest
-  extends Omit<ForwardOptions, 'request' | 'reply'>,
-    Pick<PeerRequest, 'method' | 'path' | 'headers'> {
+interface LeaderRequest extends ForwardOptions, Pick<PeerRequest, 'method' | 'path' | 'headers'> {
   readonly request: Requesting;
 }
 
@@ -104,13 +100,20 @@ export function isForwarded({ headers }: Pick<FastifyRequest, 'headers'>): boole
 
 /** Runs `handle` if this node leads; otherwise forwards the request, whose body must be JSON. @throws PolarisError NO_LEADER, OUTCOME_UNKNOWN */
 export async function onLeader(
-  context: HttpContext,
+  { context, request, reply }: RouteCall,
   options: ForwardOptions,
   handle: () => Promise<FastifyReply>,
 ): Promise<FastifyReply> {
-  const { request, reply, patient, body = request.body ?? undefined } = options;
+  const { patient, body = request.body ?? undefined } = options;
   const { method, url: path } = request;
-  const response = await requestLeader(context, { ...options, method, path, headers: clientHeaders(request), body });
+  const response = await requestLeader(context, {
+    ...options,
+    request,
+    method,
+    path,
+    headers: clientHeaders(request),
+    body,
+  });
   if (response === null) return handle();
   reply.code(response.statusCode ?? 500).headers(pickHeaders(response, RESPONSE_HEADERS));
   const mayBeFollowed = patient?.kind === 'result' && response.headers['transfer-encoding'] === 'chunked';
@@ -159,8 +162,8 @@ export interface JsonAnswer<T> {
  * @throws PolarisError with the leader's code, NO_LEADER, OUTCOME_UNKNOWN
  */
 export async function answerOfLeader<T>(
-  context: HttpContext,
-  { request, headers, ...forward }: Omit<ForwardOptions, 'reply'> & Pick<LeaderRequest, 'path' | 'headers'>,
+  { context, request }: RouteCall,
+  { headers, ...forward }: ForwardOptions & Pick<LeaderRequest, 'path' | 'headers'>,
   handle: () => Promise<JsonAnswer<T>>,
 ): Promise<JsonAnswer<T>> {
   const forwarded = { ...forward, request, method: request.method, headers: { ...clientHeaders(request), ...headers } };

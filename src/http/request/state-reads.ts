@@ -9,7 +9,7 @@ import { must } from '../../base/assert.ts';
 import { hasCode } from '../../base/expected-errors.ts';
 import type { Consistency } from '../../protocol/interfaces/node-api.ts';
 import type { StateView } from '../../state/model/views.ts';
-import type { HttpContext } from './context.ts';
+import type { HttpContext, RouteCall } from './context.ts';
 import { onLeader } from './forward.ts';
 import { clientGone, readTable } from './node-calls.ts';
 import type { ReadQueue } from './read-queue.ts';
@@ -18,12 +18,6 @@ export const JSON_TYPE = 'application/json; charset=utf-8';
 
 export interface ReadContext extends HttpContext {
   readonly readQueue: ReadQueue;
-}
-
-interface ReadRequest {
-  readonly request: FastifyRequest;
-  readonly reply: FastifyReply;
-  readonly consistency: Consistency;
 }
 
 /** Reads this node's replica when the ReadQueue allows it. */
@@ -36,11 +30,11 @@ export function readQueued<T>(
 
 /** Sends the JSON text that `look` returns. It is encoded while the state is read; encoding is half of the cost. */
 export function answerText(
-  context: ReadContext,
-  read: ReadRequest,
+  call: RouteCall<ReadContext>,
+  consistency: Consistency,
   look: (table: StateView) => string | Buffer,
 ): Promise<FastifyReply> {
-  return answerLook(context, read, { look, send: (text) => read.reply.type(JSON_TYPE).send(text) });
+  return answerLook(call, consistency, { look, send: (text) => call.reply.type(JSON_TYPE).send(text) });
 }
 
 /**
@@ -48,46 +42,42 @@ export function answerText(
  * turn must not take long. The state may change in between.
  */
 export async function answerSteps(
-  context: ReadContext,
-  read: ReadRequest,
+  call: RouteCall<ReadContext>,
+  consistency: Consistency,
   look: (table: StateView) => string | null,
 ): Promise<FastifyReply> {
   const answer = async () => {
     for (;;) {
-      const text = await readQueued(context, look);
-      if (text !== null) return read.reply.type(JSON_TYPE).send(text);
-      if (read.reply.raw.destroyed) throw clientGone();
+      const text = await readQueued(call.context, look);
+      if (text !== null) return call.reply.type(JSON_TYPE).send(text);
+      if (call.reply.raw.destroyed) throw clientGone();
     }
   };
-  if (read.consistency === 'local') return answer();
-  return afterHeartbeat(context, read, answer);
+  if (consistency === 'local') return answer();
+  return afterHeartbeat(call, answer);
 }
 
 /** `look` runs while the state is read, and may only return what never changes. `send` may take longer. */
 export async function answerLook<T>(
-  context: ReadContext,
-  read: ReadRequest,
+  call: RouteCall<ReadContext>,
+  consistency: Consistency,
   { look, send }: { readonly look: (table: StateView) => T; readonly send: (looked: T) => FastifyReply },
 ): Promise<FastifyReply> {
-  const answer = async () => send(await readQueued(context, look));
-  if (read.consistency === 'local') {
+  const answer = async () => send(await readQueued(call.context, look));
+  if (consistency === 'local') {
     return answer().catch((thrown: unknown) => {
       // A node with the worker role has no state. The leader answers without a round of heartbeats.
       if (!hasCode(thrown, 'NO_LEADER')) throw thrown;
-      return onLeader(context, { ...read, write: false }, answer);
+      return onLeader(call, { write: false }, answer);
     });
   }
-  return afterHeartbeat(context, read, answer);
+  return afterHeartbeat(call, answer);
 }
 
 /** Runs `answer` on the leader, once a heartbeat round has confirmed that it still leads. */
-function afterHeartbeat(
-  context: ReadContext,
-  read: ReadRequest,
-  answer: () => Promise<FastifyReply>,
-): Promise<FastifyReply> {
-  return onLeader(context, { ...read, write: false }, async () => {
-    await readTable(context.api, 'linearizable', () => null);
+function afterHeartbeat(call: RouteCall, answer: () => Promise<FastifyReply>): Promise<FastifyReply> {
+  return onLeader(call, { write: false }, async () => {
+    await readTable(call.context.api, 'linearizable', () => null);
     return answer();
   });
 }

@@ -20,14 +20,14 @@ interface RelayContext extends DataContext {
 
 /** Runs `handle` on a node with a replica; any other relays the answer. @throws PolarisError OVERLOADED, NO_LEADER */
 export async function onReplica(
-  { context, request, reply }: RouteCall<RelayContext>,
+  call: RouteCall<RelayContext>,
   handle: () => Promise<FastifyReply>,
 ): Promise<FastifyReply> {
-  const { data, open } = context;
+  const { data, open } = call.context;
   // A node without copies has no replica either.
   if (data.copies !== null) return handle();
-  open.relayed.enter(context, reply);
-  const gone = whileConnected(reply);
+  open.relayed.enter(call.context, call.reply);
+  const gone = whileConnected(call.reply);
   const patient = { kind: 'result', waitMs: RESULT_WAIT_MS, gone } as const;
-  return onLeader(context, { request, reply, write: false, patient }, handle);
+  return onLeader(call, { write: false, patient }, handle);
 }

@@ -53,12 +53,12 @@ export const RESULT_ROUTES: readonly Route<DatasetContext>[] = [
     query: infoSchema,
     answer: 'ResultInfoJson',
     errors: JOB_ERRORS,
-    async handle({ context, request, reply, query: { consistency, range: text } }) {
-      const id = pathId(request);
+    async handle({ query: { consistency, range: text }, ...call }) {
+      const id = pathId(call.request);
       const range = rangeOf(text);
       // A node without copies has no replica, so the leader answers.
-      const read = { request, reply, consistency: context.data.copies === null ? 'linearizable' : consistency };
-      return answerText(context, read, (table) =>
+      const needed = call.context.data.copies === null ? 'linearizable' : consistency;
+      return answerText(call, needed, (table) =>
         JSON.stringify(resultInfo(resultState(findJob(table, id), range), table.appliedIndex)),
       );
     },

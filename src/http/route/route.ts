@@ -47,7 +47,7 @@ interface Public {
 }
 
 /** Answers through `reply`, or throws a PolarisError. */
-export type Handler<C> = (context: C, request: FastifyRequest, reply: FastifyReply) => Promise<FastifyReply>;
+export type Handler<C> = (call: RouteCall<C>) => Promise<FastifyReply>;
 
 export interface Declaration<C> {
   readonly access: Access;
@@ -119,7 +119,7 @@ export function checkedRoute<C, P, Q, B>(
 ): Route<C> {
   return rawRoute(name, {
     ...declared,
-    async handle(context, request, reply) {
+    async handle({ context, request, reply }) {
       // The order decides which of two mistakes is reported. Without a schema, Q and B are `unknown`.
       if (declared.query === undefined) expectNothing(request.query, 'the query');
       const query = (declared.query && parse<Q>(declared.query, request.query, 'the query')) as Q;

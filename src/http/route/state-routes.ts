@@ -41,10 +41,11 @@ export function readRoute<P>(name: RouteName, declared: ReadDeclaration<P>): Rou
   return rawRoute(name, {
     ...declared,
     query: readSchema,
-    handle: (context, request, reply) => {
-      const call = { context, request, params: parseParams(declared.params, request) };
-      const read = { request, reply, consistency: parseConsistency(request.query) };
-      return answerText(context, read, (table) => JSON.stringify(declared.look(table, call)));
+    handle: (call) => {
+      const params = parseParams(declared.params, call.request);
+      return answerText(call, parseConsistency(call.request.query), (table) =>
+        JSON.stringify(declared.look(table, { ...call, params })),
+      );
     },
   });
 }
@@ -68,13 +69,13 @@ export function pageRoute<T extends object>(name: RouteName, declared: PageDecla
     ...declared,
     query: pageSchema,
     answer: pageOf(list, declared.answer),
-    handle: (context, request, reply) => {
-      const { limit, after, consistency } = parse(pageSchema, request.query, 'the query');
-      return answerText(context, { request, reply, consistency }, (table) => {
-        const items = [...declared.items(table, context)].filter(
+    handle: (call) => {
+      const { limit, after, consistency } = parse(pageSchema, call.request.query, 'the query');
+      return answerText(call, consistency, (table) => {
+        const items = [...declared.items(table, call.context)].filter(
           (item) => after === undefined || cursorOf(item) > after,
         );
-        return pageText({ name: list, items, limit, look: (item) => look(item, context), cursorOf });
+        return pageText({ name: list, items, limit, look: (item) => look(item, call.context), cursorOf });
       });
     },
   });
@@ -113,7 +114,7 @@ export function changeOnLeader(
   forward: Pick<ForwardOptions, 'body' | 'patient'>,
   run: (leader: LeaderState) => Promise<object>,
 ): Promise<FastifyReply> {
-  return onLeader(context, { request, reply, write: true, ...forward }, async () => {
+  return onLeader({ context, request, reply }, { write: true, ...forward }, async () => {
     const by = requesterOf(context, request);
     const answer = await run({
       by,

@@ -13,6 +13,7 @@ import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { mediaType } from '../datasets/datasets.ts';
 import { json, SENT_TABLE } from '../openapi/operation.ts';
+import type { RouteCall } from '../request/context.ts';
 import { appendRows } from '../request/node-calls.ts';
 import { parse } from '../request/request-schema.ts';
 import { pathText } from '../request/state-reads.ts';
@@ -56,12 +57,12 @@ export const APPEND_ROUTES: readonly Route<DatasetContext>[] = [
   }),
   peerRoute('POST /data/rows', {
     since: SINCE.streams,
-    handle: async ({ api }, request, reply) =>
+    handle: async ({ context: { api }, request, reply }) =>
       reply.send(await appendRows(api, parse(groupSchema, request.body, 'the body'))),
   }),
 ];
 
-async function append(context: DatasetContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
+async function append({ context, request, reply }: RouteCall<DatasetContext>): Promise<FastifyReply> {
   const { appends, columns } = await appendingOf(context);
   const name = parseStreamName(pathText(request, 'name'));
   const { types = null, ...reading } = parse(appendQuerySchema, request.query, 'the query');

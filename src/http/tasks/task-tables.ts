@@ -51,10 +51,12 @@ export const TASK_DATA_ROUTES: readonly Route<DatasetContext>[] = [
     access: { role: 'worker', namespace: 'request', showsMetadata: false },
     answer: 'LeaseJson',
     errors: ['STALE_EPOCH'],
-    async handle({ context, request, reply }) {
-      const epoch = epochOf(request);
-      return onLeader(context, { request, reply, write: false }, async () =>
-        reply.send(await readTable(context.api, 'linearizable', (table) => leaseJson(table, epoch, request))),
+    async handle(call) {
+      const epoch = epochOf(call.request);
+      return onLeader(call, { write: false }, async () =>
+        call.reply.send(
+          await readTable(call.context.api, 'linearizable', (table) => leaseJson(table, epoch, call.request)),
+        ),
       );
     },
   }),
@@ -87,7 +89,7 @@ export const TASK_DATA_ROUTES: readonly Route<DatasetContext>[] = [
     body: { media: () => SENT_TABLE },
     answer: { 201: json(ref('OutputTicket')) },
     errors: ['STALE_EPOCH', 'BAD_RANGE', 'BAD_DATA'],
-    async handle(context, request, reply) {
+    async handle({ context, request, reply }) {
       context.streams.enter(context, reply);
       const { types, ...range } = parse(outputQuery, request.query, 'the query');
       if (range.start >= range.end)

@@ -56,11 +56,12 @@ export const TASK_ROUTES: readonly Route<TaskContext>[] = [
     body: { media: () => json({ anyOf: [accepted(joinSchema, { labels: listOf(TEXT) }), accepted(claimSchema)] }) },
     answer: 'RunnerJson',
     errors: ['SESSION_ENDED', 'INSTANCE_MISMATCH'],
-    async handle(context, request, reply) {
+    async handle(call) {
+      const { context, request, reply } = call;
       expectNothing(request.query, 'the query');
       const question = { ...parseClaim(request.body), token: tokenOf(request) };
       const waitMs = question.kind === 'claim' ? question.waitMs : 0;
-      return longPoll(context, request, reply, waitMs, async (patience) => {
+      return longPoll(call, waitMs, async (patience) => {
         return answer(context, reply, await callForRunner((done) => context.api.runner(question, done), patience));
       });
     },
@@ -72,11 +73,12 @@ export const TASK_ROUTES: readonly Route<TaskContext>[] = [
     body: jsonBody(demandSchema),
     answer: 'AdmissionJson',
     errors: ['STALE_EPOCH', 'SESSION_ENDED'],
-    async handle(context, request, reply) {
+    async handle(call) {
+      const { context, request, reply } = call;
       expectNothing(request.query, 'the query');
       const question = { ...parseDemand(pathText(request, 'epoch'), request.body), token: tokenOf(request) };
       const { waitMs } = question;
-      return longPoll(context, request, reply, waitMs, async (patience) => {
+      return longPoll(call, waitMs, async (patience) => {
         return reply.send(await callForRunner((done) => context.api.demand(question, done), patience));
       });
     },
@@ -98,9 +100,7 @@ export const TASK_ROUTES: readonly Route<TaskContext>[] = [
 
 /** Handles a request on the leader. Repeating it is harmless: the answer is the same session, tasks or calls. */
 async function longPoll(
-  context: TaskContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
+  { context, request, reply }: RouteCall<TaskContext>,
   waitMs: number,
   handle: (patience: Patience) => Promise<FastifyReply>,
 ): Promise<FastifyReply> {
@@ -113,8 +113,8 @@ async function longPoll(
   try {
     const patient = { kind: 'claim', waitMs, gone } as const;
     return await onLeader(
-      context,
-      { request, reply, write: false, patient, redirects: redirectsOf(request, reply) },
+      { context, request, reply },
+      { write: false, patient, redirects: redirectsOf(request, reply) },
       () => handle({ waitMs, watch }),
     );
   } finally {
@@ -130,12 +130,13 @@ function reportRoute(kind: ReportKind, summary: string): Route<TaskContext> {
     body: jsonBody<unknown>(aloneSchemas[kind]),
     answer: 'RunnerJson',
     errors: ['STALE_EPOCH', 'SESSION_ENDED'],
-    async handle(context, request, reply) {
+    async handle(call) {
+      const { context, request, reply } = call;
       expectNothing(request.query, 'the query');
       const report = parseReport(kind, pathText(request, 'epoch'), request.body);
       nameLeader(context, reply);
-      return onLeader(context, { request, reply, write: true, redirects: redirectsOf(request, reply) }, async () => {
-        const result = await takeReport({ context, request, reply }, report, (leave) => whenGone(reply, leave));
+      return onLeader(call, { write: true, redirects: redirectsOf(request, reply) }, async () => {
+        const result = await takeReport(call, report, (leave) => whenGone(reply, leave));
         return answer(context, reply, result);
       });
     },
@@ -194,8 +195,8 @@ const OF_REQUEST: readonly ErrorCode[] = ['SESSION_ENDED', 'INSTANCE_MISMATCH', 
  * be repeated, even one that had its effect.
  */
 async function takeReports(call: RouteCall, reports: readonly RunnerReport[]): Promise<FastifyReply> {
-  const { context, request, reply } = call;
-  return onLeader(context, { request, reply, write: true }, async () => {
+  const { reply } = call;
+  return onLeader(call, { write: true }, async () => {
     const leaving = new Set<() => void>();
     const unwatch = whenGone(reply, () => {
       for (const leave of leaving) leave();

@@ -18,7 +18,7 @@ const BLOCK_BYTES = 512;
 export const PYTHON_ROUTES: readonly Route<unknown>[] = [
   unlistedRoute('GET /python.tar.gz', {
     access: PUBLIC,
-    async handle(_context, request, reply) {
+    async handle({ request, reply }) {
       expectNothing(request.query, 'the query');
       // Some 10 kB that are asked for once per machine.
       return reply.type('application/gzip').send(await promisify(gzip)(await archive()));

@@ -7,9 +7,10 @@ import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { PolarisError } from '../../base/errors.ts';
 import { builtPath } from '../../base/package.ts';
+import type { RouteCall } from '../request/context.ts';
 import { pathText } from '../request/state-reads.ts';
 import { PUBLIC, type Route, unlistedRoute } from '../route/route.ts';
 
@@ -47,17 +48,17 @@ interface WebFile {
 export const WEB_ROUTES: readonly Route<unknown>[] = [
   unlistedRoute('GET /', {
     access: PUBLIC,
-    handle: (_context, request, reply) => answer(PAGE, request, reply),
+    handle: (call) => answer(PAGE, call),
   }),
   unlistedRoute('GET /web/:file', {
     access: PUBLIC,
-    handle: (_context, request, reply) => answer(pathText(request, 'file'), request, reply),
+    handle: (call) => answer(pathText(call.request, 'file'), call),
   }),
 ];
 
 const files = new Map<string, Promise<WebFile>>();
 
-async function answer(name: string, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
+async function answer(name: string, { request, reply }: RouteCall<unknown>): Promise<FastifyReply> {
   const type = TYPES.get(name);
   if (type === undefined) throw new PolarisError('NOT_FOUND', `the web page has no file ${name}`);
   const file = files.get(name) ?? load(name);
