@@ -46,7 +46,7 @@ export const putQuerySchema = z.strictObject({
   asWritten: switchText.optional(),
 });
 
-export interface PutQuery extends Retention {
+interface PutQuery extends Retention {
   readonly reading: TableReading & { readonly asWritten?: boolean | undefined };
 }
 
@@ -120,7 +120,7 @@ export interface DatasetCommit extends Retention {
 export type CommitRequest = z.infer<typeof commitSchema>;
 
 /** One table of a request with many. */
-export interface TableToPut extends PutQuery {
+interface TableToPut extends PutQuery {
   readonly name: string;
   readonly contentType: string;
   readonly expected: ExpectedVersion;

@@ -39,7 +39,7 @@ const querySchema = z.strictObject({
     .optional(),
 });
 
-export interface EventsContext extends HttpContext {
+interface EventsContext extends HttpContext {
   readonly events: EventStreams;
 }
 

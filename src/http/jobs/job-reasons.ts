@@ -22,7 +22,7 @@ import { hasLabels } from '../../state/model/worker-labels.ts';
 import { offersFor, qualified } from '../../state/namespaces/namespace.ts';
 
 /** The reason is null if there is nothing to say about the job. */
-export type JobReasons = (job: JobView) => string | null;
+type JobReasons = (job: JobView) => string | null;
 
 /** Returns the reasons for the jobs of one read. What they share is read once. */
 export function jobReasons(api: NodeApi, table: StateView, rights: readonly HookRight[]): JobReasons {

@@ -69,7 +69,7 @@ export function readSubmission(context: HttpContext, body: unknown, idempotencyK
   return { id, job, body: sent, ...reusing, ...(points && { points: points.encoded }) };
 }
 
-export function namesReuse({ reuse, files }: ReuseFields): boolean {
+function namesReuse({ reuse, files }: ReuseFields): boolean {
   return (reuse ?? files) !== undefined;
 }
 

@@ -30,7 +30,7 @@ export interface KnownType {
 }
 
 /** The part of a spec that follows from the request and the job type. */
-export type TypedSpec = CheckedJob['spec'] & Pick<JobSpec, 'exposure' | 'overseen' | 'collects' | 'partitions'>;
+type TypedSpec = CheckedJob['spec'] & Pick<JobSpec, 'exposure' | 'overseen' | 'collects' | 'partitions'>;
 
 /** @throws PolarisError METADATA_TOO_LARGE, BAD_METADATA, BAD_OPTION */
 export function checkJob(job: ParsedJob): CheckedJob {

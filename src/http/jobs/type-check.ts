@@ -14,7 +14,7 @@ import { checkUnderstood, rulesOf } from './bundled/bundled-rules.ts';
 /** Deliveries that need no support from the job type. */
 const DELIVERIES_OF_ALL_TYPES: readonly Delivery[] = ['at-least-once', 'at-most-once'];
 
-export interface TypedJob extends Pick<JobOptions, 'delivery' | 'memoryMb'> {
+interface TypedJob extends Pick<JobOptions, 'delivery' | 'memoryMb'> {
   readonly name: string;
   readonly metadata: JsonObject;
 }

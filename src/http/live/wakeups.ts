@@ -10,7 +10,7 @@ export interface Patience {
   readonly gone: AbortSignal;
 }
 
-export class Wakeups {
+class Wakeups {
   readonly #waiting = new Map<string, Set<() => void>>();
 
   /** The events until now are unknown. */

@@ -23,7 +23,7 @@ const COMMIT_BUCKETS = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2,
 /** Seconds: a long poll waits for up to 30, a download may take longer. */
 const REQUEST_BUCKETS = [0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 5, 30];
 
-export interface RequestSample {
+interface RequestSample {
   readonly method: string;
   /** The pattern, such as `/v1/jobs/:id`. */
   readonly route: string;

@@ -19,7 +19,7 @@ import { ofLimits, ofLimitUse, ratesPerSecond, type Sample, spentByType } from '
 import { type Lag, lagOf } from './stream-lag.ts';
 import { wantedWorkers } from './wanted-workers.ts';
 
-export interface MetricSpec {
+interface MetricSpec {
   readonly name: string;
   readonly help: string;
   readonly labelNames: readonly string[];

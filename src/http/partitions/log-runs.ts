@@ -5,7 +5,7 @@ import { PolarisError } from '../../base/errors.ts';
 import type { LogChunk, PartitionLogView, Run } from '../../state/model/partition-types.ts';
 
 /** Runs that fill the rows `[from, to)` of their blob. */
-export interface AdjacentRuns {
+interface AdjacentRuns {
   readonly from: number;
   to: number;
   readonly runs: Run[];

@@ -31,7 +31,7 @@ export interface EngineCalls {
   plan(request: { readonly path: string }): Promise<Omit<PlanJson, 'datasets'>>;
 }
 
-export interface RunReply {
+interface RunReply {
   readonly lacking: readonly string[];
   /** In place of the file, if it is small. */
   readonly result?: Uint8Array | undefined;

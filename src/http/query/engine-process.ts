@@ -29,7 +29,7 @@ export interface EngineLimits {
   readonly resultBytes: number;
 }
 
-export interface EngineOptions {
+interface EngineOptions {
   /** Path of the compiled engine-main.js. */
   readonly entry: string;
   readonly recordsDir: string;

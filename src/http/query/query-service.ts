@@ -50,7 +50,7 @@ export interface QueryLimits extends EngineLimits {
   readonly ms: number;
 }
 
-export interface QueryServiceOptions {
+interface QueryServiceOptions {
   readonly blobStore: Blobs;
   /** Directory for the files of queries. The node empties it when it starts. */
   readonly spoolDir: string;

@@ -328,7 +328,7 @@ export const retrySchema = z.strictObject({
 
 export const resumeSchema = retrySchema.pick({ code: true });
 
-export interface RetryRequest {
+interface RetryRequest {
   /** Null for the whole job. */
   readonly range: Range | null;
   readonly uncertain: boolean;

@@ -23,7 +23,7 @@ interface Answer {
   readonly body: Buffer;
 }
 
-export interface AnswerQuestion {
+interface AnswerQuestion {
   /** All that the answer depends on, apart from the state. */
   readonly key: string;
   readonly consistency: Consistency;

@@ -22,7 +22,7 @@ import type { OutputPart } from './result-state.ts';
 
 const ACCEPTED = 202;
 
-export interface CountedJob {
+interface CountedJob {
   readonly id: JobId;
   readonly shape: AnswerShape;
   readonly done: number;

@@ -27,7 +27,7 @@ import { enterFollower } from './result-follow.ts';
 import { noResult } from './result-state.ts';
 import { neverComplete, noRowsYet, ResultWatch } from './result-watch.ts';
 
-export interface KeyedRequest extends RouteCall<DatasetContext> {
+interface KeyedRequest extends RouteCall<DatasetContext> {
   readonly id: JobId;
   readonly numbered: boolean;
   /** The first row of each partition; null for the first that is left. */

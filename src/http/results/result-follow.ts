@@ -25,7 +25,7 @@ import { neverComplete, noRowsYet, ResultWatch } from './result-watch.ts';
 /** Each follower reads the replica after each commit of its job. */
 export const RESULTS_FOLLOWED_MAX = 64;
 
-export interface FollowRequest {
+interface FollowRequest {
   readonly id: JobId;
   /** Null for all points. */
   readonly range: Range | null;

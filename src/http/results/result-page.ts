@@ -18,7 +18,7 @@ import { countIn, pointsOf } from '../../state/model/selection.ts';
 import type { FailedRange, JobView, StateView } from '../../state/model/views.ts';
 import { firstParts, firstUnsettled, outputAcross, partOf, resultState, wholeOf, within } from './result-state.ts';
 
-export interface PageWish {
+interface PageWish {
   /** Only the outputs that begin there; null for all. */
   readonly range: Range | null;
   /** The position of the reader; null at first. */

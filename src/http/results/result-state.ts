@@ -113,7 +113,7 @@ export interface FollowPosition extends Pick<JobView, 'outputs' | 'uncertain'> {
 }
 
 /** The part of a result that a follower gets next. */
-export interface FollowState {
+interface FollowState {
   /** Rows from the follower's position up to the first point that is neither done nor skipped. */
   readonly parts: readonly OutputPart[];
   /** The follower's next position. */

@@ -70,7 +70,7 @@ export async function hasSinglePoints(blobStore: BlobOpener, part: OutputPart): 
 }
 
 /** Says what the answers of a function have in each column of its input, among all rows that are sent together. */
-export type PartialColumns = (input: Schema) => Promise<Pick<ReplacementSurvey, 'of'>>;
+type PartialColumns = (input: Schema) => Promise<Pick<ReplacementSurvey, 'of'>>;
 
 /** Reads the rows once, and only if it is called. */
 export function partialColumns(read: () => BatchSource): PartialColumns {

@@ -49,7 +49,7 @@ interface Public {
 /** Answers through `reply`, or throws a PolarisError. */
 export type Handler<C> = (call: RouteCall<C>) => Promise<FastifyReply>;
 
-export interface Declaration<C> {
+interface Declaration<C> {
   readonly access: Access;
   /** The body is passed on as a stream of any type, without a time limit as long as data arrives. */
   readonly streams?: true;
@@ -93,7 +93,7 @@ export function peerRoute<C>(
 export const PUBLIC: Access = { showsMetadata: false, role: 'none', namespace: 'all' };
 
 /** A parser for each parameter of the path. */
-export type Parsers<P> = { readonly [Name in keyof P]: (text: string) => P[Name] };
+type Parsers<P> = { readonly [Name in keyof P]: (text: string) => P[Name] };
 
 export interface CheckedDeclaration<P, Q, B> extends Pick<Declaration<never>, 'access' | 'since'>, Operation {
   /** Without a schema, the request must have no query; the same holds for the body. */

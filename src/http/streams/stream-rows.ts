@@ -20,7 +20,7 @@ const BEAT_MS = CONNECTION_SILENCE_MS / 6;
 /** Blobs that are looked up at once. The next ones are looked up when these are sent. */
 const BLOBS_PER_LOOK = 64;
 
-export interface RowRange {
+interface RowRange {
   readonly name: string;
   /** Another stream may have the same name later. */
   readonly id: StreamView['id'];
@@ -66,7 +66,7 @@ export async function* rowsOf(
 }
 
 /** The next rows; null if there are none yet, and an empty list if there will be none. @throws PolarisError NOT_FOUND, ROWS_DROPPED */
-export function nextSlices(stream: StreamView | undefined, { name, id, from, to }: RowRange): readonly Slice[] | null {
+function nextSlices(stream: StreamView | undefined, { name, id, from, to }: RowRange): readonly Slice[] | null {
   if (stream?.id !== id) throw new PolarisError('NOT_FOUND', `stream "${name}" was removed`);
   if (from < stream.start) {
     throw new PolarisError('ROWS_DROPPED', `the first row that is left of stream "${name}" is ${stream.start}`);

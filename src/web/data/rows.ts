@@ -6,7 +6,7 @@ import { RAW_TYPE } from '../../protocol/api/program-result.ts';
 import { firstRows, type Rows } from './first-rows.ts';
 import { cutOff, REPORT, type RequestOptions, read, send } from './request.ts';
 
-export interface RowsRequest extends RequestOptions {
+interface RowsRequest extends RequestOptions {
   readonly path: string;
   readonly rowsMax: number;
 }

@@ -11,7 +11,7 @@ import { RUN_BASE } from '../data/local-run.ts';
 import { chosenNamespace, send } from '../data/request.ts';
 import { useRequest } from '../data/use-request.ts';
 
-export interface ActProps {
+interface ActProps {
   readonly action: Action;
   readonly style?: 'main' | 'quiet';
   /** Asks first; resolves with whether to go on. May throw a RequestError. */

@@ -11,7 +11,7 @@ import { useRequest } from '../data/use-request.ts';
 /** The browser has begun to copy the bytes by then. */
 const RELEASE_MS = 60_000;
 
-export interface DownloadProps {
+interface DownloadProps {
   /** With its query. */
   readonly path: string;
   readonly accept: string;

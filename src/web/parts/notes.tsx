@@ -20,7 +20,7 @@ export function Empty({
   );
 }
 
-export interface LoadedProps<T> {
+interface LoadedProps<T> {
   readonly answer: Answer<T>;
   readonly children: (data: T) => ComponentChildren;
 }

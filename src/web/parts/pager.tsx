@@ -6,7 +6,7 @@ import type { JSX } from 'preact';
 import type { Query } from '../data/location.ts';
 import { linkTo } from '../data/place.ts';
 
-export interface PagerProps {
+interface PagerProps {
   readonly view: string;
   readonly query: Query;
   readonly next: string | null;

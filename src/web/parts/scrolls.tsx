@@ -3,7 +3,7 @@
  */
 import type { ComponentChildren, JSX } from 'preact';
 
-export interface ScrollsProps {
+interface ScrollsProps {
   readonly label: string;
   readonly class?: string;
   readonly children: ComponentChildren;

@@ -10,7 +10,7 @@ import { duration } from '../text/times.ts';
 import { bucketStart, pointAt, type View } from './geometry.ts';
 import { partOf } from './parts-of-map.ts';
 
-export interface HintProps {
+interface HintProps {
   /** What the job calls its points: `row` or `point`. */
   readonly unit: string;
   readonly map: JobMapJson;

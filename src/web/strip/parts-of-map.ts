@@ -4,7 +4,7 @@
 import type { JobMapJson } from '../../protocol/api/job-map.ts';
 import { bucketStart } from './geometry.ts';
 
-export interface MapPart {
+interface MapPart {
   readonly start: number;
   readonly end: number;
   readonly done: number;

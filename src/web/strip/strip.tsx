@@ -15,7 +15,7 @@ import { paintStrip, STRIP_HEIGHT } from './paint.ts';
 import { partOf } from './parts-of-map.ts';
 import { Zoom } from './zoom.tsx';
 
-export interface StripProps {
+interface StripProps {
   /** What the job calls its points: `row` or `point`. */
   readonly unit: string;
   /** Null until it is loaded. It may be coarser than `view`, until the finer one is there. */

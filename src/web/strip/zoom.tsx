@@ -5,7 +5,7 @@
 import type { JSX } from 'preact';
 import { isWhole, moved, shareOf, type View, zoomed } from './geometry.ts';
 
-export interface ZoomProps {
+interface ZoomProps {
   readonly whole: View;
   readonly view: View;
   readonly onView: (view: View) => void;

@@ -13,7 +13,7 @@ import { hasEnded } from './job-state.ts';
 
 const EVERY_MS = 500;
 
-export interface DryRunProps {
+interface DryRunProps {
   /** As the answer to its submit has it, with warnings. */
   readonly submitted: JobJson;
   readonly isOutdated: boolean;

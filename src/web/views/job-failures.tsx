@@ -29,7 +29,7 @@ const VALUE_SHOWN_MAX = 200;
 /** Each answer reads rows of the input. */
 const EVERY_MS = 5_000;
 
-export interface FailuresProps {
+interface FailuresProps {
   readonly job: JobJson;
   readonly map: JobMapJson;
   readonly onShow: (part: View) => void;

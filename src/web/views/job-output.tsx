@@ -35,7 +35,7 @@ export function LastOutput({ job }: { readonly job: JobJson }): JSX.Element | nu
   );
 }
 
-export interface OutputProps {
+interface OutputProps {
   readonly job: Pick<JobJson, 'id' | 'state' | 'options'>;
   /** Null: all points. */
   readonly part: RangeJson | null;

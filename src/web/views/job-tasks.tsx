@@ -13,7 +13,7 @@ import { capitalised } from '../text/sentences.ts';
 
 const SHOWN = 12;
 
-export interface TasksProps {
+interface TasksProps {
   /** What the job calls its points: `row` or `point`. */
   readonly unit: string;
   readonly map: JobMapJson;

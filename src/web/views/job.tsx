@@ -53,7 +53,7 @@ const BUCKETS_MAX = 2_000;
 /** The width changes in steps, so that a window that is being resized causes few requests. */
 const WIDTH_STEP = 40;
 
-export interface JobProps {
+interface JobProps {
   readonly id: string;
   readonly query: Query;
 }

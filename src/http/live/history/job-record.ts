@@ -12,7 +12,7 @@ export const RECORD_BUCKETS_MAX = 1_024;
 const WORKERS_MAX = 1_000;
 
 /** A part of a job. */
-export interface PartRecord {
+interface PartRecord {
   /** The worker that did most of it; null if its name is not known. */
   readonly worker: NodeId | null;
   /** Mean time of one slot. */
