@@ -25,7 +25,7 @@ import type { HttpContext } from '../request/context.ts';
 import { readTable, requireProtocol } from '../request/node-calls.ts';
 import type { ReadContext } from '../request/state-reads.ts';
 import { objectBody } from '../route/body.ts';
-import { checkedRoute, type Route } from '../route/route.ts';
+import { checkedRoute, type Route, withoutMetadata } from '../route/route.ts';
 import { changeOnLeader, leaderRoute, pageRoute } from '../route/state-routes.ts';
 import { claimFirstToken } from './first-token.ts';
 import type { FinderContext } from './token-finder.ts';
@@ -61,7 +61,7 @@ export const TOKEN_ROUTES: readonly Route<ReadContext & FinderContext>[] = [
   pageRoute('GET /v1/tokens', {
     id: 'listTokens',
     summary: 'Lists access tokens, without their secrets',
-    access: { role: 'admin', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('admin'),
     list: 'tokens',
     answer: 'TokenJson',
     items: (table) => table.tokens(),
@@ -71,7 +71,7 @@ export const TOKEN_ROUTES: readonly Route<ReadContext & FinderContext>[] = [
   checkedRoute('POST /v1/tokens', {
     id: 'putToken',
     summary: 'Creates an access token from the hash of its secret. If the token exists, updates its settings',
-    access: { role: 'admin', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('admin'),
     body: objectBody(tokenSchema),
     answer: { 201: json(ref('TokenJson')) },
     errors: ['TOKEN_CONFLICT'],
@@ -94,7 +94,7 @@ export const TOKEN_ROUTES: readonly Route<ReadContext & FinderContext>[] = [
   leaderRoute('DELETE /v1/tokens/:id', {
     id: 'revokeToken',
     summary: 'Revokes an access token',
-    access: { role: 'admin', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('admin'),
     params: { id: String },
     answer: 'TokenJson',
     errors: ['NOT_FOUND', 'TOKEN_CONFLICT'],

@@ -11,7 +11,7 @@ import { pageText } from '../request/page.ts';
 import { pageSchema } from '../request/query-parameters.ts';
 import { parameterSchema } from '../request/request-schema.ts';
 import { answerText, type ReadContext } from '../request/state-reads.ts';
-import { checkedRoute, type Route } from '../route/route.ts';
+import { checkedRoute, type Route, withoutMetadata } from '../route/route.ts';
 
 const once = (lengthMax: number) => parameterSchema.min(1, 'is empty').max(lengthMax, 'is too long');
 
@@ -31,7 +31,7 @@ export const AUDIT_ROUTES: readonly Route<ReadContext>[] = [
   checkedRoute('GET /v1/audit', {
     id: 'listChanges',
     summary: 'Lists who changed what, the newest change first',
-    access: { role: 'admin', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('admin'),
     query: auditSchema,
     answer: pageOf('audit', 'AuditJson'),
     async handle({ query, ...call }) {

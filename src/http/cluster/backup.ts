@@ -13,7 +13,7 @@ import { callNode } from '../request/node-calls.ts';
 import { requesterOf } from '../request/requester.ts';
 import { sendBytes } from '../request/send-bytes.ts';
 import { pathText } from '../request/state-reads.ts';
-import { checkedRoute, type Route } from '../route/route.ts';
+import { checkedRoute, type Route, withoutMetadata } from '../route/route.ts';
 
 const BYTES_TYPE = 'application/octet-stream';
 
@@ -23,7 +23,7 @@ export const BACKUP_ROUTES: readonly Route<HttpContext>[] = [
   checkedRoute('GET /v1/cluster/backup', {
     id: 'readBackup',
     summary: 'Streams a backup of the cluster',
-    access: { role: 'admin', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('admin'),
     answer: { 200: { [BYTES_TYPE]: BINARY } },
     /** Contains every write that was acknowledged before the request. A follower streams the leader's answer. */
     async handle({ context, request, reply }) {
@@ -44,7 +44,7 @@ export const BACKUP_BLOB_ROUTES: readonly Route<DatasetContext>[] = [
   checkedRoute('GET /v1/cluster/backup/blobs/:hash', {
     id: 'readBackupBlob',
     summary: 'Streams a data file that a backup refers to',
-    access: { role: 'admin', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('admin'),
     query: querySchema,
     answer: { 200: { [BYTES_TYPE]: BINARY } },
     errors: ['BLOB_MISSING'],

@@ -10,7 +10,7 @@ import { PLAIN_TEXT } from '../openapi/operation.ts';
 import type { DataContext, HttpContext } from '../request/context.ts';
 import { onLeader } from '../request/forward.ts';
 import { parseConsistency, readSchema } from '../request/query-parameters.ts';
-import { checkedRoute, PUBLIC, type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, PUBLIC, type Route, rawRoute, withoutMetadata } from '../route/route.ts';
 
 const fromLeader = z.literal('leader').describe('`leader`: as the leader sees the cluster.').optional();
 
@@ -18,7 +18,7 @@ export const STATUS_ROUTES: readonly Route<HttpContext>[] = [
   rawRoute('GET /v1/cluster', {
     id: 'getCluster',
     summary: 'Returns the cluster as this node sees it, even if there is no leader',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     query: readSchema.extend({ from: fromLeader }),
     answer: 'ClusterStatus',
     async handle({ context, request, reply }) {
@@ -33,7 +33,7 @@ export const STATUS_ROUTES: readonly Route<HttpContext>[] = [
   rawRoute('GET /v1/node', {
     id: 'getNode',
     summary: 'Returns the identity of this node',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     answer: 'NodeJson',
     handle: async ({
       context: {
@@ -49,7 +49,7 @@ export const CACHE_ROUTES: readonly Route<DataContext>[] = [
   checkedRoute('GET /v1/cache', {
     id: 'getCache',
     summary: "Returns the hit and miss counts of this node's data cache",
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     answer: 'CacheJson',
     async handle({ context: { data }, reply }) {
       const { counts } = data.cache;

@@ -12,7 +12,7 @@ import type { HttpContext } from '../request/context.ts';
 import { readTable } from '../request/node-calls.ts';
 import { askPeer } from '../request/peers.ts';
 import { perNamespace } from '../route/per-namespace.ts';
-import { checkedRoute, peerRoute, type Route } from '../route/route.ts';
+import { checkedRoute, peerRoute, type Route, withoutMetadata } from '../route/route.ts';
 
 const OWN_DISK = '/data/disk';
 /** The answer comes from memory. */
@@ -36,7 +36,7 @@ export const DISK_ROUTES: readonly Route<HttpContext>[] = [
   checkedRoute('GET /v1/cluster/disks', {
     id: 'listDisks',
     summary: 'Returns how full the disks of the nodes are',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     answer: 'DisksJson',
     async handle({ context, reply }) {
       return reply.send({ disks: await collectDisks(context) });

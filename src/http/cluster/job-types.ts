@@ -10,14 +10,14 @@ import { isSentType } from '../../state/model/job-code.ts';
 import { approvalRemains } from '../../state/model/requirements.ts';
 import { ANY_OBJECT } from '../openapi/operation.ts';
 import type { ReadContext } from '../request/state-reads.ts';
-import type { Route } from '../route/route.ts';
+import { type Route, withoutMetadata } from '../route/route.ts';
 import { leaderRoute, pageRoute } from '../route/state-routes.ts';
 
 export const JOB_TYPE_ROUTES: readonly Route<ReadContext>[] = [
   pageRoute('GET /v1/job-types', {
     id: 'listJobTypes',
     summary: 'Lists the job types of the leader and of all workers, with the schemas of their metadata',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     list: 'jobTypes',
     answer: 'JobTypeJson',
     items(table, { api }) {
@@ -32,7 +32,7 @@ export const JOB_TYPE_ROUTES: readonly Route<ReadContext>[] = [
   leaderRoute('DELETE /v1/job-types/:name', {
     id: 'forgetJobType',
     summary: 'Makes the cluster forget that a job type needs approval. First remove `approval` from its code',
-    access: { role: 'admin', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('admin'),
     since: SINCE.declaredTypes,
     params: { name: parseName },
     answer: { 200: ANY_OBJECT },

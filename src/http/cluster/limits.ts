@@ -7,7 +7,7 @@ import { type ClusterLimits, LIMITS_MAX } from '../../state/model/cluster-limits
 import { parse } from '../request/request-schema.ts';
 import type { ReadContext } from '../request/state-reads.ts';
 import { jsonBody } from '../route/body.ts';
-import type { Route } from '../route/route.ts';
+import { type Route, withoutMetadata } from '../route/route.ts';
 import { leaderRoute, readRoute } from '../route/state-routes.ts';
 
 const limit = (max: number) => {
@@ -25,14 +25,14 @@ export const LIMIT_ROUTES: readonly Route<ReadContext>[] = [
   readRoute('GET /v1/cluster/limits', {
     id: 'getLimits',
     summary: 'Returns how many jobs the cluster accepts and keeps',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     answer: 'LimitsJson',
     look: ({ limits }) => limits,
   }),
   leaderRoute('PATCH /v1/cluster/limits', {
     id: 'changeLimits',
     summary: 'Changes how many jobs the cluster accepts and keeps',
-    access: { role: 'admin', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('admin'),
     body: { ...jsonBody(changesSchema), read: parseChanges },
     answer: 'LimitsJson',
     async run({ body: changes, change, read }) {

@@ -12,14 +12,14 @@ import { callNode } from '../request/node-calls.ts';
 import { memberSchema, parseNodeId, transferSchema } from '../request/request-schema.ts';
 import type { ReadContext } from '../request/state-reads.ts';
 import { jsonBody } from '../route/body.ts';
-import type { Route } from '../route/route.ts';
+import { type Route, withoutMetadata } from '../route/route.ts';
 import { leaderRoute } from '../route/state-routes.ts';
 
 export const MEMBER_ROUTES: readonly Route<ReadContext>[] = [
   leaderRoute('POST /v1/cluster/members', {
     id: 'addMember',
     summary: 'Adds a member. Call `GET /v1/node` on the new node, and post the JSON that it returns',
-    access: { role: 'admin', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('admin'),
     body: jsonBody(memberSchema),
     answer: 'ClusterStatus',
     errors: ['BAD_MEMBERSHIP', 'MEMBERSHIP_BUSY'],
@@ -28,7 +28,7 @@ export const MEMBER_ROUTES: readonly Route<ReadContext>[] = [
   leaderRoute('DELETE /v1/cluster/members/:id', {
     id: 'removeMember',
     summary: 'Removes a member permanently',
-    access: { role: 'admin', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('admin'),
     query: z.strictObject({ force: z.enum(['true', 'false'], 'must be true or false').default('false') }),
     params: { id: parseNodeId },
     answer: 'ClusterStatus',
@@ -44,7 +44,7 @@ export const MEMBER_ROUTES: readonly Route<ReadContext>[] = [
   leaderRoute('POST /v1/cluster/members/:id/promote', {
     id: 'promoteMember',
     summary: 'Makes a learner a voter, for example one that joined with `--no-promote`',
-    access: { role: 'admin', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('admin'),
     params: { id: parseNodeId },
     answer: 'ClusterStatus',
     errors: ['BAD_MEMBERSHIP', 'MEMBERSHIP_BUSY'],
@@ -53,7 +53,7 @@ export const MEMBER_ROUTES: readonly Route<ReadContext>[] = [
   leaderRoute('POST /v1/cluster/transfer', {
     id: 'transferLeadership',
     summary: 'Transfers leadership to another voter',
-    access: { role: 'admin', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('admin'),
     body: jsonBody(transferSchema),
     answer: 'ClusterStatus',
     errors: ['BAD_MEMBERSHIP'],

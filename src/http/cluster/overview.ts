@@ -18,7 +18,7 @@ import { readSchema } from '../request/query-parameters.ts';
 import { tokenOf } from '../request/requester.ts';
 import type { SharingContext } from '../request/shared-answers.ts';
 import { answerText } from '../request/state-reads.ts';
-import { checkedRoute, type Route } from '../route/route.ts';
+import { checkedRoute, type Route, withoutMetadata } from '../route/route.ts';
 import { recentDisks } from './disks.ts';
 import { workerLook } from './workers.ts';
 
@@ -32,7 +32,7 @@ export const OVERVIEW_ROUTES: readonly Route<SharingContext>[] = [
   checkedRoute('GET /v1/overview', {
     id: 'getOverview',
     summary: 'Returns the number of jobs per state, and problems that need an operator',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     query: readSchema,
     answer: 'OverviewJson',
     async handle({ context, request, reply, query: { consistency } }) {

@@ -20,14 +20,14 @@ import { callNode } from '../request/node-calls.ts';
 import { booleanSchema, parseWorkerId } from '../request/request-schema.ts';
 import type { ReadContext } from '../request/state-reads.ts';
 import { optionalBody } from '../route/body.ts';
-import type { Route } from '../route/route.ts';
+import { type Route, withoutMetadata } from '../route/route.ts';
 import { leaderRoute, pageRoute } from '../route/state-routes.ts';
 
 export const WORKER_ROUTES: readonly Route<ReadContext>[] = [
   pageRoute('GET /v1/workers', {
     id: 'listWorkers',
     summary: 'Lists workers',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     list: 'workers',
     answer: 'WorkerJson',
     items: (table, context) => [...table.workers()].map(workerLook(context, table)),
@@ -36,7 +36,7 @@ export const WORKER_ROUTES: readonly Route<ReadContext>[] = [
   leaderRoute('POST /v1/workers/:id/drain', {
     id: 'drainWorker',
     summary: 'Drains a worker, so that it gets no new tasks, or ends the drain',
-    access: { role: 'operate', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('operate'),
     params: { id: parseWorkerId },
     body: optionalBody(z.strictObject({ draining: booleanSchema.default(true) })),
     answer: 'WorkerJson',

@@ -18,7 +18,7 @@ import { readTable } from '../request/node-calls.ts';
 import { expectNothing } from '../request/request-schema.ts';
 import { tokenOf } from '../request/requester.ts';
 import { pathText } from '../request/state-reads.ts';
-import { checkedRoute, type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route, rawRoute, withoutMetadata } from '../route/route.ts';
 import { codeJson, typeOfCode } from './sent-code.ts';
 import { storeUpload } from './uploads.ts';
 
@@ -26,7 +26,7 @@ export const CODE_ROUTES: readonly Route<DataContext>[] = [
   rawRoute('PUT /v1/code/:version', {
     id: 'uploadCode',
     summary: 'Uploads a code archive. Pass the response as `code` when you submit a job',
-    access: { role: 'submit', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('submit'),
     since: SINCE.code,
     streams: true,
     body: { media: () => ({ [CODE_TYPE]: BINARY }) },
@@ -43,7 +43,7 @@ export const CODE_ROUTES: readonly Route<DataContext>[] = [
   checkedRoute('GET /v1/code/:version', {
     id: 'getCode',
     summary: 'Describes a code archive that a job or schedule uses, including its parameters',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     since: SINCE.code,
     answer: 'CodeInfoJson',
     errors: ['NOT_FOUND'],

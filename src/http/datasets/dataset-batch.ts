@@ -14,7 +14,7 @@ import { BINARY, json } from '../openapi/operation.ts';
 import { ref } from '../openapi/schema.ts';
 import { PartialFailure, problemOf, toPolarisError } from '../request/problem.ts';
 import { expectNothing } from '../request/request-schema.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { type Route, rawRoute, withoutMetadata } from '../route/route.ts';
 import type { DatasetContext } from './dataset-context.ts';
 import { parseTableHead } from './dataset-schema.ts';
 import { commitDataset, mediaType } from './datasets.ts';
@@ -25,7 +25,7 @@ export const DATASET_BATCH_ROUTES: readonly Route<DatasetContext>[] = [
   rawRoute('POST /v1/datasets', {
     id: 'putDatasets',
     summary: 'Stores several datasets. If some are refused, the rest are still stored, and the status is 207',
-    access: { role: 'submit', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('submit'),
     streams: true,
     body: { media: () => ({ [TABLES_TYPE]: BINARY }) },
     answer: { 200: json(ref('TableResults')), 207: json(ref('TableResults')) },

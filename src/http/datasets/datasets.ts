@@ -33,7 +33,7 @@ import { requesterOf } from '../request/requester.ts';
 import { sendTable } from '../request/send-bytes.ts';
 import { pathText, type ReadContext } from '../request/state-reads.ts';
 import { optionalBody } from '../route/body.ts';
-import { checkedRoute, type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route, rawRoute, withoutMetadata } from '../route/route.ts';
 import { leaderRoute, pageRoute, readRoute } from '../route/state-routes.ts';
 import type { DatasetContext } from './dataset-context.ts';
 import {
@@ -57,7 +57,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
   pageRoute('GET /v1/datasets', {
     id: 'listDatasets',
     summary: 'Lists datasets',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     list: 'datasets',
     answer: 'DatasetJson',
     items: (table) => table.datasets(),
@@ -67,7 +67,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
   checkedRoute('GET /v1/datasets/:name', {
     id: 'readDataset',
     summary: 'Streams the rows of a dataset',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     query: readSchema,
     headers: ['If-None-Match'],
     answer: { 200: TABLE, 304: {} },
@@ -95,7 +95,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
   rawRoute('PUT /v1/datasets/:name', {
     id: 'putDataset',
     summary: 'Creates or replaces a dataset from an uploaded table, a query, or an existing dataset or result',
-    access: { role: 'submit', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('submit'),
     streams: true,
     query: putQuerySchema,
     headers: ['If-Match', 'If-None-Match'],
@@ -138,7 +138,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
   checkedRoute('DELETE /v1/datasets/:name', {
     id: 'deleteDataset',
     summary: 'Deletes a dataset',
-    access: { role: 'operate', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('operate'),
     headers: ['If-Match'],
     answer: 'DatasetJson',
     errors: ['NOT_FOUND', 'DATASET_CONFLICT'],
@@ -153,7 +153,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
   readRoute('GET /v1/datasets/:name/info', {
     id: 'getDataset',
     summary: 'Returns the version, size and expiry of a dataset',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     params: { name: parseName },
     answer: 'DatasetJson',
     errors: ['NOT_FOUND'],
@@ -162,7 +162,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
   leaderRoute('POST /v1/datasets/:name/pin', {
     id: 'pinDataset',
     summary: 'Pins a dataset, so that it does not expire, or unpins it',
-    access: { role: 'submit', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('submit'),
     params: { name: parseName },
     body: optionalBody(z.strictObject({ pinned: booleanSchema.default(true) })),
     answer: 'DatasetJson',

@@ -16,7 +16,7 @@ import { onLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { parse } from '../request/request-schema.ts';
 import { jsonBody } from '../route/body.ts';
-import { checkedRoute, type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route, rawRoute, withoutMetadata } from '../route/route.ts';
 import type { DatasetContext } from './dataset-context.ts';
 import { LOOK, type ReadTable, resolveTables, tablesNow } from './queried-tables.ts';
 
@@ -33,7 +33,7 @@ export const QUERY_ROUTES: readonly Route<QueryContext>[] = [
   checkedRoute('POST /v1/query', {
     id: 'query',
     summary: 'Runs an SQL query, and streams its rows',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     body: jsonBody(querySchema),
     answer: { 200: TABLE },
     errors: ['BAD_QUERY', 'NOT_FOUND', 'QUERY_TOO_LARGE', 'NO_QUERY_ENGINE'],
@@ -54,7 +54,7 @@ export const QUERY_ROUTES: readonly Route<QueryContext>[] = [
   rawRoute('POST /v1/query/plan', {
     id: 'planQuery',
     summary: 'Returns the datasets that a query would read, and whether it can be split over workers',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     body: jsonBody(querySchema),
     answer: 'PlanJson',
     errors: ['BAD_QUERY', 'NOT_FOUND', 'NO_QUERY_ENGINE'],
@@ -71,7 +71,7 @@ export const QUERY_ROUTES: readonly Route<QueryContext>[] = [
   rawRoute(`POST ${LOOK}`, {
     id: 'lookUpDatasets',
     summary: 'Returns the current version of each of several datasets, all read at the same moment',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     body: jsonBody(lookSchema),
     answer: 'LookJson',
     errors: ['NOT_FOUND'],

@@ -18,7 +18,7 @@ import { atLeader, onLeader } from '../request/forward.ts';
 import { whileConnected } from '../request/long-poll-limiter.ts';
 import { readTable } from '../request/node-calls.ts';
 import { parameterSchema, parse } from '../request/request-schema.ts';
-import { checkedRoute, type QueryCall, type Route } from '../route/route.ts';
+import { checkedRoute, type QueryCall, type Route, withoutMetadata } from '../route/route.ts';
 import type { EventStreams } from './event-streams.ts';
 
 /** Time between two questions to a leader that does not answer: about one election. */
@@ -47,7 +47,7 @@ export const EVENTS_ROUTES: readonly Route<EventsContext>[] = [
   checkedRoute('GET /v1/events', {
     id: 'readEvents',
     summary: 'Streams events of the cluster, as server-sent events',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     query: querySchema,
     headers: ['Last-Event-ID'],
     answer: { 200: { 'text/event-stream': textOf('LiveEvent', 'One value in the `data` of each event.') } },

@@ -26,7 +26,7 @@ import { problemOf } from '../request/problem.ts';
 import { booleanSchema, checkLabels, parse, refuseLabel } from '../request/request-schema.ts';
 import type { ReadContext } from '../request/state-reads.ts';
 import { jsonBody } from '../route/body.ts';
-import type { Route } from '../route/route.ts';
+import { type Route, withoutMetadata } from '../route/route.ts';
 import { type LeaderState, leaderRoute } from '../route/state-routes.ts';
 import { deletionOf } from './deletion.ts';
 import { summaryJson } from './partitions.ts';
@@ -47,7 +47,7 @@ export const BULK_ACTION_ROUTES: readonly Route<ReadContext>[] = [
   leaderRoute('POST /v1/jobs/actions', {
     id: 'actOnJobs',
     summary: 'Pauses, resumes, cancels, retries or deletes several jobs, selected by id or label',
-    access: { role: 'operate', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('operate'),
     since: SINCE.deletion,
     body: { ...jsonBody(actionsSchema), read: parseActions },
     answer: 'ActionResultsJson',

@@ -32,7 +32,7 @@ import { parameterSchema } from '../request/request-schema.ts';
 import { answerLook, JSON_TYPE, type ReadContext } from '../request/state-reads.ts';
 import { onReplica } from '../results/result-relay.ts';
 import { hasInput } from '../results/result-shape.ts';
-import { checkedRoute, type Route } from '../route/route.ts';
+import { checkedRoute, type Route, withoutMetadata } from '../route/route.ts';
 import { type GroupedFailure, groupsOf } from './failure-groups.ts';
 import type { FailureInputs } from './failure-inputs.ts';
 import { failedJson, uncertainJson } from './job-json.ts';
@@ -92,7 +92,7 @@ export const FAILURES_ROUTES: readonly Route<FailuresContext>[] = [
   checkedRoute('GET /v1/jobs/:id/failures', {
     id: 'listFailures',
     summary: 'Lists ranges that have failed, are uncertain, or will be retried after an error',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     query: failuresSchema,
     answer: { 200: { ...json(ref('FailuresJson')), 'text/csv': TEXT } },
     errors: JOB_ERRORS,

@@ -22,7 +22,7 @@ import {
   skipSchema,
 } from '../request/request-schema.ts';
 import { jsonBody, optionalBody } from '../route/body.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { type Route, rawRoute, withMetadata, withoutMetadata } from '../route/route.ts';
 import { changeOnLeader, type LeaderState } from '../route/state-routes.ts';
 import { presentTroubles } from './acknowledgements.ts';
 import { changesSchema, parseChanges } from './control-schema.ts';
@@ -36,7 +36,7 @@ const RESUME_BODY = optionalBody(resumeSchema);
 /** Of new code that does not fit the job. */
 const CHANGE_ERRORS = [...CODE_ERRORS, 'BAD_METADATA', 'BAD_OPTION'] as const;
 
-const ACTION = { access: { role: 'operate', namespace: 'request', showsMetadata: true }, answer: 'JobJson' } as const;
+const ACTION = { access: withMetadata('operate'), answer: 'JobJson' } as const;
 
 export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
   rawRoute('PATCH /v1/jobs/:id', {
@@ -69,7 +69,7 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
   rawRoute('DELETE /v1/jobs/:id', {
     id: 'deleteJob',
     summary: 'Deletes a finished job and any data that nothing else uses',
-    access: { role: 'operate', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('operate'),
     since: SINCE.deletion,
     answer: 'JobJson',
     errors: [...JOB_ERRORS, 'WRONG_STATE'],

@@ -14,7 +14,7 @@ import { findJob, JOB_ERRORS, parseGivenId, pathId } from '../request/find-job.t
 import { rangeOf, rangeSchema, readSchema } from '../request/query-parameters.ts';
 import { tokenOf } from '../request/requester.ts';
 import { answerSteps, answerText, type ReadContext } from '../request/state-reads.ts';
-import { checkedRoute, type Route } from '../route/route.ts';
+import { checkedRoute, type Route, withMetadata, withoutMetadata } from '../route/route.ts';
 import { readRoute } from '../route/state-routes.ts';
 import { acknowledgedAt } from './acknowledgements.ts';
 import { evictedJson, jobJson, rangesJson } from './job-json.ts';
@@ -28,7 +28,7 @@ export const JOB_ROUTES: readonly Route<ReadContext>[] = [
   checkedRoute('GET /v1/jobs', {
     id: 'listJobs',
     summary: 'Lists jobs, the newest first',
-    access: { role: 'read', namespace: 'request', showsMetadata: true },
+    access: withMetadata('read'),
     query: searchSchema,
     answer: pageOf('jobs', 'JobJson'),
     async handle({ query: search, ...call }) {
@@ -42,7 +42,7 @@ export const JOB_ROUTES: readonly Route<ReadContext>[] = [
   readRoute('GET /v1/jobs/:id', {
     id: 'getJob',
     summary: 'Returns a job with its progress',
-    access: { role: 'read', namespace: 'request', showsMetadata: true },
+    access: withMetadata('read'),
     params: { id: parseGivenId },
     answer: 'JobJson',
     errors: JOB_ERRORS,
@@ -51,7 +51,7 @@ export const JOB_ROUTES: readonly Route<ReadContext>[] = [
   checkedRoute('GET /v1/jobs/:id/ranges', {
     id: 'getRanges',
     summary: 'Returns which ranges are done, pending, failed, or held by a worker',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     query: rangesSchema,
     answer: 'RangesJson',
     errors: JOB_ERRORS,

@@ -36,7 +36,7 @@ import { readAtLeader } from '../request/forward.ts';
 import { whileConnected } from '../request/long-poll-limiter.ts';
 import { peekTable, readTable } from '../request/node-calls.ts';
 import { flagSchema, integerSchema, rangeOf, rangeSchema } from '../request/query-parameters.ts';
-import { checkedRoute, type Route } from '../route/route.ts';
+import { checkedRoute, type Route, withoutMetadata } from '../route/route.ts';
 
 const TEXT_TYPE = 'text/plain; charset=utf-8';
 const LINES_TYPE = 'application/x-ndjson; charset=utf-8';
@@ -65,7 +65,7 @@ export const LOGS_ROUTES: readonly Route<LogsContext>[] = [
   checkedRoute('GET /v1/jobs/:id/logs', {
     id: 'readLogs',
     summary: 'Streams what the tasks of a job printed',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     query: logsSchema,
     answer: { 200: { ...PLAIN_TEXT, [MEDIA_TYPES.jsonl]: textOf('OutputLineJson', 'One value per line.') } },
     errors: JOB_ERRORS,

@@ -13,7 +13,7 @@ import { consistencySchema, countSchema } from '../request/query-parameters.ts';
 import { parameterSchema, SAFE_RULE } from '../request/request-schema.ts';
 import type { SharingContext } from '../request/shared-answers.ts';
 import { answerText } from '../request/state-reads.ts';
-import { checkedRoute, type Route } from '../route/route.ts';
+import { checkedRoute, type Route, withoutMetadata } from '../route/route.ts';
 import { jobMap } from './job-map.ts';
 import { logTime } from './job-speed.ts';
 
@@ -36,7 +36,7 @@ export const MAP_ROUTES: readonly Route<SharingContext>[] = [
   checkedRoute('GET /v1/jobs/:id/map', {
     id: 'getMap',
     summary: 'Splits the range of a job into equal parts, and returns the progress of each part',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     query: mapSchema,
     answer: 'JobMapJson',
     errors: [...JOB_ERRORS, 'BAD_RANGE'],

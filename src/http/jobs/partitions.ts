@@ -9,14 +9,14 @@ import type { JobView } from '../../state/model/views.ts';
 import { smallestPosition } from '../../state/partitions/positions.ts';
 import { findJob, JOB_ERRORS, parseGivenId } from '../request/find-job.ts';
 import type { ReadContext } from '../request/state-reads.ts';
-import type { Route } from '../route/route.ts';
+import { type Route, withoutMetadata } from '../route/route.ts';
 import { readRoute } from '../route/state-routes.ts';
 
 export const PARTITIONS_ROUTES: readonly Route<ReadContext>[] = [
   readRoute('GET /v1/jobs/:id/partitions', {
     id: 'listPartitions',
     summary: 'For each partition, returns its worker, its position, and how many keys and unprocessed rows it has',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     params: { id: parseGivenId },
     answer: 'PartitionsJson',
     errors: JOB_ERRORS,

@@ -37,7 +37,7 @@ import { datasetName, type ReuseFields } from '../request/request-schema.ts';
 import { requesterOf, tokenOf } from '../request/requester.ts';
 import { jsonBody } from '../route/body.ts';
 import { perNamespace } from '../route/per-namespace.ts';
-import { checkedRoute, type Route } from '../route/route.ts';
+import { checkedRoute, type Route, withoutMetadata } from '../route/route.ts';
 import { findDataset } from './job-plan.ts';
 
 /** Comparisons of one namespace at a time. Each takes a core of the leader, and memory for its rows. */
@@ -49,7 +49,7 @@ export const REUSE_ROUTES: readonly Route<HttpContext>[] = [
   checkedRoute('POST /v1/jobs/:id/compare', {
     id: 'compareRows',
     summary: 'Reports which rows of a dataset a new job could reuse from this job',
-    access: { role: 'submit', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('submit'),
     since: SINCE.reuse,
     body: jsonBody(
       z.strictObject({ input: datasetName, files: datasetName.exactOptional(), loose: z.boolean().exactOptional() }),

@@ -19,7 +19,7 @@ import { accepted, ref } from '../openapi/schema.ts';
 import { callNode, requireProtocol } from '../request/node-calls.ts';
 import { jobSchema } from '../request/request-schema.ts';
 import type { ReadContext } from '../request/state-reads.ts';
-import { checkedRoute, type Route } from '../route/route.ts';
+import { checkedRoute, type Route, withMetadata } from '../route/route.ts';
 import { changeOnLeader, leaderRoute, pageRoute, readRoute } from '../route/state-routes.ts';
 import { type ParsedSchedule, parseKey, parseSchedule, scheduleSchema } from './control-schema.ts';
 import { withPreflight } from './job-preflight.ts';
@@ -32,7 +32,7 @@ export const SCHEDULE_ROUTES: readonly Route<ReadContext>[] = [
   pageRoute('GET /v1/schedules', {
     id: 'listSchedules',
     summary: 'Lists schedules',
-    access: { role: 'read', namespace: 'request', showsMetadata: true },
+    access: withMetadata('read'),
     list: 'schedules',
     answer: 'ScheduleJson',
     items: (table) => table.schedules(),
@@ -42,7 +42,7 @@ export const SCHEDULE_ROUTES: readonly Route<ReadContext>[] = [
   readRoute('GET /v1/schedules/:key', {
     id: 'getSchedule',
     summary: 'Returns a schedule',
-    access: { role: 'read', namespace: 'request', showsMetadata: true },
+    access: withMetadata('read'),
     params: { key: parseKey },
     answer: 'ScheduleJson',
     errors: ['NOT_FOUND'],
@@ -88,7 +88,7 @@ export const SCHEDULE_ROUTES: readonly Route<ReadContext>[] = [
   leaderRoute('DELETE /v1/schedules/:key', {
     id: 'deleteSchedule',
     summary: 'Deletes a schedule. Its jobs stay',
-    access: { role: 'operate', namespace: 'request', showsMetadata: true },
+    access: withMetadata('operate'),
     params: { key: parseKey },
     answer: 'ScheduleJson',
     errors: ['NOT_FOUND'],

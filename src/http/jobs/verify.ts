@@ -9,7 +9,7 @@ import { goneWith } from '../request/long-poll-limiter.ts';
 import { callNode } from '../request/node-calls.ts';
 import { expectNothing } from '../request/request-schema.ts';
 import type { ReadContext } from '../request/state-reads.ts';
-import { type Route, rawRoute } from '../route/route.ts';
+import { type Route, rawRoute, withoutMetadata } from '../route/route.ts';
 import { changeOnLeader, readRoute } from '../route/state-routes.ts';
 import { verifyJson } from './job-json.ts';
 
@@ -20,7 +20,7 @@ export const VERIFY_ROUTES: readonly Route<ReadContext>[] = [
   readRoute('GET /v1/jobs/:id/verify', {
     id: 'verifyJob',
     summary: 'Checks that every point is acknowledged or uncertain',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     params: { id: parseGivenId },
     answer: 'VerifyJson',
     errors: JOB_ERRORS,
@@ -29,7 +29,7 @@ export const VERIFY_ROUTES: readonly Route<ReadContext>[] = [
   rawRoute('POST /v1/jobs/:id/verify', {
     id: 'verifyJobWithSink',
     summary: 'Checks the database that an exactly-once job wrote to, and marks points missing there as failed',
-    access: { role: 'operate', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('operate'),
     since: SINCE.sinks,
     answer: 'VerifyJson',
     errors: [...JOB_ERRORS, 'WRONG_STATE', 'SINK_UNREADABLE'],

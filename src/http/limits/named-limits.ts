@@ -12,7 +12,7 @@ import { isLimitName, missingLimitText, type NamedLimit, readLimit } from '../..
 import type { StateView } from '../../state/model/views.ts';
 import type { ReadContext } from '../request/state-reads.ts';
 import { type Body, jsonBody } from '../route/body.ts';
-import type { Route } from '../route/route.ts';
+import { type Route, withoutMetadata } from '../route/route.ts';
 import { leaderRoute, pageRoute, readRoute } from '../route/state-routes.ts';
 
 const FIELDS = jsonBody(
@@ -24,14 +24,11 @@ const FIELDS = jsonBody(
 );
 const LIMIT_BODY: Body<ReturnType<typeof readLimit>> = { ...FIELDS, read: (given) => readLimit(FIELDS.read(given)) };
 
-const READ = { role: 'read', namespace: 'request', showsMetadata: false } as const;
-const OPERATE = { ...READ, role: 'operate' } as const;
-
 export const NAMED_LIMIT_ROUTES: readonly Route<ReadContext>[] = [
   pageRoute('GET /v1/limits', {
     id: 'listLimits',
     summary: 'Lists the rate limits that jobs share, with their usage',
-    access: READ,
+    access: withoutMetadata('read'),
     since: SINCE.namedLimits,
     list: 'limits',
     answer: 'NamedLimitJson',
@@ -41,7 +38,7 @@ export const NAMED_LIMIT_ROUTES: readonly Route<ReadContext>[] = [
   readRoute('GET /v1/limits/:name', {
     id: 'getLimit',
     summary: 'Returns a limit with its usage',
-    access: READ,
+    access: withoutMetadata('read'),
     since: SINCE.namedLimits,
     params: { name: parseName },
     answer: 'NamedLimitJson',
@@ -51,7 +48,7 @@ export const NAMED_LIMIT_ROUTES: readonly Route<ReadContext>[] = [
   leaderRoute('PUT /v1/limits/:name', {
     id: 'putLimit',
     summary: 'Creates or replaces a limit. The change also applies to running jobs',
-    access: OPERATE,
+    access: withoutMetadata('operate'),
     since: SINCE.namedLimits,
     params: { name: parseName },
     body: LIMIT_BODY,
@@ -64,7 +61,7 @@ export const NAMED_LIMIT_ROUTES: readonly Route<ReadContext>[] = [
   leaderRoute('DELETE /v1/limits/:name', {
     id: 'deleteLimit',
     summary: 'Deletes a limit that no unfinished job uses',
-    access: OPERATE,
+    access: withoutMetadata('operate'),
     since: SINCE.namedLimits,
     params: { name: parseName },
     answer: 'NamedLimitJson',

@@ -6,7 +6,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { isNamespace } from '../../state/namespaces/namespace.ts';
 import type { ReadContext } from '../request/state-reads.ts';
 import { optionalBody } from '../route/body.ts';
-import type { Route } from '../route/route.ts';
+import { type Route, withoutMetadata } from '../route/route.ts';
 import { leaderRoute, pageRoute, readRoute } from '../route/state-routes.ts';
 import { NAMESPACE_RULE } from './choice.ts';
 
@@ -20,7 +20,7 @@ export const NAMESPACE_ROUTES: readonly Route<ReadContext>[] = [
   pageRoute('GET /v1/namespaces', {
     id: 'listNamespaces',
     summary: 'Lists the namespaces that have quotas, unfinished jobs or datasets',
-    access: { role: 'admin', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('admin'),
     list: 'namespaces',
     answer: 'NamespaceJson',
     items: (table) => table.namespaces(),
@@ -29,7 +29,7 @@ export const NAMESPACE_ROUTES: readonly Route<ReadContext>[] = [
   readRoute('GET /v1/namespaces/:name', {
     id: 'getNamespace',
     summary: 'Returns the quotas and usage of a namespace',
-    access: { role: 'admin', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('admin'),
     params: { name: parseName },
     answer: 'NamespaceJson',
     look: (table, { params }) => table.namespace(params.name),
@@ -37,7 +37,7 @@ export const NAMESPACE_ROUTES: readonly Route<ReadContext>[] = [
   leaderRoute('PUT /v1/namespaces/:name', {
     id: 'putQuotas',
     summary: 'Replaces the quotas of a namespace',
-    access: { role: 'admin', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('admin'),
     params: { name: parseName },
     body: optionalBody(z.strictObject({ openJobs: amount, slots: amount, datasetBytes: amount })),
     answer: 'NamespaceJson',
@@ -49,7 +49,7 @@ export const NAMESPACE_ROUTES: readonly Route<ReadContext>[] = [
   leaderRoute('DELETE /v1/namespaces/:name', {
     id: 'deleteQuotas',
     summary: 'Removes the quotas of a namespace. Its contents are kept',
-    access: { role: 'admin', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('admin'),
     params: { name: parseName },
     answer: 'NamespaceJson',
     errors: ['NOT_FOUND'],

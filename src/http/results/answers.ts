@@ -17,7 +17,7 @@ import { JOB_ERRORS } from '../request/find-job.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { readSchema } from '../request/query-parameters.ts';
 import { sendTable } from '../request/send-bytes.ts';
-import { checkedRoute, type Route } from '../route/route.ts';
+import { checkedRoute, type Route, withoutMetadata } from '../route/route.ts';
 import type { ListedJob } from './all-rows.ts';
 import { answerShapeOf } from './answer-shape.ts';
 import { onReplica } from './result-relay.ts';
@@ -28,7 +28,7 @@ export const ANSWER_ROUTES: readonly Route<DatasetContext>[] = [
   checkedRoute('GET /v1/jobs/:id/answers', {
     id: 'countAnswers',
     summary: 'Counts the done points without a result row. Also counts the empty values in each result column',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     since: SINCE.answerCounts,
     query: readSchema,
     answer: 'AnswersJson',
@@ -58,7 +58,7 @@ export const ANSWER_ROUTES: readonly Route<DatasetContext>[] = [
   checkedRoute('GET /v1/jobs/:id/rows', {
     id: 'readAllRows',
     summary: 'Streams each input row together with its result or error',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     since: SINCE.answerCounts,
     query: readSchema,
     answer: { 200: TABLE },

@@ -15,7 +15,7 @@ import { JOB_ERRORS, partitionsOf } from '../request/find-job.ts';
 import { whileConnected } from '../request/long-poll-limiter.ts';
 import { readSchema } from '../request/query-parameters.ts';
 import { sendBytes } from '../request/send-bytes.ts';
-import { checkedRoute, type QueryCall, type Route } from '../route/route.ts';
+import { checkedRoute, type QueryCall, type Route, withoutMetadata } from '../route/route.ts';
 import { onReplica } from './result-relay.ts';
 
 /** Reads of all keys on one node: each may hold 70 MB for as long as its client likes. */
@@ -29,7 +29,7 @@ export const KEYS_ROUTES: readonly Route<DatasetContext>[] = [
   checkedRoute('GET /v1/jobs/:id/keys', {
     id: 'readKeys',
     summary: 'Streams a consistent snapshot of the keyed state of a job',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     query: keysSchema,
     answer: { 200: TABLE },
     errors: [...JOB_ERRORS, 'NOT_FOUND', 'NOT_ACCEPTABLE'],

@@ -18,7 +18,7 @@ import { caughtUp } from '../request/caught-up.ts';
 import { JOB_ERRORS } from '../request/find-job.ts';
 import { flagSchema, rangeOf, rangeSchema, readSchema } from '../request/query-parameters.ts';
 import { sendBytes } from '../request/send-bytes.ts';
-import { checkedRoute, type QueryCall, type Route } from '../route/route.ts';
+import { checkedRoute, type QueryCall, type Route, withoutMetadata } from '../route/route.ts';
 import { enterFollower } from './result-follow.ts';
 import { nextPage, type ResultPage, refundableBy } from './result-page.ts';
 import { onReplica } from './result-relay.ts';
@@ -50,7 +50,7 @@ export const RESULT_PAGE_ROUTES: readonly Route<DatasetContext>[] = [
   checkedRoute('GET /v1/jobs/:id/result/page', {
     id: 'readResultPage',
     summary: 'Returns a result page by page while the job runs. Failed points are left out',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     since: SINCE.resultPages,
     query: pageSchema,
     answer: { 200: TABLE, 204: {} },

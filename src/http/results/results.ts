@@ -17,7 +17,7 @@ import { findJob, JOB_ERRORS, pathId } from '../request/find-job.ts';
 import { flagSchema, rangeOf, rangeSchema, readSchema } from '../request/query-parameters.ts';
 import { sendTable } from '../request/send-bytes.ts';
 import { answerText } from '../request/state-reads.ts';
-import { checkedRoute, type QueryCall, type Route } from '../route/route.ts';
+import { checkedRoute, type QueryCall, type Route, withoutMetadata } from '../route/route.ts';
 import { ANSWER_ROUTES } from './answers.ts';
 import { followOutputs } from './result-follow.ts';
 import { onReplica } from './result-relay.ts';
@@ -39,7 +39,7 @@ export const RESULT_ROUTES: readonly Route<DatasetContext>[] = [
   checkedRoute('GET /v1/jobs/:id/result', {
     id: 'readResult',
     summary: 'Streams the result of a job',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     query: resultSchema,
     headers: ['polaris-start'],
     answer: { 200: { ...TABLE, [RAW_TYPE]: BINARY } },
@@ -49,7 +49,7 @@ export const RESULT_ROUTES: readonly Route<DatasetContext>[] = [
   checkedRoute('GET /v1/jobs/:id/result/info', {
     id: 'getResultInfo',
     summary: 'Returns the size and completeness of a result',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     query: infoSchema,
     answer: 'ResultInfoJson',
     errors: JOB_ERRORS,

@@ -92,6 +92,16 @@ export function peerRoute<C>(
 /** The access of a route that needs no token. */
 export const PUBLIC: Access = { showsMetadata: false, role: 'none', namespace: 'all' };
 
+/** The access of a route that sees only the namespace of its request, and whose answer has no metadata of jobs. */
+export function withoutMetadata(role: Role): Access {
+  return { role, namespace: 'request', showsMetadata: false };
+}
+
+/** As `withoutMetadata`, for an answer that has such metadata. */
+export function withMetadata(role: Role): Access {
+  return { role, namespace: 'request', showsMetadata: true };
+}
+
 /** A parser for each parameter of the path. */
 type Parsers<P> = { readonly [Name in keyof P]: (text: string) => P[Name] };
 

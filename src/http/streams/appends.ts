@@ -18,7 +18,7 @@ import { appendRows } from '../request/node-calls.ts';
 import { parse } from '../request/request-schema.ts';
 import { pathText } from '../request/state-reads.ts';
 import { perNamespace } from '../route/per-namespace.ts';
-import { peerRoute, type Route, rawRoute } from '../route/route.ts';
+import { peerRoute, type Route, rawRoute, withoutMetadata } from '../route/route.ts';
 import type { StreamAppends } from './append-rows.ts';
 import type { KnownColumns } from './known-columns.ts';
 import type { StreamColumns } from './stream-columns.ts';
@@ -45,7 +45,7 @@ export const APPEND_ROUTES: readonly Route<DatasetContext>[] = [
   rawRoute('POST /v1/streams/:name', {
     id: 'appendRows',
     summary: 'Appends rows, and returns their positions in the stream. The first append creates the stream',
-    access: { role: 'submit', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('submit'),
     since: SINCE.streams,
     streams: true,
     query: appendQuerySchema,

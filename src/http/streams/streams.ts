@@ -11,7 +11,7 @@ import { TABLE } from '../openapi/operation.ts';
 import { requireProtocol } from '../request/node-calls.ts';
 import { onReplica } from '../results/result-relay.ts';
 import { jsonBody, optionalBody } from '../route/body.ts';
-import { checkedRoute, type Route } from '../route/route.ts';
+import { checkedRoute, type Route, withoutMetadata } from '../route/route.ts';
 import { changeOnLeader, type LeaderState, leaderRoute, pageRoute, readRoute } from '../route/state-routes.ts';
 import { APPEND_ROUTES, appendingOf } from './appends.ts';
 import { readRows } from './read-rows.ts';
@@ -29,7 +29,7 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
   pageRoute('GET /v1/streams', {
     id: 'listStreams',
     summary: 'Lists streams',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     since: SINCE.streams,
     list: 'streams',
     answer: 'StreamJson',
@@ -40,7 +40,7 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
   checkedRoute('GET /v1/streams/:name', {
     id: 'readStream',
     summary: 'Reads a stream, starting at any row',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     since: SINCE.streams,
     query: readQuerySchema,
     headers: ['polaris-stream'],
@@ -53,7 +53,7 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
   readRoute('GET /v1/streams/:name/info', {
     id: 'getStream',
     summary: 'Returns the size, settings and readers of a stream',
-    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('read'),
     since: SINCE.streams,
     params: { name: parseStreamName },
     headers: ['polaris-stream'],
@@ -68,7 +68,7 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
   checkedRoute('PATCH /v1/streams/:name', {
     id: 'changeStream',
     summary: 'Changes the columns of a stream, or how long it keeps rows. Creates the stream if there is none',
-    access: { role: 'operate', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('operate'),
     since: SINCE.streams,
     params: { name: parseStreamName },
     answer: 'StreamJson',
@@ -100,7 +100,7 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
   leaderRoute('POST /v1/streams/:name/seal', {
     id: 'sealStream',
     summary: 'Seals a stream: it gets no more rows, and its jobs can end',
-    access: { role: 'submit', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('submit'),
     errors: ['NOT_FOUND'],
     since: SINCE.streams,
     params: { name: parseStreamName },
@@ -110,7 +110,7 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
   leaderRoute('DELETE /v1/streams/:name', {
     id: 'deleteStream',
     summary: 'Deletes a stream that no unfinished job reads',
-    access: { role: 'operate', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('operate'),
     since: SINCE.streams,
     params: { name: parseStreamName },
     answer: 'StreamJson',
@@ -125,7 +125,7 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
     id: 'setReader',
     summary: 'Saves your read position under the name `:reader`. The stream keeps the rows from there on',
     // A reader keeps rows from being dropped.
-    access: { role: 'submit', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('submit'),
     headers: ['polaris-stream'],
     body: jsonBody(positionSchema),
     errors: ['NOT_FOUND', 'ROWS_DROPPED'],
@@ -145,7 +145,7 @@ export const STREAM_ROUTES: readonly Route<DatasetContext>[] = [
   leaderRoute('DELETE /v1/streams/:name/readers/:reader', {
     id: 'deleteReader',
     summary: 'Removes a saved read position, so that unread rows may be dropped',
-    access: { role: 'submit', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('submit'),
     errors: ['NOT_FOUND'],
     since: SINCE.streams,
     params: { name: parseStreamName, reader: parseReaderName },

@@ -7,7 +7,7 @@ import { ANY_OBJECT } from '../openapi/operation.ts';
 import type { OutputContext } from '../output/output-sources.ts';
 import { SAFE_RULE } from '../request/request-schema.ts';
 import { jsonBody } from '../route/body.ts';
-import { checkedRoute, type Route } from '../route/route.ts';
+import { checkedRoute, type Route, withoutMetadata } from '../route/route.ts';
 import { checkWithin, leaseOf } from './task-tables.ts';
 
 /** Lines of one request; each may have more within its text. */
@@ -35,7 +35,7 @@ export const TASK_LOGS_ROUTES: readonly Route<OutputContext>[] = [
   checkedRoute('POST /v1/tasks/:epoch/logs', {
     id: 'storeLogs',
     summary: 'Stores lines that a task printed',
-    access: { role: 'worker', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('worker'),
     body: jsonBody(logsSchema),
     answer: { 200: ANY_OBJECT },
     errors: ['STALE_EPOCH'],

@@ -35,7 +35,7 @@ import { tokenOf } from '../request/requester.ts';
 import { sendTable } from '../request/send-bytes.ts';
 import { pathText } from '../request/state-reads.ts';
 import { perNamespace } from '../route/per-namespace.ts';
-import { checkedRoute, type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route, rawRoute, withoutMetadata } from '../route/route.ts';
 import { type InputQuery, inputQuery, outputQuery, parseEpoch } from './task-schema.ts';
 
 /** Uploads of one task to one node at the same time: a runner sends one after the other, but a retry may overlap. */
@@ -48,7 +48,7 @@ export const TASK_DATA_ROUTES: readonly Route<DatasetContext>[] = [
   checkedRoute('GET /v1/tasks/:epoch', {
     id: 'getTask',
     summary: 'Returns a task, unless its lease has ended',
-    access: { role: 'worker', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('worker'),
     answer: 'LeaseJson',
     errors: ['STALE_EPOCH'],
     async handle(call) {
@@ -63,7 +63,7 @@ export const TASK_DATA_ROUTES: readonly Route<DatasetContext>[] = [
   checkedRoute('GET /v1/tasks/:epoch/input', {
     id: 'readInput',
     summary: 'Streams the input of a task, one row per point',
-    access: { role: 'worker', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('worker'),
     query: inputQuery,
     answer: { 200: TABLE },
     errors: ['STALE_EPOCH', 'NOT_FOUND', 'BAD_RANGE'],
@@ -82,7 +82,7 @@ export const TASK_DATA_ROUTES: readonly Route<DatasetContext>[] = [
   rawRoute('POST /v1/tasks/:epoch/output', {
     id: 'storeOutput',
     summary: 'Uploads result rows, which a later `progress` or `complete` request commits',
-    access: { role: 'worker', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('worker'),
     streams: true,
     query: outputQuery,
     headers: [ORIGINS_HEADER, INLINE_HEADER],

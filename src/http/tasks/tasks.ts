@@ -28,7 +28,7 @@ import { expectNothing } from '../request/request-schema.ts';
 import { tokenOf } from '../request/requester.ts';
 import { JSON_TYPE, pathText } from '../request/state-reads.ts';
 import { jsonBody } from '../route/body.ts';
-import { checkedRoute, type Route, rawRoute } from '../route/route.ts';
+import { checkedRoute, type Route, rawRoute, withoutMetadata } from '../route/route.ts';
 import {
   aloneSchemas,
   answerText,
@@ -52,7 +52,7 @@ export const TASK_ROUTES: readonly Route<TaskContext>[] = [
   rawRoute('POST /v1/tasks/claim', {
     id: 'claimTasks',
     summary: 'Starts a session for a runner, or asks for tasks',
-    access: { role: 'worker', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('worker'),
     body: { media: () => json({ anyOf: [accepted(joinSchema, { labels: listOf(TEXT) }), accepted(claimSchema)] }) },
     answer: 'RunnerJson',
     errors: ['SESSION_ENDED', 'INSTANCE_MISMATCH'],
@@ -69,7 +69,7 @@ export const TASK_ROUTES: readonly Route<TaskContext>[] = [
   rawRoute('POST /v1/tasks/:epoch/demand', {
     id: 'demandCalls',
     summary: 'Waits until rate and spending limits let the task make more calls',
-    access: { role: 'worker', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('worker'),
     body: jsonBody(demandSchema),
     answer: 'AdmissionJson',
     errors: ['STALE_EPOCH', 'SESSION_ENDED'],
@@ -90,7 +90,7 @@ export const TASK_ROUTES: readonly Route<TaskContext>[] = [
   checkedRoute('POST /v1/tasks/reports', {
     id: 'reportTasks',
     summary: 'Commits the reports of several tasks together',
-    access: { role: 'worker', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('worker'),
     body: { ...jsonBody(manySchema), read: parseReports },
     answer: 'ReportsJson',
     errors: ['SESSION_ENDED', 'INSTANCE_MISMATCH'],
@@ -126,7 +126,7 @@ function reportRoute(kind: ReportKind, summary: string): Route<TaskContext> {
   return rawRoute(`POST /v1/tasks/:epoch/${kind}`, {
     id: `${kind}Task`,
     summary,
-    access: { role: 'worker', namespace: 'request', showsMetadata: false },
+    access: withoutMetadata('worker'),
     body: jsonBody<unknown>(aloneSchemas[kind]),
     answer: 'RunnerJson',
     errors: ['STALE_EPOCH', 'SESSION_ENDED'],
