@@ -5,6 +5,7 @@
  */
 import { abridged } from '../../src/base/cut-text.ts';
 import { PolarisError } from '../../src/base/errors.ts';
+import { isFields } from '../../src/base/object-kinds.ts';
 import type { Json } from '../../src/base/types.ts';
 import { parseJson, parseSpellings } from '../../src/data/text/json-parser.ts';
 import { encode } from './charsets.ts';
@@ -135,9 +136,6 @@ function fillMarkup(template: Template, values: Values): string {
 export function fillBrackets(body: Json, type: string, values: Values): string {
   if (!FORM.test(type))
     throw new PolarisError('BAD_METADATA', `"form" needs the Content-Type ${FORM_TYPE}, and not ${type}`);
-  if (typeof body !== 'object' || body === null || Array.isArray(body)) {
-    throw new PolarisError('BAD_METADATA', 'a form is an object of fields');
-  }
   const fields = new URLSearchParams();
   const add = (name: string, value: Json, own: Values): void => {
     if (typeof value !== 'object' || value === null) fields.append(name, textOf(fillJson(value, own)));
@@ -146,7 +144,7 @@ export function fillBrackets(body: Json, type: string, values: Values): string {
       for (const [at, ofRow] of own.ofRows.entries()) add(`${name}[${at}]`, value[0], ofRow);
     } else for (const [key, item] of Object.entries(value)) add(`${name}[${fieldName(key, own)}]`, item, own);
   };
-  for (const [key, value] of Object.entries(body)) add(fieldName(key, values), value, values);
+  for (const [key, value] of formEntries(body)) add(fieldName(key, values), value, values);
   return fields.toString();
 }
 
@@ -160,11 +158,8 @@ function fieldName(key: string, values: Values): string {
 
 /** A list of plain values repeats its field, as in an HTML form. A form has no nesting, so anything deeper is JSON text. */
 function fillForm(body: Json, values: Values): string {
-  if (typeof body !== 'object' || body === null || Array.isArray(body)) {
-    throw new PolarisError('BAD_METADATA', 'a form is an object of fields');
-  }
   const fields = new URLSearchParams();
-  for (const [key, value] of Object.entries(body)) {
+  for (const [key, value] of formEntries(body)) {
     const name = fillText(parseTemplate(key), values);
     const json = fillJson(value, values);
     // Numbers keep their digits.
@@ -173,4 +168,9 @@ function fillForm(body: Json, values: Values): string {
     for (const text of isFlat ? list.map((item) => String(item ?? '')) : [textOf(json)]) fields.append(name, text);
   }
   return fields.toString();
+}
+
+function formEntries(body: Json): [string, Json][] {
+  if (!isFields(body)) throw new PolarisError('BAD_METADATA', 'a form is an object of fields');
+  return Object.entries(body);
 }

@@ -21,3 +21,8 @@ export function isRecord(value: object): boolean {
 export function className(value: object): string {
   return value.constructor?.name || classOf(value);
 }
+
+/** Whether a parsed value is an object, as opposed to null, a list or a scalar. */
+export function isFields(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}

@@ -33,5 +33,8 @@ export interface Range {
 /** Any JSON value. */
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };
 
+/** A JSON object, such as the metadata of a job. */
+export type JsonFields = Readonly<Record<string, Json>>;
+
 /** HOST:PORT. */
 export type Address = Flavor<string, 'Address'>;

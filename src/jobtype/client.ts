@@ -14,7 +14,7 @@
 
 import type { RecordBatch, StructRowProxy, Table } from 'apache-arrow';
 import type { Units } from '../base/spending.ts';
-import type { Epoch, JobId, Json, NodeId, Point, Range } from '../base/types.ts';
+import type { Epoch, JobId, JsonFields, NodeId, Point, Range } from '../base/types.ts';
 import type { Rows } from '../data/rows/plain-rows.ts';
 import type { Delivery } from '../state/model/job-types.ts';
 import type { Taken } from './meter.ts';
@@ -47,7 +47,7 @@ export interface PointRow {
  * }
  * ```
  */
-export interface TaskContext<M = Readonly<Record<string, Json>>> {
+export interface TaskContext<M = JsonFields> {
   /** Id of the job. */
   readonly job: JobId;
   /**
@@ -285,7 +285,7 @@ export interface TaskContext<M = Readonly<Record<string, Json>>> {
  * Each attempt gets its own instance. Connections and caches that several tasks share belong in variables of the
  * module, which is loaded once per worker thread.
  */
-export abstract class Client<M = Readonly<Record<string, Json>>> {
+export abstract class Client<M = JsonFields> {
   /** JSON Schema of the metadata; a submit that does not match it is rejected. Default: any object. */
   declare static readonly metadata?: Readonly<Record<string, unknown>>;
 

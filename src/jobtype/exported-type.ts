@@ -9,6 +9,7 @@ import { createHash } from 'node:crypto';
 import { pathToFileURL } from 'node:url';
 import { errorText } from '../base/errors.ts';
 import { COMMIT_EVERY_MAX, METADATA_BYTES_MAX, NAME_LENGTH_MAX } from '../base/limits.ts';
+import { isFields } from '../base/object-kinds.ts';
 import type { CollectMode, DeliveriesWhen, JsonSchema } from '../state/model/job-type.ts';
 import type { Delivery } from '../state/model/job-types.ts';
 import { DELIVERIES } from '../state/model/job-types.ts';
@@ -244,7 +245,7 @@ function flagOf(name: string, declared: unknown): boolean {
 function deliveriesWhenOf(declared: unknown, unconditional: readonly Delivery[]): DeliveriesWhen {
   if (declared === undefined) return {};
   const others = DELIVERIES.filter((delivery) => !unconditional.includes(delivery));
-  if (typeof declared !== 'object' || declared === null || Array.isArray(declared)) {
+  if (!isFields(declared)) {
     throw new Error('static deliveriesWhen must be an object of JSON Schemas, one for each conditional delivery');
   }
   const entries = Object.entries(declared).map(([name, schema]) => {
@@ -258,7 +259,7 @@ function deliveriesWhenOf(declared: unknown, unconditional: readonly Delivery[])
 }
 
 function plainSchema(name: string, schema: unknown): JsonSchema {
-  if (typeof schema !== 'object' || schema === null || Array.isArray(schema)) {
+  if (!isFields(schema)) {
     throw new Error(`static ${name} must be a JSON Schema object`);
   }
   let text: string;

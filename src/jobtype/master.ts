@@ -13,7 +13,7 @@
  *   acknowledged completion.
  */
 import type { RecordBatch, Table } from 'apache-arrow';
-import type { JobId, Json, Point, Range } from '../base/types.ts';
+import type { JobId, JsonFields, Point, Range } from '../base/types.ts';
 import type { Rows } from '../data/rows/plain-rows.ts';
 import type { JobReport } from '../state/model/job-type.ts';
 import type { Delivery, PlacedPause, Tolerance } from '../state/model/job-types.ts';
@@ -29,7 +29,7 @@ interface MasterContext {
 }
 
 /** State and progress of a job, as `onProgress` and `onComplete` get it. */
-export interface OverseenJob<M = Readonly<Record<string, Json>>> extends Omit<JobReport, 'job'>, MasterContext {
+export interface OverseenJob<M = JsonFields> extends Omit<JobReport, 'job'>, MasterContext {
   /** Id of the job. */
   readonly id: JobId;
   /** The metadata of the job, with planned and changed fields. */
@@ -42,7 +42,7 @@ export interface OverseenJob<M = Readonly<Record<string, Json>>> extends Omit<Jo
 }
 
 /** The job that `plan` receives. It has no range yet, and is either being submitted or about to start after a delay. */
-export interface PlannedJob<M = Readonly<Record<string, Json>>> extends MasterContext {
+export interface PlannedJob<M = JsonFields> extends MasterContext {
   /** Id that the job will have. */
   readonly id: JobId;
   /** The metadata of the submit. */
@@ -57,7 +57,7 @@ export interface PlannedJob<M = Readonly<Record<string, Json>>> extends MasterCo
 }
 
 /** The job that `preflight` receives. None of its points has run yet. */
-export interface StartingJob<M = Readonly<Record<string, Json>>> extends MasterContext {
+export interface StartingJob<M = JsonFields> extends MasterContext {
   /** Id that the job has, or will have. */
   readonly id: JobId;
   /** The metadata of the submit. */
@@ -85,7 +85,7 @@ export interface Plan {
   /** The job ends before this point. Required without `input`; default: after the last row. */
   readonly end?: Point;
   /** Fields to add to the submitted metadata. Tasks and later calls of the Master see them. */
-  readonly metadata?: Readonly<Record<string, Json>>;
+  readonly metadata?: JsonFields;
   /**
    * True if the job also works without the planned `metadata`. If older nodes cannot store it, it is then dropped
    * instead of failing the submit.
@@ -94,7 +94,7 @@ export interface Plan {
 }
 
 /** A job that is to pause after a part of its work. */
-export interface JobInTrial<M = Readonly<Record<string, Json>>> extends MasterContext {
+export interface JobInTrial<M = JsonFields> extends MasterContext {
   /** Id that the job has, or will have. */
   readonly id: JobId;
   /** The metadata of the job, with planned fields. */
@@ -107,7 +107,7 @@ export interface JobInTrial<M = Readonly<Record<string, Json>>> extends MasterCo
 }
 
 /** A job whose metadata is about to change. */
-export interface ChangedJob<M = Readonly<Record<string, Json>>> extends MasterContext {
+export interface ChangedJob<M = JsonFields> extends MasterContext {
   /** Id of the job. */
   readonly id: JobId;
   /** The job's metadata before the change, including planned fields. */
@@ -119,7 +119,7 @@ export interface ChangedJob<M = Readonly<Record<string, Json>>> extends MasterCo
 }
 
 /** The exactly-once job whose sink `inspectSink` must read. */
-export interface InspectedJob<M = Readonly<Record<string, Json>>> extends MasterContext {
+export interface InspectedJob<M = JsonFields> extends MasterContext {
   /** Id of the job. */
   readonly id: JobId;
   /** The metadata of the job. */
@@ -147,7 +147,7 @@ export interface SinkContents {
 }
 
 /** The job whose outputs are being collected. */
-export interface CollectingJob<M = Readonly<Record<string, Json>>> extends MasterContext {
+export interface CollectingJob<M = JsonFields> extends MasterContext {
   /** Id of the job. */
   readonly job: JobId;
   /** The metadata of the job, with planned fields. */
@@ -155,7 +155,7 @@ export interface CollectingJob<M = Readonly<Record<string, Json>>> extends Maste
 }
 
 /** Where a collected batch comes from. */
-export interface CollectedTask<M = Readonly<Record<string, Json>>> extends CollectingJob<M> {
+export interface CollectedTask<M = JsonFields> extends CollectingJob<M> {
   /** The batch was emitted by points of `[start, end)`; some of these may have emitted nothing. */
   readonly start: Point;
   readonly end: Point;
@@ -195,7 +195,7 @@ type Emitted = Rows | RecordBatch | Table;
  * Each call may take 30 seconds; `collect` and `finish` have that for each batch. Calls can be repeated after a crash,
  * so effects outside belong in `onComplete`, under its key.
  */
-export abstract class Master<M = Readonly<Record<string, Json>>> {
+export abstract class Master<M = JsonFields> {
   /**
    * If true, `collect` gets outputs in the order of their points. By default it gets them in commit order, so that slow
    * points delay nothing.

@@ -2,7 +2,7 @@
  * Finds the `Partition` among the exports of a job type, and checks what it declares.
  */
 import { abridged } from '../base/cut-text.ts';
-import type { Json } from '../base/types.ts';
+import type { JsonFields } from '../base/types.ts';
 import { hashedPartition } from '../data/keyed/key-hash.ts';
 import type { Routing } from '../data/keyed/routing.ts';
 import { PARTITIONS_MAX } from '../state/model/partition-types.ts';
@@ -22,16 +22,14 @@ type PartitionClass = (new () => Partition) & {
   readonly metadata?: unknown;
 };
 
-type Metadata = Readonly<Record<string, Json>>;
-
 export interface PartitionType extends Pick<Routing, 'key'> {
   readonly type: PartitionClass;
   readonly count: number;
-  readonly partitionOf: (key: string, metadata: Metadata) => number;
+  readonly partitionOf: (key: string, metadata: JsonFields) => number;
 }
 
 /** The routing of one job. */
-export function routingOf({ key, partitionOf }: PartitionType, metadata: Metadata): Routing {
+export function routingOf({ key, partitionOf }: PartitionType, metadata: JsonFields): Routing {
   return { key, partitionOf: (text) => partitionOf(text, metadata) };
 }
 
@@ -54,7 +52,7 @@ export function partitionTypeOf(module: Readonly<Record<string, unknown>>): Part
   }
   if (chosen === undefined) return { type, key, count, partitionOf: (text) => hashedPartition(text, count) };
   if (typeof chosen !== 'function') throw new Error('static partitionOf must be a function from a key to a number');
-  const partitionOf = (text: string, metadata: Metadata): number => {
+  const partitionOf = (text: string, metadata: JsonFields): number => {
     const partition: unknown = chosen.call(type, text, metadata);
     if (typeof partition === 'number' && Number.isInteger(partition) && partition >= 0 && partition < count)
       return partition;

@@ -5,7 +5,7 @@
  * of the result in the same commit as the keys that it changed.
  */
 import type { RecordBatch, Table } from 'apache-arrow';
-import type { JobId, Json } from '../base/types.ts';
+import type { JobId, Json, JsonFields } from '../base/types.ts';
 
 /**
  * The keys of one partition. Values are JSON, and are copied: a change of an object counts once it is `set`. A key that is a number
@@ -25,7 +25,7 @@ export interface KeyedState<V = Json> {
   entries(): IterableIterator<[key: string, value: V]>;
 }
 
-export interface PartitionContext<M = Readonly<Record<string, Json>>> {
+export interface PartitionContext<M = JsonFields> {
   /** Id of the job. */
   readonly job: JobId;
   /** Number of the partition, from 0. */
@@ -55,13 +55,13 @@ export type ResultRows = RecordBatch | Table | null | undefined;
  * Extending this class only adds types: any class with `apply` and a static `key` is the partition of its job type. Everything that
  * must last belongs into the state. Fields of the instance are neither saved nor moved.
  */
-export abstract class Partition<V = Json, M = Readonly<Record<string, Json>>> {
+export abstract class Partition<V = Json, M = JsonFields> {
   /** Name of the column with the key: text or a number, and never null. */
   declare static readonly key: string;
   /** From 1 to 1,024; default: 64. It is fixed for a job, and no more workers than this share its state. */
   declare static readonly partitions?: number;
   /** The partition of a key, from 0; by default by its hash. A job pauses if new code moves its keys. */
-  declare static readonly partitionOf?: (key: string, metadata: Readonly<Record<string, Json>>) => number;
+  declare static readonly partitionOf?: (key: string, metadata: JsonFields) => number;
   /** JSON Schema of the metadata, for a job type without a `Client`. */
   declare static readonly metadata?: Readonly<Record<string, unknown>>;
 

@@ -22,7 +22,7 @@ import type { RecordBatch, Schema } from 'apache-arrow';
 import { must } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
 import { NAME_LENGTH_MAX, STAGES_MAX } from '../base/limits.ts';
-import type { Json } from '../base/types.ts';
+import type { JsonFields } from '../base/types.ts';
 import { MIB } from '../base/units.ts';
 import { isPlainRows, PlainRows, type Rows } from '../data/rows/plain-rows.ts';
 import type { Delivery } from '../state/model/job-types.ts';
@@ -59,7 +59,7 @@ export interface CheckpointStore {
 }
 
 /** The task of a pipeline: a `TaskContext` with checkpoints. */
-export interface BatchTask<M = Readonly<Record<string, Json>>> extends TaskContext<M> {
+export interface BatchTask<M = JsonFields> extends TaskContext<M> {
   /** Content hash of the job type; checkpoints of another hash are not used. */
   readonly codeHash: string;
   readonly checkpoint: CheckpointStore;
@@ -79,7 +79,7 @@ export interface StageContext<M> {
  * Transforms one batch for the next stage, or drops it by returning null. All batches that a stage returns must have
  * the same schema. It may return plain objects instead, whose keys and types may differ.
  */
-export type StageFunction<M = Readonly<Record<string, Json>>> = (
+export type StageFunction<M = JsonFields> = (
   batch: RecordBatch,
   context: StageContext<M>,
 ) => RecordBatch | Rows | null | Promise<RecordBatch | Rows | null>;
@@ -151,10 +151,7 @@ interface PipelineDefinition<M> {
  * @param name appears in logs and errors, and in the fingerprint of checkpoints: 1 to 128 characters.
  * @throws PolarisError BAD_PIPELINE when the name is empty or too long.
  */
-export function pipeline<M = Readonly<Record<string, Json>>>(
-  name: string,
-  options: PipelineOptions<M> = {},
-): PipelineClass<M> {
+export function pipeline<M = JsonFields>(name: string, options: PipelineOptions<M> = {}): PipelineClass<M> {
   checkName('a pipeline', name);
   return classOf({ name, options, stages: [], policy: 'every-stage' });
 }

@@ -13,6 +13,7 @@
  */
 import type { BlockList } from 'node:net';
 import { unescape as percentDecoded } from 'node:querystring';
+import { isFields } from '../object-kinds.ts';
 import { blockList } from '../outbound/addresses.ts';
 
 /** Where in a request a secret can stand. */
@@ -217,10 +218,6 @@ function fieldsOf(value: unknown, path: string, names?: readonly string[]): Fiel
 function textOf(value: unknown, path: string): string {
   if (typeof value === 'string' && value !== '') return value;
   throw new Error(`${path} must be a text`);
-}
-
-function isFields(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function isTexts(value: unknown): value is readonly string[] {

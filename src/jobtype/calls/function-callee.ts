@@ -7,7 +7,7 @@
 
 import type { RecordBatch } from 'apache-arrow';
 import { type KeyedTask, keyOfCall } from '../../base/kept-keys.ts';
-import type { Json, Point, Range } from '../../base/types.ts';
+import type { JsonFields, Point, Range } from '../../base/types.ts';
 import type { TaskContext } from '../client.ts';
 import type { Match } from './answer-matching.ts';
 
@@ -20,7 +20,7 @@ export interface FunctionMetadata {
   readonly match?: Match;
   /** The command that starts Python, such as `uv run`. */
   readonly python?: string | readonly string[];
-  readonly params?: Readonly<Record<string, Json>>;
+  readonly params?: JsonFields;
   /** The job of a client's `map`: the column `item` has the argument, and the column `answer` gets what is returned, as JSON. */
   readonly map?: boolean;
   /** The client of `map` sends and reads arrays of numpy. Older clients expect lists. */

@@ -2,10 +2,8 @@
  * What the author of a function sees: its second argument, and its own type.
  */
 import type { Units } from '../../base/spending.ts';
-import type { JobId, Json, Point } from '../../base/types.ts';
+import type { JobId, JsonFields, Point } from '../../base/types.ts';
 import type { Taken } from '../meter.ts';
-
-type Params = Readonly<Record<string, Json>>;
 
 /**
  * The second argument of a job's function. Its members may be taken apart.
@@ -19,7 +17,7 @@ type Params = Readonly<Record<string, Json>>;
  * };
  * ```
  */
-export interface FunctionContext<P = Params> {
+export interface FunctionContext<P = JsonFields> {
   /** Id of the job. */
   readonly job: JobId;
   /** The point of the call, which with an input is the number of its row. Of a chunk, the first one. */
@@ -59,4 +57,7 @@ export interface FunctionContext<P = Params> {
  * The default export of a file that is run as a job. It gets a row of the input, or without one a point, and returns a value, a
  * row, a list of rows or nothing, or a promise of that. With `chunk`, `In` is a list, and it returns one answer for each item.
  */
-export type JobFunction<In = Record<string, unknown>, P = Params> = (input: In, context: FunctionContext<P>) => unknown;
+export type JobFunction<In = Record<string, unknown>, P = JsonFields> = (
+  input: In,
+  context: FunctionContext<P>,
+) => unknown;

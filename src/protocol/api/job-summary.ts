@@ -3,9 +3,10 @@
  */
 import { CONTROLS } from '../../base/control-characters.ts';
 import { abridged } from '../../base/cut-text.ts';
+import { isFields } from '../../base/object-kinds.ts';
 import { withoutPasswordFields } from '../../base/secrets.ts';
 import { shellWord } from '../../base/shell.ts';
-import type { Json } from '../../base/types.ts';
+import type { Json, JsonFields } from '../../base/types.ts';
 import { isInputName } from './input-files.ts';
 import type { JobJson } from './jobs.ts';
 
@@ -17,20 +18,17 @@ export interface SummarizedJob extends Pick<JobJson, 'name' | 'metadata'> {
   readonly stream?: Pick<NonNullable<JobJson['stream']>, 'name'>;
 }
 
-type Fields = { readonly [field: string]: Json | undefined };
-
 /** Untrusted text without control characters and passwords; null if the job type is all that is known. */
 export function summaryOf({ name, metadata, input, stream }: SummarizedJob): string | null {
-  const isObject = typeof metadata === 'object' && metadata !== null && !Array.isArray(metadata);
   const dataset = input?.dataset ?? null;
   const source = stream?.name ?? (dataset === null || isInputName(dataset) ? null : dataset);
-  const text = (isObject ? actionOf(name, metadata as Fields) : null) ?? (source === null ? '' : `over ${source}`);
+  const text = (isFields(metadata) ? actionOf(name, metadata) : null) ?? (source === null ? '' : `over ${source}`);
   const line = text.replace(CONTROLS, ' ').replace(/\s+/g, ' ').trim();
   return line === '' ? null : abridged(line, SUMMARY_SHOWN_MAX);
 }
 
 /** Fields are masked before they are joined or cut, since a password is recognized by its place. */
-function actionOf(name: string, { command, table, select, statement, method, url, body }: Fields): string | null {
+function actionOf(name: string, { command, table, select, statement, method, url, body }: JsonFields): string | null {
   switch (name) {
     case 'exec':
       return commandText(withoutPasswordFields(command));
