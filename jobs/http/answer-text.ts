@@ -3,6 +3,7 @@
  */
 import { brotliDecompressSync, gunzipSync, inflateRawSync, inflateSync } from 'node:zlib';
 import { abridged } from '../../src/base/cut-text.ts';
+import { orNull } from '../../src/base/or-null.ts';
 import { ANSWER_BYTES_MAX, type Answer } from '../../src/base/outbound/exchange.ts';
 
 /** What `Accept-Encoding` offers. */
@@ -16,7 +17,7 @@ export function answerText({ headers, body }: Pick<Answer, 'headers' | 'body'>, 
   const unpacked = unpack(body, headers['content-encoding']?.trim().toLowerCase() ?? '', limit);
   const charset = charsetOf(unpacked, headers['content-type'] ?? '');
   if (charset.toLowerCase() === 'utf-8') return UTF_8.decode(unpacked);
-  const decoder = decoderOf(charset);
+  const decoder = orNull(() => new TextDecoder(charset)) ?? new TextDecoder();
   // Without `stream`, some versions of Node.js read windows-1252 as Latin-1.
   return decoder.decode(unpacked, { stream: true }) + decoder.decode();
 }
@@ -57,25 +58,12 @@ function unpack(body: Buffer, encoding: string, limit: { readonly maxOutputLengt
   }
 }
 
-function decoderOf(charset: string): InstanceType<typeof TextDecoder> {
-  try {
-    return new TextDecoder(charset);
-  } catch {
-    return new TextDecoder();
-  }
-}
-
 /** Characters of an answer that become part of an error. */
 const EXCERPT_CHARACTERS = 200;
 
 /** The beginning of an answer on one line, for errors. `mask` comes first: it would not find a secret that is cut. */
 export function excerptOf(answer: Pick<Answer, 'headers' | 'body'>, mask: (text: string) => string): string {
-  let text: string;
-  try {
-    text = mask(answerText(answer));
-  } catch {
-    return '';
-  }
+  let text = orNull(() => mask(answerText(answer))) ?? '';
   if (/html/i.test(answer.headers['content-type'] ?? '')) text = /<title>([^<]*)/i.exec(text)?.[1] ?? '';
   const line = text.replace(/\s+/g, ' ').trim();
   return abridged(line, EXCERPT_CHARACTERS);

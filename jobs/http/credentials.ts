@@ -1,12 +1,3 @@
-/**
- * Credentials: puts secrets, access tokens and client certificates into the requests of a task, at the moment they are sent.
- *
- * A call has `***` in place of its secrets. So a dry run or an error can show it, and a request that is sent again has the
- * values of that moment.
- *
- * Invariants: a secret leaves only for an origin that the rules name · every value that has left is masked.
- */
-import { PolarisError } from '../../src/base/errors.ts';
 import {
   type Answer,
   Blocked,
@@ -16,7 +7,6 @@ import {
   type Outgoing,
 } from '../../src/base/outbound/exchange.ts';
 import type { Environment } from '../../src/base/outbound/proxy.ts';
-import { retryAfterText } from '../../src/base/retry-after.ts';
 import { MASKED, Mask } from '../../src/base/secrets/mask.ts';
 import { type OAuthClient, type Rules, RulesError } from '../../src/base/secrets/rules.ts';
 import type { Place } from '../../src/base/secrets/rules-file.ts';
@@ -70,8 +60,7 @@ export class Credentials {
       if (signal.aborted || thrown instanceof RulesError) return;
       if (thrown instanceof Blocked) throw errorOf({ kind: 'pause', reason: thrown.message, effect: 'none' });
       if (!(thrown instanceof NoToken)) throw thrown;
-      const { waitMs, message } = thrown;
-      throw new PolarisError('SERVICE_UNAVAILABLE', waitMs === null ? message : retryAfterText(waitMs, message));
+      throw errorOf({ kind: 'wait', reason: thrown.message, ms: thrown.waitMs, service: null, effect: 'none' });
     }
   }
 

@@ -2,9 +2,8 @@
  * The hosts of a task as the leader knows them: which are held, which have answered, and the error that defers points.
  */
 import { createHash } from 'node:crypto';
-import { PolarisError } from '../../src/base/errors.ts';
-import { retryAfterText } from '../../src/base/retry-after.ts';
 import type { ServiceId, ServiceRefusal, TaskServices } from '../../src/base/services.ts';
+import { errorOf } from '../../src/jobtype/calls/outcome.ts';
 import type { BundledTask } from '../../src/jobtype/calls/task-window.ts';
 import type { HttpMetadata } from './metadata.ts';
 
@@ -56,8 +55,8 @@ export class Hosts {
     const { isOnly } = this;
     const waitMs = refusal.waitMs === null ? null : Math.ceil(refusal.waitMs);
     if (this.#services !== null) this.#services.refusal = { ...refusal, service: idOf(origin), isOnly, waitMs };
-    const holdsJob = waitMs !== null && (isOnly || !this.canDefer);
-    return new PolarisError('SERVICE_UNAVAILABLE', holdsJob ? retryAfterText(waitMs, reason) : reason);
+    const holdsJob = isOnly || !this.canDefer;
+    return errorOf({ kind: 'wait', reason, ms: holdsJob ? waitMs : null, service: null, effect: 'none' });
   }
 }
 

@@ -5,7 +5,9 @@
  * behind them, so concurrent calls share one request, and a service that refuses every token does not cause one per call.
  */
 
-import { type Answer, Blocked, type ExchangeOptions, exchange, NoAnswer } from '../../src/base/outbound/exchange.ts';
+import { setBounded } from '../../src/base/maps.ts';
+import { orNull } from '../../src/base/or-null.ts';
+import { Blocked, type ExchangeOptions, exchange, NoAnswer } from '../../src/base/outbound/exchange.ts';
 import { askedWaitMs } from '../../src/base/retry-after.ts';
 import { Mask } from '../../src/base/secrets/mask.ts';
 import type { OAuthClient } from '../../src/base/secrets/rules.ts';
@@ -111,11 +113,8 @@ const caches = new Map<string, TokenCache>();
 /** Of this thread. Any change of the client in the rules gives another one. */
 export function tokenCacheOf(client: OAuthClient): TokenCache {
   const key = JSON.stringify(client);
-  const known = caches.get(key);
-  if (known !== undefined) return known;
-  if (caches.size === CLIENTS_MAX) caches.clear();
-  const cache = new TokenCache(client);
-  caches.set(key, cache);
+  const cache = caches.get(key) ?? new TokenCache(client);
+  setBounded(caches, key, cache, CLIENTS_MAX);
   return cache;
 }
 
@@ -151,7 +150,7 @@ async function requestToken(
     const parts = [`${service} answered ${status}`, excerptOf(answer, (text) => mask.hide(text))];
     throw new NoToken(parts.filter((part) => part !== '').join(': '), askedWaitMs(status, answer.headers, Date.now()));
   }
-  const { access_token: value, expires_in: expiresIn } = fieldsOf(answer);
+  const { access_token: value, expires_in: expiresIn } = orNull(() => JSON.parse(answerText(answer))) ?? {};
   // The error does not quote this answer, which may have the token under another name.
   if (typeof value !== 'string' || !ACCESS_TOKEN.test(value)) {
     throw new NoToken(`${service} answered ${status} without JSON that has an "access_token"`);
@@ -172,12 +171,4 @@ function authenticationOf(client: OAuthClient): { readonly form: URLSearchParams
   form.set('client_id', clientId);
   if (clientSecret !== null) form.set('client_secret', clientSecret);
   return { form, basic: null };
-}
-
-function fieldsOf(answer: Answer): Readonly<Record<string, unknown>> {
-  try {
-    return { ...JSON.parse(answerText(answer)) };
-  } catch {
-    return {};
-  }
 }

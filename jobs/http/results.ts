@@ -3,7 +3,7 @@
  */
 import { Field, Int32, Int64, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
 import type { Range } from '../../src/base/types.ts';
-import { batchOf, dataOf } from '../../src/data/arrow/column-builder.ts';
+import { batchOfValues } from '../../src/data/arrow/value-batch.ts';
 import { fieldNames } from './fields.ts';
 import type { HttpMetadata } from './metadata.ts';
 import type { ResultRow } from './service.ts';
@@ -14,28 +14,17 @@ export function resultBatch(
   pointsOf = (range: Range): Range => range,
 ): RecordBatch {
   const isChunked = chunk !== undefined && each === undefined;
+  const edges = (edge: keyof Range) => rows.map((row) => BigInt(pointsOf(row)[edge]));
   const names = fieldNames(result);
   const schema = new Schema([
     ...(isChunked ? ['start', 'end'] : ['point']).map((name) => new Field(name, new Int64(), false)),
     new Field('status', new Int32(), false),
     ...names.map((name) => new Field(name, new Utf8(), true)),
   ]);
-  return batchOf(schema, [
-    ...(isChunked ? (['start', 'end'] as const) : (['start'] as const)).map((name) =>
-      dataOf(
-        new Int64(),
-        rows.map((row) => BigInt(pointsOf(row)[name])),
-      ),
-    ),
-    dataOf(
-      new Int32(),
-      rows.map(({ status }) => status),
-    ),
-    ...names.map((_, at) =>
-      dataOf(
-        new Utf8(),
-        rows.map(({ fields }) => fields[at] ?? null),
-      ),
-    ),
+  return batchOfValues(schema, [
+    edges('start'),
+    ...(isChunked ? [edges('end')] : []),
+    rows.map(({ status }) => status),
+    ...names.map((_, at) => rows.map(({ fields }) => fields[at] ?? null)),
   ]);
 }

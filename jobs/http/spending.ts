@@ -5,6 +5,8 @@
  * there is one, the requests of a thread go one at a time.
  */
 
+import { deferred } from '../../src/base/deferred.ts';
+import { setBounded } from '../../src/base/maps.ts';
 import type { Answer } from '../../src/base/outbound/exchange.ts';
 import { addUnits, byUnit, isAmount, NO_UNITS, parseAmount, type Units } from '../../src/base/spending.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
@@ -40,9 +42,7 @@ const histories = new Map<string, History>();
 function historyOf({ task, spend }: SpendingOptions): History {
   const key = JSON.stringify([task.job, spend]);
   const history = histories.get(key) ?? { bytes: 0, cost: NO_UNITS, unknownCost: null };
-  histories.delete(key);
-  histories.set(key, history);
-  if (histories.size > JOBS_REMEMBERED) histories.delete(histories.keys().next().value!);
+  setBounded(histories, key, history, JOBS_REMEMBERED);
   return history;
 }
 
@@ -95,10 +95,8 @@ export class Spending {
   }
 
   #beginProbe(): () => void {
-    let resolve = () => {};
-    this.#probe = new Promise((ended) => {
-      resolve = ended;
-    });
+    const { promise, resolve } = deferred<void>();
+    this.#probe = promise;
     return () => {
       this.#probe = null;
       resolve();

@@ -2,7 +2,7 @@
  * Kept keys: a row that an earlier job has begun may have reached its receiver, so it keeps the idempotency key of that job, also
  * when it is another point now.
  */
-import { firstAfter } from './search.ts';
+import { firstAfter, firstFrom } from './search.ts';
 import type { JobId, Point, Range } from './types.ts';
 
 /** The points of this range have the keys that the points from `from` on had in `job`. */
@@ -33,8 +33,5 @@ export function keyOfCall({ job, keptKeys }: KeyedTask, { start, end }: Range): 
 
 /** The ranges that have some of these points. */
 export function keysWithin(keys: readonly KeptKeys[] = [], { start, end }: Range): readonly KeptKeys[] {
-  const first = firstAfter(keys, start);
-  let last = first;
-  while (last < keys.length && keys[last]!.start < end) last++;
-  return keys.slice(first, last);
+  return keys.slice(firstAfter(keys, start), firstFrom(keys, end));
 }

@@ -9,6 +9,7 @@
  */
 import { assert } from './assert.ts';
 import { IndexedHeap } from './indexed-heap.ts';
+import { addCount } from './maps.ts';
 import { PROTOCOL, SINCE } from './protocol.ts';
 
 /** What all namespaces together can hold of a pool with this limit. */
@@ -46,10 +47,8 @@ export class Pool {
 
   /** @param difference negative for what is given back */
   add(namespace: string, difference: number): void {
-    const held = this.heldBy(namespace) + difference;
+    const held = addCount(this.#held, namespace, difference);
     assert(held >= 0, 'a namespace gives back no more than it holds');
-    if (held > 0) this.#held.set(namespace, held);
-    else this.#held.delete(namespace);
     this.#total += difference;
   }
 

@@ -42,8 +42,8 @@ export function createPrng(seed: number): Prng {
   for (let i = 0; i < 12; i++) uint32();
   const prng: Prng = {
     next: () => uint32() / 0x1_0000_0000,
-    integer: (low, high) => low + Math.floor((uint32() / 0x1_0000_0000) * (high - low)),
-    chance: (p) => uint32() / 0x1_0000_0000 < p,
+    integer: (low, high) => low + Math.floor(prng.next() * (high - low)),
+    chance: (p) => prng.next() < p,
     bytes: (count) => Uint8Array.from({ length: count }, () => uint32() & 0xff),
     fork: () => createPrng(uint32()),
   };

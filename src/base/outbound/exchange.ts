@@ -14,6 +14,7 @@ import { isIP, type LookupFunction } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { SecureContext } from 'node:tls';
 import { errorText } from '../errors.ts';
+import { whenConnected } from '../tls/connected.ts';
 import { MIB } from '../units.ts';
 import { type AddressRules, refusalOf } from './addresses.ts';
 import { bare, type Environment, type HttpProxy, portOf, proxyFor, proxyVariable } from './proxy.ts';
@@ -207,14 +208,11 @@ class Exchange {
     const isSecure = url.protocol === 'https:';
     const request = this.#request;
     // Each of these events comes at most once, and `once` would cost a wrapper and its removal.
-    request.on('socket', (socket) => {
-      const isOpen = !socket.connecting && !('secureConnecting' in socket && socket.secureConnecting === true);
-      if (isOpen) this.#isSent = true;
-      else
-        socket.once(isSecure ? 'secureConnect' : 'connect', () => {
-          this.#isSent = true;
-        });
-    });
+    request.on('socket', (socket) =>
+      whenConnected(socket, () => {
+        this.#isSent = true;
+      }),
+    );
     request.on('error', (error) => this.#fail(error));
     // After a 101, and after any answer to CONNECT, Node.js hands the connection over and emits no `response`.
     for (const event of ['upgrade', 'connect']) {
@@ -257,7 +255,8 @@ class Exchange {
     const variable = this.#proxyVariable;
     const via = variable !== null && error.syscall !== undefined && !this.#isSent ? ` (the proxy of ${variable})` : '';
     const known = error instanceof RefusedAddress ? error : blockedBy(error, variable);
-    this.#settle(() => this.#reject(known ?? new NoAnswer(why + via, this.#isSent && !isRefused)));
+    this.#settle();
+    this.#reject(known ?? new NoAnswer(why + via, this.#isSent && !isRefused));
   }
 
   #add(part: Buffer): void {
@@ -273,19 +272,17 @@ class Exchange {
   #end(broken: string | null): void {
     const response = this.#response;
     if (response === null || this.#isSettled) return;
-    this.#settle(() => {
-      const { statusCode: status = 0, statusMessage: statusText = '', headers } = response;
-      // Node.js gives each byte as a character, which a URL would take for Latin-1 and encode again.
-      if (headers.location !== undefined) headers.location = headers.location.replace(/[\x80-\xff]/g, escapedByte);
-      this.#resolve({ status, statusText, headers, body: Buffer.concat(this.#parts), broken });
-    });
+    this.#settle();
+    const { statusCode: status = 0, statusMessage: statusText = '', headers } = response;
+    // Node.js gives each byte as a character, which a URL would take for Latin-1 and encode again.
+    if (headers.location !== undefined) headers.location = headers.location.replace(/[\x80-\xff]/g, escapedByte);
+    this.#resolve({ status, statusText, headers, body: Buffer.concat(this.#parts), broken });
   }
 
-  #settle(report: () => void): void {
+  #settle(): void {
     this.#isSettled = true;
     for (const timer of this.#timers) clearTimeout(timer);
     if (this.#options.signal) aborts(this.#options.signal).delete(this.#abort);
-    report();
   }
 }
 
@@ -346,17 +343,20 @@ function startRequest(outgoing: Outgoing, proxy: HttpProxy | null, options: Exch
   }
   // Only the proxy resolves the name, so its operator decides what it may reach.
   if (isSecure) return https.request({ ...common, ...tls, agent: tunnelThrough(proxy, keepAlive) });
-  const authorization = proxy.authorization === null ? {} : { 'proxy-authorization': proxy.authorization };
   return http.request({
-    ...{
-      ...common,
-      host: proxy.host,
-      port: proxy.port,
-      path: `${url.origin}${path}`,
-      headers: { ...sent, ...authorization },
-    },
+    ...common,
+    ...toProxy(proxy, sent),
+    path: `${url.origin}${path}`,
     agent: keepAlive ? PLAIN : new http.Agent(),
   });
+}
+
+function toProxy({ host, port, authorization }: HttpProxy, headers: Outgoing['headers']): http.RequestOptions {
+  return {
+    host,
+    port,
+    headers: authorization === null ? headers : { ...headers, 'proxy-authorization': authorization },
+  };
 }
 
 /** The agents keep the connections of different client certificates apart by `cert`, so that is passed beside its context. */
@@ -427,12 +427,15 @@ class Tunnel extends https.Agent {
     options: https.RequestOptions,
     callback?: (error: Error | null, stream: Duplex) => void,
   ): Duplex | null | undefined {
-    const { host, port, authorization } = this.#proxy;
     const target = `${options.host?.includes(':') ? `[${options.host}]` : options.host}:${options.port}`;
-    const headers = { host: target, ...(authorization === null ? {} : { 'proxy-authorization': authorization }) };
     const failed = (error: Error) => callback?.(error, undefined as unknown as Duplex);
-    const common = { host, port, headers, agent: false, timeout: CONNECT_MS_MAX };
-    const request = http.request({ ...common, method: 'CONNECT', path: target });
+    const request = http.request({
+      ...toProxy(this.#proxy, { host: target }),
+      method: 'CONNECT',
+      path: target,
+      agent: false,
+      timeout: CONNECT_MS_MAX,
+    });
     // The end of the request that needs the tunnel does not end this one.
     request.once('timeout', () => request.destroy(new Error(`no tunnel within ${CONNECT_MS_MAX} ms`)));
     request.once('error', failed);

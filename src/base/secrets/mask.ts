@@ -4,6 +4,7 @@
  * A part of a secret cannot be recognised, so a text is masked before it is cut, and a stream before it is split.
  */
 import { headOf } from '../cut-text.ts';
+import { setBounded } from '../maps.ts';
 import type { Range } from '../types.ts';
 import { reachOf, type Spelling, type Spellings, spellingsOf } from './spellings.ts';
 
@@ -28,11 +29,8 @@ export class Mask {
   /** True if the secret is new. */
   add(secret: string, name = ''): boolean {
     const known = this.#spellings.get(secret);
-    this.#spellings.delete(secret);
-    this.#spellings.set(secret, known ?? { ...spellingsOf(secret), name });
+    setBounded(this.#spellings, secret, known ?? { ...spellingsOf(secret), name }, SECRETS_MAX);
     this.#reach = Math.max(this.#reach, reachOf(secret));
-    const [oldest = ''] = this.#spellings.keys();
-    if (this.#spellings.size > SECRETS_MAX) this.#spellings.delete(oldest);
     return known === undefined;
   }
 

@@ -14,7 +14,7 @@
  * Invariant: without `isOptional`, no byte goes to a node before its certificate is checked, and none is served before its proof.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
-import { Agent, type AgentOptions, type ClientRequest, type ClientRequestArgs, type IncomingMessage } from 'node:http';
+import { Agent, type AgentOptions, type ClientRequest, type IncomingMessage } from 'node:http';
 import { connect, isIP, type Socket } from 'node:net';
 import { checkServerIdentity, connect as connectTls, type PeerCertificate, TLSSocket } from 'node:tls';
 import { PolarisError } from '../errors.ts';
@@ -97,7 +97,9 @@ export class PeerTls {
 
   /** An HTTP agent with connections of `connect`. */
   agent(options: AgentOptions): Agent {
-    return new PeerAgent(options, (target) => this.connect(target));
+    const agent = new Agent(options);
+    agent.createConnection = ({ host, port }) => this.connect({ host: host ?? '', port: Number(port) });
+    return agent;
   }
 
   /** Adds the proof of the secret to a request whose headers are not sent yet. Null if it needs none. */
@@ -163,19 +165,6 @@ export class PeerTls {
     if (this.#faults.size >= FAULTS_MAX) this.#faults.clear();
     this.#faults.set(key, now);
     this.#log.warn({ address, reason, refused: !this.isOptional }, 'peer-not-trusted');
-  }
-}
-
-class PeerAgent extends Agent {
-  readonly #connect: (target: Target) => Socket;
-
-  constructor(options: AgentOptions, connect: (target: Target) => Socket) {
-    super(options);
-    this.#connect = connect;
-  }
-
-  override createConnection({ host, port }: ClientRequestArgs): Socket {
-    return this.#connect({ host: host ?? '', port: Number(port) });
   }
 }
 
