@@ -6,9 +6,9 @@
 import type { Outgoing } from '../../src/base/outbound/exchange.ts';
 import { readWaitMs } from '../../src/base/retry-after.ts';
 import type { Json as Expected } from '../../src/base/types.ts';
-import { isObject, type Json, keysOf, parseJson } from '../../src/data/text/json-parser.ts';
+import { isObject, type Json, keysOf } from '../../src/data/text/json-parser.ts';
 import { ITSELF } from '../../src/data/text/json-paths.ts';
-import { matches, valueAt } from './expectation.ts';
+import { jsonOf, matches, valueAt } from './expectation.ts';
 import type { Action } from './verdict.ts';
 
 /** A rule matches if all its tests hold. Without `is` and `has`, its path must have a value that is not empty. */
@@ -90,14 +90,6 @@ function contains(value: Json | undefined, part: string): boolean {
 
 function childrenOf(value: Json & object): readonly Json[] {
   return value instanceof Map ? [...value.values()] : Object.values(value);
-}
-
-function jsonOf(text: string): Json | undefined {
-  try {
-    return parseJson(text);
-  } catch {
-    return undefined;
-  }
 }
 
 /** Whether an answer has a list with one item per row. The service has then judged the rows one by one, and may have taken some. */

@@ -119,7 +119,7 @@ export interface Turn {
   end(answer: Answer | 'unsent' | 'unanswered'): void;
 }
 
-export interface CallerOptions extends Omit<Parameters<typeof exchange>[1], 'timeoutMs' | 'keepAlive' | 'signal'> {
+export interface CallerOptions extends Pick<ExchangeOptions, 'environment' | 'addresses'> {
   readonly metadata: Pick<HttpMetadata, 'when' | 'status' | 'timeoutMs' | 'result' | 'expect' | 'each' | 'newKeys'>;
   readonly delivery: Delivery;
   /** Sends a request of a call with its secrets. Absent: requests are sent as they are. */
@@ -147,7 +147,7 @@ export interface CallerOptions extends Omit<Parameters<typeof exchange>[1], 'tim
   readonly unauthorized?: () => 'expired' | 'unsure' | 'wrong';
   /** Aborts when the task must stop. A request that is under way may end, but it is not sent again. */
   readonly stop?: AbortSignal;
-  readonly pause?: (delayMs: number, signal: AbortSignal) => Promise<unknown>;
+  readonly pause?: typeof wait;
 }
 
 /** What one request led to. */
@@ -200,7 +200,6 @@ const FIRST_HOP = { redirects: 0, keys: 1, processed: null, isSafe: false, isOwn
 export class Caller {
   readonly #options: CallerOptions;
   readonly #isRepeatable: boolean;
-  readonly #wantsBody: boolean;
   readonly #answerBytesMax: number;
   readonly #paths: readonly string[];
 
@@ -209,7 +208,6 @@ export class Caller {
     this.#isRepeatable = options.delivery !== 'at-most-once';
     this.#answerBytesMax = answerBytesMax(options.metadata) ?? ANSWER_BYTES_MAX;
     this.#paths = pathsOf(options.metadata.result);
-    this.#wantsBody = needsBody(options.metadata) || options.metadata.expect !== undefined;
   }
 
   /**
@@ -380,7 +378,8 @@ export class Caller {
     const isGraphQl = (byStatus === 'done' ? status < 300 : status === 400) && hasQuery(call);
     // The next answer would be too large as well. One with nothing but GraphQL errors is never so large.
     const isTooLarge = body.length === this.#answerBytesMax;
-    const wantsBody = this.#wantsBody || rules.length > 0 || (isGraphQl && !isTooLarge);
+    const wantsBody =
+      needsBody(metadata) || metadata.expect !== undefined || rules.length > 0 || (isGraphQl && !isTooLarge);
     if (byStatus === 'done' && broken !== null && wantsBody) {
       const why = `${host} answered ${status}, and the answer is incomplete: ${broken}`;
       return isTooLarge ? { kind: 'lost', why } : { kind: 'retry', why, effect: 'accepted' };
@@ -481,8 +480,8 @@ export class Caller {
 
 const UNREADABLE = 'its body cannot be read';
 const STREAM = 'it is streamed';
-const STREAM_CURE = 'ask for one document, as with body.stream=false';
-const STREAMED = /event-stream|ndjson|jsonl|json-seq/i;
+export const STREAM_CURE = 'ask for one document, as with body.stream=false';
+export const STREAMED = /event-stream|ndjson|jsonl|json-seq/i;
 const REDIRECTS = [301, 302, 303, 307, 308];
 /** Other services must not get them. */
 const CREDENTIALS = ['authorization', 'cookie', 'proxy-authorization'];
@@ -492,22 +491,17 @@ export function redirected(call: Pick<Call, 'secretHeaders'>, outgoing: Outgoing
   const { location } = answer.headers;
   const { method, url, headers, body } = outgoing;
   if (!REDIRECTS.includes(answer.status) || location === undefined) return null;
-  const effect = effectOf(answer.status);
-  if (!URL.canParse(location, url.href))
-    throw new CallFailed(`${url.host} redirects to ${location}, which is not a URL`, true, effect);
+  const refused = (why: string) => new CallFailed(`${url.host} ${why}`, true, effectOf(answer.status));
+  if (!URL.canParse(location, url.href)) throw refused(`redirects to ${location}, which is not a URL`);
   const target = new URL(location, url);
   if (target.protocol !== 'http:' && target.protocol !== 'https:') {
-    throw new CallFailed(`${url.host} redirects to ${target.protocol}, which is not HTTP`, true, effect);
+    throw refused(`redirects to ${target.protocol}, which is not HTTP`);
   }
   const isRead = method === 'GET' || method === 'HEAD';
   const keepsRequest = isRead || answer.status === 307 || answer.status === 308;
   // Browsers would go on with GET, and the call would be lost without an error.
   if (!keepsRequest && answer.status !== 303) {
-    throw new CallFailed(
-      `${url.host} answered ${answer.status} to ${method}: use the URL ${target.href}`,
-      true,
-      effect,
-    );
+    throw refused(`answered ${answer.status} to ${method}: use the URL ${target.href}`);
   }
   const dropped = [
     ...(target.origin === url.origin ? [] : ['host', ...CREDENTIALS, ...call.secretHeaders]),
@@ -539,6 +533,6 @@ function pauseMs(count: number): number {
   return Math.min(PAUSE_MS * 2 ** (count - 1), PAUSE_MS_MAX) * (0.5 + Math.random());
 }
 
-function wait(delayMs: number, signal: AbortSignal): Promise<unknown> {
+export function wait(delayMs: number, signal: AbortSignal): Promise<unknown> {
   return sleep(delayMs, undefined, { signal });
 }

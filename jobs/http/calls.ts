@@ -109,7 +109,7 @@ export class CallPlan {
     for (const placeholder of this.#ofResult) {
       if (placeholder.kind === 'secret')
         throw refused(`${nameOf(placeholder)} cannot stand in "result", which is public`);
-      this.#check(placeholder, metadata.chunk !== undefined && metadata.each === undefined);
+      this.#check(placeholder, isChunk && metadata.each === undefined);
     }
     checkChunk(metadata);
     checkRules(metadata);
@@ -154,8 +154,8 @@ export class CallPlan {
   }
 
   /** @param rows of these points; empty without an input */
-  call({ start, end }: Range, rows: readonly InputRow[], secret: SecretSource): Call {
-    const values = this.valuesOf({ start, end }, rows);
+  call(range: Range, rows: readonly InputRow[], secret: SecretSource): Call {
+    const values = this.valuesOf(range, rows);
     // A column that the input lacks must show before the request has an effect.
     for (const placeholder of this.#ofResult) values(placeholder);
     const { match } = this.#metadata;
@@ -168,21 +168,21 @@ export class CallPlan {
       withSecrets(values, () => MASKED),
     );
     const valuesIn = (place: Place, own = values) => withSecrets(own, (name) => secret(name, masked.origin, place));
-    const url = hasSecret(this.#url) ? fillUrl(this.#url, valuesIn('url')) : masked;
-    const headers = this.#standardHeaders({ start, end }, rows);
+    const url = hasKind(this.#url, 'secret') ? fillUrl(this.#url, valuesIn('url')) : masked;
+    const headers = this.#standardHeaders(range, rows);
     for (const [name, template] of this.#headers) {
       const isKey = KEY_HEADER.test(name);
       if (isKey) checkKey(name, template, values);
-      const own = isKey ? this.#valuesOfKey(template, { start, end }, rows) : values;
+      const own = isKey ? this.#valuesOfKey(template, range, rows) : values;
       headers[name] = headerText(name, fillText(template, valuesIn('headers', own)));
     }
-    const secretHeaders = this.#headers.filter(([, template]) => hasSecret(template)).map(([name]) => name);
+    const secretHeaders = this.#headers.filter(([, template]) => hasKind(template, 'secret')).map(([name]) => name);
     const perRow = this.#hasRowItems && {
-      ofRows: this.#valuesOfRows({ start, end }, rows).map((own) => valuesIn('body', own)),
+      ofRows: this.#valuesOfRows(range, rows).map((own) => valuesIn('body', own)),
     };
     const body = this.#body(Object.assign(valuesIn('body'), perRow), headers);
     const method = this.#metadata.method ?? (body === null ? 'GET' : 'POST');
-    return { start, end, method, url, secretHeaders, headers, body };
+    return { start: range.start, end: range.end, method, url, secretHeaders, headers, body };
   }
 
   /** The rows as the service knows them: the fields of their items in the body count as columns. */
@@ -234,8 +234,7 @@ export class CallPlan {
 
   /** A key of the user's that names the job is kept like the standard one. */
   #valuesOfKey(template: Template, range: Range, rows: readonly InputRow[]): Values {
-    const namesJob = template.some((part) => typeof part === 'object' && part.kind === 'job');
-    if (!namesJob) return this.valuesOf(range, rows);
+    if (!hasKind(template, 'job')) return this.valuesOf(range, rows);
     const key = keyOfCall(this.#context, this.pointsOf(range));
     return this.#valuesOfPoints(key, rows, key.job);
   }
@@ -328,8 +327,8 @@ function withSecrets(values: Values, secret: (name: string) => string): Values {
     placeholder.kind === 'secret' ? JSON.stringify(secret(placeholder.name)) : values(placeholder);
 }
 
-function hasSecret(template: Template): boolean {
-  return template.some((part) => typeof part === 'object' && part.kind === 'secret');
+function hasKind(template: Template, kind: Placeholder['kind']): boolean {
+  return template.some((part) => typeof part === 'object' && part.kind === kind);
 }
 
 function isOfRows({ kind }: Placeholder): boolean {

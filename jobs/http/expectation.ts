@@ -3,9 +3,8 @@
  */
 
 import { abridged } from '../../src/base/cut-text.ts';
-import { orNull } from '../../src/base/or-null.ts';
 import type { Json as Expected } from '../../src/base/types.ts';
-import { isObject, type Json, keysOf, parseJson, propertyOf } from '../../src/data/text/json-parser.ts';
+import { entriesOf, isObject, type Json, keysOf, parseJson } from '../../src/data/text/json-parser.ts';
 import { follow, ITSELF } from '../../src/data/text/json-paths.ts';
 
 /** Values by their path in a JSON body, such as `data.items.0.ok`. */
@@ -59,13 +58,17 @@ function hasPaths(wanted: Expected): wanted is Expectation {
 
 /** Why a body is not as expected; null if it is. */
 export function unmet(expectation: Expectation, text: string): string | null {
-  let body: Json;
+  const body = jsonOf(text);
+  return body === undefined ? 'its body is not JSON' : unmetBy(expectation, body);
+}
+
+/** Returns undefined if the text is not JSON. */
+export function jsonOf(text: string): Json | undefined {
   try {
-    body = parseJson(text);
+    return parseJson(text);
   } catch {
-    return 'its body is not JSON';
+    return undefined;
   }
-  return unmetBy(expectation, body);
 }
 
 /** Why a parsed body or an item is not as expected; null if it is. */
@@ -86,8 +89,8 @@ const FAILURES_NAME =
 
 /** Whether an answer flags or counts failed parts at its top level, as with `"errors": true`. */
 export function countsFailures(json: Json): boolean {
-  const isSet = (value: Json | undefined) => value === true || (typeof value === 'number' && value > 0);
-  return isObject(json) && [...keysOf(json)].some((name) => FAILURES_NAME.test(name) && isSet(propertyOf(json, name)));
+  const isSet = (value: Json) => value === true || (typeof value === 'number' && value > 0);
+  return isObject(json) && [...entriesOf(json)].some(([name, value]) => FAILURES_NAME.test(name) && isSet(value));
 }
 
 /**
@@ -101,7 +104,7 @@ export function failureIn(
   depth = FAILURE_DEPTH_MAX,
 ): string | null {
   if (depth === 0) return null;
-  const fields = isObject(json) ? [...keysOf(json)].map((name) => [name, propertyOf(json, name) ?? null] as const) : [];
+  const fields = isObject(json) ? entriesOf(json) : [];
   for (const [name, value] of Array.isArray(json) ? json.map((item) => ['', item] as const) : fields) {
     const own = failureOf(name, value);
     const found = own === null ? failureIn(value, isEcho, depth - 1) : isEcho(name, value) ? null : own;
@@ -128,7 +131,7 @@ function failureOf(name: string, value: Json): string | null {
 export function failureInBody(text: string): string | null {
   const [, status] = /status>\s*HTTP\S+ ([45]\d\d)/.exec(text) ?? [];
   if (status !== undefined) return `"status" is ${status}`;
-  const json = orNull(() => parseJson(text));
+  const json = jsonOf(text) ?? null;
   if (json !== null) return failureIn(json);
   return /<\/(?:[\w.-]+:)?multistatus\s*>/.test(text)
     ? null

@@ -3,9 +3,10 @@
  */
 import { abridged } from '../../src/base/cut-text.ts';
 import { numbersIn } from '../../src/base/json-numbers.ts';
-import { entriesOf, isObject, type Json, keysOf, parseJson } from '../../src/data/text/json-parser.ts';
+import { entriesOf, isObject, type Json, keysOf } from '../../src/data/text/json-parser.ts';
 import { follow, ITSELF, type Reached } from '../../src/data/text/json-paths.ts';
 import { jsonText } from '../../src/data/text/json-shapes.ts';
+import { jsonOf } from './expectation.ts';
 import { sliceAt } from './json-slices.ts';
 import type { ResultColumns } from './metadata.ts';
 import { fillText, parseTemplate, type Template, type Values } from './template.ts';
@@ -33,11 +34,7 @@ export const NO_CONTENT: Content = { text: '', json: undefined };
 const KEYS_SHOWN_LENGTH_MAX = 200;
 
 export function contentOf(text: string): Content {
-  try {
-    return { text, json: parseJson(text) };
-  } catch {
-    return { text, json: undefined };
-  }
+  return { text, json: jsonOf(text) };
 }
 
 /** The names of the columns that `result` adds. */

@@ -16,7 +16,7 @@ import { type Ended, interruptionBy, type Outcome } from '../../src/jobtype/call
 import type { BundledTask } from '../../src/jobtype/calls/task-window.ts';
 import { CallPlan, type InputRow } from './calls.ts';
 import { describeCalls } from './describe.ts';
-import { Ending } from './ending.ts';
+import { endingAfter } from './ending.ts';
 import { fieldNames } from './fields.ts';
 import { ONE_HOST } from './hosts.ts';
 import type { HttpMetadata } from './metadata.ts';
@@ -70,7 +70,7 @@ export class RowCalls {
     const task = this.#task;
     const { chunk } = this.#service.plan;
     await this.#service.prepare();
-    const ending = new Ending(task.signal);
+    const ending = endingAfter(task.signal);
     const signal = cutOff === undefined ? ending.signal : AbortSignal.any([ending.signal, cutOff]);
     // Each call in progress listens.
     setMaxListeners(0, signal);

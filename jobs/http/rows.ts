@@ -13,7 +13,6 @@ export class RowReader {
   #rows: InputRow[] = [];
   /** The rows before this one were taken. */
   #next = 0;
-  #isOver = false;
 
   constructor(batches: AsyncIterable<RecordBatch>) {
     this.#batches = batches[Symbol.asyncIterator]();
@@ -21,13 +20,12 @@ export class RowReader {
 
   /** @throws PolarisError BAD_DATA when there are fewer */
   async take(count: number): Promise<readonly InputRow[]> {
-    while (this.#rows.length - this.#next < count && !this.#isOver) {
+    while (this.#rows.length - this.#next < count) {
       const { done, value } = await this.#batches.next();
-      if (done === true) this.#isOver = true;
-      else [this.#rows, this.#next] = [this.#rows.slice(this.#next).concat(rowsOf(value)), 0];
+      if (done === true) throw new PolarisError('BAD_DATA', 'the input has fewer rows than the job has points');
+      this.#rows = this.#rows.slice(this.#next).concat(rowsOf(value));
+      this.#next = 0;
     }
-    if (this.#rows.length - this.#next < count)
-      throw new PolarisError('BAD_DATA', 'the input has fewer rows than the job has points');
     this.#next += count;
     return this.#rows.slice(this.#next - count, this.#next);
   }

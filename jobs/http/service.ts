@@ -15,7 +15,7 @@ import type { Point, Range } from '../../src/base/types.ts';
 import { Halving } from '../../src/jobtype/calls/halving.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
 import { answerText, excerptOf } from './answer-text.ts';
-import { AnswerLost, Caller, type CallerOptions, CallFailed, NotSent } from './caller.ts';
+import { AnswerLost, Caller, type CallerOptions, CallFailed, NotSent, STREAM_CURE, STREAMED } from './caller.ts';
 import { type Call, type CallContext, CallPlan, type InputRow } from './calls.ts';
 import { Credentials } from './credentials.ts';
 import { failureInBody } from './expectation.ts';
@@ -69,7 +69,6 @@ export interface ChunkOptions {
 /** In the 207 of a WebDAV query, a 404 only says that a property is absent. */
 const READS = ['PROPFIND', 'REPORT', 'SEARCH'];
 const MULTI_STATUS_ADVICE = 'with "each" only the rows of such items fail, and with status.207=done none';
-const STREAMED = /event-stream|ndjson|jsonl|json-seq/i;
 const UNDECODED = 'an answer has U+FFFD in "result", which stands for bytes that are not text in its character set';
 
 /** What this thread has warned about in its present job, so that not each task repeats it. */
@@ -147,9 +146,8 @@ export class Service {
     return longest;
   }
 
-  /** Makes the calls of a chunk one after another. Never rejects. @returns them in the order of their points, from the first on */
-  async call(chunk: Chunk, { signal, mayHalve, goesOn, probes }: ChunkOptions): Promise<readonly Called[]> {
-    const ended: Called[] = [];
+  /** Makes the calls of a chunk one after another, in the order of their points. Never rejects. */
+  async call(chunk: Chunk, { signal, mayHalve, goesOn, probes }: ChunkOptions): Promise<void> {
     const halving = new Halving(Number.POSITIVE_INFINITY, probes);
     let streak: Streak | null = null;
     for (let start = chunk.start; start < chunk.end && !(probes && isSuspicious(streak)); ) {
@@ -160,14 +158,12 @@ export class Service {
       const mayBeOfOneRow = called.kind === 'thrown' && isOfRows(called.thrown) && mayHalve(end - start);
       if (mayBeOfOneRow && halving.halve({ start, end })) continue;
       for (const part of parts) {
-        ended.push(part);
         if (part.kind === 'done') halving.succeeded();
         streak = part.kind === 'done' ? null : withFailure(streak, errorText(part.thrown), end - start);
       }
       start = end;
       if (parts.map((part) => goesOn(part)).includes(false)) break;
     }
-    return ended;
   }
 
   /** For a task whose points are done. @throws an error that pauses the job, if no answer has told its cost */
@@ -213,7 +209,7 @@ export class Service {
     const content = needsBody(this.#metadata) ? this.#contentOf(call, answer) : NO_CONTENT;
     const type = answer.headers['content-type'] ?? '';
     if (status < 300 && content.json === undefined && STREAMED.test(type) && hasPaths(this.#metadata))
-      throw new AnswerLost(but(`it is streamed as ${type}`), 'ask for one document, as with body.stream=false');
+      throw new AnswerLost(but(`it is streamed as ${type}`), STREAM_CURE);
     const whole = rangeOf(call);
     const isMultiStatus = status === 207 && actions?.['207'] === undefined && !READS.includes(call.method);
     const failed = isMultiStatus && each === undefined ? failureInBody(this.#parsed(answer).text) : null;
@@ -298,12 +294,10 @@ export function rowsIn(chunk: Chunk, { start, end }: Range): readonly InputRow[]
 }
 
 /** Pieces of `size` points that end at its multiples. */
-export function cut({ start, end }: Range, size: number): readonly Range[] {
-  const pieces: Range[] = [];
+export function* cut({ start, end }: Range, size: number): Generator<Range> {
   for (let from = start; from < end; ) {
     const to = Math.min(end, (Math.floor(from / size) + 1) * size);
-    pieces.push({ start: from, end: to });
+    yield { start: from, end: to };
     from = to;
   }
-  return pieces;
 }

@@ -4,7 +4,6 @@
  * The task ends at the first point whose host refuses it or is held. The leader defers that point, and grants the others again.
  */
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import { PolarisError } from '../../src/base/errors.ts';
 import { NonRetryableError } from '../../src/base/non-retryable.ts';
 import type { Environment } from '../../src/base/outbound/proxy.ts';
@@ -17,13 +16,14 @@ import { type Ended, interruptionBy, NOT_MADE, type Outcome } from '../../src/jo
 import { type Callee, runCalls, throwIfUnfinished } from '../../src/jobtype/calls/run-calls.ts';
 import type { BundledTask, ThreadWindow } from '../../src/jobtype/calls/task-window.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
-import { CallFailed } from './caller.ts';
+import { CallFailed, wait } from './caller.ts';
 import type { CallPlan, InputRow } from './calls.ts';
 import { countRequests, describeCalls, REQUESTS_SHOWN } from './describe.ts';
-import { Ending } from './ending.ts';
+import { endingAfter } from './ending.ts';
 import { Hosts } from './hosts.ts';
 import type { HttpMetadata } from './metadata.ts';
 import { Pace } from './pace.ts';
+import type { RowReader } from './rows.ts';
 import { type Called, cut, type ResultRow, Service } from './service.ts';
 import { setbackOf } from './setback.ts';
 import { BadRequest } from './template.ts';
@@ -38,7 +38,9 @@ const BATCH_CHARACTERS = 16 * MIB;
 
 export async function work(task: TaskContext<HttpMetadata>, environment: Environment): Promise<void> {
   try {
-    const run = await TaskRun.open(task as HttpTask, environment);
+    const needsRows = /\{rows?[.}]/.test(JSON.stringify(task.metadata));
+    const rows = needsRows ? new (await import('./rows.ts')).RowReader(task.input()) : null;
+    const run = new TaskRun(task as HttpTask, environment, rows);
     try {
       await (task.dryRun ? run.describe() : run.work());
     } finally {
@@ -55,11 +57,6 @@ export async function work(task: TaskContext<HttpMetadata>, environment: Environ
 
 const EXPECTED = [BadRequest, CallFailed, NonRetryableError, PolarisError, RulesError];
 
-interface Rows {
-  take(count: number): Promise<readonly InputRow[]>;
-  close(): Promise<void>;
-}
-
 type HttpTask = BundledTask<HttpMetadata>;
 type Results = readonly ResultRow[];
 
@@ -70,26 +67,20 @@ class TaskRun {
   readonly #pace: Pace;
   readonly #hosts: Hosts;
   /** The reader is null if no request has a row. */
-  readonly #rows: Rows | null;
+  readonly #rows: RowReader | null;
   /** The rows of the next points, as far as they were read. */
   #rowsAhead: readonly InputRow[] = [];
   /** A call has asked the task to wait or to pause. */
   #isInterrupted = false;
 
-  static async open(task: HttpTask, environment: Environment): Promise<TaskRun> {
-    const needsRows = /\{rows?[.}]/.test(JSON.stringify(task.metadata));
-    const rows = needsRows ? new (await import('./rows.ts')).RowReader(task.input()) : null;
-    return new TaskRun(task, environment, rows);
-  }
-
-  private constructor(task: HttpTask, environment: Environment, rows: Rows | null) {
+  constructor(task: HttpTask, environment: Environment, rows: RowReader | null) {
     this.#task = task;
     this.#rows = rows;
     this.#pace = new Pace({
       pointsPerSecond: task.pointsPerSecond,
       points: task.end - task.start,
       now: () => performance.now(),
-      sleep: (delayMs, signal) => sleep(delayMs, undefined, { signal }),
+      sleep: wait,
     });
     this.#hosts = new Hosts(task);
     this.#service = new Service({
@@ -109,7 +100,7 @@ class TaskRun {
     if (metadata.result !== undefined) import('./results.ts').catch(() => {});
     const clock = new CommitClock(reportIntervalMs());
     const window = clock.watch(this.#openWindow());
-    const ending = new Ending(signal);
+    const ending = endingAfter(signal);
     const callee: Callee<Results> = {
       gather: {
         get ms() {
@@ -208,7 +199,7 @@ class TaskRun {
     const { chunk } = this.#plan;
     const end = Math.min(this.#task.end, start + Math.min(this.#task.commitEvery, DEFERRED_CALLS_MAX * chunk));
     await this.#readRows(end - start);
-    const calls = cut({ start, end }, chunk);
+    const calls = [...cut({ start, end }, chunk)];
     const held = calls[0] === undefined ? null : this.#heldOrigin(calls[0], start);
     if (held === null) return;
     const other = calls.find((range) => this.#heldOrigin(range, start) !== held);
@@ -261,9 +252,9 @@ class TaskRun {
     if (count > REQUESTS_SHOWN) this.#task.log('…');
   }
 
-  close(): Promise<void> {
+  async close(): Promise<void> {
     this.#service.close();
-    return this.#rows?.close() ?? Promise.resolve();
+    await this.#rows?.close();
   }
 
   /** A batch ends at each gap between the points, since the rows of other tasks belong there. */
