@@ -61,7 +61,8 @@ export class Append extends Client<AppendMetadata> {
         // Otherwise a crash during the pause would repeat the line. With at-most-once it would make the next point
         // uncertain instead.
         if (task.delivery !== 'at-most-once') task.acknowledge();
-        await pause(intervalMs, task.signal);
+        // A stop ends the pause without an error, so that the written line is acknowledged.
+        await sleep(intervalMs, undefined, { signal: task.signal }).catch(() => {});
       }
       // The signal only shortens the pause after a line.
       task.acknowledge();
@@ -85,9 +86,4 @@ async function openSink(task: TaskContext<AppendMetadata>): Promise<AppendSink> 
   if (sink.startsWith('file:')) return openFile(task, { path: sink.slice('file:'.length), syncsEach: intervalMs > 0 });
   if (sink.startsWith('postgres')) return (await import('./postgres.ts')).openTable(task, sink);
   return (await import('./redis.ts')).openList(task, sink);
-}
-
-/** Ends early and without an error when the task must stop, so that the written line is acknowledged. */
-async function pause(delayMs: number, signal: AbortSignal): Promise<void> {
-  await sleep(delayMs, undefined, { signal }).catch(() => {});
 }

@@ -18,11 +18,9 @@ const FENCED = 'fenced-';
 
 /** Opens `redis://HOST:PORT/DB?list=KEY`, or with the prefix `fenced-` the same list with a fence. */
 export async function openList(task: AppendTask, address: string): Promise<AppendSink> {
-  const fenced = address.startsWith(FENCED);
-  const { url, list } = readAddress(fenced ? address.slice(FENCED.length) : address);
-  const redis = await connect(url);
+  const { redis, list } = await connect(address);
   const close = async () => redis.disconnect();
-  if (!fenced) {
+  if (!address.startsWith(FENCED)) {
     return {
       points: task.points(),
       append: async (_point, line) => {
@@ -49,8 +47,7 @@ export async function openList(task: AppendTask, address: string): Promise<Appen
 
 /** What the fence of `fenced-redis://HOST:PORT/DB?list=KEY` holds of a job. */
 export async function inspectList(job: string, address: string): Promise<FenceContents> {
-  const { url, list } = readAddress(address.slice(FENCED.length));
-  const redis = await connect(url);
+  const { redis, list } = await connect(address);
   try {
     return await new RedisSink({ redis, job, command: 'RPUSH', key: list }).contents();
   } finally {
@@ -58,16 +55,13 @@ export async function inspectList(job: string, address: string): Promise<FenceCo
   }
 }
 
-function readAddress(address: string): { readonly url: URL; readonly list: string } {
+async function connect(sink: string): Promise<{ readonly redis: Redis; readonly list: string }> {
+  const address = sink.startsWith(FENCED) ? sink.slice(FENCED.length) : sink;
   const url = new URL(address);
   const list = url.searchParams.get('list');
   if (url.protocol !== 'redis:' || list === null || list === '') {
     throw new Error(`the sink ${address} is not redis://HOST:PORT/DB?list=KEY`);
   }
-  return { url, list };
-}
-
-async function connect(url: URL): Promise<Redis> {
   // URLs have IPv6 addresses in brackets, sockets do not.
   const host = url.hostname.replace(/^\[|\]$/g, '');
   const port = Number(url.port || PORT_DEFAULT);
@@ -91,5 +85,5 @@ async function connect(url: URL): Promise<Redis> {
     redis.disconnect();
     throw unavailable(`Redis at ${host}:${port}`, lastError ?? thrown);
   }
-  return redis;
+  return { redis, list };
 }

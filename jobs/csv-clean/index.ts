@@ -7,7 +7,7 @@
  * It trims texts and replaces empty ones by null, drops rows without a required value, and converts some columns to
  * lower case.
  */
-import { Master, type PlannedJob } from '../../src/jobtype/master.ts';
+import { Master, type Plan, type PlannedJob } from '../../src/jobtype/master.ts';
 import { pipeline } from '../../src/jobtype/pipeline.ts';
 
 export interface CsvCleanMetadata {
@@ -42,7 +42,7 @@ export const CsvClean = pipeline<CsvCleanMetadata>('csv-clean', { metadata: META
   .checkpoints('every-stage');
 
 export class CleanedTable extends Master<CsvCleanMetadata> {
-  override plan({ metadata }: PlannedJob<CsvCleanMetadata>): { readonly input: string } {
+  override plan({ metadata }: PlannedJob<CsvCleanMetadata>): Plan {
     return { input: metadata.dataset };
   }
 }

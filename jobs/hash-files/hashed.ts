@@ -10,12 +10,6 @@ const SCHEMA = new Schema([
   new Field('sha256', new Utf8(), false),
 ]);
 
-export interface HashedFile {
-  readonly path: string;
-  readonly bytes: bigint;
-  readonly sha256: string;
-}
-
-export function hashedBatch({ path, bytes, sha256 }: HashedFile): RecordBatch {
+export function hashedBatch(path: string, bytes: bigint, sha256: string): RecordBatch {
   return batchOfValues(SCHEMA, [[path], [bytes], [sha256]]);
 }

@@ -9,7 +9,7 @@
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { Client, type TaskContext } from '../../src/jobtype/client.ts';
-import { Master, type PlannedJob } from '../../src/jobtype/master.ts';
+import { Master, type Plan, type PlannedJob } from '../../src/jobtype/master.ts';
 
 export interface HashFilesMetadata {
   /** Name of the manifest. */
@@ -32,13 +32,14 @@ export class HashFiles extends Client<HashFilesMetadata> {
     const { hashedBatch } = await import('./hashed.ts');
     for await (const { row } of task.rows()) {
       if (typeof row.path !== 'string') throw new Error('the manifest needs a column "path" with a text in every row');
-      await task.emit(hashedBatch({ path: row.path, ...(await hashFile(row.path, task.signal)) }));
+      const { bytes, sha256 } = await hashFile(row.path, task.signal);
+      await task.emit(hashedBatch(row.path, bytes, sha256));
     }
   }
 }
 
 export class Manifest extends Master<HashFilesMetadata> {
-  override plan({ metadata }: PlannedJob<HashFilesMetadata>): { readonly input: string } {
+  override plan({ metadata }: PlannedJob<HashFilesMetadata>): Plan {
     return { input: metadata.dataset };
   }
 }

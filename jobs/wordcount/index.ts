@@ -10,7 +10,7 @@
  */
 import type { RecordBatch } from 'apache-arrow';
 import { Client, type TaskContext } from '../../src/jobtype/client.ts';
-import { Master, type PlannedJob } from '../../src/jobtype/master.ts';
+import { Master, type Plan, type PlannedJob } from '../../src/jobtype/master.ts';
 import { add, words } from './words.ts';
 
 export interface WordCountMetadata {
@@ -48,7 +48,7 @@ export class WordCounter extends Client<WordCountMetadata> {
 export class WordCount extends Master<WordCountMetadata> {
   readonly #counts = new Map<string, bigint>();
 
-  override plan({ metadata }: PlannedJob<WordCountMetadata>): { readonly input: string } {
+  override plan({ metadata }: PlannedJob<WordCountMetadata>): Plan {
     return { input: metadata.dataset };
   }
 

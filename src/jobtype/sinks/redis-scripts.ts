@@ -10,6 +10,17 @@
  *
  * Invariant: a script that can fail does so before its first write, because Redis does not roll back.
  */
+import { createHash } from 'node:crypto';
+
+export interface Script {
+  readonly text: string;
+  readonly sha: string;
+}
+
+function script(text: string): Script {
+  return { text, sha: createHash('sha1').update(text).digest('hex') };
+}
+
 const PRELUDE = `
 local ends, fields = KEYS[1], KEYS[2]
 local function text(number) return string.format('%.0f', number) end
@@ -54,7 +65,7 @@ end
  * ARGV: start, end, epoch. Returns 'done' and start and cursor of each segment in the range,
  * or 'stale' or 'dropped' and the epoch that prevents it.
  */
-export const OPEN_SCRIPT = `${PRELUDE}
+export const OPEN = script(`${PRELUDE}
 local start, last, epoch = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3])
 local floor = tonumber(redis.call('HGET', fields, 'floor') or '0')
 if epoch <= floor then return { 'dropped', text(floor) } end
@@ -106,14 +117,14 @@ for _, segment in ipairs(join(pieces)) do write(segment) end
 local newest = tonumber(redis.call('HGET', fields, 'newest') or '0')
 redis.call('HSET', fields, 'newest', text(math.max(newest, epoch)))
 return reply
-`;
+`);
 
 /**
  * ARGV: command of the effect, first point, epoch, then one value per point. KEYS[3] is the key of the effects. Returns
  * 'pushed' and the number of points that took effect, or 'stale', 'closed' or 'order' and the epoch or point that
  * prevents it.
  */
-export const PUSH_SCRIPT = `${PRELUDE}
+export const PUSH = script(`${PRELUDE}
 local command, first, epoch = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
 local effects, moved = {}, {}
 local count, segment = 0, nil
@@ -149,13 +160,13 @@ for _, segment in ipairs(moved) do
   end
 end
 return { 'pushed', text(count) }
-`;
+`);
 
 /**
  * Returns 'held' and start and cursor of each segment, or 'dropped'. It writes, so that a replica refuses it, and so that there is a
  * write of this connection to wait for.
  */
-export const CONTENTS_SCRIPT = `${PRELUDE}
+export const CONTENTS = script(`${PRELUDE}
 if redis.call('HEXISTS', fields, 'floor') == 1 then return { 'dropped' } end
 local reply = { 'held' }
 for _, last in ipairs(redis.call('ZRANGE', ends, 0, -1)) do
@@ -165,15 +176,15 @@ for _, last in ipairs(redis.call('ZRANGE', ends, 0, -1)) do
 end
 redis.call('HINCRBY', fields, 'inspections', 1)
 return reply
-`;
+`);
 
 /** Returns the limit and the use of memory. It gets the keys of the job, so that a cluster runs it where they are. */
-export const MEMORY_SCRIPT = "return { redis.call('INFO', 'memory') }";
+export const MEMORY = script("return { redis.call('INFO', 'memory') }");
 
 /** Deletes everything except the newest epoch, which becomes the floor. */
-export const DROP_SCRIPT = `${PRELUDE}
+export const DROP = script(`${PRELUDE}
 local newest = redis.call('HGET', fields, 'newest')
 redis.call('DEL', ends, fields)
 if newest then redis.call('HSET', fields, 'newest', newest, 'floor', newest) end
 return { 'dropped' }
-`;
+`);

@@ -1,16 +1,8 @@
-/**
- * RedisSink: a fenced sink in Redis. A Lua script checks the fence, stores the effect and moves the cursor atomically.
- *
- * All keys of a job have the same hash tag, so that a Redis Cluster stores them in one slot.
- *
- * Invariant: a command that ioredis repeats after a lost connection changes nothing the second time.
- */
-import { createHash } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Epoch, JobId, Point, Range } from '../../base/types.ts';
 import { heldBy, jobDropped, noEvidence, notOpened, outOfOrder, staleEpoch } from './fence.ts';
-import { CONTENTS_SCRIPT, DROP_SCRIPT, MEMORY_SCRIPT, OPEN_SCRIPT, PUSH_SCRIPT } from './redis-scripts.ts';
+import { CONTENTS, DROP, MEMORY, OPEN, PUSH, type Script } from './redis-scripts.ts';
 import { checkJob, type FenceStore, openTask } from './task.ts';
 import type { FenceContents, FencedSink, FencedTask } from './types.ts';
 import { unavailable } from './unavailable.ts';
@@ -86,11 +78,11 @@ function keysOf({ job, prefix = 'polaris' }: RedisSinkOptions): readonly string[
 /** The done ranges, from the start and the cursor of each segment. */
 function rangesOf(numbers: readonly string[]): readonly Range[] {
   assert(numbers.length % 2 === 0, 'the script returns pairs');
-  const segments = Array.from({ length: numbers.length / 2 }, (_, at) => ({
-    start: Number(numbers[2 * at]),
-    cursor: Number(numbers[2 * at + 1]),
-  }));
-  return heldBy(segments.map((segment) => ({ ...segment, end: segment.cursor, epoch: 0 })));
+  const segments = Array.from({ length: numbers.length / 2 }, (_, at) => {
+    const cursor = Number(numbers[2 * at + 1]);
+    return { start: Number(numbers[2 * at]), cursor, end: cursor, epoch: 0 };
+  });
+  return heldBy(segments);
 }
 
 /** `appendfsync everysec` can postpone a sync for two seconds. */
@@ -129,21 +121,6 @@ function createStore(options: RedisSinkOptions): FenceStore<string> {
       return Number(numbers[0]);
     },
   };
-}
-
-interface Script {
-  readonly text: string;
-  readonly sha: string;
-}
-
-const MEMORY = script(MEMORY_SCRIPT);
-const OPEN = script(OPEN_SCRIPT);
-const PUSH = script(PUSH_SCRIPT);
-const CONTENTS = script(CONTENTS_SCRIPT);
-const DROP = script(DROP_SCRIPT);
-
-function script(text: string): Script {
-  return { text, sha: createHash('sha1').update(text).digest('hex') };
 }
 
 /** Passes numbers as decimal text, which JavaScript writes with all digits for safe integers. */
