@@ -189,15 +189,20 @@ export type Variants<T, K extends keyof T> = {
   readonly [V in T[K] & string]: Variant<Omit<Extract<T, { readonly [key in K]: V }>, K>>;
 };
 
+interface KnownVariant<T> {
+  readonly since: number;
+  readonly shape: Struct<T>;
+}
+
 export interface Union<T, K extends keyof T> extends Struct<T> {
   /** The version that brought a variant, and the shape of its values. */
-  variantOf(tag: T[K]): { readonly since: number; readonly shape: Struct<T> };
+  variantOf(tag: T[K]): KnownVariant<T>;
 }
 
 /** A discriminated union: the number of the variant, then its fields, in one array. */
 export function union<T extends object, K extends keyof T & string>(tag: K, variants: Variants<T, K>): Union<T, K> {
-  const byTag = new Map<unknown, { readonly since: number; readonly shape: Struct<T> }>();
-  const byNumber = new Map<unknown, { readonly since: number; readonly shape: Struct<T> }>();
+  const byTag = new Map<unknown, KnownVariant<T>>();
+  const byNumber = new Map<unknown, KnownVariant<T>>();
   let newest = 1;
   for (const [name, variant] of Object.entries<Variant<object>>(variants)) {
     const { number, since: version = 1, fields } = variant;

@@ -10,9 +10,8 @@ import { pathToFileURL } from 'node:url';
 import { errorText } from '../base/errors.ts';
 import { COMMIT_EVERY_MAX, METADATA_BYTES_MAX, NAME_LENGTH_MAX } from '../base/limits.ts';
 import { isFields } from '../base/object-kinds.ts';
-import type { CollectMode, DeliveriesWhen, JsonSchema } from '../state/model/job-type.ts';
-import type { Delivery } from '../state/model/job-types.ts';
-import { DELIVERIES } from '../state/model/job-types.ts';
+import type { CollectMode, DeliveriesWhen, JobTypeInfo, JsonSchema } from '../state/model/job-type.ts';
+import { DELIVERIES, type Delivery } from '../state/model/job-types.ts';
 import type { Client } from './client.ts';
 import { methodsText, missingClient, misspeltMaster } from './export-mistakes.ts';
 import type { Master } from './master.ts';
@@ -42,15 +41,7 @@ const MASTER_FURTHER_METHODS = ['state', 'restore', 'finish', 'validate'];
 const MASTER_ONLY_METHODS = ['onProgress', 'onComplete'];
 
 /** Static properties of a job type, not validated yet. */
-interface Declared {
-  readonly metadata?: unknown;
-  readonly deliveries?: unknown;
-  readonly deliveriesWhen?: unknown;
-  readonly commitEvery?: unknown;
-  readonly dryRun?: unknown;
-  readonly approval?: unknown;
-  readonly settable?: unknown;
-}
+type Declared = { readonly [Name in Exclude<keyof typeof Client, 'prototype'>]?: unknown };
 
 export type ClientClass = (new () => Client) & Declared;
 
@@ -66,30 +57,12 @@ export type ExportedType =
   | (ExportedClasses & { readonly kind: 'program' });
 
 /** What a node knows of a job type without running its code, apart from name and hash. */
-export interface Description {
+export interface Description extends Required<Omit<JobTypeInfo, SetByNode | Optional>>, Pick<JobTypeInfo, Optional> {
   readonly kind: JobTypeKind;
-  readonly metadataSchema: JsonSchema | null;
-  readonly deliveries: readonly Delivery[];
-  readonly overseen: boolean;
-  readonly inspectsSink: boolean;
-  readonly plans: boolean;
-  readonly preflights: boolean;
-  readonly settable: readonly string[];
-  readonly collects: CollectMode | null;
-  /** The Master of the job type collects without `state` and `restore`. Absent: no. */
-  readonly isStateless?: true | undefined;
-  readonly deliveriesWhen: DeliveriesWhen;
-  /** Null: the default of all jobs. */
-  readonly commitEvery: number | null;
-  readonly dryRun: boolean;
-  readonly approval: boolean;
-  /** Null without keyed state. */
-  readonly partitions: number | null;
-  /** Fingerprint of its `partitionOf`; absent without keyed state. */
-  readonly routing?: string | undefined;
-  /** SHA-256 of its `static key`; absent without keyed state. */
-  readonly keyHash?: string | undefined;
 }
+
+type SetByNode = 'name' | 'hash' | 'exposure' | 'isBundled' | 'isPipeline';
+type Optional = 'isStateless' | 'routing' | 'keyHash';
 
 /**
  * A module exports one class with a `work` method, or one object with `kind: 'program'`, at most one Master, and at most one
@@ -120,13 +93,9 @@ export function exportedType(module: Readonly<Record<string, unknown>>): Exporte
   if (partition !== null && hasMethod(master, 'collect')) {
     throw new Error('it exports a Partition and a Master with collect(): emitted rows can go to one of them');
   }
-  if (partition !== null && type === undefined) {
-    return { kind: 'client', declared: partition.type, master, partition, type: InputRows };
-  }
+  if (type === undefined) return { kind: 'client', declared: partition!.type, master, partition, type: InputRows };
   if (isProgram(type)) return { kind: 'program', declared: type, master, partition };
-  if (isClient(type))
-    return { kind: isPipeline(type) ? 'pipeline' : 'client', declared: type, master, partition, type };
-  throw new Error('it exports no class with a work() method');
+  return { kind: isPipeline(type) ? 'pipeline' : 'client', declared: type, master, partition, type };
 }
 
 function namesOf(exported: ReadonlySet<unknown>): string {
@@ -152,7 +121,7 @@ function hasMethod(type: { readonly prototype: unknown } | null, method: string)
 }
 
 function isProgram(value: unknown): value is { readonly kind: 'program' } & Declared {
-  return typeof value === 'object' && value !== null && 'kind' in value && value.kind === 'program';
+  return isFields(value) && value.kind === 'program';
 }
 
 /** Imports the module into this process. @throws Error with the reason when it is not a job type. */

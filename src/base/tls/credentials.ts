@@ -37,11 +37,10 @@ export interface CredentialFiles {
   readonly secret: string | null;
 }
 
-export interface Credentials {
-  readonly cert: string;
-  readonly key: string;
-  readonly ca: string | null;
-  readonly secret: string | null;
+/** The contents of the files. */
+type Texts = CredentialFiles;
+
+export interface Credentials extends Texts {
   /** When the certificate expires. */
   readonly validTo: string;
   /** Its subject alternative names, as one text; null without any. */
@@ -50,7 +49,6 @@ export interface Credentials {
   readonly context: SecureContext;
 }
 
-type Texts = Omit<Credentials, 'context' | 'names' | 'validTo'>;
 const TEXTS = ['cert', 'key', 'ca', 'secret'] as const;
 
 export class CredentialStore {

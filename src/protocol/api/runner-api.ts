@@ -4,7 +4,7 @@
  */
 import type { Units } from '../../base/spending.ts';
 import type { Epoch, Incarnation, InstanceId, NodeId, Point } from '../../base/types.ts';
-import type { Offer, StampedCheckpoint, StampedOutput } from '../../state/model/job-types.ts';
+import type { Offer, StampedCheckpoint } from '../../state/model/job-types.ts';
 import type { WorkerRights } from '../../state/model/worker-rights.ts';
 import type { ChangedTask, ReportResult, TaskOrder, TaskReport } from '../wire/messages.ts';
 
@@ -49,22 +49,18 @@ export interface RunnerClaim extends SessionRequest {
 }
 
 /** How far one task is, or how it ended. */
-export interface RunnerReport extends SessionRequest {
+export interface RunnerReport
+  extends SessionRequest,
+    Pick<TaskReport, 'epoch' | 'cursor' | 'ending' | 'error' | 'outputs'> {
   readonly kind: 'report';
-  readonly epoch: Epoch;
-  readonly cursor: Point;
   /** First point that has not begun; null if all permitted points may have begun. */
   readonly begun: Point | null;
   /** With at-most-once or a moving window: claims the points below it; null claims a full window. */
   readonly claimed: Point | null;
-  readonly ending: TaskReport['ending'];
-  readonly error: string;
   /** With `fail`: no further attempt at these points can succeed. Absent: false. */
   readonly nonRetryable?: boolean | undefined;
   /** As in `TaskReport`. */
   readonly spent?: Units | undefined;
-  /** Outputs of points below the cursor. */
-  readonly outputs: readonly StampedOutput[];
   /** Of a pipeline that has finished a stage for all points of the task. */
   readonly checkpoint?: StampedCheckpoint | undefined;
   /** The task's new end, which the runner will not pass, as the response to a `shrink`; otherwise null. */

@@ -33,7 +33,7 @@ import type { SetAside } from '../../state/model/set-aside.ts';
 import type { SinkDetails } from '../../state/model/sink-types.ts';
 import type { ColumnRule } from '../../state/model/stream-types.ts';
 import type { StateView } from '../../state/model/views.ts';
-import type { Demand, TaskOrder, TaskReport } from '../wire/messages.ts';
+import type { Demand, Place, TaskOrder, TaskReport } from '../wire/messages.ts';
 import type { Network } from '../wire/network.ts';
 import type { HookClient } from './hook-client.ts';
 import type { PartitionExecutor } from './partition-executor.ts';
@@ -70,11 +70,9 @@ export interface Timers {
   soon(run: () => void): void;
 }
 
-/** How an attempt at a task ended. Its worker passes this on in the last report. */
+/** How an attempt at a task ended. Its worker passes this on in the last report. Its `outputs` are those since the last `progress`. */
 export interface ExecutorEnding extends Omit<TaskReport, 'claimed' | 'checkpoint' | 'setAside' | 'late'> {
   readonly ending: 'complete' | 'fail' | 'release';
-  /** Outputs since the last `progress`, with the same guarantees. */
-  readonly outputs: readonly StampedOutput[];
 }
 
 export interface ExecutorHandler {
@@ -178,10 +176,8 @@ export interface Executor {
 }
 
 /** The rows `[start, end)` of a blob. */
-export interface BlobRows {
+export interface BlobRows extends Range {
   readonly handle: Handle;
-  readonly start: number;
-  readonly end: number;
   /** These rules apply to the rows of a stream whose columns have changed. */
   readonly columns?: readonly ColumnRule[] | undefined;
 }
@@ -256,9 +252,7 @@ export interface PreflightOrder extends MasterJob {
 }
 
 /** A job whose Master may say where its `pauseAfter` lies. */
-export interface PauseQuestion extends MasterJob {
-  readonly start: Point;
-  readonly end: Point;
+export interface PauseQuestion extends MasterJob, Range {
   readonly pauseAfter: Tolerance;
 }
 
@@ -364,12 +358,10 @@ export interface Env {
   readonly fatal: (error: Error) => void;
 }
 
-export interface NodeConfig {
-  readonly id: NodeId;
-  readonly address: Address;
+export interface NodeConfig extends Place {
   readonly role: 'voter' | 'worker';
   /** The founding voters with their addresses, this node included; empty for a worker that joins by address. */
-  readonly peers: readonly { readonly id: NodeId; readonly address: Address }[];
+  readonly peers: readonly Place[];
   /** Addresses of any members, for a worker and for a voter that joins their cluster. */
   readonly join: readonly Address[];
   /** Whether a joining voter gets its vote as soon as it has caught up (the default), or stays a learner until it is promoted. */

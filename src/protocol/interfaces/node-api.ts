@@ -6,7 +6,6 @@
  */
 
 import type { PolarisError } from '../../base/errors.ts';
-import type { Units } from '../../base/spending.ts';
 import type { Address, InstanceId, JobId, LogIndex, NodeId, Range } from '../../base/types.ts';
 import type { Change } from '../../state/commands/table.ts';
 import type { Annotations } from '../../state/model/annotations.ts';
@@ -18,9 +17,11 @@ import type { Requester } from '../../state/model/requester.ts';
 import type { ReusedRows } from '../../state/model/reuse.ts';
 import type { AppendGroup } from '../../state/model/stream-types.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
-import type { ClusterStatus, RosterMember } from '../api/cluster.ts';
+import type { ClusterStatus, RosterMember, WorkerJson } from '../api/cluster.ts';
+import type { UndeliveredJson } from '../api/jobs.ts';
+import type { LimitUseJson } from '../api/limits.ts';
 import type { RunnerAnswer, RunnerReport, RunnerRequest } from '../api/runner-api.ts';
-import type { Admission, Demand, WorkerTypes } from '../wire/messages.ts';
+import type { Admission, Demand, Place, WorkerTypes } from '../wire/messages.ts';
 
 export type Result<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly error: PolarisError };
 export type Done<T> = (result: Result<T>) => void;
@@ -37,21 +38,13 @@ export interface JobPace {
 }
 
 /** How a named limit is used, as the leader sees it. */
-export interface LimitUse {
-  /** Live tasks of its jobs. */
-  readonly tasks: number;
+export interface LimitUse extends Pick<LimitUseJson, 'tasks' | 'perSecond' | 'share' | 'refusals'> {
   /** The unfinished jobs that name it. */
   readonly jobs: readonly JobId[];
   /** Those of them whose calls or tasks wait for it. */
   readonly waiting: readonly JobId[];
-  /** What its jobs have spent lately, of each unit with a rate. */
-  readonly perSecond: Units;
-  /** The part of its rates that is in effect: 1, or less after a refusal by the service. */
-  readonly share: number;
   /** What is left of the time for which the service asked to wait. */
   readonly heldMs: number;
-  /** Refusals by the service in the term of this leader. */
-  readonly refusals: number;
 }
 
 /** A demand of a runner's task, which waits for its answer. */
@@ -67,24 +60,13 @@ export interface ScheduleError {
 }
 
 /** A notice of the end or the pause of a job that its receiver has not accepted. */
-export interface NoticeFailure extends Pick<JobView, 'run' | 'state'> {
-  readonly to: 'master' | 'webhook';
-  readonly error: string;
-  /** Failed ones of this leader; 0 if the notice waits because of the answer to another job. */
-  readonly attempts: number;
+export interface NoticeFailure extends Omit<UndeliveredJson, 'nextAttemptAt'> {
   /** Until the next attempt. */
   readonly waitMs: number;
 }
 
 /** A worker according to the leader. */
-export interface WorkerStatus {
-  readonly id: NodeId;
-  readonly address: Address;
-  readonly slots: number;
-  /** Leased tasks. */
-  readonly busy: number;
-  /** Partitions that it owns, of all jobs. Absent: none. */
-  readonly partitions?: number;
+export interface WorkerStatus extends Place, Pick<WorkerJson, 'slots' | 'busy' | 'partitions'> {
   /** Whether it takes no new tasks, because it drains or stops. */
   readonly draining: boolean;
   /** Null until its first keep-alive, for runners, and for workers of an older build. */
@@ -94,13 +76,10 @@ export interface WorkerStatus {
 /** A change of the members, or of the leader. */
 export type MemberRequest =
   | { readonly kind: 'add'; readonly member: RosterMember }
-  | { readonly kind: 'promote'; readonly id: NodeId }
-  | { readonly kind: 'remove'; readonly id: NodeId }
+  | { readonly kind: 'promote' | 'remove'; readonly id: NodeId }
   | { readonly kind: 'transfer'; readonly to: NodeId };
 
-export interface NodeApi {
-  readonly id: NodeId;
-  readonly address: Address;
+export interface NodeApi extends Place {
   readonly instanceId: InstanceId;
   /** The cluster according to this node. */
   status(): ClusterStatus;

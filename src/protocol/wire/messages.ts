@@ -36,13 +36,11 @@ import type { ColumnRule, Slice } from '../../state/model/stream-types.ts';
 import type { OwnerMessage, PartitionOrder } from './partition-messages.ts';
 
 /** A granted task, for its worker. */
-export interface TaskOrder {
+export interface TaskOrder extends Range {
   readonly epoch: Epoch;
   readonly job: string;
   /** Job type. */
   readonly name: string;
-  readonly start: Point;
-  readonly end: Point;
   readonly cursor: Point;
   readonly claimed: Point;
   /** Canonical JSON text. */
@@ -344,11 +342,9 @@ export type FormationMessage =
  * Transfer of a snapshot to a follower. Within the sender's term, `attempt` identifies an offer with its chunks and
  * acknowledgements, so that late messages of earlier offers are ignored.
  */
-export type TransferMessage =
+export type TransferMessage = { readonly term: Term; readonly attempt: number } & (
   | {
       readonly type: 'snapshot-offer';
-      readonly term: Term;
-      readonly attempt: number;
       readonly meta: SnapshotMeta;
       readonly bytes: number;
       /** SHA-256 of the snapshot, in hexadecimal. */
@@ -357,14 +353,13 @@ export type TransferMessage =
   /** This message travels on the bulk channel. */
   | {
       readonly type: 'snapshot-chunk';
-      readonly term: Term;
-      readonly attempt: number;
       readonly offset: number;
       readonly crc: number;
       readonly data: Uint8Array;
     }
   /** The follower has everything below `offset`. The first acknowledgement answers the offer: the transfer resumes there. */
-  | { readonly type: 'snapshot-ack'; readonly term: Term; readonly attempt: number; readonly offset: number };
+  | { readonly type: 'snapshot-ack'; readonly offset: number }
+);
 
 /** Hash of the sender's state at this applied index, sent between voters. */
 export interface StateHashMessage {
