@@ -155,6 +155,11 @@ export function since<T>(version: number, shape: Shape<T>, defaultValue: T): Sha
   return { newest, encode: shape.encode, decode: shape.decode, since: version, defaultValue };
 }
 
+/** An optional field that came with this protocol version. */
+export function optionalSince<T>(version: number, shape: Shape<T>): Shape<T | undefined> {
+  return since(version, optional(shape), undefined);
+}
+
 /**
  * Whether a reader of this version gets the complete value: the fields that it does not know have their defaults. For values
  * without binary parts.

@@ -17,15 +17,10 @@ import { HELLO_TIMEOUT_MS, PING_INTERVAL_MS, RECONNECT_MS_MAX, RECONNECT_MS_MIN 
 import type { Prng } from '../../src/base/prng.ts';
 import type { Address, NodeId } from '../../src/base/types.ts';
 import { PROBE_TIMEOUT_MS } from '../../src/protocol/wire/address-probe.ts';
-import {
-  decodeFrame,
-  decodeMessage,
-  encodeHello,
-  encodeMessage,
-  encodeRefusal,
-} from '../../src/protocol/wire/frames.ts';
+import { decodeFrame, encodeHello, encodeMessage, encodeRefusal } from '../../src/protocol/wire/frames.ts';
 import type { Hello, Refusal, WireMessage } from '../../src/protocol/wire/messages.ts';
 import type { Channel, Network, NetworkHandler, ProbeOutcome } from '../../src/protocol/wire/network.ts';
+import { decodeMessage } from '../protocol/wire/decode-message.ts';
 import type { Links } from './links.ts';
 import type { Process } from './process.ts';
 import type { Scheduler } from './scheduler.ts';

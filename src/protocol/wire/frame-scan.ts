@@ -19,20 +19,39 @@ export function badFrame(what: string, cause?: unknown): PolarisError {
   return new PolarisError('BAD_FRAME', `not a Polaris frame: ${what}`, { cause });
 }
 
-/** The header of one value. */
-interface Head {
-  kind: 'scalar' | 'text' | 'binary' | 'array';
-  /** Bytes of the header, including its length field. */
-  headerBytes: number;
-  /** Bytes after the header; for an array, the number of elements. */
-  length: number;
+/** What the first byte of a value says about it. */
+interface Format {
+  readonly kind: 'scalar' | 'text' | 'binary' | 'array';
+  /** The bytes after the header, or the elements of an array, unless a length field follows. */
+  readonly length: number;
+  /** The size of the length field. */
+  readonly lengthBytes: number;
 }
+
+const fixed = (kind: Format['kind'], length: number): Format => ({ kind, length, lengthBytes: 0 });
+const counted = (kind: Format['kind'], lengthBytes: number): Format => ({ kind, length: 0, lengthBytes });
+
+/** Returns null for a kind of value that the encoder never writes. Within a family of tags, each doubles the size. */
+function formatOf(tag: number): Format | null {
+  // Small integers, nil, false and true are a single byte.
+  if (tag <= 0x7f || tag >= 0xe0 || tag === 0xc0 || tag === 0xc2 || tag === 0xc3) return fixed('scalar', 0);
+  if (tag >= 0x90 && tag <= 0x9f) return fixed('array', tag - 0x90);
+  if (tag >= 0xa0 && tag <= 0xbf) return fixed('text', tag - 0xa0);
+  if (tag >= 0xc4 && tag <= 0xc6) return counted('binary', 1 << (tag - 0xc4));
+  // The encoder writes integers of more than 32 bits as float 64, and the others as uint or int.
+  if (tag === 0xcb) return fixed('scalar', 8);
+  if (tag >= 0xcc && tag <= 0xce) return fixed('scalar', 1 << (tag - 0xcc));
+  if (tag >= 0xd0 && tag <= 0xd2) return fixed('scalar', 1 << (tag - 0xd0));
+  if (tag >= 0xd9 && tag <= 0xdb) return counted('text', 1 << (tag - 0xd9));
+  if (tag >= 0xdc && tag <= 0xdd) return counted('array', 2 << (tag - 0xdc));
+  return null;
+}
+
+const FORMATS = Array.from({ length: 256 }, (_, tag) => formatOf(tag));
 
 /** @throws PolarisError BAD_FRAME. */
 export function scanFrame(frame: Uint8Array): void {
   if (frame.length > FRAME_BYTES_MAX) throw badFrame(`a frame of ${frame.length} bytes`);
-  const view = new DataView(frame.buffer, frame.byteOffset, frame.byteLength);
-  const head: Head = { kind: 'scalar', headerBytes: 0, length: 0 };
   // Remaining elements of each open array.
   const open: number[] = [1];
   let offset = 0;
@@ -46,77 +65,24 @@ export function scanFrame(frame: Uint8Array): void {
     open[open.length - 1] = missing - 1;
     valueCount += 1;
     if (valueCount > FRAME_VALUES_MAX) throw badFrame('too many values');
-    readHead(view, offset, head);
-    offset += head.headerBytes;
-    if (head.length > frame.length - offset) throw badFrame('it ends too early');
-    if (head.kind === 'array') {
+    const tag = byteAt(frame, offset++);
+    const format = FORMATS[tag];
+    if (!format) throw badFrame(`a value of kind 0x${tag.toString(16)}`);
+    let { length } = format;
+    for (let left = format.lengthBytes; left > 0; left--) length = 256 * length + byteAt(frame, offset++);
+    if (length > frame.length - offset) throw badFrame('it ends too early');
+    if (format.kind === 'array') {
       if (open.length > FRAME_DEPTH_MAX) throw badFrame('arrays nest too deeply');
-      open.push(head.length);
+      open.push(length);
       continue;
     }
-    if (head.kind === 'text' && head.length > FRAME_TEXT_BYTES_MAX) throw badFrame(`a text of ${head.length} bytes`);
-    offset += head.length;
+    if (format.kind === 'text' && length > FRAME_TEXT_BYTES_MAX) throw badFrame(`a text of ${length} bytes`);
+    offset += length;
   }
   if (offset !== frame.length) throw badFrame(`${frame.length - offset} bytes too many`);
 }
 
-function readHead(view: DataView, offset: number, head: Head): void {
-  if (offset >= view.byteLength) throw badFrame('it ends too early');
-  const tag = view.getUint8(offset);
-  if (tag <= 0x7f || tag >= 0xe0) setHead(head, 'scalar', 1, 0);
-  else if (tag >= 0x90 && tag <= 0x9f) setHead(head, 'array', 1, tag & 0x0f);
-  else if (tag >= 0xa0 && tag <= 0xbf) setHead(head, 'text', 1, tag & 0x1f);
-  else readLongHead(view, offset, tag, head);
-}
-
-function readLongHead(view: DataView, offset: number, tag: number, head: Head): Head {
-  switch (tag) {
-    case 0xc0: // nil
-    case 0xc2: // false
-    case 0xc3: // true
-      return setHead(head, 'scalar', 1, 0);
-    case 0xcc: // uint 8
-    case 0xd0: // int 8
-      return setHead(head, 'scalar', 1, 1);
-    case 0xcd: // uint 16
-    case 0xd1: // int 16
-      return setHead(head, 'scalar', 1, 2);
-    case 0xce: // uint 32
-    case 0xd2: // int 32
-      return setHead(head, 'scalar', 1, 4);
-    case 0xcb: // float 64, in which the encoder writes integers of more than 32 bits
-      return setHead(head, 'scalar', 1, 8);
-    case 0xc4:
-      return setHead(head, 'binary', 2, readLength(view, offset, 1));
-    case 0xc5:
-      return setHead(head, 'binary', 3, readLength(view, offset, 2));
-    case 0xc6:
-      return setHead(head, 'binary', 5, readLength(view, offset, 4));
-    case 0xd9:
-      return setHead(head, 'text', 2, readLength(view, offset, 1));
-    case 0xda:
-      return setHead(head, 'text', 3, readLength(view, offset, 2));
-    case 0xdb:
-      return setHead(head, 'text', 5, readLength(view, offset, 4));
-    case 0xdc:
-      return setHead(head, 'array', 3, readLength(view, offset, 2));
-    case 0xdd:
-      return setHead(head, 'array', 5, readLength(view, offset, 4));
-    default:
-      throw badFrame(`a value of kind 0x${tag.toString(16)}`);
-  }
-}
-
-function readLength(view: DataView, offset: number, byteCount: 1 | 2 | 4): number {
-  if (offset + 1 + byteCount > view.byteLength) throw badFrame('it ends too early');
-  if (byteCount === 1) return view.getUint8(offset + 1);
-  return byteCount === 2 ? view.getUint16(offset + 1) : view.getUint32(offset + 1);
-}
-
-/** Reuses one object, because a frame can have many thousand values. */
-function setHead(head: Head, kind: Head['kind'], headerBytes: number, length: number): Head {
-  head.kind = kind;
-  head.headerBytes = headerBytes;
-  head.length = length;
-  return head;
+function byteAt(frame: Uint8Array, offset: number): number {
+  if (offset >= frame.length) throw badFrame('it ends too early');
+  return frame[offset]!;
 }

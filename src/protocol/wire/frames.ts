@@ -13,7 +13,7 @@ import { PROTOCOL, PROTOCOL_MIN } from '../../base/protocol.ts';
 import { ShapeError } from '../../base/shapes.ts';
 import type { NodeId } from '../../base/types.ts';
 import { badFrame, scanFrame } from './frame-scan.ts';
-import { HELLO_TAG, hello, messages, REFUSAL_TAG, refusal, WELCOME_TAG } from './message-shapes.ts';
+import { HELLO_TAG, hello, messages, REFUSAL_TAG, raftMessages, refusal, WELCOME_TAG } from './message-shapes.ts';
 import type { Hello, RaftWireMessage, Refusal, WireMessage } from './messages.ts';
 
 /** The two nodes of a connection, as seen from the receiver. */
@@ -27,18 +27,6 @@ export type Frame =
   | { readonly kind: 'refusal'; readonly refusal: Refusal }
   | { readonly kind: 'welcome' }
   | { readonly kind: 'message'; readonly message: WireMessage };
-
-const RAFT_TYPES: ReadonlySet<string> = new Set<RaftWireMessage['type']>([
-  'pre-vote',
-  'pre-vote-reply',
-  'vote',
-  'vote-reply',
-  'append',
-  'append-reply',
-  'heartbeat',
-  'heartbeat-reply',
-  'timeout-now',
-]);
 
 const packr = new Packr({ useRecords: false, moreTypes: false });
 const unpackr = new Unpackr({ useRecords: false, moreTypes: false });
@@ -94,16 +82,9 @@ export function decodeFrame(bytes: Uint8Array, ends: Ends | null): Frame {
 
 function openMessage(frame: readonly unknown[], { from, to }: Ends): WireMessage {
   const body = messages.decode(frame, 'message', PROTOCOL);
-  const message = (RAFT_TYPES.has(body.type) ? { ...body, from, to } : body) as WireMessage;
+  const message = (body.type in raftMessages ? { ...body, from, to } : body) as WireMessage;
   if (message.type === 'append') checkAppend(message);
   return message;
-}
-
-/** For a connection on which both hellos were accepted. @throws PolarisError BAD_FRAME, also for a hello or a refusal. */
-export function decodeMessage(bytes: Uint8Array, ends: Ends): WireMessage {
-  const frame = decodeFrame(bytes, ends);
-  if (frame.kind !== 'message') throw badFrame(`a ${frame.kind} instead of a message`);
-  return frame.message;
 }
 
 function unpackArray(bytes: Uint8Array): unknown[] {

@@ -25,6 +25,7 @@ import {
   nullable,
   oneOf,
   optional,
+  optionalSince,
   point,
   type Shape,
   ShapeError,
@@ -52,6 +53,7 @@ import {
   setAside,
   sharesSlot,
   stampedOutputs,
+  typeName,
   width,
   workerLabels,
 } from '../../state/codec/log-shapes.ts';
@@ -99,7 +101,6 @@ const nodeId = text(1, limits.ID_LENGTH_MAX);
 const memberId = text(1, 2 * limits.ID_LENGTH_MAX);
 const address = text(1, limits.ADDRESS_LENGTH_MAX);
 const token = text(1, limits.HASH_LENGTH_MAX);
-const typeName = text(1, limits.NAME_LENGTH_MAX);
 const epochs = list(natural, limits.SLOTS_MAX);
 const changedTask = struct<ChangedTask>({ epoch: natural, taskTimeoutMs: nullable(natural), mayFinishCalls: flag });
 /** Cut to its limit by the sender. */
@@ -200,23 +201,23 @@ const ofTask: Fields<Omit<TaskOrder, keyof typeof ofJob>> = {
   attempts: natural,
   checkpoint: nullable(struct<StageCheckpoint>(checkpoint)),
   pointsMax: optional(natural),
-  points: since(SINCE.gaps, optional(points), undefined),
-  slices: since(SINCE.streams, optional(list(struct<Slice>(slice), CHUNKS_MAX)), undefined),
+  points: optionalSince(SINCE.gaps, points),
+  slices: optionalSince(SINCE.streams, list(struct<Slice>(slice), CHUNKS_MAX)),
   partitions: partitionCount,
   routing,
   columns: columnRules,
-  services: since(SINCE.deferrals, optional(serviceOrder), undefined),
+  services: optionalSince(SINCE.deferrals, serviceOrder),
   width,
   sharesSlot,
-  metered: since(SINCE.namedLimits, optional(flag), undefined),
-  keptKeys: since(SINCE.reuse, optional(keptKeys), undefined),
+  metered: optionalSince(SINCE.namedLimits, flag),
+  keptKeys: optionalSince(SINCE.reuse, keptKeys),
   mayOvertake: lateBit,
-  sharedCalls: since(SINCE.sharedFailures, optional(natural), undefined),
-  keepsKinds: since(SINCE.valueKinds, optional(flag), undefined),
-  hasDoneGaps: since(SINCE.doneGaps, optional(flag), undefined),
-  hasConsecutiveChunks: since(SINCE.consecutiveChunks, optional(flag), undefined),
-  isClaiming: since(SINCE.movingWindows, optional(flag), undefined),
-  reportGapMs: since(SINCE.movingWindows, optional(natural), undefined),
+  sharedCalls: optionalSince(SINCE.sharedFailures, natural),
+  keepsKinds: optionalSince(SINCE.valueKinds, flag),
+  hasDoneGaps: optionalSince(SINCE.doneGaps, flag),
+  hasConsecutiveChunks: optionalSince(SINCE.consecutiveChunks, flag),
+  isClaiming: optionalSince(SINCE.movingWindows, flag),
+  reportGapMs: optionalSince(SINCE.movingWindows, natural),
 };
 
 /** In version 1, each order had all its fields. */
@@ -290,12 +291,12 @@ const wholeReport = struct<TaskReport>({
   error: errorText,
   outputs: stampedOutputs,
   checkpoint: nullable(struct<StampedCheckpoint>({ ...checkpoint, stamp: natural })),
-  skipped: since(SINCE.taskBudgets, optional(natural), undefined),
-  workedUs: since(SINCE.taskBudgets, optional(natural), undefined),
-  nonRetryable: since(SINCE.nonRetryable, optional(flag), undefined),
-  services: since(SINCE.deferrals, optional(serviceReport), undefined),
+  skipped: optionalSince(SINCE.taskBudgets, natural),
+  workedUs: optionalSince(SINCE.taskBudgets, natural),
+  nonRetryable: optionalSince(SINCE.nonRetryable, flag),
+  services: optionalSince(SINCE.deferrals, serviceReport),
   setAside,
-  setUp: since(SINCE.code, optional(oneOf('lasting', 'transient')), undefined),
+  setUp: optionalSince(SINCE.code, oneOf('lasting', 'transient')),
   spent,
   late,
 });
@@ -351,10 +352,12 @@ export const hello = struct<Hello>({
 const refusalFields: Fields<Refusal> = { code: token, detail: errorText };
 export const refusal = struct<Refusal>(refusalFields);
 
+/** These fields identify the transfer of a snapshot. */
+const transfer = { term: natural, attempt: natural };
 /** Votes and their answers have these fields. */
 const commitClaim = { commit: natural, commitTerm: natural };
 
-export const messages: Union<MessageBody, 'type'> = union('type', {
+export const raftMessages = {
   'pre-vote': { number: 3, fields: { term: natural, lastIndex: natural, lastTerm: natural, ...commitClaim } },
   'pre-vote-reply': { number: 4, fields: { term: natural, granted: flag, ...commitClaim } },
   vote: { number: 5, fields: { term: natural, lastIndex: natural, lastTerm: natural, transfer: flag, ...commitClaim } },
@@ -375,9 +378,14 @@ export const messages: Union<MessageBody, 'type'> = union('type', {
   },
   heartbeat: { number: 9, fields: { term: natural, commit: natural, match: natural, round: natural } },
   'heartbeat-reply': { number: 10, fields: { term: natural, round: natural, regressed: flag } },
+  'timeout-now': { number: 26, fields: { term: natural, round: natural } },
+};
+
+export const messages: Union<MessageBody, 'type'> = union('type', {
+  ...raftMessages,
   'snapshot-offer': {
     number: 11,
-    fields: { term: natural, attempt: natural, meta: snapshotMeta, bytes: natural, hash: token },
+    fields: { ...transfer, meta: snapshotMeta, bytes: natural, hash: token },
   },
   join: {
     number: 12,
@@ -387,7 +395,7 @@ export const messages: Union<MessageBody, 'type'> = union('type', {
       address,
       slots: natural,
       offers: list(struct<Omit<Offer, 'pipeline'>>({ name: typeName, hash: token }), limits.OFFERS_MAX),
-      labels: since(SINCE.workerLabels, optional(workerLabels), undefined),
+      labels: optionalSince(SINCE.workerLabels, workerLabels),
     },
   },
   'keep-alive': {
@@ -417,8 +425,8 @@ export const messages: Union<MessageBody, 'type'> = union('type', {
       release: epochs,
       shrink: epochs,
       drain: flag,
-      changed: since(SINCE.wholeChanges, optional(list(changedTask, limits.SLOTS_MAX)), undefined),
-      extendedTtlMs: since(SINCE.extendedSessions, optional(natural), undefined),
+      changed: optionalSince(SINCE.wholeChanges, list(changedTask, limits.SLOTS_MAX)),
+      extendedTtlMs: optionalSince(SINCE.extendedSessions, natural),
     },
   },
   reported: {
@@ -439,15 +447,14 @@ export const messages: Union<MessageBody, 'type'> = union('type', {
   formed: { number: 22, fields: {} },
   'snapshot-chunk': {
     number: 23,
-    fields: { term: natural, attempt: natural, offset: natural, crc: natural, data: binary },
+    fields: { ...transfer, offset: natural, crc: natural, data: binary },
   },
-  'snapshot-ack': { number: 24, fields: { term: natural, attempt: natural, offset: natural } },
+  'snapshot-ack': { number: 24, fields: { ...transfer, offset: natural } },
   'state-hash': { number: 25, fields: { index: natural, hash: token } },
-  'timeout-now': { number: 26, fields: { term: natural, round: natural } },
   enlist: { number: 27, fields: { promote: flag } },
   enlisted: { number: 28, fields: { id: memberId, clusterId: token } },
   'enlist-refused': { number: 29, fields: refusalFields },
-  expelled: { number: 30, fields: { ...refusalFields, id: since(SINCE.replacements, optional(memberId), undefined) } },
+  expelled: { number: 30, fields: { ...refusalFields, id: optionalSince(SINCE.replacements, memberId) } },
   keep: {
     number: 31,
     fields: {

@@ -14,7 +14,7 @@ import {
 import { sealRecord } from '../../../src/base/log-record.ts';
 import { UNIT_LENGTH_MAX, UNITS_MAX } from '../../../src/base/spending.ts';
 import { SNAPSHOT_CHUNK_BYTES } from '../../../src/node/core/replica/snapshot-sender.ts';
-import { decodeMessage, encodeMessage } from '../../../src/protocol/wire/frames.ts';
+import { encodeMessage } from '../../../src/protocol/wire/frames.ts';
 import { REPORTS_PER_MESSAGE_MAX } from '../../../src/protocol/wire/message-shapes.ts';
 import type { TaskOrder, TaskReport, WireMessage } from '../../../src/protocol/wire/messages.ts';
 import { CALLS_WAITING_MAX, DEMANDS_PER_MESSAGE_MAX } from '../../../src/protocol/wire/messages.ts';
@@ -31,6 +31,7 @@ import { WORKER_LABEL_LENGTH_MAX, WORKER_LABELS_MAX } from '../../../src/state/m
 import { KEYED_JOBS_MAX } from '../../../src/state/partitions/keyed-jobs.ts';
 import { LOG_CHUNKS_MAX } from '../../../src/state/partitions/partition-log.ts';
 import { OUTPUTS_PER_MESSAGE_MAX } from '../../../src/worker/core/worker.ts';
+import { decodeMessage } from './decode-message.ts';
 import { ENDS } from './frames.ts';
 
 const FAR = Number.MAX_SAFE_INTEGER;

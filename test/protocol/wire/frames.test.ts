@@ -7,7 +7,6 @@ import { ERROR_TEXT_MAX, FRAME_BYTES_MAX, FRAME_VALUES_MAX, SLOTS_MAX } from '..
 import { sealRecord } from '../../../src/base/log-record.ts';
 import {
   decodeFrame,
-  decodeMessage,
   encodeHello,
   encodeMessage,
   encodeRefusal,
@@ -16,6 +15,7 @@ import {
 import type { Hello, WireMessage } from '../../../src/protocol/wire/messages.ts';
 import { jobId } from '../../state/fixtures.ts';
 import { orderOf } from '../../worker/core/worker-bench.ts';
+import { decodeMessage } from './decode-message.ts';
 import { anyHello, anyMessage, ENDS, MESSAGES, normal } from './frames.ts';
 
 /** Null when the bytes are a frame; any exception but BAD_FRAME fails the test. */
