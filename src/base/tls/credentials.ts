@@ -58,7 +58,7 @@ export class CredentialStore {
   #current: Credentials;
   /** Why the present files are not used. */
   #refused: string | null = null;
-  #timer: NodeJS.Timeout | null = null;
+  #timer: NodeJS.Timeout | undefined;
   #remindedAt = Number.NEGATIVE_INFINITY;
 
   private constructor(files: CredentialFiles, log: Logger, current: Credentials) {
@@ -87,7 +87,7 @@ export class CredentialStore {
   }
 
   close(): void {
-    if (this.#timer !== null) clearInterval(this.#timer);
+    clearInterval(this.#timer);
   }
 
   /** Uses the files if they have changed and are valid. Never rejects. */

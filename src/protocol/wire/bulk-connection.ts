@@ -17,31 +17,28 @@ export const BULK_WAITING_MESSAGES_MAX = 16;
 /** An idle connection is closed after this time, because snapshots are rare. */
 export const BULK_IDLE_MS = 10_000;
 
-export interface BulkConnectionOptions extends SocketOptions {
-  readonly ended: (connection: BulkConnection) => void;
-}
-
 export class BulkConnection {
   readonly address: Address;
   readonly #webSocket: WebSocket | null;
-  readonly #ended: (connection: BulkConnection) => void;
   #connection: Connection | null = null;
   #waiting: Uint8Array[] = [];
-  #idleTimer: NodeJS.Timeout | null = null;
-  #isOver = false;
+  #idleTimer: NodeJS.Timeout | undefined;
 
-  constructor(options: BulkConnectionOptions) {
+  /** @param ended the owner must drop the connection, which sends nothing from then on */
+  constructor(options: SocketOptions, ended: () => void) {
     this.address = options.address;
-    this.#ended = options.ended;
     this.#webSocket = openSocket(BULK_PATH, options);
-    this.#webSocket?.on('close', () => this.#end());
-    if (this.#webSocket === null) process.nextTick(() => this.#end());
+    const end = (): void => {
+      clearTimeout(this.#idleTimer);
+      ended();
+    };
+    if (this.#webSocket === null) process.nextTick(end);
+    else this.#webSocket.once('close', end);
   }
 
   /** False when the message was dropped. */
   send(frame: Uint8Array): boolean {
     const connection = this.#connection;
-    if (this.#isOver) return false;
     if (connection === null) {
       if (this.#waiting.length >= BULK_WAITING_MESSAGES_MAX) return false;
       this.#waiting.push(frame);
@@ -64,13 +61,5 @@ export class BulkConnection {
   close(): void {
     if (this.#webSocket?.readyState === WebSocket.CONNECTING) this.#webSocket.terminate();
     else this.#connection?.close();
-  }
-
-  #end(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    this.#waiting = [];
-    if (this.#idleTimer !== null) clearTimeout(this.#idleTimer);
-    this.#ended(this);
   }
 }

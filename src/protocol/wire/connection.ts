@@ -13,14 +13,14 @@ import { errorText, PolarisError } from '../../base/errors.ts';
 import * as limits from '../../base/limits.ts';
 import type { Address, NodeId } from '../../base/types.ts';
 import { badFrame } from './frame-scan.ts';
-import { decodeFrame, encodeHello, encodeRefusal, encodeWelcome, type Frame } from './frames.ts';
+import { decodeFrame, type Ends, encodeHello, encodeRefusal, encodeWelcome, type Frame } from './frames.ts';
 import type { Hello, Refusal, WireMessage } from './messages.ts';
 import type { Channel } from './network.ts';
 
 export type Direction = 'dialled' | 'accepted';
 
 /** The decision on a hello: a welcome, a refusal, or closing without an answer. */
-export type Judgement = { readonly kind: 'welcome' | 'drop' } | { readonly kind: 'refuse'; readonly refusal: Refusal };
+export type Judgement = 'welcome' | Refusal | 'drop';
 
 export interface ConnectionEvents {
   judge(connection: Connection, hello: Hello): Judgement;
@@ -214,15 +214,15 @@ export class Connection {
   #judge(hello: Hello): void {
     if (this.direction === 'accepted') this.address = hello.address;
     const judgement = this.#events.judge(this, hello);
-    if (judgement.kind === 'refuse') this.refuse(judgement.refusal);
-    else if (judgement.kind === 'drop') this.close();
+    if (judgement === 'drop') this.close();
+    else if (judgement !== 'welcome') this.refuse(judgement);
     else {
       this.hello = hello;
       this.write(encodeWelcome());
     }
   }
 
-  #ends(): { from: NodeId; to: NodeId } {
+  #ends(): Ends {
     return { from: this.hello?.nodeId ?? '', to: this.#own.nodeId };
   }
 

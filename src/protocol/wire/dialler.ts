@@ -45,13 +45,7 @@ export function openSocket(path: string, { address, tls, opened }: SocketOptions
   } catch {
     return null;
   }
-  let socket: Socket | null = null;
-  webSocket.on('upgrade', (response) => {
-    socket = response.socket;
-  });
-  webSocket.on('open', () => {
-    if (socket !== null) opened(webSocket, socket);
-  });
+  webSocket.on('upgrade', ({ socket }) => webSocket.on('open', () => opened(webSocket, socket)));
   // 'close' follows every error.
   webSocket.on('error', () => {});
   return webSocket;
@@ -74,7 +68,6 @@ function optionsFor(tls: PeerTransport, path: string): ClientOptions {
 }
 
 export class Dialler {
-  readonly address: Address;
   readonly #prng: Prng;
   readonly #options: SocketOptions;
   #webSocket: WebSocket | null = null;
@@ -83,9 +76,8 @@ export class Dialler {
   #stopped = false;
 
   /** The dialler reconnects when the socket closes. */
-  constructor(options: SocketOptions & { readonly prng: Prng }) {
-    this.address = options.address;
-    this.#prng = options.prng;
+  constructor(options: SocketOptions, prng: Prng) {
+    this.#prng = prng;
     this.#options = options;
   }
 

@@ -12,7 +12,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { assert } from '../../base/assert.ts';
-import { PolarisError } from '../../base/errors.ts';
+import { type ErrorCode, PolarisError } from '../../base/errors.ts';
 import * as limits from '../../base/limits.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
@@ -21,7 +21,7 @@ import type { Address, NodeId } from '../../base/types.ts';
 import { probe, sameHost } from './address-probe.ts';
 import { BulkConnection } from './bulk-connection.ts';
 import { Connection, type ConnectionEvents, type Direction, type Judgement, POLICY_CLOSE } from './connection.ts';
-import { BULK_PATH, Dialler, RAFT_PATH, SOCKET_OPTIONS } from './dialler.ts';
+import { BULK_PATH, Dialler, RAFT_PATH, SOCKET_OPTIONS, type SocketOptions } from './dialler.ts';
 import { encodeMessage, encodeRefusal, isKnownTo } from './frames.ts';
 import type { Hello, Refusal, WireMessage } from './messages.ts';
 import type { Channel, Network, NetworkHandler, ProbeOutcome } from './network.ts';
@@ -49,8 +49,6 @@ export function createPeers(options: PeersOptions): Peers {
 export class Peers implements Network, ConnectionEvents {
   readonly #log: Logger;
   readonly #options: PeersOptions;
-  readonly #rejectUpgrade: (socket: Duplex, error: PolarisError) => void;
-  readonly #tls: PeerTransport | null;
   readonly #acceptor = new WebSocketServer({ ...SOCKET_OPTIONS, noServer: true, clientTracking: false });
   readonly #diallers = new Map<Address, Dialler>();
   /** All connections that have not ended, in any state. */
@@ -67,20 +65,15 @@ export class Peers implements Network, ConnectionEvents {
   readonly #congested = new Set<NodeId>();
   #handler: NetworkHandler | null = null;
   /** One timer for all connections: each would wake up an idle node. */
-  #silenceTimer: NodeJS.Timeout | null = null;
+  #silenceTimer: NodeJS.Timeout | undefined;
   #closing: (() => void) | null = null;
   #closed = false;
 
   constructor(options: PeersOptions) {
     this.#log = options.log;
     this.#options = options;
-    this.#rejectUpgrade = options.rejectUpgrade ?? rejectUpgrade;
-    this.#tls = options.tls ?? null;
     this.#acceptor.on('wsClientError', (error, socket) => {
-      this.#rejectUpgrade(
-        socket,
-        new PolarisError('BAD_REQUEST', `this is not a WebSocket handshake: ${error.message}`),
-      );
+      this.#rejectUpgrade(socket, 'BAD_REQUEST', `this is not a WebSocket handshake: ${error.message}`);
     });
   }
 
@@ -101,9 +94,7 @@ export class Peers implements Network, ConnectionEvents {
 
   dial(address: Address): void {
     if (this.#closed || address === this.#options.address || this.#diallers.has(address)) return;
-    const opened = (webSocket: WebSocket, socket: Socket) =>
-      this.#adopt('dialled', 'control', address, webSocket, socket);
-    const dialler = new Dialler({ address, prng: this.#options.prng, tls: this.#tls, opened });
+    const dialler = new Dialler(this.#socketTo(address, 'control'), this.#options.prng);
     this.#diallers.set(address, dialler);
     if (this.#handler !== null) dialler.start();
   }
@@ -140,14 +131,7 @@ export class Peers implements Network, ConnectionEvents {
     if (this.#closed || address === undefined || frame === null) return;
     let bulk = this.#bulkConnections.get(to);
     if (bulk === undefined) {
-      bulk = new BulkConnection({
-        address,
-        tls: this.#tls,
-        opened: (webSocket, socket) => this.#adopt('dialled', 'bulk', address, webSocket, socket),
-        ended: (one) => {
-          if (this.#bulkConnections.get(to) === one) this.#bulkConnections.delete(to);
-        },
-      });
+      bulk = new BulkConnection(this.#socketTo(address, 'bulk'), () => this.#bulkConnections.delete(to));
       this.#bulkConnections.set(to, bulk);
     }
     if (!bulk.send(frame)) this.#log.debug({ to, type: message.type }, 'bulk-message-dropped');
@@ -184,18 +168,18 @@ export class Peers implements Network, ConnectionEvents {
     for (const connection of this.#connections) connection.close();
     if (this.#connections.size > 0) await ended;
     this.#acceptor.close();
-    if (this.#silenceTimer !== null) clearInterval(this.#silenceTimer);
+    clearInterval(this.#silenceTimer);
   }
 
   // ---- Events of connections ----------------------------------------------------------------------------------------
 
   judge(connection: Connection, hello: Hello): Judgement {
-    if (this.#handler === null || this.#closed) return { kind: 'drop' };
+    if (this.#handler === null || this.#closed) return 'drop';
     const own = this.#handler.hello();
     if (hello.nodeId === own.nodeId && hello.instanceId === own.instanceId) {
       // The address of this node under another name.
       this.#slowDown(connection);
-      return { kind: 'drop' };
+      return 'drop';
     }
     if (hello.protocolMin > own.protocol || own.protocolMin > hello.protocol) {
       const theirs = `${hello.protocolMin} to ${hello.protocol}`;
@@ -215,9 +199,9 @@ export class Peers implements Network, ConnectionEvents {
     const isSecond = connection.channel === 'control' && this.#nodes.get(hello.nodeId)?.dialled?.open;
     if (connection.direction === 'dialled' && isSecond) {
       this.#slowDown(connection);
-      return { kind: 'drop' };
+      return 'drop';
     }
-    return { kind: 'welcome' };
+    return 'welcome';
   }
 
   opened(connection: Connection, hello: Hello): void {
@@ -266,13 +250,14 @@ export class Peers implements Network, ConnectionEvents {
     this.#connections.delete(connection);
     if (this.#connections.size === 0) this.#closing?.();
     const peer = connection.hello?.nodeId;
+    if (peer === undefined) return;
     if (connection.channel === 'bulk') {
-      if (peer !== undefined && this.#bulkAccepted.get(peer) === connection) this.#bulkAccepted.delete(peer);
+      if (this.#bulkAccepted.get(peer) === connection) this.#bulkAccepted.delete(peer);
       return;
     }
-    const connections = peer === undefined ? undefined : this.#nodes.get(peer);
+    const connections = this.#nodes.get(peer);
     // It was replaced, or never opened.
-    if (peer === undefined || connections === undefined || connections[connection.direction] !== connection) return;
+    if (connections?.[connection.direction] !== connection) return;
     connections[connection.direction] = null;
     if (connections.dialled !== null || connections.accepted !== null) return;
     this.#nodes.delete(peer);
@@ -288,25 +273,30 @@ export class Peers implements Network, ConnectionEvents {
     const path = request.url?.split('?', 1)[0];
     const channel = request.url === BULK_PATH ? 'bulk' : 'control';
     if (path !== RAFT_PATH || this.#options.onlyFrom?.has(socket) === false)
-      return this.#rejectUpgrade(socket, new PolarisError('NOT_FOUND', 'there is no WebSocket at this path'));
+      return this.#rejectUpgrade(socket, 'NOT_FOUND', 'there is no WebSocket at this path');
     // Only browsers send an origin, and no web page may connect.
-    if (request.headers.origin !== undefined) return this.#rejectUpgrade(socket, new PolarisError('FOREIGN_ORIGIN'));
+    if (request.headers.origin !== undefined) return this.#rejectUpgrade(socket, 'FOREIGN_ORIGIN');
     if (this.#handler === null || this.#closed) {
-      return this.#rejectUpgrade(socket, new PolarisError('STOPPING', 'this node is starting or stopping'));
+      return this.#rejectUpgrade(socket, 'STOPPING', 'this node is starting or stopping');
     }
     if (this.#pendingCount() >= PENDING_CONNECTIONS_MAX) {
-      return this.#rejectUpgrade(
-        socket,
-        new PolarisError('OVERLOADED', 'too many connections have not sent a hello yet'),
-      );
+      return this.#rejectUpgrade(socket, 'OVERLOADED', 'too many connections have not sent a hello yet');
     }
     const address = `${request.socket.remoteAddress}:${request.socket.remotePort}`;
-    const refusal = this.#tls?.refusal(request) ?? null;
+    const refusal = this.#options.tls?.refusal(request) ?? null;
     this.#acceptor.handleUpgrade(request, socket, head, (webSocket) => {
       if (refusal === null) this.#adopt('accepted', channel, address, webSocket, request.socket);
       else this.#turnAway(webSocket, refusal);
     });
   };
+
+  #rejectUpgrade(socket: Duplex, code: ErrorCode, detail?: string): void {
+    const error = new PolarisError(code, detail);
+    if (this.#options.rejectUpgrade) return this.#options.rejectUpgrade(socket, error);
+    const { status } = error.row;
+    socket.on('error', () => {});
+    socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`);
+  }
 
   /** Tells the reason to a node without proof, and nothing about this one. */
   #turnAway(webSocket: WebSocket, { code, detail }: PolarisError): void {
@@ -316,6 +306,14 @@ export class Peers implements Network, ConnectionEvents {
     webSocket.send(encodeRefusal({ code, detail }));
     webSocket.close(POLICY_CLOSE);
     setTimeout(() => webSocket.terminate(), limits.CLOSE_GRACE_MS).unref();
+  }
+
+  #socketTo(address: Address, channel: Channel): SocketOptions {
+    return {
+      address,
+      tls: this.#options.tls ?? null,
+      opened: (webSocket, socket) => this.#adopt('dialled', channel, address, webSocket, socket),
+    };
   }
 
   #adopt(direction: Direction, channel: Channel, address: Address, webSocket: WebSocket, socket: Socket): void {
@@ -333,16 +331,11 @@ export class Peers implements Network, ConnectionEvents {
   #refuse(connection: Connection, hello: Hello, refusal: Refusal): Judgement {
     this.#log.warn({ peer: hello.nodeId, address: connection.address, ...refusal }, 'peer-refused');
     this.#slowDown(connection);
-    return { kind: 'refuse', refusal };
+    return refusal;
   }
 
   #slowDown(connection: Connection): void {
     if (connection.direction !== 'dialled' || connection.channel === 'bulk') return;
     this.#diallers.get(connection.address)?.slowDown();
   }
-}
-
-function rejectUpgrade(socket: Duplex, { row: { status } }: PolarisError): void {
-  socket.on('error', () => {});
-  socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`);
 }
