@@ -71,11 +71,14 @@ export async function* failuresCsvWithInput(
     if (COLUMNS.some((own) => own === column)) while (taken.has(name)) name = `input_${name}`;
     return name;
   });
-  yield line([...COLUMNS, ...names]);
+  yield line([...COLUMNS, ...names.map(cell)]);
   for (const failure of failures) {
     let { start } = failure;
     for await (const row of failure.isKeyed ? [] : rowsOf(failure)) {
-      yield line([...cellsOf({ ...failure, start, end: ++start }), ...columns.map((name) => inputCell(row[name]))]);
+      yield line([
+        ...cellsOf({ ...failure, start, end: ++start }),
+        ...columns.map((name) => inputCell(row[name] ?? '')),
+      ]);
     }
     if (start < failure.end || start === failure.start)
       yield line([...cellsOf({ ...failure, start }), ...columns.map(() => '')]);
@@ -89,17 +92,17 @@ export function inputText(columns: readonly string[], row: InputRow): string {
   return abridged(text.replace(/[\t\r\n]+/g, ' '), INPUT_SHOWN_LENGTH_MAX);
 }
 
-function cellsOf(failure: FailureLine): (string | number)[] {
-  return COLUMNS.map((name) => failure[name] ?? '');
+function cellsOf(failure: FailureLine): string[] {
+  return COLUMNS.map((name) => cell(failure[name] ?? ''));
 }
 
 /** A negative number is no formula. */
-function inputCell(text: string | null | undefined): string | { readonly number: string } {
-  return /^-\d+(\.\d+)?$/.test(text ?? '') ? { number: text ?? '' } : (text ?? '');
+function inputCell(text: string): string {
+  return /^-\d+(\.\d+)?$/.test(text) ? text : cell(text);
 }
 
-function line(cells: readonly (string | number | { readonly number: string })[]): string {
-  return `${cells.map((value) => (typeof value === 'object' ? value.number : cell(value))).join(',')}${LINE_END}`;
+function line(cells: readonly string[]): string {
+  return cells.join(',') + LINE_END;
 }
 
 /**

@@ -56,13 +56,8 @@ export interface Finding {
   readonly node: NodeId | null;
 }
 
-function finding(
-  code: FindingCode,
-  problem: string,
-  next: string,
-  about: Partial<Pick<Finding, 'job' | 'node'>> = {},
-): Finding {
-  return { code, problem, next, job: null, node: null, ...about };
+function finding(code: FindingCode, problem: string, next: string, node: NodeId | null = null): Finding {
+  return { code, problem, next, job: null, node };
 }
 
 function commandFor(verb: string, operand: string): string {
@@ -104,7 +99,7 @@ export function clusterFindings(status: ClusterStatus): readonly Finding[] {
     if (missing <= TRAILING_ENTRIES_MAX) continue;
     const problem = `${member} lacks the last ${missing} entries of the log.`;
     const next = 'it catches up on its own; if the number grows, look at its disk and network';
-    findings.push(finding('member-trails', problem, next, { node: member }));
+    findings.push(finding('member-trails', problem, next, member));
   }
   if (voters.length % 2 === 0) {
     const problem = `${voters.length} voters survive no more losses than ${voters.length - 1}.`;
@@ -124,18 +119,18 @@ function lostWork({ node, commitIndex }: NonNullable<ClusterStatus['lostEntries'
   const problem = `Acknowledged work is lost, and its points may have run twice: ${why}. The disk of another voter was rolled back.`;
   const restore = `To return to the state of ${node}, stop all nodes, and restore: polaris cluster backup FILE --from DIR`;
   const next = `keep the data directory of ${node}. ${restore}. To accept the loss: ${commandFor('cluster remove', node)}`;
-  return finding('work-lost', problem, next, { node });
+  return finding('work-lost', problem, next, node);
 }
 
 function foreignFinding({ id, address, role, cluster }: ForeignNode, own: ClusterStatus['id']): Finding {
   const problem = `The ${role} ${id} (${address}) runs, but belongs to cluster ${cluster}, and this is cluster ${own}.`;
   if (role === 'worker') {
     const next = 'stop it, and start it with an empty data directory and with --join to a node of this cluster';
-    return finding('other-cluster', `${problem} It gets no tasks.`, next, { node: id });
+    return finding('other-cluster', `${problem} It gets no tasks.`, next, id);
   }
   const risk = 'If one cluster was restored from the other, both may run the same jobs.';
   const next = 'stop all nodes of the old cluster permanently, and add them to the new one with empty data directories';
-  return finding('other-cluster', `${problem} ${risk}`, next, { node: id });
+  return finding('other-cluster', `${problem} ${risk}`, next, id);
 }
 
 function refusalFinding({ address, code, detail }: NonNullable<ClusterStatus['refusals']>[number]): Finding {
@@ -163,7 +158,7 @@ export function peersFinding(
     strangers.length === 0
       ? `nothing is at risk; at the next start of ${node}, use --peers ${peers}`
       : `start ${strangers.join(', ')} with empty data directories, and with --join ${address} instead of --peers; or take them out of --peers`;
-  return finding('peers-mismatch', problem, next, { node });
+  return finding('peers-mismatch', problem, next, node);
 }
 
 function placesOf(members: readonly MemberStatus[]): string {
@@ -173,7 +168,7 @@ function placesOf(members: readonly MemberStatus[]): string {
 function lostMember({ id, address, unreachableSince }: MemberStatus): Finding {
   const problem = `${id} (${address}) has not answered since ${unreachableSince}.`;
   const next = `start it again. If its disk is lost, remove it first: ${commandFor('cluster remove', id)}`;
-  return finding('member-lost', problem, next, { node: id });
+  return finding('member-lost', problem, next, id);
 }
 
 export function diskFindings(disks: readonly DiskJson[]): readonly Finding[] {
@@ -184,7 +179,7 @@ export function diskFindings(disks: readonly DiskJson[]): readonly Finding[] {
   for (const { node } of disks.filter(({ refusesJobs }) => refusesJobs)) {
     const problem = `The disk of ${node} has no room for a larger log. Submits are refused while ${node} leads.`;
     const next = 'enlarge the disk, or cancel waiting jobs and keep fewer: polaris cluster set finishedJobs=N';
-    findings.push(finding('disk-low', problem, next, { node }));
+    findings.push(finding('disk-low', problem, next, node));
   }
   return findings;
 }
@@ -197,7 +192,7 @@ function lowDisk(subject: string, space: DiskSpace, node: NodeId): Finding {
       : `is short of inodes: ${freeText(space)}`;
   const effect = room === 0 ? 'Appends, uploads and outputs are refused there.' : 'Then data is refused there.';
   const next = 'enlarge the disk, drop datasets or streams, or keep fewer jobs: polaris cluster set finishedJobs=N';
-  return finding('disk-low', `${subject} ${state}. ${effect}`, next, { node });
+  return finding('disk-low', `${subject} ${state}. ${effect}`, next, node);
 }
 
 export function workerFindings(workers: readonly WorkerJson[]): readonly Finding[] {
@@ -210,17 +205,17 @@ export function workerFindings(workers: readonly WorkerJson[]): readonly Finding
     if (draining === true) {
       const next = commandFor('worker drain --undo', id);
       const state = partitions > 0 ? 'is giving away its partitions' : 'is drained';
-      findings.push(finding('worker-drained', `${id} ${state} and gets no tasks.`, next, { node: id }));
+      findings.push(finding('worker-drained', `${id} ${state} and gets no tasks.`, next, id));
     }
     const aside = draining === true ? null : asideJobsText(id, asideFor);
     if (aside !== null) {
       const next = `repair its machine and start it again, or: ${commandFor('worker drain', id)}`;
-      findings.push(finding('worker-set-aside', aside, next, { node: id }));
+      findings.push(finding('worker-set-aside', aside, next, id));
     }
     for (const { name, reason } of brokenTypes ?? []) {
       const problem = `${id} cannot load the job type ${name}: ${reason}`;
       const next = `repair the job type, and start ${id} again; one that only timed out is tried again by itself`;
-      findings.push(finding('job-type-broken', problem, next, { node: id }));
+      findings.push(finding('job-type-broken', problem, next, id));
     }
   }
   return [...findings, ...versionFindings(workers)];

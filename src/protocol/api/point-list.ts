@@ -39,40 +39,32 @@ export function readPointList(text: string): PointList {
  * @throws PolarisError BAD_RANGE that names the line
  */
 export function readPointFile(text: string): PointList {
-  const items: string[] = [];
-  const lines: number[] = [];
-  for (const [at, line] of text
-    .replace(/^\uFEFF/, '')
-    .split(/\r\n|\r|\n/)
-    .entries()) {
-    const words = line
+  const lines = text.split(/\r\n|\r|\n/).map((line) =>
+    line
       .split(/[,;\t]/)
       .map(unquoted)
-      .filter((word) => word !== '');
-    const isHeader = items.length === 0 && words.length > 0 && words.every((word) => runOf(word) === null);
-    if (isHeader && lines.length === 0) {
-      // Only the first line with anything in it.
-      lines.push(0);
-      continue;
-    }
-    for (const word of words) {
-      items.push(word);
-      lines[items.length - 1] = at + 1;
-    }
-  }
-  return listOf(items, (item, at) => `line ${lines[at]}: "${headOf(item, 60)}"`);
+      .filter((word) => word !== ''),
+  );
+  const first = lines.findIndex((words) => words.length > 0);
+  // The first line with anything in it is a header if it has no point.
+  if (lines[first]?.every((word) => runOf(word) === null)) lines[first] = [];
+  return listOf(
+    lines.flat(),
+    (item) => `line ${lines.findIndex((words) => words.includes(item)) + 1}: "${headOf(item, 60)}"`,
+  );
 }
 
+/** `trim` also removes a byte order mark. */
 function unquoted(word: string): string {
   const trimmed = word.trim();
   return (QUOTES.exec(trimmed)?.[2] ?? trimmed).trim();
 }
 
-function listOf(items: readonly string[], place: (item: string, at: number) => string): PointList {
-  const given = items.map((item, at) => {
+function listOf(items: readonly string[], place: (item: string) => string): PointList {
+  const given = items.map((item) => {
     const run = runOf(item);
     if (run !== null) return run;
-    throw new PolarisError('BAD_RANGE', `${place(item, at)} is neither a point, nor A:B or A:B:STEP with A below B`);
+    throw new PolarisError('BAD_RANGE', `${place(item)} is neither a point, nor A:B or A:B:STEP with A below B`);
   });
   const runs = normalRuns(given);
   const [first, last] = [runs?.[0], runs?.at(-1)];

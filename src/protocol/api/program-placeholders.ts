@@ -34,8 +34,9 @@ export function columnOf(name: string): string | null {
 
 /** The names of the placeholders that a command seems to have, other than `{#}`. */
 export function placeholdersIn(command: string | readonly string[]): readonly string[] {
-  const words = typeof command === 'string' ? [command] : command;
-  const names = words.flatMap((word) => [...word.matchAll(NOT_AFTER_DOLLAR)].flatMap(([, , name]) => name ?? []));
+  const names = [command]
+    .flat()
+    .flatMap((word) => [...word.matchAll(NOT_AFTER_DOLLAR)].flatMap(([, , name]) => name ?? []));
   return names.filter((name) => name !== NUMBER);
 }
 

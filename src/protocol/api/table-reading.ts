@@ -32,19 +32,20 @@ export interface TableReading {
   readonly emptyLines?: boolean | undefined;
 }
 
+const NAMES = [
+  'types',
+  'header',
+  'detect',
+  'dateOrder',
+  'decimalMark',
+  'sheet',
+  'skipRows',
+  'quotes',
+  'emptyLines',
+] as const;
+
 /** Only the options that are set, in a fixed order: older nodes refuse names that they do not know. */
 export function readingOf(reading: TableReading): TableReading {
-  const { types, header, detect, dateOrder, decimalMark, sheet, skipRows, quotes, emptyLines } = reading;
-  const options = Object.entries({
-    types,
-    header,
-    detect,
-    dateOrder,
-    decimalMark,
-    sheet,
-    skipRows,
-    quotes,
-    emptyLines,
-  });
+  const options = NAMES.map((name) => [name, reading[name]]);
   return Object.fromEntries(options.filter(([, value]) => value !== undefined));
 }
