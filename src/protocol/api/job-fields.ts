@@ -5,11 +5,11 @@
  * Invariant: in doubt a field is `work`, which never changes without the user's word.
  */
 import { withoutPasswordFields } from '../../base/secrets.ts';
-import type { Json } from '../../base/types.ts';
+import type { Json, JsonFields } from '../../base/types.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 
 export type FieldKind = 'tuning' | 'access' | 'tokens' | 'work';
-export type Fields = { readonly [name: string]: Json };
+export type Fields = JsonFields;
 /** From the top of the metadata. A name may have a dot. */
 export type FieldPath = readonly string[];
 

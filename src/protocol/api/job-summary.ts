@@ -8,13 +8,13 @@ import { withoutPasswordFields } from '../../base/secrets.ts';
 import { shellWord } from '../../base/shell.ts';
 import type { Json, JsonFields } from '../../base/types.ts';
 import { isInputName } from './input-files.ts';
-import type { JobJson } from './jobs.ts';
+import type { InputJson, JobJson } from './jobs.ts';
 
 /** Two lines of a terminal. The metadata has the rest. */
 const SUMMARY_SHOWN_MAX = 160;
 
 export interface SummarizedJob extends Pick<JobJson, 'name' | 'metadata'> {
-  readonly input?: Pick<NonNullable<JobJson['input']>, 'dataset'> | null;
+  readonly input?: Pick<InputJson, 'dataset'> | null;
   readonly stream?: Pick<NonNullable<JobJson['stream']>, 'name'>;
 }
 

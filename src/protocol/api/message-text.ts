@@ -4,7 +4,7 @@
 
 import { withoutPasswords } from '../../base/secrets.ts';
 import type { JobJson } from './jobs.ts';
-import { countOf, doneRowsText, unitOf } from './point-names.ts';
+import { countOf, countText, doneRowsText, unitOf } from './point-names.ts';
 
 /** For a cell or a sentence: on one line, and without passwords. */
 export function plainText(text: string): string {
@@ -13,7 +13,7 @@ export function plainText(text: string): string {
 
 /** The points of a job over rows are called rows. */
 export function pointsOf(count: number, job: Parameters<typeof unitOf>[0] = {}): string {
-  return `${countOf(count)} ${unitOf(job)}${count === 1 ? '' : 's'}`;
+  return countText(count, unitOf(job));
 }
 
 /** `40 of 100 points`, or the rows of a backfill. @param named gives the name of the points */

@@ -33,6 +33,11 @@ export function countOf(count: number): string {
   return String(count).replace(/\B(?=(\d{3})+$)/g, ',');
 }
 
+/** Such as `1 row` or `1,000 rows`. */
+export function countText(count: number, noun: string): string {
+  return `${countOf(count)} ${noun}${count === 1 ? '' : 's'}`;
+}
+
 /** The progress as it is shown, which for a backfill counts rows. */
 export function shownProgress({ progress, rows }: Pick<JobJson, 'progress' | 'rows'>): ProgressJson {
   if (rows === undefined) return progress;
@@ -50,7 +55,7 @@ export function aboutOf({ rows }: Pick<JobJson, 'rows'>): string {
 export function doneRowsText(rows: TableRowsJson): string {
   const { done, total, isTotalExact } = rows;
   const part = done === total && !isTotalExact ? 'all' : `${done > 0 ? aboutOf({ rows }) : ''}${countOf(done)}`;
-  return `${part} of ${isTotalExact ? '' : 'about '}${countOf(total)} ${total === 1 ? 'row' : 'rows'}`;
+  return `${part} of ${isTotalExact ? '' : 'about '}${countText(total, 'row')}`;
 }
 
 /** The word behind a number of points that stands among numbers of rows, and would be taken for one. */

@@ -4,13 +4,13 @@
 import { PolarisError } from '../../base/errors.ts';
 import { hasCause, type Standing } from '../../state/model/reasons.ts';
 import type { JobJson } from './jobs.ts';
-import { countOf } from './point-names.ts';
+import { countText } from './point-names.ts';
 
 export const RESTORE_WITH_DATA =
   'restore a backup that was written with --datasets; if the old nodes had --blobs, restore with the same --blobs and --take-blobs';
 
 export function restoredText(points: number): string {
-  return `up to ${countOf(points)} ${points === 1 ? 'point' : 'points'} may have run before the restore`;
+  return `up to ${countText(points, 'point')} may have run before the restore`;
 }
 
 /**

@@ -3,14 +3,14 @@
  */
 
 import type { JobJson, SinkJson, VerifyJson } from './jobs.ts';
-import { countOf } from './point-names.ts';
+import { countOf, countText } from './point-names.ts';
 
 /** `1,000 rows changed, 2 rows read and not written`; null without a count. */
 export function changedText(sink: Pick<SinkJson, 'changed' | 'unwritten' | 'details'> | undefined): string | null {
   const { changed = null, unwritten = 0, details } = sink ?? {};
   const each = details?.statements?.map((rows, at) => `${countOf(rows)} by statement ${at + 1}`).join(', ');
   const parts = [
-    changed !== null && `${rowsText(changed)} changed${each === undefined ? '' : ` (${each})`}`,
+    changed !== null && `${countText(changed, 'row')} changed${each === undefined ? '' : ` (${each})`}`,
     details?.isUnwrittenUnknown ? unwrittenText(null) : unwritten > 0 && unwrittenText(unwritten),
   ];
   return parts.filter(Boolean).join(', ') || null;
@@ -18,21 +18,17 @@ export function changedText(sink: Pick<SinkJson, 'changed' | 'unwritten' | 'deta
 
 /** Of a backfill with `select`: rows that changed meanwhile, or that its code has left out. */
 export function unwrittenText(rows: number | null): string {
-  return `${rows === null ? 'an unknown number of rows' : rowsText(rows)} read and not written`;
+  return `${rows === null ? 'an unknown number of rows' : countText(rows, 'row')} read and not written`;
 }
 
 /** The rows that the table of a confirmed backfill has got since its plan. */
 export function newRowsTexts(sink: SinkJson | undefined): readonly string[] {
   const { beyond, gained = 0 } = sink?.details ?? {};
   return [
-    gained > 0 && `at least ${rowsText(gained)} inserted between the planned keys may lack the change`,
+    gained > 0 && `at least ${countText(gained, 'row')} inserted between the planned keys may lack the change`,
     beyond?.rows &&
-      `not in this job: ${beyond.isLowerBound ? 'at least ' : ''}${rowsText(beyond.rows)} inserted beyond the plan (${beyond.keys})`,
+      `not in this job: ${beyond.isLowerBound ? 'at least ' : ''}${countText(beyond.rows, 'row')} inserted beyond the plan (${beyond.keys})`,
   ].filter((text) => typeof text === 'string');
-}
-
-function rowsText(rows: number): string {
-  return `${countOf(rows)} ${rows === 1 ? 'row' : 'rows'}`;
 }
 
 /** A job that ran through without an effect most often has a wrong condition, or the wrong database. */

@@ -60,7 +60,13 @@ export function isKnownTo(version: number, type: WireMessage['type']): boolean {
  */
 export function decodeFrame(bytes: Uint8Array, ends: Ends | null): Frame {
   scanFrame(bytes);
-  const frame = unpackArray(bytes);
+  let frame: unknown;
+  try {
+    frame = unpackr.unpack(bytes);
+  } catch (cause) {
+    throw badFrame('it cannot be unpacked', cause);
+  }
+  if (!Array.isArray(frame)) throw badFrame('it is not an array');
   try {
     switch (frame[0]) {
       case HELLO_TAG:
@@ -85,17 +91,6 @@ function openMessage(frame: readonly unknown[], { from, to }: Ends): WireMessage
   const message = (body.type in raftMessages ? { ...body, from, to } : body) as WireMessage;
   if (message.type === 'append') checkAppend(message);
   return message;
-}
-
-function unpackArray(bytes: Uint8Array): unknown[] {
-  let value: unknown;
-  try {
-    value = unpackr.unpack(bytes);
-  } catch (cause) {
-    throw badFrame('it cannot be unpacked', cause);
-  }
-  if (!Array.isArray(value)) throw badFrame('it is not an array');
-  return value;
 }
 
 /** Raft relies on these: entries follow `prevIndex` without a gap, terms never fall, none is above the sender's. */

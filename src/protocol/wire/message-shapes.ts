@@ -53,7 +53,6 @@ import {
   setAside,
   sharesSlot,
   stampedOutputs,
-  typeName,
   width,
   workerLabels,
 } from '../../state/codec/log-shapes.ts';
@@ -90,17 +89,14 @@ export const WELCOME_TAG = 2;
 export const REPORTS_PER_MESSAGE_MAX = limits.SLOTS_MAX;
 
 /** The connection knows the sender and the receiver, so messages do not carry them. */
-export type MessageBody = WireMessage extends infer M
-  ? M extends WireMessage
-    ? Omit<M, 'from' | 'to'>
-    : never
-  : never;
+type Body<M> = M extends unknown ? Omit<M, 'from' | 'to'> : never;
 
 const nodeId = text(1, limits.ID_LENGTH_MAX);
 /** The member id of a replacement is a little longer than a node id. */
 const memberId = text(1, 2 * limits.ID_LENGTH_MAX);
 const address = text(1, limits.ADDRESS_LENGTH_MAX);
 const token = text(1, limits.HASH_LENGTH_MAX);
+const typeName = text(1, limits.NAME_LENGTH_MAX);
 const epochs = list(natural, limits.SLOTS_MAX);
 const changedTask = struct<ChangedTask>({ epoch: natural, taskTimeoutMs: nullable(natural), mayFinishCalls: flag });
 /** Cut to its limit by the sender. */
@@ -254,16 +250,13 @@ const orders: Shape<readonly TaskOrder[]> = {
   newest: SINCE.batches,
   encode(values, version) {
     if (version < SINCE.batches) return singleOrders.encode(values, version);
-    const jobs: { readonly first: TaskOrder; readonly tasks: TaskOrder[] }[] = [];
+    const jobs: (TaskOrder & { readonly tasks: TaskOrder[] })[] = [];
     for (const value of values) {
       const last = jobs.at(-1);
-      if (last !== undefined && hasSameJob(last.first, value)) last.tasks.push(value);
-      else jobs.push({ first: value, tasks: [value] });
+      if (last !== undefined && hasSameJob(last, value)) last.tasks.push(value);
+      else jobs.push({ ...value, tasks: [value] });
     }
-    return jobOrders.encode(
-      jobs.map(({ first, tasks }) => ({ ...first, tasks })),
-      version,
-    );
+    return jobOrders.encode(jobs, version);
   },
   decode(raw, name, version) {
     const [first] = Array.isArray(raw) ? raw : [];
@@ -381,7 +374,7 @@ export const raftMessages = {
   'timeout-now': { number: 26, fields: { term: natural, round: natural } },
 };
 
-export const messages: Union<MessageBody, 'type'> = union('type', {
+export const messages: Union<Body<WireMessage>, 'type'> = union('type', {
   ...raftMessages,
   'snapshot-offer': {
     number: 11,
