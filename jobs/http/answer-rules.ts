@@ -8,7 +8,7 @@ import { readWaitMs } from '../../src/base/retry-after.ts';
 import type { Json as Expected } from '../../src/base/types.ts';
 import { isObject, type Json, keysOf } from '../../src/data/text/json-parser.ts';
 import { ITSELF } from '../../src/data/text/json-paths.ts';
-import { jsonOf, matches, valueAt } from './expectation.ts';
+import { childrenOf, isEmpty, jsonOf, matches, valueAt } from './expectation.ts';
 import type { Action } from './verdict.ts';
 
 /** A rule matches if all its tests hold. Without `is` and `has`, its path must have a value that is not empty. */
@@ -77,19 +77,10 @@ function valuesAt(value: Json | undefined, path: string): readonly (Json | undef
   return Array.isArray(list) ? list.flatMap((item) => valuesAt(item, parts.slice(star + 1).join('.'))) : [undefined];
 }
 
-function isEmpty(value: Json | undefined): boolean {
-  if (typeof value === 'object' && value !== null) return childrenOf(value).length === 0;
-  return value === undefined || value === null || value === false || value === '';
-}
-
 function contains(value: Json | undefined, part: string): boolean {
   if (value === undefined || value === null) return false;
   if (typeof value === 'object') return childrenOf(value).some((child) => contains(child, part));
   return String(value).toLowerCase().includes(part.toLowerCase());
-}
-
-function childrenOf(value: Json & object): readonly Json[] {
-  return value instanceof Map ? [...value.values()] : Object.values(value);
 }
 
 /** Whether an answer has a list with one item per row. The service has then judged the rows one by one, and may have taken some. */

@@ -4,6 +4,7 @@
  * Braces alone prove nothing: GraphQL has `{id}`, and the templates of mail services `{{name}}`.
  */
 import { PolarisError } from '../../src/base/errors.ts';
+import { editDistance } from '../../src/base/nearest-name.ts';
 import { parseTemplate } from './template.ts';
 
 interface Brace {
@@ -63,9 +64,5 @@ function columnLike(name: string, field: string): string | null {
 
 /** Whether one letter is missing, added, wrong, or swapped with the next. */
 function isTypoOf(word: string, typed: string): boolean {
-  let at = 0;
-  while (at < word.length && word[at] === typed[at]) at++;
-  const [right, wrong] = [word.slice(at), typed.slice(at)];
-  const swapped = `${right.charAt(1)}${right.charAt(0)}${right.slice(2)}`;
-  return [right.slice(1), swapped].includes(wrong) || [right, right.slice(1)].includes(wrong.slice(1));
+  return editDistance(word, typed) <= 1;
 }

@@ -93,12 +93,11 @@ export class CallPlan {
     this.#url = parseTemplate(metadata.url);
     const headers = Object.entries(metadata.headers ?? {});
     this.#headers = headers.map(([name, value]) => [name.toLowerCase(), parseTemplate(value)]);
-    const placeholders = placeholdersIn([metadata.url, metadata.body ?? null, headers.map(([, value]) => value)]);
+    const { url, body = null } = metadata;
+    const headerTexts = headers.map(([, value]) => value);
+    const placeholders = placeholdersIn([url, body, headerTexts]);
     const isChunk = metadata.chunk !== undefined;
-    const once = [
-      ...placeholdersIn([metadata.url, headers.map(([, value]) => value)]),
-      ...outsideRowItems(metadata.body ?? null),
-    ];
+    const once = [...placeholdersIn([url, headerTexts]), ...outsideRowItems(body)];
     for (const placeholder of once) this.#check(placeholder, isChunk);
     for (const placeholder of placeholders) this.#check(placeholder, isChunk && placeholder.kind === 'rows');
     this.secrets = [...new Set(placeholders.flatMap((one) => (one.kind === 'secret' ? [one.name] : [])))];
@@ -126,7 +125,7 @@ export class CallPlan {
     );
     this.expectations = splitExpectation(metadata.expect, metadata.each);
     checkExpectations(this.expectations, metadata.expect ?? {});
-    const templates = { headers: metadata.headers ?? null, body: metadata.body ?? null, result };
+    const templates = { headers: metadata.headers ?? null, body, result };
     const sharedKeys = this.#headers.filter(([name, template]) => KEY_HEADER.test(name) && !template.some(isOfPoints));
     this.warnings = [
       ...Object.entries(templates).flatMap(([field, value]) =>

@@ -21,7 +21,7 @@ export type BuildCall = (secret: SecretSource) => Call;
 
 interface Secured {
   readonly build: BuildCall;
-  readonly uses: readonly { readonly name: string; readonly place: Place }[];
+  readonly uses: { readonly name: string; readonly place: Place }[];
 }
 
 interface SentToken {
@@ -66,7 +66,7 @@ export class Credentials {
 
   /** The call with its secrets masked. @throws RulesError when the rules do not allow it, or their files cannot be read */
   call(build: BuildCall): Call {
-    const uses: Secured['uses'][number][] = [];
+    const uses: Secured['uses'] = [];
     const call = build((name, origin, place) => {
       this.#rules.secret(name, origin, place);
       uses.push({ name, place });

@@ -4,7 +4,7 @@
 
 import { abridged } from '../../src/base/cut-text.ts';
 import type { Json as Expected } from '../../src/base/types.ts';
-import { entriesOf, isObject, type Json, keysOf, parseJson } from '../../src/data/text/json-parser.ts';
+import { entriesOf, isObject, type Json, parseJson } from '../../src/data/text/json-parser.ts';
 import { follow, ITSELF } from '../../src/data/text/json-paths.ts';
 
 /** Values by their path in a JSON body, such as `data.items.0.ok`. */
@@ -119,12 +119,7 @@ function failureOf(name: string, value: Json): string | null {
   if (typeof value === 'string' && VERDICT_NAME.test(name) && FAILURE_WORD.test(value))
     return `"${name}" names a failure`;
   if (value === false && /^(ok|success|successful|succeeded)$/i.test(name)) return `"${name}" is false`;
-  const isSet = Array.isArray(value)
-    ? value.length > 0
-    : isObject(value)
-      ? [...keysOf(value)].length > 0
-      : Boolean(value);
-  return FAILURES_NAME.test(name) && isSet ? `"${name}" is not empty` : null;
+  return FAILURES_NAME.test(name) && !isEmpty(value || null) ? `"${name}" is not empty` : null;
 }
 
 /** Returns the same for a whole body, which WebDAV writes in XML. A body that is cut or has another format may hide a failure. */
@@ -159,4 +154,13 @@ export function matches(wanted: Expected, found: Json | undefined): boolean {
     ? Array.isArray(found) && found.length === wanted.length
     : found !== undefined && (isObject(found) || (Array.isArray(found) && hasIndexes(wanted)));
   return isAlike && Object.entries(wanted).every(([key, value]) => matches(value, valueAt(found ?? null, key)));
+}
+
+export function isEmpty(value: Json | undefined): boolean {
+  if (typeof value === 'object' && value !== null) return childrenOf(value).length === 0;
+  return value === undefined || value === null || value === false || value === '';
+}
+
+export function childrenOf(value: Json & object): readonly Json[] {
+  return value instanceof Map ? [...value.values()] : Object.values(value);
 }

@@ -16,8 +16,8 @@ import { chosenAction } from './verdict.ts';
 
 export interface ItemReading {
   readonly each: string;
-  readonly metadata: Pick<HttpMetadata, 'match' | 'result' | 'expect' | 'status'>;
-  readonly plan: Pick<CallPlan, 'expectations' | 'sentColumns' | 'asSent' | 'call' | 'pointsOf'>;
+  readonly metadata: HttpMetadata;
+  readonly plan: CallPlan;
   readonly mask: (text: string) => string;
   /** The answer is a 207, whose items are judged also without an expectation. */
   readonly isMultiStatus: boolean;
@@ -106,7 +106,7 @@ function indexOf({ json }: Content): number | null {
 }
 
 /** A request without `{rows}` tells the service only its points. */
-function sentRows({ start, end }: Range, rows: readonly InputRow[], plan: ItemReading['plan']): SentRows {
+function sentRows({ start, end }: Range, rows: readonly InputRow[], plan: CallPlan): SentRows {
   const columns = [...new Set(plan.sentColumns.flatMap((column) => column ?? columnsOf(rows)))];
   const hasRows = rows.length > 0 && columns.length > 0;
   const pointAt = (at: number) => plan.pointsOf({ start: start + at, end }).start;

@@ -62,6 +62,7 @@ export function needsBody({ result, each }: Pick<HttpMetadata, 'result' | 'each'
   return (result !== undefined && result !== 'status') || each !== undefined;
 }
 
+const TEXT = { type: 'string', minLength: 1 } as const;
 const PLACEHOLDER = '\\{(point|start|end|job|row\\.[^{}]+)\\}';
 const AFTER_HOST = `([^{}]|${PLACEHOLDER}|\\{secret\\.[^{}]+\\})*`;
 const URL_PATTERN = `^(https?://([^/?#@\\s{}]|${PLACEHOLDER})+([/?#]${AFTER_HOST})?|\\{row\\.[^{}]+\\}${AFTER_HOST})$`;
@@ -89,7 +90,7 @@ const RULE = {
     },
     path: RULE_PATH,
     is: { description: 'The value at the path.' },
-    has: { type: 'string', minLength: 1, description: 'A part of the text at the path, or of the body, in any case.' },
+    has: { ...TEXT, description: 'A part of the text at the path, or of the body, in any case.' },
     then: { enum: ACTIONS },
     after: {
       ...RULE_PATH,
@@ -152,8 +153,7 @@ export const METADATA_SCHEMA = {
       description: 'A chunk whose body would have more bytes is sent in several requests.',
     },
     each: {
-      type: 'string',
-      minLength: 1,
+      ...TEXT,
       description:
         'The list in an answer that has one item per point of the chunk, such as data, or . for the whole answer. Paths of "result" then begin at the item.',
     },
@@ -203,10 +203,7 @@ export const METADATA_SCHEMA = {
       maxProperties: UNITS_MAX - 1,
       propertyNames: { pattern: '^[A-Za-z][A-Za-z0-9_-]*$', maxLength: UNIT_LENGTH_MAX },
       additionalProperties: {
-        anyOf: [
-          { type: 'string', minLength: 1 },
-          { type: 'array', minItems: 1, items: { type: 'string', minLength: 1 } },
-        ],
+        anyOf: [TEXT, { type: 'array', minItems: 1, items: TEXT }],
       },
       description:
         'Where an answer tells its cost, for limits and budgets: {"tokens": "usage.total_tokens"}. A list of paths is summed.',
@@ -220,7 +217,7 @@ export const METADATA_SCHEMA = {
           maxProperties: 100,
           // These columns are always there.
           propertyNames: { not: { enum: ['point', 'start', 'end', 'status'] } },
-          additionalProperties: { type: 'string', minLength: 1 },
+          additionalProperties: TEXT,
         },
       ],
       description:

@@ -38,31 +38,18 @@ export function parseTemplate(text: string): Template {
 
 function placeholderOf(name: string): Placeholder {
   const dot = name.indexOf('.');
+  const kind = (dot < 0 ? name : name.slice(0, dot)) as Placeholder['kind'];
   const rest = name.slice(dot + 1);
-  switch (dot < 0 ? name : name.slice(0, dot)) {
-    case 'row':
-      return { kind: 'row', column: rest };
-    case 'rows':
-      return { kind: 'rows', column: dot < 0 ? null : rest };
-    case 'secret':
-      return { kind: 'secret', name: rest };
-    default:
-      return { kind: name as 'point' | 'start' | 'end' | 'job' };
-  }
+  if (kind === 'row') return { kind, column: rest };
+  if (kind === 'rows') return { kind, column: dot < 0 ? null : rest };
+  return kind === 'secret' ? { kind, name: rest } : { kind };
 }
 
 /** As it is written in metadata, for error messages. */
 export function nameOf(placeholder: Placeholder): string {
-  switch (placeholder.kind) {
-    case 'row':
-      return `{row.${placeholder.column}}`;
-    case 'rows':
-      return placeholder.column === null ? '{rows}' : `{rows.${placeholder.column}}`;
-    case 'secret':
-      return `{secret.${placeholder.name}}`;
-    default:
-      return `{${placeholder.kind}}`;
-  }
+  const { kind } = placeholder;
+  const field = kind === 'secret' ? placeholder.name : 'column' in placeholder ? placeholder.column : null;
+  return field === null ? `{${kind}}` : `{${kind}.${field}}`;
 }
 
 /** The plain text of a JSON value: a string without quotes, and nothing for null. */

@@ -29,9 +29,7 @@ export interface QueryMetadata {
 const SQL = { type: 'string', minLength: 1, maxLength: 65_536 };
 
 /** @throws PolarisError NO_QUERY_ENGINE */
-function importQuery(): Promise<typeof import('../../src/data/duckdb/memory-query.ts')> {
-  return import('../../src/data/duckdb/memory-query.ts').catch(noEngine);
-}
+const importQuery = () => import('../../src/data/duckdb/memory-query.ts').catch(noEngine);
 
 export class Query extends Client<QueryMetadata> {
   static override readonly metadata = {

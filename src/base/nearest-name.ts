@@ -22,7 +22,7 @@ function folded(name: string): string {
 }
 
 /** The optimal string alignment distance: insertions, deletions, substitutions and swaps of neighbours. */
-function editDistance(one: string, other: string): number {
+export function editDistance(one: string, other: string): number {
   const rows = [Array.from({ length: other.length + 1 }, (_, at) => at)];
   for (let i = 1; i <= one.length; i++) {
     const [above, row] = [rows[i - 1]!, [i]];
