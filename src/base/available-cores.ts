@@ -14,6 +14,7 @@ import { orNull } from './or-null.ts';
 export type ReadText = (path: string) => string | null;
 
 export function availableCores(): number {
+  const readText: ReadText = (path) => orNull(() => readFileSync(path, 'utf8'));
   return Math.max(1, Math.min(availableParallelism(), Math.floor(cpuQuota(readText))));
 }
 
@@ -24,32 +25,21 @@ export function cpuQuota(read: ReadText): number {
     const [, controllers = '', path = ''] = /^\d+:([^:]*):(.*)$/.exec(line) ?? [];
     return { controllers: controllers.split(','), path };
   });
-  const mounts = (read('/proc/self/mountinfo') ?? '').split('\n').map(parseMount);
-  const quotas = mounts.flatMap(({ type, options, root, directory }) => {
+  const mounts = (read('/proc/self/mountinfo') ?? '').split('\n');
+  const quotas = mounts.flatMap((line) => {
+    // A line is `id parent device root directory options… - type source options`, see proc_pid_mountinfo(5).
+    const [place = '', system = ''] = line.split(' - ');
+    // The root is the group that is mounted, which in a container is usually that of the container.
+    const [, , , root = '', directory = ''] = place.split(' ').map(unescaped);
+    const [type, , options = ''] = system.split(' ');
     const isV2 = type === 'cgroup2';
-    if (!isV2 && !(type === 'cgroup' && options.includes('cpu'))) return [];
+    if (!isV2 && !(type === 'cgroup' && options.split(',').includes('cpu'))) return [];
     const group = groups.find(({ controllers }) => controllers.includes(isV2 ? '' : 'cpu'));
     if (group === undefined) return [];
     const quotaOf = isV2 ? quotaOfV2 : quotaOfV1;
     return withParents(directory, pathBelow(root, group.path)).map((folder) => quotaOf(read, folder));
   });
   return Math.min(...quotas);
-}
-
-interface Mount {
-  readonly type: string;
-  readonly options: readonly string[];
-  /** The group that is mounted; in a container usually that of the container. */
-  readonly root: string;
-  readonly directory: string;
-}
-
-/** `id parent device root directory options… - type source options`, see proc_pid_mountinfo(5). */
-function parseMount(line: string): Mount {
-  const [place = '', system = ''] = line.split(' - ');
-  const [, , , root = '', directory = ''] = place.split(' ');
-  const [type = '', , options = ''] = system.split(' ');
-  return { type, options: options.split(','), root: unescaped(root), directory: unescaped(directory) };
 }
 
 /** Blanks and backslashes are written as octal numbers. */
@@ -81,8 +71,4 @@ function quotaOfV1(read: ReadText, folder: string): number {
 
 function cores(quota = 0, period = 0): number {
   return quota > 0 && period > 0 ? quota / period : Number.POSITIVE_INFINITY;
-}
-
-function readText(path: string): string | null {
-  return orNull(() => readFileSync(path, 'utf8'));
 }

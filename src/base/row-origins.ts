@@ -90,12 +90,12 @@ export function rowsBefore(origins: Iterable<Origin>, point: Point): number | nu
 function* disjoint(origins: Iterable<Origin>): Generator<Origin> {
   let last: Origin | undefined;
   for (const origin of origins) {
-    if (last !== undefined && last.end <= origin.start) yield last;
-    const isJoined = last !== undefined && last.end > origin.start;
-    last =
-      last && isJoined
-        ? { start: last.start, end: Math.max(last.end, origin.end), rows: last.rows + origin.rows }
-        : origin;
+    if (last !== undefined && last.end > origin.start) {
+      last = { start: last.start, end: Math.max(last.end, origin.end), rows: last.rows + origin.rows };
+    } else {
+      if (last !== undefined) yield last;
+      last = origin;
+    }
   }
   if (last !== undefined) yield last;
 }

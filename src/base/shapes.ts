@@ -282,13 +282,13 @@ function compile<T extends object>(fields: Fields<T>, head: Head | null): Struct
   const stored = names.map((name, at) => {
     return shapes[at]?.encode === same ? `value.${name}` : `shape${at}.encode(value.${name}, version)`;
   });
-  const loaded = names.map((name, at) => {
+  const properties = names.map((name, at) => {
     const decoded = `shape${at}.decode(row[${at + headCount}], '${name}', version)`;
-    return at < first ? decoded : `row.length > ${at + headCount} ? ${decoded} : shape${at}.defaultValue`;
+    if (at < first) return `${name}: ${decoded}`;
+    return `${name}: row.length > ${at + headCount} ? ${decoded} : shape${at}.defaultValue`;
   });
   const row = [...(head === null ? [] : [head.number]), ...stored.slice(0, first)];
   const later = stored.slice(first).map((value, at) => `if (version >= ${versions[first + at]}) row.push(${value});`);
-  const properties = names.map((name, at) => `${name}: ${loaded[at]}`);
   if (head !== null) properties.unshift(`${head.tag}: '${head.name}'`);
   const source = `return {
       encode(value, version) { const row = [${row.join(', ')}]; ${later.join(' ')} return row; },

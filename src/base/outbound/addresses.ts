@@ -79,7 +79,7 @@ function lazyList(entries: readonly string[]): () => BlockList {
   return () => (list ??= blockList(entries));
 }
 
-function contains(list: BlockList, address: string): boolean {
+export function contains(list: BlockList, address: string): boolean {
   return list.check(address, isIPv4(address) ? 'ipv4' : 'ipv6');
 }
 

@@ -178,7 +178,7 @@ class Exchange {
   readonly #parts: Buffer[] = [];
   #bytes = 0;
   readonly #timers: NodeJS.Timeout[];
-  readonly #abort = () => this.#stop('the task was stopped');
+  readonly #stopListening: (() => void) | undefined;
 
   constructor(outgoing: Outgoing, proxy: HttpProxy | null, options: ExchangeOptions, deadline: number) {
     this.#options = options;
@@ -191,8 +191,9 @@ class Exchange {
     const leftMs = Math.max(1, deadline - performance.now());
     this.#timers = [setTimeout(() => this.#stop(`no answer within ${options.timeoutMs} ms`), leftMs)];
     if (!this.#request.reusedSocket) this.#timers.push(setTimeout(() => this.#requireConnection(), CONNECT_MS_MAX));
-    if (options.signal) aborts(options.signal).add(this.#abort);
-    if (options.signal?.aborted) this.#abort();
+    const abort = () => this.#stop('the task was stopped');
+    this.#stopListening = options.signal && onAbort(options.signal, abort);
+    if (options.signal?.aborted) abort();
     this.#listen(outgoing, proxy);
     // With the body as the argument of `end`, Node.js changes the bytes beyond ASCII in Content-Disposition.
     if (outgoing.body) this.#request.write(outgoing.body);
@@ -282,38 +283,25 @@ class Exchange {
   #settle(): void {
     this.#isSettled = true;
     for (const timer of this.#timers) clearTimeout(timer);
-    if (this.#options.signal) aborts(this.#options.signal).delete(this.#abort);
+    this.#stopListening?.();
   }
 }
 
 /** All exchanges of a signal share one listener, since a signal searches all its listeners to add or remove one. */
-class Aborts {
-  readonly #signal: AbortSignal;
-  readonly #aborts = new Set<() => void>();
-  readonly #abortAll = (): void => {
-    for (const abort of this.#aborts) abort();
-  };
+const abortsOfSignals = new WeakMap<AbortSignal, Set<() => void>>();
 
-  constructor(signal: AbortSignal) {
-    this.#signal = signal;
-  }
-
-  add(abort: () => void): void {
-    if (this.#aborts.add(abort).size === 1) this.#signal.addEventListener('abort', this.#abortAll);
-  }
-
-  delete(abort: () => void): void {
-    if (this.#aborts.delete(abort) && this.#aborts.size === 0)
-      this.#signal.removeEventListener('abort', this.#abortAll);
-  }
+function abortAll(this: AbortSignal): void {
+  for (const abort of abortsOfSignals.get(this)!) abort();
 }
 
-const abortsOfSignals = new WeakMap<AbortSignal, Aborts>();
-
-function aborts(signal: AbortSignal): Aborts {
-  const known = abortsOfSignals.get(signal) ?? new Aborts(signal);
-  abortsOfSignals.set(signal, known);
-  return known;
+/** Returns the function that stops listening. */
+function onAbort(signal: AbortSignal, abort: () => void): () => void {
+  const aborts = abortsOfSignals.get(signal) ?? new Set();
+  abortsOfSignals.set(signal, aborts);
+  if (aborts.add(abort).size === 1) signal.addEventListener('abort', abortAll);
+  return () => {
+    if (aborts.delete(abort) && aborts.size === 0) signal.removeEventListener('abort', abortAll);
+  };
 }
 
 function escapedByte(byte: string): string {

@@ -3,9 +3,9 @@
  * `ALL_PROXY` and `NO_PROXY`, also in lower case.
  */
 
-import { isIP, isIPv4 } from 'node:net';
+import { isIP } from 'node:net';
 import { orNull } from '../or-null.ts';
-import { blockList } from './addresses.ts';
+import { blockList, contains } from './addresses.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -68,7 +68,7 @@ function isExempt(url: URL, list: string): boolean {
 function matches(entry: string, host: string, port: string): boolean {
   if (isIP(host) !== 0) {
     const network = orNull(() => blockList([bare(entry)]));
-    if (network !== null) return network.check(host, isIPv4(host) ? 'ipv4' : 'ipv6');
+    if (network !== null) return contains(network, host);
   }
   const [, name = entry, ofPort = port] = /^(.*?):(\d+)$/.exec(entry) ?? [];
   const domain = bare(name).replace(/^\*?\./, '');

@@ -5,6 +5,7 @@
  * removal of an entry publishes a secret.
  */
 import { readFileSync } from 'node:fs';
+import { orNull } from '../or-null.ts';
 import type { Environment } from '../outbound/proxy.ts';
 import { RULES_VARIABLE } from './rules.ts';
 
@@ -17,7 +18,10 @@ const withheld = new WeakMap<Environment, Set<string>>();
 export function secretVariables(environment: Environment): readonly string[] {
   const names = withheld.get(environment) ?? new Set();
   withheld.set(environment, names);
-  for (const [, name = ''] of rulesText(environment).matchAll(SOURCE)) {
+  const path = environment[RULES_VARIABLE];
+  // A job that needs the file reports that it cannot be read.
+  const rules = (path && orNull(() => readFileSync(path, 'utf8'))) ?? '';
+  for (const [, name = ''] of rules.matchAll(SOURCE)) {
     if (environment[name] !== undefined) names.add(name);
   }
   return [...names];
@@ -28,14 +32,4 @@ export function withoutSecrets(environment: Environment): NodeJS.ProcessEnv {
   const inherited = { ...environment };
   for (const name of secretVariables(environment)) delete inherited[name];
   return inherited;
-}
-
-function rulesText(environment: Environment): string {
-  const path = environment[RULES_VARIABLE];
-  try {
-    return path ? readFileSync(path, 'utf8') : '';
-  } catch {
-    // A job that needs the file reports this.
-    return '';
-  }
 }
