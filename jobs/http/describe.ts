@@ -25,7 +25,7 @@ export function describeCalls(service: Service, points: Chunk): readonly string[
 }
 
 /** The lines of one request, and an empty one after it. */
-export function describeCall({ method, url, headers, body }: Call): readonly string[] {
+function describeCall({ method, url, headers, body }: Call): readonly string[] {
   const text = body?.toString() ?? '';
   const shown = text.length > BODY_CHARACTERS ? `${headOf(text, BODY_CHARACTERS)}… (${text.length} characters)` : text;
   return [

@@ -7,7 +7,7 @@ export const SHARED_CALLS = 20;
 /** Each resume that brings no success doubles that number up to this one, at which the default `tolerate` pauses a job anyway. */
 export const SHARED_CALLS_MAX = 1_280;
 /** So many of these calls must have a single row, since one bad row in each of many chunks fails them all alike. */
-export const SHARED_ROWS = 10;
+const SHARED_ROWS = 10;
 /** After so many, chunks give way to single rows, and a task ends, so that the leader counts before further calls are made. */
 export const SUSPICIOUS_CALLS = 4;
 

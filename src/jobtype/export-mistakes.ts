@@ -5,7 +5,7 @@
  */
 import { nearestName } from '../base/nearest-name.ts';
 
-type Exports = Readonly<Record<string, unknown>>;
+export type Exports = Readonly<Record<string, unknown>>;
 type Class = { readonly name: string; readonly prototype: Exports };
 
 /** Why no export is a Client. */

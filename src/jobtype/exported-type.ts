@@ -13,7 +13,7 @@ import { isFields } from '../base/object-kinds.ts';
 import type { CollectMode, DeliveriesWhen, JobTypeInfo, JsonSchema } from '../state/model/job-type.ts';
 import { DELIVERIES, type Delivery } from '../state/model/job-types.ts';
 import type { Client } from './client.ts';
-import { methodsText, missingClient, misspeltMaster } from './export-mistakes.ts';
+import { type Exports, methodsText, missingClient, misspeltMaster } from './export-mistakes.ts';
 import type { Master } from './master.ts';
 import { InputRows, KEYED_COMMIT_EVERY, type PartitionType, partitionTypeOf } from './partition-type.ts';
 import { routingFingerprint } from './routing-fingerprint.ts';
@@ -45,16 +45,12 @@ type Declared = { readonly [Name in Exclude<keyof typeof Client, 'prototype'>]?:
 
 export type ClientClass = (new () => Client) & Declared;
 
-interface ExportedClasses {
+export type ExportedType = {
   readonly declared: Declared;
   /** Null when the module exports none. */
   readonly master: MasterClass | null;
   readonly partition: PartitionType | null;
-}
-
-export type ExportedType =
-  | (ExportedClasses & { readonly kind: 'client' | 'pipeline'; readonly type: ClientClass })
-  | (ExportedClasses & { readonly kind: 'program' });
+} & ({ readonly kind: 'client' | 'pipeline'; readonly type: ClientClass } | { readonly kind: 'program' });
 
 /** What a node knows of a job type without running its code, apart from name and hash. */
 export interface Description extends Required<Omit<JobTypeInfo, SetByNode | Optional>>, Pick<JobTypeInfo, Optional> {
@@ -70,7 +66,7 @@ type Optional = 'isStateless' | 'routing' | 'keyHash';
  *
  * @throws Error when it exports none or several of the first, or several Masters.
  */
-export function exportedType(module: Readonly<Record<string, unknown>>): ExportedType {
+export function exportedType(module: Exports): ExportedType {
   const found = new Set(Object.values(module).filter((value) => isClient(value) || isProgram(value)));
   const partition = partitionTypeOf(module);
   if (found.size === 0 && partition === null) {
@@ -95,7 +91,8 @@ export function exportedType(module: Readonly<Record<string, unknown>>): Exporte
   }
   if (type === undefined) return { kind: 'client', declared: partition!.type, master, partition, type: InputRows };
   if (isProgram(type)) return { kind: 'program', declared: type, master, partition };
-  return { kind: isPipeline(type) ? 'pipeline' : 'client', declared: type, master, partition, type };
+  const isPipeline = 'kind' in type && type.kind === 'pipeline';
+  return { kind: isPipeline ? 'pipeline' : 'client', declared: type, master, partition, type };
 }
 
 function namesOf(exported: ReadonlySet<unknown>): string {
@@ -106,10 +103,6 @@ function isClient(value: unknown): value is ClientClass {
   return typeof value === 'function' && hasMethod(value, 'work');
 }
 
-function isPipeline(type: ClientClass): boolean {
-  return 'kind' in type && type.kind === 'pipeline';
-}
-
 function isMaster(value: unknown): value is MasterClass {
   if (typeof value !== 'function') return false;
   const methods = isClient(value) ? MASTER_ONLY_METHODS : MASTER_METHODS;
@@ -117,7 +110,7 @@ function isMaster(value: unknown): value is MasterClass {
 }
 
 function hasMethod(type: { readonly prototype: unknown } | null, method: string): boolean {
-  return typeof (type?.prototype as Readonly<Record<string, unknown>> | undefined)?.[method] === 'function';
+  return typeof (type?.prototype as Exports | undefined)?.[method] === 'function';
 }
 
 function isProgram(value: unknown): value is { readonly kind: 'program' } & Declared {
@@ -137,7 +130,7 @@ export async function moduleWarning(path: string): Promise<string | null> {
 }
 
 /** @throws Error with the reason when these are not the exports of a job type. */
-export function describeExports(module: Readonly<Record<string, unknown>>): Description {
+export function describeExports(module: Exports): Description {
   const { kind, declared, master, partition } = exportedType(module);
   const deliveries = deliveriesOf(declared.deliveries);
   return {

@@ -33,7 +33,6 @@ import {
   pipelineFingerprint,
   planSegments,
   type StageDeclaration,
-  type StageRun,
   schemaText,
 } from './checkpoint-plan.ts';
 import { Client, type TaskContext } from './client.ts';
@@ -215,7 +214,7 @@ class Run<M> {
     const from = checkpoint === null ? 0 : checkpoint.stage + 1;
     let batches = checkpoint?.batches ?? options.source?.(task) ?? task.input();
     for (const segment of planSegments(stages.length, task.checkpointPolicy ?? policy, from)) {
-      batches = this.#through(segment, batches);
+      for (const stage of stages.slice(segment.from, segment.to)) batches = this.#apply(stage, batches);
       if (segment.saves) batches = await this.#save(segment.to - 1, batches);
     }
     for await (const batch of batches) {
@@ -239,11 +238,6 @@ class Run<M> {
     const last = must(stages[found.stage], 'a checkpoint belongs to one of the stages').name;
     this.#task.log(`pipeline ${name}: resuming from ${checkpoint}, "${last}"`);
     return found;
-  }
-
-  #through({ from, to }: StageRun, source: AsyncIterable<RecordBatch>): AsyncIterable<RecordBatch> {
-    const { stages } = this.#definition;
-    return stages.slice(from, to).reduce((batches, stage) => this.#apply(stage, batches), source);
   }
 
   async *#apply(stage: Stage<M>, batches: AsyncIterable<RecordBatch>): AsyncGenerator<RecordBatch> {

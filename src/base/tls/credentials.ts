@@ -25,8 +25,8 @@ export const SECRET_CHARACTERS_MIN = 32;
 export const PEER_PROTOCOL = 'TLSv1.3';
 
 /** Extended key usages of a certificate. */
-export const SERVER_USAGE = '1.3.6.1.5.5.7.3.1';
-export const CLIENT_USAGE = '1.3.6.1.5.5.7.3.2';
+const SERVER_USAGE = '1.3.6.1.5.5.7.3.1';
+const CLIENT_USAGE = '1.3.6.1.5.5.7.3.2';
 
 export interface CredentialFiles {
   readonly cert: string;

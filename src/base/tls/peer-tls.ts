@@ -23,7 +23,7 @@ import { whenConnected } from './connected.ts';
 import { type CredentialStore, isForNodes, PEER_PROTOCOL } from './credentials.ts';
 import { certificateFault, speaksNoTls, tlsFailure } from './tls-failure.ts';
 
-export const PROOF_HEADER = 'polaris-proof';
+const PROOF_HEADER = 'polaris-proof';
 
 /** Label of the exported value (RFC 5705). */
 const PROOF_LABEL = 'EXPORTER-Polaris-peer';

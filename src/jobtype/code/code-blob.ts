@@ -7,7 +7,7 @@ import { readArchive } from './archive-reader.ts';
 import { badCode } from './manifest.ts';
 
 /** In the place of the fingerprint of a table. */
-export const CODE_SCHEMA: SchemaHash = 'c0dec0dec0dec0de';
+const CODE_SCHEMA: SchemaHash = 'c0dec0dec0dec0de';
 
 export function codeHandle({ hash, bytes }: { readonly hash: BlobHash; readonly bytes: number }): Handle {
   return { hash, bytes, rows: 0, schema: CODE_SCHEMA };

@@ -101,12 +101,11 @@ export async function readFileSink(paths: Iterable<string>): Promise<Map<Point, 
   for (const path of paths) {
     const lines = createInterface({ input: createReadStream(path), crlfDelay: Number.POSITIVE_INFINITY });
     for await (const line of lines) {
-      const read = readLine(line);
-      if (read === null) continue;
-      const known = records.get(read.point);
-      if (known === undefined || known.epoch <= read.epoch) {
-        records.set(read.point, { epoch: read.epoch, value: read.value });
-      }
+      const [, sum, text, point, epoch, value] = LINE.exec(line) ?? [];
+      if (text === undefined || value === undefined || sum !== checksum(text)) continue;
+      const record = { epoch: Number(epoch), value: JSON.parse(value) };
+      const known = records.get(Number(point));
+      if (known === undefined || known.epoch <= record.epoch) records.set(Number(point), record);
     }
   }
   return records;
@@ -117,13 +116,6 @@ function lineOf(point: Point, epoch: Epoch, value: Json): string {
   const json = JSON.stringify(value).replaceAll('\u2028', '\\u2028').replaceAll('\u2029', '\\u2029');
   const text = `${point}\t${epoch}\t${json}`;
   return `${checksum(text)}\t${text}\n`;
-}
-
-/** Null for a torn line and for one that a `FileSink` did not write. */
-function readLine(line: string): ({ readonly point: Point } & FileRecord) | null {
-  const [, sum, text, point, epoch, value] = LINE.exec(line) ?? [];
-  if (text === undefined || value === undefined || sum !== checksum(text)) return null;
-  return { point: Number(point), epoch: Number(epoch), value: JSON.parse(value) };
 }
 
 function checksum(text: string): string {

@@ -59,7 +59,9 @@ export async function transaction<T>(pool: Pool, body: (client: PoolClient) => P
  * changes.
  */
 async function runOnce<T>(pool: Pool, body: (client: PoolClient) => Promise<T>): Promise<T> {
-  const client = await connect(pool);
+  const client = await pool.connect().catch((thrown: unknown) => {
+    throw isOutage(thrown) ? unavailable('PostgreSQL', thrown) : thrown;
+  });
   let lost: Error | undefined;
   let failure: unknown;
   const sessionEnded = (error: Error): void => {
@@ -83,14 +85,6 @@ async function runOnce<T>(pool: Pool, body: (client: PoolClient) => Promise<T>):
   if (failure instanceof PolarisError || !(await isAway(pool, failure, lost))) throw failure;
   // Only the error with an SQLSTATE says why the session ended.
   throw unavailable('PostgreSQL', errorCodeOf(failure) === undefined ? (lost ?? failure) : failure);
-}
-
-async function connect(pool: Pool): Promise<PoolClient> {
-  try {
-    return await pool.connect();
-  } catch (thrown) {
-    throw isOutage(thrown) ? unavailable('PostgreSQL', thrown) : thrown;
-  }
 }
 
 async function commit(client: PoolClient): Promise<void> {
@@ -122,7 +116,7 @@ async function isAway(pool: Pool, failure: unknown, lost: Error | undefined): Pr
   );
 }
 
-export function isOutage(error: unknown): boolean {
+function isOutage(error: unknown): boolean {
   const code = errorCodeOf(error);
   if (isSocketError(error) || OUTAGES.test(String(code))) return true;
   return code === undefined && error instanceof Error && LOST_SESSION.test(error.message);

@@ -204,8 +204,7 @@ export class PostgresSink<V> implements FencedSink<V> {
   }
 }
 
-/** The tables of the fence. The job type `sql` uses them too. */
-export const FENCE_TABLES = `
+const FENCE_TABLES = `
   CREATE TABLE IF NOT EXISTS polaris_fence_job (
     job text PRIMARY KEY,
     newest bigint NOT NULL,

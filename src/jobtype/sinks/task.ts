@@ -4,6 +4,7 @@
  * Invariant: a task keeps no progress of its own. Only the store knows which points are done.
  */
 import { PolarisError } from '../../base/errors.ts';
+import { firstAfter } from '../../base/search.ts';
 import type { Epoch, Point, Range } from '../../base/types.ts';
 import { checkEpoch, checkRange } from './fence.ts';
 import type { FencedTask, Pushed } from './types.ts';
@@ -62,10 +63,8 @@ export async function* fencedPoints<V>(
   fenced: FencedTask<V>,
 ): AsyncGenerator<Point> {
   const { done } = fenced;
-  let at = 0;
   for await (const point of task.points()) {
-    for (let range = done[at]; range !== undefined && range.end <= point; range = done[at]) at += 1;
-    const range = done[at];
+    const range = done[firstAfter(done, point)];
     if (range === undefined || point < range.start) yield point;
   }
 }
