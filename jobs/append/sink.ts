@@ -4,20 +4,14 @@
 import { writeSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import type { Point, Range } from '../../src/base/types.ts';
+import type { Point } from '../../src/base/types.ts';
+import type { TaskContext } from '../../src/jobtype/client.ts';
 import { syncDirectory } from '../../src/jobtype/sinks/file.ts';
 
 /** Lines that are written to a file between two syncs: writing them takes as long as one sync. */
 const APPEND_SYNC_POINTS_MAX = 1_000;
 
-/** The part of a task that sinks need. */
-export interface AppendTask extends Range {
-  readonly job: string;
-  readonly epoch: number;
-  readonly commitEvery: number;
-  points(): AsyncIterable<Point>;
-  chunks(size: number): AsyncIterable<Range>;
-}
+export type AppendTask = TaskContext<unknown>;
 
 export interface AppendSink {
   /** The points to write, taken from the task. */

@@ -58,7 +58,7 @@ export interface CallContext extends KeyedTask {
   /** Headers of every request, such as the epoch. */
   readonly headers: Readonly<Record<string, string>>;
   /** Rows that are not points need this key, which tells their request from the others of the job. */
-  readonly keyOf?: (rows: readonly InputRow[]) => string;
+  readonly keyOf?: ((rows: readonly InputRow[]) => string) | undefined;
   /** The point of each place, if the task spans done rows. */
   readonly scattered?: readonly Point[] | undefined;
 }

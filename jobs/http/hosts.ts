@@ -6,20 +6,21 @@ import type { ServiceId, ServiceRefusal, TaskServices } from '../../src/base/ser
 import { errorOf } from '../../src/jobtype/calls/outcome.ts';
 import type { BundledTask } from '../../src/jobtype/calls/task-window.ts';
 import type { HttpMetadata } from './metadata.ts';
+import type { Pace } from './pace.ts';
 
 /** A URL whose scheme, host and port have no placeholder. */
 export const ONE_HOST = /^https?:\/\/[^/?#{]*([/?#]|$)/;
-
-type Refusal = Pick<ServiceRefusal, 'waitMs' | 'outcome' | 'sentPoints'>;
 
 export class Hosts {
   /** All requests of the job go to the same host. */
   readonly isOnly: boolean;
   /** The services are null on a runner, and while the cluster is upgraded: any refusal then holds the whole job. */
   readonly #services: TaskServices | null;
+  readonly #pace: Pace;
   #lastReached: string | null = null;
 
-  constructor(task: BundledTask<HttpMetadata>) {
+  constructor(task: BundledTask<HttpMetadata>, pace: Pace) {
+    this.#pace = pace;
     this.isOnly = ONE_HOST.test(task.metadata.url);
     this.#services = task.services;
   }
@@ -51,10 +52,11 @@ export class Hosts {
   }
 
   /** The error that ends the task, and gives back the points that it has not acknowledged. */
-  refusal(origin: string, reason: string, refusal: Refusal): Error {
+  refusal(origin: string, reason: string, askedMs: number | null, outcome: ServiceRefusal['outcome']): Error {
     const { isOnly } = this;
-    const waitMs = refusal.waitMs === null ? null : Math.ceil(refusal.waitMs);
-    if (this.#services !== null) this.#services.refusal = { ...refusal, service: idOf(origin), isOnly, waitMs };
+    const waitMs = askedMs === null ? null : Math.ceil(askedMs);
+    if (this.#services !== null)
+      this.#services.refusal = { outcome, sentPoints: this.#pace.sent, service: idOf(origin), isOnly, waitMs };
     const holdsJob = isOnly || !this.canDefer;
     return errorOf({ kind: 'wait', reason, ms: holdsJob ? waitMs : null, service: null, effect: 'none' });
   }

@@ -37,7 +37,7 @@ export interface HttpMetadata {
   /** A call whose refusal the service replays is sent under a new idempotency key. */
   readonly newKeys?: boolean;
   /** What the body of a 2xx answer must have. A path with `*` behind that of `each` is about each item. */
-  readonly expect?: Expectation;
+  readonly expect?: Expectation | undefined;
   readonly result?: ResultColumns;
   /** Each unit has the path in an answer to what its request has cost, or several whose sum that is. */
   readonly spend?: Readonly<Record<string, string | readonly string[]>>;

@@ -125,7 +125,16 @@ async function requestToken(
 ): Promise<{ readonly value: string; readonly lifetimeMs: number }> {
   const url = new URL(client.tokenUrl);
   const service = `the token service ${url.host}`;
-  const { form, basic } = authenticationOf(client);
+  const { clientId, clientSecret, authentication, parameters } = client;
+  const form = new URLSearchParams({ grant_type: 'client_credentials', ...parameters });
+  let basic: string | null = null;
+  if (clientSecret !== null && authentication === 'basic') {
+    // RFC 6749, 2.3.1: both are escaped first.
+    basic = btoa([clientId, clientSecret].map(encodeURIComponent).join(':'));
+  } else {
+    form.set('client_id', clientId);
+    if (clientSecret !== null) form.set('client_secret', clientSecret);
+  }
   const headers = {
     'user-agent': 'polaris',
     accept: 'application/json',
@@ -146,7 +155,7 @@ async function requestToken(
   const { status } = answer;
   if (status < 200 || status > 299) {
     const mask = new Mask();
-    for (const secret of [client.clientSecret, basic]) if (secret !== null) mask.add(secret);
+    for (const secret of [clientSecret, basic]) if (secret !== null) mask.add(secret);
     const parts = [`${service} answered ${status}`, excerptOf(answer, (text) => mask.hide(text))];
     throw new NoToken(parts.filter((part) => part !== '').join(': '), askedWaitMs(status, answer.headers, Date.now()));
   }
@@ -158,17 +167,4 @@ async function requestToken(
   // Some services send the number as a string.
   const seconds = Number.parseFloat(String(expiresIn));
   return { value, lifetimeMs: seconds >= 0 ? Math.max(seconds * 1_000, LIFETIME_MS_MIN) : LIFETIME_MS_DEFAULT };
-}
-
-function authenticationOf(client: OAuthClient): { readonly form: URLSearchParams; readonly basic: string | null } {
-  const { clientId, clientSecret, authentication, parameters } = client;
-  const form = new URLSearchParams({ grant_type: 'client_credentials', ...parameters });
-  if (clientSecret !== null && authentication === 'basic') {
-    // RFC 6749, 2.3.1: both are escaped first.
-    const pair = [clientId, clientSecret].map(encodeURIComponent).join(':');
-    return { form, basic: Buffer.from(pair).toString('base64') };
-  }
-  form.set('client_id', clientId);
-  if (clientSecret !== null) form.set('client_secret', clientSecret);
-  return { form, basic: null };
 }

@@ -5,7 +5,6 @@
  */
 
 import { errorText } from '../../src/base/errors.ts';
-import type { KeyedTask } from '../../src/base/kept-keys.ts';
 import { localRules } from '../../src/base/outbound/addresses.ts';
 import type { Answer } from '../../src/base/outbound/exchange.ts';
 import type { Environment } from '../../src/base/outbound/proxy.ts';
@@ -13,7 +12,7 @@ import { ownSecrets } from '../../src/base/secrets/job-secrets.ts';
 import { isSuspicious, type Streak, withFailure } from '../../src/base/shared-failures.ts';
 import type { Point, Range } from '../../src/base/types.ts';
 import { Halving } from '../../src/jobtype/calls/halving.ts';
-import type { TaskContext } from '../../src/jobtype/client.ts';
+import type { BundledTask } from '../../src/jobtype/calls/task-window.ts';
 import { answerText, excerptOf } from './answer-text.ts';
 import { AnswerLost, Caller, type CallerOptions, CallFailed, NotSent, STREAM_CURE, STREAMED } from './caller.ts';
 import { type Call, type CallContext, CallPlan, type InputRow } from './calls.ts';
@@ -30,7 +29,7 @@ import { STATUSES_OF_ROWS } from './verdict.ts';
 export interface ServiceOptions
   extends Pick<CallerOptions, 'pace' | 'canDefer' | 'unauthorized' | 'patienceMs'>,
     Pick<CallContext, 'keyOf'> {
-  readonly task: TaskContext<unknown> & KeyedTask & Pick<CallContext, 'scattered'> & { readonly isMetered?: boolean };
+  readonly task: BundledTask<unknown>;
   readonly metadata: HttpMetadata;
   readonly environment: Environment;
 }
@@ -55,7 +54,7 @@ type Part = { readonly range: Range } & (
   | { readonly kind: 'thrown'; readonly call: Call | null; readonly thrown: unknown }
 );
 
-export interface ChunkOptions {
+interface ChunkOptions {
   /** Ends the calls at once. */
   readonly signal: AbortSignal;
   /** Whether the two halves of so many points may be sent. */
@@ -76,7 +75,7 @@ let warned = { job: '', topics: new Set<string>() };
 
 export class Service {
   readonly plan: CallPlan;
-  readonly #task: TaskContext<unknown>;
+  readonly #task: BundledTask<unknown>;
   readonly #metadata: HttpMetadata;
   readonly #credentials: Credentials;
   readonly #caller: Caller;
@@ -95,18 +94,16 @@ export class Service {
     this.#credentials = new Credentials(rules, environment);
     this.#fields = new Fields(metadata.result, this.#mask);
     const { job, keptKeys, scattered } = task;
-    this.plan = new CallPlan(metadata, { job, keptKeys, scattered, headers, ...(keyOf && { keyOf }) });
+    this.plan = new CallPlan(metadata, { job, keptKeys, scattered, headers, keyOf });
     for (const warning of this.plan.warnings) this.#warnOnce(warning);
     const { isMetered = false } = task;
     const { spend = {} } = metadata;
     const contentOf = (answer: Answer) => this.#parsed(answer);
     const isCounted = isMetered || metadata.spend !== undefined;
     this.#spending = isCounted ? new Spending({ task, spend, contentOf, mask: this.#mask }) : null;
-    // The caller judges whole answers.
-    const { expect: _, ...unjudged } = metadata;
-    const { ofAnswer } = this.plan.expectations;
     this.#caller = new Caller({
-      metadata: { ...unjudged, ...(ofAnswer && { expect: ofAnswer }) },
+      // The caller judges whole answers.
+      metadata: { ...metadata, expect: this.plan.expectations.ofAnswer },
       take: this.#spending?.take.bind(this.#spending),
       isLimited: isMetered && ONE_HOST.test(metadata.url),
       hasManyHosts: !ONE_HOST.test(metadata.url),

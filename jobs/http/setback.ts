@@ -1,7 +1,3 @@
-/**
- * The outcome of a request that is not done, in the terms that all callees share.
- */
-import { errorText } from '../../src/base/errors.ts';
 import { CUT_OFF, NOT_MADE, outcomeOf, type Setback } from '../../src/jobtype/calls/outcome.ts';
 import { AnswerLost, CallFailed, ServiceBusy } from './caller.ts';
 import type { Called } from './service.ts';
@@ -14,21 +10,13 @@ export function setbackOf({ call, thrown }: Extract<Called, { kind: 'thrown' }>,
     return { kind: 'wait', reason, ms, service: call?.url.origin ?? '', effect: mayHaveEffect ? 'unknown' : 'none' };
   }
   const effect = call === null ? 'none' : thrown instanceof CallFailed ? thrown.effect : 'unknown';
-  if (thrown instanceof CallFailed || thrown instanceof BadRequest)
-    return {
-      kind: 'failed',
-      error: errorText(thrown),
-      isFinal: thrown instanceof BadRequest || thrown.isFinal,
-      effect,
-      ...(thrown instanceof AnswerLost &&
-        thrown.cure !== null && {
-          pause: {
-            kind: 'pause',
-            reason: `an answer is lost, and the next ones would be: ${thrown.cure}. ${thrown.message}`,
-            effect,
-          },
-        }),
-    };
+  if (thrown instanceof CallFailed || thrown instanceof BadRequest) {
+    const { message: error } = thrown;
+    const failed = { kind: 'failed', error, isFinal: thrown instanceof BadRequest || thrown.isFinal, effect } as const;
+    if (!(thrown instanceof AnswerLost) || thrown.cure === null) return failed;
+    const reason = `an answer is lost, and the next ones would be: ${thrown.cure}. ${error}`;
+    return { ...failed, pause: { kind: 'pause', reason, effect } };
+  }
   if (stop.aborted) return call === null ? NOT_MADE : CUT_OFF;
   return outcomeOf(thrown, effect);
 }

@@ -8,7 +8,6 @@ import { PolarisError } from '../../src/base/errors.ts';
 import { NonRetryableError } from '../../src/base/non-retryable.ts';
 import type { Environment } from '../../src/base/outbound/proxy.ts';
 import { RulesError } from '../../src/base/secrets/rules.ts';
-import type { ServiceRefusal } from '../../src/base/services.ts';
 import type { Point, Range } from '../../src/base/types.ts';
 import { MIB } from '../../src/base/units.ts';
 import { CommitClock, reportIntervalMs } from '../../src/jobtype/calls/commit-clock.ts';
@@ -82,7 +81,7 @@ class TaskRun {
       now: () => performance.now(),
       sleep: wait,
     });
-    this.#hosts = new Hosts(task);
+    this.#hosts = new Hosts(task, this.#pace);
     this.#service = new Service({
       ...{ task, metadata: task.metadata, environment },
       pace: this.#pace,
@@ -130,12 +129,8 @@ class TaskRun {
     const { interruption, unsettled, begun } = unfinished;
     if (interruption?.kind === 'wait' && interruption.service !== null) {
       const mayHaveEffect = unsettled.some(({ outcome }) => outcome.kind === 'done' || outcome.effect !== 'none');
-      throw this.#refusal(
-        interruption.service,
-        interruption.reason,
-        interruption.ms,
-        mayHaveEffect ? 'unknown' : 'refused',
-      );
+      const { service, reason, ms } = interruption;
+      throw this.#hosts.refusal(service, reason, ms, mayHaveEffect ? 'unknown' : 'refused');
     }
     throwIfUnfinished(unfinished, signal);
     if (this.#hosts.hasHeld) await this.#deferHeld(begun);
@@ -204,7 +199,7 @@ class TaskRun {
     if (held === null) return;
     const other = calls.find((range) => this.#heldOrigin(range, start) !== held);
     const { done } = await this.#task.chunks((other?.start ?? end) - start).next();
-    if (done !== true) throw this.#refusal(held, `${new URL(held).host} is held after a refusal`, null, 'held');
+    if (done !== true) throw this.#hosts.refusal(held, `${new URL(held).host} is held after a refusal`, null, 'held');
   }
 
   /** @param next the point of the first row that is ahead */
@@ -232,10 +227,6 @@ class TaskRun {
     if (this.#task.delivery !== 'at-most-once') return this.#task.attempts === 0 ? 'unsure' : 'wrong';
     // There is no second attempt, so the point is deferred once.
     return this.#hosts.canDefer && !this.#hosts.isDeferred ? 'expired' : 'wrong';
-  }
-
-  #refusal(origin: string, reason: string, waitMs: number | null, outcome: ServiceRefusal['outcome']): Error {
-    return this.#hosts.refusal(origin, reason, { waitMs, outcome, sentPoints: this.#pace.sent });
   }
 
   /** Says what the job would send. */

@@ -43,17 +43,14 @@ function parsed(text: string, timeZone: string): Cron {
       `"${text}" is not a cron expression: it has ${fields} fields and needs five or six`,
     );
   }
-  let cron: Cron;
-  let first: Date | null;
   try {
-    cron = new Cron(text, { mode: '5-or-6-parts', timezone: timeZone, paused: true });
+    const cron = new Cron(text, { mode: '5-or-6-parts', timezone: timeZone, paused: true });
     // The library rejects an unknown time zone only when it is used.
-    first = cron.nextRun(new Date(0));
+    if (cron.nextRun(new Date(0)) !== null) return cron;
   } catch (cause) {
     throw new PolarisError('BAD_OPTION', `"${text}" in ${timeZone} is not a cron expression: ${errorText(cause)}`, {
       cause,
     });
   }
-  if (first === null) throw new PolarisError('BAD_OPTION', `"${text}" in ${timeZone} is never due`);
-  return cron;
+  throw new PolarisError('BAD_OPTION', `"${text}" in ${timeZone} is never due`);
 }

@@ -70,7 +70,6 @@ export function askedWaitMs(
 ): number | null {
   const header = (name: string) => headerOf(headers, name);
   const sentAt = httpDate(header('date'), now) ?? now;
-  const retryAfter = header('retry-after');
   const resets = quotasOf(headers)
     .filter(({ remaining }) => (remaining === null ? status === 429 : remaining <= 0))
     .flatMap(({ reset, bucket }) => {
@@ -81,11 +80,11 @@ export function askedWaitMs(
   const ms = [
     decimal(header('retry-after-ms')),
     decimal(header('x-ms-retry-after-ms')),
-    resetMs(retryAfter, sentAt),
+    resetMs(header('retry-after'), sentAt),
     Math.max(0, ...resets),
     status === 403 && resets.length > 0 ? RESET_PRECISION_MS : null,
   ].find((candidate) => candidate !== null && candidate > 0);
-  return ms === undefined || ms === null ? null : Math.min(ms, RETRY_AFTER_MS_MAX);
+  return ms ? Math.min(ms, RETRY_AFTER_MS_MAX) : null;
 }
 
 /** A quota that refills all the time. Its reset is the time at which it is full again. */

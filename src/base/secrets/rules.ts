@@ -42,20 +42,9 @@ export interface OAuthClient extends Omit<OAuthEntry, 'clientSecret'> {
  */
 export function readRules(environment: Environment, namespace: string | null): Rules {
   const path = environment[RULES_VARIABLE] || null;
-  if (path === null) return parseRules('{}', `${RULES_VARIABLE} is not set`, environment, namespace);
+  if (path === null) return new Rules('{}', `${RULES_VARIABLE} is not set`, environment, namespace);
   const text = explained(RULES_VARIABLE, () => readFileSync(path, 'utf8'));
-  return parseRules(text, path, environment, namespace);
-}
-
-/** @param from where the text is from, for errors */
-export function parseRules(
-  text: string,
-  from: string,
-  environment: Environment,
-  namespace: string | null = null,
-): Rules {
-  const file = explained(from, () => parseRulesFile(text));
-  return new Rules(file, from, environment, namespace);
+  return new Rules(text, path, environment, namespace);
 }
 
 export class Rules {
@@ -68,7 +57,9 @@ export class Rules {
   readonly #namespace: string | null;
   readonly #certificates = new Map<CertificateEntry, ClientTls>();
 
-  constructor(file: RulesFile, from: string, environment: Environment, namespace: string | null) {
+  /** @param from where the text is from, for errors @throws RulesError */
+  constructor(text: string, from: string, environment: Environment, namespace: string | null = null) {
+    const file = explained(from, () => parseRulesFile(text));
     this.#namespace = namespace;
     this.allowed = file.allowed;
     this.hooks = file.hooks;

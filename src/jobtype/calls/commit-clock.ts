@@ -35,7 +35,7 @@ export class CommitClock {
   #failuresMax = FAILURES_PER_REPORT_MAX;
   #last: () => boolean = COMMITTED;
   #lastButOne: () => boolean = COMMITTED;
-  #timer: NodeJS.Timeout | null = null;
+  #timer: NodeJS.Timeout | undefined;
 
   constructor(intervalMs: number) {
     this.#intervalMs = intervalMs;
@@ -66,8 +66,8 @@ export class CommitClock {
 
   /** The window is used no more. */
   rest(): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = null;
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
   }
 
   /** The time until the next report is due, which may be negative. */

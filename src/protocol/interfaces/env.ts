@@ -182,19 +182,17 @@ export interface BlobRows extends Range {
   readonly columns?: readonly ColumnRule[] | undefined;
 }
 
+type StoredBlob = Pick<StampedOutput, 'handle' | 'stamp'>;
+
 /** How job hosts access the blobs of their node. */
 export interface TaskBlobs {
   /**
    * Validates an Arrow IPC file, stores it and copies it to enough voters. The caller deletes the file. If a Master will collect it,
    * the leader is one of these voters. @throws PolarisError
    */
-  storeFile(
-    path: string,
-    signal: AbortSignal,
-    isForMaster?: boolean,
-  ): Promise<{ readonly handle: Handle; readonly stamp: LogIndex }>;
+  storeFile(path: string, signal: AbortSignal, isForMaster?: boolean): Promise<StoredBlob>;
   /** Does what `storeFile` does, for a file in memory. */
-  storeBytes(file: Uint8Array, isForMaster?: boolean): Promise<{ readonly handle: Handle; readonly stamp: LogIndex }>;
+  storeBytes(file: Uint8Array, isForMaster?: boolean): Promise<StoredBlob>;
   /** Validates the file, and returns it as an inline output. Returns null if it must be stored. Absent: it always must. */
   inline?(file: Uint8Array): Promise<Omit<InlineOutput, keyof Range>> | null;
   /** Some bytes as they are stored, with one attempt. @throws PolarisError */

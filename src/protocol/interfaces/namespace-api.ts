@@ -10,6 +10,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { ID_LENGTH_MAX } from '../../base/limits.ts';
 import { runnerId } from '../../base/runner-id.ts';
 import type { Address, InstanceId, JobId, NodeId } from '../../base/types.ts';
+import { withoutNulls } from '../../base/without-nulls.ts';
 import type { Scope } from '../../state/commands/row.ts';
 import { type Change, COMMANDS } from '../../state/commands/table.ts';
 import type { Outcome } from '../../state/model/outcomes.ts';
@@ -91,10 +92,7 @@ export class NamespaceApi implements NodeApi {
         return status.workers.filter((worker) => servesNamespace(worker.id, namespace));
       },
       ...{ id, leader, term, commitIndex, appliedIndex, protocol, members },
-      ...(peersMismatch !== undefined && { peersMismatch }),
-      ...(status.lostEntries !== undefined && { lostEntries: status.lostEntries }),
-      ...(status.foreignNodes !== undefined && { foreignNodes: status.foreignNodes }),
-      ...(refusals !== undefined && { refusals }),
+      ...withoutNulls({ peersMismatch, lostEntries: status.lostEntries, foreignNodes: status.foreignNodes, refusals }),
     };
   }
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { HookRules } from '../../../src/base/secrets/hook-rules.ts';
 import { Mask } from '../../../src/base/secrets/mask.ts';
-import { parseRules } from '../../../src/base/secrets/rules.ts';
+import { Rules } from '../../../src/base/secrets/rules.ts';
 
 const CHAT = 'https://chat.test';
 const PROM = 'http://prom.test:9090';
@@ -22,7 +22,7 @@ const SECRETS = {
 };
 
 function rulesOf(namespace: string, more: object = {}): HookRules {
-  const rules = parseRules(JSON.stringify({ secrets: SECRETS, ...more }), 'rules.json', ENVIRONMENT, namespace);
+  const rules = new Rules(JSON.stringify({ secrets: SECRETS, ...more }), 'rules.json', ENVIRONMENT, namespace);
   return new HookRules(rules, namespace, new Mask());
 }
 

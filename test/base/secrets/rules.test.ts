@@ -6,7 +6,7 @@ import { withSecretPassword } from '../../../jobs/sql/connection/connect.ts';
 import { parseAddress } from '../../../jobs/sql/connection/read-address.ts';
 import { JobSecrets } from '../../../src/base/secrets/job-secrets.ts';
 import { programPlaceholderWarnings, withSecrets } from '../../../src/base/secrets/placeholders.ts';
-import { parseRules, RULES_VARIABLE, type Rules } from '../../../src/base/secrets/rules.ts';
+import { RULES_VARIABLE, Rules } from '../../../src/base/secrets/rules.ts';
 import { withoutSecrets } from '../../../src/base/secrets/variables.ts';
 
 const ORIGIN = 'https://crm.example.com';
@@ -16,7 +16,7 @@ afterAll(() => rmSync(dir, { recursive: true }));
 afterEach(() => vi.unstubAllEnvs());
 
 function rulesOf(file: object, namespace: string | null): Rules {
-  return parseRules(JSON.stringify(file), 'rules.json', { A: 'a', B: 'b' }, namespace);
+  return new Rules(JSON.stringify(file), 'rules.json', { A: 'a', B: 'b' }, namespace);
 }
 
 describe('namespaces', () => {

@@ -14,7 +14,7 @@ import { Http } from '../../../jobs/http/index.ts';
 import { RENEWAL_PAUSE_MS, TokenCache } from '../../../jobs/http/oauth.ts';
 import { work } from '../../../jobs/http/work.ts';
 import { Mask } from '../../../src/base/secrets/mask.ts';
-import { parseRules, RULES_VARIABLE } from '../../../src/base/secrets/rules.ts';
+import { RULES_VARIABLE, Rules } from '../../../src/base/secrets/rules.ts';
 import { outcomeOf } from '../../../src/jobtype/calls/outcome.ts';
 import { Certificates } from '../../base/tls/certificates.ts';
 import { testDirectory } from '../../support/test-directory.ts';
@@ -397,5 +397,5 @@ test.each([
   [{ certificates: { a: { ...CA, for: ['http://crm'] } } }, 'certificates.a is for http://crm, which is not https'],
   [{ certificates: { a: CA, b: CA } }, 'certificates.b and certificates.a are both for https://crm'],
 ])('a mistake in the rules is named: %#', (rules, message) => {
-  expect(() => parseRules(JSON.stringify(rules), 'rules.json', {})).toThrow(`rules.json: ${message}`);
+  expect(() => new Rules(JSON.stringify(rules), 'rules.json', {})).toThrow(`rules.json: ${message}`);
 });

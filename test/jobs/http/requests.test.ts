@@ -9,7 +9,7 @@ import { rowsOf } from '../../../jobs/http/rows.ts';
 import { cut } from '../../../jobs/http/service.ts';
 import { actionFor } from '../../../jobs/http/verdict.ts';
 import { must } from '../../../src/base/assert.ts';
-import { parseRules } from '../../../src/base/secrets/rules.ts';
+import { Rules } from '../../../src/base/secrets/rules.ts';
 import { schemaViolation } from '../../../src/http/jobs/metadata-check.ts';
 import { plainBatches } from '../../../src/worker/jobhost/thread/plain-batches.ts';
 import { rowsIn } from '../memory-task.ts';
@@ -148,7 +148,7 @@ describe('a secret', () => {
   const text = JSON.stringify({
     secrets: { crm: { env: 'TOKEN', for: ['https://crm.example.com', 'http://crm:8080/'] } },
   });
-  const rules = parseRules(text, 'rules.json', { TOKEN: 's3cret' });
+  const rules = new Rules(text, 'rules.json', { TOKEN: 's3cret' });
 
   test('is only for the services that the operator names', () => {
     expect(rules.secret('crm', 'https://crm.example.com')).toBe('s3cret');
@@ -181,7 +181,7 @@ describe('a secret', () => {
     ['{"secrets":{"a":{"env":"A","for":["crm"]}}}', /secrets\.a must have "for"/],
     ['{"allow":["crm"]}', /"crm" is neither an IP address nor a network/],
   ])('file with a mistake is refused with its place: %s', (wrong, error) => {
-    expect(() => parseRules(wrong, 'rules.json', {})).toThrow(error);
+    expect(() => new Rules(wrong, 'rules.json', {})).toThrow(error);
   });
 });
 
