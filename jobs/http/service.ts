@@ -93,10 +93,9 @@ export class Service {
     this.#metadata = metadata;
     this.#credentials = new Credentials(rules, environment);
     this.#fields = new Fields(metadata.result, this.#mask);
-    const { job, keptKeys, scattered } = task;
+    const { job, keptKeys, scattered, isMetered } = task;
     this.plan = new CallPlan(metadata, { job, keptKeys, scattered, headers, keyOf });
     for (const warning of this.plan.warnings) this.#warnOnce(warning);
-    const { isMetered = false } = task;
     const { spend = {} } = metadata;
     const contentOf = (answer: Answer) => this.#parsed(answer);
     const isCounted = isMetered || metadata.spend !== undefined;

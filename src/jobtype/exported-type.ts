@@ -73,8 +73,9 @@ export function exportedType(module: Exports): ExportedType {
     throw new Error(missingClient(module));
   }
   if (found.size > 1) {
-    const names = namesOf(found);
-    throw new Error(`it exports ${found.size} classes with a work() method, ${names}: keep one in this folder`);
+    throw new Error(
+      `it exports ${found.size} classes with a work() method, ${namesOf(found)}: keep one in this folder`,
+    );
   }
   const masters = new Set(Object.values(module).filter(isMaster));
   if (masters.size > 1) {

@@ -99,13 +99,12 @@ export function parseRulesFile(text: string): RulesFile {
 function secretOf(value: unknown, path: string): SecretEntry {
   const fields = fieldsOf(value, path);
   const { for: targets, in: places = ['headers'], oauth, env, file } = fields;
-  const known = isTexts(places) ? places.flatMap((name) => PLACES.filter((place) => place === name)) : [];
-  if (!isTexts(places) || known.length < places.length) {
+  if (!Array.isArray(places) || !places.every((place) => PLACES.includes(place))) {
     throw new Error(`${path}.in must be a list with some of ${PLACES.join(', ')}`);
   }
   const common = {
     targets: oauth === undefined ? targetsOf(targets, path) : originsOf(targets, path),
-    places: known,
+    places,
     namespaces: namespacesOf(fields, path),
   };
   if ([env, file, oauth].filter((source) => source !== undefined).length !== 1) {

@@ -1,7 +1,7 @@
 /**
  * Code as a blob: the bytes of its archive, as they are. So the node stores and reads it without Arrow.
  */
-import type { BlobHash, Handle, SchemaHash } from '../../base/handle.ts';
+import type { Handle, SchemaHash } from '../../base/handle.ts';
 import type { Archive } from './archive.ts';
 import { readArchive } from './archive-reader.ts';
 import { badCode } from './manifest.ts';
@@ -9,7 +9,7 @@ import { badCode } from './manifest.ts';
 /** In the place of the fingerprint of a table. */
 const CODE_SCHEMA: SchemaHash = 'c0dec0dec0dec0de';
 
-export function codeHandle({ hash, bytes }: { readonly hash: BlobHash; readonly bytes: number }): Handle {
+export function codeHandle({ hash, bytes }: Pick<Handle, 'hash' | 'bytes'>): Handle {
   return { hash, bytes, rows: 0, schema: CODE_SCHEMA };
 }
 
