@@ -1,3 +1,11 @@
+/**
+ * Credentials: puts secrets, access tokens and client certificates into the requests of a task, at the moment they are sent.
+ *
+ * A call has `***` in place of its secrets. So a dry run or an error can show it, and a request that is sent again has the
+ * values of that moment.
+ *
+ * Invariants: a secret leaves only for an origin that the rules name · every value that has left is masked.
+ */
 import {
   type Answer,
   Blocked,

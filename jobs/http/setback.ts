@@ -1,3 +1,6 @@
+/**
+ * The outcome of a request that is not done, in the terms that all callees share.
+ */
 import { CUT_OFF, NOT_MADE, outcomeOf, type Setback } from '../../src/jobtype/calls/outcome.ts';
 import { AnswerLost, CallFailed, ServiceBusy } from './caller.ts';
 import type { Called } from './service.ts';

@@ -1,3 +1,10 @@
+/**
+ * RedisSink: a fenced sink in Redis. A Lua script checks the fence, stores the effect and moves the cursor atomically.
+ *
+ * All keys of a job have the same hash tag, so that a Redis Cluster stores them in one slot.
+ *
+ * Invariant: a command that ioredis repeats after a lost connection changes nothing the second time.
+ */
 import { assert } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Epoch, JobId, Point, Range } from '../../base/types.ts';

@@ -136,7 +136,7 @@ test('a value cannot begin another header', () => {
 });
 
 test('chunks end at multiples of their size', () => {
-  expect(cut({ start: -3, end: 25 }, 10)).toEqual([
+  expect([...cut({ start: -3, end: 25 }, 10)]).toEqual([
     { start: -3, end: 0 },
     { start: 0, end: 10 },
     { start: 10, end: 20 },
