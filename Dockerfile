@@ -3,7 +3,7 @@ FROM node:24-slim AS build
 WORKDIR /polaris
 COPY . .
 RUN npm ci && npm pack
-# To install the packed file would ignore the lock file and the overrides of package.json.
+# To install the packed file would ignore the lock file.
 WORKDIR /package
 RUN tar --extract --file /polaris/polarisd-*.tgz --strip-components 1 && cp /polaris/package-lock.json . && npm ci --omit=dev
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import pathlib
 
-RELEASE = "0.3.0"
+RELEASE = "0.4.0"
 """That of the nodes."""
 
 
