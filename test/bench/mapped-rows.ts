@@ -90,7 +90,7 @@ export const dask: Contender = {
 
 export const rayData: Contender = {
   name: '`map` of Ray Data',
-  missing: async () => (condaVersion('pyarrow-core') === null ? 'Ray Data is not installed' : null),
+  missing: async () => (condaVersion('ray-core') && condaVersion('pyarrow-core') ? null : 'Ray Data is not installed'),
   async open(dir) {
     const nodes = await startRay(must(rayProgram('python'), 'it is installed'), dir);
     const driver = await openPeer('ray', { ...nodes.environment, RAY_ADDRESS: nodes.driverAddress });

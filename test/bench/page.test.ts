@@ -41,11 +41,11 @@ test('the page and the chart show all recorded figures', () => {
 test('the page names the origin of each figure, has no goals, and keeps the rows around a failed one', () => {
   const outcomes = new Map<string, Outcome>([
     ['run-programs', { title: 'Broken', failure: 'no\nleader' }],
-    ['points', POINTS],
+    ['small-tasks', POINTS],
   ]);
   const page = pageWith(TEXT, withOutcomes(NOTHING, outcomes, RUN, ROWS));
   expect(page).toContain(`
-| Points | 12,346 points/s | BullMQ: 2,000 points/s | 3 | \`points\` | 2026-01-31, abc1234, M1 |
+| Points | 12,346 points/s | BullMQ: 2,000 points/s | 3 | \`small-tasks\` | 2026-01-31, abc1234, M1 |
 | Broken | not measured: no leader | – | 0 | \`run-programs\` | 2026-01-31, abc1234, M1 |
 `);
   expect(page).toContain('- M1: 2 cores\n\nThe other programs were etcd 3.5.');
@@ -65,7 +65,7 @@ test('a renewed row gets its own origin, the others keep theirs, and a row that 
 });
 
 test('a proof names releases by their protocol version, keeps the benchmarks, and is removed when it fails', () => {
-  const figures = withOutcomes(NOTHING, new Map([['points', POINTS]]), RUN, ROWS);
+  const figures = withOutcomes(NOTHING, new Map([['small-tasks', POINTS]]), RUN, ROWS);
   const proved = withProof(figures, 'Upgrade', { ...RUN, description: 'It works.', result: 'from 54b2acac: exact' });
   expect(pageWith(TEXT, proved)).toContain(
     '| **Upgrade.** It works. | from protocol version 8: exact | `npm run bench` | 2026-01-31, abc1234, M1 |',
@@ -75,7 +75,7 @@ test('a proof names releases by their protocol version, keeps the benchmarks, an
 
 test('the chart shows a higher rate as faster, a longer time as slower, and no bar without a peer', () => {
   const outcomes = new Map<string, Outcome>([
-    ['points', POINTS],
+    ['small-tasks', POINTS],
     ['run-programs', { ...POINTS, peer: { name: 'GNU parallel', median: 'not installed' } }],
     ['loop-pool', { ...POINTS, unit: 'times', polaris: 0.9, peer: null }],
     ['run-echo', { ...POINTS, unit: 'ms', polaris: 8_000 }],

@@ -16,7 +16,7 @@ interface Headline {
 
 /** The figures that a user decides by. They include those in which Polaris is far behind. */
 export const HEADLINES: readonly Headline[] = [
-  { row: 'points', label: 'No-op points, beside BullMQ', kind: 'rate' },
+  { row: 'small-tasks', label: 'No-op tasks, beside BullMQ', kind: 'rate' },
   { row: 'run-programs', label: 'Short programs, beside GNU parallel', kind: 'rate' },
   { row: 'runner-progress', label: 'Replicated progress, beside etcd', kind: 'rate' },
   { row: 'backfill-update', label: 'A backfill, beside one UPDATE', kind: 'rate' },
@@ -34,9 +34,9 @@ export const FURTHER_ROWS = [
   'map-long',
   'real-map-large',
   'on-prefixes',
+  'runners-busy',
   'reuse-rows',
   'backfill-service',
-  'small-tasks',
   'csv-import',
   'sql',
   'stream-rows',

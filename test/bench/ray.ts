@@ -24,12 +24,12 @@ export interface RayNodes {
 /** A program of the environment with Ray; null if there is none. */
 export function rayProgram(name: 'ray' | 'python'): string | null {
   const prefix = process.env['BENCH_RAY'];
-  return prefix !== undefined && existsSync(join(prefix, 'bin/ray')) ? join(prefix, 'bin', name) : null;
+  return prefix !== undefined && existsSync(join(prefix, 'bin', name)) ? join(prefix, 'bin', name) : null;
 }
 
 /** Of a package in that environment, from its name, so that nothing need be started. */
 export function condaVersion(name: string): string | null {
-  if (rayProgram('ray') === null) return null;
+  if (rayProgram('python') === null) return null;
   const packages = readdirSync(`${process.env['BENCH_RAY']}/conda-meta`).join('\n');
   return new RegExp(`^${name}-([\\d.]+)-`, 'm').exec(packages)?.[1] ?? null;
 }
