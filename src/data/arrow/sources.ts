@@ -148,6 +148,13 @@ export function joinInto(whole: Uint8Array, pieces: readonly Uint8Array[]): Uint
   return whole;
 }
 
+/** `Array.fromAsync`, which Node.js 20 lacks. */
+export async function arrayOf<T>(source: AsyncIterable<T>): Promise<T[]> {
+  const items: T[] = [];
+  for await (const item of source) items.push(item);
+  return items;
+}
+
 /** A source that yields these items. */
 export async function* sourceOf<T>(...items: T[]): AsyncGenerator<T> {
   yield* items;

@@ -19,7 +19,8 @@
  * overlap, and a failed round is logged and repeated.
  */
 
-import { errorText, PolarisError } from '../../base/errors.ts';
+import { errorText } from '../../base/errors.ts';
+import { hasCode, unless } from '../../base/expected-errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
 import { CONDEMNED_MAX, CONDEMNED_PER_ENTRY_MAX } from '../../base/limits.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -27,13 +28,12 @@ import { SINCE } from '../../base/protocol.ts';
 import type { LogIndex, NodeId } from '../../base/types.ts';
 import type { Clock } from '../../protocol/interfaces/env.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
-import type { Change } from '../../state/commands/table.ts';
 import { type Dataset, expiresAt } from '../../state/model/dataset-registry.ts';
 import type { StateEvent } from '../../state/model/events.ts';
-import type { Outcome } from '../../state/model/outcomes.ts';
 import type { StateView } from '../../state/model/views.ts';
+import { arrayOf } from '../arrow/sources.ts';
 import type { BlobPeers } from './blob-peers.ts';
-import { readLocalState } from './local-state.ts';
+import { appliedIndexOf, propose, readLocalState } from './local-state.ts';
 import { lackingHere, removalBlocker } from './removal-check.ts';
 import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
 import type { BlobEntry, BlobStore } from './store/blob-store.ts';
@@ -72,7 +72,7 @@ export const CONDEMNED_PER_ROUND_MAX = CONDEMNED_MAX / 4;
 export interface BlobReconcilerOptions {
   readonly api: Pick<NodeApi, 'id' | 'status' | 'read' | 'leads' | 'leaderAddress' | 'change' | 'time'>;
   readonly store: BlobStore;
-  readonly blobStore: Pick<ReplicatedBlobStore, 'pull' | 'pullSmall' | 'isBeingStored' | 'isRetained'>;
+  readonly blobStore: Pick<ReplicatedBlobStore, 'pull' | 'pullSmall' | 'isInUse'>;
   readonly peers: Pick<BlobPeers, 'condemn' | 'lacking' | 'lackingOf'>;
   /** Without the time in which the machine is suspended: until then, an upload has no time to be named. */
   readonly clock: Pick<Clock, 'now'>;
@@ -92,11 +92,16 @@ export interface Round {
   readonly dropped: number;
 }
 
+/** What the steps of a collection need. SpaceReclaimer runs them too. */
+export type CollectionOptions = Pick<BlobReconcilerOptions, 'api' | 'store' | 'blobStore' | 'peers' | 'clock' | 'log'>;
+
+type StampedCopy = Pick<BlobEntry, 'hash' | 'stamp'>;
+
 /** Times are of the monotonic clock. */
 interface Unreferenced {
   readonly stamp: LogIndex;
   /** When it was first seen to be unreferenced, or was last condemned. */
-  readonly since: number;
+  since: number;
 }
 
 export class BlobReconciler {
@@ -114,7 +119,7 @@ export class BlobReconciler {
   /** The blob that was scrubbed last; the next one follows it in the order of hashes. */
   #lastScrubbed: BlobHash = '';
   #nextScrubAt = Number.NEGATIVE_INFINITY;
-  #timer: NodeJS.Timeout | null = null;
+  #timer: NodeJS.Timeout | undefined;
   #round: Promise<void> = Promise.resolve();
   #stopped = false;
 
@@ -124,13 +129,9 @@ export class BlobReconciler {
 
   start(): void {
     this.#timer = setTimeout(() => {
-      this.#round = this.round().then(
-        () => this.start(),
-        (cause: unknown) => {
-          this.#logFailure(cause);
-          this.start();
-        },
-      );
+      this.#round = this.round()
+        .catch((cause: unknown) => this.#logFailure(cause))
+        .then(() => this.start());
     }, BLOB_SWEEP_MS);
     this.#timer.unref();
     if (this.#stopped) clearTimeout(this.#timer);
@@ -154,7 +155,7 @@ export class BlobReconciler {
   /** Resolves when the current round has ended. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    clearTimeout(this.#timer);
     await this.#round;
   }
 
@@ -163,7 +164,7 @@ export class BlobReconciler {
    * formed.
    */
   async lacking(): Promise<BlobHash[]> {
-    return this.#lackingAmong(await this.#unlisted(await this.#copies()));
+    return this.#lackingAmong(await this.#unlisted(await arrayOf(this.#options.store.list())));
   }
 
   /** Blobs that the state refers to and that are not among the entries. */
@@ -196,7 +197,7 @@ export class BlobReconciler {
     const pulled = entries === null ? 0 : await this.#pullMissing(await this.#unlisted(entries));
     const known = [...this.#unreferenced].map(([hash, { stamp }]) => ({ hash, stamp }));
     const { deleted, garbage } = await this.#deleteCondemned(entries ?? known);
-    const formerStates = [...this.#formerStates].filter((hash) => !this.#isInUse(hash));
+    const formerStates = [...this.#formerStates].filter((hash) => !this.#options.blobStore.isInUse(hash));
     this.#formerStates = new Set();
     const condemned = await this.#condemn([...formerStates, ...garbage]);
     return { pulled, deleted, condemned, dropped: await this.#dropExpired() };
@@ -205,7 +206,7 @@ export class BlobReconciler {
   /** Ends the rounds, and deletes unreferenced copies without a grace period, for a node that runs too briefly to see one end. */
   async collectNow(): Promise<void> {
     await this.stop();
-    const entries = await this.#copies();
+    const entries = await arrayOf(this.#options.store.list());
     const { garbage } = await this.#deleteCondemned(entries, 0);
     if ((await this.#condemn(garbage)) > 0) await this.#deleteCondemned(entries);
   }
@@ -214,11 +215,11 @@ export class BlobReconciler {
   async #listIfDue(): Promise<BlobEntry[] | null> {
     const { api, clock, isShared } = this.#options;
     const [last, now] = [this.#lastListing, clock.now()];
-    const index = await readLocalState(api, ({ appliedIndex }) => appliedIndex);
+    const index = await appliedIndexOf(api);
     const isLate = [...this.#missingSince.values()].some((since) => last !== null && since >= last.at);
     const waitMs = isLate ? LATE_LISTING_MS : index === last?.index ? SHARED_LIST_IDLE_MS : SHARED_LIST_MS;
     if (isShared && last !== null && now - last.at < waitMs) return null;
-    const entries = await this.#copies();
+    const entries = await arrayOf(this.#options.store.list());
     this.#lastListing = { at: now, index };
     return entries;
   }
@@ -228,13 +229,6 @@ export class BlobReconciler {
     const now = this.#options.clock.now();
     this.#missingSince = new Map(lacking.map((hash) => [hash, this.#missingSince.get(hash) ?? now]));
     return lacking.filter((hash) => now - (this.#missingSince.get(hash) ?? now) >= LATE_LISTING_MS);
-  }
-
-  /** All copies by one listing: a remote store needs one request per thousand entries. */
-  async #copies(): Promise<BlobEntry[]> {
-    const entries: BlobEntry[] = [];
-    for await (const entry of this.#options.store.list()) entries.push(entry);
-    return entries;
   }
 
   async #pullMissing(unlisted: readonly BlobHash[]): Promise<number> {
@@ -288,76 +282,31 @@ export class BlobReconciler {
 
   /** Deletes condemned copies, and returns the blobs that have been unreferenced for long enough to be condemned. */
   async #deleteCondemned(
-    entries: readonly Pick<BlobEntry, 'hash' | 'stamp'>[],
+    entries: readonly StampedCopy[],
     graceMs = this.#options.graceMs ?? BLOB_GRACE_MS,
   ): Promise<{ readonly deleted: number; readonly garbage: readonly BlobHash[] }> {
     const { api, clock } = this.#options;
-    const checked = await readLocalState(api, (table) =>
-      entries.map(({ hash, stamp }) => ({
-        hash,
-        stamp,
-        isHeld: table.isHeld(hash),
-        canDelete: table.mayDeleteBlob(hash, stamp),
-      })),
-    );
+    const { condemned, kept } = await unreferencedAmong(api, entries);
     const now = clock.now();
     const unreferenced = new Map<BlobHash, Unreferenced>();
     const garbage: BlobHash[] = [];
-    const condemned: Pick<BlobEntry, 'hash' | 'stamp'>[] = [];
     const waitMs = this.#unreferenced.size < UNREFERENCED_MAX ? graceMs : graceMs * CROWDED_GRACE_SHARE;
-    for (const { hash, stamp, isHeld, canDelete } of checked) {
-      if (isHeld || this.#isInUse(hash)) continue;
-      if (canDelete) {
-        condemned.push({ hash, stamp });
-        continue;
-      }
+    for (const { hash, stamp } of kept) {
+      if (this.#options.blobStore.isInUse(hash)) continue;
       const since = this.#unreferenced.get(hash)?.since ?? now;
       unreferenced.set(hash, { stamp, since });
       if (now - since >= waitMs) garbage.push(hash);
     }
     this.#unreferenced = unreferenced;
-    return { deleted: await this.#delete(condemned), garbage };
+    // A full disk cannot record that a small blob was deleted. The large ones after it make room.
+    return { deleted: await deleteCopies(this.#options, condemned, unless('BLOB_STORE_FULL')), garbage };
   }
 
-  /** A blob that is being stored or read here is left alone, even if it is condemned. */
-  #isInUse(hash: BlobHash): boolean {
-    const { blobStore } = this.#options;
-    return blobStore.isBeingStored(hash) || blobStore.isRetained(hash);
-  }
-
-  /** A copy that was restamped since it was listed stays, and counts as new in the next listing. */
-  async #delete(copies: readonly Pick<BlobEntry, 'hash' | 'stamp'>[]): Promise<number> {
-    const { store } = this.#options;
-    let deleted = 0;
-    for (let at = 0; at < copies.length; at += DELETES_AT_ONCE) {
-      const unused = copies.slice(at, at + DELETES_AT_ONCE).filter(({ hash }) => !this.#isInUse(hash));
-      const results = await Promise.all(
-        unused.map(({ hash, stamp }) => unlessFull(store.deleteBelow(hash, stamp + 1))),
-      );
-      deleted += results.filter(Boolean).length;
-    }
-    return deleted;
-  }
-
-  /** One log entry per CONDEMNED_PER_ENTRY_MAX blobs. What exceeds the limit of a round is left to the next one. */
-  async #condemn(garbage: readonly BlobHash[]): Promise<number> {
-    const { api, peers } = this.#options;
-    const round = garbage.slice(0, CONDEMNED_PER_ROUND_MAX);
-    for (let at = 0; at < round.length; at += CONDEMNED_PER_ENTRY_MAX) {
-      const hashes = round.slice(at, at + CONDEMNED_PER_ENTRY_MAX);
-      if (api.leads()) await change(api, { kind: 'condemn', hashes });
-      else {
-        const leader = api.leaderAddress();
-        if (leader === null) return at;
-        await peers.condemn(leader, hashes);
-      }
-      const since = this.#options.clock.now();
-      for (const hash of hashes) {
-        const known = this.#unreferenced.get(hash);
-        if (known !== undefined) this.#unreferenced.set(hash, { ...known, since });
-      }
-    }
-    return round.length;
+  #condemn(garbage: readonly BlobHash[]): Promise<number> {
+    return condemn(this.#options, garbage, (hash) => {
+      const known = this.#unreferenced.get(hash);
+      if (known !== undefined) known.since = this.#options.clock.now();
+    });
   }
 
   async #dropExpired(): Promise<number> {
@@ -371,7 +320,7 @@ export class BlobReconciler {
     let dropped = 0;
     for (const { name, version } of expired) {
       const isOld = protocol < SINCE.clusterTime;
-      const outcome = await change(
+      const outcome = await propose(
         api,
         isOld ? { kind: 'drop-dataset', name, expected: version } : { kind: 'expire-dataset', name, version },
       );
@@ -384,8 +333,8 @@ export class BlobReconciler {
 
   /** NO_LEADER is not logged: the node reports a missing leader itself. */
   #logFailure(cause: unknown): void {
-    const hasNoLeader = cause instanceof PolarisError && cause.code === 'NO_LEADER';
-    if (!hasNoLeader && !this.#stopped) this.#options.log.warn({ error: errorText(cause) }, 'blob-reconciler-failed');
+    if (!hasCode(cause, 'NO_LEADER') && !this.#stopped)
+      this.#options.log.warn({ error: errorText(cause) }, 'blob-reconciler-failed');
   }
 }
 
@@ -393,14 +342,6 @@ function unfoldedOutputs(table: StateView): Set<BlobHash> {
   const hashes = new Set<BlobHash>();
   for (const job of table.jobs()) if (job.spec.collects) for (const { handle } of job.outputs) hashes.add(handle.hash);
   return hashes;
-}
-
-/** A full disk cannot record that a small blob was deleted. The large ones after it make room. */
-async function unlessFull(deletion: Promise<boolean>): Promise<boolean> {
-  return deletion.catch((cause: unknown) => {
-    if (cause instanceof PolarisError && cause.code === 'BLOB_STORE_FULL') return false;
-    throw cause;
-  });
 }
 
 /** The smallest hash above `last`; after the largest one, the smallest of all. Null when there is none. */
@@ -414,8 +355,57 @@ function nextInOrder(hashes: Iterable<BlobHash>, last: BlobHash): BlobHash | nul
   return next ?? first;
 }
 
-function change(api: Pick<NodeApi, 'change'>, wanted: Change): Promise<Outcome> {
-  return new Promise((resolve, reject) => {
-    api.change(wanted, (result) => (result.ok ? resolve(result.value) : reject(result.error)));
+/** Returns the copies that the state does not refer to, divided by whether the log has condemned them. */
+export function unreferencedAmong(
+  api: Pick<NodeApi, 'read'>,
+  copies: readonly StampedCopy[],
+): Promise<Record<'condemned' | 'kept', StampedCopy[]>> {
+  return readLocalState(api, (table) => {
+    const condemned: StampedCopy[] = [];
+    const kept: StampedCopy[] = [];
+    for (const copy of copies) {
+      if (table.isHeld(copy.hash)) continue;
+      if (table.mayDeleteBlob(copy.hash, copy.stamp)) condemned.push(copy);
+      else kept.push(copy);
+    }
+    return { condemned, kept };
   });
+}
+
+/** Returns the number of deleted copies. A copy stays if it is in use, or was restamped since it was listed. */
+export async function deleteCopies(
+  { store, blobStore }: CollectionOptions,
+  copies: readonly StampedCopy[],
+  failed: (cause: unknown) => void,
+  signal?: AbortSignal,
+): Promise<number> {
+  let deleted = 0;
+  for (let at = 0; at < copies.length && !signal?.aborted; at += DELETES_AT_ONCE) {
+    const unused = copies.slice(at, at + DELETES_AT_ONCE).filter(({ hash }) => !blobStore.isInUse(hash));
+    const results = await Promise.all(
+      unused.map(({ hash, stamp }) => store.deleteBelow(hash, stamp + 1).catch(failed)),
+    );
+    deleted += results.filter(Boolean).length;
+  }
+  return deleted;
+}
+
+/** Returns the number of condemned blobs. Those beyond the limit of a round, or without a leader, are left to the next round. */
+export async function condemn(
+  { api, peers }: CollectionOptions,
+  garbage: readonly BlobHash[],
+  onCondemned: (hash: BlobHash) => void,
+): Promise<number> {
+  const round = garbage.slice(0, CONDEMNED_PER_ROUND_MAX);
+  for (let at = 0; at < round.length; at += CONDEMNED_PER_ENTRY_MAX) {
+    const hashes = round.slice(at, at + CONDEMNED_PER_ENTRY_MAX);
+    if (api.leads()) await propose(api, { kind: 'condemn', hashes });
+    else {
+      const leader = api.leaderAddress();
+      if (leader === null) return at;
+      await peers.condemn(leader, hashes);
+    }
+    hashes.forEach(onCondemned);
+  }
+  return round.length;
 }

@@ -5,12 +5,13 @@
  */
 
 import { errorText, PolarisError } from '../../base/errors.ts';
+import { unless } from '../../base/expected-errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import type { StateEvent } from '../../state/model/events.ts';
 import type { StateView } from '../../state/model/views.ts';
-import { readLocalState } from './local-state.ts';
-import { dueMerges, type Merge, type MergeApi } from './merges.ts';
+import { propose, readLocalState } from './local-state.ts';
+import { dueMerges, type Merge } from './merges.ts';
 import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
 import { storeRows } from './task-blobs.ts';
 
@@ -22,7 +23,7 @@ const READS_MS_MAX = 60_000;
 const CHANGED: readonly PolarisError['code'][] = ['WRONG_STATE', 'NOT_FOUND', 'JOB_NOT_FOUND', 'BLOB_CONDEMNED'];
 
 export interface ChunkMergerOptions {
-  readonly api: Pick<NodeApi, 'leads' | 'read'> & MergeApi;
+  readonly api: Pick<NodeApi, 'leads' | 'read' | 'change'>;
   readonly blobStore: Pick<ReplicatedBlobStore, 'open' | 'store'>;
   readonly log: Logger;
 }
@@ -82,7 +83,7 @@ export class ChunkMerger {
   }
 
   /** False if the chunks have changed. */
-  async #merge({ rows, origins, propose }: Merge): Promise<boolean> {
+  async #merge({ rows, origins, change }: Merge): Promise<boolean> {
     const { api, blobStore } = this.#options;
     const { joinBatches } = await import('../arrow/batch-joiner.ts');
     const reading = new AbortController();
@@ -93,12 +94,7 @@ export class ChunkMerger {
       clearTimeout(timer);
       this.#stopping.signal.removeEventListener('abort', abort);
     });
-    return new Promise((resolve, reject) => {
-      propose(api, stored, (result) => {
-        if (result.ok || CHANGED.includes(result.error.code)) resolve(result.ok);
-        else reject(result.error);
-      });
-    });
+    return (await propose(api, change(stored)).catch(unless(...CHANGED))) !== null;
   }
 
   #failed(cause: unknown, merge?: Merge): void {
@@ -106,6 +102,7 @@ export class ChunkMerger {
     const { api, log } = this.#options;
     this.#hasFailed = true;
     log.warn({ error: errorText(cause) }, 'chunks-not-merged');
-    if (cause instanceof PolarisError && !cause.row.retry) merge?.refused?.(api, errorText(cause));
+    if (cause instanceof PolarisError && !cause.row.retry && merge?.failure)
+      api.change(merge.failure(errorText(cause)), () => {});
   }
 }

@@ -7,7 +7,7 @@ import type { Handle } from '../../base/handle.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { LogIndex } from '../../base/types.ts';
 import { hasMovingWindow } from '../../leader/dispatch/first-claim.ts';
-import type { Done, NodeApi } from '../../protocol/interfaces/node-api.ts';
+import type { Change } from '../../state/commands/table.ts';
 import {
   CROWDED_OUTPUTS_MIN,
   JOIN_OUTPUTS_MIN,
@@ -16,7 +16,6 @@ import {
   nextFragments,
   nextOutputMerge,
 } from '../../state/job/output-merge-plan.ts';
-import type { Outcome } from '../../state/model/outcomes.ts';
 import type { LogChunk } from '../../state/model/partition-types.ts';
 import { FOR_OUTPUTS, hasCause } from '../../state/model/reasons.ts';
 import type { StreamView } from '../../state/model/stream-types.ts';
@@ -30,20 +29,16 @@ import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
 import { batchesOf } from './task-blobs.ts';
 
 type Blobs = Pick<ReplicatedBlobStore, 'open'>;
-export type MergeApi = Pick<NodeApi, 'change'>;
 
 export interface Merge {
   /** The rows of the new blob. */
   readonly rows: (blobStore: Blobs, signal: AbortSignal) => BatchSource;
   /** For an output, this tells which points emitted the rows, once they were read. */
   readonly origins?: () => string;
-  readonly propose: (
-    api: MergeApi,
-    stored: { readonly handle: Handle; readonly stamp: LogIndex },
-    done: Done<Outcome>,
-  ) => void;
+  /** Returns the entry that replaces the chunks by the new blob. */
+  readonly change: (stored: { readonly handle: Handle; readonly stamp: LogIndex }) => Change;
   /** Present if a job waits for this merge, and must be told of an error that a repetition would have again. */
-  readonly refused?: (api: MergeApi, error: string) => void;
+  readonly failure?: (error: string) => Change;
 }
 
 /** The next merge of each list of chunks that has one. */
@@ -75,7 +70,7 @@ function* mergeOfStream(table: StateView, { name, id, chunks, jobs }: StreamView
         yield* batchesOf(blobStore, { handle, start: offset, end: offset + end - start }, signal);
       }
     },
-    propose: (api, stored, done) => api.change({ kind: 'merge-chunks', name, stream: id, ...range, ...stored }, done),
+    change: (stored) => ({ kind: 'merge-chunks', name, stream: id, ...range, ...stored }),
   };
 }
 
@@ -86,9 +81,9 @@ function* mergeOfOutputs(job: JobView, protocol: number, joinsFrom: number): Gen
   const range = mergeOf(outputs);
   yield {
     ...mergedOutputs(outputs, job, protocol >= SINCE.valueKinds),
-    propose: (api, stored, done) => api.change({ kind: 'merge-outputs', job: job.spec.id, ...range, ...stored }, done),
+    change: (stored) => ({ kind: 'merge-outputs', job: job.spec.id, ...range, ...stored }),
     ...((range.late !== undefined || hasCause(job.reason, ...FOR_OUTPUTS)) && {
-      refused: (api, error) => api.change({ kind: 'merge-failed', job: job.spec.id, error }, () => {}),
+      failure: (error) => ({ kind: 'merge-failed', job: job.spec.id, error }),
     }),
   };
 }
@@ -100,8 +95,7 @@ function* mergesOfPartitions({ spec, partitions }: JobView): Generator<Merge> {
     const { chunks, ...merge } = planned;
     yield {
       rows: (blobStore, signal) => rowsByPartition(blobStore, chunks, signal),
-      propose: (api, stored, done) =>
-        api.change({ kind: 'merge-partitions', job: spec.id, log, ...merge, ...stored }, done),
+      change: (stored) => ({ kind: 'merge-partitions', job: spec.id, log, ...merge, ...stored }),
     };
   }
 }

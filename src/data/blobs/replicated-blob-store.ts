@@ -16,13 +16,14 @@ import { errorText, PolarisError } from '../../base/errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
 import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
 import type { Logger } from '../../base/logger.ts';
+import { addCount } from '../../base/maps.ts';
 import type { Address, LogIndex, NodeId } from '../../base/types.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { bytesOf, sourceOf } from '../arrow/sources.ts';
 import type { BlobPeers, StoredBlob } from './blob-peers.ts';
 import { BlobReplicator } from './blob-replicator.ts';
 import { forked } from './fork.ts';
-import { readLocalState } from './local-state.ts';
+import { appliedIndexOf } from './local-state.ts';
 import { readHead } from './small/head.ts';
 import { hashOfSmall, putSmall, SMALL_BLOB_BYTES_MAX } from './small/small-blob-store.ts';
 import type { BlobStore, ByteRange } from './store/blob-store.ts';
@@ -78,10 +79,8 @@ export class ReplicatedBlobStore {
   readonly #options: ReplicatedBlobStoreOptions;
   /** Blobs whose damaged local copy is being replaced. */
   readonly #repairing = new Set<BlobHash>();
-  /** Writes in progress per blob, counted from when its hash is known. */
-  readonly #writeCounts = new Map<BlobHash, number>();
-  /** Readers per blob that have retained its local copy. */
-  readonly #readerCounts = new Map<BlobHash, number>();
+  /** Counts the readers that have retained each blob, and its writes from when their hash is known. */
+  readonly #useCounts = new Map<BlobHash, number>();
   readonly #replicator: BlobReplicator;
 
   constructor(options: ReplicatedBlobStoreOptions) {
@@ -97,10 +96,10 @@ export class ReplicatedBlobStore {
    * unreachable.
    */
   async store(source: AsyncIterable<Uint8Array>, maxBytes: number, isForLeader = false): Promise<StoredBlob> {
-    const index = () => readLocalState(this.#options.api, ({ appliedIndex }) => appliedIndex);
-    const stamp = await index();
+    const { api } = this.#options;
+    const stamp = await appliedIndexOf(api);
     const stored = await this.#store(source, maxBytes, stamp, isForLeader);
-    const isFresh = stored.bytes <= SMALL_BLOB_BYTES_MAX || (await index()) - stamp < STALE_STAMP_ENTRIES;
+    const isFresh = stored.bytes <= SMALL_BLOB_BYTES_MAX || (await appliedIndexOf(api)) - stamp < STALE_STAMP_ENTRIES;
     return isFresh ? stored : { ...stored, stamp: await this.restamp(stored.hash) };
   }
 
@@ -146,15 +145,10 @@ export class ReplicatedBlobStore {
   async restamp(hash: BlobHash): Promise<LogIndex> {
     const { store, api } = this.#options;
     return this.#whileStoring(hash, async () => {
-      const stamp = await readLocalState(api, ({ appliedIndex }) => appliedIndex);
+      const stamp = await appliedIndexOf(api);
       if (!(await store.restamp(hash, stamp))) await this.#pullAgain(hash);
       return this.#options.place === 'local' ? this.#replicator.replicate(hash, stamp) : stamp;
     });
-  }
-
-  /** True while a write of this blob is in progress: its copy may be unreferenced, but is not garbage. */
-  isBeingStored(hash: BlobHash): boolean {
-    return this.#writeCounts.has(hash);
   }
 
   /**
@@ -234,18 +228,15 @@ export class ReplicatedBlobStore {
    * meanwhile. Call it before reading, and the returned function once afterwards.
    */
   retain(hashes: readonly BlobHash[]): () => void {
-    for (const hash of hashes) this.#readerCounts.set(hash, (this.#readerCounts.get(hash) ?? 0) + 1);
+    for (const hash of hashes) addCount(this.#useCounts, hash, 1);
     return () => {
-      for (const hash of hashes) {
-        const count = (this.#readerCounts.get(hash) ?? 0) - 1;
-        if (count > 0) this.#readerCounts.set(hash, count);
-        else this.#readerCounts.delete(hash);
-      }
+      for (const hash of hashes) if (this.isInUse(hash)) addCount(this.#useCounts, hash, -1);
     };
   }
 
-  isRetained(hash: BlobHash): boolean {
-    return this.#readerCounts.has(hash);
+  /** Returns true while the blob is being stored or read here. Its copy then stays, even if it is condemned. */
+  isInUse(hash: BlobHash): boolean {
+    return this.#useCounts.has(hash);
   }
 
   /** Fetches a copy from another node and stores it here, unless it is larger than `bytesMax`. */
@@ -253,7 +244,7 @@ export class ReplicatedBlobStore {
     const { store, api } = this.#options;
     const { bytes } = await this.#findHolder(hash);
     if (bytes > bytesMax) return;
-    const stamp = await readLocalState(api, ({ appliedIndex }) => appliedIndex);
+    const stamp = await appliedIndexOf(api);
     const small = await this.#fetchIfSmall(hash, bytes);
     const source = small === null ? this.#readRemote(hash, bytes, { start: 0, end: bytes }) : sourceOf(small);
     await store.put(source, { stamp, maxBytes: bytes, expected: hash });
@@ -276,7 +267,7 @@ export class ReplicatedBlobStore {
     for (let at = 0; at < hashes.length; at += PULLED_AT_ONCE) {
       const wanted = new Set(hashes.slice(at, at + PULLED_AT_ONCE));
       while (wanted.size > 0 && !isStopped()) {
-        const stamp = await readLocalState(api, ({ appliedIndex }) => appliedIndex);
+        const stamp = await appliedIndexOf(api);
         const pack = await peers.fetchPack(peer, [...wanted]).catch(() => null);
         if (pack === null) return;
         const sound = pack.filter(({ hash, content }) => hashOfSmall(content) === hash && wanted.delete(hash));
@@ -287,15 +278,9 @@ export class ReplicatedBlobStore {
     }
   }
 
-  async #whileStoring<T>(hash: BlobHash, run: () => Promise<T>): Promise<T> {
-    this.#writeCounts.set(hash, (this.#writeCounts.get(hash) ?? 0) + 1);
-    try {
-      return await run();
-    } finally {
-      const left = (this.#writeCounts.get(hash) ?? 1) - 1;
-      if (left > 0) this.#writeCounts.set(hash, left);
-      else this.#writeCounts.delete(hash);
-    }
+  #whileStoring<T>(hash: BlobHash, run: () => Promise<T>): Promise<T> {
+    const release = this.retain([hash]);
+    return run().finally(release);
   }
 
   async #pullAgain(hash: BlobHash): Promise<void> {
