@@ -119,7 +119,7 @@ export function createNodeData({
       : new SpaceReclaimer({
           ...collecting,
           measure: () => measureDisk(blobDir),
-          compact: async () => own?.compact(),
+          compact: async () => own?.small.compact(),
           foundGarbage: expectRoom,
         });
   const spoolDir = emptyUploadSpool(dataDir);

@@ -12,11 +12,11 @@ import { Agent, type IncomingMessage } from 'node:http';
 import { PolarisError } from '../../base/errors.ts';
 import { type BlobHash, isBlobHash } from '../../base/handle.ts';
 import type { PeerTransport } from '../../base/tls/peer-tls.ts';
-import type { Address, ClusterId, LogIndex } from '../../base/types.ts';
+import type { Address, ClusterId, LogIndex, NodeId } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
 import { isSuccess, type PeerRequest, peerBytes, peerFailure, sendToPeer } from '../peer-request.ts';
 import { decodePack, encodePack, type SmallBlob } from './small/pack.ts';
-import type { BlobStat, ByteRange } from './store/blob-store.ts';
+import type { BlobEntry, BlobStat, ByteRange } from './store/blob-store.ts';
 
 /** A transfer between two nodes that makes no progress for this long is aborted. Twice the default session TTL. */
 export const BLOB_IDLE_TIMEOUT_MS = 10_000;
@@ -39,12 +39,12 @@ const FETCH_PACK_MS = 2_000;
 export const STAMP_HEADER = 'polaris-stamp';
 export const BYTES_HEADER = 'polaris-bytes';
 
-/** A blob that is on enough disks for the log to refer to it. */
-export interface StoredBlob {
-  readonly hash: BlobHash;
-  readonly bytes: number;
-  /** Smallest stamp of the copies that were counted. */
-  readonly stamp: LogIndex;
+/** A blob that is on enough disks for the log to refer to it. Its stamp is the smallest of the copies that were counted. */
+export type StoredBlob = BlobEntry;
+
+export interface Peer {
+  readonly id: NodeId;
+  readonly address: Address;
 }
 
 /** Requests about blobs from one node to another. Each call fails with a PolarisError, usually UNREACHABLE. A source may lend its chunks. */
@@ -96,6 +96,7 @@ export function createBlobPeers(
       request.setTimeout(idleMs, () => request.destroy(new Error(`no data for ${idleMs} ms`))),
     );
   };
+  const get = (peer: Address, path: string) => send(peer, { method: 'GET', path });
   const post = async (peer: Address, path: string, body: PeerRequest['body'], through = agent): Promise<unknown> =>
     jsonOf(peer, await send(peer, { method: 'POST', path, body }, through));
   const upload = async (peer: Address, path: string, body: AsyncIterable<Uint8Array>): Promise<StoredBlob> => {
@@ -134,15 +135,10 @@ export function createBlobPeers(
     },
     store: (peer, source, maxBytes) => upload(peer, `/data/blobs?max=${maxBytes}`, source),
     async digests(peer, hash) {
-      return peerBytes(
-        peer,
-        await send(peer, { method: 'GET', path: `${pathOf(hash)}/digests` }),
-        BLOB_ANSWER_BYTES_MAX,
-      );
+      return peerBytes(peer, await get(peer, `${pathOf(hash)}/digests`), BLOB_ANSWER_BYTES_MAX);
     },
     async *read(peer, hash, { start, end }) {
-      const path = `${pathOf(hash)}?start=${start}&end=${end}`;
-      const answer = await send(peer, { method: 'GET', path });
+      const answer = await get(peer, `${pathOf(hash)}?start=${start}&end=${end}`);
       // Reading a refusal throws the error that it reports.
       if (!isSuccess(answer)) await jsonOf(peer, answer);
       yield* answer;
@@ -151,7 +147,7 @@ export function createBlobPeers(
       await post(leader, '/data/condemn', JSON.stringify({ hashes }));
     },
     async lacking(peer) {
-      return numberOf(await jsonOf(peer, await send(peer, { method: 'GET', path: '/data/standing' })), 'lacking');
+      return numberOf(await jsonOf(peer, await get(peer, '/data/standing')), 'lacking');
     },
     async lackingOf(peer, hashes, fetches) {
       const lacking = await post(peer, '/data/lacking', JSON.stringify({ hashes, fetches }));

@@ -7,15 +7,18 @@
  *
  * Invariant: a stamp is counted only for a durable copy with the right hash on a current voter.
  */
+
 import { errorText, PolarisError } from '../../base/errors.ts';
+import { GroupCollector } from '../../base/group-collector.ts';
 import type { BlobHash } from '../../base/handle.ts';
+import { MEMBERS_MAX } from '../../base/limits.ts';
 import type { Logger } from '../../base/logger.ts';
+import { addCount, setBounded } from '../../base/maps.ts';
 import type { Address, LogIndex, NodeId } from '../../base/types.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
-import type { BlobPeers } from './blob-peers.ts';
+import type { BlobPeers, Peer } from './blob-peers.ts';
 import { Branch } from './fork.ts';
-import type { SmallBlob } from './small/pack.ts';
-import { PackSender } from './small/pack-sender.ts';
+import { PACK_BYTES_MAX, packedBytes, type SmallBlob } from './small/pack.ts';
 import type { BlobStore } from './store/blob-store.ts';
 
 export interface BlobReplicatorOptions {
@@ -27,13 +30,10 @@ export interface BlobReplicatorOptions {
   readonly replicas: number | null;
 }
 
-interface Peer {
-  readonly id: NodeId;
-  readonly address: Address;
-}
-
 /** A pack takes some milliseconds, and on a busy disk more. After 1 s another voter gets its blobs, too, and those that follow. */
 const PACK_LATE_MS = 1_000;
+/** Only the size of a pack is limited here. Each waiting blob belongs to a write, and a voter that is late gets no further ones while others answer. */
+const PACK_LIMITS = { items: Infinity, bytes: PACK_BYTES_MAX, waitingBytes: Infinity };
 
 /** The stamps of copies on other nodes. */
 export type CopyStamps = ReadonlyMap<NodeId, LogIndex>;
@@ -48,7 +48,7 @@ export interface EarlyCopies {
 
 export class BlobReplicator {
   readonly #options: BlobReplicatorOptions;
-  readonly #packs: PackSender;
+  readonly #packs = new Map<Address, GroupCollector<SmallBlob & { bytes: number }, { stamp: LogIndex }>>();
   /** Selects the voters for the next blob. */
   #turn = 0;
   /** Copies on their way to each voter. One that is silent collects them, so others are preferred for large blobs. */
@@ -58,7 +58,6 @@ export class BlobReplicator {
 
   constructor(options: BlobReplicatorOptions) {
     this.#options = options;
-    this.#packs = new PackSender((peer, blobs) => options.peers.pack(peer, blobs));
   }
 
   /** Begins to copy what is about to be stored here. `isForLeader` is as in `ReplicatedBlobStore.store`. */
@@ -105,7 +104,7 @@ export class BlobReplicator {
           this.#late.add(peer.id);
           copyToNext();
         }, PACK_LATE_MS);
-        void this.#attempt(peer, this.#packs.send(peer.address, blob)).then((stamp) => {
+        void this.#attempt(peer, this.#sendInPack(peer.address, blob)).then((stamp) => {
           clearTimeout(timer);
           this.#late.delete(peer.id);
           open -= 1;
@@ -133,13 +132,12 @@ export class BlobReplicator {
     const failures: string[] = [];
     const lane = async (): Promise<void> => {
       for (let peer = left.shift(); peer !== undefined; peer = left.shift()) {
-        const stamp = await this.#counted(peer, this.#copyTo(peer, hash)).catch((cause: Error) => {
-          failures.push(cause instanceof PolarisError ? cause.detail : cause.message);
-          return null;
-        });
-        if (stamp === null) continue;
-        stamps.push(stamp);
-        return;
+        try {
+          stamps.push(await this.#counted(peer, this.#copyTo(peer, hash)));
+          return;
+        } catch (cause) {
+          failures.push(cause instanceof PolarisError ? cause.detail : errorText(cause));
+        }
       }
     };
     await Promise.all(Array.from({ length: Math.max(0, wanted - stamps.length) }, lane));
@@ -151,6 +149,18 @@ export class BlobReplicator {
       'TOO_FEW_COPIES',
       `only ${stamps.length} of ${needed} copies of blob ${hash} were stored${why}`,
     );
+  }
+
+  /** The blobs that arrive while a pack is on its way form the next one, so they share a request and a sync. */
+  async #sendInPack(peer: Address, blob: SmallBlob): Promise<LogIndex> {
+    const packs =
+      this.#packs.get(peer) ??
+      new GroupCollector(PACK_LIMITS, async (blobs) => {
+        const stamp = await this.#options.peers.pack(peer, blobs);
+        return blobs.map(() => ({ stamp }));
+      });
+    setBounded(this.#packs, peer, packs, MEMBERS_MAX);
+    return (await packs.add({ ...blob, bytes: packedBytes(blob) })).stamp;
   }
 
   async #copyTo({ address }: Peer, hash: BlobHash): Promise<LogIndex> {
@@ -167,8 +177,8 @@ export class BlobReplicator {
   }
 
   #counted<T>({ id }: Peer, copy: Promise<T>): Promise<T> {
-    this.#open.set(id, this.#openTo(id) + 1);
-    return copy.finally(() => this.#open.set(id, this.#openTo(id) - 1));
+    addCount(this.#open, id, 1);
+    return copy.finally(() => addCount(this.#open, id, -1));
   }
 
   #openTo(id: NodeId): number {

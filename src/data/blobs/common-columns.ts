@@ -31,15 +31,12 @@ export async function commonColumns(
   let shape: RowShape | null = null;
   const all = [...outputs];
   for (let at = 0, count = 1; at < all.length; at += count, count = FOOTERS_AT_ONCE) {
-    for (const schema of await Promise.all(all.slice(at, at + count).map((output) => schemaOf(blobStore, output)))) {
+    const files = all.slice(at, at + count).map(({ hash, bytes }) => blobStore.open(hash, bytes).then(arrowFileOf));
+    for (const { schema } of await Promise.all(files)) {
       if (!isInferred(schema)) return null;
       shape ??= new RowShape();
       shape.addFields(schema.fields);
     }
   }
   return shape?.outputSchema(keepsKinds) ?? null;
-}
-
-async function schemaOf(blobStore: Blobs, { hash, bytes }: Stored): Promise<Schema> {
-  return (await arrowFileOf(await blobStore.open(hash, bytes))).schema;
 }

@@ -7,9 +7,11 @@
  *
  * Invariant: the mark of another cluster is never removed here.
  */
+
 import type { BlobHash } from '../../base/handle.ts';
 import type { ClusterId } from '../../base/types.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
+import { sourceOf } from '../arrow/sources.ts';
 import type { BlobPeers } from './blob-peers.ts';
 import { readLocalState } from './local-state.ts';
 import type { BlobStore } from './store/blob-store.ts';
@@ -30,32 +32,18 @@ export interface MarkCheckOptions {
 export async function refusalOf(options: MarkCheckOptions, cluster: ClusterId): Promise<string | null> {
   const { marks } = options.store;
   const found = await marks.list();
-  const other = otherThan(cluster, found);
-  if (other !== null) return belongsToOther(marks, cluster, other);
+  const other = found.find((id) => id !== cluster);
+  if (other !== undefined) return belongsToOther(marks, cluster, other);
   if (found.length > 0) return null;
-  const doubt = await (options.remembered === null
-    ? doubtAboutShared(options, cluster)
-    : doubtAboutOwn(marks, options.remembered, cluster));
+  if ((await options.remembered?.list())?.includes(cluster)) return notMounted(marks, cluster, 'lost its mark');
+  const doubt = options.remembered === null ? await doubtAboutShared(options, cluster) : null;
   if (doubt !== null) return doubt;
   await marks.add(cluster);
   // Another cluster may have marked the place meanwhile. Both then give way and try again later.
-  const rival = otherThan(cluster, await marks.list());
-  if (rival === null) return null;
+  const rival = (await marks.list()).find((id) => id !== cluster);
+  if (rival === undefined) return null;
   await marks.remove(cluster);
   return belongsToOther(marks, cluster, rival);
-}
-
-function otherThan(cluster: ClusterId, found: readonly ClusterId[]): ClusterId | null {
-  return found.find((each) => each !== cluster) ?? null;
-}
-
-async function doubtAboutOwn(
-  marks: ClusterMarks,
-  remembered: ClusterMarks,
-  cluster: ClusterId,
-): Promise<string | null> {
-  if (!(await remembered.list()).includes(cluster)) return null;
-  return notMounted(marks, cluster, 'lost its mark');
 }
 
 async function doubtAboutShared(options: MarkCheckOptions, cluster: ClusterId): Promise<string | null> {
@@ -86,17 +74,13 @@ async function isShared({ api, store, peers }: MarkCheckOptions, cluster: Cluste
   const others = api.status().members.filter(({ id }) => id !== api.id);
   if (others.length === 0) return true;
   const content = Buffer.from(`${api.id} of cluster ${cluster}`);
-  const { hash } = await store.put(once(content), { stamp: 0, maxBytes: content.length });
+  const { hash } = await store.put(sourceOf(content), { stamp: 0, maxBytes: content.length });
   const isFound = await Promise.any(others.map(({ address }) => peers.digests(address, hash))).then(
     () => true,
     () => false,
   );
   if (isFound) await store.deleteBelow(hash, 1);
   return isFound;
-}
-
-async function* once(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
-  yield bytes;
 }
 
 function notMounted(marks: ClusterMarks, cluster: ClusterId, what: string): string {

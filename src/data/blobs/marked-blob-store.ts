@@ -7,12 +7,13 @@
  *
  * `mark-check.ts` decides whether a place without a mark gets one.
  */
+
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
 import type { ClusterId, LogIndex } from '../../base/types.ts';
 import type { Clock } from '../../protocol/interfaces/env.ts';
 import { type MarkCheckOptions, refusalOf } from './mark-check.ts';
-import type { BlobEntry, BlobPutOptions, BlobStat, BlobStore, ByteRange } from './store/blob-store.ts';
+import type { BlobEntry, BlobPutOptions, BlobStat, BlobStore, ByteRange, SizedBlob } from './store/blob-store.ts';
 import type { ClusterMarks } from './store/cluster-marks.ts';
 
 /**
@@ -52,14 +53,12 @@ export class MarkedBlobStore implements BlobStore {
     return this.#hasPassed && this.#options.validMs > 0 ? this.#refusal : checked;
   }
 
-  async put(source: AsyncIterable<Uint8Array>, options: BlobPutOptions): Promise<{ hash: BlobHash; bytes: number }> {
-    await this.#expectOwn();
-    return this.#store.put(source, options);
+  async put(source: AsyncIterable<Uint8Array>, options: BlobPutOptions): Promise<SizedBlob> {
+    return (await this.#ownStore()).put(source, options);
   }
 
   async stat(hash: BlobHash): Promise<BlobStat | null> {
-    await this.#expectOwn();
-    return this.#store.stat(hash);
+    return (await this.#ownStore()).stat(hash);
   }
 
   /** Works without the mark: bytes that match their hash are right in any place. */
@@ -73,38 +72,34 @@ export class MarkedBlobStore implements BlobStore {
   }
 
   async restamp(hash: BlobHash, stamp: LogIndex): Promise<boolean> {
-    await this.#expectOwn();
-    return this.#store.restamp(hash, stamp);
+    return (await this.#ownStore()).restamp(hash, stamp);
   }
 
   async deleteBelow(hash: BlobHash, index: LogIndex): Promise<boolean> {
-    await this.#expectOwn();
-    return this.#store.deleteBelow(hash, index);
+    return (await this.#ownStore()).deleteBelow(hash, index);
   }
 
   async *list(): AsyncGenerator<BlobEntry> {
-    await this.#expectOwn();
-    yield* this.#store.list();
+    yield* (await this.#ownStore()).list();
   }
 
   async scrub(hash: BlobHash): Promise<true> {
-    await this.#expectOwn();
-    return this.#store.scrub(hash);
+    return (await this.#ownStore()).scrub(hash);
   }
 
   async link(hash: BlobHash, path: string): Promise<boolean> {
-    await this.#expectOwn();
-    return this.#store.link?.(hash, path) ?? false;
+    return (await this.#ownStore()).link?.(hash, path) ?? false;
   }
 
   async discard(hash: BlobHash): Promise<boolean> {
-    await this.#expectOwn();
-    return this.#store.discard(hash);
+    return (await this.#ownStore()).discard(hash);
   }
 
-  async #expectOwn(): Promise<void> {
+  /** Returns the store if its place belongs to this cluster. @throws PolarisError BLOB_STORE_FAILED */
+  async #ownStore(): Promise<BlobStore> {
     const refusal = await this.#check();
     if (refusal !== null) throw new PolarisError('BLOB_STORE_FAILED', refusal);
+    return this.#store;
   }
 
   /** Why the place cannot be used, or null. @throws PolarisError when the place cannot be read. */

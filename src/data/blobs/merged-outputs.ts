@@ -60,7 +60,7 @@ export function mergedOutputs(
       );
       async function* read(at: number): AsyncGenerator<RecordBatch> {
         const { handle } = outputs[at]!;
-        const batches = batchesOf(blobStore, { handle, start: 0, end: handle.rows }, signal, ({ origins }) => {
+        const batches = batchesOf(blobStore, { handle }, signal, ({ origins }) => {
           texts[at] = origins;
         });
         for await (const batch of batches) yield common === null ? batch : fitted(batch, common);

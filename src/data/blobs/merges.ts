@@ -105,7 +105,7 @@ async function* rowsByPartition(blobStore: Blobs, chunks: readonly LogChunk[], s
   const partitions: (RecordBatch[] | undefined)[] = [];
   for (const { handle, runs } of chunks) {
     let first = 0;
-    for await (const batch of batchesOf(blobStore, { handle, start: 0, end: handle.rows }, signal)) {
+    for await (const batch of batchesOf(blobStore, { handle }, signal)) {
       for (const { partition, offset, start, end } of runs) {
         const from = Math.max(0, offset - first);
         const to = Math.min(batch.numRows, offset + end - start - first);

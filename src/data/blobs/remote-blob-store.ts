@@ -7,11 +7,12 @@
  * Invariants: as in ReplicatedBlobStore, a blob is durable when `store` resolves, and `open` returns only bytes that
  * match the hash.
  */
+
 import { PolarisError } from '../../base/errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
 import type { Address, LogIndex } from '../../base/types.ts';
 import type { BlobPeers, StoredBlob } from './blob-peers.ts';
-import type { OpenBlob, ReplicatedBlobStore } from './replicated-blob-store.ts';
+import { missingAsCondemned, type OpenBlob, type ReplicatedBlobStore } from './replicated-blob-store.ts';
 
 export interface RemoteBlobStoreOptions {
   readonly blobStore: Pick<ReplicatedBlobStore, 'isStamped' | 'open'>;
@@ -52,10 +53,7 @@ export class RemoteBlobStore {
    * @throws PolarisError as `store`, and BLOB_CONDEMNED when no copy is left.
    */
   async restamp(hash: BlobHash): Promise<LogIndex> {
-    const { bytes, read } = await this.open(hash).catch((cause: unknown) => {
-      const isGone = cause instanceof PolarisError && cause.code === 'BLOB_MISSING';
-      throw isGone ? new PolarisError('BLOB_CONDEMNED', `${cause.detail}; store it again`, { cause }) : cause;
-    });
+    const { bytes, read } = await this.open(hash).catch(missingAsCondemned);
     return (await this.store(read(), bytes)).stamp;
   }
 

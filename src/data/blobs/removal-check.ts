@@ -6,12 +6,12 @@
  *
  * Invariant: a copy counts only if its voter has reported it during this check.
  */
-import { PolarisError } from '../../base/errors.ts';
+import { unless } from '../../base/expected-errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
-import type { Address, NodeId } from '../../base/types.ts';
+import type { NodeId } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
-import { type BlobPeers, HASHES_PER_QUESTION_MAX } from './blob-peers.ts';
+import { type BlobPeers, HASHES_PER_QUESTION_MAX, type Peer } from './blob-peers.ts';
 import { readLocalState } from './local-state.ts';
 import { belowHalf, belowMajority } from './removal-rule.ts';
 import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
@@ -29,9 +29,7 @@ export interface RemovalCheckOptions {
   readonly peers: Pick<BlobPeers, 'lacking' | 'lackingOf'>;
 }
 
-interface Voter {
-  readonly id: NodeId;
-  readonly address: Address;
+interface Voter extends Peer {
   readonly copies: Set<BlobHash>;
   /** It has not answered, and is not asked again. */
   isSilent: boolean;
@@ -59,7 +57,7 @@ export async function removalBlocker({ api, peers }: RemovalCheckOptions, leavin
   const newer = current.filter((hash) => !requested.has(hash));
   await ask(newer, false);
 
-  const idsOf = (members: readonly { readonly id: NodeId }[]) => members.map(({ id }) => id).join(', ');
+  const idsOf = (members: readonly Peer[]) => members.map(({ id }) => id).join(', ');
   // Another removal may have counted on the copies of this member, and this one on its copies.
   if (idsOf(voters()) !== idsOf(before)) return 'the voters have changed while their copies were counted';
   const short = belowMajority(older, holdings).length + belowHalf(newer, holdings).length;
@@ -80,11 +78,9 @@ async function askVoter(
   try {
     for (let at = 0; at < unknown.length; at += HASHES_PER_QUESTION_MAX) {
       const page = unknown.slice(at, at + HASHES_PER_QUESTION_MAX);
-      const lacking = await peers.lackingOf(voter.address, page, fetches).catch(async (cause: unknown) => {
-        if (!(cause instanceof PolarisError && cause.code === 'NOT_FOUND')) throw cause;
-        // An older build tells only whether it has all blobs.
-        return (await peers.lacking(voter.address)) === 0 ? [] : page;
-      });
+      const lacking = await peers.lackingOf(voter.address, page, fetches).catch(unless('NOT_FOUND'));
+      // An older build tells only whether it has all blobs.
+      if (lacking === null && (await peers.lacking(voter.address)) > 0) continue;
       const isLacking = new Set(lacking);
       for (const hash of page) if (!isLacking.has(hash)) voter.copies.add(hash);
     }

@@ -13,15 +13,15 @@
  */
 
 import { errorText, PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
 import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
-import type { Logger } from '../../base/logger.ts';
 import { addCount } from '../../base/maps.ts';
 import type { Address, LogIndex, NodeId } from '../../base/types.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { bytesOf, sourceOf } from '../arrow/sources.ts';
-import type { BlobPeers, StoredBlob } from './blob-peers.ts';
-import { BlobReplicator } from './blob-replicator.ts';
+import type { BlobPeers, Peer, StoredBlob } from './blob-peers.ts';
+import { BlobReplicator, type BlobReplicatorOptions } from './blob-replicator.ts';
 import { forked } from './fork.ts';
 import { appliedIndexOf } from './local-state.ts';
 import { readHead } from './small/head.ts';
@@ -39,14 +39,11 @@ const STALE_STAMP_ENTRIES = 1_000;
 /** So many blobs are requested at a time. The thread that drives Raft hashes and stores them in some 10 ms. */
 const PULLED_AT_ONCE = 256;
 
-export interface ReplicatedBlobStoreOptions {
+export interface ReplicatedBlobStoreOptions extends BlobReplicatorOptions {
   readonly api: Pick<NodeApi, 'id' | 'status' | 'read'>;
   readonly store: BlobStore;
   readonly peers: BlobPeers;
   readonly cache: Pick<PieceCache, 'piece'>;
-  readonly log: Logger;
-  /** Number of voters that must have a copy before a write resolves; null for a majority. */
-  readonly replicas: number | null;
   /**
    * Where the store keeps its copies. A shared directory and a bucket serve all nodes, so nothing is copied between
    * them. Reads of a bucket go through the piece cache, since each is a request; a mounted directory is cached by the
@@ -63,11 +60,6 @@ export interface OpenBlob {
    * `BlobStore.read`.
    */
   read(range?: ByteRange, lends?: boolean): AsyncIterable<Uint8Array>;
-}
-
-interface Peer {
-  readonly id: NodeId;
-  readonly address: Address;
 }
 
 /** A peer with a copy, and the digests that its pieces must match. */
@@ -146,7 +138,7 @@ export class ReplicatedBlobStore {
     const { store, api } = this.#options;
     return this.#whileStoring(hash, async () => {
       const stamp = await appliedIndexOf(api);
-      if (!(await store.restamp(hash, stamp))) await this.#pullAgain(hash);
+      if (!(await store.restamp(hash, stamp))) await this.pull(hash).catch(missingAsCondemned);
       return this.#options.place === 'local' ? this.#replicator.replicate(hash, stamp) : stamp;
     });
   }
@@ -213,7 +205,7 @@ export class ReplicatedBlobStore {
     return Promise.any(requests).then(
       () => true,
       ({ errors }: AggregateError) => {
-        const unreachable = errors.find((error) => !(error instanceof PolarisError && error.code === 'BLOB_MISSING'));
+        const unreachable = errors.find((error) => !hasCode(error, 'BLOB_MISSING'));
         if (unreachable === undefined && typeof own !== 'string') return false;
         throw new PolarisError(
           'TOO_FEW_COPIES',
@@ -246,7 +238,7 @@ export class ReplicatedBlobStore {
     if (bytes > bytesMax) return;
     const stamp = await appliedIndexOf(api);
     const small = await this.#fetchIfSmall(hash, bytes);
-    const source = small === null ? this.#readRemote(hash, bytes, { start: 0, end: bytes }) : sourceOf(small);
+    const source = small === null ? this.#readRemote(hash, bytes) : sourceOf(small);
     await store.put(source, { stamp, maxBytes: bytes, expected: hash });
   }
 
@@ -283,39 +275,28 @@ export class ReplicatedBlobStore {
     return run().finally(release);
   }
 
-  async #pullAgain(hash: BlobHash): Promise<void> {
-    await this.pull(hash).catch((cause: unknown) => {
-      const isGone = cause instanceof PolarisError && cause.code === 'BLOB_MISSING';
-      if (isGone) throw new PolarisError('BLOB_CONDEMNED', `${cause.detail}; store it again`, { cause });
-      throw cause;
-    });
-  }
-
   /** Reads from the local copy until that fails, then from other nodes. */
-  async *#read(hash: BlobHash, bytes: number, { start, end }: ByteRange, lends?: boolean): AsyncGenerator<Uint8Array> {
-    let position = start;
+  async *#read(hash: BlobHash, bytes: number, range: ByteRange, lends?: boolean): AsyncGenerator<Uint8Array> {
+    let position = range.start;
     let damage: string | null = null;
     try {
-      for await (const chunk of this.#readStore(hash, bytes, { start, end }, lends)) {
+      const { store, cache, place } = this.#options;
+      const own = place === 's3' ? readThrough(cache, store, { hash, bytes }, range) : store.read(hash, range, lends);
+      for await (const chunk of own) {
         position += chunk.length;
         yield chunk;
       }
       return;
     } catch (cause) {
-      if (!isAboutCopy(cause)) throw cause;
+      if (!hasCode(cause, 'BLOB_MISSING', 'BLOB_DAMAGED')) throw cause;
       if (cause.code === 'BLOB_DAMAGED') damage = cause.detail;
     }
     try {
-      yield* this.#readRemote(hash, bytes, { start: position, end });
+      yield* this.#readRemote(hash, bytes, { ...range, start: position });
     } finally {
       // After the read, whose pieces are then in the cache.
       if (damage !== null) this.#repair(hash, damage);
     }
-  }
-
-  #readStore(hash: BlobHash, bytes: number, range: ByteRange, lends?: boolean): AsyncIterable<Uint8Array> {
-    const { store, cache, place } = this.#options;
-    return place === 's3' ? readThrough(cache, store, { hash, bytes }, range) : store.read(hash, range, lends);
   }
 
   /** Replaces a damaged local copy by a good one. */
@@ -347,7 +328,7 @@ export class ReplicatedBlobStore {
   }
 
   /** Through the cache. */
-  #readRemote(hash: BlobHash, bytes: number, wanted: ByteRange): AsyncIterable<Uint8Array> {
+  #readRemote(hash: BlobHash, bytes: number, wanted?: ByteRange): AsyncIterable<Uint8Array> {
     const remote = { read: (_: BlobHash, range?: ByteRange) => this.#receive(hash, bytes, range) };
     return readThrough(this.#options.cache, remote, { hash, bytes }, wanted);
   }
@@ -402,11 +383,10 @@ export class ReplicatedBlobStore {
   async #markFailed({ id, address }: Peer, hash: BlobHash, cause: unknown, tried: FailedHolders): Promise<void> {
     const { log, peers } = this.#options;
     log.warn({ hash, peer: id, error: errorText(cause) }, 'blob-peer-failed');
-    const answers = await peers.stat(address, hash).then(
-      () => true,
-      () => false,
+    await peers.stat(address, hash).then(
+      () => tried.set(id, 'unusable'),
+      () => tried.set(id, 'unreachable'),
     );
-    tried.set(id, answers ? 'unusable' : 'unreachable');
   }
 
   /** Asks all other nodes at once and returns the first one that has a copy. */
@@ -425,7 +405,7 @@ export class ReplicatedBlobStore {
       });
     return Promise.any(requests).catch(() => {
       // A worker that has just joined knows no members yet.
-      if (this.#members().length === 0) {
+      if (this.#options.api.status().members.length === 0) {
         throw new PolarisError('UNREACHABLE', `blob ${hash} cannot be read: no voter is known yet`);
       }
       if (unreachable.size === 0) throw new PolarisError('BLOB_MISSING', `no node has a copy of blob ${hash}`);
@@ -436,20 +416,17 @@ export class ReplicatedBlobStore {
 
   #others(): readonly Peer[] {
     const { api } = this.#options;
-    return this.#members().filter(({ id }) => id !== api.id);
-  }
-
-  #members(): readonly (Peer & { readonly role: string })[] {
-    return this.#options.api.status().members;
+    return api.status().members.filter(({ id }) => id !== api.id);
   }
 }
 
 /** Holders that failed during a read: unreachable ones, and those with a damaged or missing copy. */
 type FailedHolders = Map<NodeId, 'unreachable' | 'unusable'>;
 
-/** Whether the error concerns this copy only, so that another copy may be readable. */
-function isAboutCopy(cause: unknown): cause is PolarisError {
-  return cause instanceof PolarisError && (cause.code === 'BLOB_MISSING' || cause.code === 'BLOB_DAMAGED');
+/** Rethrows the error of a restamp. If no copy is left, the writer must store the blob again. */
+export function missingAsCondemned(cause: unknown): never {
+  if (!hasCode(cause, 'BLOB_MISSING')) throw cause;
+  throw new PolarisError('BLOB_CONDEMNED', `${cause.detail}; store it again`, { cause });
 }
 
 function isSmall(bytes: number): boolean {

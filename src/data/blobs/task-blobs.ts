@@ -7,6 +7,7 @@
 
 import { constants, open } from 'node:fs/promises';
 import { PolarisError } from '../../base/errors.ts';
+import type { Handle } from '../../base/handle.ts';
 import { BLOB_BYTES_MAX, INLINE_BYTES_MAX } from '../../base/limits.ts';
 import { rangeText } from '../../base/range-text.ts';
 import type { Range } from '../../base/types.ts';
@@ -111,10 +112,15 @@ async function* rows(parts: readonly BlobRows[], read: (part: BlobRows) => Batch
   yield* writeArrowStream(joined, undefined, { keepsWhole: true, lends: true });
 }
 
-/** @throws PolarisError BAD_DATA for rows beyond the end of the blob. */
+/** Reads all rows by default. @throws PolarisError BAD_DATA for rows beyond the end of the blob. */
 export async function* batchesOf(
   blobStore: Pick<ReplicatedBlobStore, 'open'>,
-  { handle, start, end, lends }: BlobRows & { readonly lends?: boolean },
+  {
+    handle,
+    start = 0,
+    end = handle.rows,
+    lends,
+  }: Partial<Range> & { readonly handle: Handle; readonly lends?: boolean },
   signal: AbortSignal,
   opened?: (file: ArrowFile) => void,
 ): BatchSource {

@@ -118,7 +118,7 @@ async function* selectedRows(
   for (const table of tables) {
     const handle = table[part]!;
     let point = table.start;
-    for await (const batch of batchesOf(blobStore, { handle, start: 0, end: handle.rows }, signal)) {
+    for await (const batch of batchesOf(blobStore, { handle }, signal)) {
       const rows: number[] = [];
       for (let row = 0; row < batch.numRows; row++, point++) if (isSelected(point)) rows.push(row);
       schema ??= batch.schema;

@@ -81,7 +81,7 @@ export async function reuseRows(
   for (const { start, end, handle, offset = 0 } of earlier.outputs) {
     const whole = { start, end, rows: handle.rows };
     let placer: RowPlacer | undefined;
-    const batches = batchesOf(earlier.blobStore, { handle, start: 0, end: handle.rows }, signal, ({ origins }) => {
+    const batches = batchesOf(earlier.blobStore, { handle }, signal, ({ origins }) => {
       placer = new RowPlacer(originsOf(origins, whole), targets.subarray(offset), earlier.pointColumns, parts);
     });
     for await (const batch of batches) {

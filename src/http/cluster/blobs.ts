@@ -102,7 +102,7 @@ export const BLOB_ROUTES: readonly Route<CopiesContext>[] = [
       const { store } = data.copies;
       return reply
         .type(BYTES_TYPE)
-        .send(encodePack(store instanceof SmallBlobStore ? await store.contents(hashes) : []));
+        .send(encodePack(store instanceof SmallBlobStore ? await store.small.contents(hashes) : []));
     },
   }),
   peerRoute('GET /data/blobs/:hash/digests', {

@@ -12,18 +12,18 @@
  * Invariants: a file is synced before it is renamed to its copy name · the folder is synced before a change of names is
  * reported as durable.
  */
-import type { BigIntStats } from 'node:fs';
+
 import { constants, type FileHandle, link, lstat, open, readdir, rename, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
+import { errorCodeOf } from '../../../base/errors.ts';
 import type { BlobHash } from '../../../base/handle.ts';
-import { BLOB_BYTES_MAX } from '../../../base/limits.ts';
 import type { LogIndex } from '../../../base/types.ts';
 import type { BlobBackend, BlobUpload, OpenCopy } from '../store/blob-backend.ts';
 import { type Copy, copyOf, nameOf } from '../store/copy-name.ts';
 import { damagedBlob, storedBytes } from '../store/pieces.ts';
 import { FileUpload, OpenFile } from './file-copy.ts';
-import { errorCodeOf, fileError, isGone, unlessGone } from './file-errors.ts';
-import { checkFolder, makeFolder, syncFolder } from './folders.ts';
+import { fileError, isGone, nullIfGone, unlessGone } from './file-errors.ts';
+import { checkFolder, makeFolder, namesIn, syncFolder } from './folders.ts';
 import type { UnfinishedFiles } from './unfinished-files.ts';
 
 /** O_NONBLOCK: opening a FIFO would block. O_NOFOLLOW: a symbolic link could lead outside the directory. */
@@ -32,7 +32,6 @@ const SHARD_DIGITS = 3;
 const SHARD = /^[0-9a-f]{3}$/;
 
 export class FileBackend implements BlobBackend {
-  readonly contentBytesMax = BLOB_BYTES_MAX;
   readonly #root: string;
   readonly #unfinished: UnfinishedFiles;
   /** Shard folders that were made durable. */
@@ -46,7 +45,7 @@ export class FileBackend implements BlobBackend {
 
   async copies(hash: BlobHash): Promise<Copy[]> {
     const prefix = `${hash}.`;
-    const names = await this.#names(shardOf(hash));
+    const names = await namesIn(this.#folderOf(hash));
     const listed = names.flatMap((name) => (name.startsWith(prefix) ? (copyOf(name) ?? []) : []));
     // NFS lists a file for up to a minute after another node has renamed or removed it.
     const identities = await Promise.all(listed.map((copy) => this.identify(copy)));
@@ -58,7 +57,7 @@ export class FileBackend implements BlobBackend {
       throw fileError(`reading ${this.#root}`, cause);
     });
     for (const shard of shards.filter((name) => SHARD.test(name)).sort()) {
-      const names = await this.#names(shard);
+      const names = await namesIn(join(this.#root, shard));
       for (const name of names.sort()) {
         const copy = copyOf(name);
         if (copy !== null && shardOf(copy.hash) === shard) yield copy;
@@ -91,19 +90,18 @@ export class FileBackend implements BlobBackend {
     const aside = this.#unfinished.asidePath(nameOf(copy));
     if (!(await unlessGone(`moving ${nameOf(copy)} aside`, rename(this.#path(copy), aside)))) return false;
     if ((await identityOf(aside)) === identity) return unlessGone(`removing ${nameOf(copy)}`, unlink(aside));
-    await unlessGone(`moving ${nameOf(copy)} back`, rename(aside, this.#path(copy)));
-    await this.sync(copy.hash);
+    await this.putBack(aside, copy);
     return false;
   }
 
   sync(hash: BlobHash): Promise<void> {
-    return syncFolder(join(this.#root, shardOf(hash)));
+    return syncFolder(this.#folderOf(hash));
   }
 
   async createUpload(): Promise<BlobUpload> {
     const { path, file } = await this.#unfinished.create();
     return new FileUpload(path, file, async (copy) => {
-      await this.#makeShard(shardOf(copy.hash));
+      await this.#makeShard(copy);
       return this.#path(copy);
     });
   }
@@ -133,34 +131,27 @@ export class FileBackend implements BlobBackend {
     }
   }
 
-  /** Moves a file back that `removeOnly` had moved aside before a crash. */
+  /** Moves a file back that `removeOnly` has moved aside, perhaps before a crash. */
   async putBack(aside: string, copy: Copy): Promise<void> {
-    await this.#makeShard(shardOf(copy.hash));
+    await this.#makeShard(copy);
     await unlessGone(`moving ${nameOf(copy)} back`, rename(aside, this.#path(copy)));
     await this.sync(copy.hash);
   }
 
+  #folderOf(hash: BlobHash): string {
+    return join(this.#root, shardOf(hash));
+  }
+
   #path(copy: Copy): string {
-    return join(this.#root, shardOf(copy.hash), nameOf(copy));
+    return join(this.#folderOf(copy.hash), nameOf(copy));
   }
 
-  async #names(shard: string): Promise<string[]> {
-    const path = join(this.#root, shard);
-    try {
-      await checkFolder(path);
-      return await readdir(path);
-    } catch (cause) {
-      if (isGone(cause)) return [];
-      throw fileError(`reading ${path}`, cause);
-    }
-  }
-
-  async #makeShard(shard: string): Promise<void> {
-    const path = join(this.#root, shard);
+  async #makeShard({ hash }: Copy): Promise<void> {
+    const path = this.#folderOf(hash);
     // Checked each time: the folder may have been replaced by a link, or the whole directory by a new one.
-    if (this.#shards.has(shard) && (await unlessGone(`reading ${path}`, checkFolder(path)))) return;
-    await makeFolder(path, this.#root);
-    this.#shards.add(shard);
+    if (this.#shards.has(path) && (await unlessGone(`reading ${path}`, checkFolder(path)))) return;
+    await makeFolder(path);
+    this.#shards.add(path);
   }
 }
 
@@ -170,11 +161,6 @@ function shardOf(hash: BlobHash): string {
 
 /** Device, inode and modification time: a freed inode can be reused by another file. */
 async function identityOf(path: string): Promise<string | null> {
-  try {
-    const stats: BigIntStats = await lstat(path, { bigint: true });
-    return `${stats.dev}:${stats.ino}:${stats.mtimeNs}`;
-  } catch (cause) {
-    if (isGone(cause)) return null;
-    throw fileError(`reading the attributes of ${path}`, cause);
-  }
+  const stats = await lstat(path, { bigint: true }).catch(nullIfGone(`reading the attributes of ${path}`));
+  return stats && `${stats.dev}:${stats.ino}:${stats.mtimeNs}`;
 }

@@ -29,7 +29,7 @@ export async function openFileBlobs(directory: string, options: { readonly owner
   checkOwner(options.owner);
   const root = await makeRoot(resolve(directory));
   const folder = join(root, 'unfinished');
-  await makeFolder(folder, root);
+  await makeFolder(folder);
   const unfinished = new UnfinishedFiles(folder, options.owner);
   const backend = new FileBackend(root, unfinished);
   for (const { path, copy } of await unfinished.clear()) await backend.putBack(path, copy);

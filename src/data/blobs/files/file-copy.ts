@@ -4,13 +4,15 @@
  * An open file stays readable when it is renamed or deleted, so a reader needs only the handle. NFS makes an exception for
  * files that another node deleted.
  */
+
 import { type FileHandle, rename, unlink } from 'node:fs/promises';
+import { errorCodeOf } from '../../../base/errors.ts';
 import { MIB } from '../../../base/units.ts';
 import { writeAll } from '../../spool.ts';
 import type { BlobUpload, OpenCopy } from '../store/blob-backend.ts';
 import { type Copy, nameOf } from '../store/copy-name.ts';
 import { damagedBlob } from '../store/pieces.ts';
-import { errorCodeOf, fileError, isGone } from './file-errors.ts';
+import { fileError, isGone } from './file-errors.ts';
 
 /**
  * Bytes of an upload that are written but not synced. The Raft log is often on the same disk, and its next sync waits for all
@@ -22,7 +24,7 @@ export class FileUpload implements BlobUpload {
   readonly #path: string;
   readonly #file: FileHandle;
   readonly #pathOf: (copy: Copy) => Promise<string>;
-  #state: 'open' | 'closed' | 'done' = 'open';
+  #isPublished = false;
   #unsyncedBytes = 0;
   #syncing: Promise<void> = Promise.resolve();
 
@@ -51,27 +53,20 @@ export class FileUpload implements BlobUpload {
     try {
       await this.#syncing;
       await this.#file.datasync();
-      await this.#close();
+      await this.#file.close();
       await rename(this.#path, await this.#pathOf(copy));
-      this.#state = 'done';
+      this.#isPublished = true;
     } catch (cause) {
       throw fileError(`storing ${nameOf(copy)}`, cause);
     }
   }
 
   async abort(): Promise<void> {
-    if (this.#state === 'done') return;
-    // Not visible as a copy. If it cannot be removed now, the next open removes it.
-    await this.#close().catch(() => {});
-    await unlink(this.#path).catch(() => {});
-    this.#state = 'done';
-  }
-
-  async #close(): Promise<void> {
-    if (this.#state !== 'open') return;
-    this.#state = 'closed';
+    if (this.#isPublished) return;
     await this.#syncing.catch(() => {});
-    await this.#file.close();
+    // Not visible as a copy. If it cannot be removed now, the next open removes it.
+    await this.#file.close().catch(() => {});
+    await unlink(this.#path).catch(() => {});
   }
 }
 

@@ -4,11 +4,7 @@
  * Unlike a failed write to the Raft log, a failed write of a blob is never indeterminate: an unpublished copy has no
  * name. So the process continues, and the caller may retry.
  */
-import { errorText, PolarisError } from '../../../base/errors.ts';
-
-export function errorCodeOf(thrown: unknown): string {
-  return thrown instanceof Error && 'code' in thrown ? String(thrown.code) : '';
-}
+import { errorCodeOf, errorText, PolarisError } from '../../../base/errors.ts';
 
 /** The file or a parent folder does not exist. On NFS, ESTALE: another node removed it while it was open here. */
 export function isGone(thrown: unknown): boolean {
@@ -23,13 +19,15 @@ export function fileError(doing: string, cause: unknown): PolarisError {
   return new PolarisError(code, `${doing} failed: ${errorText(cause)}`, { cause });
 }
 
+/** Returns a handler for `catch` that throws the `fileError`, or returns null if the file does not exist. */
+export function nullIfGone(doing: string): (cause: unknown) => null {
+  return (cause) => {
+    if (isGone(cause)) return null;
+    throw fileError(doing, cause);
+  };
+}
+
 /** @returns false when the file does not exist. */
 export async function unlessGone(doing: string, step: Promise<void>): Promise<boolean> {
-  try {
-    await step;
-    return true;
-  } catch (cause) {
-    if (isGone(cause)) return false;
-    throw fileError(doing, cause);
-  }
+  return (await step.catch(nullIfGone(doing))) !== null;
 }

@@ -1,12 +1,13 @@
 /**
  * FileMarks: the mark of a cluster as a file in a directory.
  */
-import { constants, open, readdir, unlink } from 'node:fs/promises';
+
+import { constants, open, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ClusterId } from '../../../base/types.ts';
 import { type ClusterMarks, isMarkName, MARK_FOLDER, markName } from '../store/cluster-marks.ts';
-import { fileError, isGone, unlessGone } from './file-errors.ts';
-import { checkFolder, makeFolder, syncFolder } from './folders.ts';
+import { fileError, unlessGone } from './file-errors.ts';
+import { makeFolder, namesIn, syncFolder } from './folders.ts';
 
 /** Without O_EXCL: another node of the cluster may have created the mark. */
 const CREATE_FLAGS = constants.O_WRONLY | constants.O_CREAT | constants.O_NOFOLLOW;
@@ -26,18 +27,12 @@ export class FileMarks implements ClusterMarks {
   }
 
   async list(): Promise<ClusterId[]> {
-    try {
-      await checkFolder(this.#folder);
-      return (await readdir(this.#folder)).filter(isMarkName).sort();
-    } catch (cause) {
-      if (isGone(cause)) return [];
-      throw fileError(`reading ${this.#folder}`, cause);
-    }
+    return (await namesIn(this.#folder)).filter(isMarkName).sort();
   }
 
   async add(cluster: ClusterId): Promise<void> {
     const path = this.pathOf(cluster);
-    await makeFolder(this.#folder, this.place);
+    await makeFolder(this.#folder);
     try {
       const file = await open(path, CREATE_FLAGS, 0o600);
       await file.close();

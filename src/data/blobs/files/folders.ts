@@ -1,17 +1,19 @@
 /**
  * Folders of a blob directory. Symbolic links are refused, since they could lead outside.
  */
-import { constants, lstat, mkdir, open } from 'node:fs/promises';
-import { PolarisError } from '../../../base/errors.ts';
-import { errorCodeOf, fileError } from './file-errors.ts';
+
+import { constants, lstat, mkdir, open, readdir } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { errorCodeOf, PolarisError } from '../../../base/errors.ts';
+import { fileError, nullIfGone } from './file-errors.ts';
 
 /** Creates a folder if it is missing, and makes it durable in any case. */
-export async function makeFolder(path: string, parent: string): Promise<void> {
+export async function makeFolder(path: string): Promise<void> {
   await mkdir(path, { mode: 0o700 }).catch((cause) => {
     if (errorCodeOf(cause) !== 'EEXIST') throw fileError(`creating ${path}`, cause);
   });
   await checkFolder(path);
-  await syncFolder(parent);
+  await syncFolder(dirname(path));
 }
 
 export async function checkFolder(path: string): Promise<void> {
@@ -23,13 +25,15 @@ export async function checkFolder(path: string): Promise<void> {
 
 export async function syncFolder(path: string): Promise<void> {
   try {
-    const folder = await open(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
-    try {
-      await folder.sync();
-    } finally {
-      await folder.close();
-    }
+    await using folder = await open(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
+    await folder.sync();
   } catch (cause) {
     throw fileError(`syncing ${path}`, cause);
   }
+}
+
+/** Returns the names in a folder, or none if it does not exist. */
+export async function namesIn(path: string): Promise<string[]> {
+  const listing = checkFolder(path).then(() => readdir(path));
+  return (await listing.catch(nullIfGone(`reading ${path}`))) ?? [];
 }

@@ -9,12 +9,13 @@
  * The incarnation is random for each open. A process that still runs after its successor has started may lose its
  * files, but can never publish a file that the successor is writing.
  */
+
 import { randomBytes } from 'node:crypto';
 import { constants, type FileHandle, lstat, open, readdir, unlink } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import type { NodeId } from '../../../base/types.ts';
 import { type Copy, copyOf } from '../store/copy-name.ts';
-import { fileError, isGone, unlessGone } from './file-errors.ts';
+import { fileError, isGone, nullIfGone, unlessGone } from './file-errors.ts';
 import { makeFolder } from './folders.ts';
 
 /** 1 day since the last write, after which unfinished files of other nodes are removed from a shared directory. */
@@ -55,7 +56,7 @@ export class UnfinishedFiles {
       const file = await create().catch(async (cause: unknown) => {
         if (!isGone(cause)) throw cause;
         // The directory was replaced by a new one while this process runs.
-        await makeFolder(this.#folder, dirname(this.#folder));
+        await makeFolder(this.#folder);
         return create();
       });
       return { path, file };
@@ -87,8 +88,8 @@ export class UnfinishedFiles {
     await unlink(path);
     const abandoned: Leftover[] = [];
     for (const each of others) {
-      const writtenAt = await writtenMs(each.path);
-      if (writtenAt !== null && now - writtenAt > BLOB_UNFINISHED_MS_MAX) abandoned.push(each);
+      const stats = await lstat(each.path).catch(nullIfGone(`clearing ${this.#folder}`));
+      if (stats !== null && now - stats.mtimeMs > BLOB_UNFINISHED_MS_MAX) abandoned.push(each);
     }
     return abandoned;
   }
@@ -123,14 +124,4 @@ async function removeParts(leftovers: readonly Leftover[]): Promise<AsideFile[]>
     else aside.push({ path, copy });
   }
   return aside;
-}
-
-/** Time of the last write, or null when the file is gone. */
-async function writtenMs(path: string): Promise<number | null> {
-  try {
-    return (await lstat(path)).mtimeMs;
-  } catch (cause) {
-    if (isGone(cause)) return null;
-    throw cause;
-  }
 }

@@ -1,14 +1,7 @@
-/**
- * Chunks of a response, which are copied only once: into the pieces that a reader keeps.
- */
-
-export function lengthOf(chunks: readonly Uint8Array[]): number {
-  return chunks.reduce((sum, chunk) => sum + chunk.length, 0);
-}
-
 /** A copy of the bytes `[from, to)` of all chunks together, or fewer if they end before. */
+import { sizeOf } from '../../arrow/sources.ts';
 export function rangeOf(chunks: readonly Uint8Array[], from: number, to: number): Uint8Array {
-  const range = new Uint8Array(Math.max(0, Math.min(to, lengthOf(chunks)) - from));
+  const range = new Uint8Array(Math.max(0, Math.min(to, sizeOf(chunks)) - from));
   // Where the chunk begins in the range; negative before it.
   let at = -from;
   for (const chunk of chunks) {

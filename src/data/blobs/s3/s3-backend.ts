@@ -6,20 +6,20 @@
  * and deletes, as they are in S3 and common compatible servers. An object cannot be held open, so a reader fetches
  * ranges of one part, and finds the new key if its object has moved.
  */
+
 import type { BlobHash } from '../../../base/handle.ts';
-import { BLOB_BYTES_MAX, S3_PART_BYTES } from '../../../base/limits.ts';
+import { S3_PART_BYTES } from '../../../base/limits.ts';
 import type { LogIndex, NodeId } from '../../../base/types.ts';
+import { arrayOf, sizeOf } from '../../arrow/sources.ts';
 import { newIncarnation, partOwner } from '../files/unfinished-files.ts';
 import type { BlobBackend, BlobUpload, OpenCopy } from '../store/blob-backend.ts';
 import { type Copy, copyOf, nameOf } from '../store/copy-name.ts';
 import { storedBytes } from '../store/pieces.ts';
-import { lengthOf, rangeOf } from './chunks.ts';
+import { rangeOf } from './chunks.ts';
 import type { S3Bucket } from './s3-bucket.ts';
 import { S3Upload } from './s3-upload.ts';
 
 export class S3Backend implements BlobBackend {
-  /** An upload of this size has 8,193 parts; S3 allows 10,000. */
-  readonly contentBytesMax = BLOB_BYTES_MAX;
   readonly #bucket: S3Bucket;
   readonly #copiesPrefix: string;
   readonly #unfinishedPrefix: string;
@@ -34,14 +34,8 @@ export class S3Backend implements BlobBackend {
     this.#owner = options.owner;
   }
 
-  async copies(hash: BlobHash): Promise<Copy[]> {
-    const copies: Copy[] = [];
-    for await (const copy of this.#list(`${hash}.`)) copies.push(copy);
-    return copies;
-  }
-
-  all(): AsyncIterable<Copy> {
-    return this.#list('');
+  copies(hash: BlobHash): Promise<Copy[]> {
+    return arrayOf(this.all(`${hash}.`));
   }
 
   async restamp(copy: Copy, stamp: LogIndex): Promise<boolean> {
@@ -95,7 +89,7 @@ export class S3Backend implements BlobBackend {
     return this.#copiesPrefix + nameOf(copy);
   }
 
-  async *#list(start: string): AsyncGenerator<Copy> {
+  async *all(start = ''): AsyncGenerator<Copy> {
     for await (const key of this.#bucket.list(this.#copiesPrefix + start)) {
       const copy = copyOf(key.slice(this.#copiesPrefix.length));
       if (copy !== null) yield copy;
@@ -121,7 +115,7 @@ class S3Copy implements OpenCopy {
     if (start < this.#window.start || end > this.#window.end) {
       const chunks = await this.#bucket.read(this.#key, start, Math.max(end, Math.min(ahead, start + S3_PART_BYTES)));
       if (chunks === null) return null;
-      this.#window = { start, end: start + lengthOf(chunks), chunks };
+      this.#window = { start, end: start + sizeOf(chunks), chunks };
     }
     const { start: first, chunks } = this.#window;
     return rangeOf(chunks, start - first, end - first);

@@ -53,15 +53,13 @@ const NULL_VERSION = 'null';
 export class S3Bucket {
   readonly name: string;
   readonly #connection: S3Connection;
-  readonly #copyBytesMax: number;
-  readonly #log: Logger | undefined;
+  readonly #settings: S3Settings;
   #keepsVersions = false;
 
-  private constructor(connection: S3Connection, { bucket, log, copyBytesMax = COPY_BYTES_MAX }: S3Settings) {
-    this.name = bucket;
+  private constructor(connection: S3Connection, settings: S3Settings) {
+    this.name = settings.bucket;
     this.#connection = connection;
-    this.#copyBytesMax = copyBytesMax;
-    this.#log = log;
+    this.#settings = settings;
   }
 
   /** Sends no request to the bucket. @throws PolarisError BAD_REQUEST. */
@@ -116,7 +114,8 @@ export class S3Bucket {
   /** Copies an object of this size within S3, replacing the target. False when the source does not exist. */
   async copy(source: string, target: string, bytes: number): Promise<boolean> {
     const from = `${this.name}/${source}`;
-    if (bytes > this.#copyBytesMax) return this.#copyInParts(from, target, bytes);
+    const { copyBytesMax = COPY_BYTES_MAX } = this.#settings;
+    if (bytes > copyBytesMax) return this.#copyInParts(from, target, bytes, copyBytesMax);
     const command = new CopyObjectCommand({ Bucket: this.name, Key: target, CopySource: from });
     return (await this.#connection.find(command)) !== null;
   }
@@ -130,7 +129,7 @@ export class S3Bucket {
     } catch (thrown) {
       this.#keepsVersions = true;
       const fields = { bucket: this.name, reason: errorText(thrown) };
-      this.#log?.warn(fields, 'the bucket keeps old versions: a lifecycle rule must delete noncurrent ones');
+      this.#settings.log?.warn(fields, 'the bucket keeps old versions: a lifecycle rule must delete noncurrent ones');
     }
   }
 
@@ -159,18 +158,18 @@ export class S3Bucket {
     await this.#connection.find(new AbortMultipartUploadCommand({ Bucket: this.name, Key: key, UploadId: upload }));
   }
 
-  async #copyInParts(from: string, target: string, bytes: number): Promise<boolean> {
+  async #copyInParts(from: string, target: string, bytes: number, partBytes: number): Promise<boolean> {
     const upload = await this.createUpload(target);
     const copyPart = async (_: unknown, at: number): Promise<string | null> => {
-      const start = at * this.#copyBytesMax;
-      const range = `bytes=${start}-${Math.min(bytes, start + this.#copyBytesMax) - 1}`;
+      const start = at * partBytes;
+      const range = `bytes=${start}-${Math.min(bytes, start + partBytes) - 1}`;
       const part = { UploadId: upload, PartNumber: at + 1, CopySource: from, CopySourceRange: range };
       const command = new UploadPartCopyCommand({ Bucket: this.name, Key: target, ...part });
       const copied = await this.#connection.find(command);
       return copied === null ? null : required(copied.CopyPartResult?.ETag, 'the ETag of a part');
     };
     try {
-      const copied = await Promise.all(Array.from({ length: Math.ceil(bytes / this.#copyBytesMax) }, copyPart));
+      const copied = await Promise.all(Array.from({ length: Math.ceil(bytes / partBytes) }, copyPart));
       const etags = copied.filter((etag) => etag !== null);
       if (etags.length === copied.length) {
         await this.joinParts(target, upload, etags, bytes);

@@ -6,7 +6,8 @@
  * incomplete upload are never visible; after a crash they are removed by the bucket's lifecycle rule for incomplete
  * uploads.
  *
- * All parts but the last have the same size, which some servers require (Cloudflare R2).
+ * All parts but the last have the same size, which some servers require (Cloudflare R2). A blob of BLOB_BYTES_MAX
+ * has 8,193 parts, and S3 allows 10,000.
  */
 import { assert } from '../../../base/assert.ts';
 import { PolarisError } from '../../../base/errors.ts';

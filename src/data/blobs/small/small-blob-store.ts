@@ -6,11 +6,12 @@
  *
  * Invariant: as in `BlobStore`, for both copies of a blob together.
  */
+
 import type { BlobHash } from '../../../base/handle.ts';
 import type { LogIndex } from '../../../base/types.ts';
 import { KIB } from '../../../base/units.ts';
 import { sourceOf } from '../../arrow/sources.ts';
-import type { BlobEntry, BlobPutOptions, BlobStat, BlobStore, ByteRange } from '../store/blob-store.ts';
+import type { BlobEntry, BlobPutOptions, BlobStat, BlobStore, ByteRange, SizedBlob } from '../store/blob-store.ts';
 import type { ClusterMarks } from '../store/cluster-marks.ts';
 import { checkHash, checkStamp } from '../store/copy-name.ts';
 import { cutsOf, damagedBlob, digestNow, hashOfDigests } from '../store/pieces.ts';
@@ -26,19 +27,19 @@ export class SmallBlobStore implements BlobStore {
   readonly marks: ClusterMarks;
   readonly small: SmallCopies;
   readonly #large: BlobStore;
-  readonly #isUsed: () => Promise<boolean>;
+  readonly isUsed: () => Promise<boolean>;
 
   /** @param isUsed whether new blobs may go to the database. */
   constructor(small: SmallCopies, large: BlobStore, isUsed: () => Promise<boolean>) {
     this.marks = large.marks;
     this.small = small;
     this.#large = large;
-    this.#isUsed = isUsed;
+    this.isUsed = isUsed;
   }
 
-  async put(source: AsyncIterable<Uint8Array>, options: BlobPutOptions): Promise<{ hash: BlobHash; bytes: number }> {
+  async put(source: AsyncIterable<Uint8Array>, options: BlobPutOptions): Promise<SizedBlob> {
     const { stamp, maxBytes, expected } = options;
-    if (!(await this.#isUsed())) return this.#large.put(source, options);
+    if (!(await this.isUsed())) return this.#large.put(source, options);
     checkStamp(stamp);
     if (expected !== undefined) checkHash(expected);
     const { content, whole, close } = await readHead(source, Math.min(maxBytes, SMALL_BLOB_BYTES_MAX));
@@ -48,17 +49,6 @@ export class SmallBlobStore implements BlobStore {
     if (expected !== undefined && hash !== expected) throw unexpectedContent(expected, hash);
     await this.small.put(hash, content, stamp);
     return { hash, bytes };
-  }
-
-  /** Stores a blob whose hash the caller has computed, without reading it as a stream. */
-  async putSmall({ hash, content }: SmallBlob, stamp: LogIndex): Promise<void> {
-    if (await this.#isUsed()) await this.small.put(hash, content, stamp);
-    else await this.#large.put(sourceOf(content), { stamp, maxBytes: content.length, expected: hash });
-  }
-
-  /** As `SmallCopies.contents`. */
-  contents(hashes: readonly BlobHash[]): Promise<SmallBlob[]> {
-    return this.small.contents(hashes);
   }
 
   async stat(hash: BlobHash): Promise<BlobStat | null> {
@@ -112,11 +102,6 @@ export class SmallBlobStore implements BlobStore {
     return this.small.close();
   }
 
-  /** As `SmallCopies.compact`. */
-  compact(): Promise<void> {
-    return this.small.compact();
-  }
-
   async scrub(hash: BlobHash): Promise<true> {
     return (await this.#contentOf(hash)) === null ? this.#large.scrub(hash) : true;
   }
@@ -147,7 +132,7 @@ function digestsOf(content: Uint8Array): Uint8Array {
 
 /** Stores a whole blob of at most SMALL_BLOB_BYTES_MAX. @param blob its hash is that of its content */
 export async function putSmall(store: BlobStore, blob: SmallBlob, stamp: LogIndex): Promise<void> {
-  if (store instanceof SmallBlobStore) return store.putSmall(blob, stamp);
+  if (store instanceof SmallBlobStore && (await store.isUsed())) return store.small.put(blob.hash, blob.content, stamp);
   await store.put(sourceOf(blob.content), { stamp, maxBytes: blob.content.length, expected: blob.hash });
 }
 

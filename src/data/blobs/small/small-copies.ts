@@ -13,12 +13,13 @@
  *
  * Invariants: a change is synced when it resolves · a stamp never decreases · a listed copy has content.
  */
+
 import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { Level } from 'level';
 import { START_BYTES } from '../../../base/disk-space.ts';
-import { errorText, PolarisError } from '../../../base/errors.ts';
+import { errorCodeOf, errorText, PolarisError } from '../../../base/errors.ts';
 import type { BlobHash } from '../../../base/handle.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { LogIndex } from '../../../base/types.ts';
@@ -407,10 +408,10 @@ async function dropHalves(database: Database): Promise<void> {
 }
 
 function encodeStat({ bytes, stamp }: BlobStat): Uint8Array {
-  const value = new DataView(new ArrayBuffer(16));
-  value.setFloat64(0, bytes, true);
-  value.setFloat64(8, stamp, true);
-  return new Uint8Array(value.buffer);
+  const value = Buffer.alloc(16);
+  value.writeDoubleLE(bytes, 0);
+  value.writeDoubleLE(stamp, 8);
+  return value;
 }
 
 function decodeStat(value: Uint8Array | undefined): BlobStat | null {
@@ -423,8 +424,7 @@ function decodeStat(value: Uint8Array | undefined): BlobStat | null {
 const DAMAGE = /No such file|Invalid argument|Input\/output error/;
 
 function isDamage(thrown: unknown): boolean {
-  const code = thrown instanceof Error && 'code' in thrown ? thrown.code : '';
-  return code === 'LEVEL_CORRUPTION' || DAMAGE.test(errorText(thrown));
+  return errorCodeOf(thrown) === 'LEVEL_CORRUPTION' || DAMAGE.test(errorText(thrown));
 }
 
 function storeError(cause: unknown): PolarisError {

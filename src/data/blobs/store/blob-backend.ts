@@ -9,8 +9,6 @@ import type { LogIndex } from '../../../base/types.ts';
 import type { Copy } from './copy-name.ts';
 
 export interface BlobBackend {
-  /** Longest content, in bytes. */
-  readonly contentBytesMax: number;
   /** All copies of one blob. There is more than one only during a change, or after a crash during one. */
   copies(hash: BlobHash): Promise<Copy[]>;
   /** All copies of all blobs, in the order of their hashes. */

@@ -23,9 +23,13 @@ export interface BlobStat {
   readonly stamp: LogIndex;
 }
 
-export interface BlobEntry extends BlobStat {
+/** A blob of known length. */
+export interface SizedBlob {
   readonly hash: BlobHash;
+  readonly bytes: number;
 }
+
+export type BlobEntry = SizedBlob & BlobStat;
 
 /** Half-open range `[start, end)`, in bytes of the content. */
 export interface ByteRange {
@@ -57,10 +61,7 @@ export interface BlobStore {
    *
    * @throws PolarisError BLOB_TOO_LARGE, BLOB_DAMAGED (other content than `expected`) or BLOB_STORE_FULL.
    */
-  put(
-    source: AsyncIterable<Uint8Array>,
-    options: BlobPutOptions,
-  ): Promise<{ readonly hash: BlobHash; readonly bytes: number }>;
+  put(source: AsyncIterable<Uint8Array>, options: BlobPutOptions): Promise<SizedBlob>;
 
   /** Null when there is no copy. Does not verify the content; see `scrub`. */
   stat(hash: BlobHash): Promise<BlobStat | null>;

@@ -8,12 +8,13 @@
  *
  * Invariant: pieces are shared, so no reader may write to one.
  */
+
 import { LRUCache } from 'lru-cache';
 import { assert } from '../../../base/assert.ts';
 import type { BlobHash } from '../../../base/handle.ts';
 import { BLOB_PIECE_BYTES } from '../../../base/limits.ts';
 import type { CacheCounts } from '../../../protocol/api/cluster.ts';
-import type { BlobStore, ByteRange } from './blob-store.ts';
+import type { BlobStore, ByteRange, SizedBlob } from './blob-store.ts';
 import { checkHash } from './copy-name.ts';
 import { cutsOf, pieceRange } from './pieces.ts';
 
@@ -23,9 +24,7 @@ const SMALL_PIECES_MAX = 1_024;
 export class PieceCache {
   readonly #pieces: LRUCache<string, Uint8Array>;
   readonly #fetching = new Map<string, Promise<Uint8Array>>();
-  #hits = 0;
-  #misses = 0;
-  #evictions = 0;
+  readonly #counts = { hits: 0, misses: 0, evictions: 0 };
 
   constructor({ bytesMax }: { readonly bytesMax: number }) {
     this.#pieces = new LRUCache({
@@ -33,16 +32,14 @@ export class PieceCache {
       max: Math.ceil(bytesMax / BLOB_PIECE_BYTES) + SMALL_PIECES_MAX,
       sizeCalculation: (piece) => piece.length,
       dispose: (_piece, _key, reason) => {
-        if (reason === 'evict') this.#evictions += 1;
+        if (reason === 'evict') this.#counts.evictions += 1;
       },
     });
   }
 
   get counts(): CacheCounts {
     return {
-      hits: this.#hits,
-      misses: this.#misses,
-      evictions: this.#evictions,
+      ...this.#counts,
       pieces: this.#pieces.size,
       bytes: this.#pieces.calculatedSize,
     };
@@ -53,10 +50,10 @@ export class PieceCache {
     const key = `${hash}.${index}`;
     const known = this.#pieces.get(key) ?? this.#fetching.get(key);
     if (known !== undefined) {
-      this.#hits += 1;
+      this.#counts.hits += 1;
       return known;
     }
-    this.#misses += 1;
+    this.#counts.misses += 1;
     const fetching = this.#fetch(key, fetch);
     this.#fetching.set(key, fetching);
     return fetching;
@@ -74,12 +71,6 @@ export class PieceCache {
   }
 }
 
-/** A blob of known length. */
-export interface SizedBlob {
-  readonly hash: BlobHash;
-  readonly bytes: number;
-}
-
 /**
  * Reads a blob of a remote store through the cache. Adjacent missing pieces are read by one call of `store.read`, which
  * may fetch several per request. Chunks are views of cached pieces: the caller must not modify them.
@@ -94,55 +85,37 @@ export async function* readThrough(
 ): AsyncGenerator<Uint8Array> {
   checkHash(hash);
   const cuts = cutsOf(bytes, range);
-  const end = pieceEnd(cuts.at(-1)?.index ?? null, bytes);
-  let run: SequentialPieces | null = null;
+  let chunks: AsyncIterator<Uint8Array> | undefined;
+  /** The index of the piece that `chunks` continues with. */
+  let next = 0;
   try {
     for (const { index, from, to } of cuts) {
       const piece = await cache.piece(hash, index, async () => {
-        const { start, end: next } = pieceRange(index, bytes);
-        if (run?.position !== start) {
-          await run?.close();
-          run = new SequentialPieces(store.read(hash, { start, end }), start);
+        const { start, end } = pieceRange(index, bytes);
+        if (chunks === undefined || next !== index) {
+          await chunks?.return?.();
+          const last = pieceRange(cuts.at(-1)!.index, bytes);
+          chunks = store.read(hash, { start, end: last.end })[Symbol.asyncIterator]();
         }
-        return run.take(next - start);
+        next = index + 1;
+        return takePiece(chunks, end - start);
       });
       yield piece.subarray(from, to);
     }
   } finally {
-    await (run as SequentialPieces | null)?.close();
+    await chunks?.return?.();
   }
 }
 
-function pieceEnd(index: number | null, bytes: number): number {
-  return index === null ? 0 : pieceRange(index, bytes).end;
-}
-
-/** One read of a store, returned piece by piece. */
-class SequentialPieces {
-  /** Offset in the blob of the next byte. */
-  position: number;
-  readonly #chunks: AsyncIterator<Uint8Array>;
-
-  constructor(chunks: AsyncIterable<Uint8Array>, position: number) {
-    this.#chunks = chunks[Symbol.asyncIterator]();
-    this.position = position;
+/** Copies the next piece, which has this length. Chunks never cross a piece boundary. */
+async function takePiece(chunks: AsyncIterator<Uint8Array>, bytes: number): Promise<Uint8Array> {
+  const piece = new Uint8Array(bytes);
+  let held = 0;
+  while (held < bytes) {
+    const { done, value } = await chunks.next();
+    assert(done !== true && held + value.length <= bytes, 'a store returns exactly the requested range');
+    piece.set(value, held);
+    held += value.length;
   }
-
-  /** Returns the next `bytes` bytes, the rest of one piece. Chunks never cross a piece boundary. */
-  async take(bytes: number): Promise<Uint8Array> {
-    const piece = new Uint8Array(bytes);
-    let held = 0;
-    while (held < bytes) {
-      const { done, value } = await this.#chunks.next();
-      assert(done !== true && held + value.length <= bytes, 'a store returns exactly the requested range');
-      piece.set(value, held);
-      held += value.length;
-    }
-    this.position += bytes;
-    return piece;
-  }
-
-  async close(): Promise<void> {
-    await this.#chunks.return?.();
-  }
+  return piece;
 }

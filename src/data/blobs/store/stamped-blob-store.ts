@@ -1,16 +1,18 @@
 /**
  * StampedBlobStore: implements `BlobStore` on the atomic steps of a `BlobBackend`.
  */
-import { PolarisError } from '../../../base/errors.ts';
+
+import type { PolarisError } from '../../../base/errors.ts';
+import { hasCode } from '../../../base/expected-errors.ts';
 import type { BlobHash } from '../../../base/handle.ts';
 import { BLOB_PIECE_BYTES } from '../../../base/limits.ts';
 import type { LogIndex } from '../../../base/types.ts';
 import type { BlobBackend, BlobUpload } from './blob-backend.ts';
-import type { BlobEntry, BlobPutOptions, BlobStat, BlobStore, ByteRange } from './blob-store.ts';
+import type { BlobEntry, BlobPutOptions, BlobStat, BlobStore, ByteRange, SizedBlob } from './blob-store.ts';
 import type { ClusterMarks } from './cluster-marks.ts';
 import { deleteBelow, install, newestOf, removeOlder, restamp } from './copies.ts';
 import { type Copy, checkHash, checkStamp } from './copy-name.ts';
-import { type DigestCache, PieceReader } from './piece-reader.ts';
+import { type DigestCache, openPieces } from './piece-reader.ts';
 import {
   borrowPieces,
   cutPieces,
@@ -33,13 +35,13 @@ export class StampedBlobStore implements BlobStore {
     this.#digestCache = digestCache;
   }
 
-  async put(source: AsyncIterable<Uint8Array>, options: BlobPutOptions): Promise<{ hash: BlobHash; bytes: number }> {
+  async put(source: AsyncIterable<Uint8Array>, options: BlobPutOptions): Promise<SizedBlob> {
     const { stamp, maxBytes, expected } = options;
     checkStamp(stamp);
     if (expected !== undefined) checkHash(expected);
     const upload = await this.#backend.createUpload();
     try {
-      const made = await write(upload, source, Math.min(maxBytes, this.#backend.contentBytesMax));
+      const made = await write(upload, source, maxBytes);
       if (expected !== undefined && made.hash !== expected) throw unexpectedContent(expected, made.hash);
       await install(this.#backend, upload, { ...made, stamp });
       return made;
@@ -49,14 +51,12 @@ export class StampedBlobStore implements BlobStore {
   }
 
   async stat(hash: BlobHash): Promise<BlobStat | null> {
-    checkHash(hash);
-    const newest = newestOf(await this.#backend.copies(hash));
+    const newest = await this.#newest(hash);
     return newest === null ? null : { bytes: newest.bytes, stamp: newest.stamp };
   }
 
   async *read(hash: BlobHash, range?: ByteRange, lends = false): AsyncGenerator<Uint8Array> {
-    checkHash(hash);
-    const reader = await PieceReader.open(this.#backend, hash, this.#digestCache);
+    await using reader = await openPieces(this.#backend, hash, this.#digestCache);
     using memory = lends ? borrowPieces() : null;
     const memoryOf = (index: number) => memory?.bytes.subarray((index % 2) * BLOB_PIECE_BYTES);
     let next: Promise<Uint8Array> | null = null;
@@ -72,14 +72,11 @@ export class StampedBlobStore implements BlobStore {
       }
     } finally {
       await next?.catch(() => {});
-      await reader.close();
     }
   }
 
   async digests(hash: BlobHash): Promise<Uint8Array> {
-    checkHash(hash);
-    const reader = await PieceReader.open(this.#backend, hash, this.#digestCache);
-    await reader.close();
+    await using reader = await openPieces(this.#backend, hash, this.#digestCache);
     // Copied, because the cache keeps the original. (`slice` of a Buffer would return a view.)
     return new Uint8Array(reader.digests);
   }
@@ -109,30 +106,24 @@ export class StampedBlobStore implements BlobStore {
   }
 
   async scrub(hash: BlobHash): Promise<true> {
-    checkHash(hash);
     // Without the digest cache: a scrub must read everything from the store.
-    const reader = await PieceReader.open(this.#backend, hash, null);
-    try {
-      using memory = borrowPieces();
-      const last = pieceCount(reader.bytes) - 1;
-      for (let index = 0; index <= last; index++) await reader.piece(index, last, memory.bytes);
-      return true;
-    } finally {
-      await reader.close();
-    }
+    await using reader = await openPieces(this.#backend, hash, null);
+    using memory = borrowPieces();
+    const last = pieceCount(reader.bytes) - 1;
+    for (let index = 0; index <= last; index++) await reader.piece(index, last, memory.bytes);
+    return true;
   }
 
   async link(hash: BlobHash, path: string): Promise<boolean> {
     if (this.#backend.link === undefined) return false;
     // A copy that replaces the scrubbed one meanwhile was verified when it was written.
     await this.scrub(hash);
-    const newest = newestOf(await this.#backend.copies(hash));
+    const newest = await this.#newest(hash);
     return newest !== null && this.#backend.link(newest, path);
   }
 
   async discard(hash: BlobHash): Promise<boolean> {
-    checkHash(hash);
-    const newest = newestOf(await this.#backend.copies(hash));
+    const newest = await this.#newest(hash);
     const identity = newest === null ? null : await this.#backend.identify(newest);
     if (newest === null || identity === null) return false;
     // Identified before it is read, so that an intact copy that replaces it meanwhile is not removed.
@@ -141,23 +132,24 @@ export class StampedBlobStore implements BlobStore {
     return this.#backend.removeOnly(newest, identity);
   }
 
+  async #newest(hash: BlobHash): Promise<Copy | null> {
+    checkHash(hash);
+    return newestOf(await this.#backend.copies(hash));
+  }
+
   async #isSound(hash: BlobHash): Promise<boolean> {
     try {
       return await this.scrub(hash);
     } catch (thrown) {
-      if (thrown instanceof PolarisError && thrown.code === 'BLOB_DAMAGED') return false;
-      if (thrown instanceof PolarisError && thrown.code === 'BLOB_MISSING') return true;
+      if (hasCode(thrown, 'BLOB_DAMAGED')) return false;
+      if (hasCode(thrown, 'BLOB_MISSING')) return true;
       throw thrown;
     }
   }
 }
 
 /** Hashes each piece while it is being written, and meanwhile takes the next one from the source. */
-async function write(
-  upload: BlobUpload,
-  source: AsyncIterable<Uint8Array>,
-  maxBytes: number,
-): Promise<{ hash: BlobHash; bytes: number }> {
+async function write(upload: BlobUpload, source: AsyncIterable<Uint8Array>, maxBytes: number): Promise<SizedBlob> {
   using memory = borrowPieces();
   const list = new DigestList();
   let bytes = 0;

@@ -6,7 +6,6 @@ import type { BlobBackend, BlobUpload, OpenCopy } from '../../../../src/data/blo
 import { type Copy, nameOf } from '../../../../src/data/blobs/store/copy-name.ts';
 
 export class ModelBackend implements BlobBackend {
-  readonly contentBytesMax = Number.MAX_SAFE_INTEGER;
   readonly #names = new Map<string, Copy>();
   /** By name: the number of the `publish` that stored this content. Kept when the copy is restamped. */
   readonly #generations = new Map<string, number>();
