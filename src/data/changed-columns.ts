@@ -3,11 +3,11 @@
  *
  * Invariant: rows of any age have the same schema under the same rules.
  */
+
 import { type Data, DataType, Field, type RecordBatch, Schema } from 'apache-arrow';
 import type { ColumnRule, ColumnType } from '../state/model/stream-types.ts';
-import { batchOf, dataOf, nullColumn } from './arrow/column-builder.ts';
+import { batchOf, mapValues, nullColumn } from './arrow/column-builder.ts';
 import { typeText } from './arrow/column-type.ts';
-import { valuesOf } from './arrow/column-values.ts';
 import type { BatchSource } from './arrow/sources.ts';
 import { cellDataType } from './text/text-cells.ts';
 
@@ -55,9 +55,5 @@ function batchWithRules({ schema: stored, data, numRows }: RecordBatch, rules: r
 /** @param column of this type, or of one that `canWiden` to it */
 export function widened(column: Data, type: ColumnType): Data {
   if (hasType(column.type, type)) return column;
-  const convert = CONVERSIONS[type];
-  return dataOf(
-    cellDataType(type),
-    valuesOf(column).map((value) => (value === null ? null : convert(value as number))),
-  );
+  return mapValues(column, cellDataType(type), (value) => CONVERSIONS[type](value as number));
 }

@@ -2,9 +2,10 @@
  * Writes a followed result of plain rows, whose later batches may have other columns than the first, in a format that names its
  * columns once.
  */
-import { Field, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
+
+import { Field, type RecordBatch, type Schema, Utf8 } from 'apache-arrow';
 import { PolarisError } from '../base/errors.ts';
-import { batchOf, emptyBatch, nullColumn } from './arrow/column-builder.ts';
+import { batchOfColumns, columnsIn, emptyBatch, nullColumn } from './arrow/column-builder.ts';
 import { type BatchSource, type ByteSource, bytesOf, sourceOf } from './arrow/sources.ts';
 import { sameSchema } from './arrow/table-schema.ts';
 import { fitted } from './rows/row-batches.ts';
@@ -53,14 +54,17 @@ export async function* writeFollowedCsv(batches: BatchSource, style?: CsvStyle):
 }
 
 function withNames(batch: RecordBatch, wanted: Schema): RecordBatch {
-  const { schema, data, numRows } = batch;
+  const { schema, numRows } = batch;
   if (sameSchema(wanted, schema)) return batch;
   const further = schema.fields.find(({ name }) => !wanted.names.includes(name));
   if (further !== undefined) throw changed(`the further column "${further.name}"`);
-  const places = wanted.fields.map(({ name }) => schema.names.indexOf(name));
-  const fields = wanted.fields.map(({ name }, at) => schema.fields[places[at]!] ?? new Field(name, new Utf8(), true));
-  const columns = places.map((at) => data.children[at] ?? nullColumn(new Utf8(), numRows));
-  return batchOf(new Schema(fields), columns, numRows);
+  const own = columnsIn(batch);
+  const missing = (name: string) => ({
+    field: new Field(name, new Utf8(), true),
+    data: nullColumn(new Utf8(), numRows),
+  });
+  const columns = wanted.fields.map(({ name }) => own[schema.names.indexOf(name)] ?? missing(name));
+  return batchOfColumns(columns, numRows);
 }
 
 function changed(what: string, cause?: unknown): PolarisError {

@@ -1,9 +1,10 @@
 /**
  * A result beside its input, as text formats show it.
  */
-import { type Data, type Field, FixedSizeList, LargeList, List, Schema, Struct } from 'apache-arrow';
-import { batchOf, dataOf } from './arrow/column-builder.ts';
-import { isLarge, kindOf } from './arrow/column-type.ts';
+
+import { type Data, type Field, FixedSizeList, LargeList, List, Struct } from 'apache-arrow';
+import { type Column, dataOf, mapColumns, mapValues } from './arrow/column-builder.ts';
+import { fieldsOf, isLarge, kindOf } from './arrow/column-type.ts';
 import { valuesOf } from './arrow/column-values.ts';
 import type { BatchSource } from './arrow/sources.ts';
 import type { FormatName } from './formats.ts';
@@ -12,28 +13,24 @@ import { plainReader } from './rows/input-values.ts';
 import { cellOf } from './rows/plain-rows.ts';
 import { jsonText } from './rows/row-batches.ts';
 import { floatsField, hasWrittenNumbers, isReturned, jsonField } from './text/as-written.ts';
+import { JSON_NUMBER } from './text/json-writer.ts';
 
 /** @param isRaw whether the last column is the stdout of programs */
 export function pairedFor(format: FormatName, isRaw: boolean, batches: BatchSource): BatchSource {
   const rows = isRaw && (format === 'csv' || format === 'jsonl') ? stdoutAsText(batches) : batches;
-  if (format === 'jsonl') return withReturnedValues(rows);
-  return format === 'csv' ? withEmptyCells(rows) : rows;
+  if (format === 'jsonl') return shownBy(shownInJson, rows);
+  return format === 'csv' ? shownBy(shownInCsv, rows) : rows;
+}
+
+async function* shownBy(show: (column: Column) => Column, batches: BatchSource): BatchSource {
+  for await (const batch of batches) yield mapColumns(batch, show);
 }
 
 /** The numbers and booleans of a function are text only to keep the spelling of CSV. */
-async function* withReturnedValues(batches: BatchSource): BatchSource {
-  for await (const { schema, data, numRows } of batches) {
-    const { fields, metadata } = schema;
-    const shown = fields.map(shownInJson);
-    const columns = fields.map((field, at) =>
-      isReturned(field) ? asJson(field, data.children[at]!) : data.children[at]!,
-    );
-    yield batchOf(new Schema(shown, metadata), columns, numRows);
-  }
-}
-
-function shownInJson(field: Field): Field {
-  return isReturned(field) ? jsonField(field.name) : withPoints(field);
+function shownInJson({ field, data }: Column): Column {
+  return isReturned(field)
+    ? { field: jsonField(field.name), data: asJson(field, data) }
+    : { field: withPoints(field), data };
 }
 
 /** A whole float of a typed input keeps its point in JSON, also in a list or a struct. */
@@ -41,14 +38,12 @@ function withPoints(field: Field): Field {
   const { type } = field;
   if (hasWrittenNumbers(field)) return field;
   if (kindOf(type) === 'float') return floatsField(field.name, type).clone({ nullable: field.nullable });
-  const children = ((type.children ?? []) as Field[]).map(withPoints);
+  const children = fieldsOf(type).map(withPoints);
   if (children.every((child, at) => child === type.children[at])) return field;
   if (type instanceof FixedSizeList) return field.clone({ type: new FixedSizeList(type.listSize, children[0]!) });
   if (kindOf(type) === 'struct') return field.clone({ type: new Struct(children) });
   return kindOf(type) === 'list' ? field.clone({ type: new (isLarge(type) ? LargeList : List)(children[0]!) }) : field;
 }
-
-const JSON_NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/;
 
 /** A number keeps its digits if JSON can spell it so. */
 function asJson(field: Field, data: Data): Data {
@@ -62,22 +57,15 @@ function asJson(field: Field, data: Data): Data {
 }
 
 /** An empty cell of the input is read as empty text, which CSV would write as `""`. */
-async function* withEmptyCells(batches: BatchSource): BatchSource {
-  for await (const { schema, data, numRows } of batches) {
-    const fields = schema.fields.map((field) => (kindOf(field.type) === 'float' ? field : withPoints(field)));
-    yield batchOf(new Schema(fields, schema.metadata), data.children.map(emptyAsNull), numRows);
-  }
+function shownInCsv({ field, data }: Column): Column {
+  return { field: kindOf(field.type) === 'float' ? field : withPoints(field), data: emptyAsNull(data) };
 }
 
 function emptyAsNull(data: Data): Data {
   if (kindOf(data.type) !== 'utf8') return data;
   const offsets = data.valueOffsets;
   for (let row = 0; row < data.length; row++) {
-    if (offsets[row] === offsets[row + 1])
-      return dataOf(
-        data.type,
-        valuesOf(data).map((value) => value || null),
-      );
+    if (offsets[row] === offsets[row + 1]) return mapValues(data, data.type, (value) => value || null);
   }
   return data;
 }

@@ -13,13 +13,13 @@ import {
   type FixedSizeList,
   makeData,
   RecordBatch,
-  type Schema,
+  Schema,
   Struct,
 } from 'apache-arrow';
 import { assert, InvariantError } from '../../base/assert.ts';
 import { clearBit, setBit, setBits } from './bits.ts';
 import { bitsOf, elementOf, isLarge, kindOf, typeText } from './column-type.ts';
-import type { StructValue, Value } from './column-values.ts';
+import { type StructValue, type Value, valuesOf } from './column-values.ts';
 
 type Values = readonly (Value | undefined)[];
 /** The argument of `makeData`, whose own type is a union that TypeScript cannot resolve here. */
@@ -48,6 +48,37 @@ export function batchOf(schema: Schema, columns: Data[], length = columns[0]?.le
   );
   const struct = makeColumn({ type: new Struct(schema.fields), length, nullCount: 0, children: columns });
   return new RecordBatch(schema, struct as Data<Struct>);
+}
+
+export interface Column {
+  readonly field: Field;
+  readonly data: Data;
+}
+
+export function columnsIn({ schema, data }: RecordBatch): Column[] {
+  return schema.fields.map((field, at) => ({ field, data: data.children[at]! }));
+}
+
+/** The inverse of `columnsIn`. */
+export function batchOfColumns(
+  columns: readonly Column[],
+  length?: number,
+  metadata?: Schema['metadata'],
+): RecordBatch {
+  const fields = columns.map(({ field }) => field);
+  const children = columns.map(({ data }) => data);
+  return batchOf(new Schema(fields, metadata), children, length);
+}
+
+/** Replaces each column of a batch, and keeps the metadata of its schema. */
+export function mapColumns(batch: RecordBatch, change: (column: Column, at: number) => Column): RecordBatch {
+  return batchOfColumns(columnsIn(batch).map(change), batch.numRows, batch.schema.metadata);
+}
+
+/** Converts a column value by value. Nulls stay null. */
+export function mapValues(data: Data, type: DataType, convert: (value: Value) => Value): Data {
+  const values = valuesOf(data).map((value) => (value === null ? null : convert(value)));
+  return dataOf(type, values);
 }
 
 export function emptyBatch(schema: Schema): RecordBatch {

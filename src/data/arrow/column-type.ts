@@ -114,6 +114,16 @@ export function isLarge(type: DataType): boolean {
   return type.typeId === Type.LargeUtf8 || type.typeId === Type.LargeBinary || type.typeId === Type.LargeList;
 }
 
+/** Returns the fields that are nested in a type, or none for a flat type. */
+export function fieldsOf(type: DataType): Field[] {
+  return type.children ?? [];
+}
+
+/** Returns the flat types that a type consists of. */
+export function leafTypes(type: DataType): DataType[] {
+  return type.children?.length ? type.children.flatMap((field) => leafTypes(field.type)) : [type];
+}
+
 /** The field of the elements of a list, or of the entries of a map. */
 export function elementOf(type: DataType): Field {
   return must(type.children[0] as Field | undefined, 'a list has an element type');

@@ -4,12 +4,13 @@
  * It loads the columns that a statement uses, puts them in place of the datasets in its tree, and prepares the text of
  * that tree. DuckDB never runs the text that a client has sent.
  */
+
 import { type DataType, Int64, type Schema, TimeNanosecond, Timestamp, TimeUnit } from 'apache-arrow';
-import { headOf } from '../../base/cut-text.ts';
+import { abridgedList, headOf } from '../../base/cut-text.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { QUERY_ERROR_CHARACTERS_MAX } from '../../base/limits.ts';
 import { flatTypeOf } from '../arrow/column-casts.ts';
-import { typeText } from '../arrow/column-type.ts';
+import { leafTypes, typeText } from '../arrow/column-type.ts';
 import { Answer, type Wish } from './answer.ts';
 import { Database, type DatabaseOptions } from './database.ts';
 import { legacyQuery } from './legacy/columns.ts';
@@ -77,7 +78,7 @@ export class Engine {
     const schemas = new Map([...tables].map(([name, { schema }]) => [name, schema]));
     const types = [...schemas.values()]
       .flatMap((schema) => usedColumns(tree, schema))
-      .flatMap(({ type }) => leavesOf(type));
+      .flatMap(({ type }) => leafTypes(type));
     const [only, other] = new Set(types.flatMap((type) => (type as Timestamp).timezone || []));
     const given = typing === 'plan' ? nodesOf(tree).find((node) => nameOf(node) === 'in_zone/1') : undefined;
     const zone = given
@@ -126,10 +127,6 @@ export class Engine {
   }
 }
 
-function leavesOf(type: DataType): DataType[] {
-  return type.children?.length ? type.children.flatMap((field) => leavesOf(field.type)) : [type];
-}
-
 /** A column of nanoseconds is loaded in microseconds where its rows allow it, which must not show in a partial result. */
 function plannedTypes({ select_list = [] }: Node, read: readonly DataType[], zone: string): Wish {
   const has = (pattern: RegExp): boolean => read.some((type) => pattern.test(typeText(type)));
@@ -163,10 +160,9 @@ export function queryError(thrown: unknown, schemas: ReadonlyMap<string, Schema>
     return new PolarisError('BAD_QUERY', text);
   }
   // DuckDB's candidates are only those that were loaded.
-  const shown = columns.slice(0, QUERY_COLUMNS_SHOWN_MAX).join(', ');
-  const more = columns.length > QUERY_COLUMNS_SHOWN_MAX ? ` and ${columns.length - QUERY_COLUMNS_SHOWN_MAX} more` : '';
+  const shown = abridgedList(columns, QUERY_COLUMNS_SHOWN_MAX);
   return new PolarisError(
     'BAD_QUERY',
-    `${text.replace(/!? Candidate bindings.*|!$/, '')}; available columns: ${shown}${more}`,
+    `${text.replace(/!? Candidate bindings.*|!$/, '')}; available columns: ${shown}`,
   );
 }

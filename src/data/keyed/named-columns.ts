@@ -2,8 +2,8 @@
  * Columns by their names, for job types that work with the values of a few.
  */
 
-import { type Data, type DataType, Field, type RecordBatch, Schema } from 'apache-arrow';
-import { batchOf, dataOf } from '../arrow/column-builder.ts';
+import { type Data, type DataType, Field, type RecordBatch } from 'apache-arrow';
+import { batchOfColumns, dataOf } from '../arrow/column-builder.ts';
 import { type Value, valuesOf } from '../arrow/column-values.ts';
 import { describeSchema } from '../arrow/table-schema.ts';
 import { excerpt } from '../text/text-cells.ts';
@@ -41,10 +41,10 @@ export function numbersNamed(batch: RecordBatch, name: string): (number | null)[
 
 /** The types are given, so they do not depend on the values. */
 export function batchFrom(columns: Readonly<Record<string, readonly [DataType, readonly Value[]]>>): RecordBatch {
-  const entries = Object.entries(columns);
-  const schema = new Schema(entries.map(([name, [type]]) => new Field(name, type, true)));
-  return batchOf(
-    schema,
-    entries.map(([, [type, values]]) => dataOf(type, values)),
+  return batchOfColumns(
+    Object.entries(columns).map(([name, [type, values]]) => ({
+      field: new Field(name, type, true),
+      data: dataOf(type, values),
+    })),
   );
 }

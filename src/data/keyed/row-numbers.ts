@@ -1,6 +1,7 @@
 /**
  * Numbered rows of a result: two columns in front of the others, with the partition of each row and its number in it.
  */
+
 import { Field, Int32, Int64, type RecordBatch, Schema } from 'apache-arrow';
 import type { Run } from '../../state/model/partition-types.ts';
 import { batchOf, makeColumn } from '../arrow/column-builder.ts';

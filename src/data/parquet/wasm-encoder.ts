@@ -5,12 +5,13 @@
  *
  * Invariant: the library holds nothing between two calls, so its instance can be replaced after any of them.
  */
+
 import { createRequire } from 'node:module';
-import type { DataType, Field, Schema } from 'apache-arrow';
+import type { DataType, Schema } from 'apache-arrow';
 import type * as ParquetWasm from 'parquet-wasm/node';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { MIB } from '../../base/units.ts';
-import { kindOf } from '../arrow/column-type.ts';
+import { kindOf, leafTypes } from '../arrow/column-type.ts';
 
 type Library = typeof ParquetWasm;
 
@@ -60,5 +61,5 @@ function propertiesOf(library: Library, { fields }: Schema, isHuge: boolean): Pa
 }
 
 function hasFloats(type: DataType): boolean {
-  return kindOf(type) === 'float' || ((type.children ?? []) as Field[]).some((field) => hasFloats(field.type));
+  return leafTypes(type).some((leaf) => kindOf(leaf) === 'float');
 }

@@ -6,6 +6,7 @@
  *
  * Invariant: a column whose values stay the same keeps its buffers.
  */
+
 import {
   Data,
   type DataType,
@@ -25,9 +26,9 @@ import {
   TimeUnit,
 } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
-import { dataOf } from '../arrow/column-builder.ts';
-import { bitsOf, elementOf, isLarge, kindOf, nameText, typeText, unitOf } from '../arrow/column-type.ts';
-import { halfToNumber, type Value, valuesOf } from '../arrow/column-values.ts';
+import { mapValues } from '../arrow/column-builder.ts';
+import { bitsOf, elementOf, fieldsOf, isLarge, kindOf, nameText, typeText, unitOf } from '../arrow/column-type.ts';
+import { halfToNumber, type Value } from '../arrow/column-values.ts';
 
 const DAY_MS = 86_400_000;
 
@@ -44,7 +45,7 @@ function writtenType(field: Field): DataType {
     case 'fixed-list':
       return new FixedSizeList((type as FixedSizeList).listSize, writtenField(elementOf(type), 'element'));
     case 'map': {
-      const [key, value] = elementOf(type).type.children as Field[];
+      const [key, value] = fieldsOf(elementOf(type).type);
       const entry = new Struct([new Field('key', writtenType(key!), false), writtenField(value!, 'value')]);
       const map = new Map_(new Field('entries', entry, false) as Field<Struct>);
       // The constructor enforces the name that Arrow has for the entries.
@@ -52,7 +53,7 @@ function writtenType(field: Field): DataType {
     }
     case 'struct':
       if (type.children.length === 0) throw unsupportedType(field);
-      return new Struct((type.children as Field[]).map((child) => writtenField(child)));
+      return new Struct(fieldsOf(type).map((child) => writtenField(child)));
     case 'decimal': {
       const { precision, scale } = type as Decimal;
       if (scale < 0 || scale > precision) throw unsupportedType(field);
@@ -94,15 +95,15 @@ export function writtenColumn(data: Data, type: DataType): Data {
     case 'map':
       return writtenList(data, type);
     case 'decimal':
-      return bitsOf(from) === bitsOf(type) ? data : converted(data, type, (value) => decimalOf(value, bitsOf(type)));
+      return bitsOf(from) === bitsOf(type) ? data : mapValues(data, type, (value) => decimalOf(value, bitsOf(type)));
     case 'float':
-      return bitsOf(from) === 16 ? withValues(data, type, widenedHalves(data)) : data;
+      return bitsOf(from) === 16 ? widenedHalves(data, type) : data;
     case 'date':
-      return bitsOf(from) === 32 ? data : converted(data, type, (ms) => Math.floor(Number(ms) / DAY_MS));
+      return bitsOf(from) === 32 ? data : mapValues(data, type, (ms) => Math.floor(Number(ms) / DAY_MS));
     case 'time':
-      return unitOf(from) === 's' ? converted(data, type, (seconds) => Number(millisOf(seconds, 32))) : data;
+      return unitOf(from) === 's' ? mapValues(data, type, (seconds) => Number(millisOf(seconds, 32))) : data;
     case 'timestamp':
-      return unitOf(from) === 's' ? converted(data, type, (seconds) => millisOf(seconds, 64)) : data;
+      return unitOf(from) === 's' ? mapValues(data, type, (seconds) => millisOf(seconds, 64)) : data;
     default: {
       const children = data.children.map((child, at) => writtenColumn(child, type.children[at]!.type));
       return data.clone(type, data.offset, data.length, data.nullCount, undefined, children);
@@ -131,19 +132,10 @@ class NullColumn extends Data {
   }
 }
 
-function withValues({ offset, length, nullCount, nullBitmap }: Data, type: DataType, values: Float32Array): Data {
-  return new Data(type, offset, length, nullCount, [undefined, values, nullBitmap, undefined]);
-}
-
-function widenedHalves({ values, length }: Data): Float32Array {
+function widenedHalves({ values, offset, length, nullCount, nullBitmap }: Data, type: DataType): Data {
   const floats = new Float32Array(length);
   for (let at = 0; at < length; at++) floats[at] = halfToNumber(values[at]);
-  return floats;
-}
-
-function converted(data: Data, type: DataType, convert: (value: Value) => Value): Data {
-  const values = valuesOf(data).map((value) => (value === null ? null : convert(value)));
-  return dataOf(type, values);
+  return new Data(type, offset, length, nullCount, [undefined, floats, nullBitmap, undefined]);
 }
 
 function millisOf(seconds: Value, bits: number): bigint {

@@ -6,7 +6,7 @@
 import type { Field, Schema } from 'apache-arrow';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
-import { fieldText, kindOf } from '../arrow/column-type.ts';
+import { fieldsOf, fieldText, kindOf } from '../arrow/column-type.ts';
 import { writtenKind } from '../rows/input-values.ts';
 import { meaningOf } from '../text/as-written.ts';
 
@@ -73,7 +73,7 @@ export function listed(names: readonly string[]): string {
  * @param hasIntegers whether its language tells 1 from 1.0
  */
 function valueKind(field: Field, hasIntegers: boolean): string {
-  if ((field.type.children ?? []).length > 0) return fieldText(field.clone({ nullable: true }));
+  if (fieldsOf(field.type).length > 0) return fieldText(field.clone({ nullable: true }));
   if (meaningOf(field) === 'comma-float') return 'comma-float';
   const kind = writtenKind(field) ?? kindOf(field.type);
   if (kind === 'int' && hasIntegers) return kind;

@@ -7,8 +7,10 @@
  * The digest is a CBC-MAC over the permutation of Chaskey (ISO/IEC 29192-6), which takes a tenth of the time of SHA-256 for short rows.
  * Each comparison has a random key, and no digest is stored or shown, so no input can be built to collide.
  */
+
 import type { Data, Field, RecordBatch } from 'apache-arrow';
-import { fieldText, isLarge, kindOf } from '../arrow/column-type.ts';
+import type { Column } from '../arrow/column-builder.ts';
+import { fieldsOf, fieldText, isLarge, kindOf } from '../arrow/column-type.ts';
 import { reader, valuesOf } from '../arrow/column-values.ts';
 import { plainReader } from '../rows/input-values.ts';
 import { hasWrittenJson, hasWrittenNumbers } from '../text/as-written.ts';
@@ -24,11 +26,6 @@ export interface Rows {
   readonly batch: RecordBatch;
   /** A further column of the same rows, which both tables have or lack. */
   readonly files: Data | null;
-}
-
-interface Column {
-  readonly field: Field;
-  readonly data: Data;
 }
 
 interface PairedColumn {
@@ -76,7 +73,7 @@ export class RowDigester {
       rows.push(row);
       for (let word = 0; word < DIGEST_WORDS; word++) states[row * DIGEST_WORDS + word] = this.#key[word]!;
     }
-    const own = columnsIn(batch);
+    const own = columnFinder(batch);
     for (const [name, paired] of this.#columns) {
       const column = own(name);
       if (column !== undefined) addColumn(states, rows, paired, column);
@@ -88,7 +85,7 @@ export class RowDigester {
   /** Compares two batches of the same length row by row. Rows with a 1 have equal digests, and others may have them too. */
   equalRows(before: Rows, after: Rows): Uint8Array {
     const equal = new Uint8Array(after.batch.numRows).fill(1);
-    const [old, now] = [columnsIn(before.batch), columnsIn(after.batch)];
+    const [old, now] = [columnFinder(before.batch), columnFinder(after.batch)];
     for (const [name, { by }] of this.#columns) {
       const [one, other] = [old(name), now(name)];
       if (one === undefined || other === undefined) return equal.fill(0);
@@ -105,7 +102,7 @@ export class RowDigester {
   }
 }
 
-function columnsIn({ schema, data }: RecordBatch): (name: string) => Column | undefined {
+function columnFinder({ schema, data }: RecordBatch): (name: string) => Column | undefined {
   const columns = columnsOf(schema);
   return (name) => {
     const column = columns.get(name);
@@ -114,7 +111,7 @@ function columnsIn({ schema, data }: RecordBatch): (name: string) => Column | un
 }
 
 function hasIsoDate(batch: RecordBatch | undefined, name: string): boolean {
-  const column = batch && columnsIn(batch)(name);
+  const column = batch && columnFinder(batch)(name);
   return column !== undefined && valuesOf(column.data).some(isIsoDate);
 }
 
@@ -150,8 +147,7 @@ function addColumn(states: Int32Array, rows: readonly number[], paired: PairedCo
 function textReader({ field, data }: Column, by: PairedColumn['by']): (row: number) => string | null {
   const read = reader(data);
   const write = by === 'value' || kindOf(field.type) === 'utf8' ? String : cellWriter(field);
-  const isJson =
-    (by === 'spelling' || by === 'meaning') && (hasWrittenJson(field) || (field.type.children ?? []).length > 0);
+  const isJson = (by === 'spelling' || by === 'meaning') && (hasWrittenJson(field) || fieldsOf(field.type).length > 0);
   const plainAt = isJson ? plainReader(field, data) : null;
   return (row) => {
     const value = read(row);

@@ -5,8 +5,9 @@
  * is the nearest float.
  * A `Date` whose column says less or more than an instant in milliseconds has the exact text as its `toJSON`.
  */
+
 import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
-import { bitsOf, elementOf, kindOf, unitOf } from '../arrow/column-type.ts';
+import { bitsOf, elementOf, fieldsOf, kindOf, unitOf } from '../arrow/column-type.ts';
 import { reader, type StructValue, type Value } from '../arrow/column-values.ts';
 import { hasWrittenJson, hasWrittenNumbers, meaningOf } from '../text/as-written.ts';
 import { entriesOf, isJson, isObject, type Json, parseJson } from '../text/json-parser.ts';
@@ -19,7 +20,8 @@ type Convert = (value: Value) => unknown;
 export function rowReader({ schema, data }: RecordBatch): (index: number) => Record<string, unknown> {
   const names = schema.fields.map(({ name }) => name);
   const readers = schema.fields.map((field, at) => plainReader(field, data.children[at]!));
-  const empty = emptyObject(names);
+  // With its own properties, an assignment to `__proto__` is one like any other.
+  const empty: Record<string, unknown> = Object.fromEntries(names.map((name) => [name, null]));
   return (index) => {
     const row = { ...empty };
     for (let at = 0; at < names.length; at++) row[names[at]!] = readers[at]!(index);
@@ -43,11 +45,6 @@ export function writtenKind(field: Field): 'number' | 'boolean' | 'json' | null 
   const meaning = meaningOf(field);
   if (meaning === 'bool') return 'boolean';
   return meaning !== null || hasWrittenNumbers(field) ? 'number' : null;
-}
-
-/** With its own properties, an assignment to `__proto__` is one like any other. */
-function emptyObject(names: readonly string[]): Record<string, unknown> {
-  return Object.fromEntries(names.map((name) => [name, null]));
 }
 
 /** Any table may have a mark, whatever its values are. Those that do not fit it stay text. */
@@ -86,35 +83,29 @@ function converter(type: DataType): Convert {
     case 'binary':
     case 'fixed-binary':
       return (value) => Buffer.from(value as Uint8Array);
-    default:
-      return nestedConverter(type);
-  }
-}
-
-/** A map is a list of objects with `key` and `value`, as in JSON lines. */
-function nestedConverter(type: DataType): Convert {
-  const nullOr = ({ type: inner }: Field): Convert => {
-    const convert = converter(inner);
-    return (value) => (value === null ? null : convert(value));
-  };
-  switch (kindOf(type)) {
     case 'list':
     case 'fixed-list': {
       const item = nullOr(elementOf(type));
       return (value) => (value as readonly Value[]).map(item);
     }
+    // A map is a list of objects with `key` and `value`, as in JSON lines.
     case 'map': {
-      const [key, entry] = (elementOf(type).type.children as Field[]).map(nullOr);
+      const [key, entry] = fieldsOf(elementOf(type).type).map(nullOr);
       return (value) => (value as readonly Value[][]).map((pair) => ({ key: key!(pair[0]!), value: entry!(pair[1]!) }));
     }
     case 'struct': {
-      const fields = (type.children as Field[]).map((field) => [field.name, nullOr(field)] as const);
+      const fields = fieldsOf(type).map((field) => [field.name, nullOr(field)] as const);
       return (value) =>
         Object.fromEntries(fields.map(([name, convert]) => [name, convert((value as StructValue)[name]!)]));
     }
     default:
       return (value) => value;
   }
+}
+
+function nullOr({ type }: Field): Convert {
+  const convert = converter(type);
+  return (value) => (value === null ? null : convert(value));
 }
 
 function exactInteger(value: bigint): number | bigint {

@@ -6,10 +6,11 @@
  * Invariants: a value that came back unchanged is written as in the input · the column has the type of the input if all its values
  * fit that · a row keeps its input cell unless its own answer names that column.
  */
+
 import { type Data, type Decimal, type Field, type RecordBatch, Utf8 } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
-import { dataOf } from '../arrow/column-builder.ts';
-import { kindOf, typeText } from '../arrow/column-type.ts';
+import { type Column, columnsIn, dataOf } from '../arrow/column-builder.ts';
+import { fieldsOf, kindOf, typeText } from '../arrow/column-type.ts';
 import { reader, type Value } from '../arrow/column-values.ts';
 import {
   computedField,
@@ -31,11 +32,6 @@ import { cellText, loaderFor, mixedText } from './row-batches.ts';
 import { decimalField, decimalOf, kindOfField, leafField } from './row-shape.ts';
 import { typedField } from './shown-fields.ts';
 
-export interface Column {
-  readonly field: Field;
-  readonly data: Data;
-}
-
 /** A column of the rows that a function has returned. */
 export interface ResultColumn extends Column {
   /** The rows whose answer did not name it. */
@@ -43,9 +39,10 @@ export interface ResultColumn extends Column {
 }
 
 /** Without CLEARED_COLUMN. `unnamed` is computed when it is read. */
-export function resultColumns({ schema, data }: RecordBatch): ResultColumn[] {
-  const clearedData = data.children[schema.fields.findIndex(({ name }) => name === CLEARED_COLUMN)];
-  const cleared = clearedData === undefined ? () => null : reader(clearedData);
+export function resultColumns(batch: RecordBatch): ResultColumn[] {
+  const columns = columnsIn(batch);
+  const clearing = columns.find(({ field }) => field.name === CLEARED_COLUMN);
+  const cleared = clearing === undefined ? () => null : reader(clearing.data);
   const unnamedRows = (name: string, column: Data): Set<number> => {
     const [rows, line] = [new Set<number>(), JSON.stringify(name)];
     for (let row = 0; row < column.length && column.nullCount > 0; row++) {
@@ -59,10 +56,10 @@ export function resultColumns({ schema, data }: RecordBatch): ResultColumn[] {
     }
     return rows;
   };
-  return schema.fields
-    .map((field, at) => ({
+  return columns
+    .map(({ field, data }) => ({
       field,
-      data: data.children[at]!,
+      data,
       get unnamed() {
         return unnamedRows(field.name, this.data);
       },
@@ -104,13 +101,10 @@ export class ReplacementSurvey {
       };
       this.#found.set(field.name, found);
       found.isPartial ||= column.unnamed.size > 0;
-      const [returned, load, exact] = [
-        reader(data),
-        loaderFor(field),
-        exactValue({ type: input.type, nullable: true }),
-      ];
+      const returned = cellReader(column);
+      const exact = exactValue({ type: input.type, nullable: true });
       for (let row = 0; row < data.length && found.isExact; row++) {
-        const cell = load(returned(row));
+        const cell = returned(row);
         found.isExact = exact(cell) !== undefined;
         found.isFormatted &&= cell === null || isFormatted(cell, input);
       }
@@ -128,8 +122,8 @@ export class ReplacementSurvey {
 function isCastToFloat(input: Field, result: Field): boolean {
   const kind = kindOfField(result);
   if (kind === 'float') return kindOf(input.type) === 'int';
-  return ((result.type.children ?? []) as Field[]).some((inner) => {
-    const given = ((input.type.children ?? []) as Field[]).find(({ name }) => kind === 'list' || name === inner.name);
+  return fieldsOf(result.type).some((inner) => {
+    const given = fieldsOf(input.type).find(({ name }) => kind === 'list' || name === inner.name);
     return given !== undefined && isCastToFloat(given, inner);
   });
 }
@@ -192,12 +186,17 @@ function widerNumbers(input: Field, result: Field, replacement: Replacement | nu
   const isPartial = replacement?.isPartial === true;
   if (kindOfField(result) === 'decimal') {
     const returned = decimalOf(result);
-    if (!isPartial) return decimalField(fieldOf(result.name, new Utf8(), true), returned);
     const fits = returned.scale >= scale && precision - scale + returned.scale <= returned.precision;
-    return fits ? decimalField(fieldOf(result.name, new Utf8(), true), returned) : null;
+    return fits || !isPartial ? decimalField(fieldOf(result.name, new Utf8(), true), returned) : null;
   }
   const isFloats = kindOf(typedField(result).type) === 'float' || kindOfField(result) === 'whole';
   return isFloats && (!isPartial || precision <= FLOAT_DIGITS) ? leafField(result.name, 'numerals') : null;
+}
+
+function cellReader({ field, data }: Column): (row: number) => Cell {
+  const read = reader(data);
+  const load = loaderFor(field);
+  return (row) => load(read(row));
 }
 
 function otherType({ field }: Column): PolarisError {
@@ -206,10 +205,11 @@ function otherType({ field }: Column): PolarisError {
 
 /** @throws PolarisError BAD_SCHEMA */
 function exactValues(input: Column, result: Column, unnamed: ReadonlySet<number>): Value[] {
-  const [given, returned, load] = [reader(input.data), reader(result.data), loaderFor(result.field)];
+  const given = reader(input.data);
+  const returned = cellReader(result);
   const exact = exactValue({ type: input.field.type, nullable: true });
   return Array.from({ length: result.data.length }, (_, row) => {
-    const value = unnamed.has(row) ? given(row) : exact(load(returned(row)), given(row));
+    const value = unnamed.has(row) ? given(row) : exact(returned(row), given(row));
     if (value === undefined) throw otherType(result);
     return value;
   });
@@ -246,11 +246,12 @@ function numberColumn(input: Column, result: Column): Column {
 /** Values of several types are text. Those that the type of the input has are spelled as it spells them. */
 function mixedColumn(input: Column, result: Column, unnamed: ReadonlySet<number>): Column {
   const { name, type } = input.field;
-  const [given, returned, load] = [reader(input.data), reader(result.data), loaderFor(result.field)];
+  const given = reader(input.data);
+  const returned = cellReader(result);
   const [exact, spelled] = [exactValue({ type, nullable: false }), spelledLike(input.field)];
   const isNumbers = isNumeric(input.field) && isNumeric(typedField(result.field));
   const texts = Array.from({ length: result.data.length }, (_, row) => {
-    const cell = unnamed.has(row) ? null : load(returned(row));
+    const cell = unnamed.has(row) ? null : returned(row);
     const value = unnamed.has(row) ? given(row) : cell === null ? null : exact(cell, given(row));
     if (value === null) return null;
     return (isNumbers ? cellText : mixedText)(value === undefined ? cell : spelled(value));
@@ -281,14 +282,14 @@ function spelledColumn(input: Column, result: Column, unnamed: ReadonlySet<numbe
   const [written, kind] = [spelledKind(input.field), kindOfField(result.field)];
   const [given, spelled] = [plainReader(input.field, input.data), reader(input.data)];
   const spelling: (value: Value) => string = textOf(input.field.type) ?? String;
-  const [returned, load] = [reader(result.data), loaderFor(result.field)];
+  const returned = cellReader(result);
   const changed = written === 'json' ? mixedText : textLike(input.field);
   // Outputs of earlier releases have plain text for values of several types.
   const isStrict = written === 'json' && (kind !== 'text' || hasPlainJson(input.field));
   const isDecimal = kindOf(input.field.type) === 'decimal';
   const texts = Array.from({ length: result.data.length }, (_, row) => {
     if (unnamed.has(row)) return spelled(row) === null ? null : spelling(spelled(row));
-    const cell = load(returned(row));
+    const cell = returned(row);
     const before = given(row);
     if (cell === null) return before === null && spelled(row) === '' ? '' : null;
     // Python has all digits of a decimal, and may have changed only the last.

@@ -4,11 +4,12 @@
  * Invariant: a value keeps its type, or becomes the text that CSV would show for it. In a `mixed` column, a string that could be
  * taken for another JSON value has quotes. A missing key is null.
  */
+
 import { type Data, Field, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
-import { batchOf, dataOf, nullColumn } from '../arrow/column-builder.ts';
-import { elementOf, kindOf, typeText } from '../arrow/column-type.ts';
+import { batchOf, dataOf, mapColumns, nullColumn } from '../arrow/column-builder.ts';
+import { elementOf, fieldsOf, kindOf, typeText } from '../arrow/column-type.ts';
 import { type StructValue, structOf, type Value, valuesOf } from '../arrow/column-values.ts';
 import { sameNumbers, withChildren, withItems } from '../arrow/retyped-columns.ts';
 import { INFERRED_KEY } from '../arrow/table-schema.ts';
@@ -153,8 +154,8 @@ function widened(column: Data, own: Field, field: Field): Data {
   if (from === 'list' && to === 'list')
     return withItems(column, type, (items) => widened(items, elementOf(own.type), elementOf(type)));
   if (from === 'struct' && to === 'struct') {
-    const stored: readonly Field[] = own.type.children;
-    const children = (type.children as Field[]).map((child) => {
+    const stored = fieldsOf(own.type);
+    const children = fieldsOf(type).map((child) => {
       const at = stored.findIndex(({ name }) => name === child.name);
       return at < 0 ? nullColumn(child.type, column.length) : widened(column.children[at]!, stored[at]!, child);
     });
@@ -167,7 +168,7 @@ function widened(column: Data, own: Field, field: Field): Data {
 function isStoredAlike(own: Field, field: Field): boolean {
   if (typeText(own.type) !== typeText(field.type) || (own.nullable && !field.nullable)) return false;
   if (![null, markedItemType(own)].includes(markedItemType(field))) return false;
-  const children: readonly Field[] = field.type.children ?? [];
+  const children = fieldsOf(field.type);
   if (kindOf(field.type) !== 'utf8') return children.every((child, at) => isStoredAlike(own.type.children[at], child));
   const [from, to] = [kindOfField(own), kindOfField(field)];
   return from === 'none' || (from === to && typeText(typedField(own).type) === typeText(typedField(field).type));
@@ -197,24 +198,16 @@ function widerRows(): PolarisError {
  * Some rows of an output, with the types that they alone need. A column without a value stays, since a key that is null is stored
  * like one that is missing.
  */
-export function narrowed({ schema, data, numRows }: RecordBatch): RecordBatch {
-  const columns = schema.fields.map((field, at) => {
-    const column = data.children[at]!;
-    if (column.nullCount === numRows) {
-      const none = leafField(field.name, 'none');
-      return { field: none, column: dataOf(none.type, new Array<null>(numRows).fill(null)) };
-    }
+export function narrowed(batch: RecordBatch): RecordBatch {
+  const { numRows } = batch;
+  return mapColumns(batch, ({ field, data }) => {
+    if (data.nullCount === numRows)
+      return { field: leafField(field.name, 'none'), data: nullColumn(new Utf8(), numRows) };
     const isWhole = (value: number, row: number): boolean =>
-      (Number.isSafeInteger(value) && !Object.is(value, -0)) || !column.getValid(row);
-    const hasNoFraction = kindOfField(field) === 'number' && column.values.subarray(0, numRows).every(isWhole);
-    return { field: hasNoFraction ? leafField(field.name, 'whole') : field, column };
+      (Number.isSafeInteger(value) && !Object.is(value, -0)) || !data.getValid(row);
+    const hasNoFraction = kindOfField(field) === 'number' && data.values.subarray(0, numRows).every(isWhole);
+    return { field: hasNoFraction ? leafField(field.name, 'whole') : field, data };
   });
-  const fields = columns.map(({ field }) => field);
-  return batchOf(
-    new Schema(fields, schema.metadata),
-    columns.map(({ column }) => column),
-    numRows,
-  );
 }
 
 /** The rows of such a batch, after `typedBatch`, as plain objects again. */
@@ -251,7 +244,7 @@ export function storerFor(field: Field): (cell: Cell) => Value {
       });
     }
     case 'struct': {
-      const fields: readonly Field[] = field.type.children;
+      const fields = fieldsOf(field.type);
       const [names, storers] = [fields.map(({ name }) => name), fields.map(storerFor)];
       return nullOr((cell) => structOf(names, (at) => storers[at]!((cell as CopiedRow).get(names[at]!) ?? null)));
     }
@@ -262,32 +255,34 @@ export function storerFor(field: Field): (cell: Cell) => Value {
 
 /** The inverse of `storerFor`. */
 export function loaderFor(field: Field): (value: Value) => Cell {
-  const nullOr = (load: (value: Value) => Cell) => (value: Value) => (value === null ? null : load(value));
+  const load = nonNullLoader(field);
+  return (value) => (value === null ? null : load(value));
+}
+
+function nonNullLoader(field: Field): (value: Value) => Cell {
   const kind = kindOfField(field);
   switch (kind) {
     case 'float':
-      return nullOr((value) => floatCell(value as number));
+      return (value) => floatCell(value as number);
     case 'numerals':
     case 'mixed':
-      return nullOr((value) => mixedCell(value as string));
+      return (value) => mixedCell(value as string);
     case 'day':
     case 'local':
     case 'instant':
     case 'decimal':
-      return nullOr((value) => new Spelled(kind, value as string));
+      return (value) => new Spelled(kind, value as string);
     case 'date':
-      return nullOr((value) => new Date(Number(value)));
+      return (value) => new Date(Number(value));
     case 'text':
-      return nullOr(textOf(field.type) ?? String);
+      return textOf(field.type) ?? String;
     case 'list': {
       const load = loaderFor(elementOf(field.type));
-      return nullOr((value) => (value as readonly Value[]).map(load));
+      return (value) => (value as readonly Value[]).map(load);
     }
     case 'object': {
-      const loaders = ((field.type.children ?? []) as Field[]).map((one) => [one.name, loaderFor(one)] as const);
-      return nullOr(
-        (value) => new Map(loaders.map(([name, load]) => [name, load((value as StructValue)[name] ?? null)])),
-      );
+      const loaders = fieldsOf(field.type).map((one) => [one.name, loaderFor(one)] as const);
+      return (value) => new Map(loaders.map(([name, load]) => [name, load((value as StructValue)[name] ?? null)]));
     }
     default:
       return (value) => value as Cell;

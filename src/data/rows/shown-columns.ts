@@ -3,11 +3,12 @@
  *
  * Invariant: only columns that row-shape.ts or replaced-column.ts has marked are changed, so any table may pass.
  */
-import { Bool, type Data, Field, Float64, type RecordBatch, Schema } from 'apache-arrow';
+
+import { Bool, type Data, Field, Float64, type RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
-import { batchOf, dataOf } from '../arrow/column-builder.ts';
+import { dataOf, mapColumns, mapValues } from '../arrow/column-builder.ts';
 import { kindOf, typeText } from '../arrow/column-type.ts';
-import { type Value, valuesOf } from '../arrow/column-values.ts';
+import type { Value } from '../arrow/column-values.ts';
 import { sameNumbers, withChildren, withItems } from '../arrow/retyped-columns.ts';
 import type { BatchSource } from '../arrow/sources.ts';
 import { hasTypedValues } from '../text/as-written.ts';
@@ -32,13 +33,12 @@ export async function* shownAs(
 
 /** Turns the `1.50` and `TRUE` that a function has returned into floats and booleans. @throws PolarisError BAD_DATA */
 function withTypedValues(batch: RecordBatch): RecordBatch {
-  const { schema, data, numRows } = batch;
-  if (!schema.fields.some(hasTypedValues)) return batch;
-  const columns = schema.fields.map((stored, at) => {
-    if (!hasTypedValues(stored)) return { field: stored, data: data.children[at]! };
+  if (!batch.schema.fields.some(hasTypedValues)) return batch;
+  return mapColumns(batch, ({ field: stored, data }) => {
+    if (!hasTypedValues(stored)) return { field: stored, data };
     const field = new Field(stored.name, writtenKind(stored) === 'boolean' ? new Bool() : new Float64(), true);
-    const [read, exact] = [plainReader(stored, data.children[at]!), exactValue(field)];
-    const values = Array.from({ length: numRows }, (_, row) => {
+    const [read, exact] = [plainReader(stored, data), exactValue(field)];
+    const values = Array.from({ length: data.length }, (_, row) => {
       const value = exact(cellOf(read(row)));
       if (value !== undefined) return value;
       const advice = `keep the text with --types "${stored.name}:utf8"`;
@@ -49,12 +49,6 @@ function withTypedValues(batch: RecordBatch): RecordBatch {
     });
     return { field, data: dataOf(field.type, values) };
   });
-  const fields = columns.map(({ field }) => field);
-  return batchOf(
-    new Schema(fields, schema.metadata),
-    columns.map((column) => column.data),
-    numRows,
-  );
 }
 
 /** The batch as job code and queries get it. @throws PolarisError BAD_DATA if a value does not fit the mark of its column */
@@ -77,11 +71,12 @@ function isMixed(field: Field): boolean {
 }
 
 function converted(batch: RecordBatch, shownField: (field: Field) => Field): RecordBatch {
-  const { schema, data, numRows } = batch;
-  const fields = schema.fields.map(shownField);
-  if (fields.every((field, at) => field === schema.fields[at])) return batch;
-  const columns = schema.fields.map((stored, at) => convertedColumn(data.children[at]!, stored, fields[at]!));
-  return batchOf(new Schema(fields, schema.metadata), columns, numRows);
+  const fields = batch.schema.fields.map(shownField);
+  if (fields.every((field, at) => field === batch.schema.fields[at])) return batch;
+  return mapColumns(batch, ({ field, data }, at) => ({
+    field: fields[at]!,
+    data: convertedColumn(data, field, fields[at]!),
+  }));
 }
 
 /** @param typed is `typedField(stored)`, or `stored` for a column that stays as it is */
@@ -91,16 +86,15 @@ function convertedColumn(column: Data, stored: Field, typed: Field): Data {
   const child = (data: Data, at: number) => convertedColumn(data, stored.type.children[at], type.children[at]);
   if (kindOf(type) === 'list') return withItems(column, type, (items) => child(items, 0));
   if (kindOf(type) === 'struct') return withChildren(column, type, column.children.map(child));
-  return sameNumbers(column, type) ?? dataOf(type, valuesOf(column).map(converter(stored, typed)));
+  return sameNumbers(column, type) ?? mapValues(column, type, converter(stored, typed));
 }
 
 function converter(stored: Field, typed: Field): (value: Value) => Value {
-  const nullOr = (convert: (value: Value) => Value) => (value: Value) => (value === null ? null : convert(value));
   if (kindOfField(stored) === 'mixed')
-    return nullOr((text) => ((text as string).startsWith('"') ? cellText(mixedCell(text as string)) : text));
+    return (text) => ((text as string).startsWith('"') ? cellText(mixedCell(text as string)) : text);
   const [load, exact] = [loaderFor(stored), exactValue(typed)];
   const isNumerals = kindOfField(stored) === 'numerals';
-  return nullOr((text) => {
+  return (text) => {
     // A fraction may have the spelling of a decimal, such as `1.50`.
     if (isNumerals && /^-?\d+\.\d+$/.test(text as string)) return Number(text);
     const value = exact(load(text));
@@ -109,5 +103,5 @@ function converter(stored: Field, typed: Field): (value: Value) => Value {
       'BAD_DATA',
       `column "${stored.name}" is marked as ${typeText(typed.type)}, but has another value`,
     );
-  });
+  };
 }

@@ -7,6 +7,7 @@
  *
  * TSV has quotes only where a reader needs them, since `cut` and `awk` know none. Its empty text is an empty cell.
  */
+
 import { isUtf8 } from 'node:buffer';
 import type { Data, Field, RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
@@ -16,6 +17,7 @@ import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { hasWrittenNumbers, isComputed } from './as-written.ts';
 import type { CsvStyle } from './csv-style.ts';
 import { jsonParts, jsonWriter } from './json-writer.ts';
+import { floatText } from './spelled-cell.ts';
 import { excerpt } from './text-cells.ts';
 import { cellBytes, inSlices, isLargeRow, type TextParts, textSource } from './text-writer.ts';
 import { shortestOf, textOf } from './value-text.ts';
@@ -143,7 +145,7 @@ export function cellWriter(field: Field, quote = quoted): (value: Value) => stri
       return String;
     case 'float': {
       const shortest = shortestOf(type);
-      return hasWrittenNumbers(field) ? String : (value) => floatCell(shortest(value as number));
+      return hasWrittenNumbers(field) ? String : (value) => floatText(shortest(value as number));
     }
     case 'utf8':
       return (value) => quote(value as string);
@@ -154,15 +156,9 @@ export function cellWriter(field: Field, quote = quoted): (value: Value) => stri
   }
 }
 
-function floatCell(value: number): string {
-  if (Object.is(value, -0)) return '-0.0';
-  const text = String(value);
-  return Number.isInteger(value) && !text.includes('e') ? `${text}.0` : text;
-}
-
 /** Quotes names with spaces around them, and those that readers may take for another separator or for a comment. */
 function quotedName(name: string): string {
-  return /[;\t|]|^#|^\s|\s$/.test(name) && !/[",\r\n]/.test(name) ? `"${name}"` : quoted(name);
+  return /[;\t|]|^#|^\s|\s$/.test(name) ? inQuotes(name) : quoted(name);
 }
 
 /** Quotes text with special characters, and empty or blank text, which would otherwise read as null. */

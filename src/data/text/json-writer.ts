@@ -5,10 +5,13 @@
  * readers would lose digits or fail; `json-reader.ts` converts them back. `value-text.ts` defines the text of decimals,
  * dates, times and bytes. A map is a list of objects with `key` and `value`.
  */
+
 import { isUtf8 } from 'node:buffer';
 import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
 import { ANSWER_PIECE_CHARACTERS } from '../../base/limits.ts';
-import { elementOf, kindOf } from '../arrow/column-type.ts';
+import { orNull } from '../../base/or-null.ts';
+import { columnsIn } from '../arrow/column-builder.ts';
+import { elementOf, fieldsOf, kindOf } from '../arrow/column-type.ts';
 import { type StructValue, transientReader, type Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { hasWrittenFloats, hasWrittenJson, hasWrittenNumbers } from './as-written.ts';
@@ -20,8 +23,7 @@ import { shortestOf, textOf } from './value-text.ts';
 export function writeJsonLines(batches: BatchSource, optionalKeys: readonly string[] = []): ByteSource {
   return textSource(batches, (batch) => {
     if (isLargeRow(batch)) return () => largeLine(batch, optionalKeys);
-    const columns = batch.schema.fields.map((field, at) => {
-      const data = batch.data.children[at]!;
+    const columns = columnsIn(batch).map(({ field, data }) => {
       const readBytes = longTextReader(field, data);
       return {
         key: `${JSON.stringify(field.name)}:`,
@@ -50,13 +52,12 @@ export function writeJsonLines(batches: BatchSource, optionalKeys: readonly stri
   });
 }
 
-function* largeLine({ schema, data }: RecordBatch, optionalKeys: readonly string[]): TextParts {
+function* largeLine(batch: RecordBatch, optionalKeys: readonly string[]): TextParts {
   let before = '{';
-  for (const [at, field] of schema.fields.entries()) {
-    const column = data.children[at]!;
-    if (column.nullCount > 0 && optionalKeys.includes(field.name)) continue;
+  for (const { field, data } of columnsIn(batch)) {
+    if (data.nullCount > 0 && optionalKeys.includes(field.name)) continue;
     yield `${before}${JSON.stringify(field.name)}:`;
-    yield* jsonParts(field, column)(0);
+    yield* jsonParts(field, data)(0);
     before = ',';
   }
   yield '}\n';
@@ -117,7 +118,7 @@ function longTextReader(field: Field, data: Data): ((row: number) => Buffer | nu
   return (row) => (data.getValid(row) ? range(row, row + 1) : null);
 }
 
-const JSON_NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/;
+export const JSON_NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/;
 
 /** Returns a function that converts values of this column to JSON. */
 export function fieldWriter(field: Field): (value: Value) => string {
@@ -135,12 +136,7 @@ export function fieldWriter(field: Field): (value: Value) => string {
 function isJsonLine(value: Value): value is string {
   if (typeof value !== 'string' || /^\s|[\r\n]/.test(value)) return false;
   if (!/^["[{]/.test(value)) return JSON_NUMBER.test(value) || ['true', 'false', 'null'].includes(value);
-  try {
-    JSON.parse(value);
-    return true;
-  } catch {
-    return false;
-  }
+  return orNull(() => JSON.parse(value)) !== null;
 }
 
 /** Returns a function that converts values of this type to JSON. */
@@ -170,12 +166,12 @@ function nonNullWriter(type: DataType): (value: Value) => string {
       return (value) => `[${(value as readonly Value[]).map(item).join(',')}]`;
     }
     case 'map': {
-      const [key, entry] = (elementOf(type).type.children as Field[]).map((field) => jsonWriter(field.type));
+      const [key, entry] = fieldsOf(elementOf(type).type).map((field) => jsonWriter(field.type));
       const pair = ([one, other]: readonly Value[]) => `{"key":${key!(one!)},"value":${entry!(other!)}}`;
       return (value) => `[${(value as readonly Value[][]).map(pair).join(',')}]`;
     }
     default: {
-      const fields = ((type.children ?? []) as Field[]).map((field) => ({
+      const fields = fieldsOf(type).map((field) => ({
         name: field.name,
         key: `${JSON.stringify(field.name)}:`,
         write: fieldWriter(field),

@@ -6,6 +6,7 @@
  *
  * Invariant: a column has the mark only if none of its texts looks like a value, so a text never comes back as a number.
  */
+
 import { Field, type RecordBatch, Schema } from 'apache-arrow';
 import { batchOf } from '../arrow/column-builder.ts';
 import { excerpt } from '../text/text-cells.ts';

@@ -1,6 +1,7 @@
 /**
  * The types that release e3ef97b gives to casts, functions and mixed operands.
  */
+
 import {
   Binary,
   Bool,
@@ -21,7 +22,7 @@ import {
   Utf8,
 } from 'apache-arrow';
 import { commonNumber } from '../../arrow/column-casts.ts';
-import { bitsOf, kindOf } from '../../arrow/column-type.ts';
+import { bitsOf, fieldsOf, kindOf } from '../../arrow/column-type.ts';
 
 /** The query is outside the SQL of that release. */
 export class NotLegacy extends Error {}
@@ -60,7 +61,7 @@ export function fieldType(field: string): DataType {
 /** The type of a column after it was read: one layout per kind, times in nanoseconds, and no unit above milliseconds. */
 export function readType(type: DataType): DataType {
   const { unit, timezone } = type as Timestamp;
-  const fields = (type.children ?? []).map(({ name, type: inner }: Field) => new Field(name, readType(inner), true));
+  const fields = fieldsOf(type).map(({ name, type: inner }: Field) => new Field(name, readType(inner), true));
   switch (kindOf(type)) {
     case 'time':
       return new TimeNanosecond();

@@ -6,12 +6,13 @@
  *
  * Invariants: no value is changed; the children of a NULL struct or array are NULL, which DuckDB relies on.
  */
+
 import type { DuckDBType } from '@duckdb/node-api';
 import type { Vector } from '@duckdb/node-bindings';
 import type { Data, DataType, Decimal, Field, FixedSizeList, Int, Timestamp } from 'apache-arrow';
 import { PolarisError } from '../../../base/errors.ts';
 import { isBitSet, setBit } from '../../arrow/bits.ts';
-import { bitsOf, elementOf, kindOf, typeText, unitOf } from '../../arrow/column-type.ts';
+import { bitsOf, elementOf, fieldsOf, kindOf, typeText, unitOf } from '../../arrow/column-type.ts';
 import { halfToNumber } from '../../arrow/column-values.ts';
 import { decimalBytes, duckdb, maskBytes, native, STRING } from './binding.ts';
 
@@ -24,7 +25,7 @@ export class TooFine extends Error {}
 /** @throws PolarisError BAD_QUERY with the rest of a sentence about the column */
 export function duckdbType(type: DataType, isFine: boolean): DuckDBType {
   const inner = (field: Field): DuckDBType => duckdbType(field.type, isFine);
-  const fields = (type.children ?? []) as Field[];
+  const fields = fieldsOf(type);
   switch (kindOf(type)) {
     case 'null':
       return duckdb.INTEGER;
