@@ -4,8 +4,10 @@
  *
  * A code page cannot be detected: without a name, bytes that are not UTF-8 are an error of the reader.
  */
+
 import { PolarisError } from '../base/errors.ts';
-import type { ByteSource } from './arrow/sources.ts';
+import { orNull } from '../base/or-null.ts';
+import { type ByteSource, resumed } from './arrow/sources.ts';
 import { gunzip } from './gunzip.ts';
 import { unzstd } from './unzstd.ts';
 
@@ -58,15 +60,7 @@ async function peek(source: ByteSource): Promise<{ start: Buffer; all: ByteSourc
         ? Buffer.from(value.buffer, value.byteOffset, value.byteLength)
         : Buffer.concat([start, value]);
   }
-  async function* all(): ByteSource {
-    try {
-      if (start.byteLength > 0) yield start;
-      for (let next = await pieces.next(); next.done !== true; next = await pieces.next()) yield next.value;
-    } finally {
-      await pieces.return?.();
-    }
-  }
-  return { start: start.subarray(0, START_BYTES), all: all() };
+  return { start: start.subarray(0, START_BYTES), all: resumed(start.byteLength > 0 ? [start] : [], pieces) };
 }
 
 /** UTF-16 has a byte order mark, or a zero in every second byte of common text. */
@@ -79,7 +73,7 @@ async function* converted(source: ByteSource, encoding: string): ByteSource {
   const decoder = new TextDecoder(encoding, { fatal: true });
   const decode = (piece?: Uint8Array): Buffer => {
     try {
-      return Buffer.from(piece === undefined ? decoder.decode() : decoder.decode(piece, { stream: true }));
+      return Buffer.from(decoder.decode(piece, { stream: piece !== undefined }));
     } catch (cause) {
       throw new PolarisError('BAD_DATA', `The file is not valid ${encoding}.`, { cause });
     }
@@ -90,10 +84,5 @@ async function* converted(source: ByteSource, encoding: string): ByteSource {
 
 /** Whether the platform knows the encoding. */
 export function isKnownCharset(name: string): boolean {
-  try {
-    new TextDecoder(name);
-    return true;
-  } catch {
-    return false;
-  }
+  return orNull(() => new TextDecoder(name)) !== null;
 }

@@ -79,7 +79,11 @@ export const FORMATS: readonly Format[] = [
     name: 'arrow-file',
     mediaTypes: ['application/vnd.apache.arrow.file'],
     extension: '.arrow',
-    read: readSpooledArrow,
+    async *read(source, { spoolPath, spoolBytesMax, lends }) {
+      await using file = await spool(source, spoolPath, spoolBytesMax);
+      const table = await readArrowFile(file.read, file.bytes);
+      yield* table.batches(0, table.rows, lends);
+    },
     write: writeArrowFile,
   },
   {
@@ -110,32 +114,25 @@ export const FORMATS: readonly Format[] = [
     name: 'parquet',
     mediaTypes: ['application/vnd.apache.parquet', 'application/x-parquet'],
     extension: '.parquet',
-    read: readSpooledParquet,
+    async *read(source, { spoolPath, spoolBytesMax, asWritten }) {
+      await using file = await spool(source, spoolPath, spoolBytesMax);
+      yield* readParquet(file.read, file.bytes, asWritten);
+    },
     write: writeParquet,
   },
   { name: 'text', mediaTypes: ['text/plain'], extension: '.txt', isText: true, read: readText, write: null },
-  { name: 'xlsx', mediaTypes: [SOURCE_TYPES.xlsx], extension: '.xlsx', read: readWorkbook, write: null },
+  {
+    name: 'xlsx',
+    mediaTypes: [SOURCE_TYPES.xlsx],
+    extension: '.xlsx',
+    async *read(source, options) {
+      // The reader is loaded on demand, since few tables need ZIP and XML.
+      const { readXlsx } = await import('./xlsx-reader.ts');
+      yield* readXlsx(source, options);
+    },
+    write: null,
+  },
 ];
-
-async function* readSpooledArrow(source: ByteSource, { spoolPath, spoolBytesMax, lends }: FormatOptions): BatchSource {
-  await using file = await spool(source, spoolPath, spoolBytesMax);
-  const table = await readArrowFile(file.read, file.bytes);
-  yield* table.batches(0, table.rows, lends);
-}
-
-async function* readSpooledParquet(
-  source: ByteSource,
-  { spoolPath, spoolBytesMax, asWritten }: FormatOptions,
-): BatchSource {
-  await using file = await spool(source, spoolPath, spoolBytesMax);
-  yield* readParquet(file.read, file.bytes, asWritten);
-}
-
-/** Loaded on demand, since few tables need ZIP and XML. */
-async function* readWorkbook(source: ByteSource, options: FormatOptions): BatchSource {
-  const { readXlsx } = await import('./xlsx-reader.ts');
-  yield* readXlsx(source, options);
-}
 
 /** Checks the options that choose a sheet or its rows. @throws PolarisError BAD_REQUEST, since the rows would not be those that were asked for */
 export function requireSheets({ name }: Format, reading: Reading): void {
@@ -197,12 +194,9 @@ export function formatFor(accept: string | undefined): Format {
   const writable = FORMATS.filter((format) => format.write !== null);
   if (accept === undefined || accept.trim() === '') return ARROW;
   const wanted = accept.length > ACCEPT_LENGTH_MAX ? [] : accept.split(',').map(parseRange);
-  let best: { format: Format; quality: number } | null = null;
-  for (const format of writable) {
-    const quality = Math.max(...format.mediaTypes.map((mediaType) => qualityOf(mediaType, wanted)));
-    if (quality > (best?.quality ?? 0)) best = { format, quality };
-  }
-  if (best !== null) return best.format;
+  const qualities = writable.map(({ mediaTypes }) => Math.max(...mediaTypes.map((type) => qualityOf(type, wanted))));
+  const best = Math.max(...qualities);
+  if (best > 0) return writable[qualities.indexOf(best)]!;
   const known = writable.map(({ mediaTypes }) => mediaTypes[0]).join(', ');
   throw new PolarisError('NOT_ACCEPTABLE', `None of the accepted media types can be written; accept one of ${known}.`);
 }
@@ -214,7 +208,7 @@ interface MediaRange {
 
 /** Parses, for example, `text/csv;q=0.5`. An invalid quality counts as 1. */
 function parseRange(text: string): MediaRange {
-  const [range = '', ...parameters] = text.split(';').map((part) => part.trim().toLowerCase());
+  const [range = '', ...parameters] = partsOf(text);
   const quality = parameters.find((parameter) => /^q=(0(\.\d{0,3})?|1(\.0{0,3})?)$/.test(parameter));
   return { range, quality: quality === undefined ? 1 : Number(quality.slice(2)) };
 }

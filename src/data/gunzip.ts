@@ -35,7 +35,7 @@ export async function* gunzip(source: ByteSource, bytesMax: number): ByteSource 
   try {
     for await (const piece of inflating as AsyncIterable<Uint8Array>) {
       outputBytes += piece.byteLength;
-      requireRatio({ outputBytes, compressedBytes, bytesMax });
+      requireRatio(outputBytes, compressedBytes, bytesMax);
       yield piece;
     }
   } catch (error) {
@@ -46,18 +46,12 @@ export async function* gunzip(source: ByteSource, bytesMax: number): ByteSource 
   }
 }
 
-interface Decompressed {
-  readonly outputBytes: number;
-  readonly compressedBytes: number;
-  readonly bytesMax: number;
-}
-
 export function isWithinRatio(outputBytes: number, compressedBytes: number): boolean {
   return outputBytes <= GUNZIP_RATIO_FREE_BYTES || outputBytes <= compressedBytes * GUNZIP_RATIO_MAX;
 }
 
 /** @throws PolarisError BODY_TOO_LARGE, BAD_DATA */
-export function requireRatio({ outputBytes, compressedBytes, bytesMax }: Decompressed): void {
+export function requireRatio(outputBytes: number, compressedBytes: number, bytesMax: number): void {
   if (outputBytes > bytesMax)
     throw new PolarisError('BODY_TOO_LARGE', `The decompressed body has more than ${bytesMax} bytes.`);
   if (isWithinRatio(outputBytes, compressedBytes)) return;

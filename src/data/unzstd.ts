@@ -34,7 +34,7 @@ export async function* unzstd(source: ByteSource, bytesMax: number): ByteSource 
       if (magic !== FRAME_MAGIC) throw invalid('there is no frame where one must begin');
       for await (const piece of frame(reader, start)) {
         outputBytes += piece.byteLength;
-        requireRatio({ outputBytes, compressedBytes: reader.position, bytesMax });
+        requireRatio(outputBytes, reader.position, bytesMax);
         yield piece;
       }
     }

@@ -32,9 +32,7 @@ class ChunkList extends AsyncByteQueue<Uint8Array> {
   }
 
   take(): Uint8Array[] {
-    const taken = this.#chunks;
-    this.#chunks = [];
-    return taken;
+    return this.#chunks.splice(0);
   }
 }
 

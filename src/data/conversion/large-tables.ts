@@ -7,6 +7,7 @@
  *
  * Invariant: bytes, warnings and errors do not depend on the thread.
  */
+
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RecordBatch } from 'apache-arrow';
@@ -14,7 +15,7 @@ import { must } from '../../base/assert.ts';
 import { KIB, MIB } from '../../base/units.ts';
 import { writeArrowStream } from '../arrow/arrow-stream.ts';
 import { batchBytes } from '../arrow/batch-cutter.ts';
-import { type BatchSource, type ByteSource, bytesOf, sourceOf } from '../arrow/sources.ts';
+import { type BatchSource, type ByteSource, bytesOf, resumed, sourceOf } from '../arrow/sources.ts';
 import { type Format, type FormatName, formatOf } from '../formats.ts';
 import { PARQUET_GROUP_ROWS } from '../parquet/parquet-writer.ts';
 import { ConversionThread } from './conversion-thread.ts';
@@ -226,13 +227,5 @@ async function firstRowGroup(
     if (value.numRows > 0 || first.length === 0) first.push(value);
     [rows, bytes] = [rows + value.numRows, bytes + batchBytes(value)];
   }
-  async function* batches(): BatchSource {
-    try {
-      yield* first.splice(0);
-      yield* { [Symbol.asyncIterator]: () => rest };
-    } finally {
-      await rest.return?.();
-    }
-  }
-  return { bytes, batches: batches() };
+  return { bytes, batches: resumed(first, rest) };
 }

@@ -7,7 +7,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { QUERY_TASK_BYTES_MAX } from '../../base/limits.ts';
 import { nameText, typeText } from '../arrow/column-type.ts';
 import { plainBatch } from '../arrow/plain-columns.ts';
-import { sourceOf } from '../arrow/sources.ts';
+import { arrayOf, sourceOf } from '../arrow/sources.ts';
 import { Engine, queryError } from './engine.ts';
 import { LEGACY_PLAN_TABLES, PLAN_TABLES } from './plan-tables.ts';
 import { type Node, nodesOf } from './syntax/tree.ts';
@@ -55,11 +55,7 @@ export async function queryBatches(
       name === PLAN_TABLES[table] ? 'plan' : 'legacy-plan',
     );
     using answer = bound.answer;
-    return await answer.writeTo(async (source) => {
-      const result: RecordBatch[] = [];
-      for await (const batch of source) result.push(batch);
-      return result;
-    });
+    return await answer.writeTo(arrayOf);
   } catch (thrown) {
     throw queryError(thrown, new Map([[name, schema]]));
   }

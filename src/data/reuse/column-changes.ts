@@ -4,6 +4,7 @@
  */
 
 import type { Field, Schema } from 'apache-arrow';
+import { abridgedList } from '../../base/cut-text.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { fieldsOf, fieldText, kindOf } from '../arrow/column-type.ts';
@@ -14,11 +15,11 @@ import { meaningOf } from '../text/as-written.ts';
 const NAMES_SHOWN = 5;
 
 export type Schemas = readonly [before: Schema, after: Schema];
-type Columns = ReadonlyMap<string, { readonly field: Field; readonly at: number }>;
+type Columns = Map<string, { readonly field: Field; readonly at: number }>;
 
 /** A column is identified by its name and the number of earlier ones with that name. */
 export function columnsOf({ fields }: Schema): Columns {
-  const columns = new Map<string, { readonly field: Field; readonly at: number }>();
+  const columns: Columns = new Map();
   for (const [at, field] of fields.entries()) {
     let repeats = 0;
     while (columns.has(`${repeats} ${field.name}`)) repeats++;
@@ -62,9 +63,8 @@ export function formerTextColumns(spec: JobSpec, [before, after]: Schemas): read
 }
 
 export function listed(names: readonly string[]): string {
-  const shown = names.slice(0, NAMES_SHOWN).map((name) => JSON.stringify(name));
-  const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : '';
-  return `the ${names.length === 1 ? 'column' : 'columns'} ${shown.join(', ')}${more}`;
+  const quoted = names.map((name) => JSON.stringify(name));
+  return `the ${names.length === 1 ? 'column' : 'columns'} ${abridgedList(quoted, NAMES_SHOWN)}`;
 }
 
 /**

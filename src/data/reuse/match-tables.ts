@@ -6,16 +6,16 @@ import { randomFillSync, randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { RecordBatch, Schema } from 'apache-arrow';
-import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Handle } from '../../base/handle.ts';
 import { inTurns, type Steps } from '../../base/steps.ts';
 import type { Point } from '../../base/types.ts';
 import type { RowTable } from '../../state/model/job-types.ts';
-import type { ArrowFile } from '../arrow/arrow-file.ts';
 import { concatBatches } from '../arrow/row-copies.ts';
-import type { BatchSource } from '../arrow/sources.ts';
+import { arrayOf, type BatchSource } from '../arrow/sources.ts';
+import { openWithRetry } from '../blobs/blob-retry.ts';
 import type { ReplicatedBlobStore } from '../blobs/replicated-blob-store.ts';
+import { arrowFileOf } from '../blobs/stored-table.ts';
 import { batchesOf } from '../blobs/task-blobs.ts';
 import { type MatchOptions, matchRows, type Stretch } from './match-rows.ts';
 import { DIGEST_WORDS, RowDigester, type Rows } from './row-digests.ts';
@@ -60,18 +60,13 @@ export async function digesterFor(earlier: StoredTable, rows: NewRows): Promise<
 }
 
 async function sampleOf({ blobStore, input: handle }: Input, signal: AbortSignal): Promise<RecordBatch | undefined> {
-  for await (const batch of batchesOf(blobStore, { handle, start: 0, end: Math.min(handle.rows, SAMPLE_ROWS) }, signal))
+  for await (const batch of batchesOf(blobStore, { handle, end: Math.min(handle.rows, SAMPLE_ROWS) }, signal))
     return batch;
   return undefined;
 }
 
 export async function schemaOf({ blobStore, input: handle }: Input, signal: AbortSignal): Promise<Schema> {
-  let footer: ArrowFile | undefined;
-  const opened = (file: ArrowFile): void => {
-    footer = file;
-  };
-  for await (const _ of batchesOf(blobStore, { handle, start: 0, end: 0 }, signal, opened));
-  return must(footer, 'a table that was read has a footer').schema;
+  return (await arrowFileOf(await openWithRetry(blobStore, handle.hash, signal, handle.bytes))).schema;
 }
 
 /** Returns, for each new row, the stored row that it equals, or NO_ROW. */
@@ -82,12 +77,9 @@ export async function matchTables(
   options: Pick<MatchOptions, 'states' | 'excluded'>,
 ): Promise<Int32Array> {
   const { signal } = rows;
-  const read = (blobStore: Readable, handle: Handle, start = 0, end = handle.rows) =>
-    batchesOf(blobStore, { handle, start, end }, signal);
   async function withFiles(batch: RecordBatch, start: Point, blobStore: Readable, handle?: Handle): Promise<Rows> {
     if (handle === undefined) return { batch, files: null };
-    const batches = [];
-    for await (const files of read(blobStore, handle, start, start + batch.numRows)) batches.push(files);
+    const batches = await arrayOf(batchesOf(blobStore, { handle, start, end: start + batch.numRows }, signal));
     return { batch, files: concatBatches(batches).data.children[0]! };
   }
   const files = earlier.files ?? undefined;
@@ -95,8 +87,8 @@ export async function matchTables(
   async function* stretches(): AsyncGenerator<Stretch> {
     let start = 0;
     for await (const [old = null, now = null] of inStep(
-      read(earlier.blobStore, earlier.input),
-      read(rows.blobStore, rows.input),
+      batchesOf(earlier.blobStore, { handle: earlier.input }, signal),
+      batchesOf(rows.blobStore, { handle: rows.input }, signal),
     )) {
       const before = old && (await withFiles(old, start, earlier.blobStore, oldFiles));
       const after = now && (await withFiles(now, start, rows.blobStore, newFiles));

@@ -94,22 +94,13 @@ const DAY_MS = 86_400_000;
 export function numberValue(stored: string, format: NumberFormat, is1904: boolean): CellValue | null {
   const value = Number(stored);
   if (!NUMERAL.test(stored) || !Number.isFinite(value)) return null;
-  switch (format.kind) {
-    case 'number':
-      return plainNumber(stored, value);
-    case 'padded': {
-      const pattern = format.sections.find(({ applies }) => applies(value))?.pattern ?? null;
-      return pattern !== null && Number.isSafeInteger(value) && value >= 0
-        ? padded(value, pattern)
-        : plainNumber(stored, value);
-    }
-    case 'elapsed':
-      return elapsed(Math.round(value * DAY_MS)) ?? plainNumber(stored, value);
-    case 'date':
-    case 'timestamp':
-    case 'time':
-      return moment(Math.round(value * DAY_MS), format.kind, is1904) ?? plainNumber(stored, value);
+  if (format.kind === 'number') return plainNumber(stored, value);
+  if (format.kind === 'padded') {
+    const pattern = format.sections.find(({ applies }) => applies(value))?.pattern;
+    return pattern && Number.isSafeInteger(value) && value >= 0 ? padded(value, pattern) : plainNumber(stored, value);
   }
+  const ms = Math.round(value * DAY_MS);
+  return (format.kind === 'elapsed' ? elapsed(ms) : moment(ms, format.kind, is1904)) ?? plainNumber(stored, value);
 }
 
 function plainNumber(stored: string, value: number): CellValue {
@@ -167,4 +158,9 @@ export function isoValue(stored: string, { kind }: NumberFormat): CellValue {
   if (isTime) return { kind: 'text', text: time.slice(1), isTime: true };
   const value = date === undefined ? null : calendarValue(Date.parse(`${date}${time}Z`), kind !== 'timestamp');
   return value ?? { kind: 'text', text: stored };
+}
+
+/** Returns the name of a column: `A` for 0, and `AA` for 26. */
+export function lettersOf(column: number): string {
+  return column < 0 ? '' : lettersOf(Math.floor(column / 26) - 1) + String.fromCharCode(0x41 + (column % 26));
 }

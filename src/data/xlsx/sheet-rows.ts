@@ -5,11 +5,12 @@
  *
  * Invariant: rows ascend, and so do the columns of a row.
  */
+
 import { PolarisError } from '../../base/errors.ts';
 import { COLUMNS_MAX, LINE_BYTES_MAX } from '../../base/limits.ts';
 import { excerpt } from '../text/text-cells.ts';
 import { damaged } from './archive.ts';
-import { type CellValue, isoValue, NUMBER, numberValue } from './cell-values.ts';
+import { type CellValue, isoValue, lettersOf, NUMBER, numberValue } from './cell-values.ts';
 import { isStringText } from './shared-strings.ts';
 import type { Workbook } from './workbook.ts';
 import { type Attributes, joinedText, unescapeText, type XmlHandler } from './xml.ts';
@@ -160,10 +161,7 @@ export class SheetRows implements XmlHandler {
   }
 
   get #reference(): string {
-    let letters = '';
-    for (let rest = this.#column + 1; rest > 0; rest = Math.floor((rest - 1) / 26))
-      letters = String.fromCharCode(LETTER_A + ((rest - 1) % 26)) + letters;
-    return `${letters}${this.#number}`;
+    return `${lettersOf(this.#column)}${this.#number}`;
   }
 }
 

@@ -3,7 +3,9 @@
  *
  * Parts are found by their relationships, since only their names in Excel's own files are fixed.
  */
+
 import { posix } from 'node:path';
+import { abridgedList } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { MIB } from '../../base/units.ts';
 import { excerpt } from '../text/text-cells.ts';
@@ -121,8 +123,6 @@ export function sheetNamed(sheets: readonly Sheet[], wanted: string): Sheet {
 }
 
 export function namesOf(sheets: readonly Sheet[]): string {
-  const shown = sheets
-    .slice(0, SHEETS_SHOWN)
-    .map(({ name, isHidden }) => excerpt(name) + (isHidden ? ' (hidden)' : ''));
-  return shown.join(', ') + (sheets.length > SHEETS_SHOWN ? ` and ${sheets.length - SHEETS_SHOWN} more` : '');
+  const names = sheets.map(({ name, isHidden }) => excerpt(name) + (isHidden ? ' (hidden)' : ''));
+  return abridgedList(names, SHEETS_SHOWN);
 }

@@ -5,6 +5,7 @@
  *
  * Invariant: the same rows give the same bytes, so the archive has no time of writing.
  */
+
 import { type PassThrough, Readable } from 'node:stream';
 import type { RecordBatch } from 'apache-arrow';
 import { ZipFile } from 'yazl';
@@ -14,6 +15,7 @@ import { reader } from '../arrow/column-values.ts';
 import { plainBatch } from '../arrow/plain-columns.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { excerpt } from '../text/text-cells.ts';
+import { lettersOf } from './cell-values.ts';
 import { CELL_FORMATS, sheetCellOf, TEXT_FORMAT, type WrittenCell } from './sheet-cells.ts';
 
 /** Excel opens no sheet with more rows, the header included, and no longer text. */
@@ -155,11 +157,6 @@ function rowXml(row: Row, number: number, names: readonly string[]): string {
 
 function tooLarge(why: string): PolarisError {
   return new PolarisError('BAD_DATA', `${why}; use -o csv or -o parquet.`);
-}
-
-/** `A` for 0, and `AA` for 26. */
-function lettersOf(column: number): string {
-  return (column < 26 ? '' : lettersOf(Math.floor(column / 26) - 1)) + String.fromCharCode(0x41 + (column % 26));
 }
 
 const ENTITIES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '\r': '&#13;' };

@@ -162,7 +162,13 @@ function typedCall(node: Node, values: readonly Typed[], scope: Scope): Typed {
   if (name === 'strftime' && is(first, 'time')) replace(nodes[0]!, (old) => call('+', epoch(), old));
   if (name === 'avg' && is(first, 'bool')) castTo(nodes[0]!, 'INTEGER');
   if (name === 'octet_length' && is(first, 'utf8')) node.qualified_name = { path: ['strlen'] };
-  if (name === '<=>') replace(node, () => isNotDistinct(nodes[0]!, nodes[1]!));
+  if (name === '<=>')
+    replace(node, () => ({
+      class: 'COMPARISON',
+      type: 'COMPARE_NOT_DISTINCT_FROM',
+      left: nodes[0]!,
+      right: nodes[1]!,
+    }));
   if (name === 'sum' && is(first, 'duration')) {
     replace(nodes[0]!, (old) => call('epoch_us', old));
     replace(node, (old) => call('to_microseconds', cast(old, 'BIGINT')));
@@ -186,10 +192,6 @@ function typedCall(node: Node, values: readonly Typed[], scope: Scope): Typed {
   if (TEXTS.test(name)) return as(TEXT);
   if (TESTS.test(name) || OTHERS.test(name)) return as(TESTS.test(name) ? BOOL : null);
   throw new NotLegacy();
-}
-
-function isNotDistinct(left: Node, right: Node): Node {
-  return { class: 'COMPARISON', type: 'COMPARE_NOT_DISTINCT_FROM', left, right };
 }
 
 /** Returns what it is ordered by. NULLs come first there, but for ranks, which had none for them, and for several descending keys. */
