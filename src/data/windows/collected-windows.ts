@@ -8,6 +8,7 @@
  * A window that is emitted again with late rows replaces its earlier result. Rows that are too late are never replaced:
  * with the policy `fire` each is a window of its own, and with `side` they follow the windows in the result.
  */
+
 import {
   Binary,
   type RecordBatch,
@@ -19,11 +20,10 @@ import {
   vectorFromArray,
 } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
-import { PolarisError } from '../../base/errors.ts';
 import { cutBatch } from '../arrow/batch-cutter.ts';
 import { emptyBatch } from '../arrow/column-builder.ts';
 import { concatenate, lateRowsSchema, withLateRows } from './late-rows.ts';
-import { buildBatch, type Cell, rowsOf } from './window-columns.ts';
+import { buildBatch, type Cell, check, rowsOf } from './window-columns.ts';
 import type { WindowsSpec } from './window-spec.ts';
 import { createPartialWindows, createWindows, restoreWindows, type Windows } from './windows.ts';
 
@@ -86,7 +86,7 @@ export class CollectedWindows {
     if (batches.length === 0) return;
     const parts = batches.flatMap((batch) => {
       const found = unpack(batch);
-      if (found === null) throw new PolarisError('BAD_WINDOWS', 'the saved state is not a state of windows');
+      check(found !== null, 'the saved state is not a state of windows');
       return found;
     });
     const { schema } = partOf(parts, 'columns');
@@ -170,7 +170,7 @@ function unpack(batch: RecordBatch): [Part, RecordBatch][] | null {
 
 function partOf(parts: readonly [Part, RecordBatch][], wanted: Part): RecordBatch {
   const [found] = piecesOf(parts, wanted);
-  if (found === undefined) throw new PolarisError('BAD_WINDOWS', `the part "${wanted}" of a packed batch is missing`);
+  check(found !== undefined, `the part "${wanted}" of a packed batch is missing`);
   return found;
 }
 

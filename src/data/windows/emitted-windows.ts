@@ -4,9 +4,9 @@
  * Windows that one row closes are sorted by due time, start and keys. So the order depends on the rows only, not on the
  * order of the due queue.
  */
+
 import type { RecordBatch } from 'apache-arrow';
-import { must } from '../../base/assert.ts';
-import { compareKeys, type Layer } from './open-windows.ts';
+import { combine, compareKeys, emptyLayer, type Layer } from './open-windows.ts';
 import { buildBatch, type Cell } from './window-columns.ts';
 import type { WindowsPlan } from './window-plan.ts';
 
@@ -41,11 +41,7 @@ export class EmittedWindows {
 
   /** Emits the combined result of these layers. @throws PolarisError SUM_OVERFLOW. */
   emit(window: WindowResult, layers: readonly Layer[]): void {
-    const results = this.#plan.aggregates.map(({ kind }, at) => {
-      const total = kind.create();
-      for (const { accumulators } of layers) total.combine(must(accumulators[at], 'a layer has all accumulators'));
-      return total.result();
-    });
+    const results = layers.reduce(combine, emptyLayer(this.#plan)).accumulators.map((total) => total.result());
     this.#step.push({ ...window, results });
   }
 

@@ -16,7 +16,7 @@ import { firstAfter, firstFrom } from '../../base/search.ts';
 import { MIB } from '../../base/units.ts';
 import type { Accumulator } from './accumulators.ts';
 import type { Cell } from './window-columns.ts';
-import type { PlannedAggregate } from './window-plan.ts';
+import type { WindowsPlan } from './window-plan.ts';
 
 /** Total length of the keys of open windows: with two bytes per character, an eighth of a thread's heap. */
 export const WINDOW_KEY_CHARACTERS_MAX = 32 * MIB;
@@ -45,6 +45,19 @@ export interface Group {
   readonly windows: OpenWindow[];
 }
 
+export function emptyLayer({ aggregates }: WindowsPlan): Layer {
+  return { count: 0, accumulators: aggregates.map(({ kind }) => kind.create()) };
+}
+
+/** Adds the rows of `more` to the layer, and returns it. */
+export function combine(layer: Layer, more: Layer): Layer {
+  layer.count += more.count;
+  for (const [at, accumulator] of layer.accumulators.entries()) {
+    accumulator.combine(must(more.accumulators[at], 'layers have the same accumulators'));
+  }
+  return layer;
+}
+
 /** A text that is unique for the keys. */
 export function keyText(keys: readonly Cell[]): string {
   let text = '';
@@ -69,16 +82,14 @@ export function compareKeys(left: readonly Cell[], right: readonly Cell[]): numb
 }
 
 export class OpenWindows {
-  readonly #aggregates: readonly PlannedAggregate[];
-  readonly #openMax: number;
+  readonly #plan: WindowsPlan;
   readonly #groups = new Map<string, Group>();
   readonly #dueQueue = new IndexedHeap<OpenWindow>((one, other) => one.queuedFor! < other.queuedFor!);
   #count = 0;
   #keyCharacters = 0;
 
-  constructor(aggregates: readonly PlannedAggregate[], openMax: number) {
-    this.#aggregates = aggregates;
-    this.#openMax = openMax;
+  constructor(plan: WindowsPlan) {
+    this.#plan = plan;
   }
 
   get count(): number {
@@ -119,17 +130,13 @@ export class OpenWindows {
 
   /** A layer of the window, created if necessary. */
   layer(window: OpenWindow, name: 'main' | 'late'): Layer {
-    window[name] ??= { count: 0, accumulators: this.#aggregates.map(({ kind }) => kind.create()) };
+    window[name] ??= emptyLayer(this.#plan);
     return window[name];
   }
 
   /** Adds the rows of `more` to a layer. */
   mergeLayer(window: OpenWindow, name: 'main' | 'late', more: Layer): void {
-    const layer = this.layer(window, name);
-    layer.count += more.count;
-    for (const [at, accumulator] of layer.accumulators.entries()) {
-      accumulator.combine(must(more.accumulators[at], 'layers have the same accumulators'));
-    }
+    combine(this.layer(window, name), more);
   }
 
   enqueue(window: OpenWindow, watermark: number): void {
@@ -172,10 +179,10 @@ export class OpenWindows {
   }
 
   #insert(group: Group, index: number, start: number, end: number): OpenWindow {
-    if (this.#count >= this.#openMax) {
+    if (this.#count >= this.#plan.openMax) {
       throw new PolarisError(
         'TOO_MANY_WINDOWS',
-        `more than ${this.#openMax} windows would be open; use fewer keys, shorter windows or less lateness`,
+        `more than ${this.#plan.openMax} windows would be open; use fewer keys, shorter windows or less lateness`,
       );
     }
     this.#count++;

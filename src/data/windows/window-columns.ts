@@ -53,24 +53,21 @@ function isMomentType(type: DataType): boolean {
 /** @throws PolarisError BAD_WINDOWS when the batch has no such column of this type. */
 export function columnOf(batch: RecordBatch, name: string, type: DataType): Vector {
   const column = batch.getChild(name);
-  if (column === null) throw new PolarisError('BAD_WINDOWS', `a batch has no column "${name}"`);
+  check(column !== null, `a batch has no column "${name}"`);
   const found = valueTypeOf(column.type);
   if (String(found) === String(type)) return column;
   throw new PolarisError('BAD_WINDOWS', `column "${name}" of a batch has the type ${found} instead of ${type}`);
 }
 
 export function cellReader(column: Vector): ReadCell {
-  const { type } = column;
-  if (DataType.isUtf8(type) || DataType.isBool(type) || DataType.isDictionary(type)) return getReader(column);
+  const type = valueTypeOf(column.type);
+  const isDictionary = type !== column.type;
+  if (DataType.isUtf8(type) || DataType.isBool(type) || (isDictionary && DataType.isInt(type)))
+    return (row) => column.get(row);
+  check(!isDictionary, `dictionary columns of ${type} are not supported; cast the column to ${type}`);
   const data = must(column.data[0], 'the column of a batch is one piece');
   const values: ArrayLike<number | bigint> = data.values;
   return (row) => (data.getValid(row) ? must(values[row], 'every row has a value') : null);
-}
-
-function getReader(column: Vector): ReadCell {
-  const type = valueTypeOf(column.type);
-  if (DataType.isUtf8(type) || DataType.isBool(type) || DataType.isInt(type)) return (row) => column.get(row);
-  throw new PolarisError('BAD_WINDOWS', `dictionary columns of ${type} are not supported; cast the column to ${type}`);
 }
 
 /** Reads 1 for a value and null for a null, for columns of any type. */
@@ -139,4 +136,9 @@ export function buildBatch(schema: Schema, rows: readonly (readonly Cell[])[]): 
     });
   });
   return batchOfValues(schema, columns);
+}
+
+/** @throws PolarisError BAD_WINDOWS */
+export function check(condition: boolean, detail: string): asserts condition {
+  if (!condition) throw new PolarisError('BAD_WINDOWS', detail);
 }

@@ -3,10 +3,10 @@
  *
  * Invariant: all errors of a specification are found before the first row is processed, and name the column.
  */
+
 import { Bool, DataType, Field, Schema, TimestampMillisecond } from 'apache-arrow';
-import { PolarisError } from '../../base/errors.ts';
 import { type AccumulatorKind, accumulatorKind } from './accumulators.ts';
-import { isKeyType, isTimeType, valueTypeOf } from './window-columns.ts';
+import { check, isKeyType, isTimeType, valueTypeOf } from './window-columns.ts';
 import {
   AGGREGATE_FUNCTIONS,
   type AggregateFunction,
@@ -174,8 +174,4 @@ function checkRange(what: string, value: number, min: number, max: number, unit 
 
 function isIntegerIn(value: number, min: number, max: number): boolean {
   return Number.isSafeInteger(value) && value >= min && value <= max;
-}
-
-function check(condition: boolean, detail: string): asserts condition {
-  if (!condition) throw new PolarisError('BAD_WINDOWS', detail);
 }

@@ -7,12 +7,12 @@
  *
  * Invariant: equal windows give equal bytes.
  */
+
 import { Bool, Field, Int64, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
-import { PolarisError } from '../../base/errors.ts';
 import { orNull } from '../../base/or-null.ts';
 import { integerOf, invalidState } from './accumulators.ts';
-import { compareKeys, keyText, type Layer, type OpenWindow } from './open-windows.ts';
-import { buildBatch, type Cell, rowsOf } from './window-columns.ts';
+import { compareKeys, keyText, type OpenWindow } from './open-windows.ts';
+import { buildBatch, type Cell, check, rowsOf } from './window-columns.ts';
 import type { WindowsPlan } from './window-plan.ts';
 
 const VERSION = 1;
@@ -69,14 +69,13 @@ export function decodeState(
   const header = decodeHeader(plan, first ?? null);
   const windows = new Map<string, SavedWindow>();
   for (const [, start, end, late, emitted, count, ...rest] of rows) {
-    const keys = rest.slice(0, plan.keys.length);
+    const keys = rest.splice(0, plan.keys.length);
     const place = { keys, start: integerOf(start), end: integerOf(end), emitted: emitted === true };
     const id = `${place.start}/${keyText(keys)}`;
     const window = windows.get(id) ?? { ...place, main: null, late: null };
     windows.set(id, window);
-    const layer = { count: integerOf(count), accumulators: restoreLayer(plan, rest.slice(plan.keys.length)) };
-    if (late === true) window.late = layer;
-    else window.main = layer;
+    const accumulators = plan.aggregates.map(({ kind }) => kind.restore(rest.splice(0, kind.savedFields.length)));
+    window[late === true ? 'late' : 'main'] = { count: integerOf(count), accumulators };
   }
   return { header, windows: [...windows.values()] };
 }
@@ -85,20 +84,12 @@ export function decodeState(
 function* stateRows(plan: WindowsPlan, pieces: readonly RecordBatch[]): Generator<Cell[], undefined> {
   const schema = stateSchema(plan);
   for (const piece of pieces) {
-    if (schemaText(piece.schema) !== schemaText(schema)) {
-      throw new PolarisError('BAD_WINDOWS', 'the saved state has other columns than this specification requires');
-    }
+    check(
+      schemaText(piece.schema) === schemaText(schema),
+      'the saved state has other columns than this specification requires',
+    );
     yield* rowsOf(piece);
   }
-}
-
-function restoreLayer(plan: WindowsPlan, cells: readonly Cell[]): Layer['accumulators'] {
-  let at = 0;
-  return plan.aggregates.map(({ kind }) => {
-    const from = at;
-    at += kind.savedFields.length;
-    return kind.restore(cells.slice(from, at));
-  });
 }
 
 function stateSchema({ keyFields, aggregates }: WindowsPlan): Schema {
@@ -129,15 +120,13 @@ function decodeHeader(plan: WindowsPlan, text: Cell): StateHeader {
   const header: unknown = orNull(() => JSON.parse(String(text)));
   if (!Array.isArray(header)) throw invalidState();
   const [version, identity, partial, watermark, ...counts]: unknown[] = header;
-  if (version !== VERSION) throw new PolarisError('BAD_WINDOWS', 'the state was saved by another version of Polaris');
-  if (identity !== plan.identity) {
-    throw new PolarisError('BAD_WINDOWS', 'the state was saved with another specification of windows');
-  }
-  const [rows, late, untimed, outside] = counts.map(integerOf);
+  check(version === VERSION, 'the state was saved by another version of Polaris');
+  check(identity === plan.identity, 'the state was saved with another specification of windows');
+  const [rows = 0, late = 0, untimed = 0, outside] = counts.map(integerOf);
   if (typeof partial !== 'boolean' || outside === undefined) throw invalidState();
   return {
     partial,
     watermark: watermark === null ? Number.NEGATIVE_INFINITY : integerOf(watermark),
-    counts: { rows: rows ?? 0, late: late ?? 0, untimed: untimed ?? 0, outside },
+    counts: { rows, late, untimed, outside },
   };
 }

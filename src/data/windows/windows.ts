@@ -27,15 +27,16 @@
  * Memory is bounded by the limits for open windows and keys, plus the windows emitted since the last `advance`, which
  * should be called after every batch. After an error the object is unusable; restore the last saved state.
  */
+
 import type { RecordBatch, Schema } from 'apache-arrow';
 import { assert, must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { EmittedWindows } from './emitted-windows.ts';
-import { keyText, type Layer, type OpenWindow, OpenWindows } from './open-windows.ts';
-import { type Cell, cellReader, columnOf, presenceReader, type ReadCell, timeReader } from './window-columns.ts';
+import { emptyLayer, keyText, type Layer, type OpenWindow, OpenWindows } from './open-windows.ts';
+import { type Cell, cellReader, check, columnOf, presenceReader, type ReadCell, timeReader } from './window-columns.ts';
 import { planWindows, type WindowsPlan } from './window-plan.ts';
 import type { FixedShape, WindowsSpec } from './window-spec.ts';
-import { type Counts, decodeState, encodeState, type SavedWindow } from './window-state.ts';
+import { type Counts, decodeState, encodeState, type SavedWindow, type StateHeader } from './window-state.ts';
 
 /** Windows over rows of this schema. @throws PolarisError BAD_WINDOWS when the specification does not fit it. */
 export function createWindows(spec: WindowsSpec, schema: Schema): Windows {
@@ -45,8 +46,8 @@ export function createWindows(spec: WindowsSpec, schema: Schema): Windows {
 /** Windows over a part of the rows, whose state will be merged into the windows of the rows in front of it. */
 export function createPartialWindows(spec: WindowsSpec, schema: Schema): Windows {
   const plan = planWindows(spec, schema);
-  if (plan.late === 'drop') return new Windows(plan, true);
-  throw new PolarisError('BAD_WINDOWS', `partial windows support late "drop" only, not "${plan.late}"`);
+  check(plan.late === 'drop', `partial windows support late "drop" only, not "${plan.late}"`);
+  return new Windows(plan, true);
 }
 
 /**
@@ -57,7 +58,7 @@ export function restoreWindows(spec: WindowsSpec, schema: Schema, ...state: read
   const plan = planWindows(spec, schema);
   const { header, windows } = decodeState(plan, ...state);
   const restored = new Windows(plan, header.partial);
-  restored.restore(header.counts, header.watermark, windows);
+  restored.restore(header, windows);
   return restored;
 }
 
@@ -88,7 +89,7 @@ export class Windows {
   constructor(plan: WindowsPlan, partial: boolean) {
     this.#plan = plan;
     this.#partial = partial;
-    this.#open = new OpenWindows(plan.aggregates, plan.openMax);
+    this.#open = new OpenWindows(plan);
     this.#emitted = new EmittedWindows(plan);
   }
 
@@ -132,7 +133,7 @@ export class Windows {
   merge(partial: RecordBatch): void {
     this.#attempt(() => {
       const { header, windows } = decodeState(this.#plan, partial);
-      if (!header.partial) throw new PolarisError('BAD_WINDOWS', 'only the state of partial windows can be merged');
+      check(header.partial, 'only the state of partial windows can be merged');
       for (const window of windows) this.#mergeWindow(window);
       for (const name of ['rows', 'late', 'untimed', 'outside'] as const) this.#counts[name] += header.counts[name];
       this.#advanceWatermark(header.watermark);
@@ -161,19 +162,15 @@ export class Windows {
 
   /** With the policy `side`: the rows since the last call that were too late, as slices of their batches. */
   late(): readonly RecordBatch[] {
-    const late = this.#lateRows;
-    this.#lateRows = [];
-    return late;
+    return this.#lateRows.splice(0);
   }
 
   /** The state as one batch, for `restoreWindows`. Equal rows give equal bytes. Call `advance` and `late` first. */
   save(): RecordBatch {
-    if (this.#emitted.count > 0 || this.#lateRows.length > 0) {
-      throw new PolarisError(
-        'BAD_WINDOWS',
-        'emitted windows and late rows are not saved; call advance() and late() first',
-      );
-    }
+    check(
+      this.#emitted.count === 0 && this.#lateRows.length === 0,
+      'emitted windows and late rows are not saved; call advance() and late() first',
+    );
     return this.#attempt(() => {
       const header = { partial: this.#partial, watermark: this.#watermark, counts: this.#counts };
       return encodeState(this.#plan, header, [...this.#open.all()]);
@@ -181,7 +178,7 @@ export class Windows {
   }
 
   /** Called by `restoreWindows`. */
-  restore(counts: Counts, watermark: number, windows: readonly SavedWindow[]): void {
+  restore({ counts, watermark }: StateHeader, windows: readonly SavedWindow[]): void {
     this.#counts = { ...counts };
     this.#watermark = watermark;
     for (const { keys, start, end, emitted, main, late } of windows) {
@@ -264,7 +261,7 @@ export class Windows {
   #countLate(row: Row, start: number, end: number): void {
     this.#counts.late++;
     if (this.#plan.late !== 'fire') return;
-    const layer = { count: 0, accumulators: this.#plan.aggregates.map(({ kind }) => kind.create()) };
+    const layer = emptyLayer(this.#plan);
     addToLayer(layer, row);
     this.#emitted.emit({ moment: end, start, end, keys: row.keys, late: true, alone: true }, [layer]);
   }
@@ -329,7 +326,7 @@ export class Windows {
   }
 
   #requireComplete(): void {
-    if (this.#partial) throw new PolarisError('BAD_WINDOWS', 'partial windows emit nothing; save and merge them');
+    check(!this.#partial, 'partial windows emit nothing; save and merge them');
   }
 }
 
