@@ -21,7 +21,7 @@ import { Archive } from './xlsx/archive.ts';
 import { mixWarnings, withMarks } from './xlsx/mixed-columns.ts';
 import { type SheetCell, type SheetRow, SheetRows } from './xlsx/sheet-rows.ts';
 import { type SheetTable, TableFinder } from './xlsx/sheet-table.ts';
-import { namesOf, readWorkbook, type Sheet, sheetNamed, type Workbook } from './xlsx/workbook.ts';
+import { namesOf, readWorkbook, sheetNamed } from './xlsx/workbook.ts';
 import { scanXml } from './xlsx/xml.ts';
 
 export interface XlsxOptions extends Reading {
@@ -42,13 +42,6 @@ const EMPTY_SHEETS_MAX = 10;
 /** A row in the spool file: its number, its first and last column, and the CSV between them. */
 type SpooledRow = readonly [number: number, first: number, last: number, text: string];
 
-interface Opened {
-  readonly archive: Archive;
-  readonly workbook: Workbook;
-  /** Of the file. */
-  readonly bytes: number;
-}
-
 /** @throws PolarisError BAD_DATA, BAD_SCHEMA, BODY_TOO_LARGE */
 export async function* readXlsx(source: ByteSource, options: XlsxOptions): BatchSource {
   const { spoolPath, spoolBytesMax, sheet: wanted, onWork } = options;
@@ -58,15 +51,17 @@ export async function* readXlsx(source: ByteSource, options: XlsxOptions): Batch
   const visible = workbook.sheets.filter(({ isHidden }) => !isHidden);
   const candidates = wanted === undefined ? visible : [sheetNamed(workbook.sheets, wanted)];
   for (const [at, sheet] of candidates.slice(0, EMPTY_SHEETS_MAX + 1).entries()) {
-    const scan = new SheetScan({ archive, workbook, bytes: file.bytes }, sheet, options);
-    await using rows = await spool(reported(scan.groups(), onWork), `${spoolPath}.rows`, Number.POSITIVE_INFINITY);
-    const table = scan.table();
+    const scan = new SheetScan(options, file.bytes);
+    const cells = new SheetRows(workbook, (row) => scan.add(row));
+    const groups = scan.groups(scanXml(sheet.part, archive.read(sheet.part, spoolBytesMax), cells));
+    await using rows = await spool(reported(groups, onWork), `${spoolPath}.rows`, Number.POSITIVE_INFINITY);
+    const table = scan.finder.table(options.header);
     if (table === null && scan.hasSkipped)
       throw nothingBelow(`row ${options.skipRows} of the sheet ${excerpt(sheet.name)}`);
     if (table === null) continue;
     const others = candidates.slice(at + 1);
     const choice = `The sheet ${excerpt(sheet.name)} is read, and not ${namesOf(others)}; choose one with --sheet (sheet in HTTP and the SDK).`;
-    const warnings = [...(others.length === 0 ? [] : [choice]), ...titleWarnings(table), ...scan.warnings];
+    const warnings = [...(others.length === 0 ? [] : [choice]), ...titleWarnings(table), ...cells.warnings];
     return yield* readTable(() => reported(csvOf(rows, table), onWork), table, warnings, options);
   }
   const empty = wanted === undefined ? 'No visible sheet has' : `The sheet ${excerpt(wanted)} has no`;
@@ -119,15 +114,13 @@ function titleWarnings({ titles, firstRow }: SheetTable): string[] {
   ];
 }
 
-/** One pass over the XML of a sheet. */
+/** Collects the rows of a sheet into groups for the spool file, and finds its table. */
 class SheetScan {
   /** Whether `skipRows` has passed over a row with values. */
   hasSkipped = false;
-  readonly #opened: Opened;
-  readonly #sheet: Sheet;
+  readonly finder = new TableFinder();
+  readonly #fileBytes: number;
   readonly #options: XlsxOptions;
-  readonly #finder = new TableFinder();
-  readonly #rows: SheetRows;
   /** Complete groups, and the rows of the next. */
   #groups: SpooledRow[][] = [];
   #group: SpooledRow[] = [];
@@ -136,30 +129,18 @@ class SheetScan {
   #valuesLength = 0;
   #width = 0;
 
-  constructor(opened: Opened, sheet: Sheet, options: XlsxOptions) {
-    this.#opened = opened;
-    this.#sheet = sheet;
+  constructor(options: XlsxOptions, fileBytes: number) {
     this.#options = options;
-    this.#rows = new SheetRows(opened.workbook, (row) => this.#add(row));
+    this.#fileBytes = fileBytes;
   }
 
-  get warnings(): readonly string[] {
-    return this.#rows.warnings;
-  }
-
-  /** Each as JSON after its length in four bytes. */
-  async *groups(): ByteSource {
-    const { part } = this.#sheet;
-    for await (const _ of scanXml(part, this.#opened.archive.read(part, this.#options.spoolBytesMax), this.#rows))
-      yield* this.#groups.splice(0).map(framed);
+  /** Yields each group as JSON after its length in four bytes. @param scanning adds some rows in each of its steps */
+  async *groups(scanning: AsyncIterable<void>): ByteSource {
+    for await (const _ of scanning) yield* this.#groups.splice(0).map(framed);
     yield framed(this.#group);
   }
 
-  table(): SheetTable | null {
-    return this.#finder.table(this.#options.header);
-  }
-
-  #add(row: SheetRow): void {
+  add(row: SheetRow): void {
     const { number, cells } = row;
     if (number <= (this.#options.skipRows ?? 0)) {
       this.hasSkipped = true;
@@ -175,8 +156,8 @@ class SheetScan {
     this.#valuesLength += text.length - (last - first);
     this.#width = Math.max(this.#width, last + 1);
     const length = this.#valuesLength + ++this.#rowCount * this.#width;
-    requireSize('The text of the sheet', length, this.#opened.bytes, this.#options.spoolBytesMax);
-    this.#finder.add(row);
+    requireSize('The text of the sheet', length, this.#fileBytes, this.#options.spoolBytesMax);
+    this.finder.add(row);
     this.#group.push([number, first, last, text]);
     this.#groupLength += text.length + 1;
     if (this.#groupLength < GROUP_LENGTH) return;

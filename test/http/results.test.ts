@@ -163,7 +163,7 @@ test('blobs are retained while they are sent, even if the job is removed', async
   };
   expect(await rowsOf(await ask(1))).toEqual(numbers(0, 90));
   expect(opened).toBe(3);
-  await expect.poll(() => blobStore.isRetained(handles[0]?.hash ?? '')).toBe(false);
+  await expect.poll(() => blobStore.isInUse(handles[0]?.hash ?? '')).toBe(false);
   await reconciler.round();
   expect(await cluster.holders(handles[0]?.hash ?? '')).toEqual([]);
 });
@@ -233,14 +233,14 @@ describe('a followed result', () => {
     // More than the number of listeners at which Node warns.
     for (let point = 0; point < 15; point++) {
       while (!text.endsWith(`{"n":${point}}\n`)) text += (await reader.read()).value;
-      expect(blobStore.isRetained(last)).toBe(true);
+      expect(blobStore.isInUse(last)).toBe(true);
       const next = (await job.emit(point + 1, point + 2)).handle.hash;
-      await expect.poll(() => blobStore.isRetained(last)).toBe(false);
+      await expect.poll(() => blobStore.isInUse(last)).toBe(false);
       last = next;
     }
-    await expect.poll(() => blobStore.isRetained(last)).toBe(true);
+    await expect.poll(() => blobStore.isInUse(last)).toBe(true);
     control.abort();
-    await expect.poll(() => blobStore.isRetained(last)).toBe(false);
+    await expect.poll(() => blobStore.isInUse(last)).toBe(false);
     expect(warnings).toEqual([]);
   });
 

@@ -80,13 +80,13 @@ export async function reuseRows(
   );
   for (const { start, end, handle, offset = 0 } of earlier.outputs) {
     const whole = { start, end, rows: handle.rows };
-    let placer: RowPlacer | undefined;
+    let place: RowPlacer | undefined;
     const batches = batchesOf(earlier.blobStore, { handle }, signal, ({ origins }) => {
-      placer = new RowPlacer(originsOf(origins, whole), targets.subarray(offset), earlier.pointColumns, parts);
+      place = rowPlacer(originsOf(origins, whole), targets.subarray(offset), earlier.pointColumns, parts);
     });
     for await (const batch of batches) {
       signal.throwIfAborted();
-      for (const [number, piece] of placer!.place(common === null ? batch : fitted(batch, common))) {
+      for (const [number, piece] of place!(common === null ? batch : fitted(batch, common))) {
         const bytes = await bytesOf(writeArrowStream(sourceOf(piece)));
         buckets.add(number, new Uint8Array(Float64Array.of(bytes.length).buffer));
         buckets.add(number, bytes);
@@ -142,43 +142,50 @@ interface Piece {
   readonly shifts: number[];
 }
 
+/** Yields the number of each part, and its rows with PLACE_FIELDS before their columns. */
+type RowPlacer = (batch: RecordBatch) => Generator<readonly [number, RecordBatch]>;
+
 /** Finds the new points of the rows of one output, batch after batch. */
-class RowPlacer {
-  readonly #origins: Iterator<Origin, void>;
-  readonly #targets: Int32Array;
-  readonly #pointColumns: readonly string[];
-  readonly #parts: readonly Range[];
-  #origin: Origin = { start: 0, end: 0, rows: 0 };
-  #rowsLeft = 0;
+function rowPlacer(
+  origins: Iterator<Origin, void>,
+  targets: Int32Array,
+  pointColumns: readonly string[],
+  parts: readonly Range[],
+): RowPlacer {
+  let origin: Origin;
+  let rowsLeft = 0;
   /** Whether all points of the origin are reused as neighbours, or none is reused. */
-  #isWhole = true;
-  #part = 0;
-
-  constructor(
-    origins: Iterator<Origin, void>,
-    targets: Int32Array,
-    pointColumns: readonly string[],
-    parts: readonly Range[],
-  ) {
-    this.#origins = origins;
-    this.#targets = targets;
-    this.#pointColumns = pointColumns;
-    this.#parts = parts;
-  }
-
-  /** By the number of a part: its rows, with PLACE_FIELDS before their columns. */
-  *place(batch: RecordBatch): Generator<readonly [number, RecordBatch]> {
-    const places = this.#pointColumns.map((name) =>
+  let isWhole = true;
+  let part = 0;
+  const add = (pieces: Map<number, Piece>, row: number, start: Point, end: Point): void => {
+    const target = targets[start]!;
+    if (target === NO_ROW) return;
+    if (target < parts[part]!.start || target >= parts[part]!.end) part = firstAfter(parts, target);
+    let piece = pieces.get(part);
+    if (piece === undefined) {
+      piece = { rows: [], starts: [], ends: [], shifts: [] };
+      pieces.set(part, piece);
+    }
+    piece.rows.push(row);
+    piece.starts.push(target);
+    piece.ends.push(target + end - start);
+    piece.shifts.push(target - start);
+  };
+  return function* (batch) {
+    const places = pointColumns.map((name) =>
       batch.schema.fields.findIndex((field) => field.name === name && isNumeric(field)),
     );
     const [startAt, endAt] = places.map((at) => (at < 0 ? undefined : reader(batch.data.children[at]!)));
     const pieces = new Map<number, Piece>();
     for (let row = 0; row < batch.numRows; row++) {
-      if (this.#rowsLeft === 0) this.#nextOrigin();
-      this.#rowsLeft--;
-      const origin = this.#origin;
-      if (this.#isWhole && endAt === undefined) {
-        this.#add(pieces, row, origin.start, origin.end);
+      if (rowsLeft === 0) {
+        origin = origins.next().value!;
+        rowsLeft = origin.rows;
+        isWhole = endOfNeighbours(targets, origin.start, origin.end) === origin.end;
+      }
+      rowsLeft--;
+      if (isWhole && endAt === undefined) {
+        add(pieces, row, origin.start, origin.end);
         continue;
       }
       const start = Number(startAt?.(row) ?? Number.NaN);
@@ -191,43 +198,20 @@ class RowPlacer {
       }
       // The answer to a chunk is repeated for each piece of the chunk.
       for (let from = start, to = start; from < end; from = to) {
-        to = this.#endOfNeighbours(from, end);
-        this.#add(pieces, row, from, to);
+        to = endOfNeighbours(targets, from, end);
+        add(pieces, row, from, to);
       }
     }
     for (const [number, piece] of pieces) yield [number, moved(batch, piece, places)];
-  }
+  };
+}
 
-  #nextOrigin(): void {
-    const origin = this.#origins.next().value!;
-    this.#origin = origin;
-    this.#rowsLeft = origin.rows;
-    this.#isWhole = this.#endOfNeighbours(origin.start, origin.end) === origin.end;
-  }
-
-  /** The first point whose new row does not follow that of the one before it. Points without a new row follow each other. */
-  #endOfNeighbours(start: Point, end: Point): Point {
-    const first = this.#targets[start]!;
-    let point = start + 1;
-    while (point < end && this.#targets[point] === (first === NO_ROW ? NO_ROW : first + point - start)) point++;
-    return point;
-  }
-
-  #add(pieces: Map<number, Piece>, row: number, start: Point, end: Point): void {
-    const target = this.#targets[start]!;
-    if (target === NO_ROW) return;
-    const part = this.#parts[this.#part]!;
-    if (target < part.start || target >= part.end) this.#part = firstAfter(this.#parts, target);
-    let piece = pieces.get(this.#part);
-    if (piece === undefined) {
-      piece = { rows: [], starts: [], ends: [], shifts: [] };
-      pieces.set(this.#part, piece);
-    }
-    piece.rows.push(row);
-    piece.starts.push(target);
-    piece.ends.push(target + end - start);
-    piece.shifts.push(target - start);
-  }
+/** The first point whose new row does not follow that of the one before it. Points without a new row follow each other. */
+function endOfNeighbours(targets: Int32Array, start: Point, end: Point): Point {
+  const first = targets[start]!;
+  let point = start + 1;
+  while (point < end && targets[point] === (first === NO_ROW ? NO_ROW : first + point - start)) point++;
+  return point;
 }
 
 /** @param places of the point columns in the batch; -1 for one that it lacks */

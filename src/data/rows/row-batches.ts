@@ -33,63 +33,51 @@ export function* batchesOfRows(groups: () => Iterable<PackedRows>, keepsKinds = 
     shape.addRows(rows);
     rowsLeft += rows.keys.length;
   }
-  const builder = new BatchBuilder(shape, rowsLeft, keepsKinds);
+  const addRow = batchBuilder(shape, rowsLeft, keepsKinds);
   for (const { keys, cells, sizes } of groups()) {
     for (let row = 0, first = 0; row < keys.length; first += keys[row++]!.length) {
-      const batch = builder.add(keys[row]!, cells, first, sizes[row]!);
+      const batch = addRow(keys[row]!, cells, first, sizes[row]!);
       if (batch !== null) yield batch;
     }
   }
 }
 
-class BatchBuilder {
-  readonly #schema: Schema;
-  readonly #columns: ReadonlyMap<string, Column>;
-  readonly #rowBytesMin: number;
-  #rowsLeft: number;
-  /** Of the present batch. */
-  #count = 0;
-  #bytes = 0;
-  /** The keys of the last row, and their columns. */
-  #keys: readonly string[] = [];
-  #named: readonly Column[] = [];
+/** Adds the row whose cells begin at `first`. Returns the batch that it completes. */
+type AddRow = (keys: readonly string[], cells: readonly Cell[], first: number, size: number) => RecordBatch | null;
 
-  /** @param rowCount of all rows that will be added */
-  constructor(shape: RowShape, rowCount: number, keepsKinds: boolean) {
-    this.#schema = shape.outputSchema(keepsKinds);
-    this.#columns = new Map(
-      this.#schema.fields.map((field) => [field.name, { field, store: storerFor(field), values: [] }]),
-    );
-    this.#rowBytesMin = shape.count * NULL_BYTES;
-    this.#rowsLeft = rowCount;
-  }
-
-  /** Adds the row whose cells begin at `first`. Returns the batch that it completes. */
-  add(keys: readonly string[], cells: readonly Cell[], first: number, size: number): RecordBatch | null {
-    if (this.#count === 0) this.#begin();
-    if (keys !== this.#keys) this.#named = keys.map((name) => this.#columns.get(name)!);
-    this.#keys = keys;
+/** @param rowCount the number of rows that will be added */
+function batchBuilder(shape: RowShape, rowCount: number, keepsKinds: boolean): AddRow {
+  const schema = shape.outputSchema(keepsKinds);
+  const columns = new Map<string, Column>(
+    schema.fields.map((field) => [field.name, { field, store: storerFor(field), values: [] }]),
+  );
+  const rowBytesMin = shape.count * NULL_BYTES;
+  let rowsLeft = rowCount;
+  // These two measure the present batch.
+  let count = 0;
+  let bytes = 0;
+  // Neighbouring rows mostly share their keys, so their columns are looked up once.
+  let lastKeys: readonly string[] = [];
+  let named: readonly Column[] = [];
+  return (keys, cells, first, size) => {
+    if (count === 0) {
+      const rowsMax = Math.min(rowsLeft, BATCH_ROWS, Math.ceil(BATCH_BYTES_TARGET / rowBytesMin));
+      for (const column of columns.values()) column.values = new Array<Value>(rowsMax).fill(null);
+    }
+    if (keys !== lastKeys) named = keys.map((name) => columns.get(name)!);
+    lastKeys = keys;
     let at = first;
-    for (const { values, store } of this.#named) values[this.#count] = store(cells[at++] ?? null);
-    this.#count += 1;
-    this.#rowsLeft -= 1;
-    this.#bytes += Math.max(this.#rowBytesMin, size);
-    return this.#rowsLeft > 0 && this.#count < BATCH_ROWS && this.#bytes < BATCH_BYTES_TARGET ? null : this.#end();
-  }
-
-  #begin(): void {
-    const rowsMax = Math.min(this.#rowsLeft, BATCH_ROWS, Math.ceil(BATCH_BYTES_TARGET / this.#rowBytesMin));
-    for (const column of this.#columns.values()) column.values = new Array<Value>(rowsMax).fill(null);
-  }
-
-  #end(): RecordBatch {
-    const count = this.#count;
-    [this.#count, this.#bytes] = [0, 0];
-    const columns = Array.from(this.#columns.values(), ({ field, values }) =>
-      dataOf(field.type, values.slice(0, count)),
-    );
-    return batchOf(this.#schema, columns, count);
-  }
+    for (const { values, store } of named) values[count] = store(cells[at++] ?? null);
+    count += 1;
+    rowsLeft -= 1;
+    bytes += Math.max(rowBytesMin, size);
+    if (rowsLeft > 0 && count < BATCH_ROWS && bytes < BATCH_BYTES_TARGET) return null;
+    const data = Array.from(columns.values(), ({ field, values }) => dataOf(field.type, values.slice(0, count)));
+    const batch = batchOf(schema, data, count);
+    count = 0;
+    bytes = 0;
+    return batch;
+  };
 }
 
 interface Column {

@@ -21,7 +21,7 @@ import type { LogIndex } from '../../../base/types.ts';
 import type { BlobBackend, BlobUpload, OpenCopy } from '../store/blob-backend.ts';
 import { type Copy, copyOf, nameOf } from '../store/copy-name.ts';
 import { damagedBlob, storedBytes } from '../store/pieces.ts';
-import { FileUpload, OpenFile } from './file-copy.ts';
+import { FileUpload, openFile } from './file-copy.ts';
 import { fileError, isGone, nullIfGone, unlessGone } from './file-errors.ts';
 import { checkFolder, makeFolder, namesIn, syncFolder } from './folders.ts';
 import type { UnfinishedFiles } from './unfinished-files.ts';
@@ -123,7 +123,7 @@ export class FileBackend implements BlobBackend {
       if (stats.size !== expected) {
         throw damagedBlob(copy.hash, `it has ${stats.size} bytes on disk instead of ${expected}`);
       }
-      return new OpenFile(file, copy);
+      return openFile(file, copy);
     } catch (thrown) {
       await file.close();
       if (isGone(thrown)) return null;

@@ -70,35 +70,26 @@ export class FileUpload implements BlobUpload {
   }
 }
 
-export class OpenFile implements OpenCopy {
-  readonly #file: FileHandle;
-  readonly #copy: Copy;
-
-  constructor(file: FileHandle, copy: Copy) {
-    this.#file = file;
-    this.#copy = copy;
-  }
-
-  async read(start: number, end: number, _ahead: number, into?: Uint8Array): Promise<Uint8Array | null> {
-    // New memory is not filled with zeros first.
-    const bytes = into?.subarray(0, end - start) ?? new Uint8Array(Buffer.allocUnsafeSlow(end - start).buffer);
-    try {
-      for (let at = 0; at < bytes.length; ) {
-        const { bytesRead } = await this.#file.read(bytes, at, bytes.length - at, start + at);
-        if (bytesRead === 0) return bytes.subarray(0, at);
-        at += bytesRead;
+export function openFile(file: FileHandle, copy: Copy): OpenCopy {
+  return {
+    async read(start, end, _ahead, into) {
+      // New memory is not filled with zeros first.
+      const bytes = into?.subarray(0, end - start) ?? new Uint8Array(Buffer.allocUnsafeSlow(end - start).buffer);
+      try {
+        for (let at = 0; at < bytes.length; ) {
+          const { bytesRead } = await file.read(bytes, at, bytes.length - at, start + at);
+          if (bytesRead === 0) return bytes.subarray(0, at);
+          at += bytesRead;
+        }
+        return bytes;
+      } catch (cause) {
+        if (isGone(cause)) return null;
+        // An unreadable sector is damage like a flipped bit, and another node has a good copy.
+        if (errorCodeOf(cause) === 'EIO')
+          throw damagedBlob(copy.hash, `bytes ${start} to ${end} cannot be read`, cause);
+        throw fileError(`reading ${nameOf(copy)}`, cause);
       }
-      return bytes;
-    } catch (cause) {
-      if (isGone(cause)) return null;
-      // An unreadable sector is damage like a flipped bit, and another node has a good copy.
-      const { hash } = this.#copy;
-      if (errorCodeOf(cause) === 'EIO') throw damagedBlob(hash, `bytes ${start} to ${end} cannot be read`, cause);
-      throw fileError(`reading ${nameOf(this.#copy)}`, cause);
-    }
-  }
-
-  async close(): Promise<void> {
-    await this.#file.close();
-  }
+    },
+    close: () => file.close(),
+  };
 }

@@ -73,7 +73,21 @@ export class S3Backend implements BlobBackend {
 
   /** Sends no request. A missing or damaged object is found when it is read. */
   async open(copy: Copy): Promise<OpenCopy> {
-    return new S3Copy(this.#bucket, this.#keyOf(copy));
+    /** What the last request returned, from byte `start` on. */
+    let window = { start: 0, end: 0, chunks: [] as readonly Uint8Array[] };
+    return {
+      read: async (start, end, ahead) => {
+        if (start === end) return new Uint8Array();
+        if (start < window.start || end > window.end) {
+          const last = Math.max(end, Math.min(ahead, start + S3_PART_BYTES));
+          const chunks = await this.#bucket.read(this.#keyOf(copy), start, last);
+          if (chunks === null) return null;
+          window = { start, end: start + sizeOf(chunks), chunks };
+        }
+        return rangeOf(window.chunks, start - window.start, end - window.start);
+      },
+      close: async () => {},
+    };
   }
 
   /** Removes unfinished uploads of previous processes of this owner. */
@@ -94,34 +108,5 @@ export class S3Backend implements BlobBackend {
       const copy = copyOf(key.slice(this.#copiesPrefix.length));
       if (copy !== null) yield copy;
     }
-  }
-}
-
-const NOTHING = { start: 0, end: 0, chunks: [] };
-
-class S3Copy implements OpenCopy {
-  readonly #bucket: S3Bucket;
-  readonly #key: string;
-  /** What the last request returned, from byte `start` on. */
-  #window: { readonly start: number; readonly end: number; readonly chunks: readonly Uint8Array[] } = NOTHING;
-
-  constructor(bucket: S3Bucket, key: string) {
-    this.#bucket = bucket;
-    this.#key = key;
-  }
-
-  async read(start: number, end: number, ahead: number): Promise<Uint8Array | null> {
-    if (start === end) return new Uint8Array();
-    if (start < this.#window.start || end > this.#window.end) {
-      const chunks = await this.#bucket.read(this.#key, start, Math.max(end, Math.min(ahead, start + S3_PART_BYTES)));
-      if (chunks === null) return null;
-      this.#window = { start, end: start + sizeOf(chunks), chunks };
-    }
-    const { start: first, chunks } = this.#window;
-    return rangeOf(chunks, start - first, end - first);
-  }
-
-  async close(): Promise<void> {
-    this.#window = NOTHING;
   }
 }

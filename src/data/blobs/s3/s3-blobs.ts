@@ -5,6 +5,7 @@
  * Restamping copies the object within S3, which takes time for large ones. The bucket should have a lifecycle rule that
  * ends incomplete multipart uploads after a day.
  */
+
 import { PolarisError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/types.ts';
 import type { BlobStore } from '../store/blob-store.ts';
@@ -13,7 +14,7 @@ import { createDigestCache } from '../store/piece-reader.ts';
 import { StampedBlobStore } from '../store/stamped-blob-store.ts';
 import { S3Backend } from './s3-backend.ts';
 import type { S3Settings } from './s3-bucket.ts';
-import { S3Marks } from './s3-marks.ts';
+import { s3Marks } from './s3-marks.ts';
 
 export interface S3BlobsOptions extends S3Settings {
   /** The node's id. Processes that use the bucket at the same time need different ones. */
@@ -42,5 +43,5 @@ export async function openS3Blobs(options: S3BlobsOptions): Promise<BlobStore> {
   const bucket = await S3Bucket.open(options);
   const backend = new S3Backend(bucket, { prefix, owner });
   await backend.clear();
-  return new StampedBlobStore(backend, new S3Marks(bucket, prefix), createDigestCache());
+  return new StampedBlobStore(backend, s3Marks(bucket, prefix), createDigestCache());
 }
