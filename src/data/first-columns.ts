@@ -6,7 +6,7 @@
 import { Field, type RecordBatch, type Schema, Utf8 } from 'apache-arrow';
 import { PolarisError } from '../base/errors.ts';
 import { batchOfColumns, columnsIn, emptyBatch, nullColumn } from './arrow/column-builder.ts';
-import { type BatchSource, type ByteSource, bytesOf, sourceOf } from './arrow/sources.ts';
+import { type BatchSource, type ByteSource, sourceOf } from './arrow/sources.ts';
 import { sameSchema } from './arrow/table-schema.ts';
 import { fitted } from './rows/row-batches.ts';
 import type { CsvStyle } from './text/csv-style.ts';
@@ -38,18 +38,11 @@ export async function* withFirstNames(batches: BatchSource): BatchSource {
 
 /** Each batch is written before the next is requested. @throws PolarisError BAD_SCHEMA at a further column */
 export async function* writeFollowedCsv(batches: BatchSource, style?: CsvStyle): ByteSource {
-  let headerBytes: number | null = null;
+  let isFirst = true;
   for await (const batch of withFirstNames(batches)) {
-    if (headerBytes === null) {
-      const header = await bytesOf(writeCsv(sourceOf(emptyBatch(batch.schema)), style));
-      headerBytes = header.length;
-      yield header;
-    }
-    let skipped = headerBytes;
-    for await (const bytes of writeCsv(sourceOf(batch), style)) {
-      if (bytes.length > skipped) yield bytes.subarray(skipped);
-      skipped = Math.max(0, skipped - bytes.length);
-    }
+    if (isFirst) yield* writeCsv(sourceOf(emptyBatch(batch.schema)), style);
+    isFirst = false;
+    yield* writeCsv(sourceOf(batch), style, false);
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * Formats: the table formats by media type, file extension and name.
+ * Formats: the table formats by media type and name.
  *
  * HTTP selects a format by `Content-Type` and `Accept`, the CLI by name. All formats convert between byte streams and
  * batches; Arrow files, Parquet and workbooks are first written to a spool file, because their index is at the end.
@@ -16,42 +16,32 @@ import { readParquet } from './parquet/parquet-reader.ts';
 import { writeParquet } from './parquet/parquet-writer.ts';
 import { spool } from './spool.ts';
 import type { Reading } from './text/as-written.ts';
-import type { ChangedCell } from './text/changed-cells.ts';
 import { inferCsv, readCsv } from './text/csv-reader.ts';
 import { writeCsv } from './text/csv-writer.ts';
 import { inferJson, type JsonShapes, readJsonLines } from './text/json-reader.ts';
 import { writeJsonLines } from './text/json-writer.ts';
-import type { GivenTypes } from './text/text-cells.ts';
 import { readText } from './text/text-reader.ts';
+import type { XlsxOptions } from './xlsx-reader.ts';
 
 /** Longest `Accept` header that is parsed. */
 export const ACCEPT_LENGTH_MAX = 1 * KIB;
 
 export type FormatName = 'arrow' | 'arrow-file' | 'csv' | 'jsonl' | 'parquet' | 'text' | 'xlsx';
 
-export interface FormatOptions extends Reading {
-  /** Column types for CSV and JSON lines, which would otherwise be inferred. */
-  readonly types?: GivenTypes;
+/** The options of all readers: those that a workbook takes, and further ones. */
+export interface FormatOptions extends XlsxOptions {
   /** For JSON: the columns that the rows are likely to have. If one does not fit, the types are inferred. */
   readonly expected?: JsonShapes | undefined;
-  /** Gets the first cell of each CSV column whose spelling is lost, after the last row. */
-  readonly onChanged?: (cells: readonly ChangedCell[]) => void;
-  /** Gets the size of each piece in a pass that takes no input and gives no rows, so that it does not look like a hang. */
-  readonly onWork?: (bytes: number) => void;
   /** Encoding of a text that the sender names; null for UTF-8 or what the file itself says. */
   readonly charset?: string | null;
   /** The caller needs a batch only until it requests the next one. */
   readonly lends?: boolean;
-  /** Path of a file that does not exist yet, for formats that must be spooled. */
-  readonly spoolPath: string;
-  readonly spoolBytesMax: number;
 }
 
 export interface Format {
   readonly name: FormatName;
   /** The first one is used in responses. */
   readonly mediaTypes: readonly string[];
-  readonly extension: string;
   /** Whether the bytes are text, which people have in several encodings. */
   readonly isText?: true;
   read(source: ByteSource, options: FormatOptions): BatchSource;
@@ -67,7 +57,6 @@ export interface Format {
 const ARROW: Format = {
   name: 'arrow',
   mediaTypes: ['application/vnd.apache.arrow.stream'],
-  extension: '.arrows',
   read: (source, { spoolPath, spoolBytesMax, lends }) =>
     readArrowStream(source, { lends, spool: (body) => spool(body, spoolPath, spoolBytesMax) }),
   write: (batches) => writeArrowStream(batches),
@@ -78,7 +67,6 @@ export const FORMATS: readonly Format[] = [
   {
     name: 'arrow-file',
     mediaTypes: ['application/vnd.apache.arrow.file'],
-    extension: '.arrow',
     async *read(source, { spoolPath, spoolBytesMax, lends }) {
       await using file = await spool(source, spoolPath, spoolBytesMax);
       const table = await readArrowFile(file.read, file.bytes);
@@ -89,7 +77,6 @@ export const FORMATS: readonly Format[] = [
   {
     name: 'csv',
     mediaTypes: ['text/csv', 'application/csv', 'text/tab-separated-values'],
-    extension: '.csv',
     isText: true,
     read: (source, options) => readCsv(source, options.types, undefined, options.onChanged, options),
     infer: async (source, options) => {
@@ -101,7 +88,6 @@ export const FORMATS: readonly Format[] = [
   {
     name: 'jsonl',
     mediaTypes: ['application/x-ndjson', 'application/jsonl', 'application/jsonlines', 'application/x-jsonlines'],
-    extension: '.jsonl',
     isText: true,
     read: (source, options) => readJsonLines(source, options.types, options.expected, options),
     infer: async (source, options) => {
@@ -113,18 +99,16 @@ export const FORMATS: readonly Format[] = [
   {
     name: 'parquet',
     mediaTypes: ['application/vnd.apache.parquet', 'application/x-parquet'],
-    extension: '.parquet',
     async *read(source, { spoolPath, spoolBytesMax, asWritten }) {
       await using file = await spool(source, spoolPath, spoolBytesMax);
       yield* readParquet(file.read, file.bytes, asWritten);
     },
     write: writeParquet,
   },
-  { name: 'text', mediaTypes: ['text/plain'], extension: '.txt', isText: true, read: readText, write: null },
+  { name: 'text', mediaTypes: ['text/plain'], isText: true, read: readText, write: null },
   {
     name: 'xlsx',
     mediaTypes: [SOURCE_TYPES.xlsx],
-    extension: '.xlsx',
     async *read(source, options) {
       // The reader is loaded on demand, since few tables need ZIP and XML.
       const { readXlsx } = await import('./xlsx-reader.ts');

@@ -8,8 +8,7 @@ import { type FileHandle, open, unlink } from 'node:fs/promises';
 import type { DiskUse } from '../base/disk-space.ts';
 import { PolarisError } from '../base/errors.ts';
 import { withRoom } from '../raft/store/disk-room.ts';
-import type { ByteSource, RangeRead } from './arrow/sources.ts';
-import { rangeReader, sizeOf } from './arrow/sources.ts';
+import { type ByteSource, type RangeRead, rangeReader, sizeOf } from './arrow/sources.ts';
 
 export interface Spool extends AsyncDisposable {
   readonly bytes: number;
@@ -130,7 +129,7 @@ export function writeAll(file: FileHandle, path: string, piece: Uint8Array, use:
   return withRoom(path, piece.byteLength, () => writePiece(file, piece), use);
 }
 
-async function writePiece(file: FileHandle, piece: Uint8Array): Promise<void> {
+export async function writePiece(file: FileHandle, piece: Uint8Array): Promise<void> {
   let written = 0;
   while (written < piece.byteLength) written += (await file.write(piece, written)).bytesWritten;
 }

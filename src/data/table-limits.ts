@@ -35,5 +35,5 @@ export async function* withinLimits(batches: BatchSource, limits: TableLimits): 
 }
 
 function countOf(fields: readonly Field[]): number {
-  return fields.reduce((count, { type }) => count + 1 + countOf((type.children as readonly Field[] | null) ?? []), 0);
+  return fields.reduce((count, { type }) => count + 1 + countOf(type.children ?? []), 0);
 }

@@ -25,12 +25,15 @@ import { namesOf, readWorkbook, sheetNamed } from './xlsx/workbook.ts';
 import { scanXml } from './xlsx/xml.ts';
 
 export interface XlsxOptions extends Reading {
+  /** Column types for formats that would otherwise infer them. */
   readonly types?: GivenTypes;
+  /** Gets the first cell of each column whose spelling is lost, after the last row. */
   readonly onChanged?: (cells: readonly ChangedCell[]) => void;
+  /** Gets the size of each piece in a pass that takes no input and gives no rows, so that it does not look like a hang. */
   readonly onWork?: (bytes: number) => void;
   /** Path of a file that does not exist yet, and the start of another. */
   readonly spoolPath: string;
-  /** Of the file, of each part, and of the sheet as CSV. */
+  /** This limits the file, each part of a workbook, and its sheet as CSV. */
   readonly spoolBytesMax: number;
 }
 

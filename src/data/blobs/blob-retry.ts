@@ -4,10 +4,11 @@
  *
  * An unreachable node is not an error of the task that needs the blob, so it must not consume the task's attempts.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { PolarisError } from '../../base/errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
-import type { OpenBlob, ReplicatedBlobStore } from './replicated-blob-store.ts';
+import type { BlobSource, OpenBlob } from './replicated-blob-store.ts';
 import type { ByteRange } from './store/blob-store.ts';
 
 /** Wait before the first retry. It doubles with each one, up to BLOB_RETRY_MS_MAX. */
@@ -16,19 +17,18 @@ export const BLOB_RETRY_MS_MAX = 5_000;
 
 /** @throws errors that are not retryable, and the signal's reason. */
 export async function withRetry<T>(signal: AbortSignal, step: () => Promise<T>): Promise<T> {
-  for (let waitMs = BLOB_RETRY_MS_MIN; ; waitMs = Math.min(2 * waitMs, BLOB_RETRY_MS_MAX)) {
+  for (let waitMs = BLOB_RETRY_MS_MIN; ; ) {
     try {
       return await step();
     } catch (thrown) {
-      if (signal.aborted || !(thrown instanceof PolarisError && thrown.row.retry)) throw thrown;
+      waitMs = await backOff(thrown, waitMs, signal);
     }
-    await sleep(waitMs, undefined, { signal });
   }
 }
 
 /** Opens a blob whose reads resume at the position where they failed. */
 export async function openWithRetry(
-  blobStore: Pick<ReplicatedBlobStore, 'open'>,
+  blobStore: BlobSource,
   hash: BlobHash,
   signal: AbortSignal,
   size?: number,
@@ -47,24 +47,23 @@ async function* readWithRetry(
   lends?: boolean,
 ): AsyncGenerator<Uint8Array> {
   let position = start;
-  let source: AsyncIterator<Uint8Array> | null = null;
-  const step = async (): Promise<IteratorResult<Uint8Array>> => {
-    source ??= blob.read({ start: position, end }, lends)[Symbol.asyncIterator]();
+  for (let waitMs = BLOB_RETRY_MS_MIN; ; ) {
     try {
-      return await source.next();
+      for await (const chunk of blob.read({ start: position, end }, lends)) {
+        position += chunk.length;
+        waitMs = BLOB_RETRY_MS_MIN;
+        yield chunk;
+      }
+      return;
     } catch (thrown) {
-      source = null;
-      throw thrown;
+      waitMs = await backOff(thrown, waitMs, signal);
     }
-  };
-  try {
-    for (;;) {
-      const { value, done } = await withRetry(signal, step);
-      if (done === true) return;
-      position += value.length;
-      yield value;
-    }
-  } finally {
-    await (source as AsyncIterator<Uint8Array> | null)?.return?.();
   }
+}
+
+/** Waits before a retry, and returns the wait before the next one. Rethrows an error that is not retryable. */
+async function backOff(thrown: unknown, waitMs: number, signal: AbortSignal): Promise<number> {
+  if (signal.aborted || !(thrown instanceof PolarisError && thrown.row.retry)) throw thrown;
+  await sleep(waitMs, undefined, { signal });
+  return Math.min(2 * waitMs, BLOB_RETRY_MS_MAX);
 }

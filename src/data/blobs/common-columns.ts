@@ -9,10 +9,8 @@ import type { BlobHash } from '../../base/handle.ts';
 import { isInferred } from '../rows/row-batches.ts';
 import { RowShape } from '../rows/row-shape.ts';
 import { BLOB_SOCKETS_MAX } from './blob-peers.ts';
-import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
+import type { BlobSource } from './replicated-blob-store.ts';
 import { arrowFileOf } from './stored-table.ts';
-
-type Blobs = Pick<ReplicatedBlobStore, 'open'>;
 
 interface Stored {
   readonly hash: BlobHash;
@@ -24,7 +22,7 @@ const FOOTERS_AT_ONCE = BLOB_SOCKETS_MAX;
 
 /** Reads the footer of each output. Null if the first one says that all have its columns. @throws PolarisError BLOB_MISSING, BAD_SCHEMA */
 export async function commonColumns(
-  blobStore: Blobs,
+  blobStore: BlobSource,
   outputs: Iterable<Stored>,
   keepsKinds = true,
 ): Promise<Schema | null> {

@@ -15,11 +15,12 @@ import { contains } from '../../state/model/range-list.ts';
 import type { JobView } from '../../state/model/views.ts';
 import type { BatchSource } from '../arrow/sources.ts';
 import type { PlacedRows } from './interleaved-rows.ts';
-import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
+import type { BlobSource } from './replicated-blob-store.ts';
 import { batchesOf } from './task-blobs.ts';
 
 export interface MergedOutputs {
-  readonly rows: (blobStore: Pick<ReplicatedBlobStore, 'open'>, signal: AbortSignal) => BatchSource;
+  /** The rows of the new blob. */
+  readonly rows: (blobStore: BlobSource, signal: AbortSignal) => BatchSource;
   /** Known once the rows were read. */
   readonly origins: () => string;
 }

@@ -25,14 +25,12 @@ import { nextMerge } from '../../state/streams/merge-plan.ts';
 import { slicesOf } from '../../state/streams/slices.ts';
 import type { BatchSource } from '../arrow/sources.ts';
 import { mergedOutputs } from './merged-outputs.ts';
-import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
+import type { BlobSource } from './replicated-blob-store.ts';
 import { batchesOf } from './task-blobs.ts';
-
-type Blobs = Pick<ReplicatedBlobStore, 'open'>;
 
 export interface Merge {
   /** The rows of the new blob. */
-  readonly rows: (blobStore: Blobs, signal: AbortSignal) => BatchSource;
+  readonly rows: (blobStore: BlobSource, signal: AbortSignal) => BatchSource;
   /** For an output, this tells which points emitted the rows, once they were read. */
   readonly origins?: () => string;
   /** Returns the entry that replaces the chunks by the new blob. */
@@ -101,7 +99,7 @@ function* mergesOfPartitions({ spec, partitions }: JobView): Generator<Merge> {
 }
 
 /** Partition after partition. Each blob is read once, so the rows of all are in memory. */
-async function* rowsByPartition(blobStore: Blobs, chunks: readonly LogChunk[], signal: AbortSignal): BatchSource {
+async function* rowsByPartition(blobStore: BlobSource, chunks: readonly LogChunk[], signal: AbortSignal): BatchSource {
   const partitions: (RecordBatch[] | undefined)[] = [];
   for (const { handle, runs } of chunks) {
     let first = 0;

@@ -52,6 +52,8 @@ export interface ReplicatedBlobStoreOptions extends BlobReplicatorOptions {
   readonly place: 'local' | 'directory' | 's3';
 }
 
+export type BlobSource = Pick<ReplicatedBlobStore, 'open'>;
+
 /** A blob of which some node has a copy. */
 export interface OpenBlob {
   readonly bytes: number;

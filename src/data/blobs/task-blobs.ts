@@ -18,7 +18,7 @@ import { type BatchSource, type ByteSource, bytesOf } from '../arrow/sources.ts'
 import { reported } from '../spool.ts';
 import { openWithRetry } from './blob-retry.ts';
 import { LastBatches } from './last-batches.ts';
-import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
+import type { BlobSource, ReplicatedBlobStore } from './replicated-blob-store.ts';
 import type { BlobStore } from './store/blob-store.ts';
 import { arrowFileOf } from './stored-table.ts';
 
@@ -114,7 +114,7 @@ async function* rows(parts: readonly BlobRows[], read: (part: BlobRows) => Batch
 
 /** Reads all rows by default. @throws PolarisError BAD_DATA for rows beyond the end of the blob. */
 export async function* batchesOf(
-  blobStore: Pick<ReplicatedBlobStore, 'open'>,
+  blobStore: BlobSource,
   {
     handle,
     start = 0,

@@ -206,7 +206,7 @@ export class RowShape {
 
   #field(name: string, whole: DataType): Field {
     const kind = this.#kind;
-    const noted = (type: DataType) => new Field(name, type, true, new Map([[KIND_KEY, kind]]));
+    const noted = (type: DataType) => withMarks(new Field(name, type), [KIND_KEY, kind]);
     if (kind === 'list') return new Field(name, new List(this.#child(ELEMENT).#itemField(whole)), true);
     if (kind === 'whole') return noted(whole);
     if (kind === 'decimal')

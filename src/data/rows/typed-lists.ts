@@ -23,15 +23,12 @@ export type NumberArray = InstanceType<(typeof TYPED_ARRAYS)[ItemType]>;
 export const ITEM_TYPE = 'polaris.dtype';
 
 /** Rows that were spilled to disk come back without their class, so readers use `isNumberList`. */
-export interface NumberListCell {
+export type NumberListCell = Omit<NumberList, 'toJSON'>;
+
+export class NumberList {
   /** The array is never empty, and never modified. */
   readonly numbers: NumberArray;
   /** This is null for the numbers of JavaScript, which has no whole floats. */
-  readonly dtype: ItemType | null;
-}
-
-export class NumberList implements NumberListCell {
-  readonly numbers: NumberArray;
   readonly dtype: ItemType | null;
 
   constructor(numbers: NumberArray, dtype: ItemType | null) {

@@ -26,7 +26,7 @@ import { writtenDigits } from './written-numbers.ts';
 const [TAB, SPACE] = [0x09, 0x20];
 
 /** @throws PolarisError BAD_DATA for a cell that needs quotes in a style without them */
-export function writeCsv(batches: BatchSource, style: CsvStyle = {}): ByteSource {
+export function writeCsv(batches: BatchSource, style: CsvStyle = {}, hasHeader = true): ByteSource {
   const { separator = ',', lineEnd = '\n', hasQuotes = true, hasByteOrderMark = false } = style;
   return textSource(
     batches,
@@ -51,6 +51,7 @@ export function writeCsv(batches: BatchSource, style: CsvStyle = {}): ByteSource
       };
     },
     ({ fields }) => {
+      if (!hasHeader) return '';
       const names = fields.map(({ name }) => (hasQuotes ? quotedName(name) : quoterOf(name, style)(name)));
       return `${hasByteOrderMark ? '\ufeff' : ''}${names.join(separator)}${lineEnd}`;
     },

@@ -22,14 +22,10 @@ export interface WindowResult {
   readonly alone: boolean;
 }
 
-interface EmittedWindow extends WindowResult {
-  readonly results: readonly Cell[];
-}
-
 export class EmittedWindows {
   readonly #plan: WindowsPlan;
-  #emitted: EmittedWindow[] = [];
-  #step: EmittedWindow[] = [];
+  readonly #emitted: Cell[][] = [];
+  #step: (WindowResult & { readonly results: readonly Cell[] })[] = [];
 
   constructor(plan: WindowsPlan) {
     this.#plan = plan;
@@ -51,21 +47,14 @@ export class EmittedWindows {
     this.#step.sort(
       (left, right) => left.moment - right.moment || left.start - right.start || compareKeys(left.keys, right.keys),
     );
-    for (const emitted of this.#step) this.#emitted.push(emitted);
+    for (const { start, end, keys, results, late, alone } of this.#step) {
+      // Only the policy `fire` has a column for `alone`.
+      this.#emitted.push([start, end, ...keys, ...results, late, alone]);
+    }
     this.#step = [];
   }
 
   take(): RecordBatch {
-    // Only the policy `fire` has a column for `alone`.
-    const rows = this.#emitted.map(({ start, end, keys, results, late, alone }) => [
-      start,
-      end,
-      ...keys,
-      ...results,
-      late,
-      alone,
-    ]);
-    this.#emitted = [];
-    return buildBatch(this.#plan.output, rows);
+    return buildBatch(this.#plan.output, this.#emitted.splice(0));
   }
 }

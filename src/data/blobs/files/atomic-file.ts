@@ -4,12 +4,14 @@
  *
  * Only a regular file is ever replaced: links are followed, and a pipe or a device is written into.
  */
+
 import { constants, renameSync, rmSync } from 'node:fs';
-import { type FileHandle, lstat, open, readlink, realpath, stat } from 'node:fs/promises';
+import { lstat, open, readlink, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, isAbsolute, join } from 'node:path';
 import { isatty } from 'node:tty';
 import { errorText, PolarisError } from '../../../base/errors.ts';
 import { syncDirectory } from '../../../raft/store/sync-mark.ts';
+import { writePiece } from '../../spool.ts';
 import { BLOB_UNSYNCED_BYTES_MAX } from './file-copy.ts';
 
 /** Job metadata and datasets may be confidential. */
@@ -57,7 +59,7 @@ async function writeInto(path: string, source: Source, fail: Fail): Promise<void
   try {
     // Only stdout keeps escape codes from it.
     if (isatty(file.fd)) fail(new Error('it is a terminal; name - for stdout'));
-    for await (const chunk of source) await writeChunk(file, chunk).catch(fail);
+    for await (const chunk of source) await writePiece(file, chunk).catch(fail);
   } finally {
     await file.close();
   }
@@ -70,7 +72,7 @@ async function replace(target: string, source: Source, fail: Fail): Promise<void
     try {
       let unsyncedBytes = 0;
       for await (const chunk of source) {
-        await writeChunk(file, chunk).catch(fail);
+        await writePiece(file, chunk).catch(fail);
         unsyncedBytes += chunk.length;
         // A node on this machine could not sync its log while gigabytes are written at once.
         if (unsyncedBytes < BLOB_UNSYNCED_BYTES_MAX) continue;
@@ -91,8 +93,4 @@ async function replace(target: string, source: Source, fail: Fail): Promise<void
     rmSync(temporary, { force: true });
     throw thrown;
   }
-}
-
-async function writeChunk(file: FileHandle, chunk: Uint8Array): Promise<void> {
-  for (let at = 0; at < chunk.length; ) at += (await file.write(chunk, at)).bytesWritten;
 }

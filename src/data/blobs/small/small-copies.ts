@@ -20,6 +20,7 @@ import { setImmediate } from 'node:timers/promises';
 import { Level } from 'level';
 import { START_BYTES } from '../../../base/disk-space.ts';
 import { errorCodeOf, errorText, PolarisError } from '../../../base/errors.ts';
+import { groupLength } from '../../../base/group-collector.ts';
 import type { BlobHash } from '../../../base/handle.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { LogIndex } from '../../../base/types.ts';
@@ -46,6 +47,7 @@ type Write = { type: 'put'; key: string; value: Uint8Array } | { type: 'del'; ke
 interface Change {
   readonly hash: BlobHash;
   readonly content: Uint8Array | null;
+  readonly bytes: number;
   /** The change has the same result whatever is stored, so nothing needs to be read for it. */
   readonly isBlind: boolean;
   /**
@@ -261,7 +263,7 @@ export class SmallCopies {
     isBlind = false,
   ): Promise<BlobStat | null> {
     return new Promise((done, failed) => {
-      this.#waiting.push({ hash, content, isBlind, decide, done, failed });
+      this.#waiting.push({ hash, content, bytes: content?.length ?? 0, isBlind, decide, done, failed });
       this.#writing ??= this.#write();
     });
   }
@@ -270,7 +272,8 @@ export class SmallCopies {
     while (this.#waiting.length > 0) {
       // Requests that have arrived together share a sync.
       await setImmediate();
-      const changes = this.#nextBatch();
+      const length = groupLength(this.#waiting, { items: Infinity, bytes: SMALL_BATCH_BYTES_MAX });
+      const changes = this.#waiting.splice(0, length);
       try {
         const before = await this.#use((database) => apply(database, changes), true);
         for (const [at, { done }] of changes.entries()) done(before[at] ?? null);
@@ -280,16 +283,6 @@ export class SmallCopies {
     }
     // In the turn that found nothing to write, so that the next change begins again.
     this.#writing = null;
-  }
-
-  #nextBatch(): Change[] {
-    let bytes = 0;
-    const isFull = ({ content }: Change) => {
-      bytes += content?.length ?? 0;
-      return bytes > SMALL_BATCH_BYTES_MAX;
-    };
-    const end = this.#waiting.findIndex(isFull);
-    return this.#waiting.splice(0, end < 0 ? this.#waiting.length : Math.max(end, 1));
   }
 
   async #use<T>(run: (database: Database) => Promise<T>, writes = false): Promise<T> {
