@@ -21,7 +21,7 @@ export function canWiden(from: DataType, to: ColumnType): boolean {
   return DataType.isNull(from) || (to === 'float64' && isNumber);
 }
 
-export function hasType(type: DataType, wanted: ColumnType): boolean {
+function hasType(type: DataType, wanted: ColumnType): boolean {
   return typeText(type) === typeText(cellDataType(wanted));
 }
 

@@ -11,7 +11,7 @@ import { type ByteSource, resumed } from './arrow/sources.ts';
 import { gunzip } from './gunzip.ts';
 import { unzstd } from './unzstd.ts';
 
-export interface TextOptions {
+interface TextOptions {
   /** Name of the encoding, such as `windows-1252`; null for UTF-8 or what the file itself says. */
   readonly charset: string | null;
   /** Largest size of a decompressed file. */

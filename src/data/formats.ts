@@ -24,7 +24,7 @@ import { readText } from './text/text-reader.ts';
 import type { XlsxOptions } from './xlsx-reader.ts';
 
 /** Longest `Accept` header that is parsed. */
-export const ACCEPT_LENGTH_MAX = 1 * KIB;
+const ACCEPT_LENGTH_MAX = 1 * KIB;
 
 export type FormatName = 'arrow' | 'arrow-file' | 'csv' | 'jsonl' | 'parquet' | 'text' | 'xlsx';
 

@@ -49,7 +49,7 @@ import {
 import { requireSameSchema } from './table-schema.ts';
 
 /** 24 bytes per batch, so more than a million batches. */
-export const ARROW_FOOTER_BYTES_MAX = 32 * MIB;
+const ARROW_FOOTER_BYTES_MAX = 32 * MIB;
 
 export interface ArrowFile {
   readonly schema: Schema;
@@ -71,14 +71,14 @@ export interface ArrowFile {
   readonly streamRange: Range;
 }
 
-export interface ArrowFileInfo {
+interface ArrowFileInfo {
   readonly schema: Schema;
   readonly rows: number;
   readonly bytes: number;
 }
 
 /** The bytes of a file. `result` may be called after the last one was read. */
-export interface ArrowFileSource extends ByteSource {
+interface ArrowFileSource extends ByteSource {
   result(): ArrowFileInfo;
 }
 

@@ -12,7 +12,7 @@ import { FlatBuffer, type FlatTable } from './flatbuffer.ts';
 /** Metadata of one message. COLUMNS_MAX columns take about 300 KiB in a batch and 1 MiB in a schema. */
 export const ARROW_METADATA_BYTES_MAX = 4 * MIB;
 
-export type MessageKind = 'schema' | 'dictionary' | 'batch';
+type MessageKind = 'schema' | 'dictionary' | 'batch';
 
 export interface ArrowMessage {
   readonly kind: MessageKind;

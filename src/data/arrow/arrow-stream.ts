@@ -35,7 +35,7 @@ import { requireSameSchema } from './table-schema.ts';
 /** A larger batch is written as views of its buffers. */
 const COPIED_BATCH_BYTES = MIB;
 
-export interface StreamOptions {
+interface StreamOptions {
   /** Keep empty batches, which followers of a result receive as heartbeats. Default: false. */
   readonly keepsEmpty?: boolean;
   /** Each batch of a reader, or chunk of a writer, is valid only until the next one is requested. Default: false. */

@@ -16,7 +16,7 @@ import { type Budget, spend, VIEW_BYTES, VIEW_INLINE_BYTES } from './plain-colum
 import { UUID_BYTES } from './uuid.ts';
 
 /** Reads the bytes `[start, end)` of the body. */
-export type BodyRead = (start: number, end: number) => Promise<Uint8Array>;
+type BodyRead = (start: number, end: number) => Promise<Uint8Array>;
 
 export interface LargeBody {
   readonly bytes: number;

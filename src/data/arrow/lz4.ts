@@ -6,7 +6,7 @@
  */
 
 /** Copies literals and matches into the output. A match may overlap its own copy. */
-export class BlockDecoder {
+class BlockDecoder {
   readonly #input: Uint8Array;
   readonly #output: Uint8Array;
   at = 0;

@@ -183,7 +183,7 @@ function gatherFixed(type: DataType, { length, budget, placeOf }: GatherSource):
   return makeColumn({ type, length, nullCount: -1, nullBitmap, data: new Numbers(data.buffer) });
 }
 
-export interface ByteStrings {
+interface ByteStrings {
   readonly length: number;
   readonly budget: Budget;
   bytesAt(index: number): Uint8Array | null;

@@ -15,7 +15,7 @@ import { COLUMNS_MAX, SCHEMA_DEPTH_MAX } from '../../base/limits.ts';
 import { fieldText, kindOf, nameText, plainField, typeText } from './column-type.ts';
 
 /** Columns that an error message lists before "and N more". */
-export const SCHEMA_COLUMNS_SHOWN = 20;
+const SCHEMA_COLUMNS_SHOWN = 20;
 
 const HASH_DIGITS = 16;
 

@@ -19,16 +19,16 @@ import { decodePack, encodePack, type SmallBlob } from './small/pack.ts';
 import type { BlobEntry, BlobStat, ByteRange } from './store/blob-store.ts';
 
 /** A transfer between two nodes that makes no progress for this long is aborted. Twice the default session TTL. */
-export const BLOB_IDLE_TIMEOUT_MS = 10_000;
+const BLOB_IDLE_TIMEOUT_MS = 10_000;
 /** Connections for blobs from one node to another: a few transfers and the requests about them. */
 export const BLOB_SOCKETS_MAX = 8;
 /**
  * Connections to one node for content that arrives at the pace of a client: as many as a node accepts tables at a time, so that
  * slow clients delay no one else.
  */
-export const UPLOAD_SOCKETS_MAX = 64;
+const UPLOAD_SOCKETS_MAX = 64;
 /** Longest response that is buffered in memory. The digests of a blob of BLOB_BYTES_MAX take 2 MiB. */
-export const BLOB_ANSWER_BYTES_MAX = 4 * MIB;
+const BLOB_ANSWER_BYTES_MAX = 4 * MIB;
 
 /** Blobs that one request asks about: 270 KB of JSON. */
 export const HASHES_PER_QUESTION_MAX = 4_096;

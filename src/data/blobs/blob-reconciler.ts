@@ -39,7 +39,7 @@ import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
 import type { BlobEntry, BlobStore } from './store/blob-store.ts';
 
 /** How often a node looks for blobs that it lacks and for copies that can be deleted. */
-export const BLOB_SWEEP_MS = 5_000;
+const BLOB_SWEEP_MS = 5_000;
 /** 10 min between two listings of a shared place: garbage there is deleted some 20 min after its last reference. */
 export const SHARED_LIST_MS = 600_000;
 /** 1 h if no entry was applied since the last listing. What interrupted uploads have left is found then. */
@@ -47,19 +47,19 @@ export const SHARED_LIST_IDLE_MS = 3_600_000;
 /** 2 min until a blob that a shared place does not list counts as missing: NFS caches a listing for up to 1 min. */
 export const LATE_LISTING_MS = 120_000;
 /** Missing blobs that one node fetches at a time. */
-export const BLOB_PULLS_MAX = 2;
+const BLOB_PULLS_MAX = 2;
 /**
  * 10 min between two scrubs of one copy each: a thousand copies per week, so that damage is found while other copies
  * are sound.
  */
-export const BLOB_SCRUB_MS = 600_000;
+const BLOB_SCRUB_MS = 600_000;
 /** 10 min during which an unreferenced blob is not condemned: the write that stored it may not have named it yet. */
 export const BLOB_GRACE_MS = 600_000;
 /**
  * A busy stream leaves hundreds of small blobs per second, and each round lists them all. From so many unreferenced copies on, the
  * grace is a twentieth: 30 s. A write that takes longer stores its blob again.
  */
-export const UNREFERENCED_MAX = CONDEMNED_MAX;
+const UNREFERENCED_MAX = CONDEMNED_MAX;
 const CROWDED_GRACE_SHARE = 1 / 20;
 /** Copies that are deleted at the same time, so that small ones share a sync. */
 const DELETES_AT_ONCE = 32;
@@ -69,7 +69,7 @@ const DELETES_AT_ONCE = 32;
  */
 export const CONDEMNED_PER_ROUND_MAX = CONDEMNED_MAX / 4;
 
-export interface BlobReconcilerOptions {
+interface BlobReconcilerOptions {
   readonly api: Pick<NodeApi, 'id' | 'status' | 'read' | 'leads' | 'leaderAddress' | 'change' | 'time'>;
   readonly store: BlobStore;
   readonly blobStore: Pick<ReplicatedBlobStore, 'pull' | 'pullSmall' | 'isInUse'>;

@@ -39,7 +39,7 @@ const PACK_LIMITS = { items: Infinity, bytes: PACK_BYTES_MAX, waitingBytes: Infi
 export type CopyStamps = ReadonlyMap<NodeId, LogIndex>;
 
 /** Copies that are made while this node stores the content. */
-export interface EarlyCopies {
+interface EarlyCopies {
   /** Get the content. */
   readonly branches: readonly Branch[];
   /** Resolves when all copies are durable or have failed. */

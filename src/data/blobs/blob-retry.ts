@@ -12,8 +12,8 @@ import type { BlobSource, OpenBlob } from './replicated-blob-store.ts';
 import type { ByteRange } from './store/blob-store.ts';
 
 /** Wait before the first retry. It doubles with each one, up to BLOB_RETRY_MS_MAX. */
-export const BLOB_RETRY_MS_MIN = 100;
-export const BLOB_RETRY_MS_MAX = 5_000;
+const BLOB_RETRY_MS_MIN = 100;
+const BLOB_RETRY_MS_MAX = 5_000;
 
 /** @throws errors that are not retryable, and the signal's reason. */
 export async function withRetry<T>(signal: AbortSignal, step: () => Promise<T>): Promise<T> {

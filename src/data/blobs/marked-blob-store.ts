@@ -24,7 +24,7 @@ export const BUCKET_CHECK_MS = 60_000;
 /** Time until a refused place is examined again. Bounds the listings of a wrong bucket. */
 export const REFUSED_MS = 1_000;
 
-export interface MarkedBlobStoreOptions extends MarkCheckOptions {
+interface MarkedBlobStoreOptions extends MarkCheckOptions {
   readonly clock: Pick<Clock, 'now'>;
   /** How long a successful check is valid. */
   readonly validMs: number;

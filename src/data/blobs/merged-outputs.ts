@@ -18,7 +18,7 @@ import type { PlacedRows } from './interleaved-rows.ts';
 import type { BlobSource } from './replicated-blob-store.ts';
 import { batchesOf } from './task-blobs.ts';
 
-export interface MergedOutputs {
+interface MergedOutputs {
   /** The rows of the new blob. */
   readonly rows: (blobStore: BlobSource, signal: AbortSignal) => BatchSource;
   /** Known once the rows were read. */

@@ -11,7 +11,7 @@ import { SmallBlobStore } from './small/small-blob-store.ts';
 import { SmallCopies } from './small/small-copies.ts';
 import type { BlobStore } from './store/blob-store.ts';
 
-export interface OwnBlobsOptions {
+interface OwnBlobsOptions {
   /** Data directory of the node. */
   readonly dataDir: string;
   readonly api: Pick<NodeApi, 'read'>;

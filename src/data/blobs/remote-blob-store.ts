@@ -14,7 +14,7 @@ import type { Address, LogIndex } from '../../base/types.ts';
 import type { BlobPeers, StoredBlob } from './blob-peers.ts';
 import { missingAsCondemned, type OpenBlob, type ReplicatedBlobStore } from './replicated-blob-store.ts';
 
-export interface RemoteBlobStoreOptions {
+interface RemoteBlobStoreOptions {
   readonly blobStore: Pick<ReplicatedBlobStore, 'isStamped' | 'open'>;
   readonly peers: Pick<BlobPeers, 'store'>;
   /** Addresses of the known voters. */

@@ -24,7 +24,7 @@ const BLOBS_AT_ONCE = 16;
 /** Larger blobs are left to the reconciler: a repeated request would begin their transfer again. */
 const FETCH_BYTES_MAX = 16 * MIB;
 
-export interface RemovalCheckOptions {
+interface RemovalCheckOptions {
   readonly api: Pick<NodeApi, 'status' | 'read'>;
   readonly peers: Pick<BlobPeers, 'lacking' | 'lackingOf'>;
 }

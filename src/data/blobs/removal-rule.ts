@@ -9,7 +9,7 @@
 import type { BlobHash } from '../../base/handle.ts';
 
 /** For each remaining voter, the blobs of which it has a copy. */
-export type Holdings = readonly Pick<ReadonlySet<BlobHash>, 'has'>[];
+type Holdings = readonly Pick<ReadonlySet<BlobHash>, 'has'>[];
 
 /** Those of the blobs that are not on a majority of the voters. */
 export function belowMajority(hashes: readonly BlobHash[], holdings: Holdings): BlobHash[] {

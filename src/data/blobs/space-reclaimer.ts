@@ -21,7 +21,7 @@ const PAUSE_MS = 250;
 /** After a long listing the pause is so many times longer, which bounds the share of the time that rounds take. */
 const PAUSE_PER_LISTING = 4;
 
-export interface SpaceReclaimerOptions extends CollectionOptions {
+interface SpaceReclaimerOptions extends CollectionOptions {
   /** The disk of the store now; null if that is not known. */
   readonly measure: () => Promise<DiskSpace | null>;
   /** Returns the space of deleted copies to the file system, where deleting does not. */

@@ -17,7 +17,7 @@ import type { FromThread, Order, Task, ToThread } from './messages.ts';
 /** Each thread takes about 100 MB while it works. */
 export const CONVERSION_THREADS_MAX = 4;
 /** The heap has room for the longest line as several strings. */
-export const CONVERSION_HEAP_MB_MAX = 2_048;
+const CONVERSION_HEAP_MB_MAX = 2_048;
 /** A thread is kept so long for the next table, which saves its start and the time in which V8 compiles its readers. */
 const IDLE_MS = 2_000;
 

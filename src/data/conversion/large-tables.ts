@@ -28,7 +28,7 @@ export const LARGE_CONVERSION_BYTES = 16 * MIB;
 /** A piece that is kept for the second start takes this much memory, however few bytes it has. */
 const PIECE_BYTES_MIN = 1 * KIB;
 
-export interface UploadWatch {
+interface UploadWatch {
   readonly signal?: AbortSignal | undefined;
   /** This is called whenever the conversion advances, with the rows so far. */
   readonly onProgress?: ((rows: number) => void) | undefined;

@@ -22,7 +22,7 @@ import { argumentsOf, type Node, nameOf, nodesOf } from './syntax/tree.ts';
 import { duckdb } from './vectors/binding.ts';
 
 /** Columns listed in an error about a wrong column name. */
-export const QUERY_COLUMNS_SHOWN_MAX = 30;
+const QUERY_COLUMNS_SHOWN_MAX = 30;
 
 const ID = duckdb.DuckDBTypeId;
 /** Aggregates whose result depends on the order of their rows. */

@@ -15,7 +15,7 @@ import type { ColumnRows } from './column-cursor.ts';
 import type { LeafNode, ListNode, ParquetNode, StructNode } from './parquet-schema.ts';
 import { copyBytes, type DenseValues, parquetError } from './stored-values.ts';
 
-export type RowsOf = (leaf: LeafNode) => ColumnRows;
+type RowsOf = (leaf: LeafNode) => ColumnRows;
 
 export function assemble(node: ParquetNode, rowsOf: RowsOf): Data {
   switch (node.kind) {

@@ -27,7 +27,7 @@ import { writtenColumn, writtenField } from './written-columns.ts';
 
 /** Maximum rows and bytes of a row group. One is in memory at a time, and blocks the thread for about a tenth of a second. */
 export const PARQUET_GROUP_ROWS = 32_768;
-export const PARQUET_GROUP_BYTES = 16 * MIB;
+const PARQUET_GROUP_BYTES = 16 * MIB;
 
 export async function* writeParquet(batches: BatchSource): ByteSource {
   let groups: RowGroupWriter | null = null;

@@ -8,7 +8,7 @@ import { assert } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 
 /** Structs in a footer. Each becomes an object, however short it is; a column of a row group has about five. */
-export const PARQUET_FOOTER_STRUCTS_MAX = 1_000_000;
+const PARQUET_FOOTER_STRUCTS_MAX = 1_000_000;
 
 const DEPTH_MAX = 32;
 const DOUBLE_BYTES = 8;

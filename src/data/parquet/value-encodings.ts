@@ -10,7 +10,7 @@ import { deltaBinaryUnpack } from 'hyparquet/src/delta.js';
 import type { LeafNode } from './parquet-schema.ts';
 import { copyBytes, type MemoryBudget, parquetError, type StoredValues, spendBytes, viewOf } from './stored-values.ts';
 
-export interface EncodedValues {
+interface EncodedValues {
   readonly bytes: Uint8Array;
   readonly count: number;
   readonly leaf: LeafNode;

@@ -19,7 +19,7 @@ import type { Cell, CopiedRow } from './plain-rows.ts';
  *
  * @param before the value that the cell had in the input. JavaScript gets a decimal as the nearest float, which stands for all its digits.
  */
-export type ExactValue = (cell: Cell, before?: Value) => Value | undefined;
+type ExactValue = (cell: Cell, before?: Value) => Value | undefined;
 
 export function exactValue({ type, nullable }: Pick<Field, 'type' | 'nullable'>): ExactValue {
   const convert = converter(type);

@@ -33,7 +33,7 @@ import { decimalField, decimalOf, kindOfField, leafField } from './row-shape.ts'
 import { typedField } from './shown-fields.ts';
 
 /** A column of the rows that a function has returned. */
-export interface ResultColumn extends Column {
+interface ResultColumn extends Column {
   /** The rows whose answer did not name it. */
   readonly unnamed: ReadonlySet<number>;
 }
@@ -68,7 +68,7 @@ export function resultColumns(batch: RecordBatch): ResultColumn[] {
 }
 
 /** What all answers that are sent together have in a column of the input. Its type follows from this, so all batches get the same. */
-export interface Replacement {
+interface Replacement {
   /** Some row keeps its input cell. */
   readonly isPartial: boolean;
   /** The type of the input has all returned values. */

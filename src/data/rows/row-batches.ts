@@ -212,7 +212,7 @@ function objectOf(cell: Cell): unknown {
 }
 
 /** Converts a value to what `dataOf` takes for this field. */
-export function storerFor(field: Field): (cell: Cell) => Value {
+function storerFor(field: Field): (cell: Cell) => Value {
   const nullOr = (store: (cell: Cell) => Value) => (cell: Cell) => (cell === null ? null : store(cell));
   switch (kindOf(field.type)) {
     case 'utf8':

@@ -17,7 +17,7 @@ export const TYPED_ARRAYS = {
 } as const;
 
 export type ItemType = keyof typeof TYPED_ARRAYS;
-export type NumberArray = InstanceType<(typeof TYPED_ARRAYS)[ItemType]>;
+type NumberArray = InstanceType<(typeof TYPED_ARRAYS)[ItemType]>;
 
 /** This is the name of the mark in the metadata of the items. */
 export const ITEM_TYPE = 'polaris.dtype';

@@ -21,10 +21,10 @@ import { type CellType, cellError, excerpt, floatByName, typesHint } from './tex
 /** A column with so many more other cells than values is text, and its further cells are not read. */
 const TEXT_LEAD = 100;
 
-export type Family = 'number' | 'date' | 'bool';
+type Family = 'number' | 'date' | 'bool';
 const FAMILIES: readonly Family[] = ['number', 'date', 'bool'];
 
-export interface ProfileOptions {
+interface ProfileOptions {
   readonly name: string;
   /** Position in the row. */
   readonly at: number;
@@ -185,7 +185,7 @@ export class ColumnProfile {
   }
 }
 
-export function familyOf(type: CellType): Family | 'text' {
+function familyOf(type: CellType): Family | 'text' {
   if (type === 'utf8') return 'text';
   if (type === 'bool') return 'bool';
   return type === 'date' || type === 'timestamp' || type === 'timestamptz' ? 'date' : 'number';

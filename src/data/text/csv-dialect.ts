@@ -31,7 +31,7 @@ export const LAYOUT_SAMPLE_BYTES = 64 * KIB;
 const SAMPLE_ROWS_MIN = 100;
 
 /** What is known of a file without a header, whose first row may have any text. */
-export interface Headless {
+interface Headless {
   /** Number of columns of the table that it continues. Nothing is then taken for a title or a comment. */
   readonly width: number | undefined;
 }

@@ -37,7 +37,7 @@ interface ColumnKind {
 }
 
 /** By position. */
-export type CsvKinds = readonly ColumnKind[];
+type CsvKinds = readonly ColumnKind[];
 
 type Column = CsvColumn | SpelledColumn;
 

@@ -8,7 +8,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { LINE_BYTES_MAX } from '../../base/limits.ts';
 import type { ByteSource } from '../arrow/sources.ts';
 
-export interface JsonElement {
+interface JsonElement {
   /** Line on which the element begins. */
   readonly line: number;
   readonly bytes: Uint8Array;

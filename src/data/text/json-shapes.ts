@@ -199,7 +199,7 @@ export function shapeType(shape: Shape): DataType {
 }
 
 /** The reverse of `shapeType`. For a type that is never inferred, that gives another one. */
-export function shapeOfType(type: DataType): Shape {
+function shapeOfType(type: DataType): Shape {
   switch (kindOf(type)) {
     case 'bool':
       return { kind: 'bool' };

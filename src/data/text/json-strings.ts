@@ -16,7 +16,7 @@ const [OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x
 /** Values by their keys: UTF-8 in most cases, and a view of the line if they have no escapes. */
 export type LongStrings = ReadonlyMap<string, Uint8Array | string>;
 
-export interface SplitObject {
+interface SplitObject {
   /** The object with `""` in place of each long string. It is valid JSON exactly if the whole object is. */
   readonly rest: string;
   readonly strings: LongStrings;

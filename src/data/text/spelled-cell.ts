@@ -4,7 +4,7 @@
  */
 
 /** A `float` is a whole one, a `local` time has no zone, and `json` is any value but a string in a column of several kinds. */
-export type SpelledKind = 'float' | 'day' | 'local' | 'instant' | 'decimal' | 'json';
+type SpelledKind = 'float' | 'day' | 'local' | 'instant' | 'decimal' | 'json';
 
 /** Rows that were spilled to disk come back without their class, so readers use `isSpelled`. */
 export interface SpelledCell {

@@ -9,7 +9,7 @@ import { abridged } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 
 /** Characters of a value that an error message shows. */
-export const EXCERPT_LENGTH_MAX = 60;
+const EXCERPT_LENGTH_MAX = 60;
 
 /** Those that are inferred without being asked for. */
 export type PlainType = 'int64' | 'float64' | 'bool' | 'utf8';

@@ -9,7 +9,7 @@ import { batchOf, emptyBatch, makeColumn } from '../arrow/column-builder.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { readLines } from './line-reader.ts';
 
-export const LINE_COLUMN = 'line';
+const LINE_COLUMN = 'line';
 const SCHEMA = new Schema([new Field(LINE_COLUMN, new Utf8(), false)]);
 
 export async function* readText(source: ByteSource): BatchSource {

@@ -10,7 +10,7 @@ import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { requireSameSchema } from '../arrow/table-schema.ts';
 
 /** The text of a row, whole or in parts, of which some are UTF-8 already. */
-export type RowText = string | TextParts;
+type RowText = string | TextParts;
 export type TextParts = Iterable<string | Uint8Array>;
 
 /** The whole text of a larger row would take several times its size, so it is made in parts. */

@@ -10,7 +10,7 @@ import { combine, compareKeys, emptyLayer, type Layer } from './open-windows.ts'
 import { buildBatch, type Cell } from './window-columns.ts';
 import type { WindowsPlan } from './window-plan.ts';
 
-export interface WindowResult {
+interface WindowResult {
   /** Watermark at which the window was due. */
   readonly moment: number;
   readonly start: number;

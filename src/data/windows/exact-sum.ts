@@ -23,7 +23,7 @@ const EXPONENT_MAX = 1_023;
 const scratch = new DataView(new ArrayBuffer(8));
 
 /** `mantissa · 2^exponent`, and flags for NaN and infinities among the summands. */
-export interface ExactParts {
+interface ExactParts {
   readonly mantissa: bigint;
   readonly exponent: number;
   readonly special: number;

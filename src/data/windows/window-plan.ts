@@ -21,11 +21,11 @@ export const WINDOWS_OPEN_MAX = 250_000;
 /** Windows per row. Beyond this, sliding windows cost more than their rows. */
 export const WINDOWS_PER_ROW_MAX = 1_000;
 /** Maximum number of key columns, and of aggregates. */
-export const WINDOW_COLUMNS_MAX = 64;
+const WINDOW_COLUMNS_MAX = 64;
 /** 100 years, the maximum for sizes, gaps and lateness. Added to the latest valid date it is still a safe integer. */
 export const WINDOW_MS_MAX = 100 * 366 * 24 * 3_600_000;
 
-export interface PlannedAggregate {
+interface PlannedAggregate {
   readonly fn: AggregateFunction;
   readonly column: string | null;
   readonly kind: AccumulatorKind;

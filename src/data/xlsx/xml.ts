@@ -14,7 +14,7 @@ import { damaged } from './archive.ts';
 /** Parsed in a few milliseconds. */
 const PIECE_BYTES = 64 * KIB;
 /** Characters of one tag, text or cell. A cell of Excel has 32,767, which take at most ten times as many when escaped. */
-export const XML_TEXT_LENGTH_MAX = 1 * MIB;
+const XML_TEXT_LENGTH_MAX = 1 * MIB;
 /** Open elements. Workbooks have about ten. */
 const XML_DEPTH_MAX = 100;
 

@@ -33,7 +33,7 @@ interface Leftover {
   readonly copy: Copy | null;
 }
 
-export interface AsideFile {
+interface AsideFile {
   readonly path: string;
   readonly copy: Copy;
 }

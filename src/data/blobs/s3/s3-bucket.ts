@@ -35,7 +35,7 @@ export interface S3Settings extends S3ConnectionOptions {
   readonly copyBytesMax?: number;
 }
 
-export interface S3Object {
+interface S3Object {
   readonly bytes: number;
   /** Differs after each write. */
   readonly identity: string;

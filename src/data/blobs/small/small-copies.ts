@@ -33,7 +33,7 @@ import type { BlobEntry, BlobStat } from '../store/blob-store.ts';
 import { PACK_BYTES_MAX, PACKED_HEAD_BYTES, type SmallBlob } from './pack.ts';
 
 /** Content of one synced batch: some milliseconds of a disk. */
-export const SMALL_BATCH_BYTES_MAX = 4 * MIB;
+const SMALL_BATCH_BYTES_MAX = 4 * MIB;
 /** Kept copies are written from this size on: some thousand, which take the thread that drives Raft about 10 ms. */
 const FLUSH_BYTES = 1 * MIB;
 /** A compaction writes all content again, so it waits until this share of it was deleted. */

@@ -21,7 +21,7 @@ import { type Copy, sameCopy } from './copy-name.ts';
  * Attempts to change a copy while other processes keep changing it first. Each conflict means that another one made
  * progress.
  */
-export const COPY_CONFLICTS_MAX = 100;
+const COPY_CONFLICTS_MAX = 100;
 
 /** The copy with the highest stamp. */
 export function newestOf(copies: readonly Copy[]): Copy | null {

@@ -15,7 +15,7 @@ import { type Copy, checkHash } from './copy-name.ts';
 import { checkDigests, checkPiece, damagedBlob, digestOf, missingBlob, pieceRange, storedBytes } from './pieces.ts';
 
 /** 8 MiB of digests cover 256 GiB of blobs. */
-export const DIGEST_CACHE_BYTES_MAX = 8 * MIB;
+const DIGEST_CACHE_BYTES_MAX = 8 * MIB;
 
 /**
  * The last known copy of each blob and its verified digests, so that reading a piece of a remote blob takes one
@@ -32,7 +32,7 @@ export function createDigestCache(): DigestCache {
   });
 }
 
-export interface PieceReader extends AsyncDisposable {
+interface PieceReader extends AsyncDisposable {
   readonly bytes: number;
   readonly digests: Uint8Array;
   /**

@@ -114,7 +114,7 @@ export async function* cutPieces(
 }
 
 /** The part of one piece that a range covers; `from` and `to` are offsets in the piece. */
-export interface PieceCut {
+interface PieceCut {
   readonly index: number;
   readonly from: number;
   readonly to: number;
