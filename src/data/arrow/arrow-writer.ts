@@ -112,14 +112,17 @@ export class ArrowEncoder {
 
   /** The current position in a file, for `rewind`. */
   mark(): EncoderPosition {
-    assert(this.#writer instanceof IndexedFileWriter, 'only a file can be rewound');
-    return this.#writer.position();
+    return this.#file.position();
   }
 
   /** Drops the batches after this position. The caller has truncated the file. */
   rewind(mark: EncoderPosition): void {
+    this.#file.rewind(mark);
+  }
+
+  get #file(): IndexedFileWriter {
     assert(this.#writer instanceof IndexedFileWriter, 'only a file can be rewound');
-    this.#writer.rewind(mark);
+    return this.#writer;
   }
 
   /** @param origins of a file that is an output (row-origins.ts) */

@@ -23,3 +23,8 @@ export function copyBits(source: Uint8Array, start: number, count: number, bits:
   for (let from = start, to = at; from < start + count; from++, to++)
     bits[to >> 3]! |= ((source[from >> 3]! >> (from & 7)) & 1) << (to & 7);
 }
+
+/** Returns a bitmap of so many cleared bits. */
+export function bitmap(count: number): Uint8Array {
+  return new Uint8Array((count + 7) >> 3);
+}

@@ -5,6 +5,7 @@
  * apache-arrow's builders take timestamps as floating-point milliseconds, which loses precision. Here a column is built
  * from all values of a batch at once, so its size is known before memory is allocated.
  */
+
 import {
   type Data,
   type DataType,
@@ -17,7 +18,7 @@ import {
   Struct,
 } from 'apache-arrow';
 import { assert, InvariantError } from '../../base/assert.ts';
-import { clearBit, setBit, setBits } from './bits.ts';
+import { bitmap, clearBit, setBit, setBits } from './bits.ts';
 import { bitsOf, elementOf, isLarge, kindOf, typeText } from './column-type.ts';
 import { type StructValue, type Value, valuesOf } from './column-values.ts';
 
@@ -117,7 +118,7 @@ export function dataOf(type: DataType, values: Values): Data {
     case 'fixed-list':
       return makeColumn({ ...base, child: fixedElements(type as FixedSizeList, values) });
     case 'struct':
-      return makeColumn({ ...base, children: structColumns(type.children as Field[], values) });
+      return makeColumn({ ...base, children: structColumns(type.children, values) });
     default:
       throw new InvariantError(`only columns of plain types can be built, not ${type}`);
   }
@@ -126,7 +127,7 @@ export function dataOf(type: DataType, values: Values): Data {
 /** Texts take no work per row, since each batch of a function's result gets such a column when it is paired with its input. */
 export function nullColumn(type: DataType, length: number): Data {
   if (kindOf(type) !== 'utf8' || length === 0) return dataOf(type, new Array<null>(length).fill(null));
-  const buffers = { nullBitmap: new Uint8Array((length + 7) >> 3), valueOffsets: offsetsFor(type, length) };
+  const buffers = { nullBitmap: bitmap(length), valueOffsets: offsetsFor(type, length) };
   return makeColumn({ type, length, nullCount: length, data: new Uint8Array(0), ...buffers });
 }
 
@@ -138,15 +139,13 @@ function validityOf(values: Values): { nullCount: number; nullBitmap?: Uint8Arra
 }
 
 function bitsWhere(values: Values, isSet: (value: Value | undefined) => boolean): Uint8Array {
-  const bits = new Uint8Array((values.length + 7) >> 3);
+  const bits = bitmap(values.length);
   for (let at = 0; at < values.length; at++) if (isSet(values[at])) setBit(bits, at);
   return bits;
 }
 
 function numbers(type: DataType, values: Values): ArrayBufferView {
-  const array = new (type.ArrayType as new (length: number) => Record<number, unknown> & ArrayBufferView)(
-    values.length,
-  );
+  const array: Record<number, unknown> & ArrayBufferView = new type.ArrayType(values.length);
   const half = kindOf(type) === 'float' && bitsOf(type) === 16;
   for (let at = 0; at < values.length; at++) {
     const value = values[at];
@@ -168,11 +167,11 @@ function decimals(words: number, values: Values): Uint32Array {
   return array;
 }
 
-function offsetsFor(type: DataType, length: number): Int32Array | BigInt64Array {
+export function offsetsFor(type: DataType, length: number): Int32Array | BigInt64Array {
   return isLarge(type) ? new BigInt64Array(length + 1) : new Int32Array(length + 1);
 }
 
-function setOffset(offsets: Int32Array | BigInt64Array, at: number, offset: number): void {
+export function setOffset(offsets: Int32Array | BigInt64Array, at: number, offset: number): void {
   if (offsets instanceof BigInt64Array) offsets[at] = BigInt(offset);
   else offsets[at] = offset;
 }
@@ -248,7 +247,7 @@ function listItems(type: DataType, lists: readonly (readonly Value[])[]): Data {
   const elements: Value[] = [];
   const map = kindOf(type) === 'map';
   const element = elementOf(type).type as DataType;
-  const [key, entry] = map ? (element.children as Field[]).map((field) => field.name) : [];
+  const [key, entry] = map ? element.children.map((field) => field.name) : [];
   for (const list of lists) {
     for (const item of list)
       elements.push(map ? { [key!]: (item as Value[])[0]!, [entry!]: (item as Value[])[1]! } : item);
@@ -268,7 +267,7 @@ function floatItems(type: DataType, lists: readonly Values[], length: number): D
     end += list.length;
   }
   if (nulls.length === 0) return makeColumn({ type, length, nullCount: 0, data });
-  const nullBitmap = new Uint8Array((length + 7) >> 3);
+  const nullBitmap = bitmap(length);
   setBits(nullBitmap, 0, length);
   for (const at of nulls) clearBit(nullBitmap, at);
   return makeColumn({ type, length, nullCount: nulls.length, nullBitmap, data });
@@ -286,7 +285,7 @@ function structColumns(fields: readonly Field[], values: Values): Data[] {
   return fields.map((field) =>
     dataOf(
       field.type,
-      values.map((value) => (value === null || value === undefined ? null : (value as StructValue)[field.name])),
+      values.map((value) => (value as StructValue | null)?.[field.name]),
     ),
   );
 }

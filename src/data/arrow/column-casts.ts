@@ -6,6 +6,7 @@
  *
  * Invariant: only `castColumn` rounds, and only to a float.
  */
+
 import {
   type Data,
   DataType,
@@ -21,9 +22,9 @@ import {
   Time,
   Timestamp,
 } from 'apache-arrow';
-import { dataOf } from './column-builder.ts';
+import { mapValues } from './column-builder.ts';
 import { bitsOf, elementOf, kindOf, typeText, unitOf } from './column-type.ts';
-import { type StructValue, structOf, type Value, valuesOf } from './column-values.ts';
+import { type StructValue, structOf, type Value } from './column-values.ts';
 
 /** For values that are not null. */
 type Cast = (value: Value) => Value;
@@ -51,7 +52,7 @@ export function exactlyAs(data: Data, to: DataType): Data | null {
 /** Nulls fit any type, so only a value makes a cast fail. */
 function castValues(data: Data, to: DataType, cast: Cast): Data | null {
   try {
-    return dataOf(to, valuesOf(data).map(orNull(cast)));
+    return mapValues(data, to, cast);
   } catch (thrown) {
     if (thrown instanceof Misfit) return null;
     throw thrown;

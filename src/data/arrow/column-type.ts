@@ -12,7 +12,6 @@ import {
   Bool,
   DataType,
   Date_,
-  type DateUnit,
   Decimal,
   type Dictionary,
   Duration,
@@ -30,7 +29,6 @@ import {
   Struct,
   Time,
   Timestamp,
-  type TimeUnit,
   Type,
   Utf8,
 } from 'apache-arrow';
@@ -91,7 +89,7 @@ export type Unit = (typeof UNITS)[number];
 
 /** `s`, `ms`, `us` or `ns`. */
 export function unitOf(type: DataType): Unit {
-  return must(UNITS[(type as unknown as { unit: TimeUnit }).unit], 'the type has one of four time units');
+  return must(UNITS[(type as Timestamp).unit], 'the type has one of four time units');
 }
 
 /** Bits per value of a type that is stored as numbers. */
@@ -103,7 +101,7 @@ export function bitsOf(type: DataType): number {
     case 'duration':
       return 64;
     case 'date':
-      return (type as unknown as { unit: DateUnit }).unit === 0 ? 32 : 64;
+      return (type as Date_).unit === 0 ? 32 : 64;
     default:
       return (type as Int).bitWidth;
   }
@@ -119,14 +117,14 @@ export function fieldsOf(type: DataType): Field[] {
   return type.children ?? [];
 }
 
-/** Returns the flat types that a type consists of. */
-export function leafTypes(type: DataType): DataType[] {
-  return type.children?.length ? type.children.flatMap((field) => leafTypes(field.type)) : [type];
+/** Returns the flat types that a field consists of. */
+export function leavesOf({ type }: Field): DataType[] {
+  return type.children?.length ? type.children.flatMap(leavesOf) : [type];
 }
 
 /** The field of the elements of a list, or of the entries of a map. */
 export function elementOf(type: DataType): Field {
-  return must(type.children[0] as Field | undefined, 'a list has an element type');
+  return must(type.children[0], 'a list has an element type');
 }
 
 /**
@@ -148,7 +146,7 @@ export function plainType(type: DataType): DataType {
     case Type.FixedSizeList:
       return new FixedSizeList((type as FixedSizeList).listSize, plainField(elementOf(type)));
     case Type.Struct:
-      return new Struct((type.children as Field[]).map(plainField));
+      return new Struct(type.children.map(plainField));
     case Type.Map:
       return new Map_(plainField(elementOf(type)) as Field<Struct>, (type as Map_).keysSorted);
     default:
@@ -234,9 +232,9 @@ export function typeText(type: DataType): string {
     case 'fixed-list':
       return `fixed_size_list(${(plain as FixedSizeList).listSize})<${elementText(plain)}>`;
     case 'struct':
-      return `struct<${(plain.children as Field[]).map(fieldText).join(', ')}>`;
+      return `struct<${plain.children.map(fieldText).join(', ')}>`;
     case 'map':
-      return `map<${(elementOf(plain).type.children as Field[]).map(bareText).join(', ')}>`;
+      return `map<${fieldsOf(elementOf(plain).type).map(bareText).join(', ')}>`;
     case null:
       return String(type);
     default:

@@ -7,8 +7,10 @@
  *
  * Invariant: `dataOf(type, valuesOf(data))` has the same values as `data`, for every supported type.
  */
+
 import { isAscii } from 'node:buffer';
 import type { Data, DataType, FixedSizeBinary, FixedSizeList, RecordBatch } from 'apache-arrow';
+import { firstIndex } from '../../base/search.ts';
 import { MIB } from '../../base/units.ts';
 import { isBitSet } from './bits.ts';
 import { bitsOf, elementOf, kindOf } from './column-type.ts';
@@ -186,12 +188,7 @@ export function locateIn(chunks: readonly Data[]): (index: number) => { chunk: n
   const ends: number[] = [];
   for (const chunk of chunks) ends.push((ends.at(-1) ?? 0) + chunk.length);
   return (index) => {
-    let [chunk, last] = [0, ends.length - 1];
-    while (chunk < last) {
-      const middle = (chunk + last) >> 1;
-      if (index < ends[middle]!) last = middle;
-      else chunk = middle + 1;
-    }
+    const chunk = firstIndex(ends.length - 1, (at) => index < ends[at]!);
     return { chunk, at: index - (ends[chunk - 1] ?? 0) };
   };
 }

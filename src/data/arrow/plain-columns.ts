@@ -7,13 +7,14 @@
  * Batches may also come from another copy of apache-arrow, which a job type has in its own `node_modules`. The writers of
  * apache-arrow recognize types with `instanceof`, so they get the classes of the copy that is used here.
  */
+
 import { Data, DataType, Field, type FixedSizeBinary, RecordBatch, Schema, Struct } from 'apache-arrow';
 import { assert, must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { BATCH_BYTES_MAX } from '../../base/limits.ts';
-import { isBitSet, setBit } from './bits.ts';
-import { emptyBatch, makeColumn } from './column-builder.ts';
-import { bitsOf, isLarge, kindOf, plainType } from './column-type.ts';
+import { bitmap, isBitSet, setBit } from './bits.ts';
+import { emptyBatch, makeColumn, offsetsFor, setOffset } from './column-builder.ts';
+import { bitsOf, kindOf, plainType } from './column-type.ts';
 import { locateIn } from './column-values.ts';
 import { plainSchema } from './table-schema.ts';
 
@@ -135,52 +136,22 @@ export function gather(type: DataType, { indices, chunks, budget }: GatherOption
           return values.subarray(Number(valueOffsets[place.at]), Number(valueOffsets[place.at + 1]));
         },
       });
-    case 'bool':
-      return gatherBits(type, { length, budget, placeOf });
-    default:
-      return gatherFixed(type, { length, budget, placeOf });
   }
-}
-
-interface ValuePosition {
-  readonly data: Data;
-  readonly at: number;
-}
-
-interface GatherSource {
-  readonly length: number;
-  readonly budget: Budget;
-  placeOf(row: number): ValuePosition | null;
-}
-
-function gatherBits(type: DataType, { length, budget, placeOf }: GatherSource): Data {
-  spend(budget, length / 4);
-  const nullBitmap = new Uint8Array((length + 7) >> 3);
-  const data = new Uint8Array((length + 7) >> 3);
-  for (let row = 0; row < length; row++) {
-    const place = placeOf(row);
-    if (place === null) continue;
-    setBit(nullBitmap, row);
-    if (isBitSet(place.data.values, place.data.offset + place.at)) setBit(data, row);
-  }
-  return makeColumn({ type, length, nullCount: -1, nullBitmap, data });
-}
-
-/** For types with a fixed number of bytes per value. */
-function gatherFixed(type: DataType, { length, budget, placeOf }: GatherSource): Data {
+  // Booleans have one bit per value, and the remaining types a fixed number of bytes.
+  const isBool = kindOf(type) === 'bool';
   const width = kindOf(type) === 'fixed-binary' ? (type as FixedSizeBinary).byteWidth : bitsOf(type) / 8;
-  spend(budget, length * width);
-  const nullBitmap = new Uint8Array((length + 7) >> 3);
-  const data = new Uint8Array(length * width);
+  spend(budget, isBool ? length / 4 : length * width);
+  const nullBitmap = bitmap(length);
+  const data = new Uint8Array(isBool ? nullBitmap.length : length * width);
   for (let row = 0; row < length; row++) {
     const place = placeOf(row);
     if (place === null) continue;
     setBit(nullBitmap, row);
-    const { buffer, byteOffset } = place.data.values as Uint8Array;
-    data.set(new Uint8Array(buffer, byteOffset + place.at * width, width), row * width);
+    const { values, offset } = place.data;
+    if (!isBool) data.set(new Uint8Array(values.buffer, values.byteOffset + place.at * width, width), row * width);
+    else if (isBitSet(values, offset + place.at)) setBit(data, row);
   }
-  const Numbers = type.ArrayType as new (buffer: ArrayBufferLike) => ArrayBufferView;
-  return makeColumn({ type, length, nullCount: -1, nullBitmap, data: new Numbers(data.buffer) });
+  return makeColumn({ type, length, nullCount: -1, nullBitmap, data: new type.ArrayType(data.buffer) });
 }
 
 interface ByteStrings {
@@ -192,7 +163,7 @@ interface ByteStrings {
 /** Sums up the lengths first, so that the budget is checked before memory is allocated. */
 export function gatherBytes(type: DataType, { length, budget, bytesAt }: ByteStrings): Data {
   const sizes = new Float64Array(length);
-  const nullBitmap = new Uint8Array((length + 7) >> 3);
+  const nullBitmap = bitmap(length);
   let total = 0;
   let nullCount = 0;
   for (let index = 0; index < length; index++) {
@@ -204,13 +175,12 @@ export function gatherBytes(type: DataType, { length, budget, bytesAt }: ByteStr
   }
   spend(budget, total + length * 8);
   const data = new Uint8Array(total);
-  const valueOffsets = isLarge(type) ? new BigInt64Array(length + 1) : new Int32Array(length + 1);
+  const valueOffsets = offsetsFor(type, length);
   let end = 0;
   for (let index = 0; index < length; index++) {
     if (sizes[index] !== 0) data.set(bytesAt(index)!, end);
     end += sizes[index]!;
-    if (valueOffsets instanceof BigInt64Array) valueOffsets[index + 1] = BigInt(end);
-    else valueOffsets[index + 1] = end;
+    setOffset(valueOffsets, index + 1, end);
   }
   assert(end === total, 'all measured bytes were copied');
   return makeColumn({ type, length, nullCount, ...(nullCount > 0 ? { nullBitmap } : {}), data, valueOffsets });

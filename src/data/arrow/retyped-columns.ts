@@ -2,8 +2,9 @@
  * Gives a column another type without decoding its rows. Lists and structs keep their offsets and nulls, and numbers are converted
  * as one array.
  */
+
 import type { Data, DataType } from 'apache-arrow';
-import { copyBits } from './bits.ts';
+import { bitmap, copyBits } from './bits.ts';
 import { makeColumn } from './column-builder.ts';
 import { bitsOf, isLarge, kindOf, typeText } from './column-type.ts';
 
@@ -72,7 +73,7 @@ function fromInt64({ buffer, byteOffset, length }: BigInt64Array): Float64Array 
 /** The length and the nulls of a slice, for a column that begins with its first row. */
 function rowsLike({ length, nullCount, nullBitmap: bits, offset }: Data, type: DataType) {
   if (nullCount === 0) return { type, length, nullCount };
-  const nullBitmap = new Uint8Array((length + 7) >> 3);
+  const nullBitmap = bitmap(length);
   copyBits(bits, offset, length, nullBitmap, 0);
   return { type, length, nullCount, nullBitmap };
 }

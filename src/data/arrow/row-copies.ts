@@ -4,9 +4,10 @@
  *
  * Invariant: the bytes of a copy depend on its values alone, not on the batches that they came from. So what a null hides is left out.
  */
+
 import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
-import { copyBits, isBitSet, setBit, setBits } from './bits.ts';
+import { bitmap, copyBits, isBitSet, setBit, setBits } from './bits.ts';
 import { batchOf, makeColumn } from './column-builder.ts';
 import { elementOf, isLarge, kindOf } from './column-type.ts';
 
@@ -75,7 +76,7 @@ function takeFlat(type: DataType, source: Data, rows: readonly number[]): Data |
   const kind = kindOf(type);
   if (kind === 'utf8' || kind === 'binary') return isLarge(type) ? null : takeBytes(type, source, rows);
   if (kind === 'bool') {
-    const data = new Uint8Array((length + 7) >> 3);
+    const data = bitmap(length);
     for (let at = 0; at < length; at++) if (isBitSet(values, offset + rows[at]!)) setBit(data, at);
     return makeColumn({ type, length, nullCount: 0, data });
   }
@@ -185,14 +186,14 @@ function validityOf(sources: readonly Source[], length: number): { nullCount: nu
   let nullCount = length;
   for (const { runs } of sources) for (let run = 0; run < runs.length; run += 3) nullCount -= runs[run + 2]!;
   if (nullCount === 0) return { nullCount };
-  const nullBitmap = new Uint8Array((length + 7) >> 3);
+  const nullBitmap = bitmap(length);
   for (const { runs } of sources)
     for (let run = 0; run < runs.length; run += 3) setBits(nullBitmap, runs[run + 1]!, runs[run + 2]!);
   return { nullCount, nullBitmap };
 }
 
 function copyBooleans(sources: readonly Source[], length: number): Uint8Array {
-  const bits = new Uint8Array((length + 7) >> 3);
+  const bits = bitmap(length);
   for (const { data, runs } of sources)
     for (let run = 0; run < runs.length; run += 3)
       copyBits(data.values, data.offset + runs[run]!, runs[run + 2]!, bits, runs[run + 1]!);

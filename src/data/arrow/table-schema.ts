@@ -7,12 +7,14 @@
  * Invariants: equal hashes other than INFERRED_SCHEMA mean equal columns in the same order · a checked schema has unique
  * column names, supported types, and at most COLUMNS_MAX columns, nested ones included.
  */
+
 import { createHash } from 'node:crypto';
 import { type DataType, Field, Schema } from 'apache-arrow';
+import { abridgedList } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { INFERRED_SCHEMA, type SchemaHash } from '../../base/handle.ts';
 import { COLUMNS_MAX, SCHEMA_DEPTH_MAX } from '../../base/limits.ts';
-import { fieldText, kindOf, nameText, plainField, typeText } from './column-type.ts';
+import { fieldsOf, fieldText, kindOf, nameText, plainField, typeText } from './column-type.ts';
 
 /** Columns that an error message lists before "and N more". */
 const SCHEMA_COLUMNS_SHOWN = 20;
@@ -32,9 +34,7 @@ export function schemaHash(schema: Schema): SchemaHash {
 /** For example `word: utf8, count: int64`, limited to SCHEMA_COLUMNS_SHOWN columns. */
 export function describeSchema(schema: Schema): string {
   if (schema.fields.length === 0) return 'no columns';
-  const shown = schema.fields.slice(0, SCHEMA_COLUMNS_SHOWN).map(fieldText).join(', ');
-  const more = schema.fields.length - SCHEMA_COLUMNS_SHOWN;
-  return more > 0 ? `${shown} and ${more} more` : shown;
+  return abridgedList(schema.fields.map(fieldText), SCHEMA_COLUMNS_SHOWN);
 }
 
 export function sameSchema(one: Schema, other: Schema): boolean {
@@ -81,34 +81,28 @@ export function plainSchema(schema: Schema): Schema {
 }
 
 export function checkSchema(schema: Schema): void {
-  const seen = { count: 0 };
-  checkFields(schema.fields, { path: '', depth: 1, seen });
-}
-
-interface FieldContext {
-  readonly path: string;
-  readonly depth: number;
-  readonly seen: { count: number };
-}
-
-function checkFields(fields: readonly Field[], { path, depth, seen }: FieldContext): void {
-  const names = new Set<string>();
-  for (const field of fields) {
-    const column = path === '' ? nameText(field.name) : `${path}.${nameText(field.name)}`;
-    seen.count++;
-    if (seen.count > COLUMNS_MAX) {
-      throw new PolarisError(
-        'BAD_SCHEMA',
-        `A table may have at most ${COLUMNS_MAX} columns, nested ones included; column ${column} is one more.`,
-      );
+  let count = 0;
+  const checkFields = (fields: readonly Field[], path: string, depth: number): void => {
+    const names = new Set<string>();
+    for (const field of fields) {
+      const column = path === '' ? nameText(field.name) : `${path}.${nameText(field.name)}`;
+      count++;
+      if (count > COLUMNS_MAX) {
+        throw new PolarisError(
+          'BAD_SCHEMA',
+          `A table may have at most ${COLUMNS_MAX} columns, nested ones included; column ${column} is one more.`,
+        );
+      }
+      if (names.has(field.name)) throw new PolarisError('BAD_SCHEMA', `Column ${column} occurs twice; rename one.`);
+      names.add(field.name);
+      checkType(field, column, depth);
+      checkFields(fieldsOf(field.type), column, depth + 1);
     }
-    if (names.has(field.name)) throw new PolarisError('BAD_SCHEMA', `Column ${column} occurs twice; rename one.`);
-    names.add(field.name);
-    checkType(field, { path: column, depth, seen });
-  }
+  };
+  checkFields(schema.fields, '', 1);
 }
 
-function checkType(field: Field, { path, depth, seen }: FieldContext): void {
+function checkType(field: Field, path: string, depth: number): void {
   if (depth > SCHEMA_DEPTH_MAX) {
     throw new PolarisError('BAD_SCHEMA', `Column ${path} has more than ${SCHEMA_DEPTH_MAX} levels of nesting.`);
   }
@@ -119,18 +113,16 @@ function checkType(field: Field, { path, depth, seen }: FieldContext): void {
       `Column ${path} has the type ${typeText(field.type)}, which is not supported; cast it to another type.`,
     );
   }
-  const inner = kind === 'dictionary' ? field.type.dictionary : field.type;
   // Every row may refer to the same large nested value, so that a few bytes would decode to gigabytes.
-  if (kind === 'dictionary' && !isLeaf(inner)) {
+  if (kind === 'dictionary' && !isLeaf(field.type.dictionary)) {
     throw new PolarisError(
       'BAD_SCHEMA',
-      `Column ${path} is a dictionary of ${typeText(inner)}, which is not supported; write it without a dictionary.`,
+      `Column ${path} is a dictionary of ${typeText(field.type.dictionary)}, which is not supported; write it without a dictionary.`,
     );
   }
-  checkFields((inner.children as Field[] | null) ?? [], { path, depth: depth + 1, seen });
 }
 
 function isLeaf(type: DataType): boolean {
   const kind = kindOf(type);
-  return kind !== null && kind !== 'dictionary' && kind !== 'view' && (type.children?.length ?? 0) === 0;
+  return kind !== null && kind !== 'dictionary' && kind !== 'view' && fieldsOf(type).length === 0;
 }

@@ -250,10 +250,12 @@ export class BlobReconciler {
   }
 
   async #pullEach(lacking: readonly BlobHash[]): Promise<number> {
-    const waiting = [...lacking];
+    // The lanes share this iterator, so each blob is taken once.
+    const waiting = lacking.values();
     let pulled = 0;
     const lane = async (): Promise<void> => {
-      for (let hash = waiting.shift(); hash !== undefined && !this.#stopped; hash = waiting.shift()) {
+      for (const hash of waiting) {
+        if (this.#stopped) return;
         try {
           // The blob may have been folded or merged while the earlier ones were fetched.
           if (!(await readLocalState(this.#options.api, (table) => table.isHeld(hash)))) continue;

@@ -128,10 +128,11 @@ export class BlobReplicator {
     // The hash spreads copies over the cluster.
     const { others, wanted, isVoter } = this.#targets(Number.parseInt(hash.slice(0, 8), 16));
     const stamps = others.flatMap(({ id }) => made.get(id) ?? []);
-    const left = others.filter(({ id }) => !made.has(id));
+    // The lanes share this iterator, so each voter is tried once.
+    const left = others.filter(({ id }) => !made.has(id)).values();
     const failures: string[] = [];
     const lane = async (): Promise<void> => {
-      for (let peer = left.shift(); peer !== undefined; peer = left.shift()) {
+      for (const peer of left) {
         try {
           stamps.push(await this.#counted(peer, this.#copyTo(peer, hash)));
           return;

@@ -10,7 +10,7 @@ import { abridgedList, headOf } from '../../base/cut-text.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { QUERY_ERROR_CHARACTERS_MAX } from '../../base/limits.ts';
 import { flatTypeOf } from '../arrow/column-casts.ts';
-import { leafTypes, typeText } from '../arrow/column-type.ts';
+import { leavesOf, typeText } from '../arrow/column-type.ts';
 import { Answer, type Wish } from './answer.ts';
 import { Database, type DatabaseOptions } from './database.ts';
 import { legacyQuery } from './legacy/columns.ts';
@@ -76,9 +76,7 @@ export class Engine {
     typing: Typing,
   ): Promise<Bound> {
     const schemas = new Map([...tables].map(([name, { schema }]) => [name, schema]));
-    const types = [...schemas.values()]
-      .flatMap((schema) => usedColumns(tree, schema))
-      .flatMap(({ type }) => leafTypes(type));
+    const types = [...schemas.values()].flatMap((schema) => usedColumns(tree, schema)).flatMap(leavesOf);
     const [only, other] = new Set(types.flatMap((type) => (type as Timestamp).timezone || []));
     const given = typing === 'plan' ? nodesOf(tree).find((node) => nameOf(node) === 'in_zone/1') : undefined;
     const zone = given

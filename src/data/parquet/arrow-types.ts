@@ -4,13 +4,14 @@
  *
  * Invariant: this schema changes no stored value. It is ignored where it is invalid or does not fit the columns of the file.
  */
-import { type DataType, Duration, type Field, type Schema, Timestamp } from 'apache-arrow';
+
+import { type DataType, Duration, type Schema, Timestamp } from 'apache-arrow';
 import type { FileMetaData, KeyValue } from 'hyparquet';
 import { PolarisError } from '../../base/errors.ts';
 import { CONTINUATION, readMessage } from '../arrow/arrow-message.ts';
 import { readSchema } from '../arrow/arrow-schema.ts';
 import { ArrowEncoder } from '../arrow/arrow-writer.ts';
-import { kindOf, typeText } from '../arrow/column-type.ts';
+import { kindOf, leavesOf, typeText } from '../arrow/column-type.ts';
 
 const KEY = 'ARROW:schema';
 
@@ -45,11 +46,6 @@ export function arrowLeafTypes({ key_value_metadata: pairs, schema }: FileMetaDa
     if (error instanceof PolarisError) return [];
     throw error;
   }
-}
-
-export function leavesOf({ type }: Field): DataType[] {
-  const children = (type.children ?? []) as Field[];
-  return children.length === 0 ? [type] : children.flatMap(leavesOf);
 }
 
 /** @param elements the schema tree of the file, parents before children */

@@ -38,7 +38,7 @@ export function largePage(field: Field, column: Data): Page | null {
   const values = lists.length === 0 ? plainBytes(leaf) : plainNumbers(leaf, start, end);
   if (sizeOf(values) < LARGE_CELL_BYTES || [...lists, leaf].some(({ nullCount }) => nullCount > 0)) return null;
   const repetitions = new Levels();
-  if (lists.length > 0 && !addRepetitions(repetitions, lists, { depth: 0, row: 0, first: 0 })) return null;
+  if (lists.length > 0 && !addRepetitions(repetitions, lists)) return null;
   const definitions = new Levels();
   const defined = lists.length + fields.filter(({ nullable }) => nullable).length;
   if (defined > 0) definitions.add(defined, end - start);
@@ -63,15 +63,12 @@ function withLength(bytes: Uint8Array): Uint8Array[] {
   return [length, bytes];
 }
 
-interface NestedList {
-  readonly depth: number;
-  readonly row: number;
-  /** The level of its first number, which is the depth of the list that this number continues. */
-  readonly first: number;
-}
-
-/** Returns false at an empty list. */
-function addRepetitions(levels: Levels, lists: readonly Data[], { depth, row, first }: NestedList): boolean {
+/**
+ * Returns false at an empty list.
+ *
+ * @param first the level of its first number, which is the depth of the list that this number continues
+ */
+function addRepetitions(levels: Levels, lists: readonly Data[], depth = 0, row = 0, first = 0): boolean {
   const { valueOffsets } = lists[depth]!;
   const [start, end] = [Number(valueOffsets[row]), Number(valueOffsets[row + 1])];
   if (depth === lists.length - 1) {
@@ -80,8 +77,7 @@ function addRepetitions(levels: Levels, lists: readonly Data[], { depth, row, fi
     return start < end;
   }
   for (let at = start; at < end; at++) {
-    if (!addRepetitions(levels, lists, { depth: depth + 1, row: at, first: at === start ? first : depth + 1 }))
-      return false;
+    if (!addRepetitions(levels, lists, depth + 1, at, at === start ? first : depth + 1)) return false;
   }
   return start < end;
 }

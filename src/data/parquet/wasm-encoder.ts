@@ -7,11 +7,11 @@
  */
 
 import { createRequire } from 'node:module';
-import type { DataType, Schema } from 'apache-arrow';
+import type { Field, Schema } from 'apache-arrow';
 import type * as ParquetWasm from 'parquet-wasm/node';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { MIB } from '../../base/units.ts';
-import { kindOf, leafTypes } from '../arrow/column-type.ts';
+import { kindOf, leavesOf } from '../arrow/column-type.ts';
 
 type Library = typeof ParquetWasm;
 
@@ -52,14 +52,14 @@ function propertiesOf(library: Library, { fields }: Schema, isHuge: boolean): Pa
   let builder = new WriterPropertiesBuilder()
     .setCompression(isHuge ? Compression.UNCOMPRESSED : Compression.SNAPPY)
     .setStatisticsEnabled(isHuge ? EnabledStatistics.None : EnabledStatistics.Chunk)
-    .setDictionaryEnabled(!isHuge && !fields.some(({ type }) => hasFloats(type)));
+    .setDictionaryEnabled(!isHuge && !fields.some(hasFloats));
   // Floats seldom repeat, so they get no dictionary. The library has settings only for columns that are not nested.
-  for (const { name, type } of isHuge ? [] : fields) {
-    builder = builder.setColumnDictionaryEnabled(name, !hasFloats(type));
+  for (const field of isHuge ? [] : fields) {
+    builder = builder.setColumnDictionaryEnabled(field.name, !hasFloats(field));
   }
   return builder.build();
 }
 
-function hasFloats(type: DataType): boolean {
-  return leafTypes(type).some((leaf) => kindOf(leaf) === 'float');
+function hasFloats(field: Field): boolean {
+  return leavesOf(field).some((leaf) => kindOf(leaf) === 'float');
 }

@@ -12,7 +12,7 @@ import { reader, type StructValue, type Value } from '../arrow/column-values.ts'
 import { hasWrittenJson, hasWrittenNumbers, meaningOf } from '../text/as-written.ts';
 import { entriesOf, isJson, isObject, type Json, parseJson } from '../text/json-parser.ts';
 import { parseCell } from '../text/text-cells.ts';
-import { shortestOf, textOf } from '../text/value-text.ts';
+import { floor, shortestOf, textOf } from '../text/value-text.ts';
 
 type Convert = (value: Value) => unknown;
 
@@ -128,8 +128,7 @@ const DAY_MS = 86_400_000;
 const NANOSECONDS = { s: 1_000_000_000n, ms: 1_000_000n, us: 1_000n, ns: 1n } as const;
 
 function millisecondsOf(value: bigint, type: DataType): number {
-  const nanoseconds = value * NANOSECONDS[unitOf(type)];
-  return Number(nanoseconds / NANOSECONDS.ms) - (nanoseconds % NANOSECONDS.ms < 0n ? 1 : 0);
+  return Number(floor(value * NANOSECONDS[unitOf(type)], NANOSECONDS.ms));
 }
 
 /** The text itself for a time that no `Date` has, such as infinity. */

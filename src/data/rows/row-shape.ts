@@ -9,6 +9,7 @@
  * Invariants: the common shape does not depend on how the rows are divided among outputs · the text of a number, a boolean or a string
  * in CSV and JSON does not depend on the other rows.
  */
+
 import {
   Binary,
   Bool,
@@ -26,7 +27,7 @@ import {
 import { COLUMNS_MAX } from '../../base/limits.ts';
 import { elementOf, kindOf, typeText } from '../arrow/column-type.ts';
 import { INFERRED_KEY } from '../arrow/table-schema.ts';
-import { computedField, fieldOf, floatsField, jsonField } from '../text/as-written.ts';
+import { computedField, fieldOf, floatsField, jsonField, withMarks } from '../text/as-written.ts';
 import { isSpelled, type SpelledCell } from '../text/spelled-cell.ts';
 import { DECIMAL_DIGITS_MAX } from '../text/text-cells.ts';
 import { type Cell, type PackedRows, tooManyColumns } from './plain-rows.ts';
@@ -252,10 +253,6 @@ export function decimalOf({ metadata }: Field): Decimal {
 /** The narrower type that all numbers of the field have, if they were items of arrays. */
 export function markedItemType({ metadata }: Field): ItemType | null {
   return asItemType(metadata.get(ITEM_TYPE));
-}
-
-function withMarks({ name, type, metadata }: Field, ...marks: readonly (readonly [string, string])[]): Field {
-  return new Field(name, type, true, new Map([...metadata, ...marks]));
 }
 
 function commonKind(one: Kind, other: Kind): Kind {

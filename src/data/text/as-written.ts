@@ -76,8 +76,8 @@ export function meaningOf({ metadata }: Field): Meaning | null {
 }
 
 /** A column with a meaning, as a function has returned it. */
-export function returnedField({ name, type, metadata }: Field): Field {
-  return new Field(name, type, true, new Map([...metadata, [RETURNED_MARK, 'true']]));
+export function returnedField(field: Field): Field {
+  return withMarks(field, [RETURNED_MARK, 'true']);
 }
 
 export function isReturned({ metadata }: Field): boolean {
@@ -85,8 +85,8 @@ export function isReturned({ metadata }: Field): boolean {
 }
 
 /** Marks a column that is text only for its spelling, and in which a function has returned nothing but numbers, or booleans. */
-export function typedValuesField({ name, type, metadata }: Field): Field {
-  return new Field(name, type, true, new Map([...metadata, [TYPED_MARK, 'true']]));
+export function typedValuesField(field: Field): Field {
+  return withMarks(field, [TYPED_MARK, 'true']);
 }
 
 export function hasTypedValues({ metadata }: Field): boolean {
@@ -112,8 +112,8 @@ export function hasWrittenFloats({ metadata }: Field): boolean {
 }
 
 /** Marks numbers that a job has computed. They have a spelling, but no decimal mark of their own. */
-export function computedField({ name, type, metadata }: Field): Field {
-  return new Field(name, type, true, new Map([...metadata, [COMPUTED_MARK, 'true']]));
+export function computedField(field: Field): Field {
+  return withMarks(field, [COMPUTED_MARK, 'true']);
 }
 
 export function isComputed({ metadata }: Field): boolean {
@@ -122,4 +122,9 @@ export function isComputed({ metadata }: Field): boolean {
 
 export function hasWrittenJson({ metadata }: Field): boolean {
   return metadata.has(JSON_MARK);
+}
+
+/** Returns the field as a nullable one, with these further entries in its metadata. */
+export function withMarks({ name, type, metadata }: Field, ...marks: readonly (readonly [string, string])[]): Field {
+  return new Field(name, type, true, new Map([...metadata, ...marks]));
 }

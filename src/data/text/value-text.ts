@@ -88,7 +88,8 @@ function clockText(time: bigint, unit: Unit): string {
   return digits === 0 ? clock : `${clock}.${fraction.toString().padStart(digits, '0')}`;
 }
 
-function floor(value: bigint, by: bigint): bigint {
+/** Divides, and rounds towards minus infinity. */
+export function floor(value: bigint, by: bigint): bigint {
   const quotient = value / by;
   return value % by < 0n ? quotient - 1n : quotient;
 }

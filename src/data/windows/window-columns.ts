@@ -5,12 +5,14 @@
  * batches are canonical: null slots are zero, NaN has one bit pattern, and buffers have no padding. So equal cells give
  * equal bytes.
  */
+
 import { DataType, DateUnit, type RecordBatch, type Schema, type Vector } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { NS_PER_UNIT } from '../arrow/column-casts.ts';
 import { bitsOf, unitOf } from '../arrow/column-type.ts';
 import { batchOfValues } from '../arrow/value-batch.ts';
+import { floor } from '../text/value-text.ts';
 import type { WindowsSpec } from './window-spec.ts';
 
 /** Largest distance of an event time from 1970, in milliseconds: the range of `Date`. */
@@ -107,13 +109,7 @@ function millisecondsOf(type: DataType, unit: WindowsSpec['timeUnit']): (cell: n
   const unitNs = NS_PER_UNIT[unitOf(type)];
   const unitMs = Number(unitNs / NS_PER_UNIT.ms);
   const perMs = NS_PER_UNIT.ms / unitNs;
-  return unitMs > 0 ? (cell) => Number(cell) * unitMs : (cell) => floorDivide(BigInt(cell), perMs);
-}
-
-/** Rounds towards minus infinity, also for times before 1970. */
-function floorDivide(value: bigint, by: bigint): number {
-  const quotient = value / by;
-  return Number(value < 0n && quotient * by !== value ? quotient - 1n : quotient);
+  return unitMs > 0 ? (cell) => Number(cell) * unitMs : (cell) => Number(floor(BigInt(cell), perMs));
 }
 
 /** The cells of each row. */

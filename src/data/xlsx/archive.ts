@@ -24,16 +24,16 @@ export function damaged(why: string, cause?: unknown): PolarisError {
   return new PolarisError('BAD_DATA', `The workbook is damaged or truncated: ${why}.`, { cause });
 }
 
-type Part = Pick<Entry, 'compressedSize' | 'uncompressedSize' | 'crc32'> & { readonly open: () => Promise<Readable> };
-
 /** Throws if a part is too large, or too large for its compressed size. */
 type SizeCheck = (subject: string, outputBytes: number, compressedBytes: number, bytesMax: number) => void;
 
 export class Archive {
-  readonly #parts: ReadonlyMap<string, Part>;
+  readonly #zip: ZipFile;
+  readonly #parts: ReadonlyMap<string, Entry>;
   readonly #requireSize: SizeCheck;
 
-  private constructor(parts: ReadonlyMap<string, Part>, requireSize: SizeCheck) {
+  private constructor(zip: ZipFile, parts: ReadonlyMap<string, Entry>, requireSize: SizeCheck) {
+    this.#zip = zip;
     this.#parts = parts;
     this.#requireSize = requireSize;
   }
@@ -49,7 +49,7 @@ export class Archive {
       throw new PolarisError('BAD_DATA', 'The file is no xlsx workbook; if it is CSV, send it as csv.');
     try {
       const zip = await fromRandomAccessReaderPromise(new RangeReader(read), bytes, { autoClose: false });
-      return new Archive(await partsOf(zip), requireSize);
+      return new Archive(zip, await partsOf(zip), requireSize);
     } catch (cause) {
       throw cause instanceof PolarisError ? cause : damaged(reasonOf(cause), cause);
     }
@@ -67,7 +67,7 @@ export class Archive {
     this.#requireSize(`The part ${name} of the workbook`, part.uncompressedSize, part.compressedSize, bytesMax);
     let checksum = 0;
     try {
-      for await (const piece of (await part.open()) as ByteSource) {
+      for await (const piece of (await this.#zip.openReadStreamPromise(part)) as ByteSource) {
         checksum = crc32(piece, checksum);
         yield piece;
       }
@@ -78,20 +78,19 @@ export class Archive {
   }
 }
 
-async function partsOf(zip: ZipFile): Promise<Map<string, Part>> {
+async function partsOf(zip: ZipFile): Promise<Map<string, Entry>> {
   if (zip.entryCount > WORKBOOK_PARTS_MAX)
     throw new PolarisError('BAD_DATA', `The workbook has more than ${WORKBOOK_PARTS_MAX} parts.`);
-  const parts = new Map<string, Part>();
+  const parts = new Map<string, Entry>();
   for await (const entry of zip.eachEntry()) {
-    const { fileName, compressedSize, uncompressedSize, crc32 } = entry;
+    const { fileName, compressedSize } = entry;
     // Only these can be large, and they are not needed to read the part.
     Object.assign(entry, { extraFields: [], extraFieldRaw: null, fileNameRaw: null, fileCommentRaw: null });
     Object.assign(entry, { comment: '', fileComment: '' });
     if (fileName.length > PART_NAME_LENGTH) continue;
     // An entry that claims more than the file has would pass any ratio.
     if (compressedSize > zip.fileSize) throw damaged(`${fileName} is larger than the file`);
-    const open = () => zip.openReadStreamPromise(entry);
-    parts.set(fileName.toLowerCase(), { compressedSize, uncompressedSize, crc32, open });
+    parts.set(fileName.toLowerCase(), entry);
   }
   return parts;
 }

@@ -4,22 +4,17 @@
  *
  * Invariant: memory is bounded by a few batches, however often a row is repeated.
  */
+
 import { type RecordBatch, Schema } from 'apache-arrow';
 import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
 import { originsOf } from '../../base/row-origins.ts';
 import type { Range } from '../../base/types.ts';
 import { batchBytes, sliceRows } from '../../data/arrow/batch-cutter.ts';
 import { joinBatches } from '../../data/arrow/batch-joiner.ts';
-import { batchOf } from '../../data/arrow/column-builder.ts';
+import { batchOf, type Column } from '../../data/arrow/column-builder.ts';
 import { takeRows } from '../../data/arrow/row-copies.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
-import {
-  type Column,
-  isDecidedByTypes,
-  ReplacementSurvey,
-  replacedColumn,
-  resultColumns,
-} from '../../data/rows/replaced-column.ts';
+import { isDecidedByTypes, ReplacementSurvey, replacedColumn, resultColumns } from '../../data/rows/replaced-column.ts';
 import { type BlobOpener, openFile, type Part, readPart } from '../datasets/table-bytes.ts';
 import type { InputBatch, JobInput } from './job-input.ts';
 import type { Pairing } from './result-shape.ts';

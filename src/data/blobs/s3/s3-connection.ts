@@ -23,11 +23,7 @@ export interface S3ConnectionOptions extends S3RetryOptions {
   /** `https://HOST[:PORT]` of a compatible server. */
   readonly endpoint?: string;
   readonly region?: string;
-  readonly credentials?: {
-    readonly accessKeyId: string;
-    readonly secretAccessKey: string;
-    readonly sessionToken?: string;
-  };
+  readonly credentials?: S3ClientConfig['credentials'];
 }
 
 type S3Command<Input extends ServiceInputTypes, Output extends ServiceOutputTypes> = $Command<

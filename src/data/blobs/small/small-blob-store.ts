@@ -86,7 +86,7 @@ export class SmallBlobStore implements BlobStore {
   async *list(): AsyncGenerator<BlobEntry> {
     const small = this.small.list();
     try {
-      let next = (await small.next()).value as BlobEntry | undefined;
+      let next: BlobEntry | undefined = (await small.next()).value;
       for await (const large of this.#large.list()) {
         for (; next !== undefined && next.hash < large.hash; next = (await small.next()).value) yield next;
         if (next?.hash !== large.hash) yield large;

@@ -190,7 +190,8 @@ function typedCall(node: Node, values: readonly Typed[], scope: Scope): Typed {
   if (FLOATS.test(name)) return as(floatType(first));
   if (COUNTS.test(name)) return as(UINT32);
   if (TEXTS.test(name)) return as(TEXT);
-  if (TESTS.test(name) || OTHERS.test(name)) return as(TESTS.test(name) ? BOOL : null);
+  if (TESTS.test(name)) return as(BOOL);
+  if (OTHERS.test(name)) return as(null);
   throw new NotLegacy();
 }
 

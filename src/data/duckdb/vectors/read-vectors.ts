@@ -3,6 +3,7 @@
  *
  * Invariants: a value is converted exactly or refused; no column refers to DuckDB's memory.
  */
+
 import type { DuckDBType } from '@duckdb/node-api';
 import type { Vector } from '@duckdb/node-bindings';
 import {
@@ -29,7 +30,7 @@ import {
   Utf8,
 } from 'apache-arrow';
 import { PolarisError } from '../../../base/errors.ts';
-import { isBitSet, setBit } from '../../arrow/bits.ts';
+import { bitmap, isBitSet, setBit } from '../../arrow/bits.ts';
 import { dataOf, makeColumn, nullColumn } from '../../arrow/column-builder.ts';
 import { bitsOf, elementOf, kindOf, unitOf } from '../../arrow/column-type.ts';
 import { reader, type StructValue } from '../../arrow/column-values.ts';
@@ -134,7 +135,7 @@ export function readVector(vector: Vector, source: DuckDBType, type: DataType, l
     case ID.BLOB:
       return makeColumn({ ...base, ...strings(bytes(STRING.bytes), isValid) });
     case ID.BOOLEAN: {
-      const data = new Uint8Array((length + 7) >> 3);
+      const data = bitmap(length);
       for (const [row, value] of bytes(1).entries()) if (value !== 0 && isValid(row)) setBit(data, row);
       return makeColumn({ ...base, data });
     }
