@@ -1,7 +1,7 @@
 /**
  * Reads the column `stdout` of a result, in which a program's output is one or more binary values.
  */
-import { Field, Schema, Utf8 } from 'apache-arrow';
+import { type Data, Field, Schema, Utf8 } from 'apache-arrow';
 import { PolarisError } from '../base/errors.ts';
 import { batchOf, dataOf } from './arrow/column-builder.ts';
 import { kindOf } from './arrow/column-type.ts';
@@ -11,7 +11,7 @@ import type { BatchSource, ByteSource } from './arrow/sources.ts';
 /** The bytes as the programs wrote them. @throws PolarisError BAD_SCHEMA */
 export async function* stdoutBytes(batches: BatchSource): ByteSource {
   for await (const { schema, data } of batches) {
-    const bytes = Buffer.concat(piecesOf(valuesOf(data.children[placeIn(schema)]!)));
+    const bytes = Buffer.concat(piecesOf(data.children[placeIn(schema)]!));
     if (bytes.length > 0) yield bytes;
   }
 }
@@ -35,14 +35,14 @@ export async function* stdoutAsText(batches: BatchSource, { isStrict = false } =
   };
   for await (const { schema, data, numRows } of batches) {
     const at = placeIn(schema);
-    const texts = piecesOf(valuesOf(data.children[at]!)).map(decode);
+    const texts = piecesOf(data.children[at]!).map(decode);
     const fields = schema.fields.with(at, new Field(schema.fields[at]!.name, new Utf8(), true));
     yield batchOf(new Schema(fields), data.children.with(at, dataOf(new Utf8(), texts)), numRows);
   }
 }
 
-function piecesOf(values: readonly unknown[]): Uint8Array[] {
-  return values.map((value) => (value instanceof Uint8Array ? value : new Uint8Array(0)));
+function piecesOf(column: Data): Uint8Array[] {
+  return valuesOf(column).map((value) => (value instanceof Uint8Array ? value : new Uint8Array(0)));
 }
 
 /** It is the last column, and beside an input it may have another name. */

@@ -55,9 +55,8 @@ export function nullableIn(batches: readonly RecordBatch[]): (schema: Schema) =>
   for (const { data } of batches) {
     for (const [at, { nullCount }] of data.children.entries()) if (nullCount > 0) withNulls.add(at);
   }
-  const isWrong = ({ nullable, type }: Field, at: number) => {
-    return !nullable && (withNulls.has(at) || kindOf(type) === 'null');
-  };
+  const isWrong = ({ nullable, type }: Field, at: number) =>
+    !nullable && (withNulls.has(at) || kindOf(type) === 'null');
   return (schema) => {
     if (!schema.fields.some(isWrong)) return schema;
     const fields = schema.fields.map((field, at) => {

@@ -28,7 +28,7 @@ import { SINCE } from '../../base/protocol.ts';
 import type { LogIndex, NodeId } from '../../base/types.ts';
 import type { Clock } from '../../protocol/interfaces/env.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
-import { type Dataset, expiresAt } from '../../state/model/dataset-registry.ts';
+import { expiresAt } from '../../state/model/dataset-registry.ts';
 import type { StateEvent } from '../../state/model/events.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { arrayOf } from '../arrow/sources.ts';
@@ -314,14 +314,13 @@ export class BlobReconciler {
   async #dropExpired(): Promise<number> {
     const { api, log } = this.#options;
     if (!api.leads()) return 0;
-    const { expired, protocol } = await readLocalState(api, (table) => {
-      const now = api.time();
-      const isExpired = (dataset: Dataset) => (expiresAt(dataset) ?? Number.POSITIVE_INFINITY) <= now;
-      return { expired: [...table.datasets()].filter(isExpired), protocol: table.protocol };
-    });
+    const now = api.time();
+    const { expired, isOld } = await readLocalState(api, (table) => ({
+      expired: [...table.datasets()].filter((dataset) => (expiresAt(dataset) ?? Number.POSITIVE_INFINITY) <= now),
+      isOld: table.protocol < SINCE.clusterTime,
+    }));
     let dropped = 0;
     for (const { name, version } of expired) {
-      const isOld = protocol < SINCE.clusterTime;
       const outcome = await propose(
         api,
         isOld ? { kind: 'drop-dataset', name, expected: version } : { kind: 'expire-dataset', name, version },

@@ -27,8 +27,6 @@ interface BodyOptions extends Reading, Pick<FormatOptions, 'expected' | 'onWork'
   readonly format: Format;
   readonly types: GivenTypes;
   readonly limits: TableLimits;
-  /** The types in the request, where `types` are those of a stream. */
-  readonly asked?: GivenTypes;
   readonly spoolDir: string;
   /** The names of all spool files begin with this. It is random by default. */
   readonly spoolName?: string;

@@ -318,12 +318,10 @@ function countOf({ literal }: Node): number {
 }
 
 function withKeys(modifiers: readonly Node[], change: (key: Node) => Node): Node[] {
-  return modifiers.map(({ orders, ...rest }) => {
-    return {
-      ...rest,
-      ...(orders && { orders: orders.map((order) => ({ ...order, expression: change(order.expression) })) }),
-    };
-  });
+  return modifiers.map(({ orders, ...rest }) => ({
+    ...rest,
+    ...(orders && { orders: orders.map((order) => ({ ...order, expression: change(order.expression) })) }),
+  }));
 }
 
 /** Adds the aggregates of a range to `parts`, and returns how they are combined. @throws NotSplittable */

@@ -11,17 +11,16 @@
 
 import {
   Binary,
+  Field,
   type RecordBatch,
   RecordBatchReader,
   RecordBatchStreamWriter,
-  type Schema,
-  Table,
+  Schema,
   Utf8,
-  vectorFromArray,
 } from 'apache-arrow';
-import { must } from '../../base/assert.ts';
 import { cutBatch } from '../arrow/batch-cutter.ts';
 import { emptyBatch } from '../arrow/column-builder.ts';
+import { batchOfValues } from '../arrow/value-batch.ts';
 import { concatenate, lateRowsSchema, withLateRows } from './late-rows.ts';
 import { buildBatch, type Cell, check, rowsOf } from './window-columns.ts';
 import type { WindowsSpec } from './window-spec.ts';
@@ -29,6 +28,7 @@ import { createPartialWindows, createWindows, restoreWindows, type Windows } fro
 
 const PART = 'polaris_part';
 const BYTES = 'polaris_bytes';
+const PACKED = new Schema([new Field(PART, new Utf8(), true), new Field(BYTES, new Binary(), true)]);
 
 /** Names in saved states; they cannot change. */
 type Part = 'columns' | 'partial' | 'open' | 'told' | 'aside';
@@ -144,17 +144,9 @@ function cellText(cell: Cell | undefined): string | null {
 }
 
 function pack(parts: readonly (readonly [Part, RecordBatch])[]): RecordBatch {
-  const table = new Table({
-    [PART]: vectorFromArray(
-      parts.map(([part]) => part),
-      new Utf8(),
-    ),
-    [BYTES]: vectorFromArray(
-      parts.map(([, batch]) => RecordBatchStreamWriter.writeAll([batch]).toUint8Array(true)),
-      new Binary(),
-    ),
-  });
-  return must(table.batches[0], 'a table of rows has a batch');
+  const names = parts.map(([part]) => part);
+  const contents = parts.map(([, batch]) => RecordBatchStreamWriter.writeAll([batch]).toUint8Array(true));
+  return batchOfValues(PACKED, [names, contents]);
 }
 
 /** Null for a batch that is not packed. */

@@ -119,7 +119,7 @@ export class OpenWindows {
     if (session === undefined || from >= to) return this.#insert(group, from, start, end);
     for (const other of group.windows.splice(from + 1, to - from - 1)) {
       session.end = other.end;
-      this.mergeLayer(session, 'main', must(other.main, 'a session has rows'));
+      combine(this.layer(session, 'main'), must(other.main, 'a session has rows'));
       this.#dueQueue.delete(other);
       this.#count--;
     }
@@ -132,11 +132,6 @@ export class OpenWindows {
   layer(window: OpenWindow, name: 'main' | 'late'): Layer {
     window[name] ??= emptyLayer(this.#plan);
     return window[name];
-  }
-
-  /** Adds the rows of `more` to a layer. */
-  mergeLayer(window: OpenWindow, name: 'main' | 'late', more: Layer): void {
-    combine(this.layer(window, name), more);
   }
 
   enqueue(window: OpenWindow, watermark: number): void {

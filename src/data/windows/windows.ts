@@ -32,7 +32,7 @@ import type { RecordBatch, Schema } from 'apache-arrow';
 import { assert, must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { EmittedWindows } from './emitted-windows.ts';
-import { emptyLayer, keyText, type Layer, type OpenWindow, OpenWindows } from './open-windows.ts';
+import { combine, emptyLayer, keyText, type Layer, type OpenWindow, OpenWindows } from './open-windows.ts';
 import { type Cell, cellReader, check, columnOf, presenceReader, type ReadCell, timeReader } from './window-columns.ts';
 import { planWindows, type WindowsPlan } from './window-plan.ts';
 import type { FixedShape, WindowsSpec } from './window-spec.ts';
@@ -273,8 +273,8 @@ export class Windows {
     }
     const window = this.#windowFor(keys, keyText(keys), start, end);
     // If the window had closed before the rows of the partial, all of them are late.
-    if (main !== null) this.#open.mergeLayer(window, this.#layerFor(end), main);
-    if (late !== null) this.#open.mergeLayer(window, 'late', late);
+    if (main !== null) combine(this.#open.layer(window, this.#layerFor(end)), main);
+    if (late !== null) combine(this.#open.layer(window, 'late'), late);
     this.#enqueue(window);
   }
 

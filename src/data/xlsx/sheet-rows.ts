@@ -61,11 +61,9 @@ export class SheetRows implements XmlHandler {
       count === 1 ? `${first} is` : `${first} and ${count - 1} more are`;
     const advice = 'open the workbook in a spreadsheet and save it, which calculates them';
     return [
-      ...(this.#errors === null ? [] : [`Cells with an error have no value: ${cells(this.#errors)} read as null.`]),
-      ...(this.#uncalculated === null
-        ? []
-        : [`Formulas have no stored result: ${cells(this.#uncalculated)} read as null; ${advice}.`]),
-    ];
+      this.#errors && `Cells with an error have no value: ${cells(this.#errors)} read as null.`,
+      this.#uncalculated && `Formulas have no stored result: ${cells(this.#uncalculated)} read as null; ${advice}.`,
+    ].filter((warning) => warning !== null);
   }
 
   open(name: string, attributes: () => Attributes, parent: string | undefined): void {

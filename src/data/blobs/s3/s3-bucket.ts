@@ -170,9 +170,8 @@ export class S3Bucket {
     };
     try {
       const copied = await Promise.all(Array.from({ length: Math.ceil(bytes / partBytes) }, copyPart));
-      const etags = copied.filter((etag) => etag !== null);
-      if (etags.length === copied.length) {
-        await this.joinParts(target, upload, etags, bytes);
+      if (copied.every((etag) => etag !== null)) {
+        await this.joinParts(target, upload, copied, bytes);
         return true;
       }
     } catch (thrown) {

@@ -9,9 +9,11 @@
  * All parts but the last have the same size, which some servers require (Cloudflare R2). A blob of BLOB_BYTES_MAX
  * has 8,193 parts, and S3 allows 10,000.
  */
+
 import { assert } from '../../../base/assert.ts';
 import { PolarisError } from '../../../base/errors.ts';
 import { S3_PART_BYTES } from '../../../base/limits.ts';
+import { sizeOf } from '../../arrow/sources.ts';
 import type { BlobUpload } from '../store/blob-backend.ts';
 import { type Copy, nameOf } from '../store/copy-name.ts';
 import type { S3Bucket } from './s3-bucket.ts';
@@ -21,7 +23,6 @@ export class S3Upload implements BlobUpload {
   readonly #partKey: string;
   readonly #keyOf: (copy: Copy) => string;
   #held: Uint8Array[] = [];
-  #heldBytes = 0;
   #sentBytes = 0;
   #uploadId: string | null = null;
   readonly #etags: string[] = [];
@@ -36,7 +37,7 @@ export class S3Upload implements BlobUpload {
 
   async append(bytes: Uint8Array): Promise<void> {
     assert(bytes.length <= S3_PART_BYTES, 'a chunk fits into one part');
-    const room = S3_PART_BYTES - this.#heldBytes;
+    const room = S3_PART_BYTES - sizeOf(this.#held);
     this.#hold(bytes.subarray(0, room));
     if (bytes.length <= room) return;
     await this.#sendPart();
@@ -48,7 +49,7 @@ export class S3Upload implements BlobUpload {
     if (this.#uploadId === null) {
       await this.#bucket.put(key, Buffer.concat(this.#held));
     } else {
-      if (this.#heldBytes > 0) await this.#sendPart();
+      if (sizeOf(this.#held) > 0) await this.#sendPart();
       await this.#bucket.joinParts(this.#partKey, this.#uploadId, this.#etags, this.#sentBytes);
       this.#state = 'joined';
       const isThere = await this.#bucket.copy(this.#partKey, key, this.#sentBytes);
@@ -73,7 +74,6 @@ export class S3Upload implements BlobUpload {
   /** Copied, because the caller may reuse its bytes. */
   #hold(bytes: Uint8Array): void {
     this.#held.push(new Uint8Array(bytes));
-    this.#heldBytes += bytes.length;
   }
 
   async #sendPart(): Promise<void> {
@@ -83,6 +83,5 @@ export class S3Upload implements BlobUpload {
     this.#etags.push(await this.#bucket.putPart(key, this.#uploadId, this.#etags.length + 1, body));
     this.#sentBytes += body.length;
     this.#held = [];
-    this.#heldBytes = 0;
   }
 }

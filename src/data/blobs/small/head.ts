@@ -21,7 +21,7 @@ export async function readHead(source: AsyncIterable<Uint8Array>, bytesMax: numb
   for (let bytes = 0; bytes <= bytesMax; ) {
     const { done, value } = await chunks.next();
     if (done === true) {
-      const content = read.length === 1 && read[0] !== undefined ? read[0] : Buffer.concat(read);
+      const content = read.length === 1 ? read[0]! : Buffer.concat(read);
       return { content, whole: sourceOf(content), close };
     }
     bytes += value.length;

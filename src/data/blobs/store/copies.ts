@@ -35,9 +35,9 @@ export async function install(backend: BlobBackend, upload: BlobUpload, made: Co
   await upload.publish(own);
   await retryOnConflict(made.hash, async () => {
     const copies = await backend.copies(own.hash);
-    // Another process raised its stamp or deleted it as condemned, and is responsible for the remaining copies.
-    if (!copies.some((copy) => sameCopy(copy, own))) return true;
     const others = copies.filter((copy) => !sameCopy(copy, own));
+    // Another process raised its stamp or deleted it as condemned, and is responsible for the remaining copies.
+    if (others.length === copies.length) return true;
     const highest = newestOf(others);
     if (highest !== null && highest.stamp > own.stamp) {
       if (await backend.restamp(own, highest.stamp)) own = { ...own, stamp: highest.stamp };

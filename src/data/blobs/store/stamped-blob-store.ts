@@ -127,7 +127,11 @@ export class StampedBlobStore implements BlobStore {
     const identity = newest === null ? null : await this.#backend.identify(newest);
     if (newest === null || identity === null) return false;
     // Identified before it is read, so that an intact copy that replaces it meanwhile is not removed.
-    if (await this.#isSound(hash)) return false;
+    const outcome = await this.scrub(hash).catch((thrown: unknown) => {
+      if (hasCode(thrown, 'BLOB_DAMAGED', 'BLOB_MISSING')) return thrown.code;
+      throw thrown;
+    });
+    if (outcome !== 'BLOB_DAMAGED') return false;
     this.#digestCache?.delete(hash);
     return this.#backend.removeOnly(newest, identity);
   }
@@ -135,16 +139,6 @@ export class StampedBlobStore implements BlobStore {
   async #newest(hash: BlobHash): Promise<Copy | null> {
     checkHash(hash);
     return newestOf(await this.#backend.copies(hash));
-  }
-
-  async #isSound(hash: BlobHash): Promise<boolean> {
-    try {
-      return await this.scrub(hash);
-    } catch (thrown) {
-      if (hasCode(thrown, 'BLOB_DAMAGED')) return false;
-      if (hasCode(thrown, 'BLOB_MISSING')) return true;
-      throw thrown;
-    }
   }
 }
 
