@@ -159,7 +159,7 @@ export class MapNode {
     Object.assign(process.env, { _POLARIS_MAP: folder.dirOf(id), PYTHONPATH: request.pythonPath });
     const { openRun } = await import('./folder/open-run.ts');
     const settings = this.#settingsOf(request.slots ?? undefined);
-    const slots = Math.min(SLOTS_MAX, request.processes || (settings.slots as number | undefined) || availableCores());
+    const slots = Math.min(SLOTS_MAX, request.processes || settings.slots || availableCores());
     keptHost.expectPython(slots, folder.runsDir);
     const [last] = folder.read(id, 'jobs.json')?.jobs ?? [];
     const isOutdated =

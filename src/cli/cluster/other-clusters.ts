@@ -14,7 +14,7 @@ const ANSWER_MS = 1_500;
 /** Asks each of several `--url`, and the address of each member without a connection. */
 export async function withForeignNodes(io: CliIo, settings: Settings, status: ClusterStatus): Promise<ClusterStatus> {
   if (status.id === null) return status;
-  const urls = (settings.url as readonly string[] | undefined) ?? [];
+  const urls = settings.url ?? [];
   const addresses = new Set([
     ...(urls.length > 1 ? urls.map((url) => url.replace(/^\w+:\/\/|\/+$/g, '')) : []),
     ...status.members.flatMap(({ address, unreachableSince }) => (unreachableSince === undefined ? [] : address)),

@@ -163,7 +163,7 @@ export async function clientOf(io: CliIo, args: CliArguments): Promise<CliClient
 
 /** @param address a node that is reached like those of `--url`, which are the default */
 export function connect(io: CliIo, settings: Settings, address?: Address): Promise<CliClient> {
-  const urls = (settings.url as readonly string[] | undefined) ?? [SETTINGS.url.defaultText];
+  const urls = settings.url ?? [SETTINGS.url.defaultText];
   const scheme = urls.some((url) => url.startsWith('https:')) ? 'https' : 'http';
   return io.connect(address === undefined ? urls : [`${scheme}://${address}`], accessOf(settings, io));
 }
@@ -174,16 +174,12 @@ function accessOf({ tlsCa, tlsCert, tlsKey, tokenFile, namespace }: Settings, { 
     throw new PolarisError('USAGE', '--tls-cert and --tls-key belong together');
   }
   const tls = {
-    ...(tlsCa !== undefined && { ca: readText(tlsCa as string) }),
-    ...(tlsCert !== undefined && { cert: readText(tlsCert as string), key: readText(tlsKey as string) }),
+    ...(tlsCa !== undefined && { ca: readText(tlsCa) }),
+    ...(tlsCert !== undefined && tlsKey !== undefined && { cert: readText(tlsCert), key: readText(tlsKey) }),
   };
   // An empty variable counts as unset, like those of settings.
-  const token =
-    tokenFile === undefined ? environment['POLARIS_TOKEN'] || undefined : readText(tokenFile as string).trim();
-  return {
-    tls,
-    ...withoutNulls({ token, namespace: namespace as string | undefined }),
-  };
+  const token = tokenFile === undefined ? environment['POLARIS_TOKEN'] || undefined : readText(tokenFile).trim();
+  return { tls, ...withoutNulls({ token, namespace }) };
 }
 
 export function wantsJson(args: CliArguments): boolean {

@@ -21,8 +21,8 @@ const COMPARED_JOBS_MAX = 200;
 
 export async function clusterBackend(host: RunHost, settings: Settings): Promise<Backend> {
   const client = await host.connectCluster(settings);
-  const [url = ''] = settings.url as readonly string[];
-  const namespace = (settings.namespace as string | undefined) ?? (await client.tokens.own())?.namespace;
+  const [url = ''] = settings.url ?? [];
+  const namespace = settings.namespace ?? (await client.tokens.own())?.namespace;
   const engine: Engine = {
     client,
     cores: null,

@@ -91,7 +91,7 @@ async function openEngine(
   const { openRun } = await import('../folder/open-run.ts');
   const { request, isAgain, isDryRun, machines } = work;
   const id = isDryRun ? randomUUID() : runIdOf(work);
-  const cores = (settings.slots as number | undefined) || availableCores();
+  const cores = settings.slots || availableCores();
   const threads = chosenSlots(request, settings.slots);
   const remote = machines && { ...machines, slotsMin: slotsOfEachMachine(request), sharesFolder: work.files !== null };
   const options = {

@@ -190,7 +190,7 @@ function fenced(dir: DataDir, checkOwnership: () => void): DataDir {
 function configOf({ settings }: PrivateNodeOptions, dataDir: string): NodeProcessConfig {
   const shared = Object.fromEntries(Object.entries(settings).filter(([key]) => SHARED_KEYS.includes(key)));
   if (shared['slots'] === 0) delete shared['slots'];
-  const labels = [...((settings.labels ?? []) as readonly string[]), FOREGROUND_LABEL];
+  const labels = [...(settings.labels ?? []), FOREGROUND_LABEL];
   // The worker ends only with its leader, so a stopped or suspended process may keep its points for long.
   const own = { id: NODE_ID, listen: '127.0.0.1:0', dataDir, sessionTtlMs: SESSION_TTL_MS_MAX };
   return nodeProcessConfig({ logLevel: 'warn', ...shared, ...own, labels }, { cores: availableCores() });

@@ -198,7 +198,7 @@ class RunMachines implements Machines {
       leader: started.address,
       cwd: process.cwd(),
       machineCount: this.#options.prefixes.length,
-      stopGraceMs: settings?.stopGraceMs as number | undefined,
+      stopGraceMs: settings?.stopGraceMs,
       variables: Object.fromEntries(names.map((name) => [name, process.env[name] ?? ''])),
       python: process.env['POLARIS_PYTHON'],
       files,

@@ -99,8 +99,8 @@ export async function startWorkerNode(options: WorkerNodeOptions): Promise<Node>
 
 function configOf({ id, leader, cores, slotsMin, stopGraceMs }: Setup, dataDir: string) {
   const own = resolveSettings({ flags: {}, environment: process.env, file: null });
-  const slots = Math.min(SLOTS_MAX, Math.max(slotsMin, Number(own.slots) || cores || availableCores()));
-  const labels = [...((own.labels ?? []) as readonly string[]), FOREGROUND_LABEL];
+  const slots = Math.min(SLOTS_MAX, Math.max(slotsMin, own.slots || cores || availableCores()));
+  const labels = [...(own.labels ?? []), FOREGROUND_LABEL];
   const settings = { id, role: 'worker', join: [leader], dataDir, slots, labels };
   return nodeProcessConfig({ ...settings, ...(stopGraceMs !== undefined && { stopGraceMs }) }, { cores: slots });
 }
