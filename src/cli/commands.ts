@@ -6,7 +6,7 @@ import { namespaceCommands } from './access/namespaces.ts';
 import { tokenCommands } from './access/tokens.ts';
 import { chaos } from './chaos.ts';
 import { clusterBackup } from './cluster/cluster-backup.ts';
-import { clusterAdd, clusterPromote, clusterRemove, clusterTransfer } from './cluster/cluster-members.ts';
+import { memberVerbs } from './cluster/cluster-members.ts';
 import { clusterRestore } from './cluster/cluster-restore.ts';
 import { clusterForgetType, clusterSet } from './cluster/cluster-set.ts';
 import { clusterStatus } from './cluster/cluster-status.ts';
@@ -15,20 +15,11 @@ import { events } from './cluster/events.ts';
 import { limitCommands } from './cluster/named-limits.ts';
 import { workerCommands } from './cluster/workers.ts';
 import { datasetGet } from './dataset/dataset-get.ts';
-import { datasetList, datasetPin, datasetRemove, datasetShow, datasetUnpin } from './dataset/dataset-list.ts';
+import { datasetVerbs } from './dataset/dataset-list.ts';
 import { datasetPut } from './dataset/dataset-put.ts';
 import { query } from './dataset/query.ts';
 import { jobCheck } from './job/job-check.ts';
-import {
-  jobAcknowledge,
-  jobApprove,
-  jobCancel,
-  jobDelete,
-  jobPause,
-  jobResume,
-  jobRetry,
-  jobSkip,
-} from './job/job-control.ts';
+import { controlVerbs } from './job/job-control.ts';
 import { jobFailures } from './job/job-failures.ts';
 import { jobInit } from './job/job-init.ts';
 import { jobKeys } from './job/job-keys.ts';
@@ -50,7 +41,7 @@ import { run } from './run/run.ts';
 import { runsCommands } from './runs/runs.ts';
 import { streamAppend } from './stream/stream-append.ts';
 import { streamGet } from './stream/stream-get.ts';
-import { streamList, streamRemove, streamSeal, streamSet, streamShow } from './stream/stream-list.ts';
+import { streamVerbs } from './stream/stream-list.ts';
 import { streamListen } from './stream/stream-listen.ts';
 import type { Commands } from './terminal/command.ts';
 
@@ -66,14 +57,7 @@ const JOBS: Commands = [
       jobShow,
       jobWatch,
       jobWait,
-      jobPause,
-      jobResume,
-      jobApprove,
-      jobAcknowledge,
-      jobCancel,
-      jobRetry,
-      jobDelete,
-      jobSkip,
+      ...controlVerbs,
       jobSet,
       jobLabel,
       jobFailures,
@@ -95,12 +79,12 @@ const DATA: Commands = [
   {
     noun: 'dataset',
     describe: 'Store, read and remove named tables',
-    verbs: [datasetPut, datasetGet, datasetList, datasetShow, datasetRemove, datasetPin, datasetUnpin],
+    verbs: [datasetPut, datasetGet, ...datasetVerbs],
   },
   {
     noun: 'stream',
     describe: 'Append, follow and seal rows that jobs work as they come',
-    verbs: [streamAppend, streamGet, streamListen, streamList, streamShow, streamSet, streamSeal, streamRemove],
+    verbs: [streamAppend, streamGet, streamListen, ...streamVerbs],
   },
   query,
 ];
@@ -112,10 +96,7 @@ const CLUSTER: Commands = [
   {
     noun: 'cluster',
     describe: 'Show the cluster, change its members and limits, back it up and restore it',
-    verbs: [
-      ...[clusterStatus, clusterSet, clusterAdd, clusterRemove, clusterPromote, clusterTransfer],
-      ...[clusterBackup, clusterRestore, clusterForgetType],
-    ],
+    verbs: [clusterStatus, clusterSet, ...memberVerbs, clusterBackup, clusterRestore, clusterForgetType],
   },
 ];
 

@@ -17,7 +17,7 @@ import {
   textOf,
   valueOption,
 } from '../terminal/command.ts';
-import { type Column, printList, renderFitted } from '../terminal/fitted-table.ts';
+import { type Column, listCommand, renderFitted } from '../terminal/fitted-table.ts';
 import { renderBytes } from '../terminal/transfer-progress.ts';
 import { parseInteger } from '../terminal/typed-values.ts';
 
@@ -51,15 +51,12 @@ export const namespaceCommands: CommandGroup = {
         return printAnswer(io, args, changed, () => renderFitted(io.stdout, COLUMNS, [changed]));
       },
     },
-    {
-      command: 'list',
-      describe: 'List namespaces with their quotas and usage',
-      options: ANSWER_OPTIONS,
-      async run(io, args) {
-        const namespaces = await (await clientOf(io, args)).namespaces.list();
-        return printList(io, args, 'namespaces', COLUMNS, namespaces);
-      },
-    },
+    listCommand(
+      'List namespaces with their quotas and usage',
+      'namespaces',
+      (client) => client.namespaces.list(),
+      () => COLUMNS,
+    ),
   ],
 };
 

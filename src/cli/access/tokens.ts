@@ -20,7 +20,7 @@ import {
   textOf,
   valueOption,
 } from '../terminal/command.ts';
-import { type Column, printList } from '../terminal/fitted-table.ts';
+import { type Column, listCommand } from '../terminal/fitted-table.ts';
 import { renderUntil } from '../terminal/render.ts';
 
 export const tokenCommands: CommandGroup = {
@@ -68,15 +68,7 @@ export const tokenCommands: CommandGroup = {
         return 0;
       },
     },
-    {
-      command: 'list',
-      describe: 'List access tokens without their secrets',
-      options: ANSWER_OPTIONS,
-      async run(io, args) {
-        const tokens = await (await clientOf(io, args)).tokens.list();
-        return printList(io, args, 'tokens', columnsAt(io.now()), tokens);
-      },
-    },
+    listCommand('List access tokens without their secrets', 'tokens', (client) => client.tokens.list(), columnsAt),
     {
       command: 'revoke <token>',
       describe: 'Revoke an access token for ever',

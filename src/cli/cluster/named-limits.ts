@@ -16,7 +16,7 @@ import {
   printAnswer,
   requiredArgument,
 } from '../terminal/command.ts';
-import { type Column, printList, renderFitted } from '../terminal/fitted-table.ts';
+import { type Column, listCommand, renderFitted } from '../terminal/fitted-table.ts';
 import { shortId } from '../terminal/render.ts';
 
 const NAME = requiredArgument('Name of the limit');
@@ -55,15 +55,12 @@ export const limitCommands: CommandGroup = {
         return printAnswer(io, args, limit, () => renderFitted(io.stdout, COLUMNS, [limit]));
       },
     },
-    {
-      command: 'list',
-      describe: 'List shared limits with their usage and waiting jobs',
-      options: ANSWER_OPTIONS,
-      async run(io, args) {
-        const limits = await (await clientOf(io, args)).namedLimits.list();
-        return printList(io, args, 'limits', COLUMNS, limits);
-      },
-    },
+    listCommand(
+      'List shared limits with their usage and waiting jobs',
+      'limits',
+      (client) => client.namedLimits.list(),
+      () => COLUMNS,
+    ),
     {
       command: 'delete <name>',
       describe: 'Delete a limit that no unfinished job uses',

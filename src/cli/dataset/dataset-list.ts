@@ -7,17 +7,18 @@ import type { DatasetJson } from '../../protocol/api/datasets.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import {
   ANSWER_OPTIONS,
+  answerCommand,
   CLIENT_OPTIONS,
   type CliCommand,
   clientOf,
   positionalOf,
+  printAnswer,
   requiredArgument,
   valueOption,
-  wantsJson,
 } from '../terminal/command.ts';
-import { type Column, renderFitted } from '../terminal/fitted-table.ts';
-import type { CliClient, Output } from '../terminal/io.ts';
-import { renderFields, renderJson, renderSeconds, renderUntil } from '../terminal/render.ts';
+import { type Column, listCommand } from '../terminal/fitted-table.ts';
+import type { Output } from '../terminal/io.ts';
+import { renderFields, renderSeconds, renderUntil } from '../terminal/render.ts';
 import { renderBytes } from '../terminal/transfer-progress.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { renderColumns } from './column-table.ts';
@@ -26,37 +27,57 @@ import { ifVersionOf } from './dataset-put.ts';
 
 const NAME = requiredArgument('Name of the dataset');
 
-export const datasetList: CliCommand = {
-  command: 'list',
-  describe: 'List datasets by name',
-  options: ANSWER_OPTIONS,
-  async run(io, args) {
-    const datasets = await (await clientOf(io, args)).datasets.list();
-    const text = () => renderFitted(io.stdout, columnsAt(io.now()), datasets);
-    io.stdout.write(wantsJson(args) ? renderJson({ datasets }) : text());
-    return 0;
+export const datasetVerbs: readonly CliCommand[] = [
+  listCommand('List datasets by name', 'datasets', (client) => client.datasets.list(), columnsAt),
+  {
+    command: 'show <name>',
+    describe: 'Show columns, rows, version and expiry of a dataset',
+    operands: { name: NAME },
+    options: ANSWER_OPTIONS,
+    async run(io, args) {
+      const client = await clientOf(io, args);
+      const dataset = await client.datasets.info(positionalOf(args, 'name'));
+      const { startOf } = await import('./dataset-columns.ts');
+      // What the log says of a dataset is needed most when its bytes cannot be read.
+      const start = await startOf(client, dataset).catch((thrown: unknown) => {
+        printWarnings(io, { warnings: [`The columns cannot be read: ${errorText(thrown)}`] });
+        return null;
+      });
+      return printAnswer(io, args, { ...dataset, columns: start?.columns }, () =>
+        renderDataset(io.stdout, dataset, start),
+      );
+    },
   },
-};
+  {
+    command: 'rm <name>',
+    describe: 'Remove a dataset',
+    operands: { name: NAME },
+    options: {
+      'if-version': valueOption('Remove it only if this is its version'),
+      ...CLIENT_OPTIONS,
+    },
+    async run(io, args) {
+      const name = positionalOf(args, 'name');
+      const ifVersion = ifVersionOf(args);
+      if (ifVersion === 'none') throw new PolarisError('USAGE', '--if-version none is only for dataset put');
+      await (await clientOf(io, args)).datasets.drop(name, ifVersion === null ? {} : { ifVersion });
+      io.stdout.write(`${name} removed\n`);
+      return 0;
+    },
+  },
+  pinning('pin', 'Keep a dataset beyond its time to live'),
+  pinning('unpin', 'Let a dataset expire again'),
+];
 
-export const datasetShow: CliCommand = {
-  command: 'show <name>',
-  describe: 'Show columns, rows, version and expiry of a dataset',
-  operands: { name: NAME },
-  options: ANSWER_OPTIONS,
-  async run(io, args) {
-    const client = await clientOf(io, args);
-    const dataset = await client.datasets.info(positionalOf(args, 'name'));
-    const { startOf } = await import('./dataset-columns.ts');
-    // What the log says of a dataset is needed most when its bytes cannot be read.
-    const start = await startOf(client, dataset).catch((thrown: unknown) => {
-      printWarnings(io, { warnings: [`The columns cannot be read: ${errorText(thrown)}`] });
-      return null;
-    });
-    if (wantsJson(args)) io.stdout.write(renderJson({ ...dataset, columns: start?.columns }));
-    else io.stdout.write(renderDataset(io.stdout, dataset, start));
-    return 0;
-  },
-};
+function pinning(verb: 'pin' | 'unpin', describe: string): CliCommand {
+  return answerCommand({
+    command: `${verb} <name>`,
+    describe,
+    operands: { name: NAME },
+    ask: (client, name) => client.datasets[verb](name),
+    render: ({ name }) => `${name} ${verb}ned\n`,
+  });
+}
 
 /** Scripts get one field per line, with the hash of the schema. */
 function renderDataset(output: Output, dataset: DatasetJson, start: DatasetStart | null): string {
@@ -68,49 +89,6 @@ function renderDataset(output: Output, dataset: DatasetJson, start: DatasetStart
   }
   const shown = fields(dataset).filter(([name]) => name !== 'schema');
   return `${renderFields(shown)}\n${renderColumns(output, columns, firstRows)}`;
-}
-
-export const datasetRemove: CliCommand = {
-  command: 'rm <name>',
-  describe: 'Remove a dataset',
-  operands: { name: NAME },
-  options: {
-    'if-version': valueOption('Remove it only if this is its version'),
-    ...CLIENT_OPTIONS,
-  },
-  async run(io, args) {
-    const name = positionalOf(args, 'name');
-    const ifVersion = ifVersionOf(args);
-    if (ifVersion === 'none') throw new PolarisError('USAGE', '--if-version none is only for dataset put');
-    await (await clientOf(io, args)).datasets.drop(name, ifVersion === null ? {} : { ifVersion });
-    io.stdout.write(`${name} removed\n`);
-    return 0;
-  },
-};
-
-export const datasetPin = pinning('pin', 'Keep a dataset beyond its time to live', (client, name) =>
-  client.datasets.pin(name),
-);
-export const datasetUnpin = pinning('unpin', 'Let a dataset expire again', (client, name) =>
-  client.datasets.unpin(name),
-);
-
-function pinning(
-  verb: string,
-  describe: string,
-  change: (client: CliClient, name: string) => Promise<DatasetJson>,
-): CliCommand {
-  return {
-    command: `${verb} <name>`,
-    describe,
-    operands: { name: NAME },
-    options: ANSWER_OPTIONS,
-    async run(io, args) {
-      const dataset = await change(await clientOf(io, args), positionalOf(args, 'name'));
-      io.stdout.write(wantsJson(args) ? renderJson(dataset) : `${dataset.name} ${verb}ned\n`);
-      return 0;
-    },
-  };
 }
 
 function columnsAt(now: number): readonly Column<DatasetJson>[] {

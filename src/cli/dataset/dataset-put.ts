@@ -15,6 +15,7 @@ import {
   durationOf,
   listArgument,
   positionalOf,
+  printAnswer,
   requiredArgument,
   switchOption,
   textOf,
@@ -24,7 +25,7 @@ import {
 import { contentTypeOf, FORMAT_OPTIONS, readingFrom, sourceFormat } from '../terminal/dataset-formats.ts';
 import { openSource } from '../terminal/file-source.ts';
 import type { CliIo } from '../terminal/io.ts';
-import { countOf, renderJson } from '../terminal/render.ts';
+import { countOf } from '../terminal/render.ts';
 import { createTransferView, renderBytes } from '../terminal/transfer-progress.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { renderColumns } from './column-table.ts';
@@ -84,7 +85,7 @@ export const datasetPut: CliCommand = {
     view.end(isForPerson ? null : dataset.handle.rows);
     printWarnings(io, dataset);
     if (isForPerson) io.stdout.write(summaryOf(io, dataset, files));
-    else io.stdout.write(wantsJson(args) ? renderJson(dataset) : `${dataset.version}\n`);
+    else printAnswer(io, args, dataset, () => `${dataset.version}\n`);
     return 0;
   },
 };

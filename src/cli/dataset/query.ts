@@ -15,6 +15,7 @@ import {
   type CliCommand,
   clientOf,
   positionalOf,
+  printAnswer,
   requiredArgument,
   STDOUT_FILE,
   switchOption,
@@ -23,7 +24,7 @@ import {
 import { type CliClient, type CliIo, colours } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
 import { createProgressView } from '../terminal/job-progress.ts';
-import { renderFields, renderJson, renderTable } from '../terminal/render.ts';
+import { renderFields, renderTable } from '../terminal/render.ts';
 import { acceptOf, inForm, OUTPUT_FORMATS, STYLE_OPTIONS } from '../terminal/table-form.ts';
 import { FILE_ARGUMENT, noteArrow, type TableTarget, tableTarget, writeOutput } from '../terminal/table-output.ts';
 
@@ -70,8 +71,7 @@ export const query: CliCommand = {
     try {
       if (args['plan'] === true) {
         const plan = await client.queries.explain(sql, { signal });
-        io.stdout.write(textOf(args, 'output') === 'json' ? renderJson(plan) : planText(plan));
-        return 0;
+        return printAnswer(io, args, plan, planText);
       }
       const request = { sql, file, form: formOf(io, args, file), signal };
       if (args['job'] === true) return await runAsJob(io, client, { ...request, into });

@@ -4,6 +4,7 @@
 
 import {
   ANSWER_OPTIONS,
+  answerCommand,
   type CliCommand,
   clientOf,
   JOB_ID,
@@ -19,16 +20,53 @@ import { OPTIONAL_JOB_ID, retriedJobId } from './implied-job.ts';
 import { CHANGE_OPTION, codeChangeOf } from './job-code.ts';
 import { actOnMany, JOB_IDS, JOB_OPERANDS, jobLine, LABEL_SELECTOR } from './many-jobs.ts';
 
-export const jobPause = control('pause', 'Pause jobs; each task saves its progress and stops');
-export const jobCancel = control('cancel', 'Cancel jobs permanently; completed points stay acknowledged');
-export const jobDelete = control('delete', 'Delete finished jobs and any data that nothing else uses');
-export const jobApprove = review('approve', 'Approve a job that someone else has submitted, so that it starts');
-export const jobAcknowledge = review('acknowledge', 'Hide a job from `doctor` until something new goes wrong');
-
-export const jobResume: CliCommand = {
-  ...control('resume', 'Resume paused jobs', CHANGE_OPTION),
-  examples: [['$0 job resume 0b5b --code ./score.ts', 'the points that are left, with the repaired code']],
-};
+export const controlVerbs: readonly CliCommand[] = [
+  control('pause', 'Pause jobs; each task saves its progress and stops'),
+  {
+    ...control('resume', 'Resume paused jobs', CHANGE_OPTION),
+    examples: [['$0 job resume 0b5b --code ./score.ts', 'the points that are left, with the repaired code']],
+  },
+  review('approve', 'Approve a job that someone else has submitted, so that it starts'),
+  review('acknowledge', 'Hide a job from `doctor` until something new goes wrong'),
+  control('cancel', 'Cancel jobs permanently; completed points stay acknowledged'),
+  {
+    command: `retry ${JOB_OPERANDS}`,
+    describe: 'Run the failed points of jobs again',
+    operands: { ...JOB_IDS, id: OPTIONAL_JOB_ID },
+    options: {
+      label: LABEL_SELECTOR,
+      range: valueOption('A:B, only failed points from A to B-1'),
+      uncertain: switchOption('Also uncertain points, which may then take effect twice'),
+      ...CHANGE_OPTION,
+      ...ANSWER_OPTIONS,
+    },
+    examples: [['$0 job retry 0b5b --code ./score.ts', 'only what failed, with the repaired code']],
+    async run(io, args) {
+      if (namesManyJobs(args)) return actOnMany(io, args, 'retry');
+      const range = rangeOptionOf(args);
+      const id = await retriedJobId(io, args);
+      const client = await clientOf(io, { ...args, id });
+      const change = await codeChangeOf(io, args, client, id);
+      const job = await client.retry(id, { ...range, uncertain: args['uncertain'] === true, ...change });
+      return printAnswer(io, args, job, jobLine);
+    },
+  },
+  control('delete', 'Delete finished jobs and any data that nothing else uses'),
+  {
+    command: 'skip <id>',
+    describe: 'Permanently give up on failed rows. Only for jobs that read a stream or keep state per key',
+    operands: { id: JOB_ID },
+    options: {
+      range: valueOption('A:B, only failures at the rows A to B-1'),
+      ...ANSWER_OPTIONS,
+    },
+    async run(io, args) {
+      const range = rangeOptionOf(args);
+      const job = await (await clientOf(io, args)).skip(positionalOf(args, 'id'), range);
+      return printAnswer(io, args, job, jobLine);
+    },
+  },
+];
 
 function control(
   action: 'pause' | 'resume' | 'cancel' | 'delete',
@@ -54,54 +92,14 @@ function control(
 }
 
 function review(action: 'approve' | 'acknowledge', describe: string): CliCommand {
-  return {
+  return answerCommand({
     command: `${action} <id>`,
     describe,
     operands: { id: JOB_ID },
-    options: ANSWER_OPTIONS,
-    async run(io, args) {
-      const client = await clientOf(io, args);
-      const job = await client[action](positionalOf(args, 'id'));
+    ask: (client, id) => client[action](id),
+    render(job) {
       const note = action === 'acknowledge' && job.acknowledgedAt !== undefined ? ', acknowledged' : '';
-      return printAnswer(io, args, job, () => `${job.id} ${job.state}${note}\n`);
+      return `${job.id} ${job.state}${note}\n`;
     },
-  };
+  });
 }
-
-export const jobRetry: CliCommand = {
-  command: `retry ${JOB_OPERANDS}`,
-  describe: 'Run the failed points of jobs again',
-  operands: { ...JOB_IDS, id: OPTIONAL_JOB_ID },
-  options: {
-    label: LABEL_SELECTOR,
-    range: valueOption('A:B, only failed points from A to B-1'),
-    uncertain: switchOption('Also uncertain points, which may then take effect twice'),
-    ...CHANGE_OPTION,
-    ...ANSWER_OPTIONS,
-  },
-  examples: [['$0 job retry 0b5b --code ./score.ts', 'only what failed, with the repaired code']],
-  async run(io, args) {
-    if (namesManyJobs(args)) return actOnMany(io, args, 'retry');
-    const range = rangeOptionOf(args);
-    const id = await retriedJobId(io, args);
-    const client = await clientOf(io, { ...args, id });
-    const change = await codeChangeOf(io, args, client, id);
-    const job = await client.retry(id, { ...range, uncertain: args['uncertain'] === true, ...change });
-    return printAnswer(io, args, job, jobLine);
-  },
-};
-
-export const jobSkip: CliCommand = {
-  command: 'skip <id>',
-  describe: 'Permanently give up on failed rows. Only for jobs that read a stream or keep state per key',
-  operands: { id: JOB_ID },
-  options: {
-    range: valueOption('A:B, only failures at the rows A to B-1'),
-    ...ANSWER_OPTIONS,
-  },
-  async run(io, args) {
-    const range = rangeOptionOf(args);
-    const job = await (await clientOf(io, args)).skip(positionalOf(args, 'id'), range);
-    return printAnswer(io, args, job, jobLine);
-  },
-};

@@ -9,6 +9,7 @@ import { renderSettings } from '../../protocol/api/settings-text.ts';
 import type { Submission } from '../../run/model/submission.ts';
 import {
   ANSWER_OPTIONS,
+  answerCommand,
   CLIENT_OPTIONS,
   type CliArguments,
   type CommandGroup,
@@ -19,7 +20,7 @@ import {
   textOf,
   valueOption,
 } from '../terminal/command.ts';
-import { type Column, printList } from '../terminal/fitted-table.ts';
+import { type Column, listCommand } from '../terminal/fitted-table.ts';
 import type { CliIo } from '../terminal/io.ts';
 import {
   type Field,
@@ -64,25 +65,19 @@ export const scheduleCommands: CommandGroup = {
         return printAnswer(io, args, schedule, () => `${schedule.key} ${schedule.nextAt ?? 'never'}\n`);
       },
     },
-    {
-      command: 'list',
-      describe: 'List schedules with their next time and last job',
-      options: ANSWER_OPTIONS,
-      async run(io, args) {
-        const schedules = await (await clientOf(io, args)).schedules();
-        return printList(io, args, 'schedules', columnsAt(io.now()), schedules);
-      },
-    },
-    {
+    listCommand(
+      'List schedules with their next time and last job',
+      'schedules',
+      (client) => client.schedules(),
+      columnsAt,
+    ),
+    answerCommand({
       command: 'show <key>',
       describe: 'Show a schedule with its job, its next time, and the error if its last submit failed',
       operands: { key: KEY },
-      options: ANSWER_OPTIONS,
-      async run(io, args) {
-        const schedule = await (await clientOf(io, args)).schedule(positionalOf(args, 'key'));
-        return printAnswer(io, args, schedule, () => renderFields(fieldsOf(schedule)));
-      },
-    },
+      ask: (client, key) => client.schedule(key),
+      render: (schedule) => renderFields(fieldsOf(schedule)),
+    }),
     {
       command: 'rm <key>',
       describe: 'Remove a schedule; its jobs stay',

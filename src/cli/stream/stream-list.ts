@@ -7,6 +7,7 @@ import type { ColumnChangeJson, StreamJson } from '../../protocol/api/streams.ts
 import { COLUMN_TYPES } from '../../state/model/stream-types.ts';
 import {
   ANSWER_OPTIONS,
+  answerCommand,
   CLIENT_OPTIONS,
   type CliArguments,
   type CliCommand,
@@ -22,9 +23,8 @@ import {
   textOf,
   valueOption,
 } from '../terminal/command.ts';
-import { type Column, printList } from '../terminal/fitted-table.ts';
-import type { CliClient, CliIo } from '../terminal/io.ts';
-import { type Field, renderFields, renderSeconds } from '../terminal/render.ts';
+import { type Column, listCommand } from '../terminal/fitted-table.ts';
+import { renderFields, renderSeconds } from '../terminal/render.ts';
 import { renderBytes } from '../terminal/transfer-progress.ts';
 import { parseInteger } from '../terminal/typed-values.ts';
 
@@ -32,89 +32,71 @@ const NAME = requiredArgument('Name of the stream');
 /** Removes a limit. */
 const NONE = 'none';
 
-export const streamList: CliCommand = {
-  command: 'list',
-  describe: 'List streams by name',
-  options: ANSWER_OPTIONS,
-  async run(io, args) {
-    const streams = await (await clientOf(io, args)).streams.list();
-    return printList(io, args, 'streams', COLUMNS, streams);
-  },
-};
-
-export const streamShow = command('show', 'Show the rows, the readers and the jobs of a stream', ({ streams }, name) =>
-  streams.info(name),
-);
-
-export const streamSeal = command(
-  'seal',
-  'End a stream: it gets no more rows, and its jobs can end',
-  ({ streams }, name) => streams.seal(name),
-);
-
-export const streamSet: CliCommand = {
-  command: 'set <name>',
-  describe: 'Change how long rows are kept, or add columns; creates the stream if there is none',
-  operands: { name: NAME },
-  options: {
-    'max-age': valueOption(`Drop rows older than this, such as 7d; "${NONE}" removes the limit`),
-    'max-bytes': valueOption(`Drop the oldest rows beyond this size; "${NONE}" removes the limit`),
-    'add-column': repeatedOption(
-      `Add a column, or widen the type of an existing column: NAME:${COLUMN_TYPES.join('|')}; repeatable`,
-    ),
-    ...ANSWER_OPTIONS,
-  },
-  examples: [
-    ['$0 stream set log --max-age 7d --max-bytes 10e9', 'a week, and 10 GB at most'],
-    ['$0 stream set orders --add-column coupon:utf8', 'a column that is null in earlier rows'],
-  ],
-  async run(io, args) {
-    const name = positionalOf(args, 'name');
-    const maxAgeMs = limitOf(args, 'max-age', () => durationOf(args, 'max-age'));
-    const maxBytes = limitOf(args, 'max-bytes', () =>
-      parsedOf(args, 'max-bytes', `a number of bytes such as 10e9, or ${NONE}`, (text) => parseInteger(text, 1)),
-    );
-    const addColumns = listOf(args, 'add-column').map(columnOf);
-    const changes = {
-      ...(addColumns.length > 0 && { addColumns }),
-      ...(maxAgeMs !== undefined && { maxAgeMs }),
-      ...(maxBytes !== undefined && { maxBytes }),
-    };
-    return print(io, args, await (await clientOf(io, args)).streams.set(name, changes));
-  },
-};
-
-export const streamRemove: CliCommand = {
-  command: 'rm <name>',
-  describe: 'Remove a stream with its rows',
-  operands: { name: NAME },
-  options: CLIENT_OPTIONS,
-  async run(io, args) {
-    const name = positionalOf(args, 'name');
-    await (await clientOf(io, args)).streams.drop(name);
-    io.stdout.write(`${name} removed\n`);
-    return 0;
-  },
-};
-
-/** A command that prints the stream. */
-function command(
-  verb: string,
-  describe: string,
-  run: (client: CliClient, name: string) => Promise<StreamJson>,
-): CliCommand {
-  return {
-    command: `${verb} <name>`,
-    describe,
+export const streamVerbs: readonly CliCommand[] = [
+  listCommand(
+    'List streams by name',
+    'streams',
+    (client) => client.streams.list(),
+    () => COLUMNS,
+  ),
+  answerCommand({
+    command: 'show <name>',
+    describe: 'Show the rows, the readers and the jobs of a stream',
     operands: { name: NAME },
-    options: ANSWER_OPTIONS,
-    run: async (io, args) => print(io, args, await run(await clientOf(io, args), positionalOf(args, 'name'))),
-  };
-}
-
-function print(io: CliIo, args: CliArguments, stream: StreamJson): number {
-  return printAnswer(io, args, stream, () => renderFields(fieldsOf(stream)));
-}
+    ask: (client, name) => client.streams.info(name),
+    render: renderStream,
+  }),
+  {
+    command: 'set <name>',
+    describe: 'Change how long rows are kept, or add columns; creates the stream if there is none',
+    operands: { name: NAME },
+    options: {
+      'max-age': valueOption(`Drop rows older than this, such as 7d; "${NONE}" removes the limit`),
+      'max-bytes': valueOption(`Drop the oldest rows beyond this size; "${NONE}" removes the limit`),
+      'add-column': repeatedOption(
+        `Add a column, or widen the type of an existing column: NAME:${COLUMN_TYPES.join('|')}; repeatable`,
+      ),
+      ...ANSWER_OPTIONS,
+    },
+    examples: [
+      ['$0 stream set log --max-age 7d --max-bytes 10e9', 'a week, and 10 GB at most'],
+      ['$0 stream set orders --add-column coupon:utf8', 'a column that is null in earlier rows'],
+    ],
+    async run(io, args) {
+      const name = positionalOf(args, 'name');
+      const maxAgeMs = limitOf(args, 'max-age', () => durationOf(args, 'max-age'));
+      const maxBytes = limitOf(args, 'max-bytes', () =>
+        parsedOf(args, 'max-bytes', `a number of bytes such as 10e9, or ${NONE}`, (text) => parseInteger(text, 1)),
+      );
+      const addColumns = listOf(args, 'add-column').map(columnOf);
+      const changes = {
+        ...(addColumns.length > 0 && { addColumns }),
+        ...(maxAgeMs !== undefined && { maxAgeMs }),
+        ...(maxBytes !== undefined && { maxBytes }),
+      };
+      return printAnswer(io, args, await (await clientOf(io, args)).streams.set(name, changes), renderStream);
+    },
+  },
+  answerCommand({
+    command: 'seal <name>',
+    describe: 'End a stream: it gets no more rows, and its jobs can end',
+    operands: { name: NAME },
+    ask: (client, name) => client.streams.seal(name),
+    render: renderStream,
+  }),
+  {
+    command: 'rm <name>',
+    describe: 'Remove a stream with its rows',
+    operands: { name: NAME },
+    options: CLIENT_OPTIONS,
+    async run(io, args) {
+      const name = positionalOf(args, 'name');
+      await (await clientOf(io, args)).streams.drop(name);
+      io.stdout.write(`${name} removed\n`);
+      return 0;
+    },
+  },
+];
 
 /** Undefined if the option is absent, null for `none`. */
 function limitOf(args: CliArguments, name: string, value: () => number | null): number | null | undefined {
@@ -139,9 +121,9 @@ const COLUMNS: readonly Column<StreamJson>[] = [
   { title: 'readers', cell: ({ readers }) => String(readers.length), rank: 1 },
 ];
 
-function fieldsOf(stream: StreamJson): readonly Field[] {
+function renderStream(stream: StreamJson): string {
   const { name, createdAt, sealed, start, end, bytes, maxAgeMs, maxBytes, jobs, readers, neededBy } = stream;
-  return [
+  return renderFields([
     ['name', name],
     ['rows', rangeText(start, end)],
     ['size', renderBytes(bytes)],
@@ -155,5 +137,5 @@ function fieldsOf(stream: StreamJson): readonly Field[] {
     ),
     ...jobs.map((job) => ['job', job] as const),
     ...readers.map((reader) => ['reader', `${reader.name}, at row ${reader.row}`] as const),
-  ];
+  ]);
 }

@@ -314,3 +314,22 @@ export function readText(path: string | 0, bytesMax = Number.POSITIVE_INFINITY):
     });
   }
 }
+
+interface Question<T> extends Omit<CliCommand, 'options' | 'run'> {
+  readonly options?: OptionTable;
+  ask(client: CliClient, operand: string, args: CliArguments): Promise<T>;
+  render(answer: T): string;
+}
+
+/** Declares a command that makes one request about its only operand, and prints the answer. */
+export function answerCommand<T>({ ask, render, options, ...command }: Question<T>): CliCommand {
+  const [operand = ''] = Object.keys(command.operands ?? {});
+  return {
+    ...command,
+    options: { ...options, ...ANSWER_OPTIONS },
+    async run(io, args) {
+      const client = await clientOf(io, args);
+      return printAnswer(io, args, await ask(client, positionalOf(args, operand), args), render);
+    },
+  };
+}

@@ -3,7 +3,9 @@
  * texts are cut, and the columns that matter least are left out, in this order.
  */
 
-import { type CliArguments, printAnswer } from './command.ts';
+import type { CliCommand } from './command.ts';
+import { ANSWER_OPTIONS, type CliArguments, clientOf, printAnswer } from './command.ts';
+import type { CliClient } from './io.ts';
 import { type CliIo, COLUMNS_DEFAULT, type Output } from './io.ts';
 import { renderTable, widthOf } from './render.ts';
 
@@ -100,4 +102,22 @@ export function printList<T>(
   items: readonly T[],
 ): number {
   return printAnswer(io, args, { [key]: items }, () => renderFitted(io.stdout, columns, items));
+}
+
+/** Declares the verb `list` of a group. The key is that of `printList`. */
+export function listCommand<T>(
+  describe: string,
+  key: string,
+  list: (client: CliClient) => Promise<readonly T[]>,
+  columnsAt: (now: number) => readonly Column<T>[],
+): CliCommand {
+  return {
+    command: 'list',
+    describe,
+    options: ANSWER_OPTIONS,
+    async run(io, args) {
+      const items = await list(await clientOf(io, args));
+      return printList(io, args, key, columnsAt(io.now()), items);
+    },
+  };
 }
