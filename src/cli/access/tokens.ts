@@ -113,7 +113,7 @@ function columnsAt(now: number): readonly Column<TokenJson>[] {
     },
     {
       title: 'requests/s',
-      cell: ({ requestsPerSecond }) => String(requestsPerSecond ?? '-'),
+      cell: ({ requestsPerSecond }) => requestsPerSecond,
       rank: 3,
       isNeeded: (token) => token.requestsPerSecond !== undefined,
     },

@@ -163,10 +163,10 @@ function renderMade(made: Made): string {
   const { clusterId, index, term, at } = made.backup;
   return renderFields([
     ['cluster', clusterId],
-    ['index', String(index)],
-    ['term', String(term)],
+    ['index', index],
+    ['term', term],
     ['taken', new Date(at).toISOString()],
-    ['jobs', String(made.jobs)],
+    ['jobs', made.jobs],
     ['data', dataText(made)],
   ]);
 }

@@ -196,7 +196,7 @@ function renderMade({ from, clusterId, id, address, dataDir, index, jobs, paused
     ['restored from', from],
     ['voter', `${id} at ${address}`],
     ['data directory', dataDir],
-    ['index', String(index)],
+    ['index', index],
     ['jobs', `${jobs}, ${paused} of them paused`],
     ['blobs', `${data.restored} restored, ${data.missing} missing`],
   ]);

@@ -50,21 +50,21 @@ function renderStatus(io: CliIo, status: ClusterStatus): string {
   const fields = renderFields([
     ['cluster', status.id ?? 'not formed yet'],
     ['leader', status.leader ?? 'none'],
-    ['term', String(status.term)],
-    ['commit', String(status.commitIndex)],
-    ['applied', String(status.appliedIndex)],
-    ['protocol', status.protocol === null ? '-' : String(status.protocol)],
+    ['term', status.term],
+    ['commit', status.commitIndex],
+    ['applied', status.appliedIndex],
+    ['protocol', status.protocol ?? '-'],
   ]);
   const trail = (matchIndex: number) => Math.max(0, status.commitIndex - matchIndex);
   const columns: readonly Column<MemberStatus>[] = [
     { title: 'member', cell: ({ id }) => id, cutTo: 16 },
     { title: 'address', cell: ({ address }) => address, cutTo: 15 },
     { title: 'role', cell: ({ role }) => role },
-    { title: 'match', cell: ({ matchIndex }) => String(matchIndex ?? '-'), rank: 1 },
-    { title: 'trails', cell: ({ matchIndex }) => (matchIndex === null ? '-' : String(trail(matchIndex))) },
+    { title: 'match', cell: ({ matchIndex }) => matchIndex, rank: 1 },
+    { title: 'trails', cell: ({ matchIndex }) => (matchIndex === null ? null : trail(matchIndex)) },
     {
       title: 'version',
-      cell: ({ version }) => String(version ?? '-'),
+      cell: ({ version }) => version,
       isNeeded: ({ version }) => version !== undefined,
     },
     {
@@ -81,6 +81,6 @@ function renderStatus(io: CliIo, status: ClusterStatus): string {
 
 const WORKER_COLUMNS: readonly Column<ClusterStatus['workers'][number]>[] = [
   { title: 'worker', cell: ({ id }) => id, cutTo: 16 },
-  { title: 'slots', cell: ({ slots }) => String(slots) },
-  { title: 'busy', cell: ({ busy }) => String(busy) },
+  { title: 'slots', cell: ({ slots }) => slots },
+  { title: 'busy', cell: ({ busy }) => busy },
 ];

@@ -79,9 +79,9 @@ export const limitCommands: CommandGroup = {
 const COLUMNS: readonly Column<NamedLimitJson>[] = [
   { title: 'name', cell: ({ name }) => name, cutTo: 12 },
   { title: 'use', cell: usageText, cutTo: 30 },
-  { title: 'jobs', cell: ({ use }) => String(use?.jobs ?? '-') },
+  { title: 'jobs', cell: ({ use }) => use?.jobs },
   { title: 'spent', cell: ({ use }) => spentText(use?.spent ?? {}) || '-', cutTo: 12 },
-  { title: 'waiting', cell: waitingText, short: ({ use }) => String(use?.waiting ?? '-') },
+  { title: 'waiting', cell: waitingText, short: ({ use }) => use?.waiting },
 ];
 
 function usageText(limit: NamedLimitJson): string {

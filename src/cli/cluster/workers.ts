@@ -58,11 +58,11 @@ export const workerCommands: CommandGroup = {
 const COLUMNS: readonly Column<WorkerJson>[] = [
   { title: 'id', cell: ({ id }) => id, cutTo: 16 },
   { title: 'address', cell: ({ address }) => address, cutTo: 21, rank: 1 },
-  { title: 'slots', cell: ({ slots }) => String(slots) },
-  { title: 'busy', cell: ({ busy }) => String(busy) },
+  { title: 'slots', cell: ({ slots }) => slots },
+  { title: 'busy', cell: ({ busy }) => busy },
   {
     title: 'partitions',
-    cell: ({ partitions = 0 }) => String(partitions),
+    cell: ({ partitions = 0 }) => partitions,
     isNeeded: ({ partitions = 0 }) => partitions > 0,
   },
   { title: 'state', cell: stateOf },

@@ -94,21 +94,21 @@ function renderDataset(output: Output, dataset: DatasetJson, start: DatasetStart
 function columnsAt(now: number): readonly Column<DatasetJson>[] {
   return [
     { title: 'name', cell: ({ name }) => name, cutTo: 20 },
-    { title: 'rows', cell: ({ handle }) => String(handle.rows) },
+    { title: 'rows', cell: ({ handle }) => handle.rows },
     { title: 'size', cell: ({ handle }) => renderBytes(handle.bytes) },
-    { title: 'version', cell: ({ version }) => String(version), rank: 1 },
+    { title: 'version', cell: ({ version }) => version, rank: 1 },
     { title: 'age', cell: ({ putAt }) => renderSeconds((now - Date.parse(putAt)) / 1_000), rank: 3 },
     { title: 'expires', cell: ({ expiresAt }) => renderUntil(expiresAt, now) },
-    { title: 'pinned', cell: ({ pinned }) => (pinned ? 'yes' : 'no'), rank: 2 },
+    { title: 'pinned', cell: ({ pinned }) => pinned, rank: 2 },
   ];
 }
 
 function fields({ name, handle, version, putAt, ttlMs, expiresAt, pinned }: DatasetJson) {
   return [
     ['name', name],
-    ['version', String(version)],
-    ['rows', String(handle.rows)],
-    ['bytes', String(handle.bytes)],
+    ['version', version],
+    ['rows', handle.rows],
+    ['bytes', handle.bytes],
     ['hash', handle.hash],
     ['schema', handle.schema],
     ['put', putAt],

@@ -59,7 +59,7 @@ function listText(io: CliIo, jobs: readonly JobJson[]): string {
     { title: 'name', cell: (job) => job.name, cutTo: NAME_SHOWN_MIN },
     {
       title: 'title',
-      cell: (job) => job.title ?? '-',
+      cell: (job) => job.title,
       cutTo: TITLE_SHOWN_MIN,
       rank: 7,
       isNeeded: (job) => job.title !== null,

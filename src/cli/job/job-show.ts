@@ -63,25 +63,25 @@ export const jobShow: CliCommand = {
 };
 
 const PARTITION_COLUMNS: readonly Column<PartitionJson>[] = [
-  { title: 'partition', cell: ({ partition }) => String(partition) },
-  { title: 'owner', cell: ({ owner }) => owner ?? '-', cutTo: 16 },
-  { title: 'position', cell: ({ position }) => String(position) },
-  { title: 'lag', cell: ({ lagRows }) => String(lagRows) },
-  { title: 'keys', cell: ({ keys }) => String(keys) },
+  { title: 'partition', cell: ({ partition }) => partition },
+  { title: 'owner', cell: ({ owner }) => owner, cutTo: 16 },
+  { title: 'position', cell: ({ position }) => position },
+  { title: 'lag', cell: ({ lagRows }) => lagRows },
+  { title: 'keys', cell: ({ keys }) => keys },
   {
     title: 'error',
-    cell: ({ failure }) => failure?.error ?? '-',
+    cell: ({ failure }) => failure?.error,
     cutTo: 24,
     isNeeded: ({ failure }) => failure !== null,
   },
 ];
 
-function partitionFields({ count, failed, position, keys, skippedRows }: PartitionSummaryJson): [string, string][] {
+function partitionFields({ count, failed, position, keys, skippedRows }: PartitionSummaryJson): Field[] {
   return [
-    ['partitions', failed === 0 ? String(count) : `${count}, of which ${failed} failed`],
+    ['partitions', failed === 0 ? count : `${count}, of which ${failed} failed`],
     ['applied', `the rows below ${position}`],
-    ['keys', String(keys)],
-    ['skipped', String(skippedRows)],
+    ['keys', keys],
+    ['skipped', skippedRows],
   ];
 }
 
@@ -176,7 +176,7 @@ function fieldsOf(job: JobJson, coloured: boolean): readonly Field[] {
     ['reused', job.reused && `${pointsOf(job.reused.points)} of job ${job.reused.job}`],
     ['continued by', job.continuedBy],
     ['state', renderState(job, coloured)],
-    ['run', String(job.run)],
+    ['run', job.run],
     ['reason', plainText(job.reason ?? '-')],
     ['notice', job.undelivered && plainText(undeliveredText(job.undelivered))],
     ...(job.asideWorkers ?? []).map((one) => ['worker', plainText(asideText(one))] as const),
@@ -191,7 +191,7 @@ function fieldsOf(job: JobJson, coloured: boolean): readonly Field[] {
     ['leased', counted(progress.leased)],
     ['pending', counted(progress.pending)],
     ['failed', counted(progress.failed)],
-    ['uncertain', String(progress.uncertain)],
+    ['uncertain', progress.uncertain],
     ['reexecuted', `${progress.reexecuted}${pointUnitOf(job)}`],
     ['lag', progress.lagRows === undefined ? null : renderLag(progress)],
     ...(job.partitions === undefined ? [] : partitionFields(job.partitions)),

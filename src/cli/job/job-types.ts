@@ -29,7 +29,7 @@ const DEFAULT_NODE_MS = 500;
 
 const COLUMNS: readonly Column<JobTypeJson>[] = [
   { title: 'name', cell: ({ name }) => name },
-  { title: 'description', cell: ({ description }) => description ?? '-', cutTo: 20 },
+  { title: 'description', cell: ({ description }) => description, cutTo: 20 },
 ];
 
 export const jobTypes: CliCommand = {

@@ -116,9 +116,9 @@ const COLUMNS: readonly Column<StreamJson>[] = [
   { title: 'name', cell: ({ name }) => name, cutTo: 20 },
   { title: 'rows', cell: ({ start, end }) => rangeText(start, end) },
   { title: 'size', cell: ({ bytes }) => renderBytes(bytes) },
-  { title: 'sealed', cell: ({ sealed }) => (sealed ? 'yes' : 'no') },
-  { title: 'jobs', cell: ({ jobs }) => String(jobs.length), rank: 2 },
-  { title: 'readers', cell: ({ readers }) => String(readers.length), rank: 1 },
+  { title: 'sealed', cell: ({ sealed }) => sealed },
+  { title: 'jobs', cell: ({ jobs }) => jobs.length, rank: 2 },
+  { title: 'readers', cell: ({ readers }) => readers.length, rank: 1 },
 ];
 
 function renderStream(stream: StreamJson): string {

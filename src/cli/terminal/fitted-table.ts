@@ -9,11 +9,14 @@ import type { CliClient } from './io.ts';
 import { type CliIo, COLUMNS_DEFAULT, type Output } from './io.ts';
 import { renderTable, widthOf } from './render.ts';
 
+/** A flag is shown as `yes` or `no`, and a missing value as `-`. */
+type Cell = string | number | boolean | null | undefined;
+
 export interface Column<T> {
   readonly title: string;
-  readonly cell: (item: T) => string;
+  readonly cell: (item: T) => Cell;
   /** What a narrow terminal shows instead. */
-  readonly short?: (item: T) => string;
+  readonly short?: (item: T) => Cell;
   /** The title of that; by default the same. */
   readonly shortTitle?: string;
   /** A text that may be cut to so many characters. */
@@ -48,7 +51,7 @@ export function renderWithin<T>(width: number, all: readonly Column<T>[], items:
 /** Cuts the longest text by as much as is needed, then the next one. */
 function cut<T>(columns: readonly Column<T>[], items: readonly T[], width: number): readonly Column<T>[] {
   let excess = widthOfLines(tableOf(columns, items)) - width;
-  const longest = (column: Column<T>): number => Math.max(...items.map((item) => widthOf(column.cell(item))));
+  const longest = (column: Column<T>): number => Math.max(...items.map((item) => widthOf(cellText(column.cell(item)))));
   const lengths = new Map<Column<T>, number>();
   const texts = columns.filter((column) => column.cutTo !== undefined);
   for (const column of texts.sort((left, right) => longest(right) - longest(left))) {
@@ -62,7 +65,7 @@ function cut<T>(columns: readonly Column<T>[], items: readonly T[], width: numbe
   }
   return columns.map((column) => {
     const length = lengths.get(column);
-    return length === undefined ? column : { ...column, cell: (item) => clipped(column.cell(item), length) };
+    return length === undefined ? column : { ...column, cell: (item) => clipped(cellText(column.cell(item)), length) };
   });
 }
 
@@ -78,11 +81,16 @@ function clipped(text: string, width: number): string {
 }
 
 function tableOf<T>(columns: readonly Column<T>[], items: readonly T[]): string {
-  const rows = items.map((item) => columns.map(({ cell }) => cell(item)));
+  const rows = items.map((item) => columns.map(({ cell }) => cellText(cell(item))));
   return renderTable(
     columns.map(({ title }) => title),
     rows,
   );
+}
+
+function cellText(cell: Cell): string {
+  if (typeof cell === 'boolean') return cell ? 'yes' : 'no';
+  return String(cell ?? '-');
 }
 
 function fits(table: string, width: number): boolean {

@@ -43,7 +43,7 @@ export function widthOf(text: string): number {
 }
 
 /** A field without a value is not shown. */
-export type Field = readonly [name: string, value: string | null | undefined];
+export type Field = readonly [name: string, value: string | number | null | undefined];
 
 /** One `name  value` line per field, with aligned values. */
 export function renderFields(all: readonly Field[]): string {
