@@ -11,11 +11,11 @@
 
 import { hash } from 'node:crypto';
 import { type FileHandle, open } from 'node:fs/promises';
-import { errorText, PolarisError } from '../../base/errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
 import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
 import { MIB } from '../../base/units.ts';
 import { BACKUP_FORMAT_AT, BACKUP_MAGIC, type Backup, badBackup, decodeBackup } from '../../node/core/backup.ts';
+import { unreadable } from '../terminal/file-source.ts';
 
 /** Far larger than any replicated state, and small enough to hold a few copies in memory. Also limits the index. */
 export const BACKUP_BYTES_MAX = 512 * MIB;
@@ -88,8 +88,7 @@ export class BackupFile {
       return new BackupFile(file, decodeBackup(await readAt(file, 0, size)), new Map());
     } catch (thrown) {
       await file?.close();
-      if (thrown instanceof PolarisError) throw thrown;
-      throw new PolarisError('FILE_FAILED', `${path} cannot be read: ${errorText(thrown)}`, { cause: thrown });
+      throw unreadable(path, thrown);
     }
   }
 

@@ -3,7 +3,7 @@
  * --if-version.
  */
 
-import { errorText, PolarisError } from '../../base/errors.ts';
+import { PolarisError } from '../../base/errors.ts';
 import type { IfVersion, PutOptions } from '../../client/datasets.ts';
 import type { DataSource } from '../../client/transport/upload.ts';
 import type { DatasetJson } from '../../protocol/api/datasets.ts';
@@ -23,7 +23,7 @@ import {
   wantsJson,
 } from '../terminal/command.ts';
 import { contentTypeOf, FORMAT_OPTIONS, readingFrom, sourceFormat } from '../terminal/dataset-formats.ts';
-import { openSource } from '../terminal/file-source.ts';
+import { openSource, unreadable } from '../terminal/file-source.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { countOf } from '../terminal/render.ts';
 import { createTransferView, renderBytes } from '../terminal/transfer-progress.ts';
@@ -76,8 +76,7 @@ export const datasetPut: CliCommand = {
       });
     } catch (thrown) {
       view.end(null);
-      if (thrown instanceof PolarisError) throw thrown;
-      throw new PolarisError('FILE_FAILED', `${file} cannot be read: ${errorText(thrown)}`, { cause: thrown });
+      throw unreadable(file, thrown);
     }
     const all = [...warnings(stored), ...(stored.warnings ?? [])];
     const dataset = all.length === 0 ? stored : { ...stored, warnings: all };

@@ -33,6 +33,7 @@ import { spelledJson } from '../../data/text/spelled-json.ts';
 import type { CellValue } from '../../data/text/spelled-values.ts';
 import { cellDataType, excerpt, type GivenTypes, givenType, missingColumn } from '../../data/text/text-cells.ts';
 import type { TableReading } from '../../protocol/api/table-reading.ts';
+import { unreadable } from '../terminal/file-source.ts';
 import { commonType, converted } from './common-type.ts';
 import { partitionKeys, type TableFile } from './table-files.ts';
 
@@ -291,5 +292,5 @@ function keyValue(key: string | null, name: string, type: DataType, { types, ...
 
 function inFile({ path }: TableFile, cause: unknown): PolarisError {
   if (cause instanceof PolarisError) return new PolarisError(cause.code, `${path}: ${cause.detail}`, { cause });
-  return new PolarisError('FILE_FAILED', `${path} cannot be read: ${errorText(cause)}`, { cause });
+  return unreadable(path, cause);
 }

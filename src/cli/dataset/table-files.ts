@@ -5,11 +5,12 @@
  */
 import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join, sep } from 'node:path';
-import { errorText, PolarisError } from '../../base/errors.ts';
+import { PolarisError } from '../../base/errors.ts';
 import { formatOfFile } from '../../protocol/api/input-files.ts';
 import { SOURCE_FORMATS, type SourceFormat } from '../../protocol/api/media-types.ts';
 import { type CliArguments, STDOUT_FILE } from '../terminal/command.ts';
 import { formatOf, sourceFormat } from '../terminal/dataset-formats.ts';
+import { unreadable } from '../terminal/file-source.ts';
 
 /** Files of one put, whose columns are all held in memory. It also ends the walk through a folder that was named by mistake. */
 const PUT_FILES_MAX = 100_000;
@@ -57,9 +58,7 @@ export function tableFiles(args: CliArguments, given: readonly string[]): TableF
       }
     }
   } catch (cause) {
-    if (cause instanceof PolarisError) throw cause;
-    const { path = given[0] } = cause as NodeJS.ErrnoException;
-    throw new PolarisError('FILE_FAILED', `${path} cannot be read: ${errorText(cause)}`, { cause });
+    throw unreadable((cause as NodeJS.ErrnoException).path ?? given[0]!, cause);
   }
   return { files, warnings };
 }

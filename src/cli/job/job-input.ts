@@ -13,7 +13,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import type { Options } from 'yargs';
-import { type ErrorCode, errorText, PolarisError } from '../../base/errors.ts';
+import { type ErrorCode, PolarisError } from '../../base/errors.ts';
 import { BLOB_BYTES_MAX, NAMING_TRIES_MAX } from '../../base/limits.ts';
 import type { PutOptions } from '../../client/datasets.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
@@ -33,7 +33,7 @@ import {
   readingFrom,
   sourceFormat,
 } from '../terminal/dataset-formats.ts';
-import { lentPieces, openSource } from '../terminal/file-source.ts';
+import { lentPieces, openSource, unreadable } from '../terminal/file-source.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { createTransferView, withProgress } from '../terminal/transfer-progress.ts';
 import { printWarnings } from '../terminal/warnings.ts';
@@ -341,9 +341,7 @@ function lacksAsWritten(cause: unknown): boolean {
 }
 
 function withLabel(label: string, cause: unknown): PolarisError {
-  if (!(cause instanceof PolarisError)) {
-    return new PolarisError('FILE_FAILED', `${label} cannot be read: ${errorText(cause)}`, { cause });
-  }
+  if (!(cause instanceof PolarisError)) return unreadable(label, cause);
   if (lacksAsWritten(cause)) {
     const detail = `this node cannot keep the values of ${label} as they are written; upgrade it, or use dataset put`;
     return new PolarisError('NOT_UNDERSTOOD', detail, { cause });

@@ -3,7 +3,6 @@
  * come, and their number is printed at the end, also after Ctrl-C.
  */
 import { setImmediate } from 'node:timers/promises';
-import { errorText, PolarisError } from '../../base/errors.ts';
 import type { SendOptions } from '../../client/stream-producer.ts';
 import { type FormatName, SOURCE_FORMATS, SOURCE_TYPES, type SourceFormat } from '../../protocol/api/media-types.ts';
 import {
@@ -17,7 +16,7 @@ import {
   textOf,
 } from '../terminal/command.ts';
 import { READING_OPTIONS, readingFrom, sourceFormat } from '../terminal/dataset-formats.ts';
-import { openSource } from '../terminal/file-source.ts';
+import { openSource, unreadable } from '../terminal/file-source.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { EXIT_INTERRUPTED } from '../terminal/job-exit.ts';
 import { quantity } from '../terminal/render.ts';
@@ -71,8 +70,7 @@ export const streamAppend: CliCommand = {
       return 0;
     } catch (thrown) {
       view.end(null);
-      if (thrown instanceof PolarisError) throw thrown;
-      throw new PolarisError('FILE_FAILED', `${file} cannot be read: ${errorText(thrown)}`, { cause: thrown });
+      throw unreadable(file, thrown);
     }
   },
 };

@@ -19,7 +19,7 @@ export function openSource(io: CliIo, file: string): { source: ByteSource | (() 
     if (!stat.isFile()) return { source: createReadStream(file), bytes: null };
     return { source: () => createReadStream(file, { highWaterMark: BLOB_PIECE_BYTES }), bytes: stat.size };
   } catch (cause) {
-    throw new PolarisError('FILE_FAILED', `${file} cannot be read: ${errorText(cause)}`, { cause });
+    throw unreadable(file, cause);
   }
 }
 
@@ -32,4 +32,10 @@ export async function* lentPieces(path: string): ByteSource {
     if (bytesRead === 0) return;
     yield buffer.subarray(0, bytesRead);
   }
+}
+
+/** Names the file in an error of the system. A PolarisError is returned as it is. */
+export function unreadable(file: string, cause: unknown): PolarisError {
+  if (cause instanceof PolarisError) return cause;
+  return new PolarisError('FILE_FAILED', `${file} cannot be read: ${errorText(cause)}`, { cause });
 }
