@@ -21,9 +21,8 @@ import {
   switchOption,
   textOf,
 } from '../terminal/command.ts';
-import { type CliClient, type CliIo, colours } from '../terminal/io.ts';
+import type { CliClient, CliIo } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
-import { createProgressView } from '../terminal/job-progress.ts';
 import { renderFields, renderTable } from '../terminal/render.ts';
 import { acceptOf, inForm, OUTPUT_FORMATS, STYLE_OPTIONS } from '../terminal/table-form.ts';
 import { FILE_ARGUMENT, noteArrow, type TableTarget, tableTarget, writeOutput } from '../terminal/table-output.ts';
@@ -142,8 +141,7 @@ async function runAsJob(
   }
   const { dataset, partial, final } = plan;
   const { id } = await client.submit({ name: 'query', metadata: { dataset, partial, final } });
-  const view = createProgressView(io.stderr, colours(io, io.stderr));
-  const { exit } = await waitForJob(io, client, id, { timeoutMs: null, view });
+  const { exit } = await waitForJob(io, client, id, { timeoutMs: null });
   if (exit !== 0) return exit;
   if (into !== null) return printStored(io, await client.datasets.putResult(into, id));
   const { rows, ...content } = await client.results.get(id, { accept: mediaTypeOf(output), signal });

@@ -21,9 +21,8 @@ import {
   textOf,
   valueOption,
 } from '../terminal/command.ts';
-import { type CliClient, type CliIo, colours } from '../terminal/io.ts';
+import type { CliClient, CliIo } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
-import { createProgressView } from '../terminal/job-progress.ts';
 import { printWarnings, reportingCode, warn } from '../terminal/warnings.ts';
 import { codePathsOf } from './job-code.ts';
 import { dryRun } from './job-dry-run.ts';
@@ -105,8 +104,7 @@ export const jobSubmit: CliCommand = {
     printWarnings(io, job);
     printAnswer(io, args, job, () => `${job.id}\n`);
     if (args['wait'] !== true) return 0;
-    const view = createProgressView(io.stderr, colours(io, io.stderr));
-    const output = createOutputView(io, client, job.id, view);
+    const output = createOutputView(io, client, job.id);
     const { exit } = await waitForJob(io, client, job.id, {
       timeoutMs,
       view: output.view,

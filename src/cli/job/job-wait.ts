@@ -94,7 +94,7 @@ export const jobWatch: CliCommand = {
 };
 
 function textView(io: CliIo, client: CliClient): ProgressView {
-  return io.stdout.isTTY === true ? createRangeView(io, client) : createProgressView(io.stdout, false);
+  return io.stdout.isTTY === true ? createRangeView(io, client) : createProgressView(io, io.stdout);
 }
 
 /** One line per change. */

@@ -5,6 +5,7 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import { CLEAR_LINE } from '../terminal/escape-codes.ts';
 import { type CliClient, type CliIo, colours } from '../terminal/io.ts';
 import type { ProgressView } from '../terminal/job-progress.ts';
+import { createProgressView } from '../terminal/job-progress.ts';
 import { lineRenderer } from './job-logs.ts';
 
 /** After the end of the job: for the last lines of a busy node. */
@@ -16,7 +17,8 @@ export interface OutputView {
   finish(): Promise<void>;
 }
 
-export function createOutputView(io: CliIo, client: CliClient, id: string, view: ProgressView): OutputView {
+export function createOutputView(io: CliIo, client: CliClient, id: string): OutputView {
+  const view = createProgressView(io);
   const { stderr } = io;
   if (stderr.isTTY !== true) return { view, finish: async () => {} };
   const ended = new AbortController();

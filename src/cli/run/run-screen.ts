@@ -4,7 +4,7 @@
  */
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { CLEAR_LINE } from '../terminal/escape-codes.ts';
-import { type CliIo, colours, type Output } from '../terminal/io.ts';
+import type { CliIo, Output } from '../terminal/io.ts';
 import { createProgressView, type ProgressView } from '../terminal/job-progress.ts';
 
 const NEWLINE = 0x0a;
@@ -19,7 +19,7 @@ export class RunScreen {
 
   constructor(io: CliIo) {
     this.#stderr = io.stderr;
-    this.#view = createProgressView(io.stderr, colours(io, io.stderr));
+    this.#view = createProgressView(io);
     this.io = { ...io, stdout: this.#aboveBar(io.stdout), stderr: this.#aboveBar(io.stderr) };
   }
 

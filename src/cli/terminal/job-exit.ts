@@ -9,7 +9,7 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import type { CodePaths } from '../../run/model/submission.ts';
 import { CLEAR_LINE } from './escape-codes.ts';
-import { type CliClient, type CliIo, colours, hint, withHintedReason } from './io.ts';
+import { type CliClient, type CliIo, hint, withHintedReason } from './io.ts';
 import { JobChanges } from './job-changes.ts';
 import { commandLine, explainEnd } from './job-explanation.ts';
 import { createProgressView, type ProgressView } from './job-progress.ts';
@@ -38,7 +38,7 @@ export async function waitForJob(
   options: {
     readonly timeoutMs: number | null;
     /** By default, the progress is shown on stderr. */
-    readonly view?: Pick<ProgressView, 'show' | 'end'>;
+    readonly view?: ProgressView;
     /** Looks at the job after its events, and not at intervals. */
     readonly byEvents?: boolean;
     /** Waits only for this row. */
@@ -47,7 +47,7 @@ export async function waitForJob(
   },
 ): Promise<{ readonly exit: number; readonly job: JobJson | null }> {
   const { signal, release } = io.interruptible();
-  const { view = createProgressView(io.stderr, colours(io, io.stderr)) } = options;
+  const { view = createProgressView(io) } = options;
   const changes = options.byEvents === true ? new JobChanges(client, id, signal) : null;
   // `job watch` has the reason on a line of its own.
   const notes = options.byEvents === true ? null : new WaitNotes(io, client);

@@ -8,7 +8,8 @@ import { plainText } from '../../protocol/api/message-text.ts';
 import { aboutOf, doneRowsText, pointUnitOf, shownProgress, unitOf } from '../../protocol/api/point-names.ts';
 import { changedText, sinkName } from '../../protocol/api/sink-text.ts';
 import { CLEAR_LINE } from './escape-codes.ts';
-import { COLUMNS_DEFAULT, type Output } from './io.ts';
+import type { CliIo } from './io.ts';
+import { COLUMNS_DEFAULT, colours, type Output } from './io.ts';
 import { coveredShare, percentOf, renderLag, renderRate, renderSeconds, renderState } from './render.ts';
 
 const BAR_WIDTH = 30;
@@ -21,8 +22,8 @@ export interface ProgressView {
   end(): void;
 }
 
-export function createProgressView(output: Output, coloured: boolean): ProgressView {
-  return output.isTTY === true ? barView(output, coloured) : plainView(output);
+export function createProgressView(io: CliIo, output = io.stderr): ProgressView {
+  return output.isTTY === true ? barView(output, colours(io, output)) : plainView(output);
 }
 
 function progressText(job: JobJson, coloured: boolean): string {
@@ -73,7 +74,7 @@ function fitted(job: JobJson, columns: number, coloured: boolean): string {
 
 function bar(job: JobJson): string {
   const filled = Math.floor(coveredShare(job) * BAR_WIDTH);
-  return `[${'#'.repeat(filled)}${'-'.repeat(BAR_WIDTH - filled)}]`;
+  return `[${'#'.repeat(filled).padEnd(BAR_WIDTH, '-')}]`;
 }
 
 function plainView(output: Output): ProgressView {

@@ -10,6 +10,7 @@ import { fstatSync, ftruncateSync, type Stats, writeSync } from 'node:fs';
 import type { ByteSource } from '../../data/arrow/sources.ts';
 import { confirmed, writeConfirmed } from './confirmed-output.ts';
 import type { CliIo, Output } from './io.ts';
+import { counting } from './transfer-progress.ts';
 
 export class RepeatableOutput {
   readonly #io: CliIo;
@@ -31,9 +32,10 @@ export class RepeatableOutput {
     return file.size === this.#end && (file.ino !== messages?.ino || file.dev !== messages.dev);
   }
 
-  /** @throws as `writeConfirmed` */
+  /** Writes the first table. @throws as `writeConfirmed` */
   write(source: ByteSource): Promise<void> {
-    return writeConfirmed(this.#io.stdout, this.#counted(source), 'end');
+    const counted = counting(source, (bytes) => (this.#end = this.#start + bytes));
+    return writeConfirmed(this.#io.stdout, counted, 'end');
   }
 
   /** In a file it replaces what was written. @throws as `writeConfirmed` */
@@ -41,13 +43,6 @@ export class RepeatableOutput {
     const { stdout } = this.#io;
     const isFile = stdout.fd !== undefined && fileOf(stdout) !== null;
     return writeConfirmed(stdout, isFile ? this.#beyondEnd(stdout.fd, source) : source, 'end');
-  }
-
-  async *#counted(source: ByteSource): ByteSource {
-    for await (const chunk of source) {
-      this.#end += chunk.length;
-      yield chunk;
-    }
   }
 
   /** Writes the bytes that take the place of the first table, and yields the others. */

@@ -10,7 +10,7 @@ import type { TableForm } from '../../run/model/input.ts';
 import { type CliArguments, STDOUT_FILE, textOf } from './command.ts';
 import { type CliIo, writeAll } from './io.ts';
 import { askedForm, OUTPUT_FORMATS, STYLE_OPTIONS } from './table-form.ts';
-import { createTransferView } from './transfer-progress.ts';
+import { counting, createTransferView } from './transfer-progress.ts';
 
 export const FILE_ARGUMENT = {
   type: 'string',
@@ -67,16 +67,8 @@ export async function writeWithProgress(
 ): Promise<void> {
   if (file === STDOUT_FILE && io.stdout.isTTY === true) return writeOutput(io, file, body);
   const view = createTransferView(io, name, null);
-  async function* counted(): AsyncGenerator<Uint8Array> {
-    let bytes = 0;
-    for await (const chunk of body) {
-      bytes += chunk.length;
-      view.show(bytes);
-      yield chunk;
-    }
-  }
   try {
-    await writeOutput(io, file, counted());
+    await writeOutput(io, file, counting(body, view.show));
     view.end(rows);
   } catch (thrown) {
     view.end(null);

@@ -72,14 +72,19 @@ export function createTransferView({ stderr, now }: CliIo, name: string, totalBy
 /** Yields the same pieces, and shows on a terminal how far a long pass over them has come. */
 export async function* withProgress(io: CliIo, name: string, source: ByteSource): ByteSource {
   const view = createTransferView(io, name, null);
-  let bytes = 0;
   try {
-    for await (const piece of source) {
-      bytes += piece.byteLength;
-      if (bytes > UNSHOWN_BYTES) view.show(bytes);
-      yield piece;
-    }
+    yield* counting(source, (bytes) => bytes > UNSHOWN_BYTES && view.show(bytes));
   } finally {
     view.end(null);
+  }
+}
+
+/** Yields the same pieces. Before each one, it reports the number of bytes up to its end. */
+export async function* counting(source: ByteSource, report: (bytes: number) => void): ByteSource {
+  let bytes = 0;
+  for await (const piece of source) {
+    bytes += piece.byteLength;
+    report(bytes);
+    yield piece;
   }
 }
