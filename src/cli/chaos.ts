@@ -19,6 +19,7 @@ import {
 } from './terminal/command.ts';
 import type { CliIo } from './terminal/io.ts';
 import { EXIT_INTERRUPTED } from './terminal/job-exit.ts';
+import { onSignals, STOP_SIGNALS } from './terminal/stops.ts';
 
 const EXIT_BROKEN = 1;
 const WORKERS_MAX = 64;
@@ -81,7 +82,9 @@ async function runChaos(io: CliIo, args: CliArguments): Promise<number> {
     nemeses,
   });
   io.stderr.write(`${rows.length} ${rows.length === 1 ? 'run' : 'runs'}, seed ${plan.seed}\n`);
-  const interruption = interruptible();
+  const interruption = new AbortController();
+  // Any signal that ends a process stops the cluster first.
+  const release = onSignals(STOP_SIGNALS, () => interruption.abort());
   const view = progressView(io.stderr);
   try {
     const report = await runCampaign({ plan, rows, interrupted: interruption.signal, ...view });
@@ -93,7 +96,7 @@ async function runChaos(io: CliIo, args: CliArguments): Promise<number> {
     return EXIT_INTERRUPTED;
   } finally {
     view.end();
-    interruption.release();
+    release();
   }
 }
 
@@ -113,20 +116,6 @@ export async function publish(
   const broken = brokenLines(report);
   for (const line of broken) io.stderr.write(`polaris: ${line}\n`);
   return broken.length === 0 ? 0 : EXIT_BROKEN;
-}
-
-/** Any signal that ends a process stops the cluster first. */
-function interruptible(): { readonly signal: AbortSignal; release(): void } {
-  const controller = new AbortController();
-  const abort = (): void => controller.abort();
-  const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
-  for (const signal of signals) process.on(signal, abort);
-  return {
-    signal: controller.signal,
-    release() {
-      for (const signal of signals) process.off(signal, abort);
-    },
-  };
 }
 
 /** Redis if it is installed; otherwise a file, with a message on stderr. */

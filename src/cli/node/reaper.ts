@@ -7,6 +7,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { onSignals } from '../terminal/stops.ts';
 
 export const INIT_ADVICE =
   'as process 1 without tini it cannot end zombies: install tini, or start the container with --init';
@@ -28,8 +29,7 @@ export async function runBelowReaper({
 }: Partial<ReaperOptions> = {}): Promise<number | null> {
   if (pid !== 1) return null;
   // Before tini starts: a signal that arrives meanwhile is handled after this turn, when there is a child.
-  const forward = (signal: NodeJS.Signals): void => void child.kill(signal);
-  for (const signal of FORWARDED) process.on(signal, forward);
+  const release = onSignals(FORWARDED, (signal): void => void child.kill(signal));
   const child = spawn(tini, ['-s', '--', ...command], { stdio: 'inherit' });
   try {
     // tini exits with the code of the program, or with 128 and the number of the signal that ended it.
@@ -38,6 +38,6 @@ export async function runBelowReaper({
   } catch {
     return null;
   } finally {
-    for (const signal of FORWARDED) process.off(signal, forward);
+    release();
   }
 }

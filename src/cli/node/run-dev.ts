@@ -12,6 +12,7 @@ import { SETTINGS } from '../../node/config.ts';
 import { removeRoot, rootsIn, WRITTEN } from '../../worker/jobhost/node/code-removal.ts';
 import { type CliArguments, rejectValue, textOf } from '../terminal/command.ts';
 import type { CliIo } from '../terminal/io.ts';
+import { onSignals, STOP_SIGNALS } from '../terminal/stops.ts';
 import { DevNode, nodeArguments } from './dev-node.ts';
 import { choosePorts } from './dev-ports.ts';
 import { type TypeFiles, typeFilesIn, watchTypes } from './dev-types.ts';
@@ -82,8 +83,7 @@ async function superviseNodes(io: CliIo, nodes: readonly DevNode[], types: Watch
   const killAll = (): void => {
     for (const node of nodes) node.signal('SIGKILL');
   };
-  const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
-  for (const signal of signals) process.on(signal, stop);
+  const release = onSignals(STOP_SIGNALS, stop);
   process.once('exit', killAll);
   const allEnded = Promise.all(
     nodes.map(async (node) => {
@@ -102,7 +102,7 @@ async function superviseNodes(io: CliIo, nodes: readonly DevNode[], types: Watch
     await announced;
     return stopping.signal.aborted ? 0 : 1;
   } finally {
-    for (const signal of signals) process.off(signal, stop);
+    release();
     process.off('exit', killAll);
   }
 }

@@ -5,6 +5,7 @@ import { fstatSync } from 'node:fs';
 import type { StopCause } from '../../run/model/backend.ts';
 import { nodeStop } from '../../worker/jobhost/protocol/node-stop.ts';
 
+export const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 const STDERR = 2;
 /** Slurm sends its SIGTERM twice, some milliseconds apart. */
 const SAME_SIGTERM_MS = 1_000;
@@ -45,7 +46,14 @@ export function abortOnSignals(controller: AbortController, beforeExit?: () => v
     }
     controller.abort(new Stopped(signal));
   };
-  const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+  return onSignals(STOP_SIGNALS, handle);
+}
+
+/** Returns the function that removes the handler. */
+export function onSignals<Signal extends NodeJS.Signals>(
+  signals: readonly Signal[],
+  handle: (signal: Signal) => void,
+): () => void {
   for (const signal of signals) process.on(signal, handle);
   return () => {
     for (const signal of signals) process.off(signal, handle);
