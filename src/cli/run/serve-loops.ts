@@ -9,7 +9,6 @@ import { encodeFrame, type NodeMessage, readFrames, type ScriptMessage } from '.
 import { LoopNode } from '../../run/loop/loop-node.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { hostOf } from './cli-host.ts';
-import { loopText } from './loop-text.ts';
 
 /** A process that the script has forked from native code may hold stdin open, so the parent is polled as well. */
 const PARENT_POLL_MS = 1_000;
@@ -24,7 +23,7 @@ export async function serveLoops(io: CliIo): Promise<number> {
       if (message.type === 'say' || message.type === 'error') io.stderr.write(`${message.text}\n`);
       sent();
     });
-  const node = new LoopNode(hostOf(io), { send, textOf: loopText });
+  const node = new LoopNode(hostOf(io), send);
   let hasEndedWell = false;
   const watch = watchParent();
   try {

@@ -6,7 +6,7 @@ import { type OpenCall, RARE_CHANGE } from '../../client/loop/protocol.ts';
 import type { CallRecord, Found } from './call-store.ts';
 import type { Journal } from './journal/journal.ts';
 import { blocksOf, linesOf } from './journal/slot-matcher.ts';
-import type { LoopNotice } from './loop-notices.ts';
+import { changeOf, rowsText, startedOverText } from './loop-notices.ts';
 import type { LoopRun } from './loop-run.ts';
 import { type NamedFiles, newerFiles } from './named-files.ts';
 import { type Change, type Pairing, pairNamed, pairUnnamed } from './previous-call.ts';
@@ -14,11 +14,8 @@ import { differingSettings, SECRET_DIGITS, settingDigests } from './settings.ts'
 
 /** Nothing runs until the user has chosen. */
 export class NeedsChoice extends Error {
-  readonly notice: LoopNotice;
-
   constructor(done: number, change: Change) {
-    super('the user must choose');
-    this.notice = { kind: 'choice', done, change };
+    super(`an earlier run has done ${rowsText(done)}, and ${changeOf(change)}`);
   }
 }
 
@@ -27,7 +24,8 @@ export interface CallStart {
   readonly call: OpenCall;
   readonly digests: Buffer;
   readonly files: NamedFiles;
-  notify(notice: LoopNotice): void;
+  /** Says why earlier answers are not used. A script that makes many new calls is told only once. */
+  explainRestart(text: string): void;
 }
 
 type Candidate = Pairing<CallRecord & { readonly isUsed: boolean }> & Pick<Found, 'journal'>;
@@ -99,7 +97,7 @@ function rewoundGenerators({ drawn = [], finishedAt }: CallRecord, { generators 
 }
 
 async function candidateOf(
-  { run, call, digests, notify }: CallStart,
+  { run, call, digests, explainRestart }: CallStart,
   described: Parameters<typeof pairNamed>[0],
 ): Promise<Candidate | null> {
   const isOfScript = call.program === 'script';
@@ -126,7 +124,7 @@ async function candidateOf(
   }
   const left = call.name === null && call.rerun !== 'again' ? records.find(({ isUsed }) => !isUsed) : undefined;
   if (left !== undefined)
-    notify({ kind: 'started-over', settings: left.title === call.title ? differingSettings(left, described) : [] });
+    explainRestart(startedOverText(left.title === call.title ? differingSettings(left, described) : []));
   return null;
 }
 

@@ -13,12 +13,14 @@ import { deferred } from '../../base/deferred.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { parseRate, perSecond } from '../../base/spending.ts';
 import type { CloseCall, NodeMessage, Permit, RowReport } from '../../client/loop/protocol.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import { isPausedFor } from '../../state/model/reasons.ts';
 import type { CallRecord, Found } from './call-store.ts';
 import { type CallStart, NeedsChoice } from './find-record.ts';
 import type { Journal } from './journal/journal.ts';
 import { blocksOf } from './journal/slot-matcher.ts';
 import type { RowCounts } from './loop-notices.ts';
+import { barOf, continuedText, KEY_ADVICE, proofText, rowsText, stoppedText } from './loop-notices.ts';
 import { newerFiles } from './named-files.ts';
 import { RowLedger } from './row-ledger.ts';
 import { differingSettings, settingDigests } from './settings.ts';
@@ -33,6 +35,7 @@ const TICK_MS = 100;
 export type Ending = Omit<CloseCall, 'type' | 'call'>;
 
 export interface CallContext extends CallStart {
+  notify(text: string): void;
   send(message: NodeMessage, body?: Uint8Array): Promise<void>;
   /** Tells the script that its call has failed. The script then closes it. */
   fail(thrown: unknown): void;
@@ -151,7 +154,7 @@ export class LoopCall {
     const done = isLazy && journal.replayedCount === 0 ? journal.doneCount : ledger.doneCount;
     const { finishedAt } = this.#found;
     const ageMs = finishedAt === null ? null : Date.now() - finishedAt;
-    if (done + ledger.failed.points > 0) notify({ kind: 'continued', ...this.#counts(), done, name: call.name, ageMs });
+    if (done + ledger.failed.points > 0) notify(continuedText(done, call.total, call.name, ageMs));
     await this.#sync();
   }
 
@@ -171,7 +174,8 @@ export class LoopCall {
     const { left } = matcher;
     const isFirst = ledger.total === 0 && replayedCount === 0 && this.#context.call.name === null;
     const batches = [...ledger.match(lines, pulled - ledger.total)];
-    if (isFirst && doneCount > 0 && matcher.left === left) this.#context.notify({ kind: 'other-rows' });
+    if (isFirst && doneCount > 0 && matcher.left === left)
+      this.#context.explainRestart(`the unfinished run did not have the first row, so that row runs. ${KEY_ADVICE}`);
     const names = rowFiles.flatMap(([row, path]) => (newer.has(path) && ledger.replayed.contains(row) ? path : []));
     const rewritten = names.filter((path) => own.has(path));
     this.#rewritten ??= rewritten[0];
@@ -214,7 +218,7 @@ export class LoopCall {
         new PolarisError('DISK_FAILED', `an at-most-once row cannot be recorded (${file.failure}), so the loop stops`),
       );
     }
-    if (file.failure !== null && !this.#hasFailed) this.#context.notify({ kind: 'unrecorded', cause: file.failure });
+    if (file.failure !== null && !this.#hasFailed) this.#warnOfFailure();
     this.#hasFailed = file.failure !== null;
     this.#durable = { total, announced: Math.min(total, announced) };
     this.#sendPermit();
@@ -255,45 +259,47 @@ export class LoopCall {
     if (job.state === 'cancelled')
       return fail(new PolarisError('WRONG_STATE', `job ${this.#job} of ${call.title} is cancelled`));
     const isPaused = job.state === 'paused' && isPausedFor(job, 'request');
-    if (isPaused && this.#gapMs !== null) notify({ kind: 'paused', job: this.#job });
+    if (isPaused && this.#gapMs !== null)
+      notify(`job ${this.#job} is paused, and the script waits until it is resumed`);
     this.#gapMs = isPaused ? null : gapOf(job.controls.rate ?? call.rate);
     this.#sendPermit();
   }
 
   #showProgress(): void {
-    const { run, call, notify } = this.#context;
+    const { run, call, notify, send } = this.#context;
     if (!call.hasBar) return;
     if (call.total !== null) void run.startRaft();
     if (!this.#hasPage && run.jobs?.view(this.#job) !== undefined) {
       this.#hasPage = true;
-      notify({ kind: 'page', url: run.jobs.node.pageOf(this.#job) });
+      notify(run.jobs.node.pageOf(this.#job));
     }
-    notify({
-      kind: 'progress',
-      ...this.#counts(),
-      ran: this.#ledger.answered.points,
-      seconds: (performance.now() - this.#startedAt) / 1_000,
-    });
+    const bar = barOf(this.#counts(), this.#ledger.answered.points, (performance.now() - this.#startedAt) / 1_000);
+    void send({ type: 'progress', call: call.call, text: `${plainText(call.title)} ${bar}` });
   }
 
   #conclude(isComplete: boolean, isCutShort: boolean): void {
     const { call, notify } = this.#context;
     const { total, replayed, repeated } = this.#ledger;
     const { failure } = this.#journal.file;
-    const counts = { ...this.#counts(), job: this.#job };
+    const counts = this.#counts();
     const isNotable =
       replayed.points + repeated.points > 0 || (call.progress ?? performance.now() - this.#startedAt >= PROGRESS_MS);
-    if (failure !== null && !this.#isAtMostOnce) notify({ kind: 'unrecorded', cause: failure });
-    else if (!isComplete || failure !== null) notify({ kind: 'stopped', ...counts, isAtMostOnce: this.#isAtMostOnce });
-    else if (counts.done < total && !isCutShort) notify({ kind: 'interrupted', count: total - counts.done });
-    else if (isNotable && !isCutShort)
-      notify({
-        kind: 'proof',
-        ...counts,
-        total,
-        repeated: repeated.points,
-        mixed: replayed.points > 0 ? this.#record.mixed.concat(this.#rewritten ?? []) : [],
-      });
+    if (failure !== null && !this.#isAtMostOnce) this.#warnOfFailure();
+    else if (!isComplete || failure !== null) notify(stoppedText(counts, this.#job, this.#isAtMostOnce));
+    else if (counts.done < total && !isCutShort)
+      notify(
+        `Not recorded: ${rowsText(total - counts.done)} returned after a stop signal or a failed write. To continue with such rows, exit with an error`,
+      );
+    else if (isNotable && !isCutShort) {
+      const mixed = replayed.points > 0 ? this.#record.mixed.concat(this.#rewritten ?? []) : [];
+      notify(proofText({ ...counts, total }, this.#job, repeated.points, mixed));
+    }
+  }
+
+  #warnOfFailure(): void {
+    this.#context.notify(
+      `Not recorded: ${this.#journal.file.failure}. The script gets all answers, but the next run repeats the rows since this error`,
+    );
   }
 
   #counts(): RowCounts {

@@ -9,6 +9,7 @@ import { type Deferred, deferred } from '../../base/deferred.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { parseRate } from '../../base/spending.ts';
 import { type OpenCall, RERUN_VARIABLE, type ScriptMessage } from '../../client/loop/protocol.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import { checkRunName } from '../../protocol/api/named-run.ts';
 import { warnOfCleanUp } from '../folder/clean-up.ts';
 import { RunFolder } from '../folder/run-folder.ts';
@@ -17,17 +18,13 @@ import type { Found } from './call-store.ts';
 import { findRecord, NeedsChoice } from './find-record.ts';
 import { blocksOf } from './journal/slot-matcher.ts';
 import { type CallContext, type Ending, gapOf, LoopCall } from './loop-call.ts';
-import type { LoopNotice } from './loop-notices.ts';
+import { KEY_ADVICE, rowsText } from './loop-notices.ts';
 import { LoopRun, runKeyOf } from './loop-run.ts';
 import { NamedFiles } from './named-files.ts';
 import { differingSettings, type SettingDigests, settingDigests } from './settings.ts';
 
 /** A run that may outlast its calls stays open this long for the next one. Other processes can then use its name. */
 const IDLE_MS = 1_000;
-
-export interface ScriptChannel extends Pick<CallContext, 'send'> {
-  textOf(title: string, notice: LoopNotice): string;
-}
 
 interface OpenedCall {
   readonly request: OpenCall;
@@ -38,7 +35,7 @@ interface OpenedCall {
 
 export class LoopNode {
   readonly #host: RunHost;
-  readonly #channel: ScriptChannel;
+  readonly #send: CallContext['send'];
   readonly #folder = new RunFolder();
   readonly #runs = new Map<string, { readonly run: LoopRun; calls: number; idleTimer?: NodeJS.Timeout }>();
   readonly #calls = new Map<number, OpenedCall>();
@@ -56,9 +53,9 @@ export class LoopNode {
   #finding: Promise<unknown> = Promise.resolve();
   #hasStartedOver = false;
 
-  constructor(host: RunHost, channel: ScriptChannel) {
+  constructor(host: RunHost, send: CallContext['send']) {
     this.#host = host;
-    this.#channel = channel;
+    this.#send = send;
   }
 
   /** Resolves when the next message may be read. */
@@ -69,7 +66,7 @@ export class LoopNode {
     opened.ended = this.#open(opened, Buffer.from(body.buffer, body.byteOffset, body.length))
       .finally(() => this.#calls.delete(message.call))
       .then(
-        () => this.#channel.send({ type: 'closed', call: message.call }),
+        () => this.#send({ type: 'closed', call: message.call }),
         (thrown) => this.#fail(opened, thrown),
       );
     this.#calls.set(message.call, opened);
@@ -124,10 +121,12 @@ export class LoopNode {
     }
     if (name === null) return;
     checkRunName(name);
-    const refusal = (kind: 'name-shared' | 'name-busy') =>
-      new PolarisError('WRONG_STATE', this.#channel.textOf(title, { kind, name }));
+    const refusal = (why: string) => new PolarisError('WRONG_STATE', plainText(`${title}: ${why}`));
     // A lazy call ends only if the script reads it, so a wait for it might never end.
-    if (before.some((other) => other.request.total === null)) throw refusal('name-busy');
+    if (before.some((other) => other.request.total === null))
+      throw refusal(
+        `a call with buffersize still uses the name "${name}". Read all its answers first, or give each call its own name`,
+      );
     if (program !== 'script') return;
     const key = [name, title, text, values].join();
     const version = { code: `${code} ${objects}`, settings: settingDigests(request.settings) };
@@ -135,7 +134,9 @@ export class LoopNode {
     const rows = total === null ? [''] : [...blocksOf(digests)].flatMap((lines) => lines.split('\n'));
     for (const other of new Set(total === null ? versions.values() : ['', ...rows].map((row) => versions.get(row)))) {
       if (other !== undefined && (other.code !== version.code || differingSettings(other, version).length > 0))
-        throw refusal('name-shared');
+        throw refusal(
+          `this script has used the name "${name}" for some of these rows, and the function now reaches other objects or values. Give each call its own name`,
+        );
     }
     for (const row of rows) versions.set(row, version);
     this.#versions.set(key, versions);
@@ -150,13 +151,20 @@ export class LoopNode {
       digests,
       files: new NamedFiles(request),
       closed: opened.closed.promise,
-      send: this.#channel.send,
+      send: this.#send,
       notify: (notice) => this.#notify(number, title, notice),
+      explainRestart: (notice) => {
+        if (!this.#hasStartedOver) context.notify(notice);
+        this.#hasStartedOver = true;
+      },
       fail: (thrown) => void this.#fail(opened, thrown),
     };
     const instance = [title, text, values, rows, objects].join();
     if (program === 'script' && name === null) this.#incomplete.add(instance);
-    if (run.otherRun !== undefined) context.notify({ kind: 'other-arguments', run: run.otherRun });
+    if (run.otherRun !== undefined)
+      context.explainRestart(
+        `all rows run. The unfinished run ${run.otherRun.slice(0, 8)} of this script had other arguments, and only the same ones continue it`,
+      );
     // Calls find their records one after the other, since each chooses among those that the earlier ones have left.
     const finding = this.#finding.then(() => this.#find(context));
     this.#finding = finding.catch(() => {});
@@ -203,11 +211,10 @@ export class LoopNode {
 
   #fail({ request, call: started }: OpenedCall, thrown: unknown): Promise<void> {
     const { call, title } = request;
-    const { send, textOf } = this.#channel;
     if (thrown instanceof NeedsChoice) {
-      const text = textOf(title, thrown.notice);
-      if (started === undefined) return send({ type: 'ask', call, text });
-      return send({
+      const text = plainText(`${title}: ${thrown.message}`);
+      if (started === undefined) return this.#send({ type: 'ask', call, text });
+      return this.#send({
         type: 'error',
         call,
         code: 'WRONG_STATE',
@@ -217,16 +224,11 @@ export class LoopNode {
     const { code, detail } =
       thrown instanceof PolarisError ? thrown : new PolarisError('FOLDER_UNUSABLE', errorText(thrown));
     const mayGoOn = code === 'FOLDER_UNUSABLE' && this.#runs.get(runKeyOf(request))?.run.isNew === true;
-    return send({ type: 'error', call, code, text: detail, mayGoOn });
+    return this.#send({ type: 'error', call, code, text: detail, mayGoOn });
   }
 
-  #notify(call: number, title: string, notice: LoopNotice): void {
-    // A script that makes many new calls is told once that older ones are not used.
-    const startsOver = ['started-over', 'other-arguments', 'other-rows'].includes(notice.kind);
-    if (startsOver && this.#hasStartedOver) return;
-    this.#hasStartedOver ||= startsOver;
-    const type = notice.kind === 'progress' ? 'progress' : 'say';
-    void this.#channel.send({ type, call, text: this.#channel.textOf(title, notice) });
+  #notify(call: number, title: string, notice: string): void {
+    void this.#send({ type: 'say', call, text: plainText(`polaris: ${title}: ${notice}`) });
   }
 
   #closeRun(key: string, isScriptComplete: boolean): void {
@@ -235,7 +237,12 @@ export class LoopNode {
     this.#runs.delete(key);
     for (const { record, journal } of isScriptComplete ? run.shared.values() : []) {
       const done = journal.doneCount - journal.replayedCount;
-      if (done > 0) this.#notify(-1, record.title, { kind: 'unmatched', done });
+      if (done > 0)
+        this.#notify(
+          -1,
+          record.title,
+          `this run did not have ${rowsText(done)} that the unfinished run had done. ${KEY_ADVICE}`,
+        );
     }
     const warn = (thrown: unknown): void => warnOfCleanUp(this.#host, thrown);
     this.#closing = Promise.all([this.#closing, run.close(isScriptComplete).catch(warn)]);

@@ -1,7 +1,16 @@
+import { abridgedList } from '../../base/cut-text.ts';
+import { secondsText } from '../../base/duration-text.ts';
 /**
- * What the node of a script has to tell its user. The front end words it, and the script prints it.
+ * What the node of a script tells its user. The script prints these texts, so they are the same in Python and TypeScript.
  */
+import { RERUN_VARIABLE } from '../../client/loop/protocol.ts';
+import { countOf, pointsOf } from '../../protocol/api/point-names.ts';
 import type { Change } from './previous-call.ts';
+
+const BAR_CELLS = 20;
+const NAMES_SHOWN = 5;
+const AGAIN = `${RERUN_VARIABLE}=again runs all rows`;
+export const KEY_ADVICE = 'If the rows are the same, pass key to say what identifies them';
 
 export interface RowCounts {
   /** Null while a lazy call has not reached the end of its input. */
@@ -10,30 +19,69 @@ export interface RowCounts {
   readonly failed: number;
 }
 
-export type LoopNotice =
-  /** A call that had finished has an age. */
-  | ({ readonly kind: 'continued'; readonly name: string | null; readonly ageMs: number | null } & RowCounts)
-  /** The answers of an earlier call are not used. These settings differ, or else its function or its rows do. */
-  | { readonly kind: 'started-over'; readonly settings: readonly string[] }
-  /** The script has an unfinished run with other arguments. */
-  | { readonly kind: 'other-arguments'; readonly run: string }
-  /** A lazy call begins with rows that the unfinished run did not have. */
-  | { readonly kind: 'other-rows' }
-  /** The lazy calls of a script did not have these done rows of an earlier run. */
-  | { readonly kind: 'unmatched'; readonly done: number }
-  /** The user must choose between `amend` and `again`. */
-  | { readonly kind: 'choice'; readonly done: number; readonly change: Change }
-  | { readonly kind: 'name-shared' | 'name-busy'; readonly name: string }
-  | { readonly kind: 'page'; readonly url: string }
-  | ({ readonly kind: 'progress'; readonly seconds: number; readonly ran: number } & RowCounts)
-  /** The script has all answers, and has not reported so many of them. */
-  | { readonly kind: 'interrupted'; readonly count: number }
-  | { readonly kind: 'paused'; readonly job: string }
-  | { readonly kind: 'unrecorded'; readonly cause: string }
-  | ({
-      readonly kind: 'proof';
-      readonly job: string;
-      readonly repeated: number;
-      readonly mixed: readonly string[];
-    } & RowCounts)
-  | ({ readonly kind: 'stopped'; readonly job: string; readonly isAtMostOnce: boolean } & RowCounts);
+/** @param ageMs null unless the call had finished */
+export function continuedText(done: number, total: number | null, name: string | null, ageMs: number | null): string {
+  const rows = total === null ? `up to ${rowsText(done)}` : `${countOf(done)} of ${countOf(total)} rows`;
+  const source = name === null ? 'by an unfinished run' : `under the name "${name}"`;
+  const age = ageMs === null ? '' : `, ${secondsText(ageMs / 1_000)} ago`;
+  return `continuing with ${rows} done ${source}${age}; the function is not called for them. ${AGAIN}`;
+}
+
+/** @param settings differ from those of the earlier call. Without any, its function or its rows do */
+export function startedOverText(settings: readonly string[]): string {
+  return settings.length > 0
+    ? `all rows run. An unfinished run has answers, but with another ${abridgedList(settings, NAMES_SHOWN)}`
+    : `all rows run. An unfinished run had another function, other values of it, or other rows. ${KEY_ADVICE}`;
+}
+
+export function proofText(counts: RowCounts, job: string, repeated: number, mixed: readonly string[]): string {
+  const proof = `${doneOf(counts)}, ${repeated > 0 ? `up to ${countOf(repeated)} ran again` : 'none ran twice'}`;
+  if (mixed.length === 0) return `Verified: ${proof} (job ${job})`;
+  return `Mixed: ${proof}, but earlier answers had another ${abridgedList(mixed, NAMES_SHOWN)} (job ${job})`;
+}
+
+export function stoppedText(counts: RowCounts, job: string, isAtMostOnce: boolean): string {
+  const { total, done, failed } = counts;
+  const left = (total ?? 0) - done - failed;
+  const parts = [
+    doneOf(counts),
+    failed > 0 && `${countOf(failed)} ${isAtMostOnce ? 'uncertain' : 'failed'}`,
+    left > 0 && `${countOf(left)} left`,
+  ];
+  const without = isAtMostOnce && failed > 0 ? ', without the uncertain rows' : '';
+  return `Stopped: ${parts.filter(Boolean).join(', ')}. The next run continues${without}; ${AGAIN} (job ${job})`;
+}
+
+export function changeOf({ kind, names = [] }: Change): string {
+  const listed = abridgedList(names, NAMES_SHOWN);
+  return {
+    delivery: 'it had another delivery, so its rows cannot be kept',
+    emptied: `what they wrote to ${listed} is gone. Only again writes it once more, and a script that empties its output should return the data instead`,
+    mutated: `the function changes ${listed}, which a row that is kept would not do. If those changes matter, only again gives the right result`,
+    twins: 'it made several equal calls, which can only be told apart by their order',
+    function: 'it had another function',
+    values: `other values were bound to the function${names.length === 0 ? '' : ` (${listed})`}`,
+    code: 'the code has changed since',
+    rows: 'the rows are only partly the same (key can leave out a part that has changed, such as an index)',
+    inputs: `${listed} ${names.length === 1 ? 'has' : 'have'} changed since`,
+  }[kind];
+}
+
+export function barOf({ done, failed, total }: RowCounts, ran: number, seconds: number): string {
+  const cells = total && '#'.repeat(Math.floor((BAR_CELLS * (done + failed)) / total)).padEnd(BAR_CELLS, '-');
+  const parts = [
+    total ? `[${cells}] ${countOf(done)}/${countOf(total)}` : countOf(done),
+    failed > 0 && `${countOf(failed)} failed`,
+    secondsText(seconds),
+    total && ran && `${secondsText(((total - done - failed) * seconds) / ran)} left`,
+  ];
+  return parts.filter(Boolean).join(', ');
+}
+
+export function rowsText(count: number): string {
+  return `${countOf(count)} ${count === 1 ? 'row' : 'rows'}`;
+}
+
+function doneOf({ done, total }: RowCounts): string {
+  return total === null ? `${pointsOf(done)} done` : `${countOf(done)} of ${pointsOf(total)} done`;
+}
