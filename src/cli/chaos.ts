@@ -19,6 +19,7 @@ import {
 } from './terminal/command.ts';
 import type { CliIo } from './terminal/io.ts';
 import { EXIT_INTERRUPTED } from './terminal/job-exit.ts';
+import { quantity } from './terminal/render.ts';
 import { onSignals, STOP_SIGNALS } from './terminal/stops.ts';
 
 const EXIT_BROKEN = 1;
@@ -81,7 +82,7 @@ async function runChaos(io: CliIo, args: CliArguments): Promise<number> {
     sinks: wordsOf(args, 'sink', SINKS) ?? [await defaultSink(io)],
     nemeses,
   });
-  io.stderr.write(`${rows.length} ${rows.length === 1 ? 'run' : 'runs'}, seed ${plan.seed}\n`);
+  io.stderr.write(`${quantity(rows.length, 'run')}, seed ${plan.seed}\n`);
   const interruption = new AbortController();
   // Any signal that ends a process stops the cluster first.
   const release = onSignals(STOP_SIGNALS, () => interruption.abort());

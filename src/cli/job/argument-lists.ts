@@ -6,12 +6,12 @@
  */
 import { PolarisError } from '../../base/errors.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
+import { countOf } from '../../protocol/api/point-names.ts';
 import type { Input } from '../../run/model/input.ts';
 import { pathPart } from '../../worker/jobhost/process/program-template.ts';
 import { type CliArguments, listOf, STDOUT_FILE } from '../terminal/command.ts';
 import { openSource } from '../terminal/file-source.ts';
 import type { CliIo } from '../terminal/io.ts';
-import { countOf } from '../terminal/render.ts';
 import { readInput, sayLinesSkipped } from './job-input.ts';
 import { LIST_MARK } from './request/program-words.ts';
 

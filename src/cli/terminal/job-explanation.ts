@@ -20,7 +20,7 @@ import type { CodePaths } from '../../run/model/submission.ts';
 import { codeOptionText } from '../../run/model/submission.ts';
 import { hasPausedItself, isPausedFor, reasonText } from '../../state/model/reasons.ts';
 import { type CliClient, type CliIo, hint, inNamespace } from './io.ts';
-import { renderSeconds } from './render.ts';
+import { quantity, renderSeconds } from './render.ts';
 
 /** Only so many kinds of errors are shown, since `job failures` has all of them. */
 const GROUPS_SHOWN = 5;
@@ -110,7 +110,7 @@ export async function errorsText(client: CliClient, job: JobJson, options: Expla
   return [
     groups.length === 0 ? '' : 'Errors:\n',
     ...(await Promise.all(lines)),
-    more > 0 ? `  and ${more} other ${more === 1 ? 'error' : 'errors'}\n` : '',
+    more > 0 ? `  and ${quantity(more, 'other error')}\n` : '',
     uncertain > 0
       ? `${uncertain} ${unitOf(job)}${uncertain === 1 ? ' is uncertain: it' : 's are uncertain: they'} ran once or not at all.\n`
       : '',

@@ -10,7 +10,7 @@ import { changedText, sinkName } from '../../protocol/api/sink-text.ts';
 import { CLEAR_LINE } from './escape-codes.ts';
 import type { CliIo } from './io.ts';
 import { COLUMNS_DEFAULT, colours, type Output } from './io.ts';
-import { coveredShare, percentOf, renderLag, renderRate, renderSeconds, renderState } from './render.ts';
+import { coveredShare, percentOf, quantity, renderLag, renderRate, renderSeconds, renderState } from './render.ts';
 
 const BAR_WIDTH = 30;
 /** Lines in a log for a complete job. */
@@ -43,9 +43,7 @@ function progressText(job: JobJson, coloured: boolean): string {
     plainText(job.reason ?? ''),
   ].filter((note) => note !== '');
   const part = job.rows ? doneRowsText(job.rows) : `${done}/${total}${unitOf(job) === 'row' ? ' rows' : ''}`;
-  const share = job.options.dryRun
-    ? `of ${total} ${unitOf(job)}${total === 1 ? '' : 's'}, none worked`
-    : `${percentOf(job)} ${part}`;
+  const share = job.options.dryRun ? `of ${quantity(total, unitOf(job))}, none worked` : `${percentOf(job)} ${part}`;
   const counts = `${renderState(job, coloured)} ${share}`;
   // A finished job has neither a rate nor an estimated end.
   const speed = job.finishedAt === null ? [`${renderRate(job)} eta ${renderSeconds(etaSeconds)}`] : [];

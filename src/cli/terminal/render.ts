@@ -73,8 +73,6 @@ export function renderMetadata(metadata: Json): string {
   return withControlsSpelled(JSON.stringify(withoutPasswordFields(metadata)));
 }
 
-export { countOf };
-
 type Progressing = Pick<JobJson, 'state' | 'progress' | 'rows'> & Partial<Pick<JobJson, 'options'>>;
 
 /** Covered points as a share of all points. Failed ones are not covered. A job without points is covered when it is done. */
@@ -153,7 +151,7 @@ export function renderState(job: Pick<JobJson, 'state' | 'options'>, coloured: b
 }
 
 export function renderCodeReport(manifest: Archive['manifest'], { version, files, bytes, sent }: CodeReport): string {
-  const size = `${countOf(files)} ${files === 1 ? 'file' : 'files'}, ${renderBytes(bytes)}`;
+  const size = `${groupedQuantity(files, 'file')}, ${renderBytes(bytes)}`;
   const how = sent ? 'sent' : 'unchanged, so nothing was sent';
   return `Code ${renderCode({ ...manifest, version })}: ${size}, ${how}`;
 }
@@ -161,4 +159,9 @@ export function renderCodeReport(manifest: Archive['manifest'], { version, files
 /** `1 row`, `12 rows`. */
 export function quantity(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+/** `1 row`, `1,200 rows`. */
+export function groupedQuantity(count: number, noun: string): string {
+  return `${countOf(count)} ${noun}${count === 1 ? '' : 's'}`;
 }

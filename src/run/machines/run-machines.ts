@@ -7,11 +7,11 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { must } from '../../base/assert.ts';
-import { headOf } from '../../base/cut-text.ts';
+import { abridgedList, headOf } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { withoutPasswords } from '../../base/secrets.ts';
 import type { JobId, NodeId } from '../../base/types.ts';
-import { plainText, shortList } from '../../protocol/api/message-text.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import { LABEL_VALUE_LENGTH_MAX } from '../../state/model/annotations.ts';
 import { OpenedRecord, openedDirOf, WITHOUT_ORIGINALS, watchOf } from '../../worker/jobhost/function/opened-record.ts';
 import { type OpenRun, openRun, type RunOptions } from '../folder/open-run.ts';
@@ -164,7 +164,7 @@ class RunMachines implements Machines {
   #warnOfFiles(): void {
     const titles = [...new Set(this.#machines.flatMap(({ keepsFiles, prefix }) => (keepsFiles ? prefix.title : [])))];
     if (titles.length === 0) return;
-    const where = shortList(titles, MACHINES_SHOWN);
+    const where = abridgedList(titles, MACHINES_SHOWN);
     this.#notifyOfFiles?.(
       `output files are NOT copied back: if rows write any, fetch them from ${where}, where this folder is not shared`,
     );
