@@ -13,6 +13,7 @@ import {
   type CliCommand,
   listOf,
   numberOf,
+  parsedOf,
   rejectValue,
   textOf,
   valueOption,
@@ -67,11 +68,11 @@ async function runChaos(io: CliIo, args: CliArguments): Promise<number> {
   const { runCampaign, specsOf } = await import('../../chaos/campaign.ts');
   const { progressView } = await import('./chaos-view.ts');
   const plan = {
-    seed: integerOf(args, 'seed', { min: 0, max: SEED_MAX }) ?? Math.floor(Math.random() * SEED_MAX),
-    workers: integerOf(args, 'workers', { min: 1, max: WORKERS_MAX }) ?? 4,
+    seed: integerOf(args, 'seed', 0, SEED_MAX) ?? Math.floor(Math.random() * SEED_MAX),
+    workers: integerOf(args, 'workers', 1, WORKERS_MAX) ?? 4,
     rate: positiveOf(args, 'rate', RATE_MAX) ?? 10,
     crashEvery: spanOf(args, 'crash-every') ?? { minMs: 15_000, maxMs: 45_000 },
-    commitEvery: integerOf(args, 'commit-every', { min: 1, max: COMMIT_EVERY_MAX }) ?? 1,
+    commitEvery: integerOf(args, 'commit-every', 1, COMMIT_EVERY_MAX) ?? 1,
     compress: positiveOf(args, 'compress', COMPRESS_MAX) ?? 1,
   };
   const nemeses = nemesesOf(args);
@@ -138,33 +139,32 @@ function save(path: string, content: string): void {
 
 function lengthsOf(args: CliArguments): readonly number[] {
   const items = textOf(args, 'lengths')?.split(',') ?? ['1000'];
-  return items.map((item) => integer(item, 'lengths', { min: 1, max: LENGTH_MAX }));
+  return items.map((item) => integer(item, 'lengths', 1, LENGTH_MAX));
 }
 
-function integerOf(args: CliArguments, name: string, bounds: { min: number; max: number }): number | null {
+function integerOf(args: CliArguments, name: string, min: number, max: number): number | null {
   const given = textOf(args, name);
-  return given === null ? null : integer(given, name, bounds);
+  return given === null ? null : integer(given, name, min, max);
+}
+
+function integer(given: string, name: string, min: number, max: number): number {
+  const value = Number(given);
+  if (/^\d{1,15}$/.test(given) && value >= min && value <= max) return value;
+  return rejectValue(name, `an integer from ${min} to ${max}`, given);
 }
 
 function positiveOf(args: CliArguments, name: string, max: number): number | null {
   return numberOf(args, name, `a number above 0 and up to ${max}`, /^(?=.*[1-9])\d{1,9}(\.\d{1,6})?$/, max);
 }
 
-function integer(given: string, name: string, { min, max }: { min: number; max: number }): number {
-  const value = Number(given);
-  if (/^\d{1,15}$/.test(given) && value >= min && value <= max) return value;
-  return rejectValue(name, `an integer from ${min} to ${max}`, given);
-}
-
 /** `15..45`, in seconds. */
 function spanOf(args: CliArguments, name: string): Span | null {
-  const given = textOf(args, name);
-  if (given === null) return null;
-  const match = /^(\d{1,6}(?:\.\d{1,3})?)\.\.(\d{1,6}(?:\.\d{1,3})?)$/.exec(given);
-  const minMs = Number(match?.[1]) * 1_000;
-  const maxMs = Number(match?.[2]) * 1_000;
-  if (match !== null && minMs > 0 && minMs <= maxMs) return { minMs, maxMs };
-  return rejectValue(name, 'two numbers of seconds such as 15..45', given);
+  return parsedOf(args, name, 'two numbers of seconds such as 15..45', (given) => {
+    const match = /^(\d{1,6}(?:\.\d{1,3})?)\.\.(\d{1,6}(?:\.\d{1,3})?)$/.exec(given);
+    const minMs = Number(match?.[1]) * 1_000;
+    const maxMs = Number(match?.[2]) * 1_000;
+    return minMs > 0 && minMs <= maxMs ? { minMs, maxMs } : null;
+  });
 }
 
 function wordsOf<T extends string>(args: CliArguments, name: string, allowed: readonly T[]): readonly T[] | null {

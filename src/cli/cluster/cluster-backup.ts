@@ -24,7 +24,7 @@ import {
 } from '../terminal/command.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { quantity, renderFields } from '../terminal/render.ts';
-import { writeOutput } from '../terminal/table-output.ts';
+import { FILE_ARGUMENT, writeOutput } from '../terminal/table-output.ts';
 import { createTransferView, renderBytes } from '../terminal/transfer-progress.ts';
 import type { BackupSource, BlobChoice } from './archive-source.ts';
 import { type IncompleteJob, renderIncomplete } from './incomplete-jobs.ts';
@@ -32,9 +32,7 @@ import { type IncompleteJob, renderIncomplete } from './incomplete-jobs.ts';
 export const clusterBackup: CliCommand = {
   command: 'backup <file>',
   describe: 'Back up the cluster state, plus the data of unfinished jobs, to a file; - is stdout',
-  operands: {
-    file: requiredArgument('File to write, or - for stdout; an existing file is replaced once the new one is complete'),
-  },
+  operands: { file: requiredArgument(FILE_ARGUMENT.describe) },
   options: {
     datasets: switchOption('Also include all datasets and streams, and the data of finished jobs'),
     'state-only': switchOption('Include no data, not even the code, inputs and outputs of unfinished jobs'),

@@ -20,7 +20,7 @@ import { type Column, listCommand } from '../terminal/fitted-table.ts';
 import type { Output } from '../terminal/io.ts';
 import { renderFields, renderSeconds, renderUntil } from '../terminal/render.ts';
 import { renderBytes } from '../terminal/transfer-progress.ts';
-import { printWarnings } from '../terminal/warnings.ts';
+import { warn } from '../terminal/warnings.ts';
 import { renderColumns } from './column-table.ts';
 import type { DatasetStart } from './dataset-columns.ts';
 import { ifVersionOf } from './dataset-put.ts';
@@ -40,7 +40,7 @@ export const datasetVerbs: readonly CliCommand[] = [
       const { startOf } = await import('./dataset-columns.ts');
       // What the log says of a dataset is needed most when its bytes cannot be read.
       const start = await startOf(client, dataset).catch((thrown: unknown) => {
-        printWarnings(io, { warnings: [`The columns cannot be read: ${errorText(thrown)}`] });
+        warn(io, `The columns cannot be read: ${errorText(thrown)}`);
         return null;
       });
       return printAnswer(io, args, { ...dataset, columns: start?.columns }, () =>

@@ -3,7 +3,7 @@
  * --if-version.
  */
 
-import { PolarisError } from '../../base/errors.ts';
+import { withoutNulls } from '../../base/without-nulls.ts';
 import type { IfVersion, PutOptions } from '../../client/datasets.ts';
 import type { DataSource } from '../../client/transport/upload.ts';
 import type { DatasetJson } from '../../protocol/api/datasets.ts';
@@ -15,6 +15,8 @@ import {
   clientOf,
   durationOf,
   listArgument,
+  listOf,
+  parsedOf,
   positionalOf,
   printAnswer,
   requiredArgument,
@@ -56,7 +58,7 @@ export const datasetPut: CliCommand = {
   async run(io, args) {
     const name = positionalOf(args, 'name');
     const file = positionalOf(args, 'file');
-    const more = [args['more'] ?? []].flat().map(String);
+    const more = listOf(args, 'more');
     const ttlMs = durationOf(args, 'ttl');
     const ifVersion = ifVersionOf(args);
     const isOne = more.length === 0 && isOneFile(file);
@@ -72,8 +74,7 @@ export const datasetPut: CliCommand = {
         onProgress: view.show,
         onRead: view.showRead,
         pinned: args['pin'] === true,
-        ...(ttlMs === null ? {} : { ttlMs }),
-        ...(ifVersion === null ? {} : { ifVersion }),
+        ...withoutNulls({ ttlMs, ifVersion }),
       });
     } catch (thrown) {
       view.end(null);
@@ -131,9 +132,8 @@ function summaryOf({ stdout }: CliIo, { name, version, handle, columns = [] }: D
 
 /** Null if the option is absent. @throws PolarisError USAGE */
 export function ifVersionOf(args: CliArguments): IfVersion | null {
-  const text = textOf(args, 'if-version');
-  if (text === null || text === 'none') return text;
-  const version = Number(text);
-  if (/^[1-9]\d{0,15}$/.test(text) && Number.isSafeInteger(version)) return version;
-  throw new PolarisError('USAGE', `--if-version must be a version such as 17, or none, not "${text}"`);
+  return parsedOf(args, 'if-version', 'a version such as 17, or none', (text) => {
+    if (text === 'none') return text;
+    return /^[1-9]\d{0,15}$/.test(text) && Number.isSafeInteger(Number(text)) ? Number(text) : null;
+  });
 }

@@ -24,7 +24,7 @@ import {
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
 import { renderFields, renderTable } from '../terminal/render.ts';
-import { acceptOf, inForm, OUTPUT_FORMATS, STYLE_OPTIONS } from '../terminal/table-form.ts';
+import { acceptOf, askedStyle, inForm, OUTPUT_FORMATS, refuseStyle, STYLE_OPTIONS } from '../terminal/table-form.ts';
 import { FILE_ARGUMENT, noteArrow, type TableTarget, tableTarget, writeOutput } from '../terminal/table-output.ts';
 
 /** Rows of an aligned table, which is buffered to compute the column widths. */
@@ -86,9 +86,8 @@ export const query: CliCommand = {
 async function sqlOf(io: CliIo, args: CliArguments): Promise<string> {
   const sql = positionalOf(args, 'sql');
   if (sql !== STDOUT_FILE) return sql;
-  const chunks: Uint8Array[] = [];
-  for await (const chunk of io.stdin()) chunks.push(chunk);
-  return Buffer.concat(chunks).toString('utf8');
+  const { buffer } = await import('node:stream/consumers');
+  return (await buffer(io.stdin())).toString();
 }
 
 type Form = (typeof OWN_FORMATS)[number] | TableTarget;
@@ -97,11 +96,11 @@ type Form = (typeof OWN_FORMATS)[number] | TableTarget;
 function formOf(io: CliIo, args: CliArguments, file: string): Form {
   const asked = textOf(args, 'output');
   const own = OWN_FORMATS.find((form) => form === asked);
-  const hasStyle = Object.keys(STYLE_OPTIONS).some((name) => args[name] !== undefined);
-  if (own !== undefined && hasStyle)
-    throw new PolarisError('USAGE', `--output-separator and --output-decimal-mark are for csv and tsv, not for ${own}`);
-  if (own !== undefined) return own;
-  return asked === null && !hasStyle && file === STDOUT_FILE && io.stdout.isTTY === true
+  if (own !== undefined) {
+    refuseStyle(args, own);
+    return own;
+  }
+  return asked === null && askedStyle(args) === null && file === STDOUT_FILE && io.stdout.isTTY === true
     ? 'table'
     : tableTarget(io, args);
 }
@@ -186,23 +185,18 @@ async function* alignedTable(io: CliIo, { body, rows, cancel }: Rows): AsyncGene
 async function* jsonArray({ body }: Rows): AsyncGenerator<Uint8Array> {
   const LF = 0x0a;
   const comma = Buffer.from(',\n');
-  let isFirst = true;
-  let isMidLine = false;
+  // The separator is null in the middle of a line.
+  let separator: Buffer | null = Buffer.from('\n');
   yield Buffer.from('[');
   for await (const chunk of body) {
-    let from = 0;
-    for (let end = chunk.indexOf(LF); end >= 0; end = chunk.indexOf(LF, from)) {
-      if (!isMidLine) yield isFirst ? Buffer.from('\n') : comma;
+    for (let from = 0; from < chunk.length; ) {
+      const lineEnd = chunk.indexOf(LF, from);
+      const end = lineEnd < 0 ? chunk.length : lineEnd;
+      if (separator !== null) yield separator;
       yield chunk.subarray(from, end);
+      separator = lineEnd < 0 ? null : comma;
       from = end + 1;
-      isFirst = false;
-      isMidLine = false;
     }
-    if (from === chunk.length) continue;
-    if (!isMidLine) yield isFirst ? Buffer.from('\n') : comma;
-    yield chunk.subarray(from);
-    isFirst = false;
-    isMidLine = true;
   }
   yield Buffer.from('\n]\n');
 }

@@ -12,8 +12,8 @@
 import { createHash } from 'node:crypto';
 import { existsSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import type { Options } from 'yargs';
 import { type ErrorCode, PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { BLOB_BYTES_MAX, NAMING_TRIES_MAX } from '../../base/limits.ts';
 import type { PutOptions } from '../../client/datasets.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
@@ -24,7 +24,8 @@ import { plainText } from '../../protocol/api/message-text.ts';
 import type { TableReading } from '../../protocol/api/table-reading.ts';
 import type { Input } from '../../run/model/input.ts';
 import { isDatasetName } from '../../state/model/dataset-registry.ts';
-import { type CliArguments, STDOUT_FILE, textOf } from '../terminal/command.ts';
+import type { OptionTable } from '../terminal/command.ts';
+import { type CliArguments, STDOUT_FILE, textOf, valueOption } from '../terminal/command.ts';
 import {
   contentTypeOf,
   FORMAT_OPTIONS,
@@ -36,16 +37,12 @@ import { lentPieces, openSource, unreadable } from '../terminal/file-source.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { groupedQuantity } from '../terminal/render.ts';
 import { createTransferView, withProgress } from '../terminal/transfer-progress.ts';
-import { printWarnings } from '../terminal/warnings.ts';
+import { warn } from '../terminal/warnings.ts';
 import { ContentCheck } from './request/content-check.ts';
 import { KeptBytes } from './request/kept-bytes.ts';
 
-export const INPUT_OPTIONS: { readonly [name: string]: Options } = {
-  input: {
-    type: 'string',
-    requiresArg: true,
-    describe: 'File, dataset or stream, or - for stdin; each row is one point',
-  },
+export const INPUT_OPTIONS: OptionTable = {
+  input: valueOption('File, dataset or stream, or - for stdin; each row is one point'),
   ...FORMAT_OPTIONS,
   type: { ...FORMAT_OPTIONS.type, describe: 'Format of the input file', defaultDescription: 'by extension, or text' },
   null: { type: 'boolean', alias: '0', describe: 'Values of the input end with NUL, as from find -print0' },
@@ -64,11 +61,8 @@ interface Content {
   /** Set if the source can be read again. A piece of `source` is then valid only until the next one is requested. */
   readonly again?: () => ByteSource;
   readonly options: Pick<PutOptions, 'contentType' | 'asWritten' | keyof TableReading>;
-  readonly rows?: () => number;
-  readonly leftOut?: () => number;
-  readonly skippedLines?: () => number;
-  /** The first values of a list. */
-  readonly first?: readonly string[];
+  /** The counts and the first values of a list are final once `source` has ended. */
+  readonly list?: { rows: number; leftOut: number; skippedLines: number; readonly first: string[] };
 }
 
 /** Whether a value of a list is left out. */
@@ -85,9 +79,9 @@ export function namesFile(given: string): boolean {
 }
 
 /** The error of a submit with this `--input`. The cluster does not know that it might have been a file. */
-export function missingInput(given: string, cause: unknown): unknown {
-  if (!(cause instanceof PolarisError) || cause.code !== 'NOT_FOUND' || !cause.detail.includes(`"${given}"`))
-    return cause;
+export function missingInput(given: string | undefined, cause: unknown): unknown {
+  if (given === undefined || namesFile(given)) return cause;
+  if (!hasCode(cause, 'NOT_FOUND') || !cause.detail.includes(`"${given}"`)) return cause;
   const advice = existsSync(given) ? `; for the files of that folder: find ${given} -type f | polaris … --input -` : '';
   return new PolarisError('NOT_FOUND', `${cause.detail.replace('no dataset or', 'no file, dataset or')}${advice}`, {
     cause,
@@ -110,20 +104,12 @@ export async function readInput(
   leavesOut: LeavesOut = () => false,
 ): Promise<Input> {
   const [file, label] = isStdin(given) ? [STDOUT_FILE, 'stdin'] : [given, given];
-  const {
-    source,
-    again,
-    options,
-    rows,
-    leftOut,
-    skippedLines,
-    first = [],
-  } = await contentOf(io, args, file, leavesOut);
+  const { source, again, options, list } = await contentOf(io, args, file, leavesOut);
   const hashing = createHash('sha256').update(`${JSON.stringify(options)}\n`);
   const [kept, check] = [new KeptBytes(), new ContentCheck()];
   const verified = (signal?: AbortSignal): ByteSource => check.read(again?.() ?? kept.read(), label, signal);
   const labelled = (thrown: unknown) => Promise.reject(withLabel(label, thrown));
-  const warn = (warning: string): void => printWarnings(io, { warnings: [`${label}: ${warning}`] });
+  const warnOfInput = (warning: string): void => warn(io, `${label}: ${warning}`);
   let reportedKeys: readonly MissingKeyJson[] | undefined;
   let bytes = 0;
   try {
@@ -137,7 +123,8 @@ export async function readInput(
     await kept.close();
     throw withLabel(label, thrown);
   }
-  sayLinesSkipped(io, label, skippedLines?.() ?? 0);
+  const { rows = null, leftOut = 0, skippedLines = 0, first = [] } = list ?? {};
+  sayLinesSkipped(io, label, skippedLines);
   if (args['type'] === undefined && args['null'] !== true) await warnOfTable(io, label, first);
   const hash = hashing.digest('hex');
   const name = inputName(hash);
@@ -165,12 +152,16 @@ export async function readInput(
       .catch(labelled)
       .finally(() => view.end(null));
     // With other types, the file is stored for the second time.
-    if (types === undefined) warnings.forEach(warn);
+    if (types === undefined) warnings.forEach(warnOfInput);
     reportedKeys = missingKeys;
     return version;
   };
   return {
-    ...{ hash, name, label, rows: rows?.() ?? null, leftOut: leftOut?.() ?? 0 },
+    hash,
+    name,
+    label,
+    rows,
+    leftOut,
     store: (client, submit) =>
       whileStored(client, name, () => put(client, name), submit).catch((thrown: unknown) => {
         throw /[,;\t]/.test(first[0] ?? '') ? withCsvAdvice(label, thrown) : thrown;
@@ -194,7 +185,7 @@ export async function readInput(
     async optionalKeys(signal) {
       if (formatOf(args, file) !== 'jsonl') return [];
       const { optionalKeysOf, searchKeys } = await import('./request/input-form.ts');
-      return optionalKeysOf(reportedKeys ?? (await searchKeys(verified(signal), args).catch(labelled)), warn);
+      return optionalKeysOf(reportedKeys ?? (await searchKeys(verified(signal), args).catch(labelled)), warnOfInput);
     },
     dispose: () => kept.close(),
   };
@@ -215,7 +206,7 @@ async function warnOfTable(io: CliIo, label: string, first: readonly string[]): 
   if (format === null) return;
   const found = format === 'csv' ? 'a table, whose header would be worked as a row' : 'JSON';
   const advice = `add --type ${format} to read its columns, or --type text to confirm the lines`;
-  printWarnings(io, { warnings: [`${label} is read as a list of lines, but looks like ${found}; ${advice}`] });
+  warn(io, `${label} is read as a list of lines, but looks like ${found}; ${advice}`);
 }
 
 async function readHere<T>(
@@ -246,7 +237,7 @@ async function whileStored<T>(
     try {
       return await submit(name);
     } catch (thrown) {
-      const isGone = thrown instanceof PolarisError && thrown.code === 'NOT_FOUND' && thrown.detail.includes(name);
+      const isGone = hasCode(thrown, 'NOT_FOUND') && thrown.detail.includes(name);
       if (!isGone || tries === NAMING_TRIES_MAX) throw thrown;
     } finally {
       // A later version is that of another submit. If the token may not remove datasets, this one expires.
@@ -302,32 +293,22 @@ const FIRST_VALUES = 20;
 /** A list is sent as JSON lines, in which a value may have line ends. */
 async function listOf(text: ByteSource, args: CliArguments, leavesOut: LeavesOut): Promise<Content> {
   const { readValues } = await import('./request/lines.ts');
-  const first: string[] = [];
-  let rows = 0;
-  let leftOut = 0;
-  let skippedLines = 0;
+  const list: NonNullable<Content['list']> = { rows: 0, leftOut: 0, skippedLines: 0, first: [] };
   const keepsEmpty = (): boolean => {
-    if (args['empty-lines'] !== true) skippedLines++;
+    if (args['empty-lines'] !== true) list.skippedLines++;
     return args['empty-lines'] === true;
   };
   async function* source(): ByteSource {
     for await (const read of readValues(text, args['null'] === true, keepsEmpty)) {
       const values = read.filter((value) => !leavesOut(value));
-      leftOut += read.length - values.length;
-      first.push(...values.slice(0, FIRST_VALUES - first.length));
-      rows += values.length;
+      list.leftOut += read.length - values.length;
+      list.first.push(...values.slice(0, FIRST_VALUES - list.first.length));
+      list.rows += values.length;
       yield Buffer.from(values.map((line) => `${JSON.stringify({ line })}\n`).join(''));
     }
   }
   const options = { contentType: MEDIA_TYPES.jsonl, types: 'line:utf8' };
-  return {
-    source: source(),
-    options,
-    rows: () => rows,
-    leftOut: () => leftOut,
-    skippedLines: () => skippedLines,
-    first,
-  };
+  return { source: source(), options, list };
 }
 
 function withCsvAdvice(label: string, cause: unknown): unknown {
@@ -337,7 +318,7 @@ function withCsvAdvice(label: string, cause: unknown): unknown {
 }
 
 function lacksAsWritten(cause: unknown): boolean {
-  return cause instanceof PolarisError && cause.code === 'BAD_REQUEST' && cause.detail.includes('asWritten');
+  return hasCode(cause, 'BAD_REQUEST') && cause.detail.includes('asWritten');
 }
 
 function withLabel(label: string, cause: unknown): PolarisError {

@@ -9,6 +9,7 @@ import {
   type CliCommand,
   clientOf,
   JOB_ID,
+  listOf,
   positionalOf,
   textOf,
 } from '../terminal/command.ts';
@@ -42,7 +43,7 @@ export const jobKeys: CliCommand = {
 
 /** A key that begins with a dash stands behind `--`. @throws PolarisError USAGE */
 function keyOf(args: CliArguments): string | null {
-  const keys = [textOf(args, 'key') ?? [], args['--'] ?? []].flat().map(String);
+  const keys = [textOf(args, 'key') ?? [], listOf(args, '--')].flat();
   if (keys.length > 1) throw new PolarisError('USAGE', 'name one key, or none for all of them');
   return keys[0] ?? null;
 }

@@ -72,10 +72,10 @@ async function* rendered(
   io: CliIo,
   lines: AsyncIterable<OutputLineJson>,
   render: (line: OutputLineJson) => string,
-): AsyncGenerator<Uint8Array> {
+): AsyncGenerator<string> {
   for await (const line of lines) {
     if (line.stream === 'notice') io.stderr.write(`${outputText(line)}\n`);
-    else yield Buffer.from(`${render(line)}\n`);
+    else yield `${render(line)}\n`;
   }
 }
 

@@ -49,10 +49,10 @@ export const REQUEST_OPTIONS: OptionTable = {
   ),
   parallel: {
     alias: 'j',
-    type: 'string',
-    requiresArg: true,
-    describe: 'Maximum number of concurrent programs, requests, function calls or SQL batches in the whole job',
-    defaultDescription: 'one per slot',
+    ...valueOption(
+      'Maximum number of concurrent programs, requests, function calls or SQL batches in the whole job',
+      'one per slot',
+    ),
   },
   rate: valueOption('Rate limit in points, such as 5/s, 20/min, 100/h or 500/day. A sql job also takes 1000rows/s'),
   ...CODE_OPTIONS,

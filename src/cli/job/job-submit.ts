@@ -16,6 +16,7 @@ import {
   type CliCommand,
   clientOf,
   durationOf,
+  listOf,
   printAnswer,
   switchOption,
   textOf,
@@ -66,8 +67,7 @@ export const jobSubmit: CliCommand = {
     ['$0 job submit mail --start 0 --end 1000 --every "0 3 * * *" --key nightly', 'run it every night at 3'],
   ],
   async run(io, given) {
-    if (!namesType(given) && [given['--'] ?? []].flat().length === 0)
-      throw new PolarisError('USAGE', 'Missing: <name>');
+    if (!namesType(given) && listOf(given, '--').length === 0) throw new PolarisError('USAGE', 'Missing: <name>');
     checkCombination(given);
     const line = await programLineOf(io, given);
     const { args, lists } = line;
@@ -88,18 +88,20 @@ export const jobSubmit: CliCommand = {
       hasOwnRows || !namesType(given),
     );
     const withRows = async <T>(submit: (complete: Submission) => Promise<T>): Promise<T> => {
-      if (!hasOwnRows) return withInput(io, args, client, request, submit);
-      const input = await (lists?.read(io) ?? readInput(io, args, '-'));
-      // A script that has forgotten its range must not get an empty job.
-      if (!isPiped || input.rows !== 0) return withStored(client, input, request, submit);
-      await input.dispose();
-      throw noInput(fileOption);
+      const input = await (hasOwnRows ? (lists?.read(io) ?? readInput(io, args, '-')) : fileInput(io, args, client));
+      if (input === null) return submit(request).catch((thrown) => Promise.reject(missingInput(request.input, thrown)));
+      try {
+        // A script that has forgotten its range must not get an empty job.
+        if (isPiped && input.rows === 0) throw noInput(fileOption);
+        return await input.store(client, (name) => submit({ ...request, input: name }));
+      } finally {
+        await input.dispose();
+      }
     };
     if (args['dry-run'] === true) {
       return withRows((complete) => dryRun(io, client, complete, timeoutMs));
     }
-    const traceparent = io.environment['TRACEPARENT'];
-    const options = { ...(traceparent !== undefined && { traceparent }), ...reportingCode(io, request.code) };
+    const options = { traceparent: io.environment['TRACEPARENT'], ...reportingCode(io, request.code) };
     const job = await withRows((complete) => client.submit(complete, options));
     printWarnings(io, job);
     printAnswer(io, args, job, () => `${job.id}\n`);
@@ -190,39 +192,19 @@ async function schedule(io: CliIo, line: ProgramLine, cron: string, isLineOfRun:
   return printAnswer(io, args, put, () => `${put.key}\n`);
 }
 
-/** Calls `submit` with a request whose input, if it is a file, is on the cluster. */
-async function withInput<T>(
-  io: CliIo,
-  args: CliArguments,
-  client: CliClient,
-  request: Submission,
-  submit: (request: Submission) => Promise<T>,
-): Promise<T> {
+/** Reads the file of `--input`. Returns null without that option, and for a dataset or a stream. */
+async function fileInput(io: CliIo, args: CliArguments, client: CliClient): Promise<Input | null> {
   const given = textOf(args, 'input');
-  if (given === null) return submit(request);
+  if (given === null) return null;
   if (fileOptionOf(args) === null) {
-    if (!namesFile(given))
-      return submit(request).catch((thrown: unknown) => Promise.reject(missingInput(given, thrown)));
+    if (!namesFile(given)) return null;
     const stored = await storedAs(client, given);
     if (stored !== null) {
       warn(io, `the input is the ${stored} "${given}"; write ./${given} for the file`);
-      return submit(request);
+      return null;
     }
   }
-  return withStored(client, await readInput(io, args, given), request, submit);
-}
-
-async function withStored<T>(
-  client: CliClient,
-  input: Input,
-  request: Submission,
-  submit: (request: Submission) => Promise<T>,
-): Promise<T> {
-  try {
-    return await input.store(client, (name) => submit({ ...request, input: name }));
-  } finally {
-    await input.dispose();
-  }
+  return readInput(io, args, given);
 }
 
 /** What has this name on the cluster. */

@@ -40,40 +40,35 @@ export const jobTypes: CliCommand = {
   examples: [['$0 job types http', 'its fields, and examples']],
   async run(io, args) {
     const name = textOf(args, 'name');
-    if (name !== null) {
-      io.stdout.write(
-        wantsJson(args)
-          ? renderJson(
-              await typeNamed(io, args, name, namesCode(name) ? await pack({ entry: name, isInPlace: true }) : null),
-            )
-          : `${await typeHelp(io, args, name, 'polaris job submit')}\n`,
-      );
-      return 0;
-    }
-    const types = await typesOf(io, args);
-    return printList(io, args, 'jobTypes', COLUMNS, types);
+    if (name === null) return printList(io, args, 'jobTypes', COLUMNS, await typesOf(io, args));
+    if (wantsJson(args)) io.stdout.write(renderJson((await typeNamed(io, args, name)).type));
+    else io.stdout.write(`${await typeHelp(io, args, name, 'polaris job submit')}\n`);
+    return 0;
   },
 };
 
 /** @param command as in `describeType`. @throws PolarisError UNKNOWN_JOB_TYPE */
 export async function typeHelp(io: CliIo, args: CliArguments, name: string, command: string): Promise<string> {
   const { describeFunction, describeType } = await import('./request/type-help.ts');
-  const code = namesCode(name) ? await pack({ entry: name, isInPlace: true }) : null;
-  const type = await typeNamed(io, args, name, code);
+  const { type, code } = await typeNamed(io, args, name);
   return (isFunction(code?.manifest) ? describeFunction : describeType)(type, command, helpWidth(io.stdout));
 }
 
 /** A type of this build or of `--jobs` needs no node, unless the call names a cluster, where it may be another version. */
-async function typeNamed(io: CliIo, args: CliArguments, name: string, code: Archive | null): Promise<JobTypeJson> {
-  const sent = code === null ? null : typeOfCode(code);
+async function typeNamed(
+  io: CliIo,
+  args: CliArguments,
+  name: string,
+): Promise<{ type: JobTypeJson; code?: Archive | null }> {
+  const code = namesCode(name) ? await pack({ entry: name, isInPlace: true }) : null;
+  const sent = code && typeOfCode(code);
   // Its examples must have the path that was given.
-  if (sent !== null) return { ...sent, name };
-  const isNamed = (type: JobTypeJson): boolean => type.name === name;
+  if (sent !== null) return { type: { ...sent, name }, code };
   const settings = settingsOf(io, args);
   const local = settings.url === undefined ? await localTypes(settings)(name) : undefined;
   const types = local === undefined ? await typesOf(io, args) : [local];
-  const type = types.find(isNamed);
-  if (type !== undefined) return type;
+  const type = types.find((each) => each.name === name);
+  if (type !== undefined) return { type };
   const nearest = nearestName(
     name,
     types.map((each) => each.name),

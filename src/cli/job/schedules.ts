@@ -49,10 +49,8 @@ export const scheduleCommands: CommandGroup = {
       operands: { key: KEY, name: requiredArgument(NAME_TEXT), fields: FIELDS },
       options: {
         cron: {
-          type: 'string',
-          requiresArg: true,
+          ...valueOption('When to submit: minute hour day month weekday, such as "0 3 * * *"; seconds may come first'),
           demandOption: true,
-          describe: 'When to submit: minute hour day month weekday, such as "0 3 * * *"; seconds may come first',
         },
         'time-zone': valueOption('Time zone of --cron', 'UTC'),
         ...REQUEST_OPTIONS,

@@ -50,14 +50,12 @@ export const FORMAT_OPTIONS = {
 
 /** The READING_OPTIONS of this call. */
 export function readingFrom(args: CliArguments): TableReading {
-  const choice = <T extends string>(option: string, choices: readonly T[]): T | undefined =>
-    choices.find((known) => known === textOf(args, option));
   return readingOf({
     types: textOf(args, 'types') ?? undefined,
     header: typeof args['header'] === 'boolean' ? args['header'] : undefined,
-    detect: choice('detect', ['all']),
-    dateOrder: choice('date-order', DATE_ORDERS),
-    decimalMark: choice('decimal-mark', DECIMAL_MARKS),
+    detect: formatOf(args, 'detect', ['all'] as const) ?? undefined,
+    dateOrder: formatOf(args, 'date-order', DATE_ORDERS) ?? undefined,
+    decimalMark: formatOf(args, 'decimal-mark', DECIMAL_MARKS) ?? undefined,
     sheet: textOf(args, 'sheet') ?? undefined,
     skipRows: numberOf(args, 'skip-rows', `an integer from 0 to ${SKIP_ROWS_MAX}`, /^\d+$/, SKIP_ROWS_MAX) ?? undefined,
     quotes: typeof args['quotes'] === 'boolean' ? args['quotes'] : undefined,

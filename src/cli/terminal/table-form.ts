@@ -43,17 +43,22 @@ export function askedForm(io: CliIo, args: CliArguments, file: string, model?: T
     const all = { ...model?.style, ...tabs, ...style };
     return Object.keys(all).length === 0 ? { format: 'csv' } : { format: 'csv', style: all };
   }
-  if (style !== null)
-    throw new PolarisError(
-      'USAGE',
-      `--output-separator and --output-decimal-mark are for csv and tsv, not for ${name}`,
-    );
+  refuseStyle(args, name);
   if (file === STDOUT_FILE && io.stdout.isTTY === true && BINARY.includes(name))
     throw new PolarisError('USAGE', `${name} is binary; name a file, redirect stdout, or use -o csv`);
   return name === model?.format ? model : { format: name };
 }
 
-function askedStyle(args: CliArguments): CsvStyle | null {
+/** @throws PolarisError USAGE if the command has an option for CSV */
+export function refuseStyle(args: CliArguments, format: string): void {
+  if (askedStyle(args) === null) return;
+  throw new PolarisError(
+    'USAGE',
+    `--output-separator and --output-decimal-mark are for csv and tsv, not for ${format}`,
+  );
+}
+
+export function askedStyle(args: CliArguments): CsvStyle | null {
   const separator = formatOf(args, 'output-separator', SEPARATOR_NAMES);
   const decimalMark = formatOf(args, 'output-decimal-mark', DECIMAL_MARKS);
   if (separator === null && decimalMark === null) return null;

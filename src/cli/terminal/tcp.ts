@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { isLoopback, splitAddress } from '../../base/address.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
-import { type CliArguments, type OptionTable, switchOption, textOf } from './command.ts';
+import { type CliArguments, type OptionTable, rejectValue, switchOption, textOf } from './command.ts';
 
 export interface TcpAddress {
   readonly host: string;
@@ -21,8 +21,7 @@ export const INSECURE_OPTION: OptionTable = {
 export function tcpAddressOf(args: CliArguments): TcpAddress | null {
   const text = textOf(args, 'tcp');
   if (text === null) return null;
-  const address = splitAddress(text);
-  if (address === null) throw new PolarisError('USAGE', `--tcp must be HOST:PORT, not "${text}"`);
+  const address = splitAddress(text) ?? rejectValue('tcp', 'HOST:PORT', text);
   if (isLoopback(text) || args['insecure'] === true) return address;
   const detail = `${text} is not a loopback address; with --insecure, any machine that reaches it can read or add rows`;
   throw new PolarisError('NOT_LOOPBACK', detail);

@@ -53,7 +53,9 @@ export function parseMoment(text: string): number | null {
   if (/^\d{13}$/.test(plain)) return Number(plain);
   const match = MOMENT.exec(plain);
   if (match === null) return null;
-  const [year, month, day, hour, minute, second] = match.slice(1, 7).map((part) => Number(part ?? 0)) as Six;
+  const [year = 0, month = 0, day = 0, hour = 0, minute = 0, second = 0] = match
+    .slice(1, 7)
+    .map((part) => Number(part ?? 0));
   const ms = Math.floor(Number(`0.${match[7] ?? 0}`) * 1_000);
   if (hour > 23 || minute > 59 || second > 59) return null;
   // Date carries 30 February over into March.
@@ -62,10 +64,8 @@ export function parseMoment(text: string): number | null {
   const zone = match[8];
   if (zone === undefined) return new Date(year, month - 1, day, hour, minute, second, ms).getTime();
   const [sign, offsetHour, offsetMinute] = [zone[0], Number(zone.slice(1, 3)), Number(zone.slice(3).replace(':', ''))];
-  if (/z/i.test(zone)) return Date.UTC(year, month - 1, day, hour, minute, second, ms);
+  // The zone `Z` has no digits, so its offset is 0.
   if (offsetHour > 14 || offsetMinute > 59) return null;
   const offsetMs = (offsetHour * 60 + offsetMinute) * 60_000 * (sign === '-' ? -1 : 1);
   return Date.UTC(year, month - 1, day, hour, minute, second, ms) - offsetMs;
 }
-
-type Six = [number, number, number, number, number, number];

@@ -2,7 +2,7 @@
  * The job types that a command can know: those of a cluster, or without one those of this build and of `--jobs`.
  */
 import { readFileSync } from 'node:fs';
-import { PolarisError } from '../../../base/errors.ts';
+import { unless } from '../../../base/expected-errors.ts';
 import { builtPath } from '../../../base/package.ts';
 import type { Settings } from '../../../node/config.ts';
 import { type JobTypeJson, jobTypeJson } from '../../../protocol/api/job-types.ts';
@@ -37,11 +37,6 @@ export async function knownTypes(
   client: Pick<CliClient, 'jobTypes'>,
   options: { readonly timeoutMs?: number } = {},
 ): Promise<readonly JobTypeJson[]> {
-  try {
-    return await client.jobTypes(options);
-  } catch (thrown) {
-    const lacksRoute = thrown instanceof PolarisError && ['NOT_FOUND', 'NOT_UNDERSTOOD'].includes(thrown.code);
-    if (lacksRoute) return bundledTypes();
-    throw thrown;
-  }
+  // An older node lacks the route.
+  return (await client.jobTypes(options).catch(unless('NOT_FOUND', 'NOT_UNDERSTOOD'))) ?? bundledTypes();
 }
