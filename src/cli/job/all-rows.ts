@@ -1,14 +1,13 @@
 /**
  * `--all-rows`: every input row of a job with its answer and its error, for `run` and `job result`.
  */
-import { once } from 'node:events';
 import { arrowFor } from '../../client/result-pages.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { stdoutOf } from '../../protocol/api/program-result.ts';
 import { writeConfirmed } from '../terminal/confirmed-output.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
-import { formOf, type ResultChoice } from './result-output.ts';
+import { formOf, type ResultChoice, untilAborted } from './result-output.ts';
 
 export const ALL_ROWS_OPTION = {
   'all-rows': {
@@ -40,9 +39,6 @@ export async function writeAllRows(
 ): Promise<{ readonly complete: boolean }> {
   const job = await waited;
   signal.throwIfAborted();
-  const written = writeConfirmed(io.stdout, allRowsBytes(client, job, choice, signal), 'end');
-  // A write to a full pipe does not end by itself.
-  await Promise.race([written, once(signal, 'abort')]);
-  signal.throwIfAborted();
+  await untilAborted(signal, writeConfirmed(io.stdout, allRowsBytes(client, job, choice, signal), 'end'));
   return { complete: true };
 }

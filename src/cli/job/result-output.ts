@@ -5,6 +5,7 @@
  */
 import type { RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import type { FollowEnd, ResultFollowOptions } from '../../client/result-pages.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import { resumed } from '../../data/arrow/sources.ts';
@@ -112,8 +113,7 @@ export async function followResult(
     await untilAborted(ending, output.write(follower.bytes(form)));
     return { rows: follower.rows, complete: follower.end?.complete === true };
   } catch (thrown) {
-    const hasChanged = thrown instanceof PolarisError && thrown.code === 'BAD_SCHEMA';
-    if (!hasChanged || format === 'raw' || !output.canRepeat) throw thrown;
+    if (!hasCode(thrown, 'BAD_SCHEMA') || format === 'raw' || !output.canRepeat) throw thrown;
     io.stderr.write('Later rows have other columns, so the whole result is written when the job has ended.\n');
     await waited;
     if (!output.canRepeat) throw thrown;
@@ -127,7 +127,7 @@ export async function followResult(
 }
 
 /** A write to a full pipe does not end by itself. */
-function untilAborted(signal: AbortSignal, work: Promise<void>): Promise<void> {
+export function untilAborted(signal: AbortSignal, work: Promise<void>): Promise<void> {
   return new Promise((resolve, reject) => {
     signal.addEventListener('abort', () => reject(signal.reason), { once: true });
     work.then(resolve, reject);

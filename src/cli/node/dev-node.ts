@@ -4,15 +4,16 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
+import { deferred } from '../../base/deferred.ts';
 import { errorText } from '../../base/errors.ts';
 
 export class DevNode {
   readonly id: string;
   readonly url: string;
+  readonly #end = deferred<string>();
   /** Exit code or signal, as text, once the node has ended and does not start again; never rejects. */
-  readonly ended: Promise<string>;
+  readonly ended: Promise<string> = this.#end.promise;
   readonly #args: readonly string[];
-  #end: (how: string) => void = () => {};
   #child: ChildProcess;
   #isStopping = false;
   /** Called when the process has ended that is to start again. */
@@ -22,9 +23,6 @@ export class DevNode {
     this.id = id;
     this.url = url;
     this.#args = args;
-    this.ended = new Promise((resolve) => {
-      this.#end = resolve;
-    });
     this.#child = this.#start();
   }
 
@@ -66,7 +64,7 @@ export class DevNode {
     const restarted = this.#restarted;
     this.#restarted = null;
     if (restarted !== null && !this.#isStopping) this.#child = this.#start();
-    else this.#end(how);
+    else this.#end.resolve(how);
     restarted?.();
   }
 }

@@ -8,8 +8,8 @@
 import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
 import { errorText, PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/expected-errors.ts';
 import { KIB } from '../../base/units.ts';
-import type { SendOptions } from '../../client/stream-producer.ts';
 import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import {
@@ -20,9 +20,10 @@ import {
   requiredArgument,
   switchOption,
   textOf,
+  valueOption,
 } from '../terminal/command.ts';
 import { READING_OPTIONS, readingFrom } from '../terminal/dataset-formats.ts';
-import type { CliClient, CliIo } from '../terminal/io.ts';
+import type { CliIo } from '../terminal/io.ts';
 import { quantity } from '../terminal/render.ts';
 import { INSECURE_OPTION, type TcpAddress, tcpAddressOf } from '../terminal/tcp.ts';
 import { IN_GROUPS, untilAborted } from './stream-append.ts';
@@ -32,7 +33,7 @@ const CONNECTIONS_MAX = 1_024;
 /** Acknowledgements that a sender has not read: some thousand groups. */
 const UNREAD_BYTES_MAX = 64 * KIB;
 /** After these errors no connection can add rows. */
-const FINAL = ['STREAM_SEALED', 'NAME_TAKEN', 'UNAUTHORIZED', 'FORBIDDEN'];
+const FINAL = ['STREAM_SEALED', 'NAME_TAKEN', 'UNAUTHORIZED', 'FORBIDDEN'] as const;
 
 const { sheet: _, ...ROW_OPTIONS } = READING_OPTIONS;
 
@@ -41,7 +42,7 @@ export const streamListen: CliCommand = {
   describe: 'Append the lines that programs send over TCP, until Ctrl-C',
   operands: { name: requiredArgument('Name of the stream') },
   options: {
-    tcp: { type: 'string', requiresArg: true, demandOption: true, describe: 'HOST:PORT to listen on' },
+    tcp: { ...valueOption('HOST:PORT to listen on'), demandOption: true },
     ack: switchOption('Tell each sender how many of its rows are stored'),
     type: { choices: IN_GROUPS, default: 'text', describe: 'Format of the rows' },
     ...ROW_OPTIONS,
@@ -56,94 +57,71 @@ export const streamListen: CliCommand = {
     const format = IN_GROUPS.find((one) => one === textOf(args, 'type')) ?? 'text';
     const client = await clientOf(io, args);
     const { signal, release } = io.interruptible();
-    const listener = new RowListener(io, client, {
-      name,
-      how: { contentType: MEDIA_TYPES[format], ...readingFrom(args) },
-      acks: args['ack'] === true,
-    });
+    const how = { contentType: MEDIA_TYPES[format], ...readingFrom(args) };
+    const failed = new AbortController();
+    const ending = AbortSignal.any([signal, failed.signal]);
+    let totalRows = 0;
+
+    /** This function never rejects, since a wrong row ends only its connection. */
+    const take = async (socket: Socket): Promise<void> => {
+      const sender = `${socket.remoteAddress}:${socket.remotePort}`;
+      socket.on('error', () => {});
+      let stored = 0;
+      try {
+        // The socket stays open at the end of the rows, for the last acknowledgement.
+        const pieces = socket.iterator({ destroyOnReturn: false });
+        const source = untilAborted(pieces, ending);
+        for await (const { start, end } of client.streams.appendPipe(name, source, how)) {
+          const rows = Number(end) - Number(start);
+          stored += rows;
+          totalRows += rows;
+          if (args['ack'] === true) socket.write(`${stored}\n`);
+          if (socket.writableLength > UNREAD_BYTES_MAX)
+            throw new PolarisError('TRANSFER_BROKEN', 'it reads no answers');
+        }
+        socket.end();
+      } catch (thrown) {
+        if (thrown === ending.reason) return void socket.end();
+        socket.destroy();
+        io.stderr.write(`${sender} after ${quantity(stored, 'row')}: ${plainText(errorText(thrown))}\n`);
+        if (hasCode(thrown, ...FINAL)) failed.abort(thrown);
+      }
+    };
+
     try {
-      await listener.run(address, signal);
+      await listen(io, address, take, ending);
+      failed.signal.throwIfAborted();
       return 0;
     } finally {
       release();
-      io.stdout.write(`${quantity(listener.rows, 'row')} appended\n`);
+      io.stdout.write(`${quantity(totalRows, 'row')} appended\n`);
     }
   },
 };
 
-interface ListenOptions {
-  readonly name: string;
-  readonly how: SendOptions;
-  readonly acks: boolean;
-}
-
-class RowListener {
-  /** That were stored, of all connections. */
-  rows = 0;
-  readonly #io: CliIo;
-  readonly #streams: CliClient['streams'];
-  readonly #options: ListenOptions;
-  readonly #ending = new AbortController();
-  #failure: PolarisError | null = null;
-
-  constructor(io: CliIo, { streams }: CliClient, options: ListenOptions) {
-    this.#io = io;
-    this.#streams = streams;
-    this.#options = options;
-  }
-
-  /** Resolves when the rows that have arrived before `signal` are stored. @throws PolarisError CANNOT_LISTEN, or why no rows can be added */
-  async run(address: TcpAddress, signal: AbortSignal): Promise<void> {
-    const connections = new Set<Promise<void>>();
-    // A sender may close its side, and still read the last acknowledgement.
-    const server = createServer({ allowHalfOpen: true, keepAlive: true }, (socket) => {
-      const taken = this.#take(socket);
-      connections.add(taken);
-      void taken.then(() => connections.delete(taken));
-    });
-    server.maxConnections = CONNECTIONS_MAX;
-    await once(server.listen(address), 'listening').catch((cause: unknown) => {
-      throw new PolarisError('CANNOT_LISTEN', `${address.host}:${address.port}: ${errorText(cause)}`, { cause });
-    });
-    // A connection that cannot be accepted must not end the others.
-    server.on('error', () => {});
-    const { port } = server.address() as { readonly port: number };
-    this.#io.stderr.write(`listening on ${address.host}:${port}\n`);
-    const end = (): void => this.#ending.abort();
-    if (signal.aborted) end();
-    else signal.addEventListener('abort', end, { once: true });
-    const { signal: ending } = this.#ending;
-    if (!ending.aborted) await once(ending, 'abort');
-    server.close();
-    await Promise.all(connections);
-    if (this.#failure !== null) throw this.#failure;
-  }
-
-  /** Never rejects: a wrong row ends its connection only. */
-  async #take(socket: Socket): Promise<void> {
-    const { name, how, acks } = this.#options;
-    const sender = `${socket.remoteAddress}:${socket.remotePort}`;
-    socket.on('error', () => {});
-    let stored = 0;
-    try {
-      // The socket stays open at the end of the rows, for the last acknowledgement.
-      const pieces = socket.iterator({ destroyOnReturn: false });
-      const source = untilAborted(pieces, this.#ending.signal);
-      for await (const { start, end } of this.#streams.appendPipe(name, source, how)) {
-        const rows = Number(end) - Number(start);
-        stored += rows;
-        this.rows += rows;
-        if (acks) socket.write(`${stored}\n`);
-        if (socket.writableLength > UNREAD_BYTES_MAX) throw new PolarisError('TRANSFER_BROKEN', 'it reads no answers');
-      }
-      socket.end();
-    } catch (thrown) {
-      if (thrown === this.#ending.signal.reason) return void socket.end();
-      socket.destroy();
-      this.#io.stderr.write(`${sender} after ${quantity(stored, 'row')}: ${plainText(errorText(thrown))}\n`);
-      if (!(thrown instanceof PolarisError) || !FINAL.includes(thrown.code)) return;
-      this.#failure = thrown;
-      this.#ending.abort();
-    }
-  }
+/** Accepts connections until `ending`, and resolves when all have been served. @throws PolarisError CANNOT_LISTEN */
+async function listen(
+  io: CliIo,
+  address: TcpAddress,
+  take: (socket: Socket) => Promise<void>,
+  ending: AbortSignal,
+): Promise<void> {
+  const connections = new Set<Promise<void>>();
+  // A sender may close its side, and still read the last acknowledgement.
+  const server = createServer({ allowHalfOpen: true, keepAlive: true }, (socket) => {
+    const taken = take(socket);
+    connections.add(taken);
+    void taken.then(() => connections.delete(taken));
+  });
+  server.maxConnections = CONNECTIONS_MAX;
+  await once(server.listen(address), 'listening').catch((cause: unknown) => {
+    throw new PolarisError('CANNOT_LISTEN', `${address.host}:${address.port}: ${errorText(cause)}`, { cause });
+  });
+  // A connection that cannot be accepted must not end the others.
+  server.on('error', () => {});
+  const { port } = server.address() as { readonly port: number };
+  io.stderr.write(`listening on ${address.host}:${port}\n`);
+  if (!ending.aborted) await once(ending, 'abort');
+  server.close();
+  await Promise.all(connections);
 }
