@@ -48,7 +48,7 @@ export class ArchiveSource {
   readonly #choose: BlobChoice;
   readonly #archived = new Map<BlobHash, ArchivedBlob>();
   /** Position in the file. */
-  #offset = 0;
+  bytes = 0;
   state: ReadState;
   /** The chosen blobs of which no node has a copy. */
   missing: ReadonlySet<BlobHash> = new Set();
@@ -57,10 +57,6 @@ export class ArchiveSource {
     this.#source = source;
     this.#choose = choose;
     this.state = state;
-  }
-
-  get bytes(): number {
-    return this.#offset;
   }
 
   /** The file. `state` and `missing` are final when it ends. @throws PolarisError BAD_BACKUP */
@@ -73,7 +69,7 @@ export class ArchiveSource {
         const hashes = group.map(([hash]) => hash);
         for await (const piece of this.#copyGroup(hashes, gone)) {
           yield this.#counted(piece);
-          onProgress(this.#offset);
+          onProgress(this.bytes);
         }
       }
       const isComplete = [...gone].every((hash) => this.missing.has(hash));
@@ -87,7 +83,7 @@ export class ArchiveSource {
   }
 
   #counted(chunk: Uint8Array): Uint8Array {
-    this.#offset += chunk.length;
+    this.bytes += chunk.length;
     return chunk;
   }
 
@@ -97,10 +93,10 @@ export class ArchiveSource {
     // A small blob is complete with its first piece, so all transfers of the group run at the same time.
     const begun = await allEnded(blobs.map(async (blob) => ({ ...blob, first: await blob.pieces.next() })));
     for (const { hash, pieces, first } of begun) {
-      const offset = this.#offset;
+      const offset = this.bytes;
       if (first.done !== true) yield first.value;
       yield* pieces;
-      if (!gone.has(hash)) this.#archived.set(hash, { offset, bytes: this.#offset - offset });
+      if (!gone.has(hash)) this.#archived.set(hash, { offset, bytes: this.bytes - offset });
     }
   }
 

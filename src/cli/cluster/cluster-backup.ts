@@ -116,7 +116,7 @@ async function writeBackup(io: CliIo, source: BackupSource, file: string, extent
   const hasBlobs = extent === 'all' || first.chosen.size > 0;
   const view = createTransferView(io, file === STDOUT_FILE ? 'backup' : file, sumOf(first.chosen));
   try {
-    await writeOutput(io, file, hasBlobs ? archive.read((bytes) => view.show(bytes)) : [first.bytes]);
+    await writeOutput(io, file, hasBlobs ? archive.read(view.show) : [first.bytes]);
   } catch (thrown) {
     // The nodes of protocol version 1 cannot send blobs.
     const isOldNode = hasCode(thrown, 'NOT_UNDERSTOOD');

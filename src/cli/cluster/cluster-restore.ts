@@ -106,7 +106,7 @@ async function restore(
   path: string,
   { config, target, takesBlobs }: RestoreOptions,
 ): Promise<Made & { readonly lost: number }> {
-  const [{ BackupFile }, { BlobRestorer }, { writeNewDataDir }] = await Promise.all([
+  const [{ BackupFile }, { openRestorer }, { writeNewDataDir }] = await Promise.all([
     import('./blob-archive.ts'),
     import('./restored-blobs.ts'),
     import('./new-data-dir.ts'),
@@ -116,11 +116,8 @@ async function restore(
   const view = createTransferView(io, 'datasets', total);
   try {
     const { backup } = file;
-    const blobs = await BlobRestorer.open(file, config, takesBlobs);
-    const { missing, ...written } = await writeNewDataDir(config.dataDir, backup, target, {
-      absent: (table) => blobs.absent(table),
-      add: (unfinished, stamp) => blobs.restore(unfinished, stamp, (bytes) => view.show(bytes)),
-    });
+    const blobs = await openRestorer(file, config, takesBlobs, view.show);
+    const { missing, ...written } = await writeNewDataDir(config.dataDir, backup, target, blobs);
     // Last: if the restore fails before, the place still belongs to the old cluster.
     await blobs.giveTo(target.clusterId);
     const { id, address, clusterId } = target;

@@ -9,6 +9,7 @@
  */
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { promisify } from 'node:util';
 import { must } from '../../base/assert.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { LogIndex } from '../../base/types.ts';
@@ -18,7 +19,7 @@ import { systemPrng } from '../../node/system-env.ts';
 import { openLevelStore } from '../../raft/store/level-store.ts';
 import { makePrivate } from '../../raft/store/private-directory.ts';
 import { syncDirectory } from '../../raft/store/sync-mark.ts';
-import type { Store, StoreBatch } from '../../raft/store/types.ts';
+import type { StoreBatch } from '../../raft/store/types.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { decodeState } from '../../state/registries/state-snapshot.ts';
 import type { AbsentBlobs } from '../../state/restored-state.ts';
@@ -63,7 +64,7 @@ export async function writeNewDataDir(
     let batch: StoreBatch;
     try {
       batch = restoreBatch(backup, { ...target, instanceId: contents.instanceId }, absent);
-      await write(store, batch);
+      await promisify(store.write).call(store, batch);
     } finally {
       await store.close();
     }
@@ -99,10 +100,6 @@ function moveUp(dir: string, unfinished: string): void {
   }
   rmSync(unfinished, { recursive: true, force: true });
   syncDirectory(dir);
-}
-
-function write(store: Store, batch: StoreBatch): Promise<void> {
-  return new Promise((done, fail) => store.write(batch, (error) => (error === null ? done() : fail(error))));
 }
 
 function summaryOf(batch: StoreBatch, before: StateView, { missing }: AbsentBlobs): NewDataDir {
