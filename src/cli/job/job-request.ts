@@ -7,11 +7,12 @@ import { MIB } from '../../base/units.ts';
 import { withoutNulls } from '../../base/without-nulls.ts';
 import type { JobRequest, ScheduleRequest } from '../../client/polaris-client.ts';
 import { pythonEntry } from '../../jobtype/code/manifest.ts';
+import type { Fields } from '../../protocol/api/job-fields.ts';
 import { readPointFile, readPointList } from '../../protocol/api/point-list.ts';
 import { usesPoint } from '../../protocol/api/program-placeholders.ts';
 import type { Packed, Submission } from '../../run/model/submission.ts';
 import { isFunction, sentTypeName } from '../../state/model/job-code.ts';
-import { type Assigned, assign, parseAssignments } from '../terminal/assignments.ts';
+import { assign, parseAssignments } from '../terminal/assignments.ts';
 import {
   type CliArguments,
   durationOf,
@@ -103,7 +104,7 @@ export async function submissionOf(
   args: CliArguments,
   types: TypeSource,
   isInPlace = false,
-): Promise<Submission & { readonly options: Assigned }> {
+): Promise<Submission & { readonly options: Fields }> {
   const input = textOf(args, 'input');
   if (isStdin(input) && isStdin(textOf(args, 'points')))
     throw new PolarisError('USAGE', '--input and --points cannot both read stdin');
@@ -125,7 +126,7 @@ export async function withStart(
   io: CliIo,
   args: CliArguments,
   client: Pick<CliClient, 'show'>,
-  request: Submission & { readonly options: Assigned },
+  request: Submission & { readonly options: Fields },
 ): Promise<Submission> {
   const id = textOf(args, 'id');
   const after = textOf(args, 'after');
@@ -158,7 +159,7 @@ async function typeOf(
   args: CliArguments,
   types: TypeSource,
   isInPlace = false,
-): Promise<Packed<Pick<JobRequest, 'name' | 'metadata'>> & { readonly options: Assigned }> {
+): Promise<Packed<Pick<JobRequest, 'name' | 'metadata'>> & { readonly options: Fields }> {
   const options = optionsOf(args);
   const [name, paths] = [positionalOf(args, 'name'), codePathsOf(args)];
   const fieldsBy = async (source: TypeSource) =>
@@ -187,7 +188,7 @@ async function typeOf(
 }
 
 /** Without code this is left to the user, since jobs of earlier releases pass `{}` on as it is. */
-function withPerPoint(metadata: Assigned): Assigned {
+function withPerPoint(metadata: Fields): Fields {
   const { command, perPoint, stays } = metadata;
   const isPerPoint = perPoint === undefined && stays !== true && usesPoint([command ?? []].flat().map(String));
   return isPerPoint ? { ...metadata, perPoint: true } : metadata;
@@ -201,7 +202,7 @@ function rangeOf(args: CliArguments): Pick<JobRequest, 'start' | 'end'> {
 }
 
 /** `--metadata` with the fields, of which `--chunk` is one. */
-async function metadataOf(io: CliIo, args: CliArguments, name: string, types: TypeSource): Promise<Assigned> {
+async function metadataOf(io: CliIo, args: CliArguments, name: string, types: TypeSource): Promise<Fields> {
   const given = textOf(args, 'metadata');
   const base = given === null ? {} : parseMetadata(given);
   const chunk = textOf(args, 'chunk');
@@ -217,7 +218,7 @@ async function metadataOf(io: CliIo, args: CliArguments, name: string, types: Ty
 }
 
 /** The words after `--` are the `command`. */
-function withCommand(metadata: Assigned, args: CliArguments): Assigned {
+function withCommand(metadata: Fields, args: CliArguments): Fields {
   const command = listOf(args, '--');
   if (command.length === 0) return metadata;
   if (Object.hasOwn(metadata, 'command')) {
@@ -227,11 +228,11 @@ function withCommand(metadata: Assigned, args: CliArguments): Assigned {
 }
 
 /** A field `tag` says more than `--tag`, so it is kept. Beside lists, the option has become their placeholders. */
-function withTag(metadata: Assigned, { tag }: CliArguments): Assigned {
+function withTag(metadata: Fields, { tag }: CliArguments): Fields {
   return tag === true || typeof tag === 'string' ? { tag, ...metadata } : metadata;
 }
 
-function parseMetadata(given: string): Assigned {
+function parseMetadata(given: string): Fields {
   const text = given.startsWith('@') ? readText(given.slice(1)) : given;
   let value: unknown;
   try {
@@ -241,11 +242,11 @@ function parseMetadata(given: string): Assigned {
   }
   const rounding = roundingIn(text, (path) => ['metadata', ...path].join('.'));
   if (rounding !== null) throw new PolarisError('BAD_METADATA', rounding);
-  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Assigned;
+  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Fields;
   throw new PolarisError('USAGE', '--metadata must be a JSON object');
 }
 
-function optionsOf(args: CliArguments): Assigned {
+function optionsOf(args: CliArguments): Fields {
   const options = parseAssignments(listOf(args, 'option'), '--option');
   const delivery = textOf(args, 'delivery');
   if (delivery !== null) assign(options, 'delivery', delivery, '--option');

@@ -1,6 +1,7 @@
 /**
  * Reads all that the web page shows of a job, and writes it with the page into one file.
  */
+import { hash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { unless } from '../../base/expected-errors.ts';
 import { builtPath } from '../../base/package.ts';
@@ -10,9 +11,9 @@ import type { FailuresJson, JobJson } from '../../protocol/api/jobs.ts';
 import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import { firstRows, type Row, type Rows } from '../../web/data/first-rows.ts';
 import type { Report } from '../../web/data/report.ts';
+import { REPORT_ELEMENT } from '../../web/data/report.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { writeOutput } from '../terminal/table-output.ts';
-import { reportPage } from './report-page.ts';
 
 /** Buckets of the map: the pixels of a wide screen. */
 const BUCKETS = 1_200;
@@ -26,13 +27,8 @@ export async function saveReport(io: CliIo, client: CliClient, id: string, file:
   // For every role, since a report is passed on.
   const answers = withoutPasswordFields(await answersFor(client, job));
   const report = { savedAt: new Date(io.now()).toISOString(), job: job.id, answers };
-  const page = Buffer.from(reportPage({ ...pageFiles(), report }));
+  const page = Buffer.from(reportPage(report));
   await writeOutput(io, file, [page]);
-}
-
-function pageFiles(): { readonly script: string; readonly styles: string } {
-  const read = (name: string): string => readFileSync(builtPath(`web/${name}`), 'utf8');
-  return { script: read('page.js'), styles: read('page.css') };
 }
 
 /** By the paths that the page asks for. */
@@ -75,4 +71,35 @@ async function outputOf(client: CliClient, { id, options }: JobJson): Promise<Ro
 async function resultOf(client: CliClient, id: string): Promise<Rows> {
   const { body } = await client.results.get(id, { accept: MEDIA_TYPES.jsonl });
   return firstRows(body, RESULT_ROWS);
+}
+
+/** Returns the web page with the report inside, as one file that opens without a network. */
+function reportPage(report: Report): string {
+  const script = readFileSync(builtPath('web/page.js'), 'utf8');
+  const styles = readFileSync(builtPath('web/page.css'), 'utf8');
+  // Inside an element, `</script` would end it. No code has it outside of a string or a comment.
+  const code = script.replaceAll('</script', '<\\/script');
+  const data = JSON.stringify(report).replaceAll('<', '\\u003c');
+  const policy = `default-src 'none'; script-src '${hashOf(code)}'; style-src '${hashOf(styles)}'`;
+  return `<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta http-equiv="Content-Security-Policy" content="${policy}">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta name="color-scheme" content="light dark">
+<title>Job ${report.job} · Polaris</title>
+<style>${styles}</style>
+</head>
+<body>
+<div id="page"></div>
+<script type="application/json" id="${REPORT_ELEMENT}">${data}</script>
+<script type="module">${code}</script>
+</body>
+</html>
+`;
+}
+
+function hashOf(text: string): string {
+  return `sha256-${hash('sha256', text, 'base64')}`;
 }

@@ -18,7 +18,7 @@ export function hostOf(io: CliIo, warned?: Set<string>): RunHost {
   const print = (line: string): void => void io.stderr.write(`${line}\n`);
   return {
     environment: io.environment,
-    connect: (urls, access, relocate) => io.connect(urls, access, relocate),
+    connect: io.connect,
     connectCluster: (settings) => connect(io, settings),
     now: () => io.now(),
     notify: print,

@@ -5,13 +5,12 @@
 import { PolarisError } from '../../base/errors.ts';
 import { roundingIn } from '../../base/json-numbers.ts';
 import type { Json } from '../../base/types.ts';
+import type { Fields } from '../../protocol/api/job-fields.ts';
 import { parseInteger } from './typed-values.ts';
 
-export type Assigned = { readonly [key: string]: Json };
-
 /** `what` names the argument in errors. @throws PolarisError USAGE */
-export function parseAssignments(words: readonly string[], what: string): Assigned {
-  const assigned: Assigned = {};
+export function parseAssignments(words: readonly string[], what: string): Fields {
+  const assigned: Fields = {};
   for (const word of words) {
     const [key, text] = splitAssignment(word, what);
     assign(assigned, key, readValue(key, text), what);
@@ -27,7 +26,7 @@ export function splitAssignment(word: string, what: string): readonly [key: stri
 }
 
 /** @throws PolarisError USAGE if the key already has a value */
-export function assign(assigned: Assigned, key: string, value: Json, what: string): void {
+export function assign(assigned: Fields, key: string, value: Json, what: string): void {
   if (Object.hasOwn(assigned, key)) throw new PolarisError('USAGE', `${what} ${key} is given twice`);
   // A plain assignment to `__proto__` would be lost silently; this way the server rejects it by name.
   Object.defineProperty(assigned, key, { value, enumerable: true });

@@ -5,11 +5,10 @@
 
 import { ignoreDebuggerSignal } from '../../base/debugger-signal.ts';
 import { withOptions } from '../../base/shell.ts';
-import type { Access, Relocate } from '../../client/transport/endpoint.ts';
 import type { Settings } from '../../node/config.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { withSinkName } from '../../protocol/api/sink-text.ts';
-import type { RunClient } from '../../run/model/host.ts';
+import type { RunClient, RunHost } from '../../run/model/host.ts';
 import { reasonText } from '../../state/model/reasons.ts';
 import { ALL_NAMESPACES, DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { abortOnSignals, Stopped } from './stops.ts';
@@ -40,22 +39,18 @@ export interface Interruptible {
   release(): void;
 }
 
-export interface CliIo {
+export interface CliIo extends Pick<RunHost, 'environment' | 'connect' | 'now'> {
   readonly stdout: Output;
   readonly stderr: Output;
   /** Can be read once. */
   stdin(): AsyncIterable<Uint8Array>;
   /** Whether a read of stdin would wait for the keyboard. Absent: no. */
   isStdinTerminal?(): boolean;
-  readonly environment: { readonly [name: string]: string | undefined };
-  connect(urls: readonly string[], access?: Access, relocate?: Relocate): Promise<CliClient>;
   /**
    * With `any-stop`, also SIGTERM, SIGHUP and a closed stdout abort the signal, with a `Stopped` as its reason. A second signal then
    * prints `lastLine` and exits.
    */
   interruptible(by?: 'any-stop', lastLine?: string): Interruptible;
-  /** Epoch ms. */
-  now(): number;
   /** Options of this call that say which cluster it talks to, such as `--url`. */
   readonly clientOptions?: readonly string[];
   /** A call without a URL gets the client of the runs of the current folder, or null if the call does not concern them. */

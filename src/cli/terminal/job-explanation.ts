@@ -26,12 +26,7 @@ import { quantity, renderSeconds } from './render.ts';
 const GROUPS_SHOWN = 5;
 const ERROR_SHOWN_MAX = 500;
 
-interface Failure extends Pick<FailedJson, 'group'> {
-  readonly start: number;
-  readonly end: number;
-  readonly error: string;
-  readonly inputText?: string;
-}
+type Failure = Pick<FailedJson, 'start' | 'end' | 'error' | 'inputText' | 'group'>;
 
 export interface ExplainOptions {
   /** With null, the explanation does not advise a change of the code. */

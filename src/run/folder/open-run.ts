@@ -8,7 +8,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { PolarisError } from '../../base/errors.ts';
 import { unless } from '../../base/expected-errors.ts';
-import type { Json } from '../../base/types.ts';
 import type { Settings } from '../../node/config.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
 import { claimRun } from './claim-run.ts';
@@ -16,6 +15,7 @@ import { cleanUp, discard, removeFinished, warnOfCleanUp } from './clean-up.ts';
 import { RUNS } from './local-runs.ts';
 import type { Ownership } from './ownership.ts';
 import { type PrivateNode, type PrivateNodeOptions, startPrivateNode } from './private-node.ts';
+import type { RunDescription } from './run-folder.ts';
 import { RunFolder, thisProcess } from './run-folder.ts';
 import { LOCK_POLL_MS, LOCK_WAIT_MS, REMOTE_WAIT_MS } from './visit-run.ts';
 
@@ -30,24 +30,14 @@ const VISIT_WAIT_MS = 600_000;
 /** Many workers may keep the node so busy that it answers its own command late, which must not end the run. */
 const BUSY_NODE_MS = 600_000;
 
-export interface RunOptions extends Pick<PrivateNodeOptions, 'expectsWorkers' | 'executorOf'> {
+export interface RunOptions extends Pick<PrivateNodeOptions, 'expectsWorkers' | 'executorOf'>, Partial<RunDescription> {
   /** A UUID that is the same for the same command. */
   readonly id: string;
-  /** `RunFolder.list` returns this note. */
-  readonly note?: Json;
-  /** This has the same meaning as in `run.json`. */
-  readonly command?: string | undefined;
-  /** This has the same meaning as in `run.json`. */
-  readonly name?: string | undefined;
   readonly settings?: Settings;
   /** This number replaces the setting. */
   readonly slots?: number | undefined;
   /** The caller will submit a new job whatever the run has, so its node may be empty. */
   readonly again?: boolean;
-  /** This has the same meaning as in `run.json`. */
-  readonly reuses?: boolean;
-  /** The run is removed when it is closed. */
-  readonly isTemporary?: boolean;
   /** A job of this type is expected to run, so its job host starts beside the node. */
   readonly jobType?: string | undefined;
   /** Ends the wait for another process. */
@@ -57,7 +47,7 @@ export interface RunOptions extends Pick<PrivateNodeOptions, 'expectsWorkers' | 
   readonly ownership?: Ownership | undefined;
 }
 
-export interface OpenRun extends Pick<PrivateNode, 'drain' | 'closeKept' | 'started' | 'jobs'> {
+export interface OpenRun extends Pick<PrivateNode, 'drain' | 'closeKept' | 'started' | 'jobs' | 'startWork'> {
   readonly client: RunClient;
   /** The run has never had a job, not even one that was deleted since. */
   readonly isNew: boolean;
@@ -65,8 +55,6 @@ export interface OpenRun extends Pick<PrivateNode, 'drain' | 'closeKept' | 'star
   pageOf(job: string): string;
   /** Opens another run, whose jobs this node can compare and reuse while `use` runs. No task of that run is granted. */
   withOther<T>(id: string, use: (client: RunClient) => Promise<T>): Promise<T>;
-  /** No task is granted before this. */
-  startWork(): void;
   /** Drains the node and stops it, then cleans up old runs. */
   close(): Promise<void>;
   /** Closes the run and removes it. */

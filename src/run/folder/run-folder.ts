@@ -61,17 +61,21 @@ export interface Holder extends ProcessId {
   readonly isWorking: boolean;
 }
 
+/** What `polaris run` wants to know of the run without opening it. */
+export interface RunDescription {
+  readonly note: Json;
+  /** The run is removed when it is closed. */
+  readonly isTemporary?: boolean;
+  /** Equal for runs that differ only in the content of their input. */
+  readonly command?: string | undefined;
+  /** The command has `--reuse`, so its next call will need this run, however long that takes. */
+  readonly reuses?: boolean;
+  /** The name that the user has given the run. Such a run is kept until the user removes it. */
+  readonly name?: string | undefined;
+}
+
 interface RunFiles {
-  /** What `polaris run` wants to know of the run without opening it. */
-  'run.json': {
-    readonly note: Json;
-    readonly isTemporary?: boolean;
-    /** Equal for runs that differ only in the content of their input. */
-    readonly command?: string | undefined;
-    /** The command has `--reuse`, so its next call will need this run, however long that takes. */
-    readonly reuses?: boolean;
-    /** The name that the user has given the run. Such a run is kept until the user removes it. */
-    readonly name?: string | undefined;
+  'run.json': RunDescription & {
     /** Epoch ms. */
     readonly createdAt?: number;
   };

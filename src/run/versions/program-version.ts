@@ -35,8 +35,6 @@ const SYSTEM_FOLDER = /^(?:\/usr)?\/s?bin$/;
 /** Matches a comment, a redirection, an operator, or a word with its quotes. */
 const TOKEN = /#.*|\d*[<>][<>&|]*|[\n;&|()`]|(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^\s;&|()`<>'"\\])+/g;
 
-type Environment = Readonly<Record<string, string | undefined>>;
-
 /** Null if the command runs no file or function of the user. @param metadata of a job of `exec`. @throws PolarisError FILE_FAILED */
 export async function programVersion(metadata: Json | undefined): Promise<string | null> {
   const files = programFiles(metadata);
@@ -79,7 +77,10 @@ export function argumentFiles(metadata: Json | undefined): string[] {
 function searchOf(metadata: Json | undefined): Search {
   const { command, shell, cwd, env } = (metadata ?? {}) as Fields;
   const words = typeof command === 'string' || Array.isArray(command) ? [command].flat().map(String) : [];
-  const search = new Search(resolve(typeof cwd === 'string' ? cwd : '.'), { ...process.env, ...(env as Environment) });
+  const search = new Search(resolve(typeof cwd === 'string' ? cwd : '.'), {
+    ...process.env,
+    ...(env as NodeJS.ProcessEnv),
+  });
   if (shell === true) search.script(words.join(' '));
   else search.command(words);
   return search;
@@ -93,10 +94,10 @@ class Search {
   readonly written = new Set<string>();
   /** Each argument, as if it were a path. */
   readonly named = new Set<string>();
-  readonly #environment: Environment;
+  readonly #environment: NodeJS.ProcessEnv;
   #cwd: string;
 
-  constructor(cwd: string, environment: Environment) {
+  constructor(cwd: string, environment: NodeJS.ProcessEnv) {
     this.#cwd = cwd;
     this.#environment = environment;
   }
@@ -202,7 +203,7 @@ class Search {
 
   /** Removes the quotes of a word, and fills in `~` and the variables of the environment. */
   #expanded(word: string): string {
-    const environment: Environment = { ...this.#environment, PWD: this.#cwd };
+    const environment: NodeJS.ProcessEnv = { ...this.#environment, PWD: this.#cwd };
     const filled = (text: string) =>
       text.replace(/\\(.)|\$(\w+)|\$\{(\w+)\}/g, (all, escaped, a, b) => escaped ?? environment[a ?? b] ?? all);
     return word

@@ -12,11 +12,12 @@ import { JSON_DEPTH_MAX, METADATA_BYTES_MAX } from '../../../base/limits.ts';
 import { nearestName } from '../../../base/nearest-name.ts';
 import { withoutPasswords } from '../../../base/secrets.ts';
 import type { Json } from '../../../base/types.ts';
+import type { Fields } from '../../../protocol/api/job-fields.ts';
+import { isFields } from '../../../protocol/api/job-fields.ts';
 import type { JobTypeJson } from '../../../protocol/api/job-types.ts';
 import { OPTION_NAMES } from '../../../state/model/options.ts';
-import type { Assigned } from '../../terminal/assignments.ts';
 import { readText } from '../../terminal/command.ts';
-import { FieldSchema, isKeywords, typeText } from './field-schema.ts';
+import { FieldSchema, typeText } from './field-schema.ts';
 import { fieldValue } from './field-value.ts';
 
 /** Flags of a submit, which a user may take for fields. */
@@ -41,14 +42,14 @@ interface Given extends Pick<Field, 'name' | 'path'> {
 }
 
 export interface WithFields {
-  readonly metadata: Assigned;
+  readonly metadata: Fields;
   /** About fields that may have been meant as options. */
   readonly warnings: readonly string[];
 }
 
 /** The metadata with these fields, which replace what it has in their places. @throws PolarisError USAGE, BAD_METADATA */
 export function withFields(
-  metadata: Assigned,
+  metadata: Fields,
   words: readonly string[],
   type: Pick<JobTypeJson, 'name' | 'metadataSchema'>,
 ): WithFields {
@@ -69,7 +70,7 @@ export function withFields(
   const nested = given.reduce((all, field) => withValue(all, field), metadata);
   if (type.name === 'sql') for (const field of fields.values()) checkSqlParameter(nested, field);
   const body = BODIES.get(type.name);
-  const result = body === undefined ? nested : (withLists(nested, metadata, given, body) as Assigned);
+  const result = body === undefined ? nested : (withLists(nested, metadata, given, body) as Fields);
   const warnings = [...fields.values()].flatMap(({ name }) => {
     const flag = root.names.includes(name) ? null : flagFor(name);
     return flag === null ? [] : [`${name}=… is metadata for "${type.name}"; the job option is ${flag}`];
@@ -78,8 +79,8 @@ export function withFields(
 }
 
 /** In SQL, `1.10` may be a version or a price, and `2.0` divides otherwise than `2`. A number of JSON keeps neither. */
-function checkSqlParameter({ params, statement, select, check }: Assigned, { name, path, texts: [text] }: Field): void {
-  const value = path[0] === 'params' ? (params as Assigned | null)?.[path[1] ?? ''] : null;
+function checkSqlParameter({ params, statement, select, check }: Fields, { name, path, texts: [text] }: Field): void {
+  const value = path[0] === 'params' ? (params as Fields | null)?.[path[1] ?? ''] : null;
   if (typeof value !== 'number' || String(value) === text) return;
   if (![statement, select, check].join().match(/:\w+/g)?.includes(`:${path[1]}`)) return;
   const ways = `write ${value} if that is meant, or ${name}='"${text}"' for a text, which the SQL can cast`;
@@ -90,13 +91,13 @@ function checkSqlParameter({ params, statement, select, check }: Assigned, { nam
  * @param written what JSON has given in this place; an object that it has stays one
  * @param toBody the steps that are left to the body
  */
-function withLists(value: Json, written: unknown, fields: readonly Given[], toBody: Field['path']): Json {
-  if (!isKeywords(value) || fields.length === 0) return value;
+function withLists(value: Json, written: Json | undefined, fields: readonly Given[], toBody: Field['path']): Json {
+  if (!isFields(value) || fields.length === 0) return value;
   const own = fields.find(({ path }) => path.length === 0)?.value ?? written;
-  const entries = Object.entries(value as Assigned).map(([key, inner]): [string, Json] => {
+  const entries = Object.entries(value).map(([key, inner]): [string, Json] => {
     if (toBody.length > 0 && key !== toBody[0]) return [key, inner];
     const below = fields.filter(({ path }) => path[0] === key).map((one) => ({ ...one, path: one.path.slice(1) }));
-    const ofKey = isKeywords(own) && Object.hasOwn(own, key) ? own[key] : undefined;
+    const ofKey = isFields(own) && Object.hasOwn(own, key) ? own[key] : undefined;
     return [key, withLists(inner, ofKey, below, toBody.slice(1))];
   });
   const isList = toBody.length === 0 && own === undefined && entries.every(([key], at) => key === String(at));
@@ -104,12 +105,12 @@ function withLists(value: Json, written: unknown, fields: readonly Given[], toBo
 }
 
 /** The metadata as releases up to protocol version 7 read the same words: no dot makes a list. */
-export function withoutLists(metadata: Assigned, words: readonly string[]): Assigned {
+export function withoutLists(metadata: Fields, words: readonly string[]): Fields {
   const opened = (value: Json, [key, ...rest]: Field['path']): Json => {
     if (key === undefined || typeof value !== 'object' || value === null || !Object.hasOwn(value, key)) return value;
-    return { ...(value as Assigned), [key]: opened((value as Assigned)[key] ?? null, rest) };
+    return { ...(value as Fields), [key]: opened((value as Fields)[key] ?? null, rest) };
   };
-  return words.reduce<Json>((all, word) => opened(all, stepsOf(split(word)[0])), metadata) as Assigned;
+  return words.reduce<Json>((all, word) => opened(all, stepsOf(split(word)[0])), metadata) as Fields;
 }
 
 function split(word: string): readonly [name: string, text: string] {
@@ -185,11 +186,11 @@ function flagFor(name: string): string | null {
 }
 
 /** A computed key of an object literal is always a field, also `__proto__`. */
-function withValue(object: Assigned, field: Given, depth = 0): Assigned {
+function withValue(object: Fields, field: Given, depth = 0): Fields {
   const key = field.path[depth] ?? '';
   if (depth === field.path.length - 1) return { ...object, [key]: field.value };
   const inner = Object.hasOwn(object, key) ? object[key] : {};
-  if (isKeywords(inner)) return { ...object, [key]: withValue(inner as Assigned, field, depth + 1) };
+  if (isFields(inner)) return { ...object, [key]: withValue(inner, field, depth + 1) };
   const outer = field.path.slice(0, depth + 1).join('.');
   throw new PolarisError('USAGE', `${field.name} cannot be set, since ${outer} is given as a value without fields`);
 }

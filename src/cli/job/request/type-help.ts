@@ -5,6 +5,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { shellWord } from '../../../base/shell.ts';
 import type { Json } from '../../../base/types.ts';
 import { pythonEntry } from '../../../jobtype/code/manifest.ts';
+import type { Fields } from '../../../protocol/api/job-fields.ts';
+import { isFields } from '../../../protocol/api/job-fields.ts';
 import type { JobTypeJson } from '../../../protocol/api/job-types.ts';
 import { plainText } from '../../../protocol/api/message-text.ts';
 import { renderExamples, renderTerms, wrapped } from '../../terminal/help-text.ts';
@@ -24,7 +26,7 @@ export function describeType(type: JobTypeJson, command: string, width: number, 
     const text = typeof description === 'string' ? description.replace(/^[a-z]+ /, capitalized) : '';
     return [plainText(name), plainText(`${text} [${facts.join(', ')}]`)];
   });
-  const examples = listOf(schema.keyword('examples')).filter(isKeywords) as readonly Metadata[];
+  const examples = listOf(schema.keyword('examples')).filter(isKeywords) as readonly Fields[];
   const samples = examples.length > 0 ? examples : [sampleOf(schema, required)];
   const unnamed = schema.isClosed
     ? 'It has no fields.'
@@ -41,7 +43,7 @@ export function describeType(type: JobTypeJson, command: string, width: number, 
 
 /** The same for a function, whose schema is that of all functions. */
 export function describeFunction(type: JobTypeJson, command: string, width: number): string {
-  const { map: _, python, ...fields } = (type.metadataSchema?.['properties'] ?? {}) as Metadata;
+  const { map: _, python, ...fields } = (type.metadataSchema?.['properties'] ?? {}) as Fields;
   const isPython = pythonEntry(type.name) !== null;
   const properties = isPython ? { ...fields, python } : fields;
   const examples = [{}, { chunk: 100, params: { model: 'small' }, ...(isPython && { python: 'uv run' }) }];
@@ -53,14 +55,12 @@ export function describeFunction(type: JobTypeJson, command: string, width: numb
   );
 }
 
-type Metadata = { readonly [name: string]: Json };
-
 function capitalized(word: string): string {
   return word.charAt(0).toUpperCase() + word.slice(1);
 }
 
 /** For a schema without examples: the required fields, each with a value to replace. */
-function sampleOf(schema: FieldSchema, required: readonly unknown[]): Metadata {
+function sampleOf(schema: FieldSchema, required: readonly unknown[]): Fields {
   const samples = { string: 'TEXT', integer: 1, number: 1, boolean: true, null: null, array: [], object: {} };
   const entries = required.map(String).map((name) => {
     const field = schema.field(name);
@@ -73,7 +73,7 @@ function sampleOf(schema: FieldSchema, required: readonly unknown[]): Metadata {
 }
 
 /** Quoted for a shell. */
-function exampleWords(type: JobTypeJson, metadata: Metadata, hasRows: boolean): readonly string[] {
+function exampleWords(type: JobTypeJson, metadata: Fields, hasRows: boolean): readonly string[] {
   const { command, ...others } = metadata;
   const isProgram = Array.isArray(command) && command.length > 0 && command.every((word) => typeof word === 'string');
   const fields = isProgram ? others : metadata;
@@ -89,7 +89,7 @@ function exampleWords(type: JobTypeJson, metadata: Metadata, hasRows: boolean): 
   ];
 }
 
-function pointWords({ plans, isKeyed }: JobTypeJson, metadata: Metadata): readonly string[] {
+function pointWords({ plans, isKeyed }: JobTypeJson, metadata: Fields): readonly string[] {
   const texts = Object.values(metadata)
     .flat()
     .map((value) => (typeof value === 'string' ? value : JSON.stringify(value)));
@@ -101,14 +101,14 @@ function pointWords({ plans, isKeyed }: JobTypeJson, metadata: Metadata): readon
 type Pair = readonly [name: string, text: string];
 
 function pairsOf(path: readonly string[], value: Json): readonly Pair[] {
-  const entries = isKeywords(value) ? Object.entries(value as Metadata) : [];
+  const entries = isFields(value) ? Object.entries(value) : [];
   if (entries.length > 0) return entries.flatMap(([key, inner]) => pairsOf([...path, key], inner));
   const name = path.map((key) => key.replaceAll('.', '\\.')).join('.');
   return [[name, typeof value === 'string' ? value.replace(/^@/, '@@') : JSON.stringify(value)]];
 }
 
 /** Not all metadata can be written as fields: a key may have `=`, and a text may look like a number. */
-function readsAs(type: JobTypeJson, pairs: readonly Pair[], wanted: Metadata): boolean {
+function readsAs(type: JobTypeJson, pairs: readonly Pair[], wanted: Fields): boolean {
   if (pairs.some(([name]) => /^-|=/.test(name))) return false;
   try {
     const words = pairs.map((pair) => pair.join('='));
