@@ -106,8 +106,9 @@ export class FolderClients {
       try {
         // No command would continue it.
         const [open] = await run.client.list({ state: ['pending', 'running', 'paused'] });
-        if (open !== undefined) await run.client.cancel(open.id);
-        if (open !== undefined) this.#notifyOnce('the check ends with this command, and is cancelled');
+        if (open === undefined) return;
+        await run.client.cancel(open.id);
+        this.#notifyOnce('the check ends with this command, and is cancelled');
       } finally {
         await run.close();
       }

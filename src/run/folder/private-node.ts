@@ -83,8 +83,7 @@ export async function startPrivateNode(
     const isHeld = ownership.isHeld;
     ownership.release();
     if (!isHeld) throw new PolarisError('DATA_DIR_BUSY', 'another process has taken the run over', { cause: thrown });
-    const isOfDisk = hasCode(thrown, 'DISK_FAILED');
-    throw isOfDisk ? unusable(options.folder.runsDir, thrown) : thrown;
+    throw hasCode(thrown, 'DISK_FAILED') ? unusable(options.folder.runsDir, thrown) : thrown;
   }
 }
 
@@ -125,7 +124,11 @@ async function startOwned(host: RunHost, options: PrivateNodeOptions, ownership:
     folder.write(id, 'node.json', holder);
     log.info({ address, pid: holder.pid, isWorking }, 'listening');
     return {
-      ...{ holder, started, api: node.api, data, closeKept },
+      holder,
+      started,
+      api: node.api,
+      data,
+      closeKept,
       jobs: () => jobsOf(node),
       startWork() {
         isGranting = true;

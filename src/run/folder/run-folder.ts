@@ -262,11 +262,7 @@ export function isAlive(id: ProcessId): boolean {
   const { pid, startTime } = id;
   const isVisible = startTime !== null && orNull(() => readFileSync(`/proc/${pid}/stat`)) !== null;
   if (isVisible) return startTimeOf(pid) === startTime;
-  try {
-    return process.kill(pid, 0);
-  } catch {
-    return false;
-  }
+  return orNull(() => process.kill(pid, 0)) !== null;
 }
 
 /** Its name is synced: the log that is written into it counts as durable. */
@@ -310,12 +306,7 @@ export function unusable(path: string, cause: unknown): PolarisError {
 }
 
 export function readVersioned<T>(path: string): T | null {
-  let content: (T & { readonly version?: unknown }) | null;
-  try {
-    content = JSON.parse(readFileSync(path, 'utf8'));
-  } catch {
-    return null;
-  }
+  const content = orNull<T & { readonly version?: unknown }>(() => JSON.parse(readFileSync(path, 'utf8')));
   if (typeof content?.version !== 'number') return null;
   if (content.version <= FOLDER_VERSION) return content;
   throw new PolarisError('FOLDER_UNUSABLE', `${path} was written by a later version of Polaris; use that version`);

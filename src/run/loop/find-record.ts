@@ -46,12 +46,9 @@ export async function findRecord(start: CallStart): Promise<Found> {
     return { record: { ...fresh, order, job }, journal: await run.store.journalOf(fresh.id) };
   }
 
-  const differing =
-    recorded.isUsed || journal.doneCount === 0
-      ? []
-      : [...differingSettings(recorded, fresh), ...rewoundGenerators(recorded, call)];
-  const edited =
-    recorded.isUsed || journal.doneCount === 0 ? { asked: [], mixed: [] } : await editedFiles(start, candidate);
+  const isCompared = !recorded.isUsed && journal.doneCount > 0;
+  const differing = isCompared ? [...differingSettings(recorded, fresh), ...rewoundGenerators(recorded, call)] : [];
+  const edited = isCompared ? await editedFiles(start, candidate) : { asked: [], mixed: [] };
   const [change] = isAtStake ? changesOf(start, candidate, differing, edited.asked) : [];
   if (change !== undefined && (call.rerun !== 'amend' || change.kind === 'delivery')) {
     journal.close();

@@ -26,7 +26,7 @@ const CATCH_UP_MS = 20_000;
 export interface CallJob {
   readonly id: string;
   /** The job of the same call in its previous run. */
-  readonly former: string | undefined;
+  readonly former: string;
   readonly call: Pick<OpenCall, 'title' | 'delivery' | 'width'>;
   readonly ledger: RowLedger;
   readonly total: number;
@@ -69,7 +69,7 @@ export class LoopJobs {
   }
 
   /** Resolves when the call is closed, and its job has all its outcomes. */
-  async follow({ id, former = '', call, ledger, total, closed }: CallJob): Promise<void> {
+  async follow({ id, former, call, ledger, total, closed }: CallJob): Promise<void> {
     const { client } = this.node;
     const { title, delivery, width } = call;
     // A crash of the node leaves an at-most-once window uncertain, so it is just large enough to catch up with the ledger.

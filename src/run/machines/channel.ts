@@ -11,6 +11,7 @@ import type { Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { Duplex, type DuplexOptions, type Readable, type Writable } from 'node:stream';
 import { PIPED_SESSION_TTL_MS } from '../../base/limits.ts';
+import { orNull } from '../../base/or-null.ts';
 import { packageVersion } from '../../base/package.ts';
 import { PROTOCOL } from '../../base/protocol.ts';
 import type { Address, Epoch, JobId, NodeId } from '../../base/types.ts';
@@ -125,14 +126,9 @@ export function supervise(session: Http2Session, input: Readable, onSilence: () 
 export function exchangeOn<In, Out>(stream: Duplex, receive: (message: In) => void): (message: Out) => void {
   const lines = createInterface({ input: stream }).on('error', () => {});
   lines.on('line', (line) => {
-    let message: In;
-    try {
-      message = JSON.parse(line);
-    } catch {
-      // The end of the channel has cut the line.
-      return;
-    }
-    receive(message);
+    // The end of the channel may have cut the line.
+    const message = orNull((): In => JSON.parse(line));
+    if (message !== null) receive(message);
   });
   // Some versions of readline also end a line at these two characters.
   const escaped = (text: string) => text.replaceAll('\u2028', '\\u2028').replaceAll('\u2029', '\\u2029');

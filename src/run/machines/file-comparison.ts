@@ -113,8 +113,8 @@ export class FileComparison {
     const used = new Set(names.filter(isMentioned));
     const topOf = (path: string): string => path.split('/', 1).join();
     // The record of a function shows its sources and the files that it misses, but not what a native library reads.
-    const scope = (skips: (path: string) => boolean, mayLack = !startsPrograms): Comparing => ({
-      mayLack,
+    const scope = (skips: (path: string) => boolean): Comparing => ({
+      mayLack: !startsPrograms,
       isExempt: (path) => skips(path) || (!startsPrograms && SOURCE.test(path)),
     });
     const cause = await this.#compare(

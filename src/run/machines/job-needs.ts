@@ -43,8 +43,9 @@ export async function needsOf(
   const isExec = name === 'exec';
   const folder = isExec && code === undefined ? resolve(metadata.cwd ?? '.') : null;
   const programs = isExec && metadata.env?.PATH === undefined ? programsOf(metadata, folder) : [];
+  const ownFiles = folder === null ? [] : programFiles(metadata);
   // A program on the PATH is installed software, which may have another place or build there.
-  const scripts = folder === null ? [] : programFiles(metadata).filter((file) => !programs.includes(basename(file)));
+  const scripts = ownFiles.filter((file) => !programs.includes(basename(file)));
   const sources = [...scripts.flatMap(scriptAt), ...(await sentSources(started, job))];
   const inline = isExec ? [metadata.command, programFunctions(metadata).map(bashFunction)].flat().join('\n') : '';
   const read = [...sources, { path: 'command.sh', text: inline }].flatMap(variablesIn);
@@ -69,7 +70,7 @@ export async function needsOf(
   const isInner = (path: string): boolean => !isOutside(relative('.', path));
   const needsFolder = metadata.cwd !== undefined || scripts.some(isInner) || WRITES_INTO_FOLDER.test(inline);
   // A script on the PATH may lie in the folder, although no word names its place.
-  const places = (folder === null ? [] : programFiles(metadata)).filter(isInner).map((path) => relative('.', path));
+  const places = ownFiles.filter(isInner).map((path) => relative('.', path));
   const values = [...places, ...variables.map((one) => process.env[one])].join('\n');
   const words = [
     ...sources,

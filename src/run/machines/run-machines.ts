@@ -93,8 +93,9 @@ class RunMachines implements Machines {
   constructor(run: OpenRun, options: Options) {
     this.#run = run;
     this.#options = options;
-    this.#directory = resolve((options.folder ?? new RunFolder()).dirOf(options.id));
-    this.#openedDir = openedDirOf((options.folder ?? new RunFolder()).dataDirOf(options.id));
+    const { id, folder = new RunFolder() } = options;
+    this.#directory = resolve(folder.dirOf(id));
+    this.#openedDir = openedDirOf(folder.dataDirOf(id));
     this.failed = new Promise((_, reject) => (this.#fail = reject));
     this.failed.catch(() => {});
   }

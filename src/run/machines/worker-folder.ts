@@ -40,11 +40,10 @@ export class WorkerFolder {
   /** @throws errors of the disk */
   constructor(setup: Setup) {
     this.#setup = setup;
-    const stdio = ['pipe', 'ignore', 'ignore'] as const;
     this.#sweeper = spawn('/bin/sh', ['-c', SWEEPER, this.#top, process.execPath, ...this.#sweep], {
       detached: true,
       cwd: '/',
-      stdio: [...stdio],
+      stdio: ['pipe', 'ignore', 'ignore'],
     });
     this.#sweeper.on('error', () => {});
   }

@@ -81,6 +81,7 @@ export function newJobText(
   request: Submission,
 ): string | null {
   const { reason, repeated } = decision;
+  const repetition = repeated ? `${repetitionText(repeated)}, and they run again` : null;
   switch (reason.kind) {
     case 'again':
       return facts.isNamed ? forgottenText(facts) : null;
@@ -91,9 +92,7 @@ export function newJobText(
     case 'cancelled':
       return `job ${reason.job.id} was cancelled, so all rows run`;
     case 'no-shared-rows':
-      return repeated
-        ? `${repetitionText(repeated)}, and they run again`
-        : 'no earlier job of this command has these rows, so all rows run';
+      return repetition ?? 'no earlier job of this command has these rows, so all rows run';
     case 'other-rows':
       return otherRowsText(reason.job, request, facts.canReuse);
     case 'changed':
@@ -101,7 +100,7 @@ export function newJobText(
     case 'repair':
     case 'requested':
     case 'named':
-      return repeated ? `${repetitionText(repeated)}, and they run again` : null;
+      return repetition;
     default:
       return unreachable(reason);
   }

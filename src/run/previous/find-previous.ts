@@ -128,9 +128,6 @@ async function withoutOtherSteps(
 ): Promise<readonly SimilarJob[]> {
   if (!work.isReuse || similar.length === 0) return similar;
   const { jobs } = await backend.previousJobs(work);
-  const history = historyOf(
-    work,
-    jobs.map(({ job }) => job),
-  );
+  const history = historyOf(work, jobs);
   return history.size === 0 ? similar : similar.filter(({ job }) => history.has(job.id));
 }

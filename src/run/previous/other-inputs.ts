@@ -68,10 +68,7 @@ function relatedJobs(all: readonly StoredJob[], work: Work, own: StoredJob | und
         !one.job.options.dryRun &&
         one.job.progress.total > 0),
   );
-  const history = historyOf(
-    work,
-    comparable.map(({ job }) => job),
-  );
+  const history = historyOf(work, comparable);
   const mayBeMeant = (job: JobJson): boolean => {
     if (targetOf(job.name, job.metadata) !== targetOf(job.name, request.metadata ?? {})) return false;
     const repeatsEffects = hasEffects(job) && hasEffects({ ...job, metadata: request.metadata });

@@ -87,9 +87,9 @@ export function isSameWork(job: JobJson, { request, key }: Pick<Work, 'request' 
 }
 
 /** The ids of the jobs that the command has had over any input, and of those that have taken their rows with amended fields. */
-export function historyOf(work: Pick<Work, 'request' | 'key'>, jobs: readonly JobJson[]): ReadonlySet<string> {
+export function historyOf(work: Work, jobs: readonly { readonly job: JobJson }[]): ReadonlySet<string> {
   const ids = new Set<string>();
-  for (const job of jobs.toSorted((one, other) => one.createdAt.localeCompare(other.createdAt))) {
+  for (const { job } of jobs.toSorted((one, other) => newestFirst(other.job, one.job))) {
     if (isSameWork(job, work) || ids.has(job.reused?.job ?? '')) ids.add(job.id);
   }
   return ids;

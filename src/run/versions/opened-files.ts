@@ -15,7 +15,6 @@ import {
   OpenedRecord,
   type Opening,
   openedDirOf,
-  type Reading,
   type Watch,
   WITHOUT_ORIGINALS,
   watchFileOf,
@@ -198,10 +197,6 @@ export function mixedFilesOf({ backend, work }: Invocation, job: JobJson): reado
   return record.codeFiles.filter((path) => !path.endsWith('/') && record.versionsOf(path).length > 1);
 }
 
-function contentsOf(record: OpenedRecord, path: string): Reading[] {
-  return record.versionsOf(path).filter(({ sha256 }) => sha256 !== 'absent');
-}
-
 function recordOf(job: JobOfRun): OpenedRecord {
   const file = recordFileOf(job);
   return usable(file, () => new OpenedRecord(file));
@@ -214,7 +209,7 @@ function recordFileOf({ runId, jobId }: JobOfRun): string {
 /** Also hashes a file that the function had no time for, so that it may be touched later. @throws if the file cannot be read */
 async function isUnchanged(record: OpenedRecord, path: string, suppliedUntilMs: number): Promise<boolean> {
   const isSupplied = existsSync(path) && statSync(path).ctimeMs < suppliedUntilMs;
-  const [version, ...others] = isSupplied ? contentsOf(record, path) : record.versionsOf(path);
+  const [version, ...others] = record.versionsOf(path).filter(({ sha256 }) => !isSupplied || sha256 !== 'absent');
   if (version === undefined || others.length > 0) return version === undefined;
   const mark = markOf(path);
   if (mark !== null) return mark === version.sha256;
