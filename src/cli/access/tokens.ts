@@ -9,6 +9,7 @@ import type { TokenJson } from '../../protocol/api/tokens.ts';
 import { ROLES } from '../../state/access/token.ts';
 import {
   ANSWER_OPTIONS,
+  answerCommand,
   CLIENT_OPTIONS,
   type CommandGroup,
   clientOf,
@@ -69,24 +70,21 @@ export const tokenCommands: CommandGroup = {
       },
     },
     listCommand('List access tokens without their secrets', 'tokens', (client) => client.tokens.list(), columnsAt),
-    {
+    answerCommand({
       command: 'revoke <token>',
       describe: 'Revoke an access token for ever',
       operands: { token: requiredArgument('Its id, or its name if no other valid token has it') },
       options: CLIENT_OPTIONS,
-      async run(io, args) {
-        const given = positionalOf(args, 'token');
-        const { tokens } = await clientOf(io, args);
+      async ask({ tokens }, given) {
         const named = (await tokens.list()).filter(({ name, state }) => name === given && state !== 'revoked');
         if (named.length > 1) {
           const ids = named.map(({ id }) => id).join(', ');
           throw new PolarisError('USAGE', `several tokens have the name "${given}"; give one of the ids ${ids}`);
         }
-        const { id, name } = await tokens.revoke(named[0]?.id ?? given);
-        io.stdout.write(`${id} revoked (${name})\n`);
-        return 0;
+        return tokens.revoke(named[0]?.id ?? given);
       },
-    },
+      render: ({ id, name }) => `${id} revoked (${name})\n`,
+    }),
   ],
 };
 

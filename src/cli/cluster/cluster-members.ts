@@ -46,6 +46,7 @@ export const memberVerbs: readonly CliCommand[] = [
     operands: { id: MEMBER },
     options: {
       force: switchOption('Remove it even if other voters do not yet have copies of all its data'),
+      ...ANSWER_OPTIONS,
     },
     ask: (client, id, args) => client.removeMember(id, { force: args['force'] === true }),
     render: membersLine,

@@ -8,9 +8,11 @@ import { slowedText, spentText, usageTexts } from '../../protocol/api/spending-t
 import { parseAssignments } from '../terminal/assignments.ts';
 import {
   ANSWER_OPTIONS,
+  answerCommand,
   CLIENT_OPTIONS,
   type CommandGroup,
   clientOf,
+  listArgument,
   listOf,
   positionalOf,
   printAnswer,
@@ -33,12 +35,7 @@ export const limitCommands: CommandGroup = {
         'Create or change a limit that several jobs share, such as requests=100/min, or tasks=4 for four tasks at once',
       operands: {
         name: NAME,
-        change: {
-          type: 'string',
-          array: true,
-          describe: 'UNIT=AMOUNT/s, /min, /h or /day; tasks=N; null removes one',
-          demandOption: true,
-        },
+        change: { ...listArgument('UNIT=AMOUNT/s, /min, /h or /day; tasks=N; null removes one'), demandOption: true },
       },
       options: ANSWER_OPTIONS,
       examples: [
@@ -61,18 +58,14 @@ export const limitCommands: CommandGroup = {
       (client) => client.namedLimits.list(),
       () => COLUMNS,
     ),
-    {
+    answerCommand({
       command: 'delete <name>',
       describe: 'Delete a limit that no unfinished job uses',
       operands: { name: NAME },
       options: CLIENT_OPTIONS,
-      async run(io, args) {
-        const name = positionalOf(args, 'name');
-        await (await clientOf(io, args)).namedLimits.drop(name);
-        io.stdout.write(`${name} deleted\n`);
-        return 0;
-      },
-    },
+      ask: (client, name) => client.namedLimits.drop(name),
+      render: (_, name) => `${name} deleted\n`,
+    }),
   ],
 };
 

@@ -48,7 +48,7 @@ export const datasetVerbs: readonly CliCommand[] = [
       );
     },
   },
-  {
+  answerCommand({
     command: 'rm <name>',
     describe: 'Remove a dataset',
     operands: { name: NAME },
@@ -56,15 +56,13 @@ export const datasetVerbs: readonly CliCommand[] = [
       'if-version': valueOption('Remove it only if this is its version'),
       ...CLIENT_OPTIONS,
     },
-    async run(io, args) {
-      const name = positionalOf(args, 'name');
+    ask(client, name, args) {
       const ifVersion = ifVersionOf(args);
       if (ifVersion === 'none') throw new PolarisError('USAGE', '--if-version none is only for dataset put');
-      await (await clientOf(io, args)).datasets.drop(name, ifVersion === null ? {} : { ifVersion });
-      io.stdout.write(`${name} removed\n`);
-      return 0;
+      return client.datasets.drop(name, ifVersion === null ? {} : { ifVersion });
     },
-  },
+    render: (_, name) => `${name} removed\n`,
+  }),
   pinning('pin', 'Keep a dataset beyond its time to live'),
   pinning('unpin', 'Let a dataset expire again'),
 ];

@@ -76,18 +76,14 @@ export const scheduleCommands: CommandGroup = {
       ask: (client, key) => client.schedule(key),
       render: (schedule) => renderFields(fieldsOf(schedule)),
     }),
-    {
+    answerCommand({
       command: 'rm <key>',
       describe: 'Remove a schedule; its jobs stay',
       operands: { key: KEY },
       options: CLIENT_OPTIONS,
-      async run(io, args) {
-        const key = positionalOf(args, 'key');
-        await (await clientOf(io, args)).dropSchedule(key);
-        io.stdout.write(`${key} removed\n`);
-        return 0;
-      },
-    },
+      ask: (client, key) => client.dropSchedule(key),
+      render: (_, key) => `${key} removed\n`,
+    }),
   ],
 };
 

@@ -11,12 +11,9 @@ import {
   CLIENT_OPTIONS,
   type CliArguments,
   type CliCommand,
-  clientOf,
   durationOf,
   listOf,
   parsedOf,
-  positionalOf,
-  printAnswer,
   rejectValue,
   repeatedOption,
   requiredArgument,
@@ -46,7 +43,7 @@ export const streamVerbs: readonly CliCommand[] = [
     ask: (client, name) => client.streams.info(name),
     render: renderStream,
   }),
-  {
+  answerCommand({
     command: 'set <name>',
     describe: 'Change how long rows are kept, or add columns; creates the stream if there is none',
     operands: { name: NAME },
@@ -62,8 +59,7 @@ export const streamVerbs: readonly CliCommand[] = [
       ['$0 stream set log --max-age 7d --max-bytes 10e9', 'a week, and 10 GB at most'],
       ['$0 stream set orders --add-column coupon:utf8', 'a column that is null in earlier rows'],
     ],
-    async run(io, args) {
-      const name = positionalOf(args, 'name');
+    ask(client, name, args) {
       const maxAgeMs = limitOf(args, 'max-age', () => durationOf(args, 'max-age'));
       const maxBytes = limitOf(args, 'max-bytes', () =>
         parsedOf(args, 'max-bytes', `a number of bytes such as 10e9, or ${NONE}`, (text) => parseInteger(text, 1)),
@@ -74,9 +70,10 @@ export const streamVerbs: readonly CliCommand[] = [
         ...(maxAgeMs !== undefined && { maxAgeMs }),
         ...(maxBytes !== undefined && { maxBytes }),
       };
-      return printAnswer(io, args, await (await clientOf(io, args)).streams.set(name, changes), renderStream);
+      return client.streams.set(name, changes);
     },
-  },
+    render: renderStream,
+  }),
   answerCommand({
     command: 'seal <name>',
     describe: 'End a stream: it gets no more rows, and its jobs can end',
@@ -84,18 +81,14 @@ export const streamVerbs: readonly CliCommand[] = [
     ask: (client, name) => client.streams.seal(name),
     render: renderStream,
   }),
-  {
+  answerCommand({
     command: 'rm <name>',
     describe: 'Remove a stream with its rows',
     operands: { name: NAME },
     options: CLIENT_OPTIONS,
-    async run(io, args) {
-      const name = positionalOf(args, 'name');
-      await (await clientOf(io, args)).streams.drop(name);
-      io.stdout.write(`${name} removed\n`);
-      return 0;
-    },
-  },
+    ask: (client, name) => client.streams.drop(name),
+    render: (_, name) => `${name} removed\n`,
+  }),
 ];
 
 /** Undefined if the option is absent, null for `none`. */

@@ -318,18 +318,19 @@ export function readText(path: string | 0, bytesMax = Number.POSITIVE_INFINITY):
 interface Question<T> extends Omit<CliCommand, 'options' | 'run'> {
   readonly options?: OptionTable;
   ask(client: CliClient, operand: string, args: CliArguments): Promise<T>;
-  render(answer: T): string;
+  render(answer: T, operand: string): string;
 }
 
 /** Declares a command that makes one request about its only operand, and prints the answer. */
-export function answerCommand<T>({ ask, render, options, ...command }: Question<T>): CliCommand {
-  const [operand = ''] = Object.keys(command.operands ?? {});
+export function answerCommand<T>({ ask, render, options = ANSWER_OPTIONS, ...command }: Question<T>): CliCommand {
+  const [name = ''] = Object.keys(command.operands ?? {});
   return {
     ...command,
-    options: { ...options, ...ANSWER_OPTIONS },
+    options,
     async run(io, args) {
-      const client = await clientOf(io, args);
-      return printAnswer(io, args, await ask(client, positionalOf(args, operand), args), render);
+      const operand = positionalOf(args, name);
+      const answer = await ask(await clientOf(io, args), operand, args);
+      return printAnswer(io, args, answer, () => render(answer, operand));
     },
   };
 }
