@@ -47,12 +47,12 @@ export const audit: CliCommand = {
 const COLUMNS: readonly Column<AuditJson>[] = [
   { title: 'time', cell: ({ at }) => at, short: ({ at }) => renderMoment(at) },
   { title: 'token', cell: ({ token }) => token?.name, cutTo: 10 },
-  { title: 'from', cell: ({ from }) => from, cutTo: 15, rank: 1 },
-  { title: 'action', cell: ({ action }) => action },
-  { title: 'object', cell: ({ object }) => object, short: ({ object }) => shortId(object ?? '-'), cutTo: 16 },
+  { title: 'from', cutTo: 15, rank: 1 },
+  { title: 'action' },
+  { title: 'object', short: ({ object }) => shortId(object ?? '-'), cutTo: 16 },
   {
     title: 'code',
-    cell: ({ codeVersion = '-' }) => shortVersion(codeVersion),
-    isNeeded: ({ codeVersion }) => codeVersion !== undefined,
+    cell: ({ codeVersion }) => codeVersion && shortVersion(codeVersion),
+    isOptional: true,
   },
 ];

@@ -79,7 +79,7 @@ function quotasOf(args: CliArguments): Partial<Quotas> {
 }
 
 const COLUMNS: readonly Column<NamespaceJson>[] = [
-  { title: 'name', cell: ({ name }) => name, cutTo: 12 },
+  { title: 'name', cutTo: 12 },
   { title: 'open jobs', cell: (namespace) => usedOf(namespace, 'openJobs') },
   { title: 'slots', cell: (namespace) => usedOf(namespace, 'slots') },
   {

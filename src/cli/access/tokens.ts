@@ -97,12 +97,12 @@ function roleOf(value: unknown): TokenJson['role'] {
 function columnsAt(now: number): readonly Column<TokenJson>[] {
   const typesOf = ({ role, jobTypes }: TokenJson): string => (role === 'admin' ? 'all' : jobTypes.join(',') || '-');
   return [
-    { title: 'id', cell: ({ id }) => id },
-    { title: 'name', cell: ({ name }) => name, cutTo: 12 },
-    { title: 'role', cell: ({ role }) => role },
+    { title: 'id' },
+    { title: 'name', cutTo: 12 },
+    { title: 'role' },
     { title: 'namespace', cell: ({ role, namespace }) => (role === 'admin' ? 'all' : namespace), cutTo: 9, rank: 2 },
     { title: 'job types', cell: typesOf, cutTo: 9 },
-    { title: 'state', cell: ({ state }) => state },
+    { title: 'state' },
     { title: 'created', cell: ({ createdAt }) => createdAt, short: ({ createdAt }) => createdAt.slice(0, 10), rank: 1 },
     {
       title: 'expires',
@@ -113,7 +113,7 @@ function columnsAt(now: number): readonly Column<TokenJson>[] {
       title: 'requests/s',
       cell: ({ requestsPerSecond }) => requestsPerSecond,
       rank: 3,
-      isNeeded: (token) => token.requestsPerSecond !== undefined,
+      isOptional: true,
     },
   ];
 }

@@ -58,20 +58,19 @@ function renderStatus(io: CliIo, status: ClusterStatus): string {
   const trail = (matchIndex: number) => Math.max(0, status.commitIndex - matchIndex);
   const columns: readonly Column<MemberStatus>[] = [
     { title: 'member', cell: ({ id }) => id, cutTo: 16 },
-    { title: 'address', cell: ({ address }) => address, cutTo: 15 },
-    { title: 'role', cell: ({ role }) => role },
+    { title: 'address', cutTo: 15 },
+    { title: 'role' },
     { title: 'match', cell: ({ matchIndex }) => matchIndex, rank: 1 },
     { title: 'trails', cell: ({ matchIndex }) => (matchIndex === null ? null : trail(matchIndex)) },
     {
       title: 'version',
-      cell: ({ version }) => version,
-      isNeeded: ({ version }) => version !== undefined,
+      isOptional: true,
     },
     {
       title: 'unreachable since',
-      cell: ({ unreachableSince = '-' }) => unreachableSince,
+      cell: ({ unreachableSince }) => unreachableSince,
       short: ({ unreachableSince = '-' }) => renderMoment(unreachableSince),
-      isNeeded: ({ unreachableSince }) => unreachableSince !== undefined,
+      isOptional: true,
     },
   ];
   const members = renderFitted(io.stdout, columns, status.members);
@@ -81,6 +80,6 @@ function renderStatus(io: CliIo, status: ClusterStatus): string {
 
 const WORKER_COLUMNS: readonly Column<ClusterStatus['workers'][number]>[] = [
   { title: 'worker', cell: ({ id }) => id, cutTo: 16 },
-  { title: 'slots', cell: ({ slots }) => slots },
-  { title: 'busy', cell: ({ busy }) => busy },
+  { title: 'slots' },
+  { title: 'busy' },
 ];

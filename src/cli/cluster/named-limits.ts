@@ -70,7 +70,7 @@ export const limitCommands: CommandGroup = {
 };
 
 const COLUMNS: readonly Column<NamedLimitJson>[] = [
-  { title: 'name', cell: ({ name }) => name, cutTo: 12 },
+  { title: 'name', cutTo: 12 },
   { title: 'use', cell: usageText, cutTo: 30 },
   { title: 'jobs', cell: ({ use }) => use?.jobs },
   { title: 'spent', cell: ({ use }) => spentText(use?.spent ?? {}) || '-', cutTo: 12 },

@@ -56,10 +56,10 @@ export const workerCommands: CommandGroup = {
 };
 
 const COLUMNS: readonly Column<WorkerJson>[] = [
-  { title: 'id', cell: ({ id }) => id, cutTo: 16 },
-  { title: 'address', cell: ({ address }) => address, cutTo: 21, rank: 1 },
-  { title: 'slots', cell: ({ slots }) => slots },
-  { title: 'busy', cell: ({ busy }) => busy },
+  { title: 'id', cutTo: 16 },
+  { title: 'address', cutTo: 21, rank: 1 },
+  { title: 'slots' },
+  { title: 'busy' },
   {
     title: 'partitions',
     cell: ({ partitions = 0 }) => partitions,
@@ -75,9 +75,9 @@ const COLUMNS: readonly Column<WorkerJson>[] = [
   // An older node sends no labels.
   {
     title: 'labels',
-    cell: ({ labels = [] }) => labels.join(',') || '-',
+    cell: ({ labels = [] }) => labels.join(',') || null,
     cutTo: 24,
-    isNeeded: ({ labels = [] }) => labels.length > 0,
+    isOptional: true,
   },
 ];
 

@@ -17,7 +17,7 @@ export function renderColumns(
 ): string {
   const table: Column<ColumnJson & { readonly at: number }>[] = [
     { title: 'column', cell: ({ name }) => name, cutTo: 30 },
-    { title: 'type', cell: ({ type }) => type, cutTo: 30 },
+    { title: 'type', cutTo: 30 },
     ...firstRows.map((row, number) => ({
       title: `row ${number}`,
       cell: ({ at }: { readonly at: number }) => abridged(row[at] ?? '', VALUE_LENGTH),

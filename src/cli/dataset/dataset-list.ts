@@ -91,13 +91,13 @@ function renderDataset(output: Output, dataset: DatasetJson, start: DatasetStart
 
 function columnsAt(now: number): readonly Column<DatasetJson>[] {
   return [
-    { title: 'name', cell: ({ name }) => name, cutTo: 20 },
+    { title: 'name', cutTo: 20 },
     { title: 'rows', cell: ({ handle }) => handle.rows },
     { title: 'size', cell: ({ handle }) => renderBytes(handle.bytes) },
-    { title: 'version', cell: ({ version }) => version, rank: 1 },
+    { title: 'version', rank: 1 },
     { title: 'age', cell: ({ putAt }) => renderSeconds((now - Date.parse(putAt)) / 1_000), rank: 3 },
     { title: 'expires', cell: ({ expiresAt }) => renderUntil(expiresAt, now) },
-    { title: 'pinned', cell: ({ pinned }) => pinned, rank: 2 },
+    { title: 'pinned', rank: 2 },
   ];
 }
 

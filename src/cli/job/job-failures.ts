@@ -123,11 +123,11 @@ export function inputCell({ inputText: text, start, end }: Pick<FailureLine, 'in
 }
 
 const COLUMNS: readonly Column<FailureLine>[] = [
-  { title: 'kind', cell: ({ kind }) => kind },
+  { title: 'kind' },
   { title: 'range', cell: ({ start, end }) => rangeText(start, end) },
   { title: 'input', cell: inputCell, cutTo: 24, isNeeded: (line) => line.inputText !== undefined },
   { title: 'attempts', cell: ({ kind, attempts }) => String(attempts ?? (kind === 'uncertain' ? 1 : '-')), rank: 2 },
-  { title: 'worker', cell: ({ worker }) => worker, cutTo: 8, rank: 3 },
-  { title: 'at', cell: ({ at }) => at, short: ({ at }) => (at === undefined ? '-' : renderMoment(at)), rank: 1 },
+  { title: 'worker', cutTo: 8, rank: 3 },
+  { title: 'at', short: ({ at }) => (at === undefined ? '-' : renderMoment(at)), rank: 1 },
   { title: 'error', cell: ({ error }) => error ?? '', cutTo: 40 },
 ];

@@ -54,15 +54,14 @@ function listText(io: CliIo, jobs: readonly JobJson[]): string {
   const summaries = new Map(jobs.map((job) => [job, summaryOf(job)]));
   const ageOf = (job: JobJson) => renderSeconds((io.now() - Date.parse(job.createdAt)) / 1_000);
   const columns: readonly Column<JobJson>[] = [
-    { title: 'id', cell: (job) => job.id, short: (job) => job.id.slice(0, idLength) },
+    { title: 'id', short: (job) => job.id.slice(0, idLength) },
     { title: 'namespace', cell: (job) => job.namespace ?? 'default', isNeeded: (job) => job.namespace !== undefined },
-    { title: 'name', cell: (job) => job.name, cutTo: NAME_SHOWN_MIN },
+    { title: 'name', cutTo: NAME_SHOWN_MIN },
     {
       title: 'title',
-      cell: (job) => job.title,
       cutTo: TITLE_SHOWN_MIN,
       rank: 7,
-      isNeeded: (job) => job.title !== null,
+      isOptional: true,
     },
     { title: 'range', cell: (job) => rangeText(job.start, job.end), rank: 5 },
     { title: 'state', cell: listedState },
@@ -77,10 +76,10 @@ function listText(io: CliIo, jobs: readonly JobJson[]): string {
     { title: 'created', cell: (job) => job.createdAt, short: ageOf, shortTitle: 'age', rank: 3 },
     {
       title: 'labels',
-      cell: (job) => renderLabels(job.labels) || '-',
+      cell: (job) => renderLabels(job.labels) || null,
       cutTo: LABELS_SHOWN_MIN,
       rank: 1,
-      isNeeded: (job) => Object.keys(job.labels).length > 0,
+      isOptional: true,
     },
     // Last, because it has spaces: scripts find the other columns by their place.
     {

@@ -63,16 +63,16 @@ export const jobShow: CliCommand = {
 };
 
 const PARTITION_COLUMNS: readonly Column<PartitionJson>[] = [
-  { title: 'partition', cell: ({ partition }) => partition },
-  { title: 'owner', cell: ({ owner }) => owner, cutTo: 16 },
-  { title: 'position', cell: ({ position }) => position },
+  { title: 'partition' },
+  { title: 'owner', cutTo: 16 },
+  { title: 'position' },
   { title: 'lag', cell: ({ lagRows }) => lagRows },
-  { title: 'keys', cell: ({ keys }) => keys },
+  { title: 'keys' },
   {
     title: 'error',
     cell: ({ failure }) => failure?.error,
     cutTo: 24,
-    isNeeded: ({ failure }) => failure !== null,
+    isOptional: true,
   },
 ];
 

@@ -27,10 +27,7 @@ import { bundledTypes, knownTypes, localTypes } from './request/known-types.ts';
 /** Without `--url` there may be no node, and the list should not wait for one. */
 const DEFAULT_NODE_MS = 500;
 
-const COLUMNS: readonly Column<JobTypeJson>[] = [
-  { title: 'name', cell: ({ name }) => name },
-  { title: 'description', cell: ({ description }) => description, cutTo: 20 },
-];
+const COLUMNS: readonly Column<JobTypeJson>[] = [{ title: 'name' }, { title: 'description', cutTo: 20 }];
 
 export const jobTypes: CliCommand = {
   command: 'types [name]',

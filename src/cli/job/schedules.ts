@@ -108,7 +108,7 @@ export async function putSchedule(
 }
 
 function fieldsOf(schedule: ScheduleJson): readonly Field[] {
-  const { key, cron, timeZone, job, nextAt, lastJob, skipped, lastError } = schedule;
+  const { key, cron, timeZone, job, nextAt, lastJob, skipped } = schedule;
   // A schedule has no dry run, and most jobs run on any worker.
   const { dryRun: _, requires = [], ...options } = job.options;
   const shown = { ...options, requires: requires.length === 0 ? null : requires.join() };
@@ -118,7 +118,7 @@ function fieldsOf(schedule: ScheduleJson): readonly Field[] {
     ['next', nextAt ?? 'never'],
     ['last job', lastJob ?? '-'],
     ['skipped', skipped],
-    ['last error', lastError && plainText(errorOf(schedule))],
+    ['last error', errorOf(schedule)],
     ['job type', plainText(job.name)],
     ['code', job.code && renderCode(job.code)],
     ['range', schedule.plansEachRun ? 'planned for each run' : rangeText(job.start, job.end)],
@@ -129,14 +129,14 @@ function fieldsOf(schedule: ScheduleJson): readonly Field[] {
   ];
 }
 
-function errorOf({ lastError }: ScheduleJson): string {
-  return lastError === undefined ? '-' : `${lastError.at}: ${lastError.text}`;
+function errorOf({ lastError }: ScheduleJson): string | undefined {
+  return lastError && plainText(`${lastError.at}: ${lastError.text}`);
 }
 
 function columnsAt(now: number): readonly Column<ScheduleJson>[] {
   return [
-    { title: 'key', cell: ({ key }) => key, cutTo: 16 },
-    { title: 'cron', cell: ({ cron }) => cron, cutTo: 11 },
+    { title: 'key', cutTo: 16 },
+    { title: 'cron', cutTo: 11 },
     { title: 'time zone', cell: ({ timeZone }) => timeZone, rank: 1 },
     {
       title: 'job',
@@ -148,17 +148,17 @@ function columnsAt(now: number): readonly Column<ScheduleJson>[] {
       cell: ({ job }) => job.title,
       cutTo: 12,
       rank: 2,
-      isNeeded: ({ job }) => job.title !== null,
+      isOptional: true,
     },
     { title: 'next', cell: ({ nextAt }) => nextAt ?? 'never', short: ({ nextAt }) => renderUntil(nextAt, now) },
-    { title: 'skipped', cell: ({ skipped }) => skipped, rank: 3 },
+    { title: 'skipped', rank: 3 },
     { title: 'last job', cell: ({ lastJob }) => lastJob, short: ({ lastJob }) => shortId(lastJob ?? '-') },
     {
       title: 'last error',
       cell: errorOf,
       short: ({ lastError }) => lastError?.text,
       cutTo: 16,
-      isNeeded: ({ lastError }) => lastError !== undefined,
+      isOptional: true,
     },
   ];
 }

@@ -59,7 +59,7 @@ function columnsAt(now: number): readonly Column<RunJson>[] {
   return [
     { title: 'id', cell: ({ id }) => shortId(id) },
     { title: 'name or command', cell: ({ name, command }) => name ?? command ?? '-', cutTo: 15 },
-    { title: 'state', cell: ({ state }) => state },
+    { title: 'state' },
     { title: 'rows', cell: ({ rows }) => (rows === null ? '-' : `${countOf(rows.done)} of ${countOf(rows.total)}`) },
     { title: 'age', cell: ({ updatedAt }) => renderSeconds(Math.max(0, now - Date.parse(updatedAt)) / 1_000), rank: 2 },
     { title: 'size', cell: ({ bytes }) => renderBytes(bytes), rank: 1 },

@@ -106,10 +106,10 @@ function columnOf(text: string): Pick<ColumnChangeJson, 'name' | 'type'> {
 }
 
 const COLUMNS: readonly Column<StreamJson>[] = [
-  { title: 'name', cell: ({ name }) => name, cutTo: 20 },
+  { title: 'name', cutTo: 20 },
   { title: 'rows', cell: ({ start, end }) => rangeText(start, end) },
   { title: 'size', cell: ({ bytes }) => renderBytes(bytes) },
-  { title: 'sealed', cell: ({ sealed }) => sealed },
+  { title: 'sealed' },
   { title: 'jobs', cell: ({ jobs }) => jobs.length, rank: 2 },
   { title: 'readers', cell: ({ readers }) => readers.length, rank: 1 },
 ];

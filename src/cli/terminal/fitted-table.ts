@@ -12,7 +12,10 @@ import { renderTable, widthOf } from './render.ts';
 /** A flag is shown as `yes` or `no`, and a missing value as `-`. */
 type Cell = string | number | boolean | null | undefined;
 
-export interface Column<T> {
+/** A column without `cell` shows the field that its title names. */
+export type Column<T> = FullColumn<T> | (Omit<FullColumn<T>, 'cell'> & { readonly title: keyof T });
+
+interface FullColumn<T> {
   readonly title: string;
   readonly cell: (item: T) => Cell;
   /** What a narrow terminal shows instead. */
@@ -23,6 +26,8 @@ export interface Column<T> {
   readonly cutTo?: number;
   /** It may be left out: those with the lowest number first. */
   readonly rank?: number;
+  /** The column is left out if all its values are missing. */
+  readonly isOptional?: true;
   /** The column is left out unless this holds for at least one item. */
   readonly isNeeded?: (item: T, at: number, items: readonly T[]) => boolean;
 }
@@ -32,7 +37,10 @@ export function renderFitted<T>(output: Output, columns: readonly Column<T>[], i
 }
 
 export function renderWithin<T>(width: number, all: readonly Column<T>[], items: readonly T[]): string {
-  const columns = all.filter(({ isNeeded }) => isNeeded === undefined || items.some(isNeeded));
+  const columns = all
+    .map((column): FullColumn<T> => ({ cell: (item) => item[column.title as keyof T] as Cell, ...column }))
+    .filter(({ isNeeded }) => isNeeded === undefined || items.some(isNeeded))
+    .filter(({ isOptional, cell }) => !isOptional || items.some((item) => cell(item) != null));
   const full = tableOf(columns, items);
   if (width === Infinity || fits(full, width)) return full;
   let shown = columns.map((column) => {
@@ -49,10 +57,11 @@ export function renderWithin<T>(width: number, all: readonly Column<T>[], items:
 }
 
 /** Cuts the longest text by as much as is needed, then the next one. */
-function cut<T>(columns: readonly Column<T>[], items: readonly T[], width: number): readonly Column<T>[] {
+function cut<T>(columns: readonly FullColumn<T>[], items: readonly T[], width: number): readonly FullColumn<T>[] {
   let excess = widthOfLines(tableOf(columns, items)) - width;
-  const longest = (column: Column<T>): number => Math.max(...items.map((item) => widthOf(cellText(column.cell(item)))));
-  const lengths = new Map<Column<T>, number>();
+  const longest = (column: FullColumn<T>): number =>
+    Math.max(...items.map((item) => widthOf(cellText(column.cell(item)))));
+  const lengths = new Map<FullColumn<T>, number>();
   const texts = columns.filter((column) => column.cutTo !== undefined);
   for (const column of texts.sort((left, right) => longest(right) - longest(left))) {
     if (excess <= 0) break;
@@ -80,7 +89,7 @@ function clipped(text: string, width: number): string {
   return `${kept}…`;
 }
 
-function tableOf<T>(columns: readonly Column<T>[], items: readonly T[]): string {
+function tableOf<T>(columns: readonly FullColumn<T>[], items: readonly T[]): string {
   const rows = items.map((item) => columns.map(({ cell }) => cellText(cell(item))));
   return renderTable(
     columns.map(({ title }) => title),
