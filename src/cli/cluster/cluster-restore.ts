@@ -53,6 +53,11 @@ const LATER_WORK = 'Later jobs are gone, and points that were done later run aga
 const INACTIVE_SCHEDULES =
   'Its schedules are inactive until you create them again. To list them: polaris schedule list\n';
 
+/** Fenced sinks compare epochs, so two clusters from one backup must not use the same ones. */
+const SECOND_RESTORE =
+  'A second cluster from this backup would reuse the same epochs, which fenced sinks cannot tell apart: ' +
+  'restore it with --above INDEX, the last commit index of this cluster\n';
+
 export const clusterRestore: CliCommand = {
   command: 'restore <file>',
   describe: 'Create a new one-voter cluster from a backup, in an empty data directory',
@@ -75,36 +80,32 @@ export const clusterRestore: CliCommand = {
     const settings = settingsOf(io, args);
     // Other settings in the environment are for the node that starts later, and may not be valid here.
     const wanted = Object.fromEntries(
-      KEYS.flatMap((key) => (settings[key] === undefined ? [] : [[key, settings[key]]])),
+      KEYS.filter((key) => settings[key] !== undefined).map((key) => [key, settings[key]]),
     );
     // The restore opens no port, so only the node needs its token.
     const config = nodeProcessConfig(wanted, { cores: 1, hasToken: true });
     const { id, listen, advertise, dataDir } = config;
     const address = reachedAt(advertise ?? listen);
     const target = { id, address, clusterId: crypto.randomUUID(), above: indexOf(args) };
-    const { lost, ...made } = await restore(io, file, { config, target, takesBlobs: args['take-blobs'] === true });
+    const { lost, ...made } = await restore(io, file, config, target, args['take-blobs'] === true);
     printAnswer(io, args, made, renderMade);
     if (made.data.missing > 0) io.stderr.write(renderMissing(made, lost, config));
     io.stderr.write(renderIncomplete(made.incompleteJobs));
     io.stderr.write(`The new cluster knows nothing after ${made.takenAt}. ${LATER_WORK}\n`);
     writeNextSteps(io, { ...wanted, id, listen, dataDir }, made.paused - made.incompleteJobs.filter(cannotRun).length);
     if (made.inactiveSchedules > 0) io.stderr.write(INACTIVE_SCHEDULES);
-    if (args['above'] === undefined) warnOfSecondRestore(io);
+    if (args['above'] === undefined) io.stderr.write(SECOND_RESTORE);
     return 0;
   },
 };
-
-interface RestoreOptions {
-  readonly config: NodeProcessConfig;
-  readonly target: Omit<RestoreTarget, 'instanceId'>;
-  readonly takesBlobs: boolean;
-}
 
 /** `lost` counts the blobs that belong in the backup, but of which its source had no copy. */
 async function restore(
   io: CliIo,
   path: string,
-  { config, target, takesBlobs }: RestoreOptions,
+  config: NodeProcessConfig,
+  target: Omit<RestoreTarget, 'instanceId'>,
+  takesBlobs: boolean,
 ): Promise<Made & { readonly lost: number }> {
   const [{ BackupFile }, { openRestorer }, { writeNewDataDir }] = await Promise.all([
     import('./blob-archive.ts'),
@@ -211,10 +212,4 @@ function writeNextSteps(io: CliIo, settings: Settings, paused: number): void {
   io.stderr.write(
     'Its jobs are paused. To list them: polaris job list --state paused\nTo continue one: polaris job resume ID\n',
   );
-}
-
-/** Fenced sinks compare epochs, so two clusters from one backup must not use the same ones. */
-function warnOfSecondRestore(io: CliIo): void {
-  const reason = 'A second cluster from this backup would reuse the same epochs, which fenced sinks cannot tell apart';
-  io.stderr.write(`${reason}: restore it with --above INDEX, the last commit index of this cluster\n`);
 }

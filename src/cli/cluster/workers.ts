@@ -2,6 +2,7 @@
  * polaris worker list|drain.
  */
 
+import { LAST_CALL_MS } from '../../base/limits.ts';
 import { asideJobsText } from '../../protocol/api/aside-workers.ts';
 import type { WorkerJson } from '../../protocol/api/cluster.ts';
 import { shortVersion } from '../../protocol/api/code.ts';
@@ -16,7 +17,9 @@ import {
   switchOption,
 } from '../terminal/command.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
-import { DRAIN_NOTE } from '../terminal/running-calls.ts';
+
+/** Without this note, a call that hangs would make the drain seem to have no effect. */
+const DRAIN_NOTE = `Calls in progress get up to ${LAST_CALL_MS / 1_000} s to end, and are then cut off. A program per row runs to its end.\nTo end them sooner, stop the worker's process.\n`;
 
 export const workerCommands: CommandGroup = {
   noun: 'worker',

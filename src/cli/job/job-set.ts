@@ -19,8 +19,11 @@ import {
   printAnswer,
 } from '../terminal/command.ts';
 import type { CliClient } from '../terminal/io.ts';
-import { CHANGE_NOTE } from '../terminal/running-calls.ts';
 import { printWarnings } from '../terminal/warnings.ts';
+
+/** Without this note, a call that hangs would make the change seem to have no effect. */
+const CHANGE_NOTE =
+  'Functions, programs and requests in progress run to their end. To cut off one that hangs, also set taskTimeoutMs.\n';
 
 export const jobSet: CliCommand = {
   command: 'set <id> <change..>',
@@ -39,8 +42,7 @@ export const jobSet: CliCommand = {
     const id = positionalOf(args, 'id');
     // A job type may have a settable field with the name of a setting, and that field has precedence.
     const job = await set(client, id, changes, isControl).catch((thrown: unknown) => {
-      const isNoField = hasCode(thrown, 'BAD_OPTION');
-      if (!isNoField || !Object.keys(changes).some(isSetting)) throw thrown;
+      if (!hasCode(thrown, 'BAD_OPTION') || !Object.keys(changes).some(isSetting)) throw thrown;
       return set(client, id, changes, (name) => isControl(name) || isSetting(name));
     });
     const others = Object.fromEntries(Object.entries(changes).filter(([name]) => !isControl(name)));

@@ -122,9 +122,10 @@ function fixedOptions({ options, controls, partitions }: JobJson): object {
     skipFailed,
     resultMaxAgeMs,
     resultMaxBytes,
-    ...others
+    backoffMs,
+    backoffMaxMs,
+    ...fixed
   } = options;
-  const { backoffMs, backoffMaxMs, ...fixed } = others;
   const keyed = partitions === undefined ? {} : { skipFailed, resultMaxAgeMs, resultMaxBytes };
   const own = Object.entries(fixed).filter(([name]) => !Object.hasOwn(controls, name));
   const format = options.onDone === null ? {} : { onDoneFormat, notifyPauses };

@@ -35,15 +35,10 @@ export async function choosePorts(directory: string, count: number, first = FIRS
 }
 
 function savedPorts(path: string, count: number): readonly number[] {
-  const ports = readPorts(path);
+  const ports: unknown = orNull(() => JSON.parse(readFileSync(path, 'utf8')).ports);
+  if (!Array.isArray(ports) || !ports.every(Number.isInteger)) throw new PolarisError('USAGE', `${path} is damaged`);
   if (ports.length === count) return ports;
   throw new PolarisError('USAGE', `${path} belongs to a cluster of ${ports.length} nodes: use --nodes ${ports.length}`);
-}
-
-function readPorts(path: string): readonly number[] {
-  const ports: unknown = orNull(() => JSON.parse(readFileSync(path, 'utf8')).ports);
-  if (Array.isArray(ports) && ports.every(Number.isInteger)) return ports;
-  throw new PolarisError('USAGE', `${path} is damaged`);
 }
 
 /** Null where the port is in use. */

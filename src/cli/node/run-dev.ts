@@ -94,9 +94,7 @@ async function superviseNodes(io: CliIo, nodes: readonly DevNode[], types: Watch
   try {
     const allGone = new AbortController();
     const ended = AbortSignal.any([stopping.signal, allGone.signal]);
-    const announced = announceLeader(io, nodes, ended).then(() =>
-      types === null ? undefined : reloadTypes(io, nodes, types, ended),
-    );
+    const announced = announceLeader(io, nodes, ended).then(() => types && reloadTypes(io, nodes, types, ended));
     await allEnded;
     allGone.abort();
     await announced;

@@ -30,7 +30,7 @@ import { startLine } from './proof.ts';
 import { formerMetadataOf, workOf } from './read-work.ts';
 import { RepeatFilter } from './repeat-filter.ts';
 import { RunScreen } from './run-screen.ts';
-import { TaskOutput } from './task-output.ts';
+import { copyTaskOutput } from './task-output.ts';
 
 const STOPPING: { readonly [cause in StopCause]: string } = {
   SIGINT: 'Stopping. Press Ctrl-C again to stop at once.',
@@ -164,10 +164,10 @@ async function runJob(invocation: CliInvocation, screen: RunScreen, asked: WorkO
   await beginWork(invocation, start, startLine(invocation, start));
   const { id } = start.job;
   const filter = new RepeatFilter(start.job);
-  const output =
+  const finishOutput =
     start.how === 'stored'
       ? null
-      : new TaskOutput(engine.client, id, io.stderr, start.how === 'new' ? 0 : beganAt, filter);
+      : copyTaskOutput(engine.client, id, io.stderr, start.how === 'new' ? 0 : beganAt, filter);
   let followed: Followed | Interruption;
   let cutOff: CutOff | null = null;
   try {
@@ -181,7 +181,7 @@ async function runJob(invocation: CliInvocation, screen: RunScreen, asked: WorkO
     throw withMissingData(thrown, [start.job]);
   } finally {
     // A cluster may not answer, and must not delay a stop.
-    await output?.finish(engine.drain === undefined ? signal : new AbortController().signal);
+    await finishOutput?.(engine.drain === undefined ? signal : new AbortController().signal);
   }
   if (typeof followed === 'string') return { exit: await stop(invocation, start, followed, cutOff) };
   return {

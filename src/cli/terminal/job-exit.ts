@@ -52,14 +52,14 @@ export async function waitForJob(
   // `job watch` has the reason on a line of its own.
   const notes = options.byEvents === true ? null : new WaitNotes(io, client);
   const until = options.timeoutMs === null ? null : io.now() + options.timeoutMs;
-  const last: { job?: JobJson } = {};
+  let last: JobJson | undefined;
   try {
     const job = await client.wait(id, {
       signal,
       untilStalled: true,
       ...(options.row !== undefined && { row: options.row }),
       async onLook(seen) {
-        last.job = seen;
+        last = seen;
         const shown = withHintedReason(io, seen);
         const note = (await notes?.noteFor(shown)) ?? '';
         if (note !== '') io.stderr.write(io.stderr.isTTY === true ? CLEAR_LINE + note : note);
@@ -74,9 +74,9 @@ export async function waitForJob(
     return { exit, job };
   } catch (thrown) {
     view.end();
-    if (last.job !== undefined && isEndOfWait(io, thrown, until)) {
+    if (last !== undefined && isEndOfWait(io, thrown, until)) {
       const time = renderSeconds((options.timeoutMs ?? 0) / 1_000);
-      throw new PolarisError('TIMED_OUT', `job ${last.job.id} is still ${last.job.state} after ${time}`);
+      throw new PolarisError('TIMED_OUT', `job ${last.id} is still ${last.state} after ${time}`);
     }
     if (!signal.aborted) throw thrown;
     io.stderr.write(

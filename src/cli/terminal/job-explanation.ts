@@ -160,7 +160,7 @@ export function nextSteps(io: CliIo, job: JobJson, { next, codePaths, isLocal }:
     failed > 0 ? step(`To run the failed ${job.rows ? 'row' : unitOf(job)}s again`, 'retry') : '',
     mayResume ? step(failed > 0 ? 'To continue with the others' : 'To continue', 'resume') : '',
   ].join('');
-  const repair = `${commandLine(own, 'To go on with repaired code', failed > 0 ? 'retry' : 'resume', id).trimEnd()} ${codeOptionText(job, codePaths)}\n`;
+  const repair = `${step('To go on with repaired code', failed > 0 ? 'retry' : 'resume').trimEnd()} ${codeOptionText(job, codePaths)}\n`;
   const mayRepair =
     job.code !== undefined &&
     codePaths !== null &&
