@@ -161,7 +161,7 @@ export class MapNode {
     const settings = this.#settingsOf(request.slots ?? undefined);
     const slots = Math.min(SLOTS_MAX, request.processes || settings.slots || availableCores());
     keptHost.expectPython(slots, folder.runsDir);
-    const [last] = folder.read(id, 'jobs.json')?.jobs ?? [];
+    const [last] = folder.storedJobs(id);
     const isOutdated =
       last === undefined || hasOtherCode(last, request) || (await changedOpenedFiles(id, last.id)).length > 0;
     const options = {
@@ -208,7 +208,7 @@ export class MapNode {
     for (const runId of folder.ids()) {
       try {
         if (runId === this.#id || !matches(runId)) continue;
-        const [job] = folder.holderOf(runId)?.isWorking === true ? [] : await jobsOfRun(this.#host, folder, runId);
+        const [job] = folder.isLive(runId) ? [] : await jobsOfRun(this.#host, folder, runId);
         if (job !== undefined) found.push({ runId, job });
       } catch (thrown) {
         if (!(thrown instanceof PolarisError)) throw thrown;

@@ -168,7 +168,7 @@ function runsOfFolder(host: RunHost, folder: RunFolder): KnownRuns {
       return folder.ids().includes(id) && (await jobsOf(id)).some((job) => keyOfJob(job) === key);
     },
     isRemoved: (key) => folder.tombstoneOf(key) !== null,
-    lastJob: (key) => folder.read(key, 'jobs.json')?.jobs[0] ?? null,
+    lastJob: (key) => folder.storedJobs(key)[0] ?? null,
     async candidates(work) {
       const note = noteOf(work);
       const jobs: JobJson[] = [];

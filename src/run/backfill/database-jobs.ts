@@ -8,6 +8,7 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
+import { nothingRan } from '../../client/rerun/driver.ts';
 import {
   type DatabaseMark,
   type FenceAnswer,
@@ -51,14 +52,16 @@ export function chooseJob(known: readonly JobJson[], answer: FenceAnswer): Choic
   const done = isHeld ? held.done : 0;
   if (done === 0 && (job.progress.done > 0 || !isHeld)) {
     const why = 'The database was restored to a time before the job, or its tables polaris_fence_* were cleaned up';
-    throw refusal(
-      `job ${job.id} has run in this database, whose fence does not have it; nothing ran. ${why}. If no row has its change, ${AGAIN}`,
+    throw nothingRan(
+      `job ${job.id} has run in this database, whose fence does not have it`,
+      `${why}. If no row has its change, ${AGAIN}`,
     );
   }
   if (job.state === 'done' && done < job.progress.total) {
     const status = `the fence of this database has only ${shareText(done, job.progress.total)} of it, as after a restore`;
-    throw refusal(
-      `job ${job.id} is done, but ${status}; nothing ran. To run the others, repeat the command after: polaris job verify ${job.id} --sink. Or ${AGAIN}`,
+    throw nothingRan(
+      `job ${job.id} is done, but ${status}`,
+      `To run the others, repeat the command after: polaris job verify ${job.id} --sink. Or ${AGAIN}`,
     );
   }
   return { kind: 'known', job };
@@ -68,9 +71,9 @@ export function chooseJob(known: readonly JobJson[], answer: FenceAnswer): Choic
 export function refuseOutdated(choice: Exclude<Choice, { kind: 'new' }>, { outdated = [] }: FenceAnswer): void {
   const job = choice.kind === 'known' ? choice.job.id : choice.recorded.job;
   if (!outdated.includes(job)) return;
-  throw refusal(
-    `the table was created anew, emptied or rewritten since job ${job} began, and its fence was not; nothing ran. ` +
-      `If the table was restored, ${AGAIN}. If it still has the changes of that job, as after ALTER TABLE, add --amend`,
+  throw nothingRan(
+    `the table was created anew, emptied or rewritten since job ${job} began, and its fence was not`,
+    `If the table was restored, ${AGAIN}. If it still has the changes of that job, as after ALTER TABLE, add --amend`,
   );
 }
 
@@ -81,23 +84,23 @@ export function shareText(done: number, total: number): string {
 
 export function twinError({ job, done, total, isDone }: RecordedJob): PolarisError {
   const status = isDone ? 'all rows' : shareText(done, total);
-  return refusal(
-    `job ${job} has done ${status} of the same backfill in this database, with another user, token or spelling of its fields; nothing ran. ` +
-      `Add --amend to make it the job of this command, or ${AGAIN} once more`,
+  return nothingRan(
+    `job ${job} has done ${status} of the same backfill in this database, with another user, token or spelling of its fields`,
+    `Add --amend to make it the job of this command, or ${AGAIN} once more`,
   );
 }
 
 export function hiddenError({ schema, role }: NonNullable<FenceAnswer['hidden']>): PolarisError {
-  return refusal(
-    `the role ${plainText(role)} may have run this backfill already, and this user cannot read its progress; nothing ran. ` +
-      `Grant this user USAGE on the schema ${plainText(schema)} and SELECT on its tables polaris_fence_*. Or, if no row has the change, ${AGAIN}`,
+  return nothingRan(
+    `the role ${plainText(role)} may have run this backfill already, and this user cannot read its progress`,
+    `Grant this user USAGE on the schema ${plainText(schema)} and SELECT on its tables polaris_fence_*. Or, if no row has the change, ${AGAIN}`,
   );
 }
 
 export function olderError(id: string): PolarisError {
-  return refusal(
-    `the database has job ${plainText(id)}, an unfinished backfill of an earlier release that does not name its table. It may be this one with another password; nothing ran. ` +
-      `Finish it where it began, or delete its rows in polaris_fence_segment if it was given up. Or, if no row has the change, ${AGAIN}`,
+  return nothingRan(
+    `the database has job ${plainText(id)}, an unfinished backfill of an earlier release that does not name its table. It may be this one with another password`,
+    `Finish it where it began, or delete its rows in polaris_fence_segment if it was given up. Or, if no row has the change, ${AGAIN}`,
   );
 }
 
@@ -117,8 +120,9 @@ function takeover(recorded: RecordedJob, namesake: JobJson | undefined): Choice 
   if (namesake?.deleted === true) return { kind: 'known', job: namesake };
   if (namesake === undefined && obstacle === null) return { kind: 'takeover', recorded };
   const why = obstacle === null ? 'the job that has this id here began in another database' : OBSTACLES[obstacle];
-  throw refusal(
-    `the database has the progress of this backfill (job ${job}), but ${why}; nothing ran. Repeat the command where it began, or ${AGAIN} once more`,
+  throw nothingRan(
+    `the database has the progress of this backfill (job ${job}), but ${why}`,
+    `Repeat the command where it began, or ${AGAIN} once more`,
   );
 }
 
@@ -133,18 +137,13 @@ function withoutMarks(known: readonly JobJson[]): Choice {
   const why = hasFence(job)
     ? 'the fence of this database does not have it. It ran in another database, or this one was restored or cleaned up'
     : 'its url leaves the database to the environment, and the job has no record of it';
-  throw refusal(
-    `job ${job.id} belongs to this command, but ${why}; nothing ran. If no row here has its change, ${AGAIN}`,
-  );
+  throw nothingRan(`job ${job.id} belongs to this command, but ${why}`, `If no row here has its change, ${AGAIN}`);
 }
 
 export function planlessError(id: string): PolarisError {
-  return refusal(
+  return new PolarisError(
+    'WRONG_STATE',
     `the database has the progress of this backfill (job ${id}) without its plan, and its record is not here. ` +
       `Repeat the command in the folder or on the cluster where it began, or ${AGAIN} once more`,
   );
-}
-
-function refusal(detail: string): PolarisError {
-  return new PolarisError('WRONG_STATE', detail);
 }

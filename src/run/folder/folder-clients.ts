@@ -81,12 +81,12 @@ export class FolderClients {
     if (isUp) this.#notifyOnce(`job ${job.id} is a run of ${FOLDER}/; for a job of the cluster add --url ${this.#url}`);
     const client = await this.#visit(run);
     if (this.isWaiting) {
-      const isWorked = () => this.#folder.holderOf(run)?.isWorking === true || this.#folder.isWanted(run);
+      const isWorked = () => this.#folder.isLive(run) || this.#folder.isWanted(run);
       return withIdleGuard(client, { isWorked, closed: this.#closed.signal });
     }
     // The job is described as the command has left it, which may be a retry or a cancel.
     this.#closers.push(async () => {
-      const left = this.#folder.read(run, 'jobs.json')?.jobs.find(({ id }) => id === job.id);
+      const left = this.#folder.storedJobs(run).find(({ id }) => id === job.id);
       if (left !== undefined && needsWork(left)) this.#notifyOnce(`job ${job.id} is not running: ${REASONS.noRun}`);
     });
     return client;

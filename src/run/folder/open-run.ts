@@ -66,7 +66,7 @@ export async function openRun(host: RunHost, options: RunOptions): Promise<OpenR
   const { id, name, note = null, slots, again = false, isTemporary = false, folder = new RunFolder() } = options;
   folder.create();
   const stored = folder.read(id, 'run.json');
-  const known = folder.read(id, 'jobs.json')?.jobs ?? [];
+  const known = folder.storedJobs(id);
   if (again && name === undefined && known.length >= JOBS_PER_RUN_MAX) await removeFinished(folder, id);
   const settings = { ...options.settings, ...(slots !== undefined && { slots }) };
   const expectedType = again || known[0]?.state !== 'done' ? options.jobType : undefined;

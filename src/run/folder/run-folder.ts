@@ -181,7 +181,7 @@ export class RunFolder {
     return this.ids().map((id) => ({
       id,
       note: this.read(id, 'run.json')?.note ?? null,
-      isLive: this.holderOf(id)?.isWorking === true,
+      isLive: this.isLive(id),
     }));
   }
 
@@ -195,6 +195,16 @@ export class RunFolder {
   remoteHolderOf(id: string): string | null {
     const holder = this.read(id, 'node.json');
     return holder === null || isOfThisHost(holder) ? null : `process ${holder.pid} on the host ${holder.host}`;
+  }
+
+  /** Whether a `polaris run` works on the run now. */
+  isLive(id: string): boolean {
+    return this.holderOf(id)?.isWorking === true;
+  }
+
+  /** Returns no jobs while the node of the run is open, and after its crash. The newest one is first. */
+  storedJobs(id: string): readonly JobJson[] {
+    return this.read(id, 'jobs.json')?.jobs ?? [];
   }
 
   isWanted(id: string): boolean {

@@ -74,7 +74,7 @@ export class RunJobs {
     let jobs: readonly JobJson[] = [];
     try {
       jobs = await jobsOfRun(this.#host, this.#folder, run, purpose);
-      if (this.#folder.holderOf(run)?.isWorking !== true) jobs = jobs.map(asStopped);
+      if (!this.#folder.isLive(run)) jobs = jobs.map(asStopped);
     } catch (thrown) {
       if (!(thrown instanceof PolarisError)) throw thrown;
       this.#host.warn(`run ${run} is left out: ${thrown.detail}`);

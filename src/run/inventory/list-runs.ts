@@ -60,7 +60,7 @@ async function statusOf(host: RunHost, folder: RunFolder, id: string, mayRecover
     return { state: holder.isWorking ? 'running' : stateOf(job), job };
   }
   const asks = mayRecover || folder.remoteHolderOf(id) !== null;
-  const [job = null] = asks ? await jobsOfRun(host, folder, id, 'glance') : (folder.read(id, 'jobs.json')?.jobs ?? []);
+  const [job = null] = asks ? await jobsOfRun(host, folder, id, 'glance') : folder.storedJobs(id);
   return { state: stateOf(job), job };
 }
 

@@ -33,7 +33,7 @@ export async function removeRun(host: RunHost, folder: RunFolder, id: string): P
 
 function nextCommandOf(folder: RunFolder, id: string): NextCommand {
   // A tombstone would lead to `--again`, which changes the rows twice that the database knows as done.
-  const [job] = folder.read(id, 'jobs.json')?.jobs ?? [];
+  const [job] = folder.storedJobs(id);
   const isFenced = job?.name === 'sql' && job.input === null && job.options.delivery === 'exactly-once';
   if (isFenced && folder.tombstoneOf(id) === null) return 'asks-database';
   const stored = folder.read(id, 'run.json');
@@ -43,7 +43,7 @@ function nextCommandOf(folder: RunFolder, id: string): NextCommand {
 }
 
 function leaveTombstones(host: RunHost, folder: RunFolder, id: string): void {
-  const [job] = folder.read(id, 'jobs.json')?.jobs ?? [];
+  const [job] = folder.storedJobs(id);
   // The time orders the runs of a command, so an old run must not get the time of its removal.
   const createdAt = new Date(folder.read(id, 'run.json')?.createdAt ?? host.now()).toISOString();
   const last = job?.finishedAt
