@@ -28,7 +28,7 @@ export interface BackupSource {
 export type BlobChoice = (table: StateView) => ReadonlyMap<BlobHash, number>;
 
 /** The state as its source sent it, and decoded, so that a damaged one is never written. */
-export interface ReadState {
+interface ReadState {
   readonly bytes: Uint8Array;
   readonly backup: Backup;
   readonly table: StateView;

@@ -16,7 +16,7 @@ import type { BackupFile } from './blob-archive.ts';
 import { allEnded, groupsOf } from './blob-groups.ts';
 import type { NewData } from './new-data-dir.ts';
 
-export interface BlobRestorer extends NewData {
+interface BlobRestorer extends NewData {
   /** Gives the place to the new cluster. The node marks its own directory when it starts. */
   giveTo(cluster: ClusterId): Promise<void>;
 }

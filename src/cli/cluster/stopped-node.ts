@@ -28,7 +28,7 @@ import type { BackupSource } from './archive-source.ts';
 
 const LOCK = 'LOCK';
 
-export interface StoppedNode extends BackupSource {
+interface StoppedNode extends BackupSource {
   /** False if the node kept its blobs in a shared directory or bucket. */
   readonly hasBlobs: boolean;
   /** The number of entries at the end of its log that the node did not know to be committed. */

@@ -40,7 +40,7 @@ import { partitionKeys, type TableFile } from './table-files.ts';
 /** A thousand files of one export have the same warning each. */
 const FILE_WARNINGS_SHOWN = 10;
 
-export interface JoinedFiles {
+interface JoinedFiles {
   /** Can be read again. @throws PolarisError with the name of the file */
   read(): ByteSource;
   /** Once all rows were read. */

@@ -25,7 +25,7 @@ export interface TableFile {
   readonly format: SourceFormat;
 }
 
-export interface TableFiles {
+interface TableFiles {
   readonly files: readonly TableFile[];
   readonly warnings: readonly string[];
 }

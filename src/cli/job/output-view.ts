@@ -11,7 +11,7 @@ import { lineRenderer } from './job-logs.ts';
 /** After the end of the job: for the last lines of a busy node. */
 const LAST_LINES_MS = 3_000;
 
-export interface OutputView {
+interface OutputView {
   readonly view: ProgressView;
   /** Resolves when all output of the finished job is shown. */
   finish(): Promise<void>;

@@ -28,7 +28,7 @@ import {
 } from '../terminal/table-form.ts';
 
 /** `raw` is the stdout of programs as they wrote it. */
-export type ResultFormat = TableForm['format'] | 'raw';
+type ResultFormat = TableForm['format'] | 'raw';
 
 export const JOB_RESULT_OPTIONS = {
   output: {
@@ -69,7 +69,7 @@ interface Following {
   readonly waited?: Promise<JobJson>;
 }
 
-export interface FollowedResult {
+interface FollowedResult {
   readonly rows: number;
   /** False if points were passed over, even if a retry has completed them since. */
   readonly complete: boolean;

@@ -14,7 +14,7 @@ export const INIT_ADVICE =
 
 const FORWARDED: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR2'];
 
-export interface ReaperOptions {
+interface ReaperOptions {
   readonly pid: number;
   readonly tini: string;
   /** The program with its arguments. */

@@ -32,7 +32,7 @@ export interface Output {
 
 export type CliClient = RunClient;
 
-export interface Interruptible {
+interface Interruptible {
   /** Aborts at Ctrl-C. */
   readonly signal: AbortSignal;
   /** Restores the default effect of Ctrl-C. */

@@ -28,7 +28,7 @@ const ERROR_SHOWN_MAX = 500;
 
 type Failure = Pick<FailedJson, 'start' | 'end' | 'error' | 'inputText' | 'group'>;
 
-export interface ExplainOptions {
+interface ExplainOptions {
   /** With null, the explanation does not advise a change of the code. */
   readonly codePaths?: CodePaths | null | undefined;
   /** A line that replaces the advice to retry or resume the job. */

@@ -27,7 +27,7 @@ export function renderBytes(bytes: number): string {
   return `${unit === 0 ? size : size.toFixed(1)} ${UNITS[unit]}`;
 }
 
-export interface TransferView {
+interface TransferView {
   show(bytes: number): void;
   /** Adds the number of rows that the node has read. */
   showRead(rows: number): void;

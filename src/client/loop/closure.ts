@@ -6,7 +6,7 @@
 import type { Session } from 'node:inspector';
 import { orNull } from '../../base/or-null.ts';
 
-export interface Closure {
+interface Closure {
   /** The URL or path of the function's file. */
   readonly url: string;
   /** The variables that the text of the function names, without the global ones. A bound function has its target and its arguments. */

@@ -29,7 +29,7 @@ const REPORTS_PER_SECOND = 100;
 const REPORT_MS = 50;
 const UNSENT_BYTES_MAX = 4 * MIB;
 
-export interface RecorderEvents {
+interface RecorderEvents {
   /** Returns the variables that the function has changed. */
   mutated(isLast: boolean): readonly string[];
   failed(error: unknown): void;

@@ -19,7 +19,7 @@ import {
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 
-export type Choice =
+type Choice =
   | { readonly kind: 'known'; readonly job: JobJson }
   | { readonly kind: 'takeover'; readonly recorded: RecordedJob }
   | { readonly kind: 'new' };

@@ -18,7 +18,7 @@ import { isUnchanged, type Owner, type OwnerFile, Ownership, ownerFilesOf, RENEW
 import { isAlive, isOfThisHost, type RunFolder, thisProcess, usable } from './run-folder.ts';
 
 /** A busy owner or a slow file server may delay renewals for many seconds. */
-export const OWNER_EXPIRY_MS = 30_000;
+const OWNER_EXPIRY_MS = 30_000;
 /** An owner that misses three renewals is probably dead or suspended. */
 const SILENCE_MS = 3 * RENEWAL_MS;
 const WATCH_POLL_MS = 100;

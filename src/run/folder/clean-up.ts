@@ -25,7 +25,7 @@ const DAY_MS = 86_400_000;
 /** Of a directory that is being deleted. */
 const TRASH = 'trash-';
 
-export interface UsedRun {
+interface UsedRun {
   readonly id: string;
   /** Epoch ms. */
   readonly usedAt: number;

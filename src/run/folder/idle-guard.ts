@@ -8,7 +8,7 @@ import { REASONS } from '../../state/model/reasons.ts';
 import type { RunClient } from '../model/host.ts';
 
 /** A `polaris run` that was started at the same moment takes the node within this time, and what exists is printed meanwhile. */
-export const IDLE_WAIT_MS = 2_000;
+const IDLE_WAIT_MS = 2_000;
 const IDLE_POLL_MS = 100;
 
 interface Guard {

@@ -37,7 +37,7 @@ import { generationDir, newestGeneration } from './generations.ts';
 import { FOLDER, IS_MOVED, RUNS } from './local-runs.ts';
 
 /** Of the files of this module. Readers ignore fields that they do not know. */
-export const FOLDER_VERSION = 1;
+const FOLDER_VERSION = 1;
 
 const RUN_ID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 const OF_OTHERS = 0o077;
@@ -100,7 +100,7 @@ interface RunFiles {
 /** These files cannot be derived from the log, so they are synced. */
 const DURABLE_FILES: readonly (keyof RunFiles)[] = ['run.json', 'sources.json', 'amended.json', 'script.json'];
 
-export interface StoredRun {
+interface StoredRun {
   readonly id: string;
   readonly note: Json;
   /** Whether a `polaris run` works on it now. */

@@ -43,7 +43,7 @@ export interface PrefixEnd {
   readonly isLasting: boolean;
 }
 
-export interface PrefixHandler {
+interface PrefixHandler {
   banner(text: string): void;
   stream(path: string | undefined, stream: ServerHttp2Stream): void;
 }

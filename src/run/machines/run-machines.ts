@@ -32,7 +32,7 @@ import { type Prefix, prefixesOf, SLURM } from './prefixes.ts';
 const GATHER_MS = 5_000;
 const MACHINES_SHOWN = 3;
 
-export interface RemoteOptions {
+interface RemoteOptions {
   readonly on: readonly string[];
   /** The workers get the values of these variables. */
   readonly env: readonly string[];
@@ -43,7 +43,7 @@ export interface RemoteOptions {
   readonly isMap?: boolean;
 }
 
-export type RunWithMachines = OpenRun & { readonly machines: Machines };
+type RunWithMachines = OpenRun & { readonly machines: Machines };
 
 /** @throws PolarisError USAGE, and as `openRun` */
 export async function openRunOn(host: RunHost, options: RunOptions, remote: RemoteOptions): Promise<RunWithMachines> {

@@ -33,7 +33,7 @@ const REPORT_MS_PER_SLOT = 100;
 const REPORT_MS_MAX = 5_000;
 const NOTHING_STORED = { clusterId: null, formation: null, hardState: null, snapshot: null, entries: [] };
 
-export interface WorkerNodeOptions {
+interface WorkerNodeOptions {
   readonly setup: Setup;
   readonly dataDir: string;
   readonly writtenDir: string;

@@ -26,7 +26,7 @@ export interface PresentFile extends Omit<NamedFile, 'template'> {
 type Sources = Omit<SourceRecord, 'jobId'>;
 type Hasher = (file: PresentFile) => string | null;
 
-export interface PresentSources {
+interface PresentSources {
   readonly scripts: readonly PresentFile[];
   readonly files: readonly PresentFile[];
   readonly doneRows: number;

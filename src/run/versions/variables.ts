@@ -12,7 +12,7 @@ import { LABEL_VALUE_LENGTH_MAX } from '../../state/model/annotations.ts';
 import type { Invocation } from '../model/backend.ts';
 
 /** Has pairs such as `MODEL=3fa1`, separated by spaces. */
-export const VARIABLES_LABEL = 'polaris-variables';
+const VARIABLES_LABEL = 'polaris-variables';
 /** Stands for the digest of a variable that had several values. */
 const SEVERAL = '*';
 const DIGEST_DIGITS = 4;

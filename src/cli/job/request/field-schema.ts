@@ -6,7 +6,7 @@
  */
 import type { Json } from '../../../base/types.ts';
 
-export type JsonType = 'string' | 'integer' | 'number' | 'boolean' | 'null' | 'array' | 'object';
+type JsonType = 'string' | 'integer' | 'number' | 'boolean' | 'null' | 'array' | 'object';
 type Keywords = Readonly<Record<string, unknown>>;
 
 const JSON_TYPES: readonly JsonType[] = ['string', 'integer', 'number', 'boolean', 'null', 'array', 'object'];
@@ -100,7 +100,7 @@ export function typeText(schema: FieldSchema, isItem = false): string {
   return [...(choices.length > 0 ? [choices.join('|')] : []), ...types].join(' or ') || 'JSON or text';
 }
 
-export function typeOfValue(value: Json): JsonType {
+function typeOfValue(value: Json): JsonType {
   if (value === null) return 'null';
   if (Array.isArray(value)) return 'array';
   return Number.isInteger(value) ? 'integer' : (typeof value as JsonType);

@@ -41,7 +41,7 @@ interface Given extends Pick<Field, 'name' | 'path'> {
   readonly value: Json;
 }
 
-export interface WithFields {
+interface WithFields {
   readonly metadata: Fields;
   /** About fields that may have been meant as options. */
   readonly warnings: readonly string[];
