@@ -115,7 +115,7 @@ describe('the result of a function', () => {
     const written = followResult(io, client, job.id, {});
     await vi.waitUntil(() => readFileSync(path, 'utf8').endsWith(',2\n'));
     await answer(job, 2, [{ v: 3, error: 'x' }, { v: 4 }]);
-    expect(await written).toEqual({ rows: 4, complete: true });
+    expect(await written).toEqual({ complete: true });
     writeSync(fd, 'after\n');
     expect(readFileSync(path, 'utf8')).toBe(
       'before\nid,name,v,error\n7,Ada,1,\n-8,"Bob, Jr.",2,\n9,=cmd(),3,x\n10,Di,4,\nafter\n',

@@ -70,7 +70,6 @@ interface Following {
 }
 
 interface FollowedResult {
-  readonly rows: number;
   /** False if points were passed over, even if a retry has completed them since. */
   readonly complete: boolean;
 }
@@ -111,7 +110,7 @@ export async function followResult(
   const output = new RepeatableOutput(io);
   try {
     await untilAborted(ending, output.write(follower.bytes(form)));
-    return { rows: follower.rows, complete: follower.end?.complete === true };
+    return { complete: follower.end?.complete === true };
   } catch (thrown) {
     if (!hasCode(thrown, 'BAD_SCHEMA') || format === 'raw' || !output.canRepeat) throw thrown;
     io.stderr.write('Later rows have other columns, so the whole result is written when the job has ended.\n');
@@ -120,7 +119,7 @@ export async function followResult(
     const table = { ...choice, format };
     const whole = await client.results.get(job.id, { accept: acceptOf(table), withInput, signal: ending });
     await untilAborted(ending, output.repeat(inForm(table, whole.body, form)));
-    return { rows: whole.rows ?? follower.rows, complete: whole.complete === true };
+    return { complete: whole.complete === true };
   } finally {
     ended.abort();
   }
@@ -169,15 +168,14 @@ export function formOf(
 }
 
 export class ResultFollower {
-  rows = 0;
   /** Null until the last row was read. */
   end: FollowEnd | null = null;
   /** Whether the columns are known, which they may be without a row. */
   hasBatch = false;
-  readonly #source: BatchSource;
+  readonly #source: AsyncGenerator<RecordBatch, FollowEnd, void>;
 
   constructor({ results }: CliClient, id: string, options: ResultFollowOptions) {
-    this.#source = this.#toEnd(results.follow(id, { ...options, beats: true }));
+    this.#source = results.follow(id, { ...options, beats: true });
   }
 
   /** None for a result without batches, since a table needs columns. */
@@ -193,14 +191,7 @@ export class ResultFollower {
     }
   }
 
-  async *#toEnd(batches: AsyncGenerator<RecordBatch, FollowEnd, void>): BatchSource {
-    this.end = yield* batches;
-  }
-
   async *#batches(): AsyncGenerator<RecordBatch, void, void> {
-    for await (const batch of this.#source) {
-      this.rows += batch.numRows;
-      yield batch;
-    }
+    this.end = yield* this.#source;
   }
 }
