@@ -24,8 +24,7 @@ import { plainText } from '../../protocol/api/message-text.ts';
 import type { TableReading } from '../../protocol/api/table-reading.ts';
 import type { Input } from '../../run/model/input.ts';
 import { isDatasetName } from '../../state/model/dataset-registry.ts';
-import type { OptionTable } from '../terminal/command.ts';
-import { type CliArguments, STDOUT_FILE, textOf, valueOption } from '../terminal/command.ts';
+import { type CliArguments, type OptionTable, STDOUT_FILE, textOf, valueOption } from '../terminal/command.ts';
 import {
   contentTypeOf,
   FORMAT_OPTIONS,

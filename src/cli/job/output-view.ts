@@ -4,8 +4,7 @@
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { CLEAR_LINE } from '../terminal/escape-codes.ts';
 import { type CliClient, type CliIo, colours } from '../terminal/io.ts';
-import type { ProgressView } from '../terminal/job-progress.ts';
-import { createProgressView } from '../terminal/job-progress.ts';
+import { createProgressView, type ProgressView } from '../terminal/job-progress.ts';
 import { lineRenderer } from './job-logs.ts';
 
 /** After the end of the job: for the last lines of a busy node. */

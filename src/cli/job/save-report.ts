@@ -10,8 +10,7 @@ import { MAP_ITEMS_MAX } from '../../protocol/api/job-map.ts';
 import type { FailuresJson, JobJson } from '../../protocol/api/jobs.ts';
 import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import { firstRows, type Row, type Rows } from '../../web/data/first-rows.ts';
-import type { Report } from '../../web/data/report.ts';
-import { REPORT_ELEMENT } from '../../web/data/report.ts';
+import { REPORT_ELEMENT, type Report } from '../../web/data/report.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { writeOutput } from '../terminal/table-output.ts';
 

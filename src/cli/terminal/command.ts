@@ -315,14 +315,14 @@ export function readText(path: string | 0, bytesMax = Number.POSITIVE_INFINITY):
   }
 }
 
-interface Question<T> extends Omit<CliCommand, 'options' | 'run'> {
+interface AnswerCommand<T> extends Omit<CliCommand, 'options' | 'run'> {
   readonly options?: OptionTable;
   ask(client: CliClient, operand: string, args: CliArguments): Promise<T>;
   render(answer: T, operand: string): string;
 }
 
 /** Declares a command that makes one request about its only operand, and prints the answer. */
-export function answerCommand<T>({ ask, render, options = ANSWER_OPTIONS, ...command }: Question<T>): CliCommand {
+export function answerCommand<T>({ ask, render, options = ANSWER_OPTIONS, ...command }: AnswerCommand<T>): CliCommand {
   const [name = ''] = Object.keys(command.operands ?? {});
   return {
     ...command,

@@ -3,10 +3,8 @@
  * texts are cut, and the columns that matter least are left out, in this order.
  */
 
-import type { CliCommand } from './command.ts';
-import { ANSWER_OPTIONS, type CliArguments, clientOf, printAnswer } from './command.ts';
-import type { CliClient } from './io.ts';
-import { type CliIo, COLUMNS_DEFAULT, type Output } from './io.ts';
+import { ANSWER_OPTIONS, type CliArguments, type CliCommand, clientOf, printAnswer } from './command.ts';
+import { type CliClient, type CliIo, COLUMNS_DEFAULT, type Output } from './io.ts';
 import { renderTable, widthOf } from './render.ts';
 
 /** A flag is shown as `yes` or `no`, and a missing value as `-`. */

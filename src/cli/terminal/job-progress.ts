@@ -8,8 +8,7 @@ import { plainText } from '../../protocol/api/message-text.ts';
 import { aboutOf, doneRowsText, pointUnitOf, shownProgress, unitOf } from '../../protocol/api/point-names.ts';
 import { changedText, sinkName } from '../../protocol/api/sink-text.ts';
 import { CLEAR_LINE } from './escape-codes.ts';
-import type { CliIo } from './io.ts';
-import { COLUMNS_DEFAULT, colours, type Output } from './io.ts';
+import { type CliIo, COLUMNS_DEFAULT, colours, type Output } from './io.ts';
 import { coveredShare, percentOf, quantity, renderLag, renderRate, renderSeconds, renderState } from './render.ts';
 
 const BAR_WIDTH = 30;

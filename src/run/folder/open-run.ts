@@ -15,8 +15,7 @@ import { cleanUp, discard, removeFinished, warnOfCleanUp } from './clean-up.ts';
 import { RUNS } from './local-runs.ts';
 import type { Ownership } from './ownership.ts';
 import { type PrivateNode, type PrivateNodeOptions, startPrivateNode } from './private-node.ts';
-import type { RunDescription } from './run-folder.ts';
-import { RunFolder, thisProcess } from './run-folder.ts';
+import { type RunDescription, RunFolder, thisProcess } from './run-folder.ts';
 import { LOCK_POLL_MS, LOCK_WAIT_MS, REMOTE_WAIT_MS } from './visit-run.ts';
 
 /** `--again` empties a run with this many jobs. Its node runs too briefly to collect their data. */

@@ -1,10 +1,12 @@
-import { abridgedList } from '../../base/cut-text.ts';
-import { secondsText } from '../../base/duration-text.ts';
 /**
  * What the node of a script tells its user. The script prints these texts, so they are the same in Python and TypeScript.
  */
+
+import { abridgedList } from '../../base/cut-text.ts';
+import { secondsText } from '../../base/duration-text.ts';
 import { RERUN_VARIABLE } from '../../client/loop/protocol.ts';
-import { countOf, pointsOf } from '../../protocol/api/point-names.ts';
+import { pointsOf } from '../../protocol/api/message-text.ts';
+import { countOf } from '../../protocol/api/point-names.ts';
 import type { Change } from './previous-call.ts';
 
 const BAR_CELLS = 20;

@@ -16,8 +16,15 @@ import { backOffMs } from '../../leader/dispatch/retry-backoff.ts';
 import { DRAIN_MS, LAST_REPORT_MS } from '../../node/core/node.ts';
 import type { StartedNode } from '../../node/start-node.ts';
 import { systemPrng } from '../../node/system-env.ts';
-import type { FileRequest, FromWorker, Setup, ToWorker } from './channel.ts';
-import { asSocket, exchangeOn, STREAMS } from './channel.ts';
+import {
+  asSocket,
+  exchangeOn,
+  type FileRequest,
+  type FromWorker,
+  type Setup,
+  STREAMS,
+  type ToWorker,
+} from './channel.ts';
 import type { Disk } from './copy-comparison.ts';
 import type { FileComparison } from './file-comparison.ts';
 import { localeBehind } from './locale.ts';
