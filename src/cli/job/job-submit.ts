@@ -101,7 +101,8 @@ export const jobSubmit: CliCommand = {
     if (args['dry-run'] === true) {
       return withRows((complete) => dryRun(io, client, complete, timeoutMs));
     }
-    const options = { traceparent: io.environment['TRACEPARENT'], ...reportingCode(io, request.code) };
+    const traceparent = io.environment['TRACEPARENT'];
+    const options = { ...(traceparent !== undefined && { traceparent }), ...reportingCode(io, request.code) };
     const job = await withRows((complete) => client.submit(complete, options));
     printWarnings(io, job);
     printAnswer(io, args, job, () => `${job.id}\n`);
