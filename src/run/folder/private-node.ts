@@ -124,11 +124,7 @@ async function startOwned(host: RunHost, options: PrivateNodeOptions, ownership:
     folder.write(id, 'node.json', holder);
     log.info({ address, pid: holder.pid, isWorking }, 'listening');
     return {
-      holder,
-      started,
-      api: node.api,
-      data,
-      closeKept,
+      ...{ holder, started, api: node.api, data, closeKept },
       jobs: () => jobsOf(node),
       startWork() {
         isGranting = true;
