@@ -7,7 +7,7 @@ import { withoutNulls } from '../../base/without-nulls.ts';
 import type { IfVersion, PutOptions } from '../../client/datasets.ts';
 import type { DataSource } from '../../client/transport/upload.ts';
 import type { DatasetJson } from '../../protocol/api/datasets.ts';
-import { countOf } from '../../protocol/api/point-names.ts';
+import { countOf, countText } from '../../protocol/api/point-names.ts';
 import {
   ANSWER_OPTIONS,
   type CliArguments,
@@ -28,7 +28,6 @@ import {
 import { contentTypeOf, FORMAT_OPTIONS, readingFrom, sourceFormat } from '../terminal/dataset-formats.ts';
 import { openSource, unreadable } from '../terminal/file-source.ts';
 import type { CliIo } from '../terminal/io.ts';
-import { groupedQuantity } from '../terminal/render.ts';
 import { createTransferView, renderBytes } from '../terminal/transfer-progress.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { renderColumns } from './column-table.ts';
@@ -127,7 +126,7 @@ async function manyFiles(args: CliArguments, given: readonly string[]): Promise<
 function summaryOf({ stdout }: CliIo, { name, version, handle, columns = [] }: DatasetJson, files: number): string {
   const from = files === 1 ? '' : ` from ${countOf(files)} files`;
   const table = columns.length === 0 ? '' : `\n${renderColumns(stdout, columns)}`;
-  return `${name}: ${groupedQuantity(handle.rows, 'row')}${from}, ${renderBytes(handle.bytes)}, version ${version}\n${table}`;
+  return `${name}: ${countText(handle.rows, 'row')}${from}, ${renderBytes(handle.bytes)}, version ${version}\n${table}`;
 }
 
 /** Null if the option is absent. @throws PolarisError USAGE */

@@ -21,6 +21,7 @@ import type { MissingKeyJson } from '../../protocol/api/datasets.ts';
 import { formatOfFile, INPUT_TTL_MS, inputName } from '../../protocol/api/input-files.ts';
 import { MEDIA_TYPES, type SourceFormat } from '../../protocol/api/media-types.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
+import { countText } from '../../protocol/api/point-names.ts';
 import type { TableReading } from '../../protocol/api/table-reading.ts';
 import type { Input } from '../../run/model/input.ts';
 import { isDatasetName } from '../../state/model/dataset-registry.ts';
@@ -34,7 +35,6 @@ import {
 } from '../terminal/dataset-formats.ts';
 import { lentPieces, openSource, unreadable } from '../terminal/file-source.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
-import { groupedQuantity } from '../terminal/render.ts';
 import { createTransferView, withProgress } from '../terminal/transfer-progress.ts';
 import { warn } from '../terminal/warnings.ts';
 import { ContentCheck } from './request/content-check.ts';
@@ -192,7 +192,7 @@ export async function readInput(
 
 export function sayLinesSkipped(io: CliIo, label: string, count: number): void {
   if (count === 0) return;
-  const lines = groupedQuantity(count, 'empty line');
+  const lines = countText(count, 'empty line');
   io.stderr.write(`polaris: left out ${lines} of ${plainText(label)}; --empty-lines makes each a row\n`);
 }
 

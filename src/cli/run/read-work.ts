@@ -9,6 +9,7 @@ import type { Archive } from '../../jobtype/code/archive.ts';
 import { isResultName } from '../../protocol/api/job-tables.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { checkRunName } from '../../protocol/api/named-run.ts';
+import { countText } from '../../protocol/api/point-names.ts';
 import { stdoutOf } from '../../protocol/api/program-result.ts';
 import { describeWork } from '../../run/describe-work.ts';
 import { FOLDER } from '../../run/folder/local-runs.ts';
@@ -26,7 +27,6 @@ import { checkListMeant, namesType, needsStdin, programLineOf, warnOfProgram } f
 import { clusterTypes, localTypes } from '../job/request/known-types.ts';
 import { type CliArguments, listOf, settingsOf, textOf } from '../terminal/command.ts';
 import type { CliIo } from '../terminal/io.ts';
-import { groupedQuantity } from '../terminal/render.ts';
 import { hostOf } from './cli-host.ts';
 
 /** Each run of a folder has a node of its own. */
@@ -121,7 +121,7 @@ async function readRows(io: CliIo, args: CliArguments, source: string, scope: Sc
   const input = await readInput(io, args, source, scope === null ? isOwnPath : undefined);
   const { leftOut, label } = input;
   if (leftOut > 0) {
-    const paths = groupedQuantity(leftOut, 'path');
+    const paths = countText(leftOut, 'path');
     io.stderr.write(`polaris: left out ${paths} of ${plainText(label)}: ${FOLDER}/ has the state of the runs\n`);
   }
   return input;

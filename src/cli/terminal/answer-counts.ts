@@ -6,11 +6,10 @@ import { abridged } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { AnswersJson, JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
-import { countOf } from '../../protocol/api/point-names.ts';
+import { countOf, countText } from '../../protocol/api/point-names.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import type { CliClient } from './io.ts';
-import { groupedQuantity } from './render.ts';
 
 /** A field is named if it is empty in this share of the answers. Fewer gaps are usual in real data. */
 const EMPTY_SHARE_MIN = 0.1;
@@ -44,6 +43,6 @@ function partsOf({ unanswered, accepted, answers, emptyFields }: AnswersJson): r
     ...shown.map(
       ({ name, empty }) => `"${plainText(abridged(name, NAME_CHARACTERS_SHOWN))}" empty in ${countOf(empty)}`,
     ),
-    ...(more > 0 ? [`${groupedQuantity(more, 'more field')} often empty`] : []),
+    ...(more > 0 ? [`${countText(more, 'more field')} often empty`] : []),
   ];
 }

@@ -12,7 +12,7 @@ import type { Archive } from '../../jobtype/code/archive.ts';
 import { type CodeJson, shortVersion } from '../../protocol/api/code.ts';
 import type { JobJson, RangeJson } from '../../protocol/api/jobs.ts';
 import { plainText, shortList } from '../../protocol/api/message-text.ts';
-import { countOf, shownProgress } from '../../protocol/api/point-names.ts';
+import { countText, shownProgress } from '../../protocol/api/point-names.ts';
 import type { JobState } from '../../state/model/job-types.ts';
 import { type Style, styled } from './escape-codes.ts';
 import { renderBytes } from './transfer-progress.ts';
@@ -151,7 +151,7 @@ export function renderState(job: Pick<JobJson, 'state' | 'options'>, coloured: b
 }
 
 export function renderCodeReport(manifest: Archive['manifest'], { version, files, bytes, sent }: CodeReport): string {
-  const size = `${groupedQuantity(files, 'file')}, ${renderBytes(bytes)}`;
+  const size = `${countText(files, 'file')}, ${renderBytes(bytes)}`;
   const how = sent ? 'sent' : 'unchanged, so nothing was sent';
   return `Code ${renderCode({ ...manifest, version })}: ${size}, ${how}`;
 }
@@ -159,9 +159,4 @@ export function renderCodeReport(manifest: Archive['manifest'], { version, files
 /** `1 row`, `12 rows`. */
 export function quantity(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
-}
-
-/** `1 row`, `1,200 rows`. */
-export function groupedQuantity(count: number, noun: string): string {
-  return `${countOf(count)} ${noun}${count === 1 ? '' : 's'}`;
 }
