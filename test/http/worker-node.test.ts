@@ -161,6 +161,20 @@ describe('a result through a worker', () => {
   });
 });
 
+test('a worker relays all headers of a page that a retry may change', async () => {
+  const job = new ResultJob(cluster, { end: 10 });
+  await job.emit(0, 10);
+  job.set({ state: 'done', uncertain: [{ start: 4, end: 5, epoch: 1, worker: 'w1', at: 0 }] });
+  const headersFrom = async (node: string) => {
+    const response = await fetch(`${node}/v1/jobs/${job.id}/result/page`);
+    await response.arrayBuffer();
+    return Object.fromEntries([...response.headers].filter(([name]) => name.startsWith('polaris-')));
+  };
+  const direct = await headersFrom(`http://${cluster.node(0).address}`);
+  expect(direct).toHaveProperty('polaris-blob');
+  expect(await headersFrom(url)).toEqual(direct);
+});
+
 test('a worker relays a limited number of results until another connection closes', async () => {
   const data = { copies: null } as DataPlane;
   const context = {

@@ -67,6 +67,7 @@ const RESPONSE_HEADERS = [
   'polaris-next',
   'polaris-lacks',
   'polaris-last',
+  'polaris-blob',
   CODE_HEADER,
 ] as const;
 
