@@ -89,6 +89,14 @@ describe('a dataset', () => {
     expect([bad.status, await bad.json()]).toMatchObject([400, { detail: expect.stringContaining('If-Match') }]);
   });
 
+  test('is copied under the same headers and query as it is uploaded', async () => {
+    const { handle } = (await (await put(0, 'a', batchesOf(1))).json()) as { handle: object };
+    const headers = { 'content-type': 'application/json', 'if-none-match': '*' };
+    const copy = () => ask(1, '/v1/datasets/b?pinned=true&ttlMs=60000', { method: 'PUT', headers, body: { handle } });
+    expect(await (await copy()).json()).toMatchObject({ pinned: true, ttlMs: 60_000 });
+    expect((await copy()).status).toBe(412);
+  });
+
   test('is not sent again if it is unchanged', async () => {
     await put(0, 'a', batchesOf(1));
     const same = await ask(1, '/v1/datasets/a', { headers: { 'if-none-match': '"1"' } });

@@ -115,6 +115,9 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
       const body = request.body as ByteSource;
       if (mediaType(request) === JSON_TYPE) {
         const commit = parse(commitSchema, parseJsonBody(await readSmall(body)), 'the body');
+        commit.expected ??= expected;
+        commit.ttlMs ??= ttlMs;
+        commit.pinned ||= pinned;
         return sendPut(reply, await commitStored(context, request, name, commit));
       }
       if (mediaType(request) === SQL_TYPE) {
