@@ -198,7 +198,7 @@ class ResumableExecutor(Wrapper, futures.Executor):
         own_width = getattr(executor, "_max_workers", None)
         sizer = options.sizer(1 if is_in_process else chunksize, own_width or UNKNOWN_WIDTH)
         # Single rows go as they are, so that the workers of a cluster need not have this package.
-        is_single = sizer.size(1) == 1 and not pickles
+        is_single = (is_in_process or options.is_exact or chunksize == 1) and not pickles
 
         def keys(rows: Sequence[Any]) -> Sequence[Any]:
             return [row[0] for row in rows] if rows and len(rows[0]) == 1 and options.key is None else self._keys(rows, "arguments")
