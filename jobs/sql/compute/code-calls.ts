@@ -5,7 +5,6 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { workerData } from 'node:worker_threads';
 import type { Range } from '../../../src/base/types.ts';
 import { callRows } from '../../../src/jobtype/calls/call-rows.ts';
 import { CallTurns } from '../../../src/jobtype/calls/call-turns.ts';
@@ -13,8 +12,6 @@ import type { Series } from '../../../src/jobtype/calls/function-callee.ts';
 import { CUT_OFF, type Ended, type Outcome } from '../../../src/jobtype/calls/outcome.ts';
 import { SeriesSizer, seriesBudgetMs } from '../../../src/jobtype/calls/series-sizer.ts';
 import type { CallTimeout } from '../../../src/jobtype/calls/task-window.ts';
-import type { JobThreadData } from '../../../src/worker/jobhost/protocol/host-messages.ts';
-import type { UnpackedCode } from '../../../src/worker/jobhost/protocol/unpacked-code.ts';
 import type { Cells } from './source.ts';
 import type { Receiver, Step, StepTask } from './step.ts';
 
@@ -120,9 +117,4 @@ function receiverFrom(start: number, receiver: Receiver): Receiver {
     answered: (at, answers) => receiver.answered(start + at, answers),
     failed: (at, failed) => receiver.failed(start + at, failed),
   };
-}
-
-/** The files that were sent with the job, as its host has unpacked them. */
-export function sentCode(): UnpackedCode | null {
-  return (workerData as JobThreadData | null)?.code ?? null;
 }

@@ -11,9 +11,10 @@ import { parseJson, writtenValues } from '../../../src/data/text/json-parser.ts'
 import { UnpairedAnswer, valueColumn } from '../../../src/jobtype/calls/answers.ts';
 import { CUT_OFF, type Outcome, outcomeOf } from '../../../src/jobtype/calls/outcome.ts';
 import { membersOf } from '../../http/json-slices.ts';
-import { ANSWERED, type CodeCall, callsOf, sentCode } from './code-calls.ts';
+import { ANSWERED, type CodeCall, callsOf } from './code-calls.ts';
 import type { Column } from './columns.ts';
 import { CutOff, LineProgram, NotStarted } from './line-program.ts';
+import { sentCode } from './sent-code.ts';
 import type { Cells } from './source.ts';
 import { type Answer, objectOf, type Step, type StepTask } from './step.ts';
 import { Written } from './values.ts';

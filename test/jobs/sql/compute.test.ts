@@ -38,7 +38,7 @@ import { nightly } from '../../support/tiers.ts';
 import { type LeaseOptions, planLease, runLease } from './leases.ts';
 
 const sent = vi.hoisted(() => ({ directory: '' }));
-vi.mock('../../../jobs/sql/compute/code-calls.ts', () => ({
+vi.mock('../../../jobs/sql/compute/sent-code.ts', () => ({
   sentCode: () => ({ ...sent, cwd: sent.directory, manifest: { entry: 'slug.mjs', label: 'slug.mjs' } }),
 }));
 
