@@ -100,6 +100,6 @@ export const POINTS: readonly Mutant[] = [
         replace: 'order.options.commitEvery',
       },
     ],
-    catchers: [test(OVERTAKEN, LATE)],
+    catchers: [test('test/worker/core/lease-holder.test.ts', 'overtaken points take room in the window')],
   },
 ];

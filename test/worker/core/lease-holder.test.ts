@@ -348,3 +348,14 @@ test('a task of a changed job finishes its calls, until a pause releases it', ()
   follow(holder, { release: [101], changed: changed(false) });
   expect(actionsOf(holder)).toEqual(['retime 101 9', 'release 101']);
 });
+
+test('overtaken points take room in the window', () => {
+  const holder = holderOf();
+  follow(holder, { orders: [orderOf(101, { options: specOf({ options: { commitEvery: 10 } }).options })] });
+  holder.setAside(101, { start: 0, end: 3, how: 'unsent', error: '', isOvertaken: true });
+  holder.progress(101, 8, 8, []);
+  holder.report(101);
+  holder.takeActions();
+  holder.reported(resultOf(101, { cursor: 8, overtaken: [{ start: 0, end: 3 }] }), 0);
+  expect(actionsOf(holder)).toEqual(['committed 101: 8, up to 15']);
+});
