@@ -24,7 +24,7 @@ export interface Connected {
   readonly callsReader: boolean;
 }
 
-/** Of the first write of computed values, which are often large and have a costly index. */
+/** The first write of computed values has this many rows, since they are often large and have a costly index. */
 const COMPUTED_ROWS_FIRST = 128;
 
 /** The next task comes within milliseconds. Without one, the connection is closed. */

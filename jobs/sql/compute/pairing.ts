@@ -166,7 +166,7 @@ async function changesRowCount(session: Session, query: Terms): Promise<boolean>
 
 interface KeyColumn {
   readonly name: string;
-  /** Its place among the columns of its table, or in a `JoinedKey` among those of `:rows`. */
+  /** The index of the column in its table, or in `:rows` for a `JoinedKey`. */
   readonly place: number;
 }
 

@@ -82,7 +82,7 @@ export async function keysOf(
   return slices.map((_, at) => rows.filter((row) => row['slice_index'] === String(at)).map((row) => keyOf(table, row)));
 }
 
-/** The minimum and maximum key within the bounds, or of the whole table without bounds; null if there are no rows. */
+/** Returns the minimum and maximum key within `bounds`, which default to the whole table. Returns null for an empty range. */
 export async function outerBounds(
   session: Session,
   table: Table,

@@ -33,7 +33,7 @@ export function countOf(count: number): string {
   return String(count).replace(/\B(?=(\d{3})+$)/g, ',');
 }
 
-/** Such as `1 row` or `1,000 rows`. */
+/** Returns a text such as `1 row` or `1,000 rows`. */
 export function countText(count: number, noun: string): string {
   return `${countOf(count)} ${noun}${count === 1 ? '' : 's'}`;
 }

@@ -23,7 +23,7 @@ import { COMPILED_SUFFIX } from '../protocol/source-lines.ts';
 export interface TypeModule {
   /** Absolute path. */
   readonly path: string;
-  /** Its code, with the names of packages as its author wrote them; null for a module of Polaris. */
+  /** The code of the module, with the names of packages as its author wrote them; null for a module of Polaris. */
   readonly source: string | null;
 }
 
