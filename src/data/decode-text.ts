@@ -18,10 +18,14 @@ interface TextOptions {
   readonly bytesMax: number;
   /** Whether UTF-16 is recognized only by its byte order mark. */
   readonly needsMark?: boolean;
+  /** Called if the text, once decompressed, begins with a byte order mark. */
+  readonly onMark?: () => void;
 }
 
 /** Bytes that tell what a file is. */
 const START_BYTES = 8;
+/** The byte order marks of UTF-8 and UTF-16. */
+const MARKS = /^(efbbbf|fffe|feff)/;
 
 /** Each has more than a word that a column may be called, such as PAR1. */
 const OTHER_FILES: readonly (readonly [start: string, advice: string])[] = [
@@ -44,6 +48,7 @@ export async function* decodeText(source: ByteSource, options: TextOptions): Byt
   }
   const other = OTHER_FILES.find(([magic]) => hex.startsWith(magic));
   if (other !== undefined) throw new PolarisError('BAD_DATA', other[1]);
+  if (MARKS.test(hex)) options.onMark?.();
   const encoding = options.charset ?? encodingOf(options.needsMark === true ? start.subarray(0, 2) : start);
   if (encoding === null) yield* all;
   else yield* converted(all, encoding);

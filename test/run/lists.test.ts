@@ -1,7 +1,9 @@
 // @module-tag process
 /** Which rows a local `polaris run` takes, and what it says when they differ from those of its last call. */
+
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 import { PROGRAM } from '../../chaos/cluster.ts';
 import { isOwnPath } from '../../src/run/folder/own-paths.ts';
@@ -28,11 +30,14 @@ test('the own state does not change a list, and a new file does so with a warnin
   expect(await call('c')).toMatch(new RegExp(`all 3 rows run; ${id} had done 1 of them, and --reuse .*\nStarted: `));
 });
 
-test('--like-input gives a table back with its separator, decimal mark, line ends and byte order mark', async () => {
+test.each([
+  ['in.csv', (text: string) => text],
+  ['in.csv.gz', (text: string) => gzipSync(text)],
+])('--like-input keeps the separator, decimal mark, line ends and byte order mark of %s', async (name, packed) => {
   const dir = testDirectory();
   writeFileSync(join(dir, 'half.mjs'), 'export default (row) => ({ half: row.price / 2 });');
-  writeFileSync(join(dir, 'in.csv'), '\ufeffPrices\r\nzip;price\r\n007;2,50\r\n');
-  const { stdout } = await new Call(dir, ['sh', '-c', `${RUN} ./half.mjs --input in.csv --skip-rows 1 --like-input`])
+  writeFileSync(join(dir, name), packed('\ufeffPrices\r\nzip;price\r\n007;2,50\r\n'));
+  const { stdout } = await new Call(dir, ['sh', '-c', `${RUN} ./half.mjs --input ${name} --skip-rows 1 --like-input`])
     .ended;
   expect(stdout).toBe('\xef\xbb\xbfzip;price;half\r\n007;2,50;1,25\r\n');
 });

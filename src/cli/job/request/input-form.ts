@@ -18,8 +18,6 @@ import { readingFrom } from '../../terminal/dataset-formats.ts';
 
 /** The style of CSV is taken from so many bytes, which are searched in a few milliseconds. */
 const SAMPLE_BYTES = 1 * MIB;
-/** The byte order marks of UTF-8 and UTF-16. */
-const MARKS = /^(efbbbf|fffe|feff)/;
 
 /** Null for a list. @throws PolarisError BAD_DATA */
 export async function formOfInput(
@@ -29,14 +27,12 @@ export async function formOfInput(
 ): Promise<TableForm | null> {
   if (format !== 'csv') return format === 'text' ? null : { format };
   const [charset, reading] = [textOf(args, 'charset'), readingFrom(args)];
-  let start = '';
-  async function* seen(): ByteSource {
-    for await (const piece of read()) {
-      if (start.length < 6) start += Buffer.from(piece.subarray(0, 3)).toString('hex');
-      yield piece;
-    }
-  }
-  const text = withoutByteOrderMark(decodeText(seen(), { charset, bytesMax: BLOB_BYTES_MAX }));
+  // The result is UTF-8, which the program that wrote another encoding recognizes only by the mark.
+  let hasByteOrderMark = !/^utf-?8$/i.test(charset ?? 'utf8');
+  const onMark = (): void => {
+    hasByteOrderMark = true;
+  };
+  const text = withoutByteOrderMark(decodeText(read(), { charset, bytesMax: BLOB_BYTES_MAX, onMark }));
   const pieces: Uint8Array[] = [];
   let bytes = 0;
   for await (const piece of withEmptiedLines(text, reading.skipRows ?? 0)) {
@@ -45,8 +41,6 @@ export async function formOfInput(
     if (bytes >= SAMPLE_BYTES) break;
   }
   const style = styleOf(Buffer.concat(pieces), bytes < SAMPLE_BYTES, reading);
-  // The result is UTF-8, which the program that wrote another encoding recognizes only by the mark.
-  const hasByteOrderMark = MARKS.test(start) || !/^utf-?8$/i.test(charset ?? 'utf8');
   return { format, style: { ...style, hasByteOrderMark } };
 }
 
