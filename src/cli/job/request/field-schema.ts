@@ -4,6 +4,7 @@
  * This only decides how a word of the command line is read; the cluster validates the result. So alternatives are united, and
  * conditions and bounds are ignored. The schema may be anything that the author of a job type wrote.
  */
+import { isFields } from '../../../base/object-kinds.ts';
 import type { Json } from '../../../base/types.ts';
 
 type JsonType = 'string' | 'integer' | 'number' | 'boolean' | 'null' | 'array' | 'object';
@@ -19,10 +20,10 @@ export class FieldSchema {
   /** @param schemas of a place within the root; none if any value is allowed there. */
   constructor(root: unknown, schemas: readonly unknown[] = [root]) {
     this.#root = root;
-    const parts = new Set(schemas.filter(isKeywords));
+    const parts = new Set(schemas.filter(isFields));
     // A set is iterated while it grows, and a cycle of references adds nothing to it.
     for (const { $ref, anyOf, oneOf, allOf } of parts) {
-      for (const part of [resolved(root, $ref), anyOf, oneOf, allOf].flat().filter(isKeywords)) parts.add(part);
+      for (const part of [resolved(root, $ref), anyOf, oneOf, allOf].flat().filter(isFields)) parts.add(part);
     }
     this.#parts = [...parts];
   }
@@ -50,9 +51,7 @@ export class FieldSchema {
 
   /** The fields that are declared by name. */
   get names(): readonly string[] {
-    return [
-      ...new Set(this.#parts.flatMap(({ properties }) => (isKeywords(properties) ? Object.keys(properties) : []))),
-    ];
+    return [...new Set(this.#parts.flatMap(({ properties }) => (isFields(properties) ? Object.keys(properties) : [])))];
   }
 
   /** Whether an object has no fields but the declared ones. */
@@ -63,7 +62,7 @@ export class FieldSchema {
 
   field(name: string): FieldSchema {
     const declared = this.#parts.flatMap(({ properties }) => {
-      return isKeywords(properties) && Object.hasOwn(properties, name) ? [properties[name]] : [];
+      return isFields(properties) && Object.hasOwn(properties, name) ? [properties[name]] : [];
     });
     return new FieldSchema(this.#root, declared.length > 0 ? declared : this.#otherFields());
   }
@@ -82,9 +81,9 @@ export class FieldSchema {
 
   #otherFields(): readonly Keywords[] {
     const schemas = this.#parts.flatMap(({ additionalProperties, patternProperties }) => {
-      return [additionalProperties, ...(isKeywords(patternProperties) ? Object.values(patternProperties) : [])];
+      return [additionalProperties, ...(isFields(patternProperties) ? Object.values(patternProperties) : [])];
     });
-    return schemas.filter(isKeywords);
+    return schemas.filter(isFields);
   }
 }
 
@@ -108,10 +107,6 @@ function typeOfValue(value: Json): JsonType {
 
 export function listOf(value: unknown): readonly unknown[] {
   return Array.isArray(value) ? value : [];
-}
-
-export function isKeywords(value: unknown): value is Keywords {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /** The target of a reference within the schema, such as `#/$defs/limit`. */

@@ -1,6 +1,7 @@
 /**
  * The help page of a job type, from its JSON Schema: its `description`, its fields, and its `examples` as command lines.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import { shellWord } from '../../../base/shell.ts';
 import type { Json } from '../../../base/types.ts';
@@ -9,7 +10,7 @@ import { type Fields, isFields } from '../../../protocol/api/job-fields.ts';
 import type { JobTypeJson } from '../../../protocol/api/job-types.ts';
 import { plainText } from '../../../protocol/api/message-text.ts';
 import { renderExamples, renderTerms, wrapped } from '../../terminal/help-text.ts';
-import { FieldSchema, isKeywords, listOf, typeText } from './field-schema.ts';
+import { FieldSchema, listOf, typeText } from './field-schema.ts';
 import { withFields } from './fields.ts';
 
 /** @param command the words before the name of the type in an example, such as `polaris run`. */
@@ -25,7 +26,7 @@ export function describeType(type: JobTypeJson, command: string, width: number, 
     const text = typeof description === 'string' ? description.replace(/^[a-z]+ /, capitalized) : '';
     return [plainText(name), plainText(`${text} [${facts.join(', ')}]`)];
   });
-  const examples = listOf(schema.keyword('examples')).filter(isKeywords) as readonly Fields[];
+  const examples = (listOf(schema.keyword('examples')) as readonly Json[]).filter(isFields);
   const samples = examples.length > 0 ? examples : [sampleOf(schema, required)];
   const unnamed = schema.isClosed
     ? 'It has no fields.'
