@@ -94,6 +94,10 @@ describe('a program', () => {
     [{ command: ['x', '{point}'], stdout: 'jsonl' }, false, { perPoint: true }],
     [{ command: ['x', '{start}'] }, true, { stdout: 'bytes' }],
     [{ command: ['x'] }, false, { stdout: 'bytes' }],
+    [{ command: ['x'], env: { ID: '{point}' } }, false, perPoint],
+    [{ command: ['x'], env: { OPTIONS: '{}' } }, false, { stdout: 'bytes' }],
+    [{ command: ['x'], env: { FROM: '{start}', PATTERN: '{point}.txt' } }, false, { stdout: 'bytes' }],
+    [{ command: ['x'], env: { PATTERN: '{point}.txt' }, perPoint: false }, false, { stdout: 'bytes' }],
     [{ command: ['wc'], stdin: 'text' }, true, { stdout: 'bytes' }],
     [{ command: ['x'], stays: true }, true, {}],
   ])('%j, with rows: %s, gets %j', (metadata, hasRows, added) => {

@@ -3,6 +3,7 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
+import type { Fields } from '../../protocol/api/job-fields.ts';
 import { hasNumber, isOfData, isOfPoint, placeholdersIn, usesRange } from '../../protocol/api/program-placeholders.ts';
 import type { Submission } from '../../run/model/submission.ts';
 import { findScript, takesArgument } from '../../worker/jobhost/process/program-shell.ts';
@@ -37,7 +38,17 @@ export function needsDefaults({ metadata = {}, code }: Submission, hasRows: bool
   if (names.some((name) => name.startsWith('row.'))) return true;
   // A program that has its range or its rows may have braces of its own, as `find -exec` and JSON do.
   if (stdin !== undefined || usesRange(words)) return false;
-  return hasNumber(words.join(' ')) || names.some((name) => name === 'point' || (hasRows && isOfData(name)));
+  return namesPoint(words) || hasPointInEnv(words, metadata) || (hasRows && names.some(isOfData));
+}
+
+function namesPoint(texts: readonly string[]): boolean {
+  return hasNumber(texts.join(' ')) || placeholdersIn(texts).includes('point');
+}
+
+/** Whether the program learns its work only from a variable. `{}` does not count there, since it may be JSON. */
+function hasPointInEnv(words: readonly string[], { env, stdin }: Fields): boolean {
+  const values = Object.values(env ?? {}).map(String);
+  return stdin === undefined && namesPoint(values) && !usesRange([...words, ...values]);
 }
 
 function isScript(words: string | readonly string[]): boolean {
@@ -70,7 +81,7 @@ export function withProgramDefaults(request: Submission, hasRows: boolean, row?:
   const defaults = {
     stdout: 'bytes',
     ...(isShell && { shell: true }),
-    ...((lacksRow || names.some(isOfPoint)) && { perPoint: true }),
+    ...((lacksRow || names.some(isOfPoint) || hasPointInEnv([words].flat(), given)) && { perPoint: true }),
   };
   return { ...request, metadata: { ...defaults, ...given, command } };
 }
