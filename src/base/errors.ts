@@ -111,7 +111,7 @@ export const ERRORS = {
   ),
   SERVICE_UNAVAILABLE: unavailable(
     503,
-    'A service that the job uses is down. The points run again when the service is back, which does not use up an attempt.',
+    'A service that the job uses is down. The points run again when the service is back, which does not use up an attempt. With at-most-once, those that had begun become uncertain.',
   ),
   SINK_UNREADABLE: failed(
     424,
@@ -225,7 +225,7 @@ export const ERRORS = {
   BLOB_MISSING: failed(404, 'The blob store has no copy of this blob.'),
   BLOB_DAMAGED: blocked(
     500,
-    'The stored bytes do not match the hash of the blob, and none of them were returned; the copy is repaired from a replica.',
+    'The stored bytes do not match the hash of the blob, and none of them were returned; the copy is repaired from a replica, if there is one.',
   ),
   BLOB_TOO_LARGE: invalid(413, 'The blob exceeds the size limit; nothing was stored.'),
   BLOB_STORE_FULL: blocked(

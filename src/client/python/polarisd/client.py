@@ -194,7 +194,7 @@ class PolarisClient:
         return mapping.answers(self._nodes, id, items, return_exceptions)
 
     def submit_batch(self, jobs: Sequence[Mapping[str, Any]]) -> List[dict[str, Any]]:
-        """Submits many jobs with few requests. Each has the fields of `submit`, and a range, points or an input.
+        """Submits many jobs with few requests. Each is a body of `POST /v1/jobs`, with a range, points or an input.
 
         >>> polaris.submit_batch([{"name": "mail", "input": "spain"}, {"name": "mail", "input": "italy"}])
 
