@@ -48,9 +48,9 @@ export const chaos: CliCommand = {
     'commit-every': valueOption('Points between two commits, which a crash may repeat', '1'),
     sink: valueOption(`${SINKS.join(', ')}; a list gives one run each`, 'redis if installed, otherwise file'),
     nemesis: valueOption(
-      `Further faults in a run: ${NEMESES.join(', ')}; repeat the option for further runs; ${EACH}: one run per fault`,
+      `Further faults in a run: ${NEMESES.join(', ')}; repeat the option for further runs; ${EACH}: one run per fault, then all together`,
     ),
-    compress: valueOption('Divides all intervals, such as 10 for a run ten times as fast', '1'),
+    compress: valueOption('Makes crashes and points come this many times faster', '1'),
     seed: valueOption('Repeats the schedule of an earlier run', 'random'),
     json: valueOption('File for the results as JSON', 'none'),
     svg: valueOption('File for a chart of the duplicates', 'none'),

@@ -86,7 +86,7 @@ export interface TaskContext<M = JsonFields> {
   readonly dryRun: boolean;
   /** Name of the node or runner that runs the task. */
   readonly worker: NodeId;
-  /** The metadata that the job was submitted with. */
+  /** The metadata of the job, with planned and changed fields. */
   readonly metadata: M;
   /**
    * The header `traceparent` of the submit (W3C Trace Context), for requests and spans that belong to its trace, or
