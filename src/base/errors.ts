@@ -30,7 +30,7 @@ export const ERRORS = {
   BAD_JSON: invalid(400, 'The body is not valid JSON.'),
   BAD_RANGE: invalid(
     400,
-    'start and end must be safe integers with start <= end and at most 2^53-1 points between them.',
+    'The range or the points are invalid. A range needs safe integers with start <= end and at most 2^53-1 points between them.',
   ),
   BAD_ID: invalid(400, 'A job id must be a UUIDv4.'),
   BAD_METADATA: invalid(400, 'The metadata does not fit the job type; the detail says why.'),
@@ -117,7 +117,7 @@ export const ERRORS = {
     424,
     'The database or other store that the job writes to could not say what it holds; the detail says why. The job is unchanged.',
   ),
-  NO_RESULT: failed(404, 'The job has produced no result rows, or none for the requested points.'),
+  NO_RESULT: failed(404, 'The job has no result rows, or they cannot be read as requested.'),
   DATASET_CONFLICT: failed(
     412,
     'The dataset does not have the expected version; read its current version and try again.',
@@ -155,7 +155,7 @@ export const ERRORS = {
     503,
     'The leader was lost before it confirmed the change, which may have been made; repeat the request with the same id.',
   ),
-  OVERLOADED: unavailable(503, 'Too many requests are waiting; try again.'),
+  OVERLOADED: unavailable(503, 'Too many requests are waiting, or a limit that the detail names is reached.'),
   TOO_MANY_JOBS: blocked(503, 'The cluster has too many unfinished jobs; wait until some finish, or cancel some.'),
   STOPPING: unavailable(503, 'This node is stopping; use another node.'),
   UNREACHABLE: unavailable(503, 'No node of the cluster can be reached at the given address.'),
@@ -196,7 +196,7 @@ export const ERRORS = {
   ),
   STRANGER: denied(403, 'The other node is not a member of this cluster; check --peers and --join.'),
   CLUSTER_MISMATCH: denied(403, 'The other node belongs to another cluster; check --peers and --join.'),
-  PROTOCOL_MISMATCH: denied(403, 'The two nodes have no protocol version in common; upgrade the older one.'),
+  PROTOCOL_MISMATCH: denied(403, 'A peer or stored data has an unsupported protocol version; upgrade the older node.'),
   CONFIG_MISMATCH: denied(403, 'All voters of a cluster must have the same --session-ttl-ms.'),
   INSTANCE_MISMATCH: denied(
     403,
@@ -254,7 +254,7 @@ export const ERRORS = {
   RUN_REMOVED: failed(410, 'To repeat a command whose job was deleted, add --again.'),
   DISK_FAILED: failed(
     500,
-    'A write to the data directory failed; the process exits, and recovers from disk when it is started again.',
+    'The data directory cannot be read or written; the process exits, and recovers from disk when it is started again.',
   ),
   COMMITTED_ENTRIES_LOST: fatal(
     500,
@@ -283,7 +283,7 @@ export const ERRORS = {
   ),
   QUERY_TOO_LARGE: failed(
     413,
-    'The query exceeds the limit for memory or for the size of its result; the detail says which.',
+    'The query exceeds the limit for memory or for the size of its input or result; the detail says which.',
   ),
   QUERY_LOST: unavailable(
     503,

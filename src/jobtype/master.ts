@@ -170,8 +170,8 @@ type Emitted = Rows | RecordBatch | Table;
 
 /**
  * Base class of the Master of a job type. All methods are optional; a class with at least one of `preflight`, `plan`,
- * `placePause`, `collect`, `onProgress` and `onComplete` counts as a Master, whether it extends this one or not. An `index.js` exports at most
- * one, next to its `Client`.
+ * `placePause`, `collect`, `inspectSink`, `onProgress` and `onComplete` counts as a Master, whether it extends this one or not. An
+ * `index.js` exports at most one, next to its `Client`.
  *
  * ```ts
  * // Adds up the column "bytes" of everything that the points emitted.
