@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { Http } from '../../jobs/http/index.ts';
 import { Sql } from '../../jobs/sql/index.ts';
-import { withProgramDefaults } from '../../src/cli/job/program-defaults.ts';
+import { withNumbers, withProgramDefaults } from '../../src/cli/job/program-defaults.ts';
 import { proofLine } from '../../src/cli/run/proof.ts';
 import type { SubmitRequest } from '../../src/client/polaris-client.ts';
 import { type Archive, writeArchive } from '../../src/jobtype/code/archive.ts';
@@ -101,7 +101,8 @@ describe('a program', () => {
     [{ command: ['wc'], stdin: 'text' }, true, { stdout: 'bytes' }],
     [{ command: ['x'], stays: true }, true, {}],
   ])('%j, with rows: %s, gets %j', (metadata, hasRows, added) => {
-    expect(withProgramDefaults({ name: 'exec', metadata }, hasRows).metadata).toEqual({ ...metadata, ...added });
+    const request = withNumbers({ name: 'exec', metadata }, hasRows);
+    expect(withProgramDefaults(request, hasRows).metadata).toEqual({ ...metadata, ...added });
   });
 
   test('per point runs once, on each core, and claims little with at-most-once', () => {

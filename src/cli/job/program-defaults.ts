@@ -4,7 +4,14 @@
 
 import { PolarisError } from '../../base/errors.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
-import { hasNumber, isOfData, isOfPoint, placeholdersIn, usesRange } from '../../protocol/api/program-placeholders.ts';
+import {
+  hasNumber,
+  isOfData,
+  isOfPoint,
+  placeholdersIn,
+  usesPoint,
+  usesRange,
+} from '../../protocol/api/program-placeholders.ts';
 import type { Submission } from '../../run/model/submission.ts';
 import { findScript, takesArgument } from '../../worker/jobhost/process/program-shell.ts';
 import { CommandTemplate } from '../../worker/jobhost/process/program-template.ts';
@@ -13,8 +20,10 @@ import { startsParallel } from './request/program-words.ts';
 /** One word that no program is called, such as `grep x {} | wc -l`. */
 const SCRIPT = /^(?=.*\s).*[{|&;<>$]/s;
 
-/** Makes `{#}` a placeholder if the command has it. @throws PolarisError USAGE */
-export function withNumbers(request: Submission, hasRows: boolean): Submission {
+/** Turns on the placeholders that earlier releases passed on as text: `{#}`, and `{point}` in `env`. @throws PolarisError USAGE */
+export function withNumbers(typed: Submission, hasRows: boolean): Submission {
+  const isPerPoint = !hasRows && hasPointInEnv(typed.metadata ?? {});
+  const request: Submission = isPerPoint ? { ...typed, metadata: { ...typed.metadata, perPoint: true } } : typed;
   const { metadata = {}, start = 0, points } = request;
   const { command = [], env, tag, perPoint, stays } = metadata;
   if (perPoint === false || stays === true || !hasNumber(JSON.stringify([command, env, tag]))) return request;
@@ -38,7 +47,7 @@ export function needsDefaults({ metadata = {}, code }: Submission, hasRows: bool
   if (names.some((name) => name.startsWith('row.'))) return true;
   // A program that has its range or its rows may have braces of its own, as `find -exec` and JSON do.
   if (stdin !== undefined || usesRange(words)) return false;
-  return namesPoint(words) || hasPointInEnv(words, metadata) || (hasRows && names.some(isOfData));
+  return namesPoint(words) || (hasRows ? names.some(isOfData) : hasPointInEnv(metadata));
 }
 
 function namesPoint(texts: readonly string[]): boolean {
@@ -46,9 +55,11 @@ function namesPoint(texts: readonly string[]): boolean {
 }
 
 /** Whether the program learns its work only from a variable. `{}` does not count there, since it may be JSON. */
-function hasPointInEnv(words: readonly string[], { env, stdin }: Fields): boolean {
+function hasPointInEnv({ command = [], env, perPoint, stays }: Fields): boolean {
+  if (perPoint !== undefined || stays === true) return false;
+  const words = [command].flat().map(String);
   const values = Object.values(env ?? {}).map(String);
-  return stdin === undefined && namesPoint(values) && !usesRange([...words, ...values]);
+  return namesPoint(values) && !usesPoint(words) && !usesRange([...words, ...values]);
 }
 
 function isScript(words: string | readonly string[]): boolean {
@@ -81,7 +92,7 @@ export function withProgramDefaults(request: Submission, hasRows: boolean, row?:
   const defaults = {
     stdout: 'bytes',
     ...(isShell && { shell: true }),
-    ...((lacksRow || names.some(isOfPoint) || hasPointInEnv([words].flat(), given)) && { perPoint: true }),
+    ...((lacksRow || names.some(isOfPoint)) && { perPoint: true }),
   };
   return { ...request, metadata: { ...defaults, ...given, command } };
 }

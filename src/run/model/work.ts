@@ -22,7 +22,7 @@ export interface Command {
    * This returns the packing that the request does not have, unless that fails. A job with either one has the code of the command.
    */
   readonly otherPacking?: (() => Promise<CodeIdentity | undefined>) | undefined;
-  /** Returns the request as releases without `{#}` made it; set only if the command has that placeholder. */
+  /** Returns the request of releases that passed `{#}`, or `{point}` in `env`, on as text; set only if the command has one. */
   readonly unnumbered?: () => Submission;
   /** Null without an input, and for one that the cluster has. */
   readonly input: Input | null;

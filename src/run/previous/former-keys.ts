@@ -26,13 +26,14 @@ export async function withStoredKey(host: RunHost, { runs, scope }: Backend, wor
   if (request === undefined) return null;
   const key = keyOf(request, content, scope?.namespace);
   if (!runs.isRemoved(key) && !(await runs.has(key, id))) return null;
+  const name = work.request.metadata?.['numberedFrom'] === undefined ? '{point}' : '{#}';
   host.warn(
-    'the run of this command has passed {#} on as text, and keeps that. For numbers, add --again to run all rows',
+    `the run of this command has passed ${name} on as text, and keeps that. For numbers, add --again to run all rows`,
   );
   return { ...work, request, key };
 }
 
-/** Releases up to protocol version 7 passed `{#}` on as text. Returns undefined if they refused the command, or if it lacks that placeholder. */
+/** Returns undefined if earlier releases refused the command, or if it has no placeholder that they passed on as text. */
 function unnumberedRequest(work: Work): Submission | undefined {
   try {
     return work.unnumbered?.();

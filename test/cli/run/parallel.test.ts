@@ -155,6 +155,16 @@ test('rows that an earlier release has done with a misread script are in doubt',
   expect(await check("-- 'p {} &> log'", { 'polaris-input': 'stdin' })).toEqual([]);
 });
 
+test('a run that passed {point} in env on as text is continued that way, with a warning', async () => {
+  const { io, work, stderr } = await read('--start 0 --end 3 env.ID={point} -- p');
+  const metadata = { stdout: 'bytes', command: ['p'], env: { ID: '{point}' } };
+  expect(work.request.metadata).toEqual({ ...metadata, perPoint: true });
+  const key = keyOf({ ...work.request, metadata }, work.content);
+  const runs = { has: async (known: string) => known === key, isRemoved: () => false };
+  expect(await withStoredKey(hostOf(io), { runs, scope: null } as unknown as Backend, work)).toMatchObject({ key });
+  expect(stderr.join('')).toContain('has passed {point} on as text');
+});
+
 test('a run that passed {#} on as text is continued that way, until --again', async () => {
   const { io, work, stderr } = await read('-- p {#}');
   const metadata = { stdout: 'bytes', perPoint: true, command: ['p', '{#}', '{}'] };
