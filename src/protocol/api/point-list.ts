@@ -46,8 +46,8 @@ export function readPointFile(text: string): PointList {
       .filter((word) => word !== ''),
   );
   const first = lines.findIndex((words) => words.length > 0);
-  // The first line with anything in it is a header if it has no point.
-  if (lines[first]?.every((word) => runOf(word) === null)) lines[first] = [];
+  // The first line with anything in it is a header, unless it looks like points: `1 2` and `9:5` are mistakes.
+  if (lines[first]?.every((word) => !word.split(/ +/).every((part) => ITEM.test(part)))) lines[first] = [];
   return listOf(
     lines.flat(),
     (item) => `line ${lines.findIndex((words) => words.includes(item)) + 1}: "${headOf(item, 60)}"`,

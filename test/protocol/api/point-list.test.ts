@@ -31,6 +31,7 @@ test('a long list is shown by its beginning', () => {
 describe('a file', () => {
   test.each([
     ['with a header, CRLF, a mark, quotes and empty lines', '\uFEFF"user_id"\r\n"12"\r\n\r\n\'5\'\r\n7\r\n'],
+    ['with a number in its title', 'Batch 2\n5\n7\n12'],
     ['with commas, in any order, with repetitions', '12,7,5\n5,\n'],
     ['with numbers from a column that has gaps', 'id\n5.0\n12.0\n7.0'],
   ])('%s', (_, text) => expect(readPointFile(text).text).toBe('5,7,12'));
@@ -38,6 +39,8 @@ describe('a file', () => {
   test('names the line that is no point', () => {
     expect(() => readPointFile('id,name\n5,Anna\n')).toThrow('line 2: "Anna" is neither a point');
     expect(() => readPointFile('id\nname\n5')).toThrow('line 2: "name" is neither a point');
+    expect(() => readPointFile('1 2 3\n4')).toThrow('line 1: "1 2 3" is neither a point');
+    expect(() => readPointFile('9:5\n4')).toThrow('line 1: "9:5" is neither a point');
     expect(() => readPointFile('id\n')).toThrow('the list has no points');
   });
 
