@@ -107,3 +107,9 @@ test('the fields of a type of --jobs have the types of its schema', async () => 
     stderr: expect.stringContaining('{"to":["a"],"zip":"12345"}'),
   });
 });
+
+test('--points - reads the points from stdin', async () => {
+  const { stdout } = await new Call(testDirectory(), ['sh', '-c', `seq 3 2 7 | ${RUN} --points - -- echo {point}`])
+    .ended;
+  expect(stdout).toBe('3\n5\n7\n');
+});

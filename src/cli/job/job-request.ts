@@ -149,9 +149,9 @@ function momentOf(args: CliArguments, name: string, nowMs: number): number | nul
 function pointsOf(args: CliArguments): string | null {
   const given = textOf(args, 'points');
   if (given === null) return null;
-  if (given !== '-' && !given.startsWith('@')) return readPointList(given).text;
-  const path = given === '-' ? '-' : given.slice(1);
-  return readPointFile(path === '-' ? readText(0) : readText(path, POINT_FILE_BYTES_MAX)).text;
+  if (isStdin(given) || given === '@-') return readPointFile(readText(0)).text;
+  if (!given.startsWith('@')) return readPointList(given).text;
+  return readPointFile(readText(given.slice(1), POINT_FILE_BYTES_MAX)).text;
 }
 
 async function typeOf(
