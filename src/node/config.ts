@@ -311,7 +311,7 @@ export function environmentName(key: SettingKey): string {
  * Kubernetes sets for a Service named `polaris`.
  */
 const OTHER_VARIABLES =
-  /^POLARIS_(CONFIG|AUTH_TOKEN|TOKEN|HTTP_RULES|NODE|PYTHON|RUNS_DIR|JOB|START|END|EPOCH|SLOT|STARTED_BY|OWN_PORT|SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP)(_\w+)?)?)$/;
+  /^POLARIS_(CONFIG|AUTH_TOKEN|TOKEN|HTTP_RULES|NODE|PYTHON|RUNS_DIR|RERUN|JOB|POINT|START|END|EPOCH|SLOT|STARTED_BY|OWN_PORT|SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP)(_\w+)?)?)$/;
 
 /** Returns the POLARIS_* variables that Polaris does not know, which are probably misspelt. */
 export function unknownVariables(environment: { readonly [name: string]: string | undefined }): readonly string[] {

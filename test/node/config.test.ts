@@ -216,6 +216,8 @@ test('a misspelt variable is named, and those of programs and of Kubernetes are 
     POLARIS_URLS: '',
     POLARIS_SESSION_TTL: '5',
     POLARIS_JOB: 'id',
+    POLARIS_POINT: '7',
+    POLARIS_RERUN: 'amend',
     POLARIS_PORT: 'tcp://10.0.0.1:7070',
     POLARIS_PORT_7070_TCP_ADDR: '10.0.0.1',
     POLARIS_SERVICE_PORT_HTTP: '7070',
