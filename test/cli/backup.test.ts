@@ -177,6 +177,14 @@ describe('cluster restore', () => {
     expect(readdirSync(dataDir)).toEqual(['mine']);
   });
 
+  test('accepts the root of a new file system', async () => {
+    writeFileSync(file, someBackup().bytes);
+    const dataDir = join(dir, 'volume');
+    mkdirSync(join(dataDir, 'lost+found'), { recursive: true });
+    expect(await restore('--data-dir', dataDir)).toMatchObject({ exit: 0 });
+    expect(readdirSync(dataDir)).toEqual(expect.arrayContaining(['log', 'lost+found']));
+  });
+
   test('accepts an empty directory and one with the remains of an interrupted restore', async () => {
     writeFileSync(file, someBackup().bytes);
     const dataDir = join(dir, 'data');

@@ -84,7 +84,7 @@ function clear(dir: string, unfinished: string): void {
   if (firstMade !== undefined) {
     for (let path = dir; path.length >= firstMade.length; path = dirname(path)) syncDirectory(dirname(path));
   }
-  const found = readdirSync(dir).filter((name) => name !== UNFINISHED);
+  const found = readdirSync(dir).filter((name) => name !== UNFINISHED && name !== 'lost+found');
   if (found.length > 0) {
     throw new PolarisError('DATA_DIR_NOT_EMPTY', `${dir} is not empty: it holds ${found.slice(0, 3).join(', ')}`);
   }
