@@ -85,7 +85,9 @@ function rowOf(worker: WorkerJson, fastest: number): JSX.Element {
       <td>
         <WorkerName id={id} isBold />
         <span class="quiet">{address}</span>
-        {draining === true ? <span class="tag">{partitions > 0 ? 'draining' : 'drained'}: gets no tasks</span> : null}
+        {draining === true ? (
+          <span class="tag">{busy + partitions > 0 ? 'draining' : 'drained'}: gets no tasks</span>
+        ) : null}
         {aside === null ? null : (
           <span class="tag bad" title={aside}>
             set aside
