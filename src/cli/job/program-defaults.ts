@@ -47,7 +47,7 @@ export function needsDefaults({ metadata = {}, code }: Submission, hasRows: bool
   if (names.some((name) => name.startsWith('row.'))) return true;
   // A program that has its range or its rows may have braces of its own, as `find -exec` and JSON do.
   if (stdin !== undefined || usesRange(words)) return false;
-  return namesPoint(words) || (hasRows ? names.some(isOfData) : hasPointInEnv(metadata));
+  return namesPoint(words) || (hasRows && names.some(isOfData));
 }
 
 function namesPoint(texts: readonly string[]): boolean {
