@@ -6,11 +6,13 @@
  * process exits. It must not inherit the files of the node: LevelDB opens them without O_CLOEXEC, and a command that
  * wrote to the wrong descriptor would write into the log. So each inherited descriptor is replaced with /dev/null.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, fstatSync, openSync, readdirSync } from 'node:fs';
 import { decodeCut } from '../base/cut-text.ts';
 import { errorText } from '../base/errors.ts';
 import { PIPES_CLOSE_MS } from '../base/limits.ts';
+import { orNull } from '../base/or-null.ts';
 import { localRules } from '../base/outbound/addresses.ts';
 import { ClusterAddresses } from '../base/outbound/cluster-addresses.ts';
 import { exchange, RefusedAddress } from '../base/outbound/exchange.ts';
@@ -138,20 +140,12 @@ function answerOf(
  * Returns the `stdio` entries that replace each descriptor, from 3 up to this process's last open file, with `cover`.
  */
 function inheritedFiles(cover: number): number[] {
+  // A descriptor may already be closed, like the one that listed /dev/fd.
   const files = readdirSync('/dev/fd')
     .map(Number)
-    .filter((fd) => fd !== cover && isFile(fd));
-  const last = files.length === 0 ? -1 : Math.max(...files);
+    .filter((fd) => fd !== cover && orNull(() => fstatSync(fd))?.isFile());
+  const last = Math.max(-1, ...files);
   return Array.from({ length: Math.max(0, last + 1 - STANDARD_STREAMS) }, () => cover);
-}
-
-/** Whether the descriptor is a regular file. It may already be closed, like the one that listed /dev/fd. */
-function isFile(fd: number): boolean {
-  try {
-    return fstatSync(fd).isFile();
-  } catch {
-    return false;
-  }
 }
 
 function endGroup({ pid }: ChildProcess): void {
