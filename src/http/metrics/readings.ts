@@ -59,7 +59,7 @@ export const READINGS: readonly MetricSpec[] = [
   labelled('polaris_jobs_self_paused', 'Jobs that have paused themselves', ['job_type'], selfPausedJobs),
   labelled(
     'polaris_schedule_skipped_total',
-    'Due times that a schedule missed, or skipped for an unfinished job',
+    'Due times that a schedule missed, or skipped for an unfinished job or a quota',
     ['namespace', 'schedule'],
     ({ table }) =>
       Array.from(table?.schedules() ?? [], ({ key, skipped }) => {
