@@ -253,6 +253,13 @@ describe('list', () => {
     expect(jobs.map((job: { id: string }) => job.id)).toEqual([jobId(2), jobId(1)]);
   });
 
+  test('a cursor whose job was removed skips no job of the same batch', async () => {
+    node.pen.at = 1_000;
+    for (const number of [1, 2]) node.pen.submit({ id: jobId(number) });
+    const { jobs } = (await app.inject(`/v1/jobs?after=1000.${jobId(9)}`)).json();
+    expect(jobs.map((job: { id: string }) => job.id)).toEqual([jobId(2), jobId(1)]);
+  });
+
   test('a page ends at its size limit, and the next one continues', async () => {
     const metadata = JSON.stringify({ text: 'x'.repeat(METADATA_BYTES_MAX - 20) });
     for (let number = 1; number <= 40; number++) node.pen.submit({ id: jobId(number), metadata });

@@ -4,7 +4,7 @@
  * The state has an index for job type, state and labels. Times and texts are compared with one job after another, in turns of
  * SEARCHED_PER_TURN, so that a search without a result among 100,000 jobs delays no heartbeat.
  *
- * Invariant: each job is looked at once, unless it is removed meanwhile.
+ * Invariant: no job is skipped, unless it is removed meanwhile.
  */
 import { z } from 'zod';
 import { headOf } from '../../base/cut-text.ts';
@@ -136,11 +136,11 @@ function cursorOf({ createdAt, spec }: JobView): string {
   return `${createdAt}.${spec.id}`;
 }
 
-/** The jobs after the one of the cursor; if that one was removed, those created before it. */
+/** Returns the jobs after the cursor's job. If that was removed, its place within its millisecond is unknown, so that is repeated. */
 function* newestAfter(table: StateView, cursor: string | undefined, query: JobQuery): Iterable<JobView> {
   const [createdAt, id = ''] = cursor?.split('.') ?? [];
   const isKept = cursor === undefined || table.job(id) !== undefined;
   for (const job of table.newestJobs(cursor === undefined || !isKept ? null : id, query)) {
-    if (isKept || job.createdAt < Number(createdAt)) yield job;
+    if (isKept || job.createdAt <= Number(createdAt)) yield job;
   }
 }
