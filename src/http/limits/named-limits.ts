@@ -60,7 +60,7 @@ export const NAMED_LIMIT_ROUTES: readonly Route<ReadContext>[] = [
   }),
   leaderRoute('DELETE /v1/limits/:name', {
     id: 'deleteLimit',
-    summary: 'Deletes a limit that no unfinished job uses',
+    summary: 'Deletes a limit that no schedule or unfinished job uses',
     access: withoutMetadata('operate'),
     since: SINCE.namedLimits,
     params: { name: parseName },

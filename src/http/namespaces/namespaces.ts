@@ -19,7 +19,7 @@ const amount = z
 export const NAMESPACE_ROUTES: readonly Route<ReadContext>[] = [
   pageRoute('GET /v1/namespaces', {
     id: 'listNamespaces',
-    summary: 'Lists the namespaces that have quotas, unfinished jobs or datasets',
+    summary: 'Lists `default` and the namespaces that have quotas, unfinished jobs or datasets',
     access: withoutMetadata('admin'),
     list: 'namespaces',
     answer: 'NamespaceJson',
