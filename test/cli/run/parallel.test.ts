@@ -155,7 +155,7 @@ test('rows that an earlier release has done with a misread script are in doubt',
   expect(await check("-- 'p {} &> log'", { 'polaris-input': 'stdin' })).toEqual([]);
 });
 
-test('a run that passed {point} in env on as text is continued that way, with a warning', async () => {
+test('a run that passed {point} in env on as text is continued that way', { tags: 'process' }, async () => {
   const { io, work, stderr } = await read('--start 0 --end 3 env.ID={point} -- p');
   const metadata = { stdout: 'bytes', command: ['p'], env: { ID: '{point}' } };
   expect(work.request.metadata).toEqual({ ...metadata, perPoint: true });
