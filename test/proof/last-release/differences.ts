@@ -29,6 +29,16 @@ export const DIFFERENCES: readonly Difference[] = [
     reason: 'one `job set` was several commits, each with an audit record, and could take effect in part',
   },
   {
+    file: 'test/cluster/large-checkpoint.test.ts',
+    test: 'a checkpoint and an output of more than 10 MiB use at most 256 bytes of the log each',
+    reason: "it reads the log of an upgraded cluster with the release's private decoder",
+  },
+  {
+    file: 'test/cluster/paused-worker.test.ts',
+    test: 'a paused worker stops its task before its lease is granted again, and cannot report it afterwards',
+    reason: 'it needs a task that runs on without commits until its deadline, and a moving window may stop it earlier',
+  },
+  {
     file: 'test/client/python/pytest.test.ts',
     test: 'test_resumable_pools.py',
     reason: 'it imports the private module `_resumable.chunks`',
