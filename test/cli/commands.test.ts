@@ -161,6 +161,16 @@ describe('the exit code shows how a job ended', () => {
     expect(ran.stderr).toContain(`polaris: ${code}: because\n  `);
   });
 
+  test('--row is 3 for an uncertain row, and 0 for its neighbours', async () => {
+    const client = new FakeClient();
+    client.job = jobOf({ state: 'done', progress: { ...jobOf().progress, uncertain: 1 } });
+    const proof = await client.verify(ID);
+    client.ranges = async () => ({ done: [[0, 3]], pending: [], tasks: [], failed: [] });
+    client.verify = async () => ({ ...proof, uncertain: [[1, 2]] });
+    const exitAt = async (row: string) => (await run(['job', 'wait', ID, '--row', row], { client })).exit;
+    expect([await exitAt('0'), await exitAt('1'), await exitAt('2')]).toEqual([0, 3, 0]);
+  });
+
   test('--timeout reaches the client in milliseconds', async () => {
     const client = new FakeClient();
     await run(['job', 'wait', ID, '--timeout', '1.5m'], { client });

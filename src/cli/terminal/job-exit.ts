@@ -95,11 +95,13 @@ function isEndOfWait(io: CliIo, thrown: unknown, until: number | null): boolean 
   return isOver && hasCode(thrown, 'TIMED_OUT');
 }
 
-/** 0 if the row is done, whatever became of others; 3 if it is in a range with skipped rows. */
+/** 0 if the row is done, whatever became of others; 3 if it is uncertain, or in a range with skipped rows. */
 async function exitAtRow(client: CliClient, job: JobJson, row: number): Promise<number> {
   if (!(await isRowDone(client, job, row))) return exitOf(job);
-  const { skipped = [] } = hasSkipped(job) ? await client.verify(job.id) : {};
-  return skipped.some(({ start, end }) => start <= row && row < end) ? ERRORS.FAILED_RANGES.exit : 0;
+  if (!hasSkipped(job) && job.progress.uncertain === 0) return 0;
+  const { skipped = [], uncertain } = await client.verify(job.id);
+  const ranges = [...uncertain, ...skipped.map(({ start, end }) => [start, end] as const)];
+  return ranges.some(([start, end]) => start <= row && row < end) ? ERRORS.FAILED_RANGES.exit : 0;
 }
 
 function hasSkipped({ partitions }: JobJson): boolean {
