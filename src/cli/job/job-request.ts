@@ -7,7 +7,7 @@ import { MIB } from '../../base/units.ts';
 import { withoutNulls } from '../../base/without-nulls.ts';
 import type { JobRequest, ScheduleRequest } from '../../client/polaris-client.ts';
 import { pythonEntry } from '../../jobtype/code/manifest.ts';
-import type { Fields } from '../../protocol/api/job-fields.ts';
+import { type Fields, isFields } from '../../protocol/api/job-fields.ts';
 import { readPointFile, readPointList } from '../../protocol/api/point-list.ts';
 import { usesPoint } from '../../protocol/api/program-placeholders.ts';
 import type { Packed, Submission } from '../../run/model/submission.ts';
@@ -234,7 +234,7 @@ function withTag(metadata: Fields, { tag }: CliArguments): Fields {
 
 function parseMetadata(given: string): Fields {
   const text = given.startsWith('@') ? readText(given.slice(1)) : given;
-  let value: unknown;
+  let value: Fields[string];
   try {
     value = JSON.parse(text);
   } catch (cause) {
@@ -242,7 +242,7 @@ function parseMetadata(given: string): Fields {
   }
   const rounding = roundingIn(text, (path) => ['metadata', ...path].join('.'));
   if (rounding !== null) throw new PolarisError('BAD_METADATA', rounding);
-  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Fields;
+  if (isFields(value)) return value;
   throw new PolarisError('USAGE', '--metadata must be a JSON object');
 }
 

@@ -43,7 +43,7 @@ const OF_PARALLEL: readonly (readonly [flags: RegExp, advice: string])[] = [
   [/^--shuf$/, 'pipe the list through shuf'],
   [/^--nice$/, 'write nice before the program'],
   [/^--(load|memfree|noswap)$/, 'limit the work with -j N or --rate'],
-  [/^(-r|--no-run-if-empty)$/, 'leave it out; empty lines are always skipped'],
+  [/^(-r|--no-run-if-empty)$/, 'leave it out; empty lines are skipped'],
   [/^--(will-cite|citation|no-notice|gnu)$/, 'leave it out'],
 ];
 

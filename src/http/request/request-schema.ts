@@ -11,6 +11,7 @@ import { z } from 'zod';
 import { abridged } from '../../base/cut-text.ts';
 import { type ErrorCode, PolarisError } from '../../base/errors.ts';
 import { ADDRESS_LENGTH_MAX, DATASET_NAME_LENGTH_MAX, NAME_LENGTH_MAX } from '../../base/limits.ts';
+import { isFields } from '../../base/object-kinds.ts';
 import { isRunner, RUNNER_NAME } from '../../base/runner-id.ts';
 import type { JobId, Json, LogIndex, NodeId, Point, Range } from '../../base/types.ts';
 import { CODE_VERSION, type CodeReferenceJson } from '../../protocol/api/code.ts';
@@ -115,10 +116,7 @@ const POINT = z.number().refine(Number.isSafeInteger, SAFE_RULE);
 /** A query parameter arrives as a list if it is repeated. */
 export const parameterSchema = z.string('may be given only once');
 
-export const jsonObject = z.custom<JsonObject>(
-  (value) => typeof value === 'object' && value !== null && !Array.isArray(value),
-  'must be a JSON object',
-);
+export const jsonObject = z.custom<JsonObject>(isFields, 'must be a JSON object');
 
 /** Null is none. */
 export const TITLE = z.string('must be a text').nullable();
@@ -355,8 +353,7 @@ const emptySchema = z.strictObject({});
 
 /** For requests that take neither a query nor a body. @throws PolarisError BAD_REQUEST */
 export function expectNothing(value: unknown, what: 'the query' | 'the body'): void {
-  const isEmpty =
-    typeof value === 'object' && value !== null && !Array.isArray(value) && Object.keys(value).length === 0;
+  const isEmpty = isFields(value) && Object.keys(value).length === 0;
   if (value !== undefined && !isEmpty) parse(emptySchema, value, what);
 }
 
