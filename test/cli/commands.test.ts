@@ -163,7 +163,7 @@ describe('the exit code shows how a job ended', () => {
 
   test('--row is 3 for an uncertain row, and 0 for its neighbours', async () => {
     const client = new FakeClient();
-    client.job = jobOf({ state: 'done', progress: { ...jobOf().progress, uncertain: 1 } });
+    client.jobs = [jobOf({ state: 'done', progress: { ...jobOf().progress, uncertain: 1 } })];
     const proof = await client.verify(ID);
     client.ranges = async () => ({ done: [[0, 3]], pending: [], tasks: [], failed: [] });
     client.verify = async () => ({ ...proof, uncertain: [[1, 2]] });
