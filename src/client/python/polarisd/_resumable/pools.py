@@ -56,7 +56,7 @@ class Wrapper:
         return f"resumable({self._pool!r})"
 
     def _check_open(self) -> None:
-        if self._pool in _closing:
+        if self._pool in _closing or getattr(self._pool, "_shutdown", None) is True:
             raise RuntimeError("cannot schedule new futures after shutdown") if isinstance(self, futures.Executor) else ValueError("Pool not running")
 
     def _keys(self, rows: Sequence[Any], form: str) -> Sequence[Any]:
