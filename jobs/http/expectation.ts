@@ -53,7 +53,7 @@ export function splitExpectation(expectation: Expectation = {}, each: string | u
 }
 
 function hasPaths(wanted: Expected): wanted is Expectation {
-  return typeof wanted === 'object' && wanted !== null && !Array.isArray(wanted) && Object.keys(wanted).length > 0;
+  return isObject(wanted) && Object.keys(wanted).length > 0;
 }
 
 /** Why a body is not as expected; null if it is. */
