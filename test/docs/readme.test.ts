@@ -9,8 +9,8 @@ import { SESSION_TTL_MS } from '../../src/base/limits.ts';
 const ROOT = join(import.meta.dirname, '../..');
 const read = (page: string): string => readFileSync(join(ROOT, page), 'utf8');
 const README = read('README.md');
-/** The benchmarks of docs/internals/measurements.md that the README quotes, in its order. Its last row is the fleet. */
-const QUOTED_ROWS = ['small-tasks', 'run-http', 'real-parquet', 'function-dask'];
+/** The benchmarks of docs/internals/measurements.md that the README quotes, in its order. */
+const QUOTED_ROWS = ['small-tasks', 'run-http', 'real-parquet', 'function-dask', 'runners-busy'];
 
 /** The cells of each line of each table. */
 function tableRows(markdown: string): string[][] {
@@ -28,22 +28,17 @@ test('the README has at most 900 words, code included, and 25 links', () => {
   expect(README.match(/\]\(/g)?.length).toBeLessThanOrEqual(25);
 });
 
-test('its figures, their peers and their numbers of runs are those of the benchmarks', () => {
+test('its figures and their peers are those of the benchmarks, from three runs each', () => {
   const benchmarks = tableRows(read('docs/internals/measurements.md'));
   const measured = QUOTED_ROWS.map((name) => {
     const [, polaris = '', peer, samples] = benchmarks.find((cells) => cells.includes(`\`${name}\``)) ?? [];
+    expect(samples, name).toBe('3');
     // A quotient has both times in one cell.
     const times = /; (\S+ s) against (\S+ s)$/.exec(polaris);
-    return times === null ? [polaris, peer, samples] : [times[1], expect.stringContaining(`: ${times[2]}`), samples];
+    return times === null ? [polaris, peer] : [times[1], expect.stringContaining(`: ${times[2]}`)];
   });
-  const quoted = tableRows(README).slice(2, -1);
+  const quoted = tableRows(README).slice(2);
   expect(quoted.map((cells) => cells.slice(1))).toEqual(measured);
-});
-
-test('its fleet is that of the simulator', () => {
-  const page = read('docs/internals/measurements.md');
-  const [, workers, share] = /([\d,]+) workers, .* and ([\d.]+ %) until the end/.exec(page) ?? [];
-  expect(README).toContain(`| ${workers} simulated workers, with kills | ${share} useful work |`);
 });
 
 test('its recovery times are the session timeout and the worst of the chaos test', () => {
