@@ -12,6 +12,7 @@ import { countsFailures, failureIn, unmetBy } from './expectation.ts';
 import { type Content, find, pathsOf } from './fields.ts';
 import { membersOf, sliceAt } from './json-slices.ts';
 import type { HttpMetadata } from './metadata.ts';
+import { chosenAction } from './verdict.ts';
 
 export interface ItemReading {
   readonly each: string;
@@ -20,8 +21,6 @@ export interface ItemReading {
   readonly mask: (text: string) => string;
   /** The answer is a 207, whose items are judged also without an expectation. */
   readonly isMultiStatus: boolean;
-  /** The user has said that answers with this status are done, so no item is searched for errors. */
-  readonly isAccepted: boolean;
 }
 
 export const NO_LIST = '"each" finds no list at';
@@ -34,7 +33,7 @@ export function itemsOf(
   content: Content,
   range: Range,
   rows: readonly InputRow[],
-  { each, metadata: { match, result = 'status', expect }, plan, mask, isMultiStatus, isAccepted }: ItemReading,
+  { each, metadata: { match, result = 'status', expect, status }, plan, mask, isMultiStatus }: ItemReading,
 ): readonly (Content | string)[] | string {
   const found = find(content, each, mask);
   if (typeof found === 'string') return `${NO_LIST} "${each}": ${found}`;
@@ -48,7 +47,7 @@ export function itemsOf(
   if (typeof items === 'string') return items;
   const { ofItem } = plan.expectations;
   const paths = pathsOf(result);
-  const isUnjudged = expect === undefined && !isAccepted;
+  const isUnjudged = expect === undefined && chosenAction(200, status) === undefined;
   // Items are verdicts on their rows if none is collected, or if the answer says that some have failed.
   const areVerdicts = result === 'status' || countsFailures(content.json ?? null);
   const callOf = (row: number) =>

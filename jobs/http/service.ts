@@ -24,7 +24,7 @@ import { itemsOf, NO_LIST } from './items.ts';
 import { answerBytesMax, type HttpMetadata, needsBody } from './metadata.ts';
 import { Spending } from './spending.ts';
 import { BadRequest } from './template.ts';
-import { chosenAction, STATUSES_OF_ROWS } from './verdict.ts';
+import { STATUSES_OF_ROWS } from './verdict.ts';
 
 export interface ServiceOptions
   extends Pick<CallerOptions, 'pace' | 'canDefer' | 'unauthorized' | 'patienceMs'>,
@@ -212,8 +212,7 @@ export class Service {
     if (failed !== null)
       throw failure(`in its body ${failed}; ${MULTI_STATUS_ADVICE}: ${excerptOf(answer, this.#mask)}`);
     if (each === undefined) return [{ kind: 'done', range: whole, call, answer, results: [rowOf(whole, content)] }];
-    const isAccepted = (chosenAction(status, actions) ?? chosenAction(200, actions)) !== undefined;
-    const reading = { each, metadata: this.#metadata, plan: this.plan, mask: this.#mask, isMultiStatus, isAccepted };
+    const reading = { each, metadata: this.#metadata, plan: this.plan, mask: this.#mask, isMultiStatus };
     // Another status that the metadata counts as done, such as 409, has another body.
     const items =
       status < 300

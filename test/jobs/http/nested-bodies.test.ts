@@ -49,7 +49,7 @@ test.each<[Json, readonly Json[], NonNullable<HttpMetadata['match']>]>([
   const read = (fields: Pick<HttpMetadata, 'match'>) => {
     const metadata = { url: 'http://crm/', chunk: 2, body: [item], each: '.', result: 'body', ...fields } as const;
     const plan = new CallPlan(metadata, { job: 'j', headers: {} } as CallContext);
-    const reading = { each: '.', metadata, plan, mask: String, isMultiStatus: false, isAccepted: false };
+    const reading = { each: '.', metadata, plan, mask: String, isMultiStatus: false };
     return itemsOf(contentOf(JSON.stringify(answers)), { start: 0, end: 2 }, rows, reading);
   };
   expect(read({})).toContain('in another order');

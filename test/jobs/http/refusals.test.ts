@@ -295,7 +295,6 @@ describe('expect', () => {
     ['{"items":[{"status":"created","success":true}],"failed":0}', {}, null],
     ['{"items":[{"status":200,"error":null}],"errors":[]}', {}, null],
     ['{"errors":[1]}', { status: { '207': 'done' } }, null],
-    ['[{"status":200},{"status":404}]', { each: '.', status: { '207': 'done' } }, null],
   ])('is not needed to find a failure in the 207 %s with %j: %s', async (body, fields, error) => {
     const service = await serve(() => answer(207, {}, body));
     const { setAside } = await run({ end: 2, metadata: { url: `${service.url}/{start}`, chunk: 2, ...fields } });
