@@ -49,7 +49,7 @@ export class LoopNode {
   readonly #seen = new Map<LoopRun, string[]>();
   /** By rate, when the last call with it has ended. */
   readonly #ratedAt = new Map<string | null, number>();
-  #closing: Promise<unknown> = Promise.resolve();
+  readonly #closing = new Set<Promise<void>>();
   #finding: Promise<unknown> = Promise.resolve();
   #hasStartedOver = false;
 
@@ -78,38 +78,42 @@ export class LoopNode {
     for (const { closed } of open) closed.resolve(null);
     await Promise.all(open.map(({ ended }) => ended));
     for (const [run, ids] of this.#seen) run.noteSeen(ids);
-    for (const key of [...this.#runs.keys()]) this.#closeRun(key, hasEndedWell && this.#incomplete.size === 0);
-    await this.#closing;
+    for (const key of this.#runs.keys()) this.#closeRun(key, hasEndedWell && this.#incomplete.size === 0);
+    await Promise.all(this.#closing);
   }
 
   async #open(opened: OpenedCall, digests: Buffer): Promise<void> {
     const { request } = opened;
     const { name, title, text, values, rate, program } = request;
     // Under a name, a call takes over the rows of the one before it.
-    const isBefore = ({ request: other }: OpenedCall) =>
-      name !== null &&
-      other.name === name &&
-      other.title === title &&
-      (other.total !== null || (other.text === text && other.values === values));
-    const before = [...this.#calls.values()].filter(isBefore);
+    const before = [...this.#calls.values()].filter(
+      ({ request: other }) =>
+        name !== null &&
+        other.name === name &&
+        other.title === title &&
+        (other.total !== null || (other.text === text && other.values === values)),
+    );
     this.#check(request, digests, before);
-    // A run must be closed before it is opened again.
     await Promise.all(before.map(({ ended }) => ended));
-    await this.#closing;
     const key = runKeyOf(request);
+    // A run must be closed before it is opened again, and further runs may begin to close during the wait.
+    while (!this.#runs.has(key) && this.#closing.size > 0) await Promise.all(this.#closing);
     const shared = this.#runs.get(key) ?? { run: new LoopRun(this.#host, this.#folder, request, this.#used), calls: 0 };
     this.#runs.set(key, shared);
     clearTimeout(shared.idleTimer);
     shared.calls++;
+    // A run that fails to open is not kept, so the next call tries again.
+    let idleMs = 0;
     try {
       await shared.run.ready;
+      idleMs = IDLE_MS;
       const waitMs = (this.#ratedAt.get(rate) ?? 0) + gapOf(rate) - Date.now();
       if (waitMs > 0) await Promise.race([sleep(waitMs, null, { ref: false }), opened.closed.promise]);
       await this.#serve(shared.run, opened, digests);
       this.#ratedAt.set(rate, Date.now());
     } finally {
       const staysOpen = --shared.calls > 0 || (name === null && program === 'script');
-      if (!staysOpen) shared.idleTimer = setTimeout(() => this.#closeRun(key, false), IDLE_MS);
+      if (!staysOpen) shared.idleTimer = setTimeout(() => this.#closeRun(key, false), idleMs);
     }
   }
 
@@ -244,7 +248,10 @@ export class LoopNode {
           `this run did not have ${rowsText(done)} that the unfinished run had done. ${KEY_ADVICE}`,
         );
     }
-    const warn = (thrown: unknown): void => warnOfCleanUp(this.#host, thrown);
-    this.#closing = Promise.all([this.#closing, run.close(isScriptComplete).catch(warn)]);
+    const closing = run
+      .close(isScriptComplete)
+      .catch((thrown) => warnOfCleanUp(this.#host, thrown))
+      .finally(() => this.#closing.delete(closing));
+    this.#closing.add(closing);
   }
 }
