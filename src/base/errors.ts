@@ -84,7 +84,7 @@ export const ERRORS = {
     404,
     'No job has this id, or its record was deleted some time after its end; the detail says which.',
   ),
-  AMBIGUOUS_ID: invalid(400, 'The shortened id matches several jobs; give more of its letters.'),
+  AMBIGUOUS_ID: invalid(400, 'Several jobs match; give an id, or more of its letters.'),
   METHOD_NOT_ALLOWED: invalid(
     405,
     'This path does not support this method; the Allow header lists those that it does.',

@@ -12,7 +12,7 @@ import { formOf, type ResultChoice, untilAborted } from './result-output.ts';
 export const ALL_ROWS_OPTION = {
   'all-rows': {
     type: 'boolean',
-    describe: 'When the job ends, write every input row, including failed and unfinished ones, with an `error` column',
+    describe: 'Write every input row, including failed and unfinished ones, with an `error` column',
   },
 } as const;
 

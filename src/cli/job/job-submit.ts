@@ -51,7 +51,7 @@ export const jobSubmit: CliCommand = {
     key: valueOption('Name of the schedule'),
     'time-zone': valueOption('Time zone of --every', 'UTC'),
     wait: switchOption('Wait until the job ends, and show its progress'),
-    'dry-run': switchOption('Only print what the job would do'),
+    'dry-run': switchOption('Preview what the job would do'),
     timeout: valueOption('Stop waiting after this time, such as 10m; needs --wait'),
     ...ANSWER_OPTIONS,
   },

@@ -36,7 +36,7 @@ export const run: CliCommand = {
       "Start a worker through a command such as 'ssh HOST'; --on slurm starts one per allocated node; repeatable",
     ),
     env: repeatedOption('Name of an environment variable to copy to the workers that --on starts; repeatable'),
-    'dry-run': switchOption('Only print what the job would do'),
+    'dry-run': switchOption('Preview what the job would do'),
     timeout: valueOption('Give up after 30s, 10m or 2h (exit code 6)'),
     // So that a line of `job submit` can be reused.
     wait: { type: 'boolean', hidden: true },

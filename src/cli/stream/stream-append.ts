@@ -37,7 +37,7 @@ export const streamAppend: CliCommand = {
     type: {
       choices: SOURCE_FORMATS,
       describe: 'Format of the rows',
-      defaultDescription: 'by file extension, otherwise text: one row per line',
+      defaultDescription: 'by file extension, or text if there is none',
     },
     ...READING_OPTIONS,
     types: {

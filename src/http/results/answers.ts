@@ -27,7 +27,7 @@ import { partOf, resultState } from './result-state.ts';
 export const ANSWER_ROUTES: readonly Route<DatasetContext>[] = [
   checkedRoute('GET /v1/jobs/:id/answers', {
     id: 'countAnswers',
-    summary: 'Counts the done points without a result row. Also counts the empty values in each result column',
+    summary: 'Counts the missing rows and empty values of a function, per-row program or `http` job',
     access: withoutMetadata('read'),
     since: SINCE.answerCounts,
     query: readSchema,
