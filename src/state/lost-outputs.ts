@@ -18,7 +18,7 @@ import { firstWithLate } from './job/outputs.ts';
 import { IntervalSet } from './model/interval-set.ts';
 import type { JobSpec, Output, Uncertain } from './model/job-types.ts';
 import type { RangeList } from './model/range-list.ts';
-import { reasonFor } from './model/reasons.ts';
+import { REASONS, reasonFor } from './model/reasons.ts';
 import { countIn, pointsOf } from './model/selection.ts';
 
 const LOST_OUTPUT_ERROR = 'its output was lost with the former cluster';
@@ -39,9 +39,9 @@ export function withoutLostOutputs(job: JobImage, loss: Loss): JobImage {
   if (job.state === 'cancelled') return job;
   const { isLost, at, protocol } = loss;
   const { partitions } = job;
-  const chunks = partitions === null ? [] : [...partitions.changes.chunks, ...partitions.results.chunks];
-  if (partitions !== null && [...chunks, ...job.outputs].some(({ handle }) => isLost(handle)))
-    return cancelled(job, at);
+  const chunks =
+    partitions === null ? [] : [...partitions.changes.chunks, ...partitions.results.chunks, ...job.outputs];
+  if (chunks.some(({ handle }) => isLost(handle))) return cancelled(job, at);
   const returned = job.returned.map((range) =>
     range.checkpoint !== null && isLost(range.checkpoint.handle) ? { ...range, checkpoint: null } : range,
   );
@@ -145,7 +145,8 @@ function settled(job: JobImage, { at, end }: Loss): JobImage {
   if (job.finishedAt === null && (!isWorked || isAwaited)) return job;
   // Uncertain points do not keep a job from being done. Its proof lists them.
   if (failed === 0) return { ...ended(job, at), state: 'done', reason: null };
-  return { ...ended(job, at), state: 'failed', reason: reasonFor('failures', failed), doneGaps: NO_RANGES };
+  const reason = job.spec.options.delivery === 'at-most-once' ? REASONS.restored : reasonFor('failures', failed);
+  return { ...ended(job, at), state: 'failed', reason, doneGaps: NO_RANGES };
 }
 
 function cancelled(job: JobImage, at: number): JobImage {

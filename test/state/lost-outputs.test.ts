@@ -4,6 +4,7 @@ import { DONE, rowStates, UNCERTAIN } from '../../src/data/reuse/row-states.ts';
 import { progressJson, verifyJson } from '../../src/http/jobs/job-json.ts';
 import { copyOfJob } from '../../src/state/job/job-fields.ts';
 import type { StampedOutput } from '../../src/state/model/job-types.ts';
+import { REASONS } from '../../src/state/model/reasons.ts';
 import { restoredIndex, restoreState } from '../../src/state/restored-state.ts';
 import { handleOf, jobId, Pen, type SpecChanges } from './fixtures.ts';
 import { keyed } from './partitions/pen.ts';
@@ -106,6 +107,18 @@ test('a finished at-most-once job counts the points of a lost output as uncertai
   const pen = worked(100, { options: { delivery: 'at-most-once' } });
   restore(pen, blobs(91));
   expect(progressJson(pen.job(), null)).toMatchObject({ done: 90, failed: 0, uncertain: 10 });
+});
+
+test('a failed at-most-once job that lost an output still counts as restored, so a plain retry is refused', () => {
+  const pen = worked(90, { options: { delivery: 'at-most-once' } });
+  const { epoch } = [...pen.job().tasks][0]!;
+  pen.progress(epoch, 90, 100);
+  const deferral = { service: 1, refusals: 1, mark: epoch, waitMs: 0 };
+  const ending = { how: 'fail', outputs: [], epoch, cursor: 90, begun: 100, error: 'refused', deferral } as const;
+  pen.apply({ kind: 'endings', endings: [ending] });
+  expect(pen.job().state).toBe('failed');
+  restore(pen, blobs(1));
+  expect(copyOfJob(pen.job())).toMatchObject({ state: 'failed', reason: REASONS.restored });
 });
 
 test('a job is marked as lacking data only if it still refers to a missing blob', () => {

@@ -27,7 +27,7 @@ export const streamGet: CliCommand = {
     ...FORMAT_OPTION,
     from: valueOption('Where to start: a row number, first, or end for new rows only', 'first'),
     follow: switchOption('Write further rows as they come, until the stream is sealed'),
-    reader: valueOption('Save and resume your position under this name; each save protects unread rows for seven days'),
+    reader: valueOption('Save and resume your position under this name; unread rows stay for seven days'),
     ...CLIENT_OPTIONS,
   },
   examples: [
