@@ -142,8 +142,8 @@ export default defineConfig({
     ],
     reporters: ['default', new LostWorkers(), new SlowFiles(), new SkipList()],
     pool: 'forks',
-    // Otherwise each project transforms the same modules again, in both parts of the gate.
-    experimental: { fsModuleCache: TIER === 'core' || TIER === 'rest' },
+    // Otherwise each project transforms the same modules again, in both parts of the gate and for each mutant.
+    experimental: { fsModuleCache: !IS_NIGHTLY && !IS_QUICK },
     // Otherwise each use of a package or of a module of Node.js goes through a Proxy.
     deps: { interopDefault: false },
     sequence: { sequencer: LongestFirst },

@@ -5,10 +5,10 @@
  */
 import { parseArgs } from 'node:util';
 import { unreachable } from '../../src/base/assert.ts';
-import type { Mutant } from './mutant.ts';
+import type { Catcher, Mutant } from './mutant.ts';
 import { MUTANTS } from './mutants.ts';
 import { endAll } from './programs.ts';
-import { Trees } from './trees.ts';
+import { Tree } from './tree.ts';
 import { notGreen, type Verdict, verdictOf } from './verdict.ts';
 
 /** One for each core of a small machine. */
@@ -38,12 +38,12 @@ function detailOf(verdict: Verdict): string {
 }
 
 /** The worst result of all catchers. */
-async function judge(trees: Trees, mutant: Mutant): Promise<Verdict['kind']> {
+async function judge(tree: Tree, mutant: Mutant): Promise<Verdict['kind']> {
   const startedAt = performance.now();
-  const tree = trees.mutated(mutant);
   const verdicts: Verdict[] = [];
-  for (const catcher of mutant.catchers) verdicts.push(await verdictOf(tree, catcher));
-  trees.drop(tree);
+  await tree.withEdits(mutant.edits, async () => {
+    for (const catcher of mutant.catchers) verdicts.push(await verdictOf(tree.path, catcher));
+  });
   const kinds = verdicts.map(({ kind }) => kind);
   const worst = WORST_FIRST.find((kind) => kinds.includes(kind)) ?? 'survived';
   const row = String(mutant.row).padStart(2);
@@ -52,30 +52,42 @@ async function judge(trees: Trees, mutant: Mutant): Promise<Verdict['kind']> {
   return worst;
 }
 
-/** Each lane takes the next mutant. */
-async function judgeAll(trees: Trees, mutants: readonly Mutant[]): Promise<Verdict['kind'][]> {
-  const left = [...mutants];
-  const kinds: Verdict['kind'][] = [];
-  const lane = async (): Promise<void> => {
-    for (let mutant = left.shift(); mutant !== undefined; mutant = left.shift()) {
-      kinds.push(await judge(trees, mutant));
-    }
+/** Each lane takes the next item, and has a tree of its own. */
+async function inLanes<Item, Result>(
+  trees: readonly Tree[],
+  items: readonly Item[],
+  work: (tree: Tree, item: Item) => Promise<Result>,
+): Promise<Result[]> {
+  const left = [...items];
+  const results: Result[] = [];
+  const lane = async (tree: Tree): Promise<void> => {
+    for (let item = left.shift(); item !== undefined; item = left.shift()) results.push(await work(tree, item));
   };
-  await Promise.all(Array.from({ length: LANES }, lane));
-  return kinds;
+  await Promise.all(trees.map(lane));
+  return results;
 }
 
-async function run(trees: Trees, mutants: readonly Mutant[]): Promise<number> {
+/** Catchers that get no build are checked without one: a test that needs it would fail under every mutant. */
+function groupsOf(catchers: readonly Catcher[]): Catcher[][] {
+  const needsBuild = (catcher: Catcher): boolean => catcher.kind === 'test' && catcher.needsBuild === true;
+  return [catchers.filter(needsBuild), catchers.filter((catcher) => !needsBuild(catcher))];
+}
+
+function checkUnchanged(tree: Tree, catchers: readonly Catcher[]): Promise<string[]> {
+  return tree.withEdits([], () => notGreen(tree.path, catchers));
+}
+
+async function run(trees: readonly Tree[], mutants: readonly Mutant[]): Promise<number> {
   const startedAt = performance.now();
   const catchers = mutants.flatMap((mutant) => mutant.catchers);
   print('without a mutant: all that is to catch one');
-  const red = await notGreen(trees.pristine, catchers);
+  const red = (await inLanes(trees, groupsOf(catchers), checkUnchanged)).flat();
   if (red.length > 0) {
     print(`not green without a mutant:\n${red.join('\n')}`);
     return 1;
   }
   print(`green after ${secondsSince(startedAt)}; ${mutants.length} mutants, ${LANES} at a time`);
-  const kinds = await judgeAll(trees, mutants);
+  const kinds = await inLanes(trees, mutants, judge);
   const count = (wanted: Verdict['kind']): number => kinds.filter((kind) => kind === wanted).length;
   const [caught, survived, broken] = [count('caught'), count('survived'), count('broken')];
   print(`${broken} broken, ${secondsSince(startedAt)} in all`);
@@ -87,11 +99,11 @@ async function main(): Promise<number> {
   const { values } = parseArgs({ options: { row: { type: 'string', multiple: true, default: [] } } });
   const mutants = MUTANTS.filter(({ row }) => values.row.length === 0 || values.row.includes(String(row)));
   if (mutants.length === 0) throw new Error(`there is no row ${values.row.join(', ')}`);
-  const trees = new Trees();
+  const trees = Array.from({ length: LANES }, () => new Tree());
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(INTERRUPTED));
   process.once('exit', () => {
     endAll();
-    trees.close();
+    for (const tree of trees) tree.close();
   });
   return await run(trees, mutants);
 }

@@ -14,7 +14,10 @@ export type Verdict =
 
 /** Many times what any of them takes on an idle machine, so that a busy one ends nothing but endless loops. */
 const MS_MAX = 600_000;
+const FURTHER_FILE_MS_MAX = 10_000;
 const REPORT = 'mutants-report.json';
+/** By default it would be in the linked `node_modules`, and outlive the tree. */
+const MODULE_CACHE = '.module-cache';
 const FINDING_CHARACTERS_MAX = 160;
 /** Errors of the mutant itself. */
 const OWN_FAULT = /\b(TypeError|ReferenceError|SyntaxError)\b/;
@@ -80,16 +83,18 @@ async function runTests(tree: string, tests: readonly CatchingTest[]): Promise<R
   rmSync(path, { force: true });
   const files = [...new Set(tests.map(({ file }) => file))];
   const titles = tests.map(({ title }) => title.replace(/[.*+?^${}()|[\]\\]/g, '\\$&'));
+  const msMax = MS_MAX + (files.length - 1) * FURTHER_FILE_MS_MAX;
   const ended = await runNode({
     tree,
     args: [
       ...['node_modules/vitest/vitest.mjs', 'run', ...files, '--testNamePattern', `(^| )(${titles.join('|')})$`],
       ...['--reporter=json', `--outputFile=${REPORT}`, '--cache=false'],
+      `--experimental.fsModuleCachePath=${join(tree, MODULE_CACHE)}`,
     ],
-    msMax: MS_MAX,
+    msMax,
     builds: tests.some(({ needsBuild }) => needsBuild),
   });
-  if (ended.isStuck) return `no end within ${MS_MAX / 1_000} s`;
+  if (ended.isStuck) return `no end within ${msMax / 1_000} s`;
   try {
     return JSON.parse(readFileSync(path, 'utf8')) as Report;
   } catch {
