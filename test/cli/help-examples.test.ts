@@ -18,6 +18,7 @@ import { SETTINGS } from '../../src/node/config.ts';
 import { NO_CLOUD } from '../support/no-cloud.ts';
 import { NO_CLUSTER } from '../support/no-cluster.ts';
 import { testDirectory } from '../support/test-directory.ts';
+import { nightly } from '../support/tiers.ts';
 
 const EXAMPLES = COMMANDS.filter((entry) => ['node', 'cluster', 'worker'].includes(nameOf(entry)))
   .flatMap((entry) => ('noun' in entry ? entry.verbs : [entry]))
@@ -78,7 +79,7 @@ test('the help has no example besides those that run here', () => {
   expect(EXAMPLES.map(({ purpose }) => purpose)).toEqual(Object.values(CAPTIONS));
 });
 
-test('three nodes with the same peers elect one leader', async () => {
+test('three nodes with the same peers elect one leader', nightly(), async () => {
   const { client, start } = await openTerminal();
   for (const number of [1, 2, 3]) {
     start(example('peer').replace('--id n1', `--id n${number}`).replace(':7071 ', `:707${number} `));
@@ -87,7 +88,7 @@ test('three nodes with the same peers elect one leader', async () => {
   await expect.poll(() => client.workers()).toHaveLength(3);
 });
 
-test('the worker takes tasks unless it is drained, and the cluster takes jobs without it', async () => {
+test('the worker takes tasks unless it is drained, and the cluster takes jobs without it', nightly(), async () => {
   const { client, run, start } = await openTerminal();
   start(example('single'), { POLARIS_SLOTS: '0' });
   const killWorker = start(example('worker'));
@@ -105,20 +106,24 @@ test('the worker takes tasks unless it is drained, and the cluster takes jobs wi
   expect(await client.submit(JOB)).toMatchObject({ name: 'exec' });
 });
 
-test('a single node leads, raises its limits on finished jobs, and has them again after a restore', async () => {
-  const { client, run, start } = await openTerminal();
-  const kill = start(example('single'));
-  await expect.poll(() => rolesOf(client)).toEqual(['leader']);
+test(
+  'a single node leads, raises its limits on finished jobs, and has them again after a restore',
+  nightly(),
+  async () => {
+    const { client, run, start } = await openTerminal();
+    const kill = start(example('single'));
+    await expect.poll(() => rolesOf(client)).toEqual(['leader']);
 
-  const defaults = await client.limits();
-  await run(example('set'));
-  const raised = await client.limits();
-  expect(raised.finishedJobs).toBeGreaterThan(defaults.finishedJobs);
-  expect(raised.finishedDays).toBeGreaterThan(defaults.finishedDays);
+    const defaults = await client.limits();
+    await run(example('set'));
+    const raised = await client.limits();
+    expect(raised.finishedJobs).toBeGreaterThan(defaults.finishedJobs);
+    expect(raised.finishedDays).toBeGreaterThan(defaults.finishedDays);
 
-  await run('polaris cluster backup FILE');
-  await kill();
-  await run(example('restore'));
-  start(example('restore').replace('cluster restore FILE', 'node'));
-  await expect.poll(() => client.limits()).toEqual(raised);
-});
+    await run('polaris cluster backup FILE');
+    await kill();
+    await run(example('restore'));
+    start(example('restore').replace('cluster restore FILE', 'node'));
+    await expect.poll(() => client.limits()).toEqual(raised);
+  },
+);

@@ -194,14 +194,15 @@ check(call(1, 1), [1, 2, 3, 3], [], "keep their answers")`,
     }),
   );
 
-  test('raises if its answers come from two contents of a file, unless amend=True keeps them', () =>
+  test('raises if its answers come from two contents of a file, unless amend=True keeps them', nightly(), () =>
     passes({
       model: 'one',
       'work.py': 'import os\ndef f(n): return [open("model").read(), os.system("printf second > model")][0]',
       'main.py': `from tools import *
 assert "model changed between two rows" in refusal(lambda: run("work.py:f", [0, 1]))
 check(run("work.py:f", [0, 1], reuse=True, amend=True), ["one", "second"], [], "keep their answers")`,
-    }));
+    }),
+  );
 
   test('keeps the rows of a name across other rows, and asks after a change of a file', nightly(), () =>
     passes({
@@ -316,7 +317,7 @@ if __name__ == "__main__":
     assert b"12346" in sent(looked_up) and b"prec = 3" in sent(looked_up) and b"train" not in sent(looked_up)`,
     }));
 
-  test('keeps its seed, may have a logger and an ASCII stream, and is refused once it is edited', () =>
+  test('keeps its seed, may have a logger and an ASCII stream, and is refused once it is edited', nightly(), () =>
     passes({
       'main.py': `import logging, random
 from tools import *
@@ -328,7 +329,8 @@ with open("out", "w", encoding="ascii") as out, contextlib.redirect_stdout(out):
 assert "xe9" in open("out").read() and random.random() == random.Random(1).random()
 write(__file__, open(__file__).read().replace("LOG.name", "3"))
 assert "was edited" in refusal(lambda: run(f, [1]))`,
-    }));
+    }),
+  );
 
   test('of PolarisClient may fit a model unless the function would miss that', () =>
     passes({

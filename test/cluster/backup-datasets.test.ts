@@ -5,6 +5,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { nightly } from '../support/tiers.ts';
 import { type ClusterFixture, prepareCluster, startCluster, voters } from './harness.ts';
 
 const ROWS = 2_000;
@@ -21,7 +22,7 @@ async function readAll(fixture: ClusterFixture, node: string, job: string): Prom
   return texts;
 }
 
-test('a cluster that is restored from a backup with datasets has all datasets and results', async () => {
+test('a cluster that is restored from a backup with datasets has all datasets and results', nightly(), async () => {
   const old = await startCluster(voters(1));
   for (const name of DATASETS) {
     const file = join(old.dir, `${name}.csv`);

@@ -26,7 +26,7 @@ const FAULTS: Readonly<Record<number, Behaviour>> = {
 const RATE = 60;
 const BUSY: Behaviour = { kind: 'answer', status: 429, headers: { 'retry-after': '1' } };
 
-test('each call takes effect once, although the service fails and a worker is killed', async () => {
+test('each call takes effect once, although the service fails and a worker is killed', nightly(), async () => {
   const fixture = await startCluster([{ id: 'n1', role: 'voter', slots: 0 }, worker('w1', 2), worker('w2', 2)]);
   await fixture.joined('w1', 'w2');
   let killed: Promise<void> | null = null;

@@ -7,6 +7,7 @@ import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { runner } from '../../src/client/runner/runner.ts';
 import type { Work } from '../../src/client/runner/runner-attempt.ts';
 import type { OutputLineJson } from '../../src/protocol/api/output-lines.ts';
+import { nightly } from '../support/tiers.ts';
 import { type ClusterFixture, startCluster, voters, worker } from './harness.ts';
 
 async function linesAt(fixture: ClusterFixture, node: string, path: string): Promise<OutputLineJson[]> {
@@ -33,7 +34,7 @@ function program(script: string, end: number, options = {}) {
   };
 }
 
-test('every node has the output of all, and names one that is lost until it is back', async () => {
+test('every node has the output of all, and names one that is lost until it is back', nightly(), async () => {
   const fixture = await startCluster([...voters(1), worker('w1', 1)]);
   const { cluster } = fixture;
   await fixture.joined('n1', 'n2', 'n3', 'w1');

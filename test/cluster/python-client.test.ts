@@ -201,7 +201,7 @@ assert list(call([1, 2, 3])) == [-1, -2, -3] and len(polaris.list(search="closed
   },
 );
 
-test('a retry with repaired code runs only what has failed', needs('python3'), async () => {
+test('a retry with repaired code runs only what has failed', nightly(needs('python3')), async () => {
   await run(`
 import pathlib, sys
 from polarisd import PolarisClient

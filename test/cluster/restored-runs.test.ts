@@ -9,7 +9,7 @@ import type { ClusterStatus } from '../../src/protocol/api/cluster.ts';
 import { nightly } from '../support/tiers.ts';
 import { prepareCluster, startCluster, voters } from './harness.ts';
 
-test('a repeated run names what the restore means for its job, and the remedy works', async () => {
+test('a repeated run names what the restore means for its job, and the remedy works', nightly(), async () => {
   const old = await startCluster(voters(1, ['n1']));
   const [input, backup] = [join(old.dir, 'in.csv'), join(old.dir, 'backup')];
   writeFileSync(input, 'id\n1\n2\n3\n4\n5\n');
@@ -81,7 +81,7 @@ test('the next run under a name counts the rows that the former cluster may have
   );
 });
 
-test('a node names the worker of another cluster that it has refused', async () => {
+test('a node names the worker of another cluster that it has refused', nightly(), async () => {
   const specs = [...voters(0, ['n1']), { id: 'w1', role: 'worker', slots: 1 } as const];
   const old = await startCluster(specs);
   for (const id of ['w1', 'n1']) await old.cluster.signal(id, 'SIGKILL');

@@ -10,6 +10,7 @@ import { type Table, tableFromArrays, tableFromJSON } from 'apache-arrow';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { runner } from '../../src/client/runner/runner.ts';
 import type { Work } from '../../src/client/runner/runner-attempt.ts';
+import { casesOfTier } from '../support/tiers.ts';
 import { namespacePerTest } from './namespaces.ts';
 
 const current = namespacePerTest();
@@ -64,22 +65,24 @@ test('every reader gets the common columns of all tasks', async () => {
   expect(rowsOf(await results.load(next.id, { withInput: true }))).toMatchObject(ROWS);
 });
 
-test.each([
-  [
-    'Master',
-    `points = [];
+test.each(
+  casesOfTier([
+    [
+      'Master',
+      `points = [];
     collect(batch) { this.points.push(...batch.getChild('n')); }
     finish() { return [tableFromArrays({ none: [] }), ...this.points.sort().map(tableOf)]; }`,
-  ],
-  [
-    'Partition',
-    `static key = 'n';
+    ],
+    [
+      'Partition',
+      `static key = 'n';
     static partitions = 9;
     static partitionOf = Number;
     apply(rows) { return rows.get(0).n === 4 ? null : tableOf(rows.get(0).n); }
     finish(state, { partition }) { return partition === 4 ? tableOf(4) : null; }`,
-  ],
-])('the tables of a %s may differ in the same ways', async (name, body) => {
+    ],
+  ]),
+)('the tables of a %s may differ in the same ways', async (name, body) => {
   const { id } = await run(`${CLIENT}\nexport class ${name} { ${body} }`);
   expect(rowsOf(await current().client.results.load(id))).toEqual(ROWS);
 });
@@ -102,11 +105,13 @@ test('nulls of a runner fit, and a conflict between tasks names the column, the 
   expect(rows.map(({ note }) => note)).toEqual(notes.slice(0, 6));
 });
 
-test.each([
-  ['nothing else', "import { Float } from 'apache-arrow';"],
-  ['one of its modules', "import { Float } from 'apache-arrow/type';"],
-  ['polarisd', "import { Float } from 'apache-arrow'; import 'polarisd';"],
-])('a Master that imports Arrow and %s gets each table alone, with the classes that it knows', async (_, imports) => {
+test.each(
+  casesOfTier([
+    ['nothing else', "import { Float } from 'apache-arrow';"],
+    ['one of its modules', "import { Float } from 'apache-arrow/type';"],
+    ['polarisd', "import { Float } from 'apache-arrow'; import 'polarisd';"],
+  ]),
+)('a Master that imports Arrow and %s gets each table alone, with the classes that it knows', async (_, imports) => {
   const { id } = await run(`${imports}\n${CLIENT}
     export class Master {
       rows = [];

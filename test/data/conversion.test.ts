@@ -63,16 +63,21 @@ async function outcomeOf(read: typeof convertUpload, body: ByteSource, upload = 
 
 const anywhere: typeof convertUpload = (upload, body, store) => readUpload(upload, body, store);
 
-test.each([
-  ['rows of one shape', () => bodyOf(), { rows: 4_000 }],
-  ['a late type with a warning', () => bodyOf('{"id":"5"}'), { warnings: [expect.stringContaining('"id"')] }],
-  [
-    'an error in the last line',
-    () => bodyOf('{"id":'),
-    { error: expect.stringContaining('PolarisError BAD_DATA: Line 4001') },
-  ],
-  ['a small compressed body', () => sourceOf<Uint8Array>(gzipSync(LINES, { level: 1 })), { rows: 4_000 }],
-])('a thread reads %s as the main thread does', async (_, body, expected) => {
+test.each(
+  casesOfTier<[string, () => ByteSource, object]>(
+    [
+      ['rows of one shape', () => bodyOf(), { rows: 4_000 }],
+      [
+        'an error in the last line',
+        () => bodyOf('{"id":'),
+        { error: expect.stringContaining('PolarisError BAD_DATA: Line 4001') },
+      ],
+      ['a late type with a warning', () => bodyOf('{"id":"5"}'), { warnings: [expect.stringContaining('"id"')] }],
+      ['a small compressed body', () => sourceOf<Uint8Array>(gzipSync(LINES, { level: 1 })), { rows: 4_000 }],
+    ],
+    2,
+  ),
+)('a thread reads %s as the main thread does', async (_, body, expected) => {
   const outcome = await outcomeOf(anywhere, body());
   expect(orders).toHaveBeenCalledOnce();
   expect(outcome).toMatchObject(expected);

@@ -19,7 +19,7 @@ import { decodeBody, GUNZIP_RATIO_FREE_BYTES, gunzip } from '../../src/data/gunz
 import { unzstd } from '../../src/data/unzstd.ts';
 import { testDirectory } from '../support/test-directory.ts';
 import { testProgram } from '../support/test-program.ts';
-import { nightly } from '../support/tiers.ts';
+import { nightlyUnless } from '../support/tiers.ts';
 import { batchesOf, bytesOfAll, collect, inPieces, stored, tableOf, valuesOfAll } from './arbitrary.ts';
 
 const name = (find: () => { name: string }) => {
@@ -271,26 +271,22 @@ describe('memory', { tags: 'process' }, () => {
 
   for (const [what, way, mibMin] of WAYS) {
     const mibMax = way === 'parquet' ? PARQUET_MIB_MAX : MIB_MAX;
-    // The three formats of text share their batching, so the gate takes one.
-    test(
-      `converting ${what} takes less than ${mibMax} MiB`,
-      way === 'text' || way === 'jsonl' ? nightly() : {},
-      async () => {
-        const folder = await mkdtemp(join(tmpdir(), 'polaris-formats-'));
-        try {
-          const args = [program, way, join(folder, 'spool')];
-          const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
-          const [output, [code]] = await Promise.all([bytesOfAll(child.stdout), once(child, 'exit')]);
-          expect(code).toBe(0);
-          const { peakMib, bytes } = JSON.parse(Buffer.from(output).toString());
-          expect(bytes / 2 ** 20).toBeGreaterThan(mibMin);
-          expect(peakMib).toBeGreaterThan(20);
-          expect(peakMib).toBeLessThan(mibMax);
-        } finally {
-          await rm(folder, { recursive: true });
-        }
-      },
-    );
+    // The gate takes only the cheapest format at this size.
+    test(`converting ${what} takes less than ${mibMax} MiB`, nightlyUnless(way === 'arrow'), async () => {
+      const folder = await mkdtemp(join(tmpdir(), 'polaris-formats-'));
+      try {
+        const args = [program, way, join(folder, 'spool')];
+        const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+        const [output, [code]] = await Promise.all([bytesOfAll(child.stdout), once(child, 'exit')]);
+        expect(code).toBe(0);
+        const { peakMib, bytes } = JSON.parse(Buffer.from(output).toString());
+        expect(bytes / 2 ** 20).toBeGreaterThan(mibMin);
+        expect(peakMib).toBeGreaterThan(20);
+        expect(peakMib).toBeLessThan(mibMax);
+      } finally {
+        await rm(folder, { recursive: true });
+      }
+    });
   }
 });
 

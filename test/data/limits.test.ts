@@ -108,6 +108,7 @@ const LIMITS: readonly Limit[] = [
   },
   {
     what: 'columns of an Arrow stream',
+    isNightly: true,
     max: COLUMNS_MAX,
     rows: one,
     read: (size: number) => streamed(wide(size)),
@@ -115,6 +116,7 @@ const LIMITS: readonly Limit[] = [
   },
   {
     what: 'columns of CSV',
+    isNightly: true,
     max: COLUMNS_MAX,
     rows: one,
     code: 'BAD_SCHEMA',

@@ -41,7 +41,7 @@ import { readParquet } from '../../src/data/parquet/parquet-reader.ts';
 import { PARQUET_GROUP_ROWS, writeParquet } from '../../src/data/parquet/parquet-writer.ts';
 import { decodeRuns } from '../../src/data/parquet/value-encodings.ts';
 import { CopiedSource, spool } from '../../src/data/spool.ts';
-import { runsOfTier } from '../support/tiers.ts';
+import { nightly, runsOfTier } from '../support/tiers.ts';
 import {
   batchesOf,
   bytesOfAll,
@@ -390,7 +390,7 @@ describe('files of other writers', () => {
 });
 
 describe('untrusted files', () => {
-  test('a file with flipped bits is read or refused', async () => {
+  test('a file with flipped bits is read or refused', nightly(), async () => {
     const [table] = fc.sample(tables(KINDS, { minRows: 12 }), { seed: SEED, numRuns: 1 });
     const whole = await write(table!.batch);
     const footer = new DataView(whole.buffer, whole.byteOffset).getUint32(whole.byteLength - 8, true);

@@ -47,6 +47,7 @@ import { rowOf } from '../../src/worker/jobhost/process/program-output.ts';
 import { needs } from '../support/needs.ts';
 import { barePython } from '../support/python-interpreter.ts';
 import { testDirectory } from '../support/test-directory.ts';
+import { nightly } from '../support/tiers.ts';
 import { SURROUNDINGS } from '../worker/jobhost/function/surroundings.ts';
 import { batchesOf, bytesOfAll, collect, inPieces, KINDS, rangesOf, SEED, tableOf, tables } from './arbitrary.ts';
 import { rowsOf, styled, workbookOf } from './xlsx/workbooks.ts';
@@ -237,7 +238,7 @@ const SAMPLES: readonly Sample[] = [
 
 describe.each([
   { language: 'JavaScript', options: {}, open: async () => javaScript((row) => ({ ...row })) },
-  { language: 'Python', options: needs('python3'), open: () => python('return {**row}') },
+  { language: 'Python', options: nightly(needs('python3')), open: () => python('return {**row}') },
 ])('a function in $language that returns its row', ({ options, open }) => {
   test.for(SAMPLES)('gives back any table of $name', options, async ({ format, style, files, isVerbatim }) => {
     const callee = await open();

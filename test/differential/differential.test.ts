@@ -6,7 +6,7 @@ import { PACKAGE_DIR } from '../../src/base/system/package.ts';
 import { LAST_RELEASE } from '../proof/release.ts';
 import { takeDatabase } from '../support/databases.ts';
 import { needs } from '../support/needs.ts';
-import { casesOfTier, nightly } from '../support/tiers.ts';
+import { nightly } from '../support/tiers.ts';
 import { describeMismatch, findMismatch } from './comparison.ts';
 import { findFault } from './oracle.ts';
 import { type Observation, play } from './player.ts';
@@ -45,7 +45,7 @@ describe('by the oracle', needs('python3', 'curl'), () => {
 });
 
 describe(`beside ${LAST_RELEASE}`, needs('release', 'python3', 'curl', 'postgres'), () => {
-  test.each(casesOfTier(STORIES, 2))('$frontEnd does the same in the story of seed $seed', async (story) => {
+  test.each(STORIES)('$frontEnd does the same in the story of seed $seed', nightly(), async (story) => {
     const createDatabase = async () => {
       const database = await takeDatabase();
       onTestFinished(database.release);

@@ -308,7 +308,7 @@ const STORIES: readonly Story[] = [
   },
 ];
 
-test('--reuse is not advised to a command that it would refuse', async () => {
+test('--reuse is not advised to a command that it would refuse', nightly(), async () => {
   const dir = testDirectory();
   await polarisIn(dir, ['run', 'stdin=text', '--', 'cat'], { stdin: 'a\n' });
   const { stderr } = await polarisIn(dir, ['run', 'stdin=text', '--', 'cat'], { stdin: 'a\nb\n' });

@@ -16,7 +16,7 @@ import { namespacePerTest } from '../cluster/namespaces.ts';
 import { type Database, takeDatabase } from '../support/databases.ts';
 import { needs } from '../support/needs.ts';
 import { testDirectory } from '../support/test-directory.ts';
-import { nightly } from '../support/tiers.ts';
+import { casesOfTier, nightly } from '../support/tiers.ts';
 import { type Ended, lastLine, writeScript } from './calls.ts';
 import { polarisIn } from './in-process.ts';
 
@@ -49,7 +49,7 @@ async function setUp(place: 'folder' | 'cluster', statusOf: (request: string) =>
   };
 }
 
-test.each(['folder', 'cluster'] as const)(
+test.each(casesOfTier(['cluster', 'folder'] as const))(
   'in a %s, a repaired body needs --amend, and is in the proof',
   async (place) => {
     const { post, ids, accepted } = await setUp(place, (request) => (request.includes('wrong') ? 422 : 201));
@@ -112,7 +112,7 @@ test('a new token continues a job that stopped at 401, and its command runs noth
   ]);
 });
 
-test('a new token is refused after other failures, and --again gives it a job of its own', async () => {
+test('a new token is refused after other failures, and --again gives it a job of its own', nightly(), async () => {
   const { post, ids } = await setUp('cluster', (request) => (request.includes('first') ? 422 : 201));
   await post('', 'headers.Authorization=first');
   const refused = await post('', 'headers.Authorization=second');
@@ -132,7 +132,7 @@ test('`job set` changes a job that has failed, and the first command does not un
   expect(stdout).toMatch(/changed +headers\.Authorization from one token to another token$/m);
 });
 
-test('a corrected `expect` continues its job', async () => {
+test('a corrected `expect` continues its job', nightly(), async () => {
   const { post } = await setUp('cluster');
   const failed = await post('', 'expect.ok=false');
   const corrected = await post('', 'expect.ok=true', 'timeoutMs=9000');
@@ -159,7 +159,7 @@ test('a program that stays is started again for an amended command line', async 
   expect(readFileSync(join(dir, 'log'), 'utf8')).toBe('old\nnew\n');
 });
 
-test('the failed rows of a function run with more memory and smaller chunks, without --amend', async () => {
+test('the failed rows of a function run with more memory and smaller chunks, without --amend', nightly(), async () => {
   const { dir, rows, polaris } = await setUp('cluster');
   const source = `import { resourceLimits } from 'node:worker_threads';
     export default (rows) => rows.map(({ id }) => {

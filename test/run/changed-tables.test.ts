@@ -3,6 +3,7 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { testDirectory } from '../support/test-directory.ts';
+import { nightly } from '../support/tiers.ts';
 import { polarisIn } from './in-process.ts';
 
 const TRIAL = ['--option', 'pauseAfter=1'];
@@ -49,7 +50,7 @@ test('a job whose table has changed is kept only with --amend, and gives way onc
   expect(await run(dir, '--amend')).toMatchObject(printed('new', 'cannot be compared'));
 });
 
-test('--amend takes new code only if it makes the same tables', async () => {
+test('--amend takes new code only if it makes the same tables', nightly(), async () => {
   const dir = testDirectory();
   writeType(dir, "'old'");
   await run(dir, ...TRIAL);

@@ -66,7 +66,7 @@ test('--reuse after --code was added runs all rows if a file beside the script d
   expect((await run('--input people.csv --code mailer --reuse -- sh mail.sh {row.name}')).stdout).toBe('new bob\n');
 });
 
-test('the last line says that --slots has made concurrent calls share a module', async () => {
+test('the last line says that --slots has made concurrent calls share a module', nightly(), async () => {
   const { write, run } = folder();
   write('rows.csv', 'n\n1\n');
   write('f.mjs', 'export default (row) => row.n;');
@@ -130,10 +130,12 @@ test('until a row is done, a repair infers the types afresh', nightly(), async (
   expect(typesIn((await run('./book.mjs --input bank.csv')).stdout)).toEqual(['number', 'number']);
 });
 
-test.each([
-  ['another script runs all rows', 'new', 'new bob\n'],
-  ['the same script runs none', 'old', 'old bob\n'],
-])('--reuse after --code was added with %s', async (_, word, result) => {
+test.each(
+  casesOfTier([
+    ['another script runs all rows', 'new', 'new bob\n'],
+    ['the same script runs none', 'old', 'old bob\n'],
+  ]),
+)('--reuse after --code was added with %s', async (_, word, result) => {
   const { write, run } = folder();
   write('mail.sh', 'echo "old $1"\n');
   write('mailer/mail.sh', `echo "${word} $1"\n`);
@@ -166,18 +168,22 @@ test('the last line names a variable of the command that had another value for s
   }
 });
 
-test('the last line names a renewed token, and the id of a job only if the answers have that id', async () => {
-  const { shell } = folder();
-  const script = 'echo $SLURM_JOB_ID >&2; test {}$API_TOKEN != btoken-of-job-4839 && echo $LSB_JOBID';
-  const call = async (id: string) => {
-    const env = { API_TOKEN: `token-of-job-${id}`, SLURM_JOB_ID: `${id}20175`, LSB_JOBID: `${id}31286` };
-    return lastLine((await shell(script, env)).stderr);
-  };
-  await call('4839');
-  expect(await call('5940')).toMatch(/done rows had another value of \$API_TOKEN, \$LSB_JOBID(?!,)/);
-});
+test(
+  'the last line names a renewed token, and the id of a job only if the answers have that id',
+  nightly(),
+  async () => {
+    const { shell } = folder();
+    const script = 'echo $SLURM_JOB_ID >&2; test {}$API_TOKEN != btoken-of-job-4839 && echo $LSB_JOBID';
+    const call = async (id: string) => {
+      const env = { API_TOKEN: `token-of-job-${id}`, SLURM_JOB_ID: `${id}20175`, LSB_JOBID: `${id}31286` };
+      return lastLine((await shell(script, env)).stderr);
+    };
+    await call('4839');
+    expect(await call('5940')).toMatch(/done rows had another value of \$API_TOKEN, \$LSB_JOBID(?!,)/);
+  },
+);
 
-test('the last line names a changed scratch folder only if a script leaves files there', async () => {
+test('the last line names a changed scratch folder only if a script leaves files there', nightly(), async () => {
   const { write, run } = folder();
   write('case.sh', 'test $1 != "$BAD" && touch $SLURM_TMPDIR/$1 $TMPDIR/$1 && rm $TMPDIR/$1');
   const call = async (BAD = '') => {
@@ -189,25 +195,31 @@ test('the last line names a changed scratch folder only if a script leaves files
     expect(await call(), start).toMatch(/another value of \$SLURM_TMPDIR(?!,)/);
 });
 
-test('the last line names answers that were only accepted, and a new rule is not called a changed input', async () => {
-  const { write, run } = folder();
-  const server = createServer(({ url }, response) => {
-    const isReady = url === '/known';
-    response.writeHead(isReady ? 200 : 202, { 'content-type': 'application/json' }).end(isReady ? '{"total":7}' : '{}');
-  }).listen(0, '127.0.0.1');
-  onTestFinished(() => void server.close());
-  await once(server, 'listening');
-  write('repos.csv', 'name\nknown\nalpha\n');
-  const { port } = server.address() as AddressInfo;
-  const words = `http --input repos.csv url=http://127.0.0.1:${port}/{row.name} result.total=total`;
-  const first = await run(words);
-  expect(first.exit).toBe(0);
-  expect(lastLine(first.stderr)).toContain('1 without an answer (1 with the status 202 Accepted)');
-  const { stderr } = await run(`${words} when.status=404 when.then=done`);
-  expect(stderr).toMatch(/warning: this command has another when than job \S+, so all rows run/);
-});
+test(
+  'the last line names answers that were only accepted, and a new rule is not called a changed input',
+  nightly(),
+  async () => {
+    const { write, run } = folder();
+    const server = createServer(({ url }, response) => {
+      const isReady = url === '/known';
+      response
+        .writeHead(isReady ? 200 : 202, { 'content-type': 'application/json' })
+        .end(isReady ? '{"total":7}' : '{}');
+    }).listen(0, '127.0.0.1');
+    onTestFinished(() => void server.close());
+    await once(server, 'listening');
+    write('repos.csv', 'name\nknown\nalpha\n');
+    const { port } = server.address() as AddressInfo;
+    const words = `http --input repos.csv url=http://127.0.0.1:${port}/{row.name} result.total=total`;
+    const first = await run(words);
+    expect(first.exit).toBe(0);
+    expect(lastLine(first.stderr)).toContain('1 without an answer (1 with the status 202 Accepted)');
+    const { stderr } = await run(`${words} when.status=404 when.then=done`);
+    expect(stderr).toMatch(/warning: this command has another when than job \S+, so all rows run/);
+  },
+);
 
-test('empty lines are counted in a message, and --empty-lines keeps them', async () => {
+test('empty lines are counted in a message, and --empty-lines keeps them', nightly(), async () => {
   const { run } = folder();
   const stdin = 'one\n\ntwo\n\n';
   const skipping = await run('stdin=text -- tr a-z A-Z', { stdin });
@@ -227,13 +239,17 @@ test('a default of `context` that stands in for it gets the real one', needs('py
   expect((await run('./pay.py:pay --input rows.csv')).stdout).toBe('name,result\nada,0\nbob,1\n');
 });
 
-test('a default of `context` that also has other fields is replaced with a warning', needs('python3'), async () => {
-  const { write, run } = folder();
-  write('rows.csv', 'name\nada\n');
-  const code =
-    'from types import SimpleNamespace\ndef f(row, NAME=SimpleNamespace(start=0, end=50)):\n    return NAME.end\n';
-  write('f.py', code.replaceAll('NAME', 'context'));
-  expect((await run('./f.py:f --input rows.csv')).stderr).toContain('to keep the default, rename the parameter');
-  write('f.py', code.replaceAll('NAME', 'window'));
-  expect((await run('./f.py:f --input rows.csv')).stdout).toBe('name,result\nada,50\n');
-});
+test(
+  'a default of `context` that also has other fields is replaced with a warning',
+  nightly(needs('python3')),
+  async () => {
+    const { write, run } = folder();
+    write('rows.csv', 'name\nada\n');
+    const code =
+      'from types import SimpleNamespace\ndef f(row, NAME=SimpleNamespace(start=0, end=50)):\n    return NAME.end\n';
+    write('f.py', code.replaceAll('NAME', 'context'));
+    expect((await run('./f.py:f --input rows.csv')).stderr).toContain('to keep the default, rename the parameter');
+    write('f.py', code.replaceAll('NAME', 'window'));
+    expect((await run('./f.py:f --input rows.csv')).stdout).toBe('name,result\nada,50\n');
+  },
+);

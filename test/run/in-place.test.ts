@@ -8,6 +8,7 @@ import { PROGRAM } from '../../chaos/cluster.ts';
 import { availableCores } from '../../src/base/system/available-cores.ts';
 import { PACKAGE_DIR } from '../../src/base/system/package.ts';
 import { project, type Tree } from '../client/code-project.ts';
+import { casesOfTier, nightly } from '../support/tiers.ts';
 import { Call, lastLine, writeScript } from './calls.ts';
 import { polarisIn } from './in-process.ts';
 
@@ -100,28 +101,34 @@ test('neither an edit nor a new version of a package reaches a running job', asy
   expect([exit, readFileSync(join(dir, 'texts'), 'utf8')]).toEqual([7, 'old old ']);
 });
 
-test('scripts that the snapshot lacks count as code: that of a child process, and a computed import', async () => {
-  const dir = project({
-    'say.sh': 'echo old',
-    'plugin.mjs': "export default 'old';",
-    'f.cjs': `const { execFileSync } = require('node:child_process');
+test(
+  'scripts that the snapshot lacks count as code: that of a child process, and a computed import',
+  nightly(),
+  async () => {
+    const dir = project({
+      'say.sh': 'echo old',
+      'plugin.mjs': "export default 'old';",
+      'f.cjs': `const { execFileSync } = require('node:child_process');
       const said = () => String(execFileSync('sh', [require('node:path').join(__dirname, 'say.sh')])).trim();
       exports.say = async (_, { params }) => said() + ' ' + (await import(params.plugin)).default;`,
-  });
-  const say = async () => resultsOf(await run(dir, './f.cjs:say', 1, 'params.plugin=./plugin.mjs'));
-  expect(await say()).toEqual(['old old']);
-  writeFileSync(join(dir, 'say.sh'), 'echo new');
-  expect(await say()).toEqual(['new old']);
-  writeFileSync(join(dir, 'plugin.mjs'), "export default 'new';");
-  expect(await say()).toEqual(['new new']);
-});
+    });
+    const say = async () => resultsOf(await run(dir, './f.cjs:say', 1, 'params.plugin=./plugin.mjs'));
+    expect(await say()).toEqual(['old old']);
+    writeFileSync(join(dir, 'say.sh'), 'echo new');
+    expect(await say()).toEqual(['new old']);
+    writeFileSync(join(dir, 'plugin.mjs'), "export default 'new';");
+    expect(await say()).toEqual(['new new']);
+  },
+);
 
 const SENT = ['--on', 'env', '--slots', '0'];
 
-test.each([
-  ['sent', SENT, []],
-  ['in place', [], SENT],
-])('a job whose function began %s goes on in the other way, and repeats no row', async (began, before, after) => {
+test.each(
+  casesOfTier<[string, readonly string[], readonly string[]]>([
+    ['sent', SENT, []],
+    ['in place', [], SENT],
+  ]),
+)('a job whose function began %s goes on in the other way, and repeats no row', async (began, before, after) => {
   const dir = project({
     'f.mjs': `import fs from 'node:fs';
       export default (point, { nonRetryable }) => {

@@ -164,7 +164,7 @@ for (const { name, options, file, entry, manyOpens, stalling, flood } of LANGUAG
       },
     );
 
-    test('the record has a bound', onceInGate, async () => {
+    test('the record has a bound', nightly(), async () => {
       const count = OPENED_FILES_MAX + 5;
       const parts = Array.from({ length: count }, (_, at) => [`parts/part-${at}`, '']);
       enterProject({ [file]: flood, 'in.csv': `count,x\n${count},a\n`, ...Object.fromEntries(parts) });

@@ -14,7 +14,7 @@ import { RunFolder } from '../../src/run/folder/run-folder.ts';
 import { shareCluster, voters } from '../cluster/harness.ts';
 import { needs } from '../support/needs.ts';
 import { testDirectory } from '../support/test-directory.ts';
-import { casesOfTier, IS_NIGHTLY, nightly, nightlyUnless } from '../support/tiers.ts';
+import { nightly, nightlyUnless } from '../support/tiers.ts';
 import { Call, type Ended, lastLine, writeScript } from './calls.ts';
 import { polarisIn } from './in-process.ts';
 
@@ -77,7 +77,7 @@ describe.each(['folder', 'cluster'] as const)('in a %s', (place) => {
 
   test(
     'another input runs all rows and says how many were done, and --reuse runs only the others',
-    nightlyUnless(place === 'folder'),
+    nightlyUnless(place === 'cluster'),
     async () => {
       const { dir, log, run, calls } = folder(place);
       const program = ['--', writeScript(dir, 'work', `echo $1 >> ${log}; echo "<$1>"`)];
@@ -187,8 +187,9 @@ describe('a command with effects', () => {
     expect(await send('a.csv', ...more, '--amend')).toBe('c');
   });
 
-  test.each(casesOfTier(['folder', 'cluster'] as const))(
+  test.each(['folder', 'cluster'] as const)(
     'in a %s, goes on after a kill with a renamed file and touched files',
+    nightly(),
     async (place) => {
       const { dir, log, start, run, seen, write } = folder(place);
       const flags = ['--delivery', 'at-most-once', '-j', '1', '--files', 'to'];
@@ -237,18 +238,16 @@ test('a file that the command names, and a script that is edited during the job,
   expect((await run(line, 'a\n')).stderr).toContain('show has changed during the earlier job');
 });
 
-test.each(
-  casesOfTier([
-    [
-      'f.mjs',
-      "import fs from 'node:fs'; const v = fs.readdirSync('rules').length + Number(fs.existsSync('extra')); export default () => ({ v });",
-    ],
-    [
-      'f.py:f',
-      "import glob\nV = len(glob.glob('rules/*'))\ntry: open('extra'); V += 1\nexcept OSError: pass\ndef f(row): return {'v': V}",
-    ],
-  ]),
-)('%s reuses nothing once a file appears that it has looked for', needs('python3'), async (entry, text) => {
+test.each([
+  [
+    'f.mjs',
+    "import fs from 'node:fs'; const v = fs.readdirSync('rules').length + Number(fs.existsSync('extra')); export default () => ({ v });",
+  ],
+  [
+    'f.py:f',
+    "import glob\nV = len(glob.glob('rules/*'))\ntry: open('extra'); V += 1\nexcept OSError: pass\ndef f(row): return {'v': V}",
+  ],
+])('%s reuses nothing once a file appears that it has looked for', nightly(needs('python3')), async (entry, text) => {
   const { dir, run, write } = folder();
   write(entry.split(':')[0]!, text);
   mkdirSync(join(dir, 'rules'));
@@ -272,62 +271,66 @@ test('Python reuses no answer for an integer that is a float now', nightly(needs
   expect((await run(line)).stdout).toBe('n,v\n1,is 1.0\n2.5,is 2.5\n');
 });
 
-test('after random edits and kills, the output is that of a fresh run, and only new rows and stated repeats are called', async () => {
-  const { dir, log, start, write, seen, calls } = folder();
-  write(
-    'score.ts',
-    `import { appendFileSync } from 'node:fs';
+test(
+  'after random edits and kills, the output is that of a fresh run, and only new rows and stated repeats are called',
+  nightly(),
+  async () => {
+    const { dir, log, start, write, seen, calls } = folder();
+    write(
+      'score.ts',
+      `import { appendFileSync } from 'node:fs';
     export default ({ id }, { signal }) => {
       appendFileSync(${JSON.stringify(log)}, id + '\\n');
       if (process.env.HANG === String(id)) return new Promise((resolve) => signal.addEventListener('abort', resolve));
       return id % 7 === 0 ? undefined : { square: id * id };
     };`,
-  );
-  const prng = createPrng(46);
-  let next = 1;
-  const edited = (before: readonly number[]): number[] => {
-    const rows = [...before];
-    const anywhere = () => prng.integer(0, rows.length);
-    const edits = [
-      () => rows.splice(anywhere(), 0, next++, next++),
-      () => rows.splice(anywhere(), 1),
-      () => rows.splice(anywhere(), 0, ...rows.splice(anywhere(), 5).reverse()),
-      () => rows.splice(anywhere(), 1, next++),
-      () => rows.splice(anywhere(), 0, rows[anywhere()]!),
-    ];
-    for (let count = 0; count < 12; count++) edits[prng.integer(0, edits.length)]!();
-    return [...rows, next++];
-  };
-  const begin = (rows: readonly number[], hang = 0) => {
-    write('rows.csv', `id\n${rows.join('\n')}\n`);
-    const command = [process.execPath, PROGRAM, 'run', './score.ts', '--input', 'rows.csv', '--reuse'];
-    return hang === 0 ? start(command.slice(3)) : new Call(dir, ['env', `HANG=${hang}`, ...command]);
-  };
-  const countOf = (rows: readonly (number | string)[], id: number) => rows.filter((row) => Number(row) === id).length;
-  let done: readonly number[] = [];
-  let rows = Array.from({ length: 40 }, () => next++);
-  for (const kill of ['never', 'in a call', ...(IS_NIGHTLY ? ['at its start', 'in a call', 'never'] : [])]) {
-    const killed = kill === 'never' ? null : edited(rows);
-    if (killed !== null) {
-      const call = begin(killed, killed.at(-1));
-      await call.until(() => (kill === 'in a call' ? countOf(seen(), killed.at(-1)!) > 0 : call.stderr !== ''));
-      await call.signalGroup('SIGKILL');
+    );
+    const prng = createPrng(46);
+    let next = 1;
+    const edited = (before: readonly number[]): number[] => {
+      const rows = [...before];
+      const anywhere = () => prng.integer(0, rows.length);
+      const edits = [
+        () => rows.splice(anywhere(), 0, next++, next++),
+        () => rows.splice(anywhere(), 1),
+        () => rows.splice(anywhere(), 0, ...rows.splice(anywhere(), 5).reverse()),
+        () => rows.splice(anywhere(), 1, next++),
+        () => rows.splice(anywhere(), 0, rows[anywhere()]!),
+      ];
+      for (let count = 0; count < 12; count++) edits[prng.integer(0, edits.length)]!();
+      return [...rows, next++];
+    };
+    const begin = (rows: readonly number[], hang = 0) => {
+      write('rows.csv', `id\n${rows.join('\n')}\n`);
+      const command = [process.execPath, PROGRAM, 'run', './score.ts', '--input', 'rows.csv', '--reuse'];
+      return hang === 0 ? start(command.slice(3)) : new Call(dir, ['env', `HANG=${hang}`, ...command]);
+    };
+    const countOf = (rows: readonly (number | string)[], id: number) => rows.filter((row) => Number(row) === id).length;
+    let done: readonly number[] = [];
+    let rows = Array.from({ length: 40 }, () => next++);
+    for (const kill of ['never', 'in a call', 'at its start', 'in a call', 'never']) {
+      const killed = kill === 'never' ? null : edited(rows);
+      if (killed !== null) {
+        const call = begin(killed, killed.at(-1));
+        await call.until(() => (kill === 'in a call' ? countOf(seen(), killed.at(-1)!) > 0 : call.stderr !== ''));
+        await call.signalGroup('SIGKILL');
+      }
+      rows = edited(killed ?? rows);
+      const { exit, stdout, stderr } = await begin(rows).ended;
+      const fresh = rows.flatMap((id) => (id % 7 === 0 ? [] : [`${id},${id * id}\n`]));
+      expect({ exit, stdout }, stderr).toEqual({ exit: 0, stdout: `id,square\n${fresh.join('')}` });
+      const called = calls();
+      let repeats = 0;
+      for (let id = 1; id < next; id++) {
+        const [before, between, now] = [countOf(done, id), countOf(killed ?? rows, id), countOf(rows, id)];
+        expect(countOf(called, id)).toBeGreaterThanOrEqual(now - before);
+        repeats += Math.max(0, countOf(called, id) - Math.max(0, between - before) - Math.max(0, now - between));
+      }
+      expect(repeats).toBeLessThanOrEqual(killed === null ? 0 : Number(/up to (\d+) ran/.exec(stderr)?.[1] ?? 0));
+      done = rows;
     }
-    rows = edited(killed ?? rows);
-    const { exit, stdout, stderr } = await begin(rows).ended;
-    const fresh = rows.flatMap((id) => (id % 7 === 0 ? [] : [`${id},${id * id}\n`]));
-    expect({ exit, stdout }, stderr).toEqual({ exit: 0, stdout: `id,square\n${fresh.join('')}` });
-    const called = calls();
-    let repeats = 0;
-    for (let id = 1; id < next; id++) {
-      const [before, between, now] = [countOf(done, id), countOf(killed ?? rows, id), countOf(rows, id)];
-      expect(countOf(called, id)).toBeGreaterThanOrEqual(now - before);
-      repeats += Math.max(0, countOf(called, id) - Math.max(0, between - before) - Math.max(0, now - between));
-    }
-    expect(repeats).toBeLessThanOrEqual(killed === null ? 0 : Number(/up to (\d+) ran/.exec(stderr)?.[1] ?? 0));
-    done = rows;
-  }
-});
+  },
+);
 
 test('an uncertain row is not sent after an edit, and the repair stays at-most-once without the flag', async () => {
   const { dir, log, start, run, write, seen, calls } = folder();
@@ -427,19 +430,23 @@ test('a changed model reuses nothing, also after a job that has not loaded the f
   expect((await run(line, 'b\nc\n')).stdout).toBe('line,model\nb,two\nc,two\n');
 });
 
-test('reused rows outlive the earlier run, and --reuse is refused once the last run was cleaned up', async () => {
-  const { dir, log, run, calls } = folder();
-  const line = ['--reuse', '--', writeScript(dir, 'work', `echo $1 >> ${log}; echo $1`)];
-  const runs = new RunFolder(dir);
-  const first = await run(line, 'a\n');
-  await run(line, 'a\nb\n');
-  await removeFinished(runs, idIn(first));
-  const last = await run(line, 'c\nb\na\n');
-  expect([last.stdout, calls()]).toEqual(['c\nb\na\n', ['a', 'b', 'c']]);
-  await removeFinished(runs, idIn(last));
-  expect((await run(line, 'c\nd\n')).stderr).toContain('RUN_REMOVED');
-  expect(calls()).toEqual([]);
-});
+test(
+  'reused rows outlive the earlier run, and --reuse is refused once the last run was cleaned up',
+  nightly(),
+  async () => {
+    const { dir, log, run, calls } = folder();
+    const line = ['--reuse', '--', writeScript(dir, 'work', `echo $1 >> ${log}; echo $1`)];
+    const runs = new RunFolder(dir);
+    const first = await run(line, 'a\n');
+    await run(line, 'a\nb\n');
+    await removeFinished(runs, idIn(first));
+    const last = await run(line, 'c\nb\na\n');
+    expect([last.stdout, calls()]).toEqual(['c\nb\na\n', ['a', 'b', 'c']]);
+    await removeFinished(runs, idIn(last));
+    expect((await run(line, 'c\nd\n')).stderr).toContain('RUN_REMOVED');
+    expect(calls()).toEqual([]);
+  },
+);
 
 test(
   'the directory that a killed command has left without a job does not hide the earlier run',

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { testDirectory } from '../support/test-directory.ts';
+import { nightly } from '../support/tiers.ts';
 import { lastLine } from './calls.ts';
 import { polarisIn } from './in-process.ts';
 
@@ -73,7 +74,7 @@ test('retried requests share tasks, and have the points and the keys of their ro
   expect(new Set(crm.calls.map(({ epoch }) => epoch)).size).toBeLessThan(CHANGED.length);
 });
 
-test('no chunk of requests spans a done row, since its key names its edges', async () => {
+test('no chunk of requests spans a done row, since its key names its edges', nightly(), async () => {
   const [dir, crm] = [testDirectory(), await service()];
   const words = ['http', crm.url, 'chunk=16', 'body={rows.value}', 'each=.', 'result=body', '-o', 'jsonl'];
   await run(dir, 0, ...words);

@@ -115,7 +115,7 @@ test('a call of Python has the point and the key of its row', nightly(needs('pyt
   expect(seen().map((call) => [call[0], keyOf(call), call[2]])).toEqual(CHANGED.map((id) => [id, `${id}`, [id]]));
 });
 
-test('after a kill, a chunk that was in progress comes again under its key', async () => {
+test('after a kill, a chunk that was in progress comes again under its key', nightly(), async () => {
   const { env, run, start, seen } = folder('f.js', CHUNKED);
   const words = ['--chunk', '16', '-j', '2'];
   await run(0, ...words);

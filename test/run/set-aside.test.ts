@@ -40,7 +40,7 @@ test('a repair after a trial keeps the rows and the options of its job', async (
   expect(options).toMatchObject({ taskTimeoutMs: 600_000 });
 });
 
-test('the last line names a changed command line for as long as its answers are reused', async () => {
+test('the last line names a changed command line for as long as its answers are reused', nightly(), async () => {
   const dir = testDirectory();
   const note = /Verified: .*; reused rows may have had another command \(/;
   await send(dir, 'ax', [], { program: 'true --lang de' });

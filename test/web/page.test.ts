@@ -99,7 +99,7 @@ describe('the web page', needs('chromium'), () => {
       .waitFor();
   });
 
-  test('the first page counts the voters that answer, and names one that is lost', async () => {
+  test('the first page counts the voters that answer, and names one that is lost', nightly(), async () => {
     const { cluster } = await startCluster(voters(0));
     const tab = await must(browser, 'it is started').newPage();
     onTestFinished(() => tab.close());

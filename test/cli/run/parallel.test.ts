@@ -28,6 +28,7 @@ import { taggedLines } from '../../../src/worker/jobhost/process/tagged-lines.ts
 import { Call } from '../../run/calls.ts';
 import { polarisIn } from '../../run/in-process.ts';
 import { testDirectory } from '../../support/test-directory.ts';
+import { nightly } from '../../support/tiers.ts';
 import { FakeClient, jobOf, run } from '../fake-io.ts';
 
 const wordsOf = (line: string): string[] =>
@@ -308,20 +309,22 @@ test('an echo that reads escapes takes a value whose backslash begins none', () 
   for (const value of ['C:\\', 'a\\\\z', 'a\\101']) expect(filling(value)).toThrow('use printf');
 });
 
-test('an edit of an exported function starts a finished run anew, and repairs an unfinished one', {
-  tags: 'process',
-}, async () => {
-  const folder = testDirectory();
-  const call = async (inner: string) => {
-    const script = `inner() { ${inner}; }; outer() { inner "$1"; }; export -f inner outer; exec "$@"`;
-    const words = [process.execPath, PROGRAM, ...wordsOf('run -- outer ::: a b')];
-    return new Call(folder, ['bash', '--norc', '-c', script, 'bash', ...words]).ended;
-  };
-  expect(await call('echo 1$1; [ $1 = a ]')).toMatchObject({ exit: 3, stdout: '1a\n' });
-  expect(await call('echo 2$1')).toMatchObject({ stdout: '1a\n2b\n', stderr: expect.stringContaining('stay as') });
-  expect(await call('echo 2$1')).toMatchObject({ stderr: expect.stringContaining('NOTHING RAN') });
-  expect(await call('echo 3$1')).toMatchObject({ exit: 0, stdout: '3a\n3b\n' });
-});
+test(
+  'an edit of an exported function starts a finished run anew, and repairs an unfinished one',
+  nightly({ tags: 'process' }),
+  async () => {
+    const folder = testDirectory();
+    const call = async (inner: string) => {
+      const script = `inner() { ${inner}; }; outer() { inner "$1"; }; export -f inner outer; exec "$@"`;
+      const words = [process.execPath, PROGRAM, ...wordsOf('run -- outer ::: a b')];
+      return new Call(folder, ['bash', '--norc', '-c', script, 'bash', ...words]).ended;
+    };
+    expect(await call('echo 1$1; [ $1 = a ]')).toMatchObject({ exit: 3, stdout: '1a\n' });
+    expect(await call('echo 2$1')).toMatchObject({ stdout: '1a\n2b\n', stderr: expect.stringContaining('stay as') });
+    expect(await call('echo 2$1')).toMatchObject({ stderr: expect.stringContaining('NOTHING RAN') });
+    expect(await call('echo 3$1')).toMatchObject({ exit: 0, stdout: '3a\n3b\n' });
+  },
+);
 
 test('a line that spans two pieces gets one tag', () => {
   const pieces = ['a\nb', 'c\n', '\nd'].map((text) => Buffer.from(text));

@@ -145,7 +145,7 @@ test('a script that is killed at random ends with the answers of the plain loop'
     fc.tuple(fc.integer({ min, max: min + 99 }), fc.constantFrom('', ...moments), fc.constantFrom('', '', 'node'));
   const plainLoop = JSON.stringify(Array.from({ length: 300 }, (_, id) => [id, new Date(id)]));
   const samples = fc.sample(fc.tuple(crashOf(0, 'leased'), crashOf(200)), { numRuns: 3 });
-  for (const [at, crashes] of casesOfTier(samples, 2).entries()) {
+  for (const [at, crashes] of casesOfTier(samples).entries()) {
     const { run, hasRecord, processes } = project(`
       const rows = Array.from({ length: 300 }, (_, id) => ({ id }));
       const answers = await map(rows, async ({ id }) => (called(id), await sleep(id % 7), [id, new Date(id)]), { concurrency: 8, progress: true, buffersize: ${at === 1 ? 20 : undefined} });
@@ -205,7 +205,7 @@ test('closures in a loop keep their own answers, and ask if only their order tel
   });
 });
 
-test('a requeued script continues after an edit of its token', async () => {
+test('a requeued script continues after an edit of its token', nightly(), async () => {
   const { run, edit } = project(`
     const TOKEN = 'first-token-0123456789';
     const config = { job: process.env.SLURM_JOB_ID, worker: process.pid };
@@ -237,7 +237,7 @@ test('rows whose output the script has emptied are not skipped unasked', nightly
   expect(await run()).toMatchObject({ code: 1, calls: [], stderr: expect.stringContaining('out.csv is gone') });
 });
 
-test('an edit of a file that the mapper or a done row names needs a choice', async () => {
+test('an edit of a file that the mapper or a done row names needs a choice', nightly(), async () => {
   const { run, write } = project(`
     import fs from 'node:fs';
     const read = (path) => fs.readFileSync(path, 'utf8');

@@ -9,7 +9,7 @@ import { PROGRAM } from '../../../chaos/cluster.ts';
 import { PACKAGE_DIR } from '../../../src/base/system/package.ts';
 import { needs, PANDAS_PYTHON } from '../../support/needs.ts';
 import { testDirectory } from '../../support/test-directory.ts';
-import { IS_NIGHTLY } from '../../support/tiers.ts';
+import { casesOfTier, IS_NIGHTLY } from '../../support/tiers.ts';
 
 const FOLDER = join(import.meta.dirname, 'pytest');
 
@@ -51,7 +51,7 @@ for (const file of readdirSync(FOLDER).filter((name) => /^test_.*\.py$/.test(nam
   });
 }
 
-for (const version of ['oldest', 'newest']) {
+for (const version of casesOfTier(['oldest', 'newest'])) {
   test(
     `seeded programs give the same with and without resumable on the ${version} Python`,
     needs('pythons'),

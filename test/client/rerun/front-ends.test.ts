@@ -98,8 +98,8 @@ interface Command extends Pick<Facts, 'again' | 'amend' | 'reuse' | 'isNamed'>, 
 interface Player {
   readonly name: string;
   readonly frontEnd: FrontEnd;
-  /** The others play the first story in the gate. All ask the same planner. */
-  readonly playsAllInGate?: true;
+  /** All ask the same planner, and the gate repeats a command of each other one in its own tests. */
+  readonly playsInGate?: true;
   /** Resolves with all that the front end has printed or thrown. The function is `work.py:f`. */
   readonly invoke: (command: Command) => Promise<string>;
 }
@@ -109,7 +109,7 @@ const PLAYERS: readonly Player[] = [
   {
     name: 'polaris run on a cluster',
     frontEnd: 'run',
-    playsAllInGate: true,
+    playsInGate: true,
     invoke: (command) => run(command, cluster().env),
   },
   { name: 'polarisd.map', frontEnd: 'map', invoke: (command) => mapInPython(command, 'polarisd.map') },
@@ -182,9 +182,9 @@ function expectedOf([, [...rows], version]: Step, kept: readonly string[]) {
   return { called: called.sort(), answers, unused };
 }
 
-describe.each(PLAYERS)('$name', needs('python3'), ({ frontEnd, invoke, playsAllInGate }) => {
-  for (const [at, story] of STORIES.entries()) {
-    const options = at === 0 || playsAllInGate ? {} : nightly();
+describe.each(PLAYERS)('$name', needs('python3'), ({ frontEnd, invoke, playsInGate }) => {
+  for (const story of STORIES) {
+    const options = playsInGate ? {} : nightly();
     test(`runs the rows that the table says: ${story.name}`, options, () => play(story));
   }
 

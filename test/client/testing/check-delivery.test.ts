@@ -50,7 +50,7 @@ test('an effect that is not awaited is lost, and the report names its place', as
   expect(report.lost).toMatch(/^point 0 is lost if the process ends after the code asked for the next point: await /);
 });
 
-test('effects that are collected in memory are lost', async () => {
+test('effects that are collected in memory are lost', nightly(), async () => {
   const report = await check(`const all = [];
     for await (const point of task.points()) all.push(point);
     await appendFile(file, all.map((point) => point + END).join(''));`);
@@ -86,14 +86,14 @@ test.each([
   expect(await check(emitting(`await task.emit(${row});`), {}, master)).not.toHaveProperty('changed');
 });
 
-test('a Master that ends its thread leaves the result uncompared', async () => {
+test('a Master that ends its thread leaves the result uncompared', nightly(), async () => {
   const master = 'export class Master { collect() { process.exit(1); } }';
   const report = await check(emitting('await task.emit({ point });'), { end: 1 }, master);
   expect(report.lost).toBeNull();
   expect(report).not.toHaveProperty('changed');
 });
 
-test('an idempotent effect happens exactly once, and repeats nothing if a machine is lost', async () => {
+test('an idempotent effect happens exactly once, and repeats nothing if a machine is lost', nightly(), async () => {
   const file = mkdtempSync(join(dir, 'idempotent-'));
   // A second write of the same file changes nothing.
   const report = await check(
@@ -109,11 +109,14 @@ test('with at-most-once nothing is repeated, and what is missing is listed as un
   expect(report).toMatchObject({ delivery: 'at-most-once', lost: null, repeated: null });
 });
 
-test('a pipeline repeats the stages since its last checkpoint, and loses what they did not await', async () => {
-  const [module, file] = [join(dir, 'pipeline.mjs'), join(dir, 'pipeline-effects')];
-  writeFileSync(
-    module,
-    `import { appendFileSync } from 'node:fs';
+test(
+  'a pipeline repeats the stages since its last checkpoint, and loses what they did not await',
+  nightly(),
+  async () => {
+    const [module, file] = [join(dir, 'pipeline.mjs'), join(dir, 'pipeline-effects')];
+    writeFileSync(
+      module,
+      `import { appendFileSync } from 'node:fs';
     import { pipeline } from '${pathToFileURL(builtPath('src/index.js')).href}';
     export const Tested = pipeline('tested')
       .stage('write', (batch, { task }) => {
@@ -122,27 +125,28 @@ test('a pipeline repeats the stages since its last checkpoint, and loses what th
         return batch;
       })
       .stage('pass', (batch) => batch);`,
-  );
-  const report = await checkDelivery(module, {
-    input: [{ id: 0 }, { id: 1 }],
-    metadata: { file },
-    effects: () => (existsSync(file) ? readFileSync(file, 'utf8').split('\n').filter(Boolean).map(Number) : []),
-    reset: () => rmSync(file, { force: true }),
-  });
-  expect(report).toEqual({
-    delivery: 'none',
-    lost: expect.stringMatching(
-      /^point 1 is lost if the process ends after the checkpoint of a stage: await its effect before the stage returns/,
-    ),
-    repeated: expect.stringMatching(
-      /^point 0 takes effect twice if the process ends before the checkpoint of a stage: /,
-    ),
-    // The range, two checkpoints, one batch, the end of the range, and the end of work().
-    places: 12,
-  });
-});
+    );
+    const report = await checkDelivery(module, {
+      input: [{ id: 0 }, { id: 1 }],
+      metadata: { file },
+      effects: () => (existsSync(file) ? readFileSync(file, 'utf8').split('\n').filter(Boolean).map(Number) : []),
+      reset: () => rmSync(file, { force: true }),
+    });
+    expect(report).toEqual({
+      delivery: 'none',
+      lost: expect.stringMatching(
+        /^point 1 is lost if the process ends after the checkpoint of a stage: await its effect before the stage returns/,
+      ),
+      repeated: expect.stringMatching(
+        /^point 0 takes effect twice if the process ends before the checkpoint of a stage: /,
+      ),
+      // The range, two checkpoints, one batch, the end of the range, and the end of work().
+      places: 12,
+    });
+  },
+);
 
-// In the gate, the test above checks a pipeline, and cluster/pipeline.test.ts this option.
+// In the gate, cluster/pipeline.test.ts checks this option.
 test('the option checkpoints replaces the policy of a pipeline', nightly(), async () => {
   const [module, file] = [join(dir, 'policy.mjs'), join(dir, 'policy-effects')];
   writeFileSync(

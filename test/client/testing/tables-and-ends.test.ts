@@ -3,6 +3,7 @@ import { type RecordBatch, Table, tableFromArrays } from 'apache-arrow';
 import { expect, test } from 'vitest';
 import { checkDelivery, runJobType } from '../../../src/client/testing/index.ts';
 import type { CollectedTask, TaskContext } from '../../../src/index.ts';
+import { nightly } from '../../support/tiers.ts';
 
 async function tableFrom(tables: unknown): Promise<Table | undefined> {
   let table: Table | undefined;
@@ -82,7 +83,7 @@ test('endJob ends the collection, and throws with exactly-once and after its col
   await expect(exact).rejects.toThrow('cannot end an exactly-once job');
 });
 
-test('the attempts of checkDelivery get the tables too', { tags: 'process' }, async () => {
+test('the attempts of checkDelivery get the tables too', nightly({ tags: 'process' }), async () => {
   const join = new URL('../../cluster/jobs/tables-and-ends/join', import.meta.url);
   // The job has no effects, so each reading pretends one more.
   let count = 0;

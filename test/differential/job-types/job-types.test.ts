@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { PACKAGE_DIR } from '../../../src/base/system/package.ts';
+import { nightly } from '../../support/tiers.ts';
 import { describeMismatch, findMismatches } from './comparison.ts';
 import { NONE_DROPPED } from './plain-loop.ts';
 import { type Observation, play } from './player.ts';
@@ -13,7 +14,7 @@ import { generateSpec } from './spec.ts';
 
 const SPECS = [511, 51].map(generateSpec);
 
-test('the seeds of the gate have different formats, Masters and crashes', () => {
+test('the fixed seeds have different formats, Masters and crashes', () => {
   expect(
     SPECS.map(({ client, master, crash }) => [client.format, master?.reduction.kind, crash.victim, crash.at]),
   ).toEqual([
@@ -51,12 +52,14 @@ test('a missing, doubled, moved or changed row is a mismatch, and so is a crash 
   expect(failedChecks({ journal: [] })).toEqual(['crash']);
 });
 
-test('generated job types give the result of the plain loop, with and without a crash', {
-  tags: 'process',
-}, async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'polaris-job-types-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
-  const observations = await play(SPECS, PACKAGE_DIR, dir);
-  expect(observations).toHaveLength(2 * SPECS.length);
-  expect(observations.flatMap(findMismatches).map(describeMismatch)).toEqual([]);
-});
+test(
+  'generated job types give the result of the plain loop, with and without a crash',
+  nightly({ tags: 'process' }),
+  async () => {
+    const dir = mkdtempSync(join(tmpdir(), 'polaris-job-types-'));
+    onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+    const observations = await play(SPECS, PACKAGE_DIR, dir);
+    expect(observations).toHaveLength(2 * SPECS.length);
+    expect(observations.flatMap(findMismatches).map(describeMismatch)).toEqual([]);
+  },
+);

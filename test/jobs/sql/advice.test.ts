@@ -12,6 +12,7 @@ import { errorText } from '../../../src/base/errors.ts';
 import { type Database, takeDatabase } from '../../support/databases.ts';
 import { needs } from '../../support/needs.ts';
 import { LONGER_THAN_STALL_MS } from '../../support/stalls.ts';
+import { casesOfTier } from '../../support/tiers.ts';
 import { planLease, runLease } from './leases.ts';
 import { TABLES } from './migrations.ts';
 import { extendTrials, limitTrials } from './time-limits.ts';
@@ -312,23 +313,26 @@ describe('on PostgreSQL', needs('postgres'), () => {
     expect(await db.query(ALL_ROWS)).toEqual(expected);
   });
 
-  test.each(['the select', 'the statement'])('a cost that each batch pays in %s is named', async (label) => {
-    await db.query(`${CREATE}; CREATE TABLE wide AS SELECT generate_series(1, 100) AS id, 0 AS n;
+  test.each(casesOfTier(['the select', 'the statement']))(
+    'a cost that each batch pays in %s is named',
+    async (label) => {
+      await db.query(`${CREATE}; CREATE TABLE wide AS SELECT generate_series(1, 100) AS id, 0 AS n;
       ALTER TABLE wide ADD PRIMARY KEY (id); ${stored('SELECT id, 1 AS v FROM wide')}`);
-    const warningsWith = async (joined: string) => {
-      const [inSelect, inStatement] = label === 'the select' ? [joined, 'stored'] : ['stored', joined];
-      const select = `SELECT id FROM wide LEFT JOIN ${inSelect} s USING (id) WHERE id >= :start AND id < :end AND coalesce(v, 0) >= 0`;
-      const statement = `UPDATE wide w SET n = s.v FROM :rows r LEFT JOIN ${inStatement} s USING (id) WHERE w.id = r.id`;
-      const warnings: string[] = [];
-      await submit({ table: 'wide', select, statement }, warnings);
-      return warnings.filter((text) => text.includes('each batch may pay that in full'));
-    };
-    const costly = '(SELECT id, max(length(pg_sleep(0.05)::text)) AS v FROM stored GROUP BY id ORDER BY v)';
-    expect(await warningsWith('stored')).toEqual([]);
-    limitTrials(LONGER_THAN_STALL_MS);
-    expect(await warningsWith(costly)).toEqual([expect.stringMatching(`^${label} takes over.*${STORE}`)]);
-    expect(await db.query('SELECT DISTINCT n FROM wide')).toEqual([{ n: '0' }]);
-  });
+      const warningsWith = async (joined: string) => {
+        const [inSelect, inStatement] = label === 'the select' ? [joined, 'stored'] : ['stored', joined];
+        const select = `SELECT id FROM wide LEFT JOIN ${inSelect} s USING (id) WHERE id >= :start AND id < :end AND coalesce(v, 0) >= 0`;
+        const statement = `UPDATE wide w SET n = s.v FROM :rows r LEFT JOIN ${inStatement} s USING (id) WHERE w.id = r.id`;
+        const warnings: string[] = [];
+        await submit({ table: 'wide', select, statement }, warnings);
+        return warnings.filter((text) => text.includes('each batch may pay that in full'));
+      };
+      const costly = '(SELECT id, max(length(pg_sleep(0.05)::text)) AS v FROM stored GROUP BY id ORDER BY v)';
+      expect(await warningsWith('stored')).toEqual([]);
+      limitTrials(LONGER_THAN_STALL_MS);
+      expect(await warningsWith(costly)).toEqual([expect.stringMatching(`^${label} takes over.*${STORE}`)]);
+      expect(await db.query('SELECT DISTINCT n FROM wide')).toEqual([{ n: '0' }]);
+    },
+  );
 
   test.each<Job>([
     `${BUMP} {customer}`,

@@ -997,7 +997,7 @@ describeEach(SERVERS, (server) => {
       expect(stderr).toMatch(/Verified: 8 of 8 .*up to 2 ran again/);
     });
 
-    test('rows in a series keep their own keys, and a crash fails only its row', async () => {
+    test('rows in a series keep their own keys, and a crash fails only its row', nightly(), async () => {
       const { metadata, table } = await docs(200);
       const cwd = mkdtempSync(join(sent.directory, 'run-'));
       const source = [

@@ -14,7 +14,7 @@ import { SINCE } from '../../../src/base/protocol.ts';
 import { SQL } from '../../../src/http/jobs/bundled/sql.ts';
 import { type Database, SERVERS, takeDatabase } from '../../support/databases.ts';
 import { describeEach } from '../../support/needs.ts';
-import { nightly, nightlyUnless } from '../../support/tiers.ts';
+import { casesOfTier, nightly, nightlyUnless } from '../../support/tiers.ts';
 import { planLease, runLease } from './leases.ts';
 import { migrations, TABLES } from './migrations.ts';
 import { extendTrials } from './time-limits.ts';
@@ -145,7 +145,12 @@ describeEach(SERVERS, (server) => {
     return found;
   }
 
-  test.each(accountMigrations(isPostgres).map((migration, at) => ({ migration, seed: at + 1 })))(
+  test.each(
+    casesOfTier(
+      accountMigrations(isPostgres).map((migration, at) => ({ migration, seed: at + 1 })),
+      4,
+    ),
+  )(
     'beside the writer of seed $seed, no write is lost, and each row ends as in one piece or is reported',
     onceInGate,
     async ({ migration: { statement, select, undoesDeletes, ...step }, seed }) => {

@@ -16,7 +16,7 @@ import type { StartingJob } from '../../../src/jobtype/master.ts';
 import { type Database, SERVERS, takeDatabase } from '../../support/databases.ts';
 import { describeEach } from '../../support/needs.ts';
 import { LONGER_THAN_STALL_MS } from '../../support/stalls.ts';
-import { nightlyUnless } from '../../support/tiers.ts';
+import { nightly, nightlyUnless } from '../../support/tiers.ts';
 import { planLease, runLease } from './leases.ts';
 import { extendTrials, limitTrials } from './time-limits.ts';
 
@@ -311,7 +311,7 @@ describeEach(SERVERS, (server) => {
     expect(await verdict(statement, { table: 'slow' })).toMatch(/^refused.*empty range/);
   });
 
-  test('rows that the application deletes and puts back are not taken for moved ones', onceInGate, async () => {
+  test('rows that the application deletes and puts back are not taken for moved ones', nightly(), async () => {
     await create('busy');
     const app = await db().session();
     let isOver = false;

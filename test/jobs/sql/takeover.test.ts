@@ -13,7 +13,7 @@ import { must } from '../../../src/base/assert.ts';
 import { fieldsHash, type RunMark } from '../../../src/protocol/api/backfill-run.ts';
 import { type Database, SERVERS, takeDatabase } from '../../support/databases.ts';
 import { describeEach } from '../../support/needs.ts';
-import { nightlyUnless } from '../../support/tiers.ts';
+import { casesOfTier, nightlyUnless } from '../../support/tiers.ts';
 import { type LeaseOptions, runLease } from './leases.ts';
 
 const ROWS = 40;
@@ -82,20 +82,24 @@ describeEach(SERVERS, (server) => {
     );
   }
 
-  test.each(Object.entries(KEYS))('a takeover has the first plan for the key %s', onceInGate, async (_, kind) => {
-    const metadata = await create(kind);
-    const { table } = metadata;
-    await runLease({ ...firstHalf(await submit(metadata)), epoch: 9_000 });
-    await db().query(`INSERT INTO ${table} (${kind.key}) VALUES (${kind.of(1)}), (${kind.of(2)})`);
-    expect((await ask(metadata)).own).toMatchObject({ job: table, isDone: false, obstacle: null });
-    expect(await runLease(await submit(metadata, TAKEOVER))).toMatchObject({ error: null });
-    expect(await tally(table)).toEqual({ 0: 2, 1: ROWS });
+  test.each(casesOfTier(Object.entries(KEYS)))(
+    'a takeover has the first plan for the key %s',
+    onceInGate,
+    async (_, kind) => {
+      const metadata = await create(kind);
+      const { table } = metadata;
+      await runLease({ ...firstHalf(await submit(metadata)), epoch: 9_000 });
+      await db().query(`INSERT INTO ${table} (${kind.key}) VALUES (${kind.of(1)}), (${kind.of(2)})`);
+      expect((await ask(metadata)).own).toMatchObject({ job: table, isDone: false, obstacle: null });
+      expect(await runLease(await submit(metadata, TAKEOVER))).toMatchObject({ error: null });
+      expect(await tally(table)).toEqual({ 0: 2, 1: ROWS });
 
-    expect(await compactFence((await submit(metadata, TAKEOVER)).metadata, table)).toBeNull();
-    expect(await db().query(`SELECT 1 FROM polaris_fence_key WHERE job = '${table}:plan'`)).toEqual([]);
-    expect(await runLease(await submit(metadata, { ...TAKEOVER, owner: 2 ** 33 }))).toMatchObject({ error: null });
-    expect(await tally(table)).toEqual({ 0: 2, 1: ROWS });
-  });
+      expect(await compactFence((await submit(metadata, TAKEOVER)).metadata, table)).toBeNull();
+      expect(await db().query(`SELECT 1 FROM polaris_fence_key WHERE job = '${table}:plan'`)).toEqual([]);
+      expect(await runLease(await submit(metadata, { ...TAKEOVER, owner: 2 ** 33 }))).toMatchObject({ error: null });
+      expect(await tally(table)).toEqual({ 0: 2, 1: ROWS });
+    },
+  );
 
   test('a takeover gets the open points of higher epochs, and the first owner pauses', async () => {
     const metadata = await create();

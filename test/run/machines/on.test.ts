@@ -9,7 +9,7 @@ import { availableCores } from '../../../src/base/system/available-cores.ts';
 import { needs } from '../../support/needs.ts';
 import { isRunning } from '../../support/processes.ts';
 import { testDirectory } from '../../support/test-directory.ts';
-import { casesOfTier, nightly } from '../../support/tiers.ts';
+import { nightly } from '../../support/tiers.ts';
 import { Call, lastLine, writeScript } from '../calls.ts';
 
 const on = (...prefixes: string[]): string[] => prefixes.flatMap((prefix) => ['--on', prefix]);
@@ -105,9 +105,9 @@ const READERS = {
 def f(point):\n    return {"text": file.read_text() if file.exists() else "default"}`,
 };
 
-test.for(casesOfTier(Object.entries(READERS)))(
+test.for(Object.entries(READERS))(
   'no answer comes from a machine on which a function finds other files: %s',
-  needs('python3', 'mount'),
+  nightly(needs('python3', 'mount')),
   async ([entry, source]) => {
     const { run, write, dir, elsewhere } = project();
     write(entry.replace(/:.*/, ''), source);
@@ -216,16 +216,20 @@ async function heldRun(prefix = 'env') {
   return { ...made, call, words, program, host, worker };
 }
 
-test('SIGTERM to all processes, twice, keeps the finished row and repeats the cut one without --on', async () => {
-  const { call, program, host, worker, run, words, read, leftFiles } = await heldRun();
-  for (const pid of [host, -program, worker, Number(call.process.pid)]) process.kill(pid, 'SIGTERM');
-  await call.until(() => call.stderr.includes('Stopping'));
-  call.process.kill('SIGTERM');
-  expect(await call.ended).toMatchObject({ exit: 143, stderr: expect.stringContaining('Stopped: 1 of 3') });
-  expect(leftFiles()).toEqual([]);
-  expect(await run(words).ended).toMatchObject({ exit: 0, stdout: 'a\nb\nc\n' });
-  expect(read('log')).toBe('a\nb\nb\nc\n');
-});
+test(
+  'SIGTERM to all processes, twice, keeps the finished row and repeats the cut one without --on',
+  nightly(),
+  async () => {
+    const { call, program, host, worker, run, words, read, leftFiles } = await heldRun();
+    for (const pid of [host, -program, worker, Number(call.process.pid)]) process.kill(pid, 'SIGTERM');
+    await call.until(() => call.stderr.includes('Stopping'));
+    call.process.kill('SIGTERM');
+    expect(await call.ended).toMatchObject({ exit: 143, stderr: expect.stringContaining('Stopped: 1 of 3') });
+    expect(leftFiles()).toEqual([]);
+    expect(await run(words).ended).toMatchObject({ exit: 0, stdout: 'a\nb\nc\n' });
+    expect(read('log')).toBe('a\nb\nb\nc\n');
+  },
+);
 
 test(
   'after the SIGCONT of Slurm, a program that exits with 0 long before its host gets SIGTERM is not done',

@@ -10,7 +10,7 @@ import { PACKAGE_DIR } from '../../../src/base/system/package.ts';
 import { packCode } from '../../../src/client/code/pack-code.ts';
 import { loadTypes } from '../../../src/worker/jobhost/node/type-loader.ts';
 import { testDirectory } from '../../support/test-directory.ts';
-import { IS_NIGHTLY } from '../../support/tiers.ts';
+import { casesOfTier, IS_NIGHTLY, nightly } from '../../support/tiers.ts';
 import { BUNDLED_DIR } from './paths.ts';
 
 /** How the Master collects, or why the type cannot be loaded: installed, and sent. No package is installed. */
@@ -36,23 +36,28 @@ const GUIDE = readFileSync(join(PACKAGE_DIR, 'docs/extend/job-types.md'), 'utf8'
 const [, ORDERS = ''] = /```js file=jobs\/orders\/index.js\n([\s\S]*?)```/.exec(GUIDE) ?? [];
 const ARROW = "import { Table } from 'apache-arrow'; import { Master } from 'polarisd'; void [Table, Master];\n";
 
-test.each<[string, Record<string, string>]>([
-  ['the example of the guide', { 'index.js': ORDERS }],
-  ['imports of the packages of the worker', { 'index.js': ARROW + ORDERS }],
-  ['TypeScript with a script that imports them', { 'index.ts': "export * from './a.js';", 'a.js': ARROW + ORDERS }],
-  [
-    'an import without an extension, in a CommonJS package',
-    { 'index.js': "export * from './a';", 'a.js': ORDERS, 'package.json': '{"type":"commonjs"}' },
-  ],
-  [
-    'CommonJS that reads a file beside it',
-    {
-      'index.js': `require('apache-arrow'); require('fs').readFileSync(__dirname + '/a.txt');
+test.each(
+  casesOfTier<[string, Record<string, string>]>(
+    [
+      ['the example of the guide', { 'index.js': ORDERS }],
+      ['imports of the packages of the worker', { 'index.js': ARROW + ORDERS }],
+      ['TypeScript with a script that imports them', { 'index.ts': "export * from './a.js';", 'a.js': ARROW + ORDERS }],
+      [
+        'an import without an extension, in a CommonJS package',
+        { 'index.js': "export * from './a';", 'a.js': ORDERS, 'package.json': '{"type":"commonjs"}' },
+      ],
+      [
+        'CommonJS that reads a file beside it',
+        {
+          'index.js': `require('apache-arrow'); require('fs').readFileSync(__dirname + '/a.txt');
         ${ORDERS.replaceAll('export class', 'class')}\nmodule.exports = { Orders, OrdersByProduct };`,
-      'a.txt': '',
-    },
-  ],
-])('%s loads both ways', async (_name, files) => {
+          'a.txt': '',
+        },
+      ],
+    ],
+    2,
+  ),
+)('%s loads both ways', async (_name, files) => {
   expect(await loadedBothWays(files)).toEqual(['as-committed', 'as-committed']);
 });
 
@@ -103,6 +108,7 @@ function run(source: string, ...naming: string[]): Promise<{ readonly stdout: st
 
 test.each([[['./jobs/orders']], [['orders', '--jobs', 'jobs']]])(
   'the example of the guide runs as %j',
+  nightly(),
   async (naming) => {
     expect(await run(ARROW + ORDERS, ...naming)).toMatchObject({ stdout: 'product,count\ntea,3\n' });
   },

@@ -324,7 +324,7 @@ def f(row): return row["code"].upper()`;
     }
   });
 
-  test('an answer that changes while the host reads it is right, or fails its call', async () => {
+  test('an answer that changes while the host reads it is right, or fails its call', nightly(), async () => {
     const { evaluate } = await open({ 'f.py': ECHOES }, 'f.py:f');
     const { read } = PythonFile.prototype;
     using reads = vi.spyOn(PythonFile.prototype, 'read');

@@ -34,7 +34,7 @@ def run(project, token, **variables):
     return project.run(**variables)
 
 
-@pytest.mark.parametrize("call", [LOOP, MAP, nightly(NAMED), nightly(PICKLED)])
+@pytest.mark.parametrize("call", [LOOP, nightly(MAP), nightly(NAMED), nightly(PICKLED)])
 def test_a_requeued_job_continues_with_a_new_token_and_no_other_account_gets_its_answers(project, call):
     project.write(SCRIPT.format(answer="row", call=call))
     run(project, TOKENS[0], SLURM_JOB_ID=IDS[0], BAD="2")

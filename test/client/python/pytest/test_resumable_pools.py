@@ -148,7 +148,7 @@ def interval_of_call(row):
     return began, time.monotonic()
 
 
-@pytest.mark.parametrize("backend", ["threading", "loky", "multiprocessing"])
+@pytest.mark.parametrize("backend", ["threading", pytest.param("loky", marks=pytest.mark.nightly), pytest.param("multiprocessing", marks=pytest.mark.nightly)])
 def test_parallel_limits_the_workers_of_joblib(backend):
     pool = polarisd.resumable(joblib.Parallel(3, backend=backend), parallel=1)
     calls = sorted(pool(joblib.delayed(interval_of_call)((backend, row)) for row in range(20)))
@@ -203,6 +203,7 @@ def test_the_digest_of_a_row_does_not_depend_on_the_rows_beside_it():
     assert Digester().lines(texts) == [f"h{Digester()._digest(text)}" for text in texts]
 
 
+@pytest.mark.nightly
 def test_a_client_that_all_rows_share_does_not_keep_them_from_being_recognized():
     def digests():
         digester, client = Digester(), types.SimpleNamespace(lock=threading.Lock(), created=time.time())

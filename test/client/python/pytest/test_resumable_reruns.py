@@ -127,6 +127,7 @@ def test_a_function_that_changes_the_memory_of_the_script_is_not_skipped_unasked
     assert (refused.code, refused.calls) == (1, []) and f"the function changes {name}," in refused.stderr
 
 
+@pytest.mark.nightly
 def test_a_returned_row_is_replayed_as_the_live_one(project):
     project.write("""
         class User:
@@ -222,6 +223,7 @@ def test_a_mapped_file_in_the_rows_needs_a_choice_only_if_the_function_writes_it
     assert (last.code, "the function changes rows" in last.stderr) == (int(is_written), is_written), last
 
 
+@pytest.mark.nightly
 def test_answers_of_any_size_come_back_and_those_without_a_pickle_are_computed_again(project):
     project.write("""
         def make(row):
@@ -258,9 +260,15 @@ def test_a_server_replays_no_finished_call(project):
     [
         ("import random; random.seed(0)", "random.random()", "range(4)", "another state of the seeded random"),
         ("import random, sqlite3; db = sqlite3.connect('db')", "db.execute('select ?', [random.random()])", "range(4)", "Verified"),
-        ("import sqlite3; db = sqlite3.connect(''); db.execute('create table t(i)')", "db.execute('insert into t values(1)')", "range(4)", "changes db"),
+        pytest.param(
+            "import sqlite3; db = sqlite3.connect(''); db.execute('create table t(i)')",
+            "db.execute('insert into t values(1)')",
+            "range(4)",
+            "changes db",
+            marks=pytest.mark.nightly,
+        ),
         pytest.param("class Task: run = lambda self: 'old'", "row.run()", "[Task() for _ in range(4)]", "another class Task", marks=pytest.mark.nightly),
-        ("os.system('rm -rf out; mkdir out')", "open(row, 'w')", "[f'out/{at}' for at in range(4)]", "/out is gone"),
+        pytest.param("os.system('rm -rf out; mkdir out')", "open(row, 'w')", "[f'out/{at}' for at in range(4)]", "/out is gone", marks=pytest.mark.nightly),
         pytest.param("open('part', 'w').write('same')", "open(row['path'])", "[{'path': 'part'}] * 4", "Mixed: 4 of 4", marks=pytest.mark.nightly),
         pytest.param(
             "CONFIG = {'prompt': 'text'}; open('text', 'w').write('old')", "open(CONFIG['prompt'])", "range(4)", "/text has changed", marks=pytest.mark.nightly

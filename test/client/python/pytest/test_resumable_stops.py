@@ -65,6 +65,7 @@ def test_only_an_at_most_once_loop_stops_when_its_node_is_lost(project, delivery
     assert (ended.stdout, len(ended.calls), "Not recorded" in ended.stderr) == expected and "Verified" not in ended.stderr, ended
 
 
+@pytest.mark.nightly
 def test_another_variable_is_named_in_place_of_the_proof_and_gets_no_finished_answers(project):
     project.write("""
         def ask(row):
@@ -101,6 +102,7 @@ def test_a_client_in_the_rows_counts_by_its_settings_and_not_by_its_state(projec
     assert (last.stdout, last.calls, last.repeated_at_most) == ("fr fr fr", ["fr2"], 1), last
 
 
+@pytest.mark.nightly
 def test_lazy_calls_find_their_rows_when_the_script_skips_an_input(project):
     project.write("""
         pool = polarisd.resumable(multiprocessing.pool.ThreadPool(1), parallel=1, buffersize=2)
@@ -133,7 +135,7 @@ def test_the_job_of_a_loop_has_its_outcomes(project):
     assert [progress[field] for field in ("total", "done", "failed", "reexecuted")] == [6, 5, 1, 1]
 
 
-@pytest.mark.parametrize("stop", ["claimed", "queued"])
+@pytest.mark.parametrize("stop", ["claimed", pytest.param("queued", marks=pytest.mark.nightly)])
 def test_an_at_most_once_row_that_never_started_runs_next_time(project, stop):
     project.write("""
         import threading

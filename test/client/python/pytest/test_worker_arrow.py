@@ -38,7 +38,7 @@ def stream_of(table, **options):
     return sink.getvalue().to_pybytes()
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", [*range(5), *(pytest.param(seed, marks=pytest.mark.nightly) for seed in range(5, 20))])
 def test_rows_are_written_and_read_as_pyarrow_does(seed, monkeypatch):
     monkeypatch.setattr(_arrow_output, "BATCH_BYTES", 20_000)
     rows = random_rows(seed)
@@ -65,12 +65,21 @@ def test_values_that_a_node_spells_or_converts_are_left_to_json():
         assert written([{"a": value} for value in values], {"a": "utf8"} if len(values) == 3 else {}) is None, values
 
 
-def test_a_damaged_stream_gives_an_error_or_what_pyarrow_reads():
+def short_stream():
     rows = [{**row, "é": "é"} for row in random_rows(5)[:9]]
-    stream, draw, refused = stream_of(pyarrow.Table.from_pylist(rows, pyarrow.schema(TYPES))), random.Random(65), 0
+    return stream_of(pyarrow.Table.from_pylist(rows, pyarrow.schema(TYPES)))
+
+
+def test_a_truncated_stream_gives_an_error():
+    stream = short_stream()
     for size in range(0, len(stream), 7):
         with pytest.raises(PolarisError, match="damaged"):
             read_rows(stream[:size])
+
+
+@pytest.mark.nightly
+def test_a_damaged_stream_gives_an_error_or_what_pyarrow_reads():
+    stream, draw, refused = short_stream(), random.Random(65), 0
     for _ in range(3000):
         damaged = bytearray(stream)
         damaged[draw.randrange(len(stream))] = draw.choice([0, 1, 127, 128, 255, draw.randrange(256)])

@@ -17,6 +17,7 @@ import {
 } from '../../../../src/data/blobs/s3/s3-retries.ts';
 import type { BlobStore } from '../../../../src/data/blobs/store/blob-store.ts';
 import { nameOf } from '../../../../src/data/blobs/store/copy-name.ts';
+import { nightly } from '../../../support/tiers.ts';
 import { BUCKET, bucketHarness, keysIn, type S3Fault, type S3Server, s3OptionsFor, startS3 } from './bucket.ts';
 import { blobSuite } from './conformance.ts';
 import { chunksOf, content, gather, hashOf, usageOf } from './content.ts';
@@ -27,7 +28,10 @@ beforeAll(async () => {
 });
 afterAll(() => server.close());
 
-blobSuite({ name: 'blobs in S3', create: async () => bucketHarness(s3OptionsFor(server)) });
+// In the gate, the other stores pass this suite, and the tests below write, read, restamp and list in S3.
+describe('conformance', nightly(), () => {
+  blobSuite({ name: 'blobs in S3', create: async () => bucketHarness(s3OptionsFor(server)) });
+});
 
 let folder = 0;
 let prefix: string;
@@ -258,7 +262,7 @@ describe('blobs larger than a part', () => {
     expect((await gather(store.read(hash))).equals(blob)).toBe(true);
   });
 
-  test('an upload whose completion was acknowledged in a lost response succeeds', async () => {
+  test('an upload whose completion was acknowledged in a lost response succeeds', nightly(), async () => {
     const store = await open();
     const isJoin = (line: string) => line.startsWith('POST') && line.includes('uploadId=');
     watch((request, response) => {
