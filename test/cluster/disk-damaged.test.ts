@@ -9,7 +9,6 @@ import { cpSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync 
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { logFileOf, logFileRecords } from '../../chaos/disk-faults.ts';
-import { nightly } from '../support/tiers.ts';
 import { acknowledge, expectCaughtUp, expectJobCompletes, expectJobsStored, startAndFail } from './disk-checks.ts';
 import { type ClusterFixture, prepareCluster, report, voters, worker } from './harness.ts';
 
@@ -75,48 +74,44 @@ const DAMAGES: readonly Damage[] = [
   },
 ];
 
-test(
-  'a node with a damaged disk fails every start with LOG_DAMAGED, and the other nodes continue',
-  nightly(),
-  async () => {
-    const fixture = await prepareCluster([...voters(1), worker('n4', 1)]);
-    const { cluster } = fixture;
-    for (const id of ['n1', 'n2', 'n3']) cluster.start(id);
-    await cluster.leader();
-    const jobs = await acknowledge(fixture, 3);
-    await expectCaughtUp(fixture, 'n3', jobs);
-    // On its second start LevelDB moves its log to a table file, so that there are both.
-    await cluster.signal('n3', 'SIGKILL');
-    cluster.start('n3');
-    await expectCaughtUp(fixture, 'n3', jobs);
-    jobs.push(...(await acknowledge(fixture, 5)));
-    // With running jobs the kill could come between the sync of an entry and that of its sync mark.
-    for (const { id } of jobs) await fixture.finished(id);
-    await expectCaughtUp(fixture, 'n3', jobs);
-    await cluster.signal('n3', 'SIGKILL');
+test('a node with a damaged disk fails every start with LOG_DAMAGED, and the other nodes continue', async () => {
+  const fixture = await prepareCluster([...voters(1), worker('n4', 1)]);
+  const { cluster } = fixture;
+  for (const id of ['n1', 'n2', 'n3']) cluster.start(id);
+  await cluster.leader();
+  const jobs = await acknowledge(fixture, 3);
+  await expectCaughtUp(fixture, 'n3', jobs);
+  // On its second start LevelDB moves its log to a table file, so that there are both.
+  await cluster.signal('n3', 'SIGKILL');
+  cluster.start('n3');
+  await expectCaughtUp(fixture, 'n3', jobs);
+  jobs.push(...(await acknowledge(fixture, 5)));
+  // With running jobs the kill could come between the sync of an entry and that of its sync mark.
+  for (const { id } of jobs) await fixture.finished(id);
+  await expectCaughtUp(fixture, 'n3', jobs);
+  await cluster.signal('n3', 'SIGKILL');
 
-    const undamaged = join(fixture.dir, 'n3-undamaged');
-    cpSync(cluster.dataDir('n3'), undamaged, { recursive: true });
-    for (const [at, damage] of DAMAGES.entries()) {
-      restore(fixture, undamaged);
-      damage.damage(cluster.dataDir('n3'));
-      await expectRefused(fixture, damage);
-      // LevelDB itself repairs this one, and would open the directory.
-      if (at === 0) await expectRefused(fixture, damage);
-    }
-
-    await cluster.leader();
-    await expectJobsStored(fixture, jobs);
-    await expectJobCompletes(fixture, 'without');
-    cluster.start('n4');
-    await fixture.logged('n4', 'its join', (record) => record.msg === 'joined');
-    await expectJobCompletes(fixture, 'with-n4');
-
+  const undamaged = join(fixture.dir, 'n3-undamaged');
+  cpSync(cluster.dataDir('n3'), undamaged, { recursive: true });
+  for (const [at, damage] of DAMAGES.entries()) {
     restore(fixture, undamaged);
-    cluster.start('n3');
-    await expectCaughtUp(fixture, 'n3', jobs);
-  },
-);
+    damage.damage(cluster.dataDir('n3'));
+    await expectRefused(fixture, damage);
+    // LevelDB itself repairs this one, and would open the directory.
+    if (at === 0) await expectRefused(fixture, damage);
+  }
+
+  await cluster.leader();
+  await expectJobsStored(fixture, jobs);
+  await expectJobCompletes(fixture, 'without');
+  cluster.start('n4');
+  await fixture.logged('n4', 'its join', (record) => record.msg === 'joined');
+  await expectJobCompletes(fixture, 'with-n4');
+
+  restore(fixture, undamaged);
+  cluster.start('n3');
+  await expectCaughtUp(fixture, 'n3', jobs);
+});
 
 function restore(fixture: ClusterFixture, undamaged: string): void {
   const dataDir = fixture.cluster.dataDir('n3');

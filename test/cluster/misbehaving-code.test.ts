@@ -5,7 +5,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { needs } from '../support/needs.ts';
-import { nightly } from '../support/tiers.ts';
 import { expectExactlyOnce } from './append-lines.ts';
 import { jobsFor, report, startCluster, voters, worker } from './harness.ts';
 
@@ -27,7 +26,7 @@ const OPTIONS: { readonly [name: string]: object } = {
   hoarding: { memoryMb: 32 },
 };
 
-test('misbehaving code fails its own job only', nightly(), async () => {
+test('misbehaving code fails its own job only', async () => {
   const fixture = await startCluster(voters(4, ['n1']), jobsFor('misbehaving'));
   const { cluster } = fixture;
   const pids = cluster.ids.map((id) => cluster.pid(id));
