@@ -75,8 +75,8 @@ class LongestFirst extends BaseSequencer {
 }
 
 /**
- * These replace modules. All others share processes and what those have loaded: to start a process and to load it takes as
- * long as half of the tests run. So a helper registers hooks in a function, not when it is loaded.
+ * These replace modules. All others share processes and what those have loaded: to start a process and to load it takes
+ * as long as half of the tests run. So a helper registers hooks in a function, not when it is loaded.
  */
 const REPLACING = testFilesWith((text) => text.includes('\nvi.mock('));
 /** It starts hundreds of threads, and any flag of V8 disables the code cache of Node.js in each. */
@@ -86,8 +86,9 @@ const WITH_DEBUGGER = testFilesAt(['test/client/loop/normalized.test.ts', 'test/
 const ALONE = [...REPLACING, ...WITH_THREADS, ...WITH_DEBUGGER];
 
 /**
- * With its defaults, V8 spends a third of the CPU time of a test process in the optimizing compiler and the garbage collector: most
- * code is hot for one file only, and no core is free for their threads. Nodes and job hosts run with the defaults.
+ * With its defaults, V8 spends a third of the CPU time of a test process in the optimizing compiler and the garbage
+ * collector: most code is hot for one file only, and no core is free for their threads. Nodes and job hosts run with
+ * the defaults.
  */
 const V8_FLAGS = [
   // Later versions of V8 refuse this one.
@@ -95,10 +96,16 @@ const V8_FLAGS = [
   ...['--no-turbo-inlining', '--no-flush-bytecode', '--single-threaded-gc'],
   ...['--min-semi-space-size=32', '--max-semi-space-size=32', '--initial-old-space-size=1024'],
 ];
-/** The simulator stays hot, so it has no flags. It never waits, and each further process would load and optimize it again. */
+/**
+ * The simulator stays hot, so it has no flags. It never waits, and each further process would load and optimize it
+ * again.
+ */
 const HOT = testFilesAt(['test/sim/']);
 
-/** Most other tests wait for processes: four files at once keep two cores busy. With more, slow cores starve Raft's leaders. */
+/**
+ * Most other tests wait for processes: four files at once keep two cores busy. With more, slow cores starve Raft's
+ * leaders.
+ */
 const AFTER_HOT = { maxWorkers: 4, sequence: { groupOrder: 1 } };
 /** The core tier has one file of the simulator, which would leave a core idle if it ran before the others. */
 const HOT_SCHEDULE = TIER === 'core' ? AFTER_HOT : { maxWorkers: 2 };
@@ -147,8 +154,8 @@ export default defineConfig({
     // Otherwise each use of a package or of a module of Node.js goes through a Proxy.
     deps: { interopDefault: false },
     sequence: { sequencer: LongestFirst },
-    // Far above what anything takes: a test that hangs is ended, a slow machine fails nothing. Longer than two waits of a
-    // LocalCluster, so that it ends with the name of the wait.
+    // Far above what anything takes: a test that hangs is ended, a slow machine fails nothing. Longer than two waits of
+    // a LocalCluster, so that it ends with the name of the wait.
     testTimeout: 600_000,
     hookTimeout: 600_000,
     expect: { poll: { timeout: 120_000, interval: 20 } },

@@ -16,7 +16,7 @@ import { add, words } from './words.ts';
 export interface WordCountMetadata {
   /** Name of the dataset. */
   readonly dataset: string;
-  /** Its text column. */
+  /** Name of the dataset's text column. */
   readonly column: string;
 }
 

@@ -120,8 +120,8 @@ export class FleetPace {
    * @param backlog the job's unprocessed outputs, as a fraction of the number at which the job is stopped
    */
   reportGapMs(taskCount: number, backlog: number): number {
-    // The square root caps the slowdown of these reports at 4, which already makes their load small. A single worker needs
-    // none, because it batches the reports of its tasks and has only a few in flight.
+    // The square root caps the slowdown of these reports at 4, which already makes their load small. A single worker
+    // needs none, because it batches the reports of its tasks and has only a few in flight.
     const slowdown = this.#options.workerCount() > 1 ? Math.sqrt(this.#slowdown) : 1;
     const forLoadMs = slowdown * Math.max(REPORT_GAP_MS_MIN, taskCount * REPORT_GAP_MS_PER_TASK);
     return Math.ceil(Math.min(REPORT_GAP_MS_MAX, Math.max(forLoadMs, REPORT_GAP_MS_MAX * backlog ** BACKLOG_EXPONENT)));

@@ -40,7 +40,7 @@ export class Digester {
   readonly opaque = new Set<object>();
   /** Cached digests of large objects, which many rows may share. */
   readonly #shared = new Map<object, string>();
-  /** The subset of these that are data. */
+  /** The entries of `#shared` whose objects are data. */
   readonly #data = new Map<object, string>();
   #view: View | null = null;
   #visited = new Map<object, string>();

@@ -42,7 +42,7 @@ export function assignedVariables(environment: Environment): (readonly [variable
 }
 
 export class Masker {
-  /** These three have the values that were replaced. */
+  /** `folder`, `credentials` and `assigned` hold the values that were replaced. */
   folder: string | null = null;
   readonly credentials = new Set<string>();
   readonly assigned: Record<string, string> = {};

@@ -160,8 +160,8 @@ export type ScriptMessage =
 export type NodeMessage = { readonly call: number } & (
   | { readonly type: 'say' | 'progress'; readonly text: string }
   /**
-   * The node closes the call and prompts the user. The script may reopen it with the user's choice. If there are `words`,
-   * it first reopens the call with their `mentions`, which may settle the question.
+   * The node closes the call and prompts the user. The script may reopen it with the user's choice. If there are
+   * `words`, it first reopens the call with their `mentions`, which may settle the question.
    */
   | { readonly type: 'ask'; readonly text: string; readonly words: readonly string[] }
   /** `mayGoOn` allows the script to continue without recording, since no earlier answer is at stake. */

@@ -109,7 +109,10 @@ class Scan {
     }
   }
 
-  /** Descends to the call of the map, and returns the variable of its rows. @param isOnce whether the tokens run once */
+  /**
+   * Descends to the call of the map, and returns the variable of its rows.
+   * @param isOnce whether the tokens run once
+   */
   #locate(tokens: readonly Token[], position: number, isOnce: boolean): string | undefined {
     const at = tokens.findIndex(({ end, inner }) => end > position && inner.length > 0);
     const group = tokens[at];

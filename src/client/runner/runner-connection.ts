@@ -158,7 +158,7 @@ export class RunnerConnection {
     } catch (thrown) {
       signal?.throwIfAborted();
       const error = asPolarisError(thrown);
-      // Of several requests that fail together, only the first one selects the next node.
+      // If several requests fail together, only the first one selects the next node.
       if (error.row.retry && at === this.#preferred) this.#avoid(at, error);
       throw error;
     }

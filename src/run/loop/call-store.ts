@@ -54,11 +54,13 @@ export interface CallRecord
   readonly absent?: readonly RangeJson[] | undefined;
   /** The number of slots that a lazy record had when it was first set aside. */
   readonly keptSlotCount?: number | undefined;
-  /** The first slot and the progress of the lazy call that has stopped. Null once this start has completed that call. */
+  /**
+   * The first slot and the progress of the lazy call that has stopped. Null once this start has completed that call.
+   */
   readonly stopped?: { readonly slot: number; readonly doneCount: number } | null | undefined;
   /** The unfinished record that had all rows of this one when it was created. */
   readonly trialOf?: string | undefined;
-  /** The runs from which it has adopted a record. */
+  /** The runs from which this call has adopted a record. */
   readonly donors?: readonly string[] | undefined;
   /** The digests of the at-most-once rows that successful trials have run while this record was unfinished. */
   readonly triedRows?: readonly string[] | undefined;

@@ -33,12 +33,12 @@ export interface RowCounts {
 
 /** What the last line of a call says about its replayed answers. */
 export interface Replay {
-  /** The age of the oldest one. */
+  /** The age of the oldest replayed answer. */
   readonly ageMs: number;
-  /** The settings and inputs that they had with other values. */
+  /** The settings and inputs that had other values when the answers were recorded. */
   readonly mixed: readonly string[];
   readonly hadOtherCredential: boolean;
-  /** A file that one of them names, and that was written since. */
+  /** A file that a replayed answer names, and that was written after that answer. */
   readonly overwritten: string | undefined;
   /** The files that a limit has kept from being compared. */
   readonly uncompared: readonly string[];

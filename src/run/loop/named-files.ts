@@ -102,8 +102,8 @@ export class NamedFiles {
   }
 
   /**
-   * Whether a file was written after this time, in epoch ms. An output that grows with the rows, such as a log, does not
-   * count.
+   * Whether a file was written after this time, in epoch ms. An output that grows with the rows, such as a log, does
+   * not count.
    */
   isOverwritten({ grown }: FileRecord, path: string, time: number): boolean {
     const stats = statsAt(path);

@@ -32,7 +32,7 @@ export interface Occurrence extends OtherRecord {
 }
 
 export class RowIndex {
-  /** By the digest of the row. */
+  /** The occurrences of each row, by the row's digest. */
   readonly rows = new Map<string, Occurrence[]>();
   /** The records whose run is busy, or whose journal is damaged. */
   readonly unread: (OtherRecord & { readonly thrown: unknown })[] = [];

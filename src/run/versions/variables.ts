@@ -65,8 +65,8 @@ export function changedVariables(command: Command, { labels }: JobJson): readonl
 }
 
 /**
- * Returns the changed variables that the last line names. The earlier values are unknown, so the rows of this start show
- * whether the program uses an assigned one.
+ * Returns the changed variables that the last line names. The earlier values are unknown, so the rows of this start
+ * show whether the program uses an assigned one.
  */
 export async function notableVariables(invocation: Invocation, start: Start, job: JobJson): Promise<readonly string[]> {
   const changed = changedVariables(invocation, job);

@@ -17,7 +17,10 @@ export const BROADCAST_TABLES_MAX = 16;
 export const BROADCAST_BYTES_MAX = 512 * MIB;
 /** An upper bound for the encoded name and handle of one table. */
 export const BROADCAST_ENTRY_BYTES = 256;
-/** A worker drops its copy of a table after this time without a task that needs it, since it is not told that a job has ended. */
+/**
+ * A worker drops its copy of a table after this time without a task that needs it, since it is not told that a job has
+ * ended.
+ */
 export const BROADCAST_IDLE_MS = 600_000;
 
 export interface BroadcastTable {

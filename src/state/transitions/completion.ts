@@ -53,7 +53,9 @@ export function finishRun(job: Job, at: number): void {
   else job.finish('failed', reasonFor('failures', failedPoints), at);
 }
 
-/** Finishes a job that its Master has ended. It is done even with failed points, since its result needs none of them. */
+/**
+ * Finishes a job that its Master has ended. It is done even with failed points, since its result needs none of them.
+ */
 export function finishEarly(job: Job, at: number): void {
   for (const range of job.returnedRanges.takeAll()) {
     if (range.checkpoint !== null) job.blobs.release(range.checkpoint.handle.hash);

@@ -254,7 +254,7 @@ export class JobThreads {
   end({ order: { epoch, cursor }, events }: PooledAttempt, how: Setback): void {
     this.#waiting.delete(epoch);
     events.ended({ epoch, cursor, begun: cursor, ...how, workedUs: 0 });
-    // Its thread may have been waiting for it alone.
+    // The attempt no longer occupies a thread or the queue, so a waiting one may start.
     this.#assign();
   }
 

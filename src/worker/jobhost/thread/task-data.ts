@@ -26,8 +26,8 @@ export interface TaskData {
   /** A table that the job's Master has sent. */
   table(name: string): Promise<Table>;
   /**
-   * Adds a batch or `PlainRows` to the outputs of the points `work`, unless it throws or rejects. Returns a promise if the
-   * next one must wait.
+   * Adds a batch or `PlainRows` to the outputs of the points `work`, unless it throws or rejects. Returns a promise if
+   * the next one must wait.
    */
   emit(batch: unknown, work: Range): Promise<void> | undefined;
   /** Points below the cursor are acknowledged, and so are their outputs. */

@@ -39,7 +39,7 @@ class Masker:
         self.folder: str | None = None
         self.credentials: set[str] = set()
         self.assigned: dict[str, str] = {}
-        """These three have the values that were replaced."""
+        """`folder`, `credentials` and `assigned` hold the values that were replaced."""
         self._known = {*known, *(one for name, value in os.environ.items() for one in _credentials_in(name, value))}
         self._folder = folder
         self._assigned = assigned_variables()
