@@ -18,12 +18,15 @@ import type { Reads } from './reads.ts';
 const SEARCH_DEPTH = 3;
 /** An object with more fields is data. */
 const FIELDS_MAX = 50;
-/** Maximum texts of variables, since each call masks them all. */
+/** Maximum number of strings taken from variables, since each call of `map` masks them all. */
 const TEXTS_MAX = 2_000;
 /** A number this close to the clock is a timestamp. Any other may be the id of an account. */
 const RECENT_SECONDS = 86_400;
 const LITERAL = /(?<=["'`])[\w./-]+(?=["'`])/g;
-/** V8 drops the variables that no function names, so the files from which they are loaded stand for them. */
+/**
+ * Matches a path passed to `readFile`. V8 drops the variables that no function names, so their files are searched
+ * instead.
+ */
 const READ_FILE = /(?<=readFile(?:Sync)?\( ?["'`])[\w./-]+/g;
 const CONFIG_FILE = /\.(?:cfg|conf|env|ini|json|toml|ya?ml)$/;
 const ENTRY = /^[ \t]*(?:export )?([\w.-]+)[ \t]*[=:][ \t]*["']?([^"'\r\n]*)/gm;
@@ -62,7 +65,7 @@ function entriesOf(owner: object): Named<unknown>[] {
   return Object.entries(Object.getOwnPropertyDescriptors(owner)).map(([name, { value }]) => [name, value]);
 }
 
-/** Arrays are data, such as the rows. */
+/** Collects the strings in these fields and in nested plain objects. Arrays are skipped, since they hold data. */
 function textsIn(fields: readonly Named<unknown>[], depth: number, seen = new Set<object>()): Named<string>[] {
   return fields.flatMap(([name, value]): Named<string>[] => {
     if (typeof value === 'string') return value.length <= TEXT_LENGTH_MAX ? [[name, value]] : [];

@@ -143,8 +143,9 @@ function settingsOf({ words, variables, objects }: Reach, clients: readonly obje
 }
 
 /**
- * Returns the environment variables whose names consist of a prefix or suffix in the code and a text that the mapper
- * reaches. These settings do not begin with `$`, so a record that lacks them still matches (src/run/loop/settings.ts).
+ * Returns the environment variables whose names consist of a prefix or suffix in the code and a string that the mapper
+ * reaches. Their keys do not begin with `$`, so an earlier call that was stored without them still matches
+ * (src/run/loop/settings.ts).
  */
 function computedVariables({ words, texts }: Reach): OpenCall['settings'] {
   initialNames ??= new Set(Object.keys(process.env));

@@ -1,12 +1,12 @@
 /**
- * Masker: replaces the values that differ from start to start, which are credentials and the ids and folders that a
+ * Masker: replaces the values that differ between invocations of a script: credentials, and the ids and folders that a
  * scheduler assigns. polarisd/code/_masker.py has the same rules.
  *
  * What is masked is not compared, so these rules are stricter than those that hide passwords in messages. A name alone
  * makes no credential, since `pad_token: '<pad>'` is a setting.
  */
 
-/** The variables that the system or a scheduler assigns to each start. */
+/** The environment variables that the system or a scheduler sets for each invocation of a script. */
 export const ASSIGNED: readonly string[] = [
   'SLURM_JOB_ID',
   'SLURM_JOBID',

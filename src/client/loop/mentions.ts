@@ -3,7 +3,10 @@
  */
 import type { Mention } from './protocol.ts';
 
-/** The search reaches the fields of a list of records, and stays short beside the decoding of a large answer. */
+/**
+ * Limits of the search. They cover the fields of a list of objects, and cost little compared with decoding a large
+ * answer.
+ */
 export const MENTION_DEPTH = 3;
 export const MENTION_FIELDS_MAX = 200;
 

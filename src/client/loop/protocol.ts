@@ -69,7 +69,7 @@ export interface OpenCall extends CallIdentity {
   /** The strings in the function that may name files, as absolute paths. */
   readonly paths: readonly string[];
   readonly rowFiles: readonly RowFile[];
-  /** The reply to the `words` of a question. */
+  /** The rows that contain any of the `words` of the node's `ask` message. */
   readonly mentions?: readonly Mention[];
   /** Whether the function reads the command line itself. Only `amend` and at-most-once calls need to say so. */
   readonly readsArguments?: boolean;
@@ -161,7 +161,7 @@ export type NodeMessage = { readonly call: number } & (
   | { readonly type: 'say' | 'progress'; readonly text: string }
   /**
    * The node closes the call and prompts the user. The script may reopen it with the user's choice. If there are
-   * `words`, it first reopens the call with their `mentions`, which may settle the question.
+   * `words`, the script first reopens the call with their `mentions`, which may make the prompt unnecessary.
    */
   | { readonly type: 'ask'; readonly text: string; readonly words: readonly string[] }
   /** `mayGoOn` allows the script to continue without recording, since no earlier answer is at stake. */

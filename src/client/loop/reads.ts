@@ -130,7 +130,7 @@ class Search {
     else this.#add(field);
   }
 
-  /** The source of a native function does not show it. */
+  /** Whether the function may use `this`. A native function always may, since its source is hidden. */
   #mayUseThis(target: object): boolean {
     const words = wordsOf(target);
     return words.has('this') || words.has('super') || words.has('native');

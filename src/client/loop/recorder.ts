@@ -31,7 +31,7 @@ const REPORTS_PER_SECOND = 100;
 /** Batching interval above that rate: outcomes wait at most this long, and rows are announced this far ahead. */
 const REPORT_MS = 50;
 const UNSENT_BYTES_MAX = 4 * MIB;
-/** The node reads the times of the paths of one report without a pause, which takes milliseconds for so many. */
+/** Maximum paths per report. The node stats them synchronously, which takes milliseconds for this many. */
 const UNSENT_PATHS_MAX = 1_000;
 
 interface RecorderEvents {

@@ -148,7 +148,7 @@ class Scan {
     return mentions.length === 2 && this.#top.some(isCall);
   }
 
-  /** The declaration of a function is hoisted, so earlier code may have called it. */
+  /** Skips these tokens, except function declarations, which are hoisted and so may have been called already. */
   #skipStatements(tokens: readonly Token[]): void {
     let isInFunction = false;
     for (const token of tokens) {

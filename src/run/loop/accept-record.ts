@@ -1,5 +1,5 @@
 /**
- * Compares a call with a record that it would continue, and decides whether its user must be asked first.
+ * Compares a call with the earlier call that it would resume, and decides whether the user must be prompted first.
  */
 import { type OpenCall, RARE_CHANGE } from '../../client/loop/protocol.ts';
 import type { CallRecord, Found } from './call-store.ts';
@@ -15,7 +15,7 @@ import { differingSettings } from './settings.ts';
 
 /** Thrown when the user must decide about a change before anything runs. */
 export class NeedsChoice extends Error {
-  /** This has the same meaning as in the message `ask`. */
+  /** Words for the script to find in its rows, which may show that only unfinished rows use an edited file. */
   readonly words: readonly string[];
 
   /** @param done null if the number is unknown */
@@ -36,7 +36,7 @@ export interface CallStart {
 
 export type Candidate = Pairing<CallRecord & { readonly isUsed: boolean }> & Pick<Found, 'journal'>;
 
-/** Returns the record with which the call continues the candidate. @throws NeedsChoice */
+/** Returns the `CallRecord` to store when the call resumes this earlier call. @throws NeedsChoice */
 export async function acceptRecord(start: CallStart, fresh: CallRecord, candidate: Candidate): Promise<CallRecord> {
   const { run, call, files } = start;
   const { recorded, journal } = candidate;
@@ -50,7 +50,7 @@ export async function acceptRecord(start: CallStart, fresh: CallRecord, candidat
     throw new NeedsChoice(journal.doneCount, change, mayBeRepair ? wordsToFind(files.listings, edited.asked) : []);
   }
 
-  // If `buffersize` was added or removed, the record stays that of one call, or shared.
+  // Empty `rows` mark a journal that lazy calls share. Adding or removing `buffersize` must not change that.
   const rows = call.rows && recorded.rows ? call.rows : recorded.rows;
   const accepted = {
     ...fresh,

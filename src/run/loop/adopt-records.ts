@@ -1,7 +1,7 @@
 /**
- * Gives a call without a name the answers of records that are not its own: those that are set aside, those of another
- * command line, and those of failed trials on its rows. Such a record is a *donor*. A call adopts it with `amend`, or
- * if it is at-most-once. Otherwise the call passes over it, and a notice names it.
+ * Copies answers into an unnamed call from earlier calls that it does not resume: those that are set aside, those of
+ * another command line, and failed trials on some of its rows. Such an earlier call is a *donor*. A call adopts a
+ * donor's answers with `amend`, or if it is at-most-once. Otherwise the call skips the donor, and a notice names it.
  *
  * Invariants: a donor is removed only after its rows are durable in the call's journal · another command line is a
  * donor only if nothing differs that the function can read.
@@ -20,7 +20,7 @@ import { type Change, changesOf, pairUnnamed } from './previous-call.ts';
 import { type Guarded, isUnattended, RepeatGuard } from './repeat-guard.ts';
 import { differingSettings } from './settings.ts';
 
-/** A script with thousands of calls opens only so many donors with other rows just to give a notice. */
+/** Maximum donors with other rows that are opened only for a notice, since a script may make thousands of calls. */
 const NOTICE_VISITS_MAX = 100;
 
 interface Donor extends Omit<Candidate, 'journal'> {
@@ -66,7 +66,7 @@ function* donorsOf({ run, call }: CallStart, fresh: CallRecord, own: CallRecord)
   for (const { id } of run.others.aside) yield* paired('aside', id, run.others.recordsOf(id));
 
   if (call.program !== 'script' || call.readsArguments !== false || call.rerun !== 'amend' || isAtMostOnce) return;
-  // If the call's own record has other code, `amend` is meant for that edit.
+  // If the code has changed since the call that this one resumes, `amend` is meant for that edit.
   if ((run.store.records.get(own.id) ?? fresh).code !== fresh.code) return;
   for (const [runId, records] of run.others.ofOtherCommands(fresh.file)) {
     const equal = aligned(records).filter((one) => isSameFunction(one, fresh));
@@ -74,7 +74,7 @@ function* donorsOf({ run, call }: CallStart, fresh: CallRecord, own: CallRecord)
   }
 }
 
-/** Returns the records of other command lines whose at-most-once rows the call would repeat. */
+/** Returns the earlier calls of other command lines whose at-most-once rows this call would repeat. */
 function conflictingDonors({ call }: CallStart, guard: RepeatGuard, journal: Journal): Donor[] {
   return guard.conflictingRecords(journal).map(({ runId, record }) => {
     const recorded = { ...record, isUsed: false };
@@ -107,7 +107,7 @@ class Adoption {
     for (const donor of donors) {
       const { runId, recorded } = donor;
       const isNeeded = call.rerun !== null || recorded.delivery === 'at-most-once' || donor.kind === 'trial';
-      // Any further record of a run that has given one belongs to another call.
+      // Adopt at most one donor from each other run. The rest correspond to other calls of the script.
       if (runId !== run.id && this.found.record.donors?.includes(runId)) continue;
       if (!isNeeded && recorded.rows !== call.rows && run.noticeVisitCount++ >= NOTICE_VISITS_MAX) continue;
       await run

@@ -1,6 +1,7 @@
 /**
- * CallStore: the directory `calls` of a run. Each call has a record `ID.json`, by which the next run finds it, and a
- * journal `ID`.
+ * CallStore: the directory `calls` of a run. Each call of `map` or `resumable` has two files. Its *record*, `ID.json`,
+ * holds the metadata by which the next invocation of the script finds it. Its *journal*, `ID`, holds the digests of its
+ * rows and their answers.
  *
  * Invariant: a record is durable before any row of its call begins, and before the answers that a change of it
  * concerns.
@@ -34,7 +35,7 @@ export interface CallRecord
   readonly classes?: SettingDigests | undefined;
   /** The answers of the call were made with different values of these settings. */
   readonly mixed: readonly string[];
-  /** This has the same meaning as in `RowReport`. */
+  /** The random number generators that the function has advanced, as in `RowReport`. */
   readonly drawn?: readonly string[] | undefined;
   /** The variables that the function has changed. */
   readonly mutated: readonly string[];
@@ -44,29 +45,30 @@ export interface CallRecord
   readonly checkedAt: number;
   /** When its last row ran, in epoch ms. Null while it is unfinished. */
   readonly finishedAt: number | null;
-  /** The folder that contained `.polaris/` at the last run. Absent in the records of releases. */
+  /** The folder that contained `.polaris/` when the call last ran. Earlier releases did not store it. */
   readonly root?: string;
-  /** No call continues the record, but one may adopt it. */
+  /** The call is set aside: no later call resumes it, but one may copy its answers (adopt-records.ts). */
   readonly isAside?: boolean;
-  /** When its answers were first set aside, in epoch ms. A further trial does not renew this. */
+  /** When the answers were first set aside, in epoch ms. Setting them aside again keeps this time. */
   readonly asideAt?: number | undefined;
   /** The done slots that the last input did not have. Without it, any slot may be among them. */
   readonly absent?: readonly RangeJson[] | undefined;
-  /** The number of slots that a lazy record had when it was first set aside. */
+  /** The number of journal slots that a lazy call had when it was first set aside. */
   readonly keptSlotCount?: number | undefined;
   /**
-   * The first slot and the progress of the lazy call that has stopped. Null once this start has completed that call.
+   * The first journal slot and the progress of the lazy call that was interrupted. Null once the current invocation of
+   * the script has completed that call.
    */
   readonly stopped?: { readonly slot: number; readonly doneCount: number } | null | undefined;
-  /** The unfinished record that had all rows of this one when it was created. */
+  /** The id of an unfinished call that already had all rows of this one, which makes this call a *trial* of it. */
   readonly trialOf?: string | undefined;
-  /** The runs from which this call has adopted a record. */
+  /** The ids of the runs from which this call has copied answers. */
   readonly donors?: readonly string[] | undefined;
-  /** The digests of the at-most-once rows that successful trials have run while this record was unfinished. */
+  /** The digests of the at-most-once rows that successful trial invocations ran while this call was unfinished. */
   readonly triedRows?: readonly string[] | undefined;
-  /** The records of other command lines at whose rows a lazy call was refused. `amend` adopts them. */
+  /** The ids of the calls of other command lines whose rows stopped this lazy call. `amend` copies their answers. */
   readonly conflicts?: readonly string[] | undefined;
-  /** The records of other command lines whose rows may run again, since the call began with `again`. */
+  /** The ids of the calls of other command lines whose rows may be repeated, since the user chose `again`. */
   readonly overruled?: readonly string[] | undefined;
 }
 
@@ -77,7 +79,7 @@ export interface Found {
    */
   readonly record: CallRecord;
   readonly journal: Journal;
-  /** Up to this many rows have run for records that the call has passed over. */
+  /** Upper bound on the rows that already ran in earlier calls whose answers this call does not use. */
   readonly ranBeforeCount?: number;
 }
 

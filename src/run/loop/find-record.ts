@@ -1,5 +1,5 @@
 /**
- * Decides which record a call continues, or whether it starts a new one.
+ * Decides which earlier call a new call resumes, or whether it starts from scratch with a new `CallRecord`.
  */
 import { randomUUID } from 'node:crypto';
 import { acceptRecord, type CallStart, type Candidate, hasMovedRows, NeedsChoice } from './accept-record.ts';
@@ -42,7 +42,7 @@ async function continued(start: CallStart, fresh: CallRecord, candidate: Candida
   if ((call.rerun === 'again' && !recorded.isUsed) || (!journal.hasOutcomes && recorded.delivery !== call.delivery)) {
     const overlap = call.name === null && call.total !== null ? new Overlap(journal, rowLinesOf(digests)) : null;
     journal.close();
-    // `again` concerns the rows of this call, so a record that has other done rows stays.
+    // `again` applies only to this call's rows, so an earlier call that has other done rows is set aside.
     const isPartial = overlap !== null && overlap.ranCount > 0 && !overlap.hasAllDone;
     if (isPartial) run.store.put({ ...run.store.records.get(id)!, isAside: true, absent: undefined });
     else run.store.remove(id);
@@ -56,7 +56,7 @@ async function continued(start: CallStart, fresh: CallRecord, candidate: Candida
   }
 }
 
-/** @throws NeedsChoice if an at-most-once record with the rows of the call has expired */
+/** @throws NeedsChoice if an earlier at-most-once call ran these rows, and its answers have expired */
 function refuseExpired({ run, call, digests }: CallStart): void {
   if (call.name !== null || call.delivery !== 'at-most-once') return;
   const samples = run.tombstones.find(call.title, rowLinesOf(digests), call.total === null);
@@ -88,7 +88,7 @@ function newRecord({ call, files }: CallStart): CallRecord {
   };
 }
 
-/** Returns the records of the run that a call may continue without adopting them. */
+/** Returns the earlier calls of this run that a call may resume directly, without copying their answers. */
 function liveRecords({ run, call }: CallStart): Candidate['recorded'][] {
   const replaysFinished = call.program === 'script' || call.name !== null;
   const all = Array.from(run.store.records.values(), (record) => ({ ...record, isUsed: run.used.has(record.id) }));
@@ -126,12 +126,12 @@ async function candidateOf(
   return { trialOf };
 }
 
-/** Compares a call with a record that has other rows. Returns null if the record is that of another call. */
+/** Compares a call with an earlier one that had other rows. Returns null if it must not resume that call. */
 function changesOfRows({ call }: CallStart, candidate: Candidate, overlap: Overlap, isOnly: boolean): Change[] | null {
   const { recorded, journal, isAmbiguous } = candidate;
   const { done, doneCount, knownCount, ranCount, hasAllDone } = overlap;
   const isLazy = call.total === null;
-  // Only its first row tells which of several records a lazy call has.
+  // A lazy call can choose among several earlier calls only by its first row.
   const isRelated = isLazy ? isOnly || knownCount > 0 || done.length === 0 : ranCount > 0;
   if (!isRelated || (!isLazy && recorded.values !== call.values && !hasAllDone)) return null;
   const isRepair = isLazy

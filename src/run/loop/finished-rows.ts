@@ -1,16 +1,17 @@
 /**
- * A start that ends well deletes its records, but it may have been a trial for an unfinished at-most-once record. So it
- * first notes its rows there, and the last line of the start that continues that record counts them.
+ * A script that exits successfully deletes its journals, but it may have been a trial on some rows of an unfinished
+ * at-most-once call. So its rows are first noted with that call, whose proof counts them as repeated when it is
+ * resumed.
  */
 import type { CallRecord, CallStore } from './call-store.ts';
 import { absentOf, noteBegunElsewhere, Overlap } from './journal/overlap.ts';
 import { isOtherFunction } from './previous-call.ts';
 import { INDEXED_ROWS_MAX, isUnusedRecordOf, type RunRecords } from './row-index.ts';
 
-/** A record is rewritten during its call, so it lists at most this many rows of trials. */
+/** Maximum length of `CallRecord.triedRows`, since the whole file is rewritten during a call. */
 const TRIED_ROWS_MAX = 1_000;
 
-/** @param warn gets the error of a run that is busy or damaged, which must not keep this start from ending */
+/** @param warn receives the error of a busy or damaged run, which must not keep the script from exiting */
 export async function noteFinishedRows(
   run: RunRecords,
   finishedIds: Iterable<string>,
@@ -52,7 +53,7 @@ async function doneLinesOf(store: CallStore, calls: readonly CallRecord[]): Prom
   return lines;
 }
 
-/** @param isOverruled the user has chosen `again`, so the rows replace those of the record unless they are a trial */
+/** @param isOverruled the user chose `again`, so these rows replace the earlier call's, unless they are a trial */
 async function noteRows(
   store: CallStore,
   record: CallRecord,

@@ -1,5 +1,5 @@
 /**
- * Paths relative to the folder that contains `.polaris/`, so that records are found after that folder has moved.
+ * Paths relative to the folder that contains `.polaris/`, so that earlier calls are found after that folder has moved.
  */
 import { dirname, join, resolve, sep } from 'node:path';
 import { FOLDER } from '../folder/local-runs.ts';

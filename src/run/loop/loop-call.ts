@@ -196,7 +196,7 @@ export class LoopCall {
     if (unleased > 0) ledger.repeated.add(0, unleased);
     const isLazy = call.total === null;
     const absentCount = isLazy ? 0 : journal.doneCount - ledger.doneCount;
-    // Only the start that has adopted a record keeps its age and its extent.
+    // Overwrite these two fields even if they are unset: only the invocation that adopted the answers keeps them.
     const { asideAt, keptSlotCount } = this.#found;
     this.#update({ ...this.#found, job: this.#job, absentCount, asideAt, keptSlotCount });
     const done = isLazy && journal.replayedCount === 0 ? journal.doneCount : ledger.doneCount;
@@ -277,7 +277,10 @@ export class LoopCall {
     return found?.[1];
   }
 
-  /** Lazy calls share a record. It remembers the one that has stopped, to tell its continuation from a trial. */
+  /**
+   * Stores where an interrupted lazy call stopped. Lazy calls share a journal, so this is needed to tell the call that
+   * resumes it from a trial on a few rows.
+   */
   #noteProgress(isComplete: boolean): void {
     const { doneCount, replayed } = this.#ledger;
     const { stopped } = this.#record;
@@ -410,7 +413,7 @@ export class LoopCall {
   #describeReplay(): Replay | null {
     if (this.#ledger.replayed.points === 0) return null;
     return {
-      // No answer of a release is older than its record.
+      // Earlier releases stored no answer times, so the call's creation time bounds the age.
       ageMs: Date.now() - (this.#ledger.oldestAt || this.#context.run.createdAt(this.#found)),
       mixed: this.#record.mixed.concat(this.#rewritten ?? []),
       hadOtherCredential: this.#record.hadOtherCredential === true,

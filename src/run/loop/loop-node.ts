@@ -44,14 +44,14 @@ export class LoopNode {
   readonly #calls = new Map<number, OpenedCall>();
   /** The calls that have ended without all their answers, unless an equal call has got them since. */
   readonly #incomplete = new Set<string>();
-  /** This has the same meaning as in `LoopRun`, and outlasts a run that is closed and opened again. */
+  /** Backs `LoopRun.used`. The set is kept here, so that it survives closing and reopening a run. */
   readonly #used = new Set<string>();
   /**
    * The code and settings with which this process has run each row. The outer key is the run's name and function, and
    * the inner key is the row's digest. A call whose rows are not known in advance uses '', which matches every row.
    */
   readonly #versions = new Map<string, Map<string, { readonly code: string; readonly settings: SettingDigests }>>();
-  /** The records whose files the script may still change itself. */
+  /** By run, the ids of the calls whose files the script itself may still change before it exits. */
   readonly #seen = new Map<LoopRun, string[]>();
   /** When the last call with each rate ended, in epoch ms. */
   readonly #ratedAt = new Map<string | null, number>();
@@ -174,7 +174,7 @@ export class LoopNode {
     };
     const instance = [title, text, values, rows, objects].join();
     if (program === 'script' && name === null) this.#incomplete.add(instance);
-    // Calls find their records one after the other, since each chooses among those that the earlier ones have left.
+    // Match calls with stored ones sequentially, since each chooses among those that are still unmatched.
     const finding = this.#finding.then(() => this.#find(context));
     this.#finding = finding.catch(() => {});
     const found = await finding;

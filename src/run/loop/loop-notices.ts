@@ -16,7 +16,7 @@ import type { Change } from './previous-call.ts';
 
 const BAR_CELLS = 20;
 const NAMES_SHOWN = 5;
-/** Younger answers are those of an ordinary restart, so the last line does not name their age. */
+/** The final summary states the age of replayed answers only from this age on, so an ordinary restart omits it. */
 const NAMED_AGE_MS = 3_600_000;
 const AGAIN = `${RERUN_VARIABLE}=again runs all rows`;
 const OTHER_CREDENTIAL = 'earlier answers had another credential';
@@ -31,7 +31,7 @@ export interface RowCounts {
   readonly failed: number;
 }
 
-/** What the last line of a call says about its replayed answers. */
+/** What the final summary of a call says about its replayed answers. */
 export interface Replay {
   /** The age of the oldest replayed answer. */
   readonly ageMs: number;

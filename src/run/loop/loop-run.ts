@@ -71,15 +71,15 @@ export class LoopRun {
   readonly isNew: boolean;
   readonly others: OtherRuns;
   readonly tombstones: Tombstones;
-  /** The records that have rows of earlier starts. */
+  /** The ids of the stored calls that have rows from earlier invocations of the script. */
   readonly inherited = new Set<string>();
-  /** By id, the records whose rows a call runs again or has copied. They end with the record of that call. */
+  /** By id, the earlier calls whose rows a successor call repeats or has copied. They are removed along with it. */
   readonly superseded = new Map<string, { readonly runId: string; readonly successor: string }>();
-  /** By function, the at-most-once rows that have run for other records. */
+  /** By function name, the at-most-once rows that have run in other calls. */
   readonly indexes = new Map<string, RowIndex>();
-  /** How often a call has opened a record only to name it in a notice. */
+  /** Counts the attempts to open an earlier call's journal only to mention it in a notice. */
   noticeVisitCount = 0;
-  /** The records that calls of this process have. */
+  /** The ids of the stored calls that this process has created, resumed or replaced. */
   readonly used: Set<string>;
   /** A lazy call is not known by its rows, so the lazy calls of a script that are otherwise equal share a journal. */
   readonly shared = new Map<string, Found>();
@@ -141,7 +141,7 @@ export class LoopRun {
     return Math.max(this.#folder.read(runId, 'seen.json')?.calls[id] ?? 0, checkedAt);
   }
 
-  /** Notes that the script of these records has run until now. The run may be closed. */
+  /** Stores the current time as `seenAt` for the calls with these ids. This works even after the run is closed. */
   noteSeen(ids: Iterable<string>): void {
     const calls = this.#folder.read(this.id, 'seen.json')?.calls ?? {};
     // Round up, because file times have fractions of a millisecond.
@@ -155,12 +155,12 @@ export class LoopRun {
     return runId === this.id ? use(this.store) : this.others.visit(runId, mustWait, use);
   }
 
-  /** Ends the record of a complete call of a server or a notebook. */
+  /** Removes the stored state of a complete call of a server or a notebook, or sets it aside if answers are unused. */
   async endRecord(found: Found): Promise<void> {
     const { id, rows } = found.record;
     await this.#removeSuperseded(id);
     if (this.#call.program === 'notebook') await noteFinishedRows(this, [id], (thrown) => this.#warn(thrown));
-    // The lazy calls of a server continue any unfinished record, so other rows are no sign of a trial.
+    // A server's lazy call resumes any unfinished call, so different rows do not indicate a trial.
     const mayBeTrial = rows !== '' || this.#call.program === 'notebook';
     if (!(mayBeTrial && (await setAsideRest(this.store, found)))) this.store.remove(id);
   }
@@ -188,7 +188,7 @@ export class LoopRun {
     this.#folder.removeIfEmpty();
   }
 
-  /** Removes the records that have ended or are too many, and returns whether the run is spent. */
+  /** Removes the stored calls that have ended or exceed the limit, and returns whether the run can be deleted. */
   async #prune(isScriptComplete: boolean): Promise<boolean> {
     const { store } = this;
     if (this.#call.name !== null) return false;
@@ -202,7 +202,7 @@ export class LoopRun {
     return newestFirst.every(({ finishedAt, isAside }) => finishedAt !== null && !isAside);
   }
 
-  /** Sets the run aside if it has records to keep, and returns whether it is spent. */
+  /** Sets the run aside if it has answers to keep, and returns whether it can be deleted. */
   async #endScript(): Promise<boolean> {
     const { store } = this;
     await this.#removeSuperseded();
@@ -218,7 +218,7 @@ export class LoopRun {
     return false;
   }
 
-  /** Removes the superseded records whose done rows have all run again. @param only the successor that has ended */
+  /** Removes the superseded calls whose done rows have all run again. @param only the successor that has ended */
   async #removeSuperseded(only?: string): Promise<void> {
     for (const [id, { runId, successor }] of this.superseded) {
       if ((only ?? successor) !== successor || !this.store.records.has(successor)) continue;

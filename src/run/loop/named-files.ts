@@ -35,7 +35,7 @@ const PATHS_MAX = 200;
 const WATCHED_ROW_FILES = 20;
 const ENTRIES_PER_TURN = 1_000;
 
-/** What the record of a call knows of its files. A path is stored as its key. */
+/** The stored state of the files that a call names. Each path is stored as a short digest, its key. */
 export interface FileRecord {
   /** The content of each file before the call. */
   readonly files: { readonly [key: string]: string };
@@ -110,7 +110,7 @@ export class NamedFiles {
     return stats?.isFile() === true && Math.floor(stats.mtimeMs) > time && !(keyOf(path) in grown);
   }
 
-  /** Returns the record for the present state of the files, or null if it is not time to read it. */
+  /** Returns the outputs that have been written or have grown, or null if the next poll is not due yet. */
   outputs(former: FileRecord, answeredCount: number, isLast: boolean): Omit<FileRecord, 'files'> | null {
     const began = performance.now();
     if (began < this.#readAt && !isLast) return null;
@@ -180,7 +180,7 @@ function keyOf(path: string): string {
   return releasedKeyOf(localPath(path));
 }
 
-/** Releases made the key from the absolute path. */
+/** Hashes a path as it is. Earlier releases applied this to the absolute path. */
 function releasedKeyOf(path: string): string {
   return derivedId('polaris named file', path).slice(0, 8);
 }

@@ -1,11 +1,11 @@
 /**
- * Finds the records that differ from a call only in what cannot change an answer (src/client/loop/normalized.ts). They
- * get the digests of the call, so that all further comparisons see no change.
+ * Finds the earlier calls that differ from a new one only in what cannot change an answer
+ * (src/client/loop/normalized.ts). They get the new call's digests, so that all further comparisons see no change.
  *
  * Invariants:
- * - A record that equals the call exactly is preferred.
- * - A finished record with another credential keeps its digests, since it may belong to another account.
- * - A record of an earlier release keeps its digests, which are computed as they were then.
+ * - An earlier call that equals the new one exactly is preferred.
+ * - A finished call with another credential keeps its digests, since it may belong to another account.
+ * - A call stored by an earlier release keeps its digests, which are computed as they were then.
  */
 import { hash } from 'node:crypto';
 import { isAbsolute, join, sep } from 'node:path';
@@ -38,7 +38,7 @@ export interface Comparable extends CallIdentity {
   readonly finishedAt: number | null;
 }
 
-/** Returns the values that may differ at the next start, by name. */
+/** Returns the values that may differ at the script's next invocation, by name. */
 function volatileValues(normalized: Normalized | undefined): Map<string, readonly string[]> {
   const { assigned = {}, credentials = [], folder } = normalized ?? {};
   const values = new Map<string, readonly string[]>(Object.entries(assigned).map(([name, value]) => [name, [value]]));
@@ -49,7 +49,7 @@ function volatileValues(normalized: Normalized | undefined): Map<string, readonl
 export function normalizedRecord(normalized: Normalized | undefined): NormalizedRecord | undefined {
   if (normalized === undefined) return undefined;
   const { code, account, settings, folder } = normalized;
-  // Only the folder that contains the records has moved with them. The path of any other one counts.
+  // Only the folder that contains `.polaris/` may move. The path of any other folder is compared.
   const place = !folder || join(folder, sep) === rootFolder() ? '' : hash('sha256', folder);
   // A longer digest would help to guess a password.
   const digestsOf = (values: Iterable<readonly [string, unknown]>, salt = ''): Digests =>
@@ -60,7 +60,7 @@ export function normalizedRecord(normalized: Normalized | undefined): Normalized
   return { code: code + place, account, settings: digestsOf(Object.entries(settings), place), volatile };
 }
 
-/** @param fresh the record that the call would start */
+/** Gives the new call's digests to the earlier calls that are equivalent to it. @param fresh describes the new call */
 export function alignRecords<Recorded extends Comparable & { readonly isUsed: boolean }>(
   records: readonly Recorded[],
   fresh: Comparable,
@@ -72,7 +72,7 @@ export function alignRecords<Recorded extends Comparable & { readonly isUsed: bo
   const isExact = (one: Recorded): boolean =>
     one.code === fresh.code && one.rows === fresh.rows && differingSettings(one, fresh, true).length === 0;
   if (bound.some(isExact)) return [...records];
-  // Under a name, the bound values choose the record.
+  // In a named run, the bound values select the earlier call.
   const candidates = new Set(name !== null && bound.length > 0 ? bound.filter(({ isUsed }) => !isUsed) : unused);
   // A server works for many accounts, and so does a script whose calls had different credentials.
   const former = related.filter((one) => !one.isUsed || hasOtherCredential(one, fresh));
@@ -84,7 +84,7 @@ export function alignRecords<Recorded extends Comparable & { readonly isUsed: bo
   });
 }
 
-/** Returns the `usedValues` of a call that keeps the record's answers, including values that were not searched then. */
+/** Returns the `usedValues` of a call that keeps earlier answers, including values that were not searched for then. */
 export function inheritedUse({ normalized, usedValues = [] }: Comparable, fresh: Comparable): string[] {
   const assigned = Object.keys(fresh.normalized?.volatile ?? {}).filter((name) => name !== CREDENTIAL);
   return [...new Set([...usedValues, ...assigned.filter((name) => normalized?.volatile[name] === undefined)])];

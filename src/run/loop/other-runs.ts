@@ -1,6 +1,6 @@
 /**
- * OtherRuns: the runs of a folder that no live script has, as one start of a script sees them. It continues one of
- * them, and may take records from those that are set aside or have another command line.
+ * OtherRuns: the runs of a folder that no other live script owns. An invocation of a script resumes one of them, and
+ * may copy answers from those that are set aside or have another command line.
  *
  * Invariants: only the owner of a run opens its journals · a run that is set aside is never continued as a whole · its
  * tombstones are on disk before it expires.
@@ -17,12 +17,18 @@ import { LOCK_POLL_MS, LOCK_WAIT_MS } from '../folder/visit-run.ts';
 import { CALLS_DIR, type CallRecord, CallStore, readRecords } from './call-store.ts';
 import { Tombstones } from './tombstones.ts';
 
-/** A script whose rows change each night sets a run aside after each failure, and each new call searches them all. */
+/**
+ * Maximum runs set aside per command line. A script whose rows change each night adds one after each failure, and each
+ * new call searches them all.
+ */
 const ASIDE_LOOPS_MAX = 10;
 const ASIDE_LOOP_DAYS = 30;
 const DAY_MS = 86_400_000;
 
-/** Digests of a command line and of its script. The local ones survive a move of the folder. Releases lack them. */
+/**
+ * Digests of a command line and of its script. The local ones survive a move of the folder, and are absent in the runs
+ * of earlier releases.
+ */
 export interface ScriptKeys {
   readonly key: string;
   readonly file?: string;
@@ -38,13 +44,13 @@ export interface OtherRun extends ScriptKeys {
 }
 
 export class OtherRuns {
-  /** The run that this start continues. */
+  /** The run that this invocation of the script resumes. */
   readonly continued: OtherRun | undefined;
   /** The runs of this command line that are set aside, the newest first. */
   readonly aside: readonly OtherRun[];
   /** The runs of this script with other arguments. */
   readonly ofScript: readonly OtherRun[];
-  /** The runs of releases whose script is unknown, since their folder may have moved. */
+  /** The runs of earlier releases whose script is unknown, since their folder may have moved. */
   readonly #unknown: readonly OtherRun[];
   readonly #folder: RunFolder;
   readonly #pid: number;

@@ -1,5 +1,5 @@
 /**
- * Finds the record of an earlier run that corresponds to a call of a script, and how the two differ.
+ * Finds the call of an earlier invocation that corresponds to a script's new call, and how the two differ.
  *
  * Invariant: an uncertain pairing always reports a change, so the user is asked. Calls with other bound values or
  * settings over the same rows, as in a parameter sweep, are not paired at all.
@@ -31,7 +31,7 @@ export interface Change {
 }
 
 export interface RecordedCall extends CallIdentity, Pick<CallRecord, 'order' | 'settings' | 'mutated' | 'finishedAt'> {
-  /** A call of this process has the record. */
+  /** A call of this process already uses this stored call. */
   readonly isUsed: boolean;
 }
 
@@ -77,12 +77,12 @@ export function pairUnnamed<Recorded extends RecordedCall>(call: Call, run: read
   // The script has either come as far as before, or it skips what it has finished and arrives at the last call.
   const likely = [...bound.slice(0, 1), ...bound.slice(-1)];
   if (call.delivery !== 'at-most-once') return [...new Set(likely)].map(pair);
-  // A repair of at-most-once rows must find its record wherever that stands, even if it has changed a bound value.
+  // Corrected at-most-once rows must match their earlier call at any position, even if a bound value has changed.
   const unfinished = (related.length === 1 ? unused : bound).filter(({ finishedAt }) => finishedAt === null);
   return [...new Set([...likely, ...unfinished])].map(pair);
 }
 
-/** Under a name, each function with its bound values has one record, whatever its rows are. */
+/** Finds the earlier call in a named run, which stores one per function and bound values, regardless of the rows. */
 export function pairNamed<Recorded extends RecordedCall>(call: Call, run: readonly Recorded[]): Pairing<Recorded>[] {
   const related = inOrder(run.filter((one) => !isOtherFunction(one, call)));
   const bound = related.filter(({ title, values }) => title === call.title && values === call.values);
@@ -98,7 +98,7 @@ export function pairNamed<Recorded extends RecordedCall>(call: Call, run: readon
   return [{ recorded, changes: recorded.isUsed ? [] : changesOf(recorded, call), isAmbiguous: false }];
 }
 
-/** Leaves out the records that their settings show to be those of other calls. */
+/** Filters out the earlier calls whose settings show that they correspond to other calls of the script. */
 function bySettings<Recorded extends RecordedCall>(call: Call, run: readonly Recorded[]): Recorded[] {
   const hasExact = run.some(
     (one) => !one.isUsed && one.rows === call.rows && one.values === call.values && !differs(one, call, true),

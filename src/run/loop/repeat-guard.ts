@@ -1,7 +1,7 @@
 /**
- * RepeatGuard: checks the rows of an unnamed at-most-once call against those that have run for other records.
+ * RepeatGuard: checks the rows of an unnamed at-most-once call against those that have run in other calls.
  *
- * A row is in *conflict* if it would run, an unfinished record of another command line has run it, and nothing differs
+ * A row is in *conflict* if it would run, an unfinished call of another command line has run it, and nothing differs
  * that the function reads. The user must then choose. Any other row that has run elsewhere, as for another campaign, is
  * only counted. An eager call is checked before it starts, and a lazy one as it names its rows.
  */
@@ -17,7 +17,7 @@ import { differingSettings } from './settings.ts';
 
 export interface Conflict {
   readonly question: NeedsChoice;
-  /** The records that `amend` must adopt. */
+  /** The ids of the earlier calls whose answers `amend` must copy. */
   readonly ids: readonly string[];
 }
 
@@ -27,9 +27,9 @@ export interface Guarded extends Found {
 }
 
 /**
- * Whether no user can choose, as under cron. Another record then stops a call only if the call repeats or corrects its
- * input, or begins with one of its rows if it is lazy. Any other input is the next list of a recurring script, which
- * one failed row must not block for good.
+ * Whether no user can answer a prompt, as under cron. An earlier call then blocks a new one only if the new call
+ * repeats or corrects its input, or is lazy and begins with one of its rows. Any other input is the next list of a
+ * recurring script, which one failed row must not block permanently.
  */
 export function isUnattended({ canAsk, rerun }: OpenCall): boolean {
   return !canAsk && rerun === null;
@@ -43,12 +43,12 @@ export class RepeatGuard {
   readonly #tried: ReadonlySet<string>;
   /** The sampled rows of tombstones. An eager call has been checked against them. */
   readonly #expired: ReadonlySet<string>;
-  /** The records of other command lines for which the function reads the same as now. */
+  /** The ids of the calls of other command lines in which the function read the same values as now. */
   readonly #equivalent = new Set<string>();
-  /** The equivalent records whose rows must not run again unasked. */
+  /** The equivalent calls whose rows must not be repeated without the user's consent. */
   readonly #protected = new Map<string, OtherRecord>();
 
-  /** @throws PolarisError if a protected record cannot be read */
+  /** @throws PolarisError if the journal of a call whose rows must not be repeated cannot be read */
   static async open(start: CallStart, fresh: CallRecord, own: CallRecord): Promise<RepeatGuard> {
     const { run, call } = start;
     if (call.program !== 'script') return new RepeatGuard(start, fresh, own, new RowIndex());
@@ -73,7 +73,7 @@ export class RepeatGuard {
       const marked = records.map((record) => ({ ...record, isUsed: run.used.has(record.id) }));
       const equivalent = alignRecords(marked, fresh, call).filter((record) => readsTheSame(record, fresh));
       const isUnfinished = equivalent.some(({ finishedAt, isAside }) => finishedAt === null || isAside);
-      // Any further record of a run that has given one belongs to another call.
+      // Once this call has copied answers from a run, the rest of that run corresponds to other calls of the script.
       const isProtected = (isUnfinished || call.rerun === 'amend') && !own.donors?.includes(runId);
       for (const record of equivalent) {
         this.#equivalent.add(record.id);
@@ -95,12 +95,12 @@ export class RepeatGuard {
     return this.#index.rows.size + this.#tried.size + this.#expired.size === 0;
   }
 
-  /** This has the same meaning as in `RowIndex`. */
+  /** Upper bound on the rows that have run elsewhere and are missing from the index. */
   get omittedCount(): number {
     return this.#index.omittedCount;
   }
 
-  /** Returns the records that conflict with the rows that are known before the call starts, the likeliest first. */
+  /** Returns the earlier calls that conflict with the rows known before this call starts, the likeliest first. */
   conflictingRecords(journal: Journal): OtherRecord[] {
     const { call, digests } = this.#start;
     if (this.#protected.size === 0) return [];
@@ -135,7 +135,7 @@ export class RepeatGuard {
     const { run } = this.#start;
     const isRepeated = ({ runId, record }: Occurrence): boolean => {
       if (isOtherFunction(record, this.#fresh)) return false;
-      // If the call continues a record of this run, the others belong to further calls of the script.
+      // If this call resumes one of this run, the run's other stored calls correspond to other calls of the script.
       if (runId === run.id) return !run.inherited.has(this.#own.id) && !run.used.has(record.id);
       return !this.#own.donors?.includes(runId) || (willRun && this.#equivalent.has(record.id));
     };

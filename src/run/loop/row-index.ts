@@ -1,6 +1,6 @@
 /**
- * RowIndex: the rows that one at-most-once function of a script has run for records that this start does not continue.
- * A start reads their journals once, however many calls it makes.
+ * RowIndex: the rows that one at-most-once function has run in earlier calls which the script is not resuming. Their
+ * journals are read once per invocation of the script, however many calls it makes.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { inTurns, type Steps } from '../../base/pacing/steps.ts';
@@ -12,7 +12,7 @@ import type { OtherRuns } from './other-runs.ts';
 /** The digests of this many rows take about 200 MB. */
 export const INDEXED_ROWS_MAX = 1_000_000;
 
-/** The part of `LoopRun` through which a start reaches records. */
+/** The part of `LoopRun` that gives access to the stored calls of this run and of others. */
 export interface RunRecords extends Pick<OtherRuns, 'visit'> {
   readonly id: string;
   readonly store: CallStore;
@@ -27,14 +27,14 @@ export interface OtherRecord {
 
 /** The record of an earlier call in which a given row is done or uncertain. */
 export interface Occurrence extends OtherRecord {
-  /** No script that has ended well has received the outcome. */
+  /** The row's outcome has not reached any script that exited successfully. */
   readonly isOwed: boolean;
 }
 
 export class RowIndex {
   /** The occurrences of each row, by the row's digest. */
   readonly rows = new Map<string, Occurrence[]>();
-  /** The records whose run is busy, or whose journal is damaged. */
+  /** The earlier calls that could not be indexed, because their run is busy or their journal is damaged. */
   readonly unread: (OtherRecord & { readonly thrown: unknown })[] = [];
   /** The number of rows that have run, including those beyond the limit. */
   #count = 0;
@@ -86,7 +86,7 @@ export class RowIndex {
   }
 }
 
-/** Whether `other` is an at-most-once record of the same function as `own`, and no call of this start has it. */
+/** Whether `other` is another at-most-once call of the same function as `own`, and this process has not used it. */
 export function isUnusedRecordOf(run: RunRecords, own: CallRecord, other: CallRecord): boolean {
   return (
     other.delivery === 'at-most-once' && other.title === own.title && other.id !== own.id && !run.used.has(other.id)

@@ -1,11 +1,12 @@
 /**
- * Decides which records outlast a start that has ended well. Such a start may have been a trial on a few rows, so it
- * ends only the records whose answers it has received, and sets the others aside.
+ * Decides which stored calls are kept after a script exits successfully. That invocation may have been a trial on a few
+ * rows, so only the calls whose answers it has received are deleted. The others are *set aside*: they are no longer
+ * resumed, but a later call may copy their answers.
  */
 import type { CallRecord, CallStore, Found } from './call-store.ts';
 
 /**
- * Sets the record of a complete call aside if the call has left answers unused, and returns whether it has.
+ * Sets a complete call aside if its journal has answers that were not replayed. Returns true if it did.
  *
  * @param found its journal must still be open
  */
@@ -17,11 +18,11 @@ export async function setAsideRest(store: CallStore, { record: { id }, journal }
     store.put({ ...record, isAside: true });
     return true;
   }
-  // A lazy input may lose rows for good. A start is no trial if it has continued the call that had stopped, or has at
-  // least as many rows as were done.
+  // A lazy input may lose rows permanently. The invocation is not a trial if it has resumed the interrupted call, or
+  // has at least as many rows as were done.
   const rowCount = slotCount - journal.matcher.left;
   if (record.stopped === null || (replayedCount > 0 && rowCount >= doneCount)) return false;
-  // The rows that this start has added are finished, so a later start must run them again.
+  // The rows that this invocation has added are finished, so a later invocation must run them again.
   const keptSlotCount = record.keptSlotCount ?? loadedSlotCount;
   journal.file.append({ type: 'dropped', slots: [[keptSlotCount, slotCount]] });
   await journal.file.sync();
@@ -30,9 +31,9 @@ export async function setAsideRest(store: CallStore, { record: { id }, journal }
 }
 
 /**
- * Returns the records that a script keeps after it has ended well, as they are to be stored.
+ * Returns the calls to keep after a script has exited successfully, marked as set aside.
  *
- * @param inherited the ids of the records that have rows of earlier starts
+ * @param inherited the ids of the calls that have rows from earlier invocations
  */
 export async function keptRecords(
   store: CallStore,
@@ -58,7 +59,7 @@ export async function keptRecords(
 }
 
 async function hasOutcomes(store: CallStore, { id }: CallRecord): Promise<boolean> {
-  // A damaged journal has nothing that a later start could use.
+  // A damaged journal has nothing that a later invocation could use.
   const journal = await store.journalOf(id).catch(() => null);
   journal?.close();
   return journal?.hasOutcomes === true;

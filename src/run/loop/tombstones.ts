@@ -1,6 +1,6 @@
 /**
- * Tombstones: what remains of the at-most-once records that have expired, so that their rows do not run again unasked.
- * Each function of a command has one file, with a sample of the done rows of each record.
+ * Tombstones: what remains of expired at-most-once calls, so that their rows are not repeated without the user's
+ * consent. Each function of a command has one file, with a sample of the done rows of each expired call.
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { trimTombstones } from '../folder/clean-up.ts';
 import { type RunFolder, readVersioned, writeVersioned } from '../folder/run-folder.ts';
 import type { CallRecord, CallStore } from './call-store.ts';
 
-/** An input that has this many of a record's done rows very likely has them all. */
+/** An input that has this many of an expired call's done rows very likely has them all. */
 const SAMPLE_ROWS = 20;
 /** Each new at-most-once call reads the file of its function, which has at most 70 kB with this many samples. */
 const SAMPLES_MAX = 100;
@@ -27,7 +27,7 @@ export class Tombstones {
     this.#command = command;
   }
 
-  /** Leaves a durable tombstone, if the record is at-most-once and has outcomes that no script has received. */
+  /** Writes a durable tombstone, if the call is at-most-once and has outcomes that no script has received. */
   async add(store: CallStore, { id, title, delivery, isAside, absent }: CallRecord): Promise<void> {
     if (delivery !== 'at-most-once') return;
     const journal = await store.journalOf(id);
@@ -35,7 +35,7 @@ export class Tombstones {
     const sample: string[] = [];
     let slot = 0;
     for (const line of journal.lines()) {
-      // The user may correct an uncertain row, so those identify a record only if it has no done row.
+      // The user may correct an uncertain row, so such rows are sampled only if no row is done.
       const hasRun = journal.doneCount > 0 ? journal.isDone(slot) : journal.claims.has(slot);
       if (hasRun && owed.some(([start, end]) => start <= slot && slot < end)) sample.push(line);
       if (sample.length === SAMPLE_ROWS) break;

@@ -32,7 +32,7 @@ export type Entry =
   | { readonly type: 'begun-elsewhere'; readonly slots: readonly RangeJson[] }
   /** These answers were copied from a journal in which a reboot may have lost their files. */
   | { readonly type: 'lost-files'; readonly slots: readonly RangeJson[] }
-  /** These answers belong to a start that has ended, and are not replayed. */
+  /** These answers belong to a completed invocation of the script, and are not replayed. */
   | { readonly type: 'dropped'; readonly slots: readonly RangeJson[] }
   /** The answers up to this position survive a reboot. With `synced`, so do the files of their rows. */
   | { readonly type: 'committed' | 'synced'; readonly end: number }
@@ -145,7 +145,7 @@ export class Journal {
     return this.#positions.get(slot) > 0;
   }
 
-  /** Returns when the answer of a done slot was recorded, in epoch ms, or 0 if a release recorded it. */
+  /** Returns when a done slot's answer was recorded, in epoch ms, or 0 if an earlier release stored no time. */
   answeredAt(slot: number): number {
     return this.#times.get(slot);
   }

@@ -1,5 +1,5 @@
 /**
- * Copies the rows of one journal into another, with their answers, claims and starts.
+ * Copies the rows of one journal into another, with their answers, claims and attempt counts.
  *
  * Invariants: the target keeps its own answers · a row that has begun in both journals counts as repeated.
  */

@@ -5,7 +5,7 @@ import type { RangeJson } from '../../../protocol/api/jobs.ts';
 import { appendSlot, type Journal } from './journal.ts';
 import { blocksOf, linesOf } from './slot-matcher.ts';
 
-/** A record is rewritten during its call, so it lists at most this many ranges of slots. */
+/** Maximum ranges in `CallRecord.absent`, since the whole file is rewritten during a call. */
 const ABSENT_RANGES_MAX = 1_000;
 
 export class Overlap {
@@ -72,7 +72,7 @@ export class Overlap {
   }
 }
 
-/** Returns the field `absent` of a record. */
+/** Returns the done slots that the input lacks, for `CallRecord.absent`, or undefined if they form too many ranges. */
 export function absentOf(overlap: Overlap): RangeJson[] | undefined {
   const slots = overlap.absentSlots();
   return slots.length > ABSENT_RANGES_MAX ? undefined : slots;
