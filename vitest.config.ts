@@ -79,7 +79,7 @@ class LongestFirst extends BaseSequencer {
  * as long as half of the tests run. So a helper registers hooks in a function, not when it is loaded.
  */
 const REPLACING = testFilesWith((text) => text.includes('\nvi.mock('));
-/** It starts hundreds of threads, and any flag of V8 disables the code cache of Node.js in each. */
+/** This test starts hundreds of threads, and any V8 flag disables the code cache of Node.js in each. */
 const WITH_THREADS = testFilesAt(['test/client/testing/check-delivery.test.ts']);
 /** These enable the debugger, which reports each script that the process has ever loaded, with its source map. */
 const WITH_DEBUGGER = testFilesAt(['test/client/loop/normalized.test.ts', 'test/client/loop/values.test.ts']);

@@ -19,8 +19,9 @@ export interface Benchmark {
   readonly title: string;
   readonly unit: string;
   /**
-   * What Polaris has to reach: a ratio to the peer, or a figure in the unit when there is no peer or with `figure`. `at-least` for
-   * throughput, `at-most` for time, CPU and memory. Null if the peer does less, and only gives a measure.
+   * What Polaris has to reach: a ratio to the peer, or a figure in the unit when there is no peer or with `figure`.
+   * `at-least` for throughput, `at-most` for time, CPU and memory. Null if the peer does less, and only gives a
+   * measure.
    */
   readonly goal: readonly ['at-least' | 'at-most', number, 'figure'?] | null;
   /** A figure takes some 20 seconds or more, so the row has `--long-runs` samples. Absent: no. */

@@ -1,8 +1,8 @@
 /**
  * BullMQ on a Redis without persistence: no-op jobs per second, from the first `addBulk` to the end of the last one.
  *
- * It is no dependency of Polaris. `npm install --no-save bullmq ioredis` in a folder of its own, and name that folder in
- * BENCH_PEERS.
+ * Polaris does not depend on BullMQ. Run `npm install --no-save bullmq ioredis` in a new folder, and name that folder
+ * in BENCH_PEERS.
  */
 import { createRequire } from 'node:module';
 import { join } from 'node:path';

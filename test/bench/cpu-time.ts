@@ -1,7 +1,7 @@
 /** CPU time of processes, from /proc. */
 import { readdirSync, readFileSync } from 'node:fs';
 
-/** Of Linux, for the times in /proc. */
+/** Length of a Linux clock tick, the unit of the times in /proc. */
 const TICK_MS = 10;
 
 /** User and system time of all these processes since their start. */

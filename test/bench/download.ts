@@ -1,8 +1,9 @@
 /**
- * Downloads into synced files, in a process that does nothing else. In that of the benchmark, the garbage collector would take
- * up to a quarter of the time, and twice as much for HTTP as for TCP.
+ * Downloads into synced files, in a process that does nothing else. In that of the benchmark, the garbage collector
+ * would take up to a quarter of the time, and twice as much for HTTP as for TCP.
  *
- *   download.ts FILE      for each line of its input, a URL or a port, stores what is sent there, and answers with the milliseconds
+ *   download.ts FILE      for each line of its input, a URL or a port, stores what is sent there,
+ *                         and answers with the milliseconds
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,7 @@
-/** `embedding-service.ts DELAY_MS`: answers each list of texts with a vector for each after that time, and sends its port to its parent. */
+/**
+ * `embedding-service.ts DELAY_MS`: answers each list of texts with a vector for each after that time, and sends its
+ * port to its parent.
+ */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';

@@ -14,7 +14,7 @@ export async function etcdMissing(): Promise<string | null> {
 }
 
 export interface Etcd {
-  /** Of the leader. */
+  /** The leader's URL. */
   readonly url: string;
   readonly stop: () => Promise<void>;
 }

@@ -1,6 +1,6 @@
 /**
- * The figures of `npm run bench` and `npm run proof` as they are recorded, and the lines on the terminal, which also say whether a
- * goal is met. Pure.
+ * The figures of `npm run bench` and `npm run proof` as they are recorded, and the lines on the terminal, which also
+ * say whether a goal is met. Pure.
  */
 import { tableRow } from '../../chaos/report.ts';
 import type { Benchmark } from './benchmark.ts';
@@ -42,13 +42,19 @@ export interface Proof extends Origin {
   readonly command: string;
 }
 
-/** The content of docs/measurements.json: the latest figure of each row of the page, and the latest result of each proof by its title. */
+/**
+ * The content of docs/measurements.json: the latest figure of each row of the page, and the latest result of each proof
+ * by its title.
+ */
 export interface Recorded {
   readonly benchmarks: Readonly<Record<string, Figure>>;
   readonly proofs: Readonly<Record<string, Proof>>;
 }
 
-/** The programs of the proof build earlier versions from their commits, but the docs name them by their protocol version. */
+/**
+ * The programs of the proof build earlier versions from their commits, but the docs name them by their protocol
+ * version.
+ */
 const PROTOCOL_OF_COMMIT = {
   c1b8854: 1,
   bbac676e: 5,

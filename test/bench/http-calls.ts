@@ -1,4 +1,6 @@
-/** The job type `http` beside a loop in Node.js: both keep 200 calls in progress, and collect a field of each answer. */
+/**
+ * The job type `http` beside a loop in Node.js: both keep 200 calls in progress, and collect a field of each answer.
+ */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { Agent, get, type IncomingMessage } from 'node:http';
@@ -14,7 +16,7 @@ const PARALLEL = 200;
 const SAMPLE_MS = 10_000;
 
 interface Service {
-  /** Of the customers, without the id. */
+  /** Base URL of the customers. A request appends a customer's id. */
   readonly url: string;
   readonly close: () => void;
 }

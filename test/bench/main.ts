@@ -3,10 +3,11 @@
  *
  *   npm run bench [-- [--runs 5] [--long-runs 1] [--only WORD]… [--renew | --profile]]
  *
- * The figures of the page are recorded at the end, each with its commit and machine. `--only` prints the row of that name, or else the rows
- * whose name contains the word; with `--renew` it also records them. A row that fails and a peer that is not installed are named in
- * their place; after a failed row the exit code is 1. `--profile` writes a CPU profile of each thread of Node.js during the last
- * sample of Polaris into `profiles/ROW/`, and leaves the page as it is.
+ * The figures of the page are recorded at the end, each with its commit and machine. `--only` prints the row of that
+ * name, or else the rows whose name contains the word; with `--renew` it also records them. A row that fails and a peer
+ * that is not installed are named in their place; after a failed row the exit code is 1. `--profile` writes a CPU
+ * profile of each thread of Node.js during the last sample of Polaris into `profiles/ROW/`, and leaves the page as it
+ * is.
  */
 import '../support/no-cloud.ts';
 import { fork } from 'node:child_process';
@@ -34,8 +35,8 @@ interface Samples {
 }
 
 /**
- * Memory that earlier rows have left would slow down every program that a row starts, so each has a process of its own. It leads a
- * process group, so that the servers of a failed row can be ended before they disturb the next one.
+ * Memory that earlier rows have left would slow down every program that a row starts, so each has a process of its own.
+ * It leads a process group, so that the servers of a failed row can be ended before they disturb the next one.
  */
 async function measure(row: string, { runs, longRuns }: Samples, isProfiled: boolean): Promise<Outcome> {
   const dir = mkdtempSync(join(tmpdir(), 'polaris-bench-'));

@@ -1,4 +1,7 @@
-/** Rows through a function with one answer for each, in Polaris and in its peers. The rows are stored before the time begins. */
+/**
+ * Rows through a function with one answer for each, in Polaris and in its peers. The rows are stored before the time
+ * begins.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';

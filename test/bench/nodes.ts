@@ -4,7 +4,7 @@ import { LocalCluster } from '../../chaos/cluster.ts';
 export interface Nodes {
   readonly cluster: LocalCluster;
   readonly leader: string;
-  /** Of the leader. */
+  /** The leader's URL. */
   readonly url: string;
 }
 

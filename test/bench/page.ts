@@ -1,7 +1,8 @@
 /**
  * The tables and the chart of docs/internals/measurements.md, from the recorded figures. Pure.
  *
- * A table stands between the lines `<!-- NAME: begin -->` and `<!-- NAME: end -->`. The rest of the page is written by hand.
+ * A table stands between the lines `<!-- NAME: begin -->` and `<!-- NAME: end -->`. The rest of the page is written by
+ * hand.
  */
 import { tableRow } from '../../chaos/report.ts';
 import type { Figure, Origin, Recorded } from './figures.ts';
@@ -105,7 +106,10 @@ function replacePart(page: string, name: string, text: string): string {
   return `${page.slice(0, from)}${begin}\n\n${text}\n\n${page.slice(to)}`;
 }
 
-/** The layout of the chart, in pixels. `PEER_X` is the speed of the peer, and each factor of ten is `DECADE_WIDTH` from it. */
+/**
+ * The layout of the chart, in pixels. `PEER_X` is the speed of the peer, and each factor of ten is `DECADE_WIDTH` from
+ * it.
+ */
 const [PEER_X, DECADE_WIDTH, FIRST_Y, LINE_HEIGHT] = [500, 140, 60, 26];
 
 /** The speed of Polaris divided by that of its peer, as one bar per headline. */

@@ -1,4 +1,7 @@
-/** `polaris run --on` with workers of one slot on this machine. Each call returns its times, by the clock that they all share. */
+/**
+ * `polaris run --on` with workers of one slot on this machine. Each call returns its times, by the clock that they all
+ * share.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { always, type Benchmark, median } from './benchmark.ts';

@@ -1,7 +1,9 @@
 /**
- * Preloaded into each thread of Node.js by `npm run bench -- --profile`: profiles it while the file `on` exists in BENCH_PROFILES.
+ * Preloaded into each thread of Node.js by `npm run bench -- --profile`: profiles it while the file `on` exists in
+ * BENCH_PROFILES.
  *
- * `--cpu-prof` would not do: it reaches no job host, includes the start of each server, and writes nothing when a process is killed.
+ * `--cpu-prof` would not do: it reaches no job host, includes the start of each server, and writes nothing when a
+ * process is killed.
  */
 const { existsSync, writeFileSync } = require('node:fs');
 const { Session } = require('node:inspector');

@@ -1,4 +1,7 @@
-/** The CPU profiles of a row. profiler.cjs sees the threads that run JavaScript. `perf` also sees the collector, libuv, Python and the kernel. */
+/**
+ * The CPU profiles of a row. profiler.cjs sees the threads that run JavaScript. `perf` also sees the collector, libuv,
+ * Python and the kernel.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';

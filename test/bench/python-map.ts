@@ -1,4 +1,7 @@
-/** A whole script that calls `polarisd.map`, beside the same script with `joblib.Parallel`. PYTHON names their interpreter. */
+/**
+ * A whole script that calls `polarisd.map`, beside the same script with `joblib.Parallel`. PYTHON names their
+ * interpreter.
+ */
 import { cpSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PACKAGE_DIR } from '../../src/base/system/package.ts';

@@ -1,6 +1,6 @@
 /**
- * RawConnection: one keep-alive connection that sends JSON requests one after the other. It costs a fraction of a client
- * library, so that the measured server and not the load has the processor.
+ * RawConnection: one keep-alive connection that sends JSON requests one after the other. It costs a fraction of a
+ * client library, so that the measured server and not the load has the processor.
  */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';

@@ -1,10 +1,10 @@
 /**
- * The least that moving data between machines takes: TCP and a synced file, in a plain process. The peer of the rows about
- * datasets and blobs.
+ * The least that moving data between machines takes: TCP and a synced file, in a plain process. The peer of the rows
+ * about datasets and blobs.
  *
  *   raw-store.ts send FILE             sends the file to each connection
- *   raw-store.ts store FILE [PORT]     stores each connection in a new file FILE.N, and passes it on to the store at PORT meanwhile;
- *                                      answers once all copies are synced
+ *   raw-store.ts store FILE [PORT]     stores each connection in a new file FILE.N, and passes it on to the store
+ *                                      at PORT meanwhile; answers once all copies are synced
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';

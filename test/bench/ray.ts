@@ -27,7 +27,7 @@ export function rayProgram(name: 'ray' | 'python'): string | null {
   return prefix !== undefined && existsSync(join(prefix, 'bin', name)) ? join(prefix, 'bin', name) : null;
 }
 
-/** Of a package in that environment, from its name, so that nothing need be started. */
+/** Returns the version of a package in Ray's conda environment. It reads a file name, and starts no process. */
 export function condaVersion(name: string): string | null {
   if (rayProgram('python') === null) return null;
   const packages = readdirSync(`${process.env['BENCH_RAY']}/conda-meta`).join('\n');
@@ -36,14 +36,15 @@ export function condaVersion(name: string): string | null {
 
 /** Ray then talks to nothing but itself, and writes only into `dir`. */
 function rayEnvironment(dir: string): NodeJS.ProcessEnv {
-  // Without this file in its home, Ray asks the metadata addresses of three clouds where it runs, also with statistics off.
+  // Without this file in its home, Ray asks the metadata addresses of three clouds where it runs, also with statistics
+  // off.
   writeFileSync(join(dir, 'ray_bootstrap_config.yaml'), 'provider: { type: local }\n');
   return {
     PATH: `${process.env['BENCH_RAY']}/bin:/usr/bin:/bin`,
     HOME: dir,
     RAY_TMPDIR: dir,
     RAY_USAGE_STATS_ENABLED: '0',
-    // It still reports that they are off.
+    // Ray sends a report even if usage statistics are disabled.
     RAY_USAGE_STATS_REPORT_URL: NOWHERE,
     // On any system: its address is 127.0.0.1, and not the one that leads to 8.8.8.8.
     RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER: '0',

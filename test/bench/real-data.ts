@@ -1,4 +1,7 @@
-/** Whole commands and scripts over documents, images and vectors. Each sample checks that both sides have the same answers. */
+/**
+ * Whole commands and scripts over documents, images and vectors. Each sample checks that both sides have the same
+ * answers.
+ */
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { PANDAS_PYTHON } from '../support/needs.ts';

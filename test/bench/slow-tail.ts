@@ -1,4 +1,7 @@
-/** 600 programs on 12 slots, of which the last 120 take 200 times as long as the others. The best possible time is 10.2 s. */
+/**
+ * 600 programs on 12 slots, of which the last 120 take 200 times as long as the others. The best possible time is
+ * 10.2 s.
+ */
 import { PolarisClient } from '../../src/index.ts';
 import { always, type Benchmark, type Session, timed } from './benchmark.ts';
 import { runIn } from './local-run.ts';

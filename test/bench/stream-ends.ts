@@ -1,4 +1,7 @@
-/** Both ends of a stream, for the rows that append and follow at the same time: Polaris on three nodes, and Redis Streams. */
+/**
+ * Both ends of a stream, for the rows that append and follow at the same time: Polaris on three nodes, and Redis
+ * Streams.
+ */
 import { Redis } from 'ioredis';
 import { redisServerPath, startRedis } from '../../chaos/servers.ts';
 import { PolarisClient } from '../../src/index.ts';

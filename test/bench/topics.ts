@@ -1,4 +1,7 @@
-/** The rows of `npm run bench` by topic, with what their figures include. Each is a file of `rows/` without its extension. */
+/**
+ * The rows of `npm run bench` by topic, with what their figures include. Each is a file of `rows/` without its
+ * extension.
+ */
 
 export const ROWS: readonly string[] = [
   // Jobs and tasks. A crash repeats at most `commitEvery` points per slot, so by default each slot waits for a synced
@@ -117,7 +120,8 @@ export const ROWS: readonly string[] = [
   // Rows. The time of a function runs from the submit until the job is done, with the start of its job hosts. Its input
   // is stored before, and its answers are on two disks. Polaris, Ray and Dask have three workers with one slot each,
   // and have run the function before. The peers have their rows in memory; the pool returns its answers, and Ray and
-  // Dask keep them on their workers. A job type that emits encodes an output for each commit, which no-op points do not.
+  // Dask keep them on their workers. A job type that emits encodes an output for each commit, which no-op points do
+  // not.
   'function-js',
   'function-python',
   'function-ray',

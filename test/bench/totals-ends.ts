@@ -1,6 +1,7 @@
 /**
- * Both ends of running totals: sentences go in, and a follower counts the totals that come out. Polaris runs `running-totals` on three
- * nodes. Redis has a consumer group, whose consumer commits counts, totals and acknowledgement by one script, so it is exact as well.
+ * Both ends of running totals: sentences go in, and a follower counts the totals that come out. Polaris runs
+ * `running-totals` on three nodes. Redis has a consumer group, whose consumer commits counts, totals and
+ * acknowledgement by one script, so it is exact as well.
  */
 import { EventEmitter, once } from 'node:events';
 import { Redis } from 'ioredis';
@@ -68,7 +69,10 @@ export function polarisTotals(measure: (count: Count) => Promise<number>, memory
   };
 }
 
-/** Arguments: the id of a line, then its words, and so on. One entry has the totals of a line, which is cheaper than one for each. */
+/**
+ * Arguments: the id of a line, then its words, and so on. One entry has the totals of a line, which is cheaper than one
+ * for each.
+ */
 const COMMIT = `
 for at = 1, #ARGV, 2 do
   if redis.call('XACK', 'lines', 'counters', ARGV[at]) == 1 then
@@ -82,7 +86,10 @@ for at = 1, #ARGV, 2 do
 end`;
 const READ = ['COUNT', 1_000, 'BLOCK', 1_000, 'STREAMS'] as const;
 
-/** One consumer, since several would count the lines out of order. Each write is synced; there is one copy instead of two. */
+/**
+ * One consumer, since several would count the lines out of order. Each write is synced; there is one copy instead of
+ * two.
+ */
 export function redisTotals(measure: (count: Count) => Promise<number>): Contender {
   return {
     name: 'Redis Streams with a consumer group, one synced copy',

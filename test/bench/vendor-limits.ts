@@ -4,7 +4,7 @@ export const PER_MINUTE = { requests: 12_000, tokens: 2e6 } as const;
 /** The service counts a token for so many characters. */
 const CHARACTERS_PER_TOKEN = { least: 3.5, most: 4.5 };
 
-/** It depends on the text, so a client can only estimate it. */
+/** Counts tokens as the service does. Their length depends on the text, so a client can only estimate the count. */
 export function tokensOf(text: string): number {
   const { least, most } = CHARACTERS_PER_TOKEN;
   return Math.ceil(text.length / (least + ((most - least) * (text.charCodeAt(0) % 26)) / 25));
@@ -13,9 +13,12 @@ export function tokensOf(text: string): number {
 export interface Usage {
   readonly calls: number;
   readonly refused: number;
-  /** Of the tokens that accrue between the first call and the last. What was drawn from the first, full bucket does not count. */
+  /**
+   * Percentage used of the tokens that accrue between the first call and the last. Tokens drawn from the initial, full
+   * bucket do not count.
+   */
   readonly percent: number;
-  /** Of all tokens that the service would have accepted, with that bucket. */
+  /** Percentage used of all tokens that the service would have accepted, including the initial bucket. */
   readonly percentWithBucket: number;
 }
 

@@ -1,4 +1,7 @@
-/** A service with the limits of one account. It sends its port to its parent, and answers each message with the usage so far. */
+/**
+ * A service with the limits of one account. It sends its port to its parent, and answers each message with the usage so
+ * far.
+ */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';

@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * Short runs with real processes, as a user starts them: code that crashes, and the faults of the mode `leader`, which has those of
- * `kill`. Counts are checked, times only printed.
+ * Short runs with real processes, as a user starts them: code that crashes, and the faults of the mode `leader`, which
+ * has those of `kill`. Counts are checked, times only printed.
  */
 
 import { execFile } from 'node:child_process';

@@ -1,6 +1,6 @@
 /**
- * `polaris chaos` without a cluster: exit codes, written files, the default sink, and that docs/internals/chaos.md has every flag and
- * field.
+ * `polaris chaos` without a cluster: exit codes, written files, the default sink, and that docs/internals/chaos.md has
+ * every flag and field.
  */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * The examples in the help of `node`, `cluster` and `worker` do what their captions claim. They run as real processes, with free
- * ports and a temporary directory in place of those that they name.
+ * The examples in the help of `node`, `cluster` and `worker` do what their captions claim. They run as real processes,
+ * with free ports and a temporary directory in place of those that they name.
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';

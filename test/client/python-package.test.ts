@@ -25,7 +25,10 @@ print(worker.now() <= worker.now())`;
   expect(run(program)).toBe('True\n');
 });
 
-/** Python: a node where each change is made at once, so that a repeated one is refused. `lost`: it answers no first request. */
+/**
+ * Python: a node where each change is made at once, so that a repeated one is refused. `lost`: it answers no first
+ * request.
+ */
 const CHANGED = `
 import http.server, json, threading
 from polarisd import PolarisClient, PolarisError

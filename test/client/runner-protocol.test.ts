@@ -65,7 +65,7 @@ class Exchange {
     this.next(kind).failed(new PolarisError(code));
   }
 
-  /** It has a session, and runs epoch 101. */
+  /** Gives the runner a session and a task with epoch 101. */
   working(): this {
     this.answer('join');
     this.answer('claim', { tasks: [taskOf(101)] });

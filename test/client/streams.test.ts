@@ -227,7 +227,7 @@ describe('read', () => {
     await client.streams.append('numbers', { n: [3] });
     const rows = client.streams.read('numbers', { reader: 'mail' });
     expect((await rows.next()).value).toMatchObject({ start: 2 });
-    // It did not ask for the next one, so the row may not be done.
+    // The reader has not requested the next batch, so it may not have finished this row.
     await rows.return();
     expect(await numbersOf({ reader: 'mail' })).toEqual([3]);
     expect(await numbersOf({ reader: 'mail' })).toEqual([]);

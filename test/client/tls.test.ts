@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * The SDK with `https://` URLs, as those of a proxy that ends TLS: what it trusts, what it sends, and what it says when a
- * certificate is wrong.
+ * The SDK with `https://` URLs, as those of a proxy that ends TLS: what it trusts, what it sends, and what it says when
+ * a certificate is wrong.
  */
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:https';

@@ -1,5 +1,7 @@
 // @module-tag process
-/** The wheel and the archive as a user has them: installed without an index, and run with a PATH that has no Node.js. */
+/**
+ * The wheel and the archive as a user has them: installed without an index, and run with a PATH that has no Node.js.
+ */
 
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -72,7 +74,10 @@ describe('the wheel', nightly(needs('pip', 'portable Node.js')), () => {
     return JSON.parse((await sh('polaris job list -o json')).stdout).jobs[0].progress.done;
   }
 
-  /** Kills the command when it has committed rows and holds the last one. The repeat must leave out as many as were committed. */
+  /**
+   * Kills the command when it has committed rows and holds the last one. The repeat must leave out as many as were
+   * committed.
+   */
   async function killAndRepeat(line: string) {
     const child = spawn('/bin/sh', ['-c', `exec ${line}`], { ...options({ HOLD: '1' }), stdio: 'ignore' });
     killed = child;

@@ -53,8 +53,8 @@ export function expectExactlyOnce(lines: readonly Line[], end: number): void {
 }
 
 /**
- * No point is missing. Repeated points belong to lost leases, are reported by `verify`, and are at most `commitEvery` per
- * lost lease.
+ * No point is missing. Repeated points belong to lost leases, are reported by `verify`, and are at most `commitEvery`
+ * per lost lease.
  */
 export function expectBoundedRepeats(
   lines: readonly Line[],

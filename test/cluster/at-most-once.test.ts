@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * At-most-once delivery: workers are killed repeatedly, and no point runs twice. Points whose execution is uncertain are
- * listed.
+ * At-most-once delivery: workers are killed repeatedly, and no point runs twice. Points whose execution is uncertain
+ * are listed.
  */
 
 import { expect, test } from 'vitest';

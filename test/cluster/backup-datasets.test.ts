@@ -1,6 +1,7 @@
 // @module-tag process
 /**
- * Datasets of a lost cluster: with `--datasets` a backup has their bytes, and every node of the restored cluster reads them.
+ * Datasets of a lost cluster: with `--datasets` a backup has their bytes, and every node of the restored cluster reads
+ * them.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * A lost cluster is restored from its backup: as a new cluster with all acknowledged points, and with epochs that the old
- * one never granted.
+ * A lost cluster is restored from its backup: as a new cluster with all acknowledged points, and with epochs that the
+ * old one never granted.
  */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * Concurrent dataset clients: they put, read and drop a few datasets through any node, and record requests and answers as a
- * history that is checked for linearizability (test/sim/register-history.ts).
+ * Concurrent dataset clients: they put, read and drop a few datasets through any node, and record requests and answers
+ * as a history that is checked for linearizability (test/sim/register-history.ts).
  *
  * Content identifies its put: it has as many rows as the number of the put, and each row contains that number.
  */
@@ -160,7 +160,10 @@ export class DatasetClient {
     return reply;
   }
 
-  /** Completes the operation in the history, leaves it open if its outcome is unknown, or removes it if it had no effect. */
+  /**
+   * Completes the operation in the history, leaves it open if its outcome is unknown, or removes it if it had no
+   * effect.
+   */
   #settle(name: string, operation: RegisterOperation, reply: Reply): void {
     const { histories } = this.#options;
     const answer = this.#answerOf(operation.question, reply);

@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * Datasets: linearizable while nodes are killed, paused or isolated, and durable across crashes, the replacement of all nodes
- * and damaged copies.
+ * Datasets: linearizable while nodes are killed, paused or isolated, and durable across crashes, the replacement of all
+ * nodes and damaged copies.
  */
 
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -222,7 +222,7 @@ test('a stale local read from an isolated follower fails the same check', nightl
     heal();
     await during({ kind: 'read' }, () => readFollower('linearizable', (version) => version >= second));
     histories.checkAll();
-    // The same history, as if the stale read had been linearizable.
+    // The checker must reject the history if the stale read is recorded as a linearizable one.
     await during({ kind: 'read' }, async () => stale);
     expect(() => histories.checkAll()).toThrow(/not linearizable: dataset a/);
   });

@@ -1,6 +1,6 @@
 /**
- * Checks for tests with disk faults: how a node ended, whether acknowledged jobs are stored, whether the cluster still works,
- * and whether a restarted node has caught up.
+ * Checks for tests with disk faults: how a node ended, whether acknowledged jobs are stored, whether the cluster still
+ * works, and whether a restarted node has caught up.
  */
 import { randomUUID } from 'node:crypto';
 import { expect } from 'vitest';
@@ -53,7 +53,9 @@ export async function expectJobsStored(fixture: ClusterFixture, jobs: readonly J
   for (const job of jobs) expect(await fixture.job(job.id)).toMatchObject(specOf(job));
 }
 
-/** The node has applied all entries that were committed before the call, and its own state has all acknowledged jobs. */
+/**
+ * The node has applied all entries that were committed before the call, and its own state has all acknowledged jobs.
+ */
 export async function expectCaughtUp(fixture: ClusterFixture, id: string, jobs: readonly JobJson[]): Promise<void> {
   const { cluster } = fixture;
   const commitIndex = (await cluster.status(await cluster.leader()))?.commitIndex ?? Number.POSITIVE_INFINITY;

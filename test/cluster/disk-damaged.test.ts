@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * A disk that lost or changed acknowledged data: the node refuses to start, now and later, and says what to do. LevelDB itself
- * opens most of these directories without an error, and drops the damaged records.
+ * A disk that lost or changed acknowledged data: the node refuses to start, now and later, and says what to do. LevelDB
+ * itself opens most of these directories without an error, and drops the damaged records.
  *
  * Each fault is applied to a copy of the same data directory. At the end the node starts on the undamaged one.
  */
@@ -126,7 +126,6 @@ async function expectRefused(fixture: ClusterFixture, { what, reason }: Damage):
     /^polaris: LOG_DAMAGED: .*: remove this member, move the data directory away, and start the node again$/,
   );
   expect(end.errorLine, what).toMatch(reason);
-  // It never listened.
   expect(end.lines.filter((line) => line.includes('"listening"'))).toEqual([]);
   report(`${what}: ${end.errorLine}`);
 }

@@ -2,8 +2,8 @@
 /**
  * A disk that fails a sync: the node stops at once, and recovers from its disk.
  *
- * Only one sync fails. The kernel may have dropped the pages, and reports success for the next sync, so a node that tried
- * again would acknowledge entries that are not on disk.
+ * Only one sync fails. The kernel may have dropped the pages, and reports success for the next sync, so a node that
+ * tried again would acknowledge entries that are not on disk.
  */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -32,7 +32,7 @@ test(
     const ending = endOf(fixture, leader);
     await using tampering = await tamperWithSync(cluster.pid(leader), 'error=EIO:when=1', join(fixture.dir, 'trace'));
     const failedAt = Date.now();
-    // It has an id, so it is retried safely until a node answers.
+    // The job has an id, so its submit is retried safely until a node answers.
     jobs.push(await fixture.submit(smallJob()));
 
     const end = await ending;

@@ -1,6 +1,7 @@
 // @module-tag process
 /**
- * Exactly-once delivery: workers and leaders are killed during a job with a fenced sink, and the sink has each point once.
+ * Exactly-once delivery: workers and leaders are killed during a job with a fenced sink, and the sink has each point
+ * once.
  */
 
 import { join } from 'node:path';

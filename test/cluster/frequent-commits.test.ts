@@ -1,5 +1,8 @@
 // @module-tag process
-/** Moving windows and inline outputs with real processes: runners of this build and of the last release, crashes and backups. */
+/**
+ * Moving windows and inline outputs with real processes: runners of this build and of the last release, crashes and
+ * backups.
+ */
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -64,7 +67,9 @@ async function expectRows(fixture: ClusterFixture, id: string, count: number): P
   expect(stdout.trimEnd().split(/\r?\n/).slice(1).map(Number), stderr).toEqual([...Array(count).keys()]);
 }
 
-/** Runs a job whose first runner is killed, checks its rows and its proof, and returns how many points the proof lists. */
+/**
+ * Runs a job whose first runner is killed, checks its rows and its proof, and returns how many points the proof lists.
+ */
 async function listedAfterKill(
   [program = '', ...args]: readonly string[],
   runnerTree: string,

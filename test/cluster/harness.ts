@@ -1,6 +1,6 @@
 /**
- * A cluster of real processes for one test, with access to its jobs, the command line, the logs of the nodes, and the lines
- * that the job type `append` writes.
+ * A cluster of real processes for one test, with access to its jobs, the command line, the logs of the nodes, and the
+ * lines that the job type `append` writes.
  *
  * Tests wait for events. Times are printed and never checked, since machines differ.
  */
@@ -25,8 +25,8 @@ export function jobsFor(test: string): readonly string[] {
 }
 const TTL_FLAG = '--session-ttl-ms';
 /**
- * So long that a slow machine costs no worker its session. Half of the longest wait, for a worker that was killed before the
- * leader could prove it.
+ * So long that a slow machine costs no worker its session. Half of the longest wait, for a worker that was killed
+ * before the leader could prove it.
  */
 const TTL_MS = 60_000;
 /** The first job starts the job hosts, so the tasks of a later one begin together. */
@@ -88,7 +88,10 @@ export async function startCluster(nodes: readonly NodeSpec[], flags: readonly s
   return fixture;
 }
 
-/** The same, without starting the nodes. `dir` may have the data of another fixture, whose nodes then get new addresses. */
+/**
+ * Like `startCluster`, but does not start the nodes. `dir` may hold the data of another fixture, whose nodes then get
+ * new addresses.
+ */
 export async function prepareCluster(
   nodes: readonly NodeSpec[],
   flags: readonly string[] = [],
@@ -192,8 +195,8 @@ export class ClusterFixture {
   }
 
   /**
-   * Submits a job of `append` and waits until its ranges match. On a busy machine a short state can pass between two polls, or
-   * one task can end before another begins. Then the job ends, and is submitted again with an empty file.
+   * Submits a job of `append` and waits until its ranges match. On a busy machine a short state can pass between two
+   * polls, or one task can end before another begins. Then the job ends, and is submitted again with an empty file.
    */
   async submitUntil(
     submission: Submission & { readonly metadata: { readonly sink: string } },
@@ -227,8 +230,8 @@ export class ClusterFixture {
   }
 
   /**
-   * Sends a request to the running nodes in turn until one answers with something other than 503: on a busy machine a cluster
-   * may be without a leader at any time.
+   * Sends a request to the running nodes in turn until one answers with something other than 503: on a busy machine a
+   * cluster may be without a leader at any time.
    */
   async ask(method: string, path: string, body?: unknown, nodes = this.cluster.ids): Promise<Answer> {
     return this.cluster.until(`${method} ${path}`, async () => {
@@ -276,7 +279,7 @@ export class ClusterFixture {
     return this.cluster.until(`${what} in the log of ${id}`, async () => this.log(id).find(matches) ?? null);
   }
 
-  /** The same for what a leader logs: any node may be elected meanwhile. */
+  /** Like `logged`, but searches the logs of all nodes, since the leader may change during the wait. */
   async loggedByAny(what: string, matches: (record: LogRecord) => boolean): Promise<LogRecord> {
     const { cluster } = this;
     return cluster.until(

@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * Hostile names and bodies over HTTP: each is refused with an error code, writes no file outside of the blob directory, changes no
- * dataset, and uses little memory.
+ * Hostile names and bodies over HTTP: each is refused with an error code, writes no file outside of the blob directory,
+ * changes no dataset, and uses little memory.
  */
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,12 +18,15 @@ import { peakMib } from './large-content.ts';
 import { type RawAnswer, type RawRequest, sendRaw } from './raw-http.ts';
 
 const MIB = 1024 * 1024;
-/** The node reads tens of MiB of each bomb before it refuses it, and may not have collected the garbage of the previous ones. */
+/**
+ * The node reads tens of MiB of each bomb before it refuses it, and may not have collected the garbage of the previous
+ * ones.
+ */
 const GROWTH_MIB_MAX = 384;
 /** A bomb has four gzip members of this size. */
 const BOMB_MEMBER_BYTES = 256 * MIB;
 const ROWS = 500;
-/** Of a table that is stored as a file. */
+/** Enough rows for a table to be stored as a file. */
 const LARGE_ROWS = 20_000;
 
 const NAMES = [
@@ -56,7 +59,10 @@ function blobsOf({ cluster }: ClusterFixture): string {
   return join(cluster.dataDir('n1'), 'blobs');
 }
 
-/** The files of the test except those of databases and marks, which a node writes when it likes, and temporary files of bodies. */
+/**
+ * The files of the test except those of databases and marks, which a node writes when it likes, and temporary files of
+ * bodies.
+ */
 function filesOf(fixture: ClusterFixture): { readonly names: string[]; readonly leftovers: string[] } {
   const dataDir = fixture.cluster.dataDir('n1');
   const isDatabase = (path: string) =>

@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * The job type http on real workers, one of which is killed, against a service that misbehaves in every way: its idempotency
- * log shows one call for each point, and never more at a time than the job allows.
+ * The job type http on real workers, one of which is killed, against a service that misbehaves in every way: its
+ * idempotency log shows one call for each point, and never more at a time than the job allows.
  */
 
 import { once } from 'node:events';
@@ -106,7 +106,7 @@ test('parallel calls are all under way on one slot, and those beside a failing o
   const [parallel, end] = [20, 60];
   const open: (() => void)[] = [];
   const seen: number[] = [];
-  // It answers only when it has as many calls as the job allows, the newest first.
+  // The service waits until it has as many calls as the job allows, and then answers the newest first.
   const service = createServer(({ url = '' }, response) => {
     const point = Number(url.slice(1));
     seen.push(point);

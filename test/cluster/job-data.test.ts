@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * Jobs with data: the output of each point is in the result once, although nodes are killed. A worker without blobs of its own
- * serves the result too.
+ * Jobs with data: the output of each point is in the result once, although nodes are killed. A worker without blobs of
+ * its own serves the result too.
  */
 
 import { writeFileSync } from 'node:fs';

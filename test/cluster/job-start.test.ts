@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * What a Master does before a job starts, and changes of the metadata, on real processes. Requests go to a worker-role node, which
- * runs the Master and forwards them.
+ * What a Master does before a job starts, and changes of the metadata, on real processes. Requests go to a worker-role
+ * node, which runs the Master and forwards them.
  */
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { beforeAll, expect, test } from 'vitest';

@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * A killed worker is detected at once, and repeats at most one commit window of points. A worker that is only disconnected
- * keeps its leases.
+ * A killed worker is detected at once, and repeats at most one commit window of points. A worker that is only
+ * disconnected keeps its leases.
  */
 import { expect, test } from 'vitest';
 import { expectBoundedRepeats, expectExactlyOnce, repeated } from './append-lines.ts';

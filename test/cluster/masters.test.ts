@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * Masters that collect outputs: each output is in the result once, and in order for an ordered Master, although the job host
- * of the Master and the leader are killed in between.
+ * Masters that collect outputs: each output is in the result once, and in order for an ordered Master, although the job
+ * host of the Master and the leader are killed in between.
  */
 
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
@@ -102,7 +102,7 @@ test('wordcount and trades return the same as one process, although the leader i
   // The next leader continued with open and with emitted windows.
   expect((await fixture.finished(trades.id)).state).toBe('done');
   expect(parseTurnover(await resultOf(fixture, trades.id))).toEqual(expectedTurnover());
-  // The same rows in an SQL query that runs on all workers.
+  // Read the books again, with an SQL query that runs on all workers.
   const sql = "SELECT count(*) AS n, max(line) AS last FROM books WHERE line LIKE '%row-7%'";
   expect((await fixture.polaris(['query', sql, '--job', '--into', 'counted'])).exit).toBe(0);
   const asked = await fixture.polaris(['dataset', 'get', 'counted', '-o', 'csv']);

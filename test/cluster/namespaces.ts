@@ -1,6 +1,6 @@
 /**
- * A namespace of a running node, for each test that neither kills nor configures its cluster. The test files of one process share
- * that node, whose code is compiled and whose job hosts are started by then.
+ * A namespace of a running node, for each test that neither kills nor configures its cluster. The test files of one
+ * process share that node, whose code is compiled and whose job hosts are started by then.
  */
 
 import { beforeEach } from 'vitest';
@@ -21,7 +21,10 @@ export interface TestNamespace {
 
 let namespaceCount = 0;
 
-/** Gives each test of the file or suite an empty namespace. Jobs that a test leaves unfinished are cancelled, to free the slots. */
+/**
+ * Gives each test of the file or suite an empty namespace. Jobs that a test leaves unfinished are cancelled, to free
+ * the slots.
+ */
 export function namespacePerTest(): () => TestNamespace {
   let current: TestNamespace | null = null;
   beforeEach(async () => {

@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * Pipelines of four stages: their worker is killed in each stage and between any two, and another one continues after the last
- * checkpoint.
+ * Pipelines of four stages: their worker is killed in each stage and between any two, and another one continues after
+ * the last checkpoint.
  */
 
 import { existsSync, readFileSync } from 'node:fs';

@@ -2,8 +2,8 @@
 /**
  * Poison points: they are isolated by splitting failed ranges, and after the repair a retry runs only them.
  *
- * A failed program may have started its complete task. Code that throws has started one point. If the job host was killed, the
- * started points are unknown, so the complete commit window is split.
+ * A failed program may have started its complete task. Code that throws has started one point. If the job host was
+ * killed, the started points are unknown, so the complete commit window is split.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -7,7 +7,7 @@ import { connect } from 'node:net';
 export interface RawAnswer {
   readonly status: number;
   readonly contentType: string;
-  /** Of the problem document, if it is one. */
+  /** The error code, if the body is a problem document. */
   readonly code: string;
   readonly body: Buffer;
 }

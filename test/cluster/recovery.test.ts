@@ -1,6 +1,7 @@
 // @module-tag process
 /**
- * Two of three voters are destroyed during a job. The third has fallen behind, and a new cluster is made of its data directory.
+ * Two of three voters are destroyed during a job. The third has fallen behind, and a new cluster is made of its data
+ * directory.
  */
 import { createHash } from 'node:crypto';
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,7 @@
 // @module-tag process
 /**
- * Repeated commands on a restored cluster: none repeats an at-most-once point unasked, and none claims more than the cluster knows.
+ * Repeated commands on a restored cluster: none repeats an at-most-once point unasked, and none claims more than the
+ * cluster knows.
  */
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

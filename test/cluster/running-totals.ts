@@ -1,5 +1,6 @@
 /**
- * One job of running totals on real processes, while a worker joins, one drains, one is killed, and the leader is killed.
+ * One job of running totals on real processes, while a worker joins, one drains, one is killed, and the leader is
+ * killed.
  */
 import { deepStrictEqual, strictEqual } from 'node:assert';
 import { createHash } from 'node:crypto';

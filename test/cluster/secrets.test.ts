@@ -1,6 +1,6 @@
 /**
- * One secret on a real node: jobs of `exec`, `sql`, `http` and a custom type print it and fail, and it is found nowhere.
- * The tests run in order, and the last one searches what all of them have left.
+ * One secret on a real node: jobs of `exec`, `sql`, `http` and a custom type print it and fail, and it is found
+ * nowhere. The tests run in order, and the last one searches what all of them have left.
  */
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -188,7 +188,7 @@ describe('a secret', needs('postgres'), () => {
   });
 });
 
-/** Of a file, or of all files in a folder. */
+/** Returns the contents of a file, or of all files below a folder. */
 function textOf(path: string): string {
   if (statSync(path).isFile()) return readFileSync(path, 'latin1');
   return readdirSync(path)

@@ -1,7 +1,8 @@
 // @module-tag process
 /**
- * Every way to send code, at once on three nodes that have never seen it. The leader is killed while all jobs are half done, and a
- * worker that joins later does the rest. Each piece of code writes its edition into its rows, to compare with what `verify` names.
+ * Every way to send code, at once on three nodes that have never seen it. The leader is killed while all jobs are half
+ * done, and a worker that joins later does the rest. Each piece of code writes its edition into its rows, to compare
+ * with what `verify` names.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -25,7 +26,9 @@ const GATED = 10;
 /** Only the third edition of `score.ts` can do the rows from here on. */
 const BROKEN = 36;
 const IDS = Array.from({ length: ROWS }, (_, id) => id);
-/** Two small tasks for each job, so that the five jobs fit into the slots and all have points left for the late worker. */
+/**
+ * Two small tasks for each job, so that the five jobs fit into the slots and all have points left for the late worker.
+ */
 const SMALL = { taskSize: 5, maxConcurrency: 2 };
 const SMALL_FLAGS = Object.entries(SMALL).flatMap(([name, value]) => ['--option', `${name}=${value}`]);
 

@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * A shared blob directory that is not mounted on one node: the node says so, and is ready once it is mounted. A mount is a
- * symbolic link here.
+ * A shared blob directory that is not mounted on one node: the node says so, and is ready once it is mounted. A mount
+ * is a symbolic link here.
  */
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,6 +1,7 @@
 // @module-tag process
 /**
- * Sinks that lose acknowledged commits: an exactly-once job writes them again before it ends, or after `job verify --sink`.
+ * Sinks that lose acknowledged commits: an exactly-once job writes them again before it ends, or after
+ * `job verify --sink`.
  */
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,6 +1,7 @@
 // @module-tag process
 /**
- * A voter on a disk of 16 MiB: a limited stream passes through it, data that stays is refused, and operators are warned.
+ * A voter on a disk of 16 MiB: a limited stream passes through it, data that stays is refused, and operators are
+ * warned.
  */
 import { randomBytes, randomUUID } from 'node:crypto';
 import { expect, test } from 'vitest';

@@ -1,9 +1,10 @@
 // @module-tag process
 /**
- * The contract of all workers and clients: each of them meets each fault, with each delivery, and one judge compares what its code
- * did with what the cluster says.
+ * The contract of all workers and clients: each of them meets each fault, with each delivery, and one judge compares
+ * what its code did with what the cluster says.
  *
- * A slow machine may cost any worker its session, so the judge asks for the guarantees, and not for one course of events.
+ * A slow machine may cost any worker its session, so the judge asks for the guarantees, and not for one course of
+ * events.
  */
 
 import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';

@@ -13,7 +13,7 @@ export interface Scene {
   readonly subject: Subject;
   readonly worker: RunningWorker;
   readonly job: string;
-  /** Of the lease in which the code waits. */
+  /** The epoch of the lease in which the job code waits. */
   readonly epoch: number;
   readonly gate: string;
 }
@@ -108,8 +108,8 @@ export const FAULTS: readonly Fault[] = [
 ];
 
 /**
- * A node neither forks nor uses HTTP for its tasks; the simulator loses its messages. Its code cannot block its session, so the
- * longest block is enough. In Python the loop over the points belongs to the worker.
+ * A node neither forks nor uses HTTP for its tasks; the simulator loses its messages. Its code cannot block its
+ * session, so the longest block is enough. In Python the loop over the points belongs to the worker.
  */
 export function appliesTo({ isForked, answers, metadata }: Fault, { isNode, isPython }: Subject): boolean {
   const { action, blockMs = TTL_MS } = metadata;

@@ -1,4 +1,6 @@
-/** The workers under test. Each runs the same code (jobs/subject, programs/subject.py), and is restarted when it ends. */
+/**
+ * The workers under test. Each runs the same code (jobs/subject, programs/subject.py), and is restarted when it ends.
+ */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync, writeFileSync } from 'node:fs';
@@ -12,7 +14,9 @@ import { pythonWorkers } from '../support/python-worker.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 export const PROGRAMS = join(import.meta.dirname, 'programs');
-/** The interpreter itself: a launcher such as that of pyenv takes as long as a start of Python. Empty without Python. */
+/**
+ * The interpreter itself: a launcher such as that of pyenv takes as long as a start of Python. Empty without Python.
+ */
 export const PYTHON = String(spawnSync('python3', ['-c', 'import sys; print(sys.executable)']).stdout ?? '').trim();
 export const PYTHON_ENV = {
   PATH: process.env['PATH'],
@@ -22,7 +26,7 @@ export const PYTHON_ENV = {
 
 export interface Setting {
   readonly fixture: ClusterFixture;
-  /** Of the case: its job type, or its node and the label of that. */
+  /** Identifies the test case. It names a runner's job type, or a node and its label. */
   readonly id: string;
   readonly url: string;
   /** Processes that are copies of one. */

@@ -1,5 +1,6 @@
 /**
- * CSV as people and spreadsheets save it: without a header, with empty rows, and with their spellings of numbers and dates.
+ * CSV as people and spreadsheets save it: without a header, with empty rows, and with their spellings of numbers and
+ * dates.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';

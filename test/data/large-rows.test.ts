@@ -1,5 +1,6 @@
 /**
- * Writing a row with very large values: the formats have the same content as for any row, and no copy of a whole value is made.
+ * Writing a row with very large values: the formats have the same content as for any row, and no copy of a whole value
+ * is made.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';

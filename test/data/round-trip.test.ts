@@ -1,5 +1,6 @@
 /**
- * Tables on their way through a function: read as the input of a job, answered in several outputs, put beside their input, and written.
+ * Tables on their way through a function: read as the input of a job, answered in several outputs, put beside their
+ * input, and written.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -209,7 +210,7 @@ interface Sample {
   readonly format: FormatName;
   readonly style?: CsvStyle;
   readonly files: fc.Arbitrary<string | Uint8Array | Promise<Uint8Array>>;
-  /** The same bytes come back, and not only the same table. */
+  /** The round trip preserves the exact bytes, and not only the table. */
   readonly isVerbatim?: true;
 }
 

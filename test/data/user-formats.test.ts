@@ -1,4 +1,7 @@
-/** Files as people have them: notes above the header, TSV without quoting, and tables that are written back in their style. */
+/**
+ * Files as people have them: notes above the header, TSV without quoting, and tables that are written back in their
+ * style.
+ */
 import { randomUUID } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -7,7 +7,10 @@ import { type Command, describeCommand, type Story } from './story.ts';
 
 const COMPARED = ['exit', 'stdout', 'called', 'table'] as const;
 
-/** The first command of a story in which the builds differ. Later commands start from different states, so they prove nothing. */
+/**
+ * The first command of a story in which the builds differ. Later commands start from different states, so they prove
+ * nothing.
+ */
 export interface Mismatch {
   readonly story: Story;
   readonly position: number;

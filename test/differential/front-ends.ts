@@ -1,8 +1,8 @@
 /**
  * The files and the command line with which each front end expresses a command of a story.
  *
- * The code of all front ends but the backfill asks a service for each call. Polaris watches the files and variables that code reads,
- * so only a service can record, fail and hold calls without changing what Polaris decides.
+ * The code of all front ends but the backfill asks a service for each call. Polaris watches the files and variables
+ * that code reads, so only a service can record, fail and hold calls without changing what Polaris decides.
  */
 import { CHUNK_ROWS, type Command, type Flag, type FrontEndName } from './story.ts';
 
@@ -152,7 +152,10 @@ async function work(rows) {
 }`;
 }
 
-/** The options come through stdin, since a loop is found by its command line, and an edit of the script is a change of code. */
+/**
+ * The options come through stdin, since a loop is found by its command line, and an edit of the script is a change of
+ * code.
+ */
 function pythonScript(command: Command, url: string, options: object, main: string): Invocation {
   const script = `import http.client, json, os, sys
 from concurrent.futures import ThreadPoolExecutor

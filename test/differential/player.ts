@@ -35,7 +35,9 @@ const POLL_MS = 100;
 
 export interface Observation extends Effects {
   readonly exit: number | 'killed';
-  /** The stdout of a killed command counts as empty, since the command may not have printed all that it has committed. */
+  /**
+   * The stdout of a killed command counts as empty, since the command may not have printed all that it has committed.
+   */
   readonly stdout: string;
   /** Messages may change between releases, so they are not compared. */
   readonly stderr: string;

@@ -1,5 +1,6 @@
 /**
- * A story is two to four commands of one user in one folder, with the edits and faults between them. A seed determines it.
+ * A story is two to four commands of one user in one folder, with the edits and faults between them. A seed determines
+ * it.
  *
  * Two builds can be compared only while a story has one outcome per build, whatever the speed of the machine. So a
  * command that is killed makes one call at a time. A free story has no kill with at-most-once, since the rows that a
@@ -15,7 +16,10 @@ export type FrontEndName = (typeof FRONT_END_NAMES)[number];
 export const BAD = 'bad';
 export const CHUNK_ROWS = 3;
 export const FEW_ROWS = 12;
-/** A job joins scattered rows only if they leave more than SEPARATE_HOLES holes, so free stories with chunks have more rows. */
+/**
+ * A job joins scattered rows only if they leave more than SEPARATE_HOLES holes, so free stories with chunks have more
+ * rows.
+ */
 const MANY_ROWS = 240;
 
 export interface Row {

@@ -1,6 +1,6 @@
 /**
- * A target is what the calls of a story reach: a service, or the table of a backfill. It records the calls, fails the rows that must
- * fail, and holds the call during which the command is to be killed.
+ * A target is what the calls of a story reach: a service, or the table of a backfill. It records the calls, fails the
+ * rows that must fail, and holds the call during which the command is to be killed.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';

@@ -1,5 +1,6 @@
 /**
- * The lists of docs/reference/cli.md are those that bin/reference.ts makes from the declarations of commands and settings.
+ * The lists of docs/reference/cli.md are those that bin/reference.ts makes from the declarations of commands and
+ * settings.
  */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';

@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * Complete TypeScript programs of the docs, those with a file name, compile against the package, and so do the examples in the
- * comments of the client.
+ * Complete TypeScript programs of the docs, those with a file name, compile against the package, and so do the examples
+ * in the comments of the client.
  */
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

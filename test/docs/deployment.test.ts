@@ -1,5 +1,6 @@
 /**
- * The deployment files have the settings whose defaults would harm a node. test/cluster/load-balancers.test.ts runs the proxies.
+ * The deployment files have the settings whose defaults would harm a node. test/cluster/load-balancers.test.ts runs the
+ * proxies.
  */
 
 import { spawnSync } from 'node:child_process';

@@ -1,5 +1,6 @@
 /**
- * docs/reference/errors.md has the errors of the error table. REWRITE=1 updates the page; check its diff before the commit.
+ * docs/reference/errors.md has the errors of the error table. REWRITE=1 updates the page; check its diff before the
+ * commit.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';

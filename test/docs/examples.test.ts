@@ -9,8 +9,8 @@
  *
  * The reader of a page with the comment `<!-- without a cluster -->` has no `POLARIS_URL`.
  *
- * `ID` is the newest job, and at the beginning of a page that is one which starts later. `polaris dev` and `polaris node`
- * run until the end of the page.
+ * `ID` is the newest job, and at the beginning of a page that is one which starts later. `polaris dev` and
+ * `polaris node` run until the end of the page.
  */
 
 import { spawn } from 'node:child_process';

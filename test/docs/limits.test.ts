@@ -1,9 +1,10 @@
 /**
  * docs/reference/limits.md has the values of the code.
  *
- * The comment in the second cell of a row names a source for each number of the cell, in order: a constant, or a path into a
- * constant or into TABLES. An option or a field of a schema stands for its minimum and its maximum, and `A=B` for one number that
- * two constants have. No file is named, so constants may move; among those of one name, the value decides.
+ * The comment in the second cell of a row names a source for each number of the cell, in order: a constant, or a path
+ * into a constant or into TABLES. An option or a field of a schema stands for its minimum and its maximum, and `A=B`
+ * for one number that two constants have. No file is named, so constants may move; among those of one name, the value
+ * decides.
  */
 import { readFileSync } from 'node:fs';
 import { maxHeaderSize } from 'node:http';

@@ -1,6 +1,7 @@
 // @module-tag process
 /**
- * One shell runs the commands of the README in their order, and they print what it shows. The npm commands are left to .ci/run.
+ * One shell runs the commands of the README in their order, and they print what it shows. The npm commands are left to
+ * .ci/run.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,6 +1,6 @@
 /**
- * Mocks of the services in the recipes of docs/tasks/http-calls.md, by their headings. Statuses, headers and the shapes of bodies
- * follow each service's manual.
+ * Mocks of the services in the recipes of docs/tasks/http-calls.md, by their headings. Statuses, headers and the shapes
+ * of bodies follow each service's manual.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { expect } from 'vitest';

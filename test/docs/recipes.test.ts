@@ -1,6 +1,7 @@
 // @module-tag process
 /**
- * Each recipe of docs/tasks/http-calls.md runs against a mock of its service. Only its address, its files and its pace are replaced.
+ * Each recipe of docs/tasks/http-calls.md runs against a mock of its service. Only its address, its files and its pace
+ * are replaced.
  */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -51,7 +52,10 @@ afterAll(async () => {
   rmSync(dir, { recursive: true, force: true });
 });
 
-/** Starts a service, and returns the command of the page for it. A request in a wrong form gets a 400 and fails the test. */
+/**
+ * Starts a service, and returns the command of the page for it. A request in a wrong form gets a 400 and fails the
+ * test.
+ */
 async function setUp(name: Name, rowCount: number, reply: (request: Request) => Reply) {
   const { columns, line }: MockService = SERVICES[name];
   const mistakes: unknown[] = [];

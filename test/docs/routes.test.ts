@@ -1,5 +1,6 @@
 /**
- * docs/reference/http.md has a line for each route, as `METHOD /path`, and no other. bin/route-reference.ts writes most of them.
+ * docs/reference/http.md has a line for each route, as `METHOD /path`, and no other. bin/route-reference.ts writes most
+ * of them.
  */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * docs/reference/sdk.md names every export of the package, every method of the SDK client and every member of TaskContext. The
- * comment of each method has an example, which editors show.
+ * docs/reference/sdk.md names every export of the package, every method of the SDK client and every member of
+ * TaskContext. The comment of each method has an example, which editors show.
  */
 
 import { readFileSync } from 'node:fs';

@@ -1,5 +1,6 @@
 /**
- * The constants of src/ and jobs/, read from the text of their files, since many are not exported and some are in Python.
+ * The constants of src/ and jobs/, read from the text of their files, since many are not exported and some are in
+ * Python.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';

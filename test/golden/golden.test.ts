@@ -1,6 +1,6 @@
 /**
- * This build reads what each protocol version wrote, to the same values, and still writes the same bytes for each version. A
- * test that fails here shows a change of the format: it needs a new protocol version, or is a mistake.
+ * This build reads what each protocol version wrote, to the same values, and still writes the same bytes for each
+ * version. A test that fails here shows a change of the format: it needs a new protocol version, or is a mistake.
  */
 
 import { readdirSync, readFileSync } from 'node:fs';

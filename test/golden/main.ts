@@ -1,6 +1,6 @@
 /**
- * npx tsx test/golden/main.ts: writes the files of the current protocol version. Only for a version that is not released yet:
- * the files of a released version never change, because every later build must read them.
+ * npx tsx test/golden/main.ts: writes the files of the current protocol version. Only for a version that is not
+ * released yet: the files of a released version never change, because every later build must read them.
  */
 
 import { execFileSync } from 'node:child_process';

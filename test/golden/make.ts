@@ -1,5 +1,6 @@
 /**
- * Makes the golden files of a version from the fixed values: frames, commands, and a data directory with a snapshot and a log.
+ * Makes the golden files of a version from the fixed values: frames, commands, and a data directory with a snapshot and
+ * a log.
  */
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';

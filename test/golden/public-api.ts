@@ -1,11 +1,15 @@
 /**
- * One request to each route of the HTTP API, against a cluster of one voter with two slots, and the fields of each answer.
+ * One request to each route of the HTTP API, against a cluster of one voter with two slots, and the fields of each
+ * answer.
  *
- * Only what programs may rely on is recorded: the status, the content type and, for JSON, the path and type of each field.
+ * Only what programs may rely on is recorded: the status, the content type and, for JSON, the path and type of each
+ * field.
  */
 import { randomUUID } from 'node:crypto';
 
-/** The status and content type of an answer, and the types of its fields by path: `jobs[].progress.done` is a `number`. */
+/**
+ * The status and content type of an answer, and the types of its fields by path: `jobs[].progress.done` is a `number`.
+ */
 export interface RecordedAnswer {
   readonly status: number;
   readonly type: string;

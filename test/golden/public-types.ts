@@ -2,8 +2,8 @@
  * Programs written against commit c1b8854 still compile: the compiler compares the types that were exported then
  * (public-polarisd.d.ts, public-sinks.d.ts) with those of today.
  *
- * What Polaris gives to a program may gain fields, and what it takes may gain optional ones. A line that no longer compiles
- * names an export that breaks such programs.
+ * What Polaris gives to a program may gain fields, and what it takes may gain optional ones. A line that no longer
+ * compiles names an export that breaks such programs.
  */
 import type * as Now from '../../src/index.ts';
 import type * as NowSinks from '../../src/jobtype/sinks/index.ts';

@@ -1,6 +1,6 @@
 /**
- * Programs and scripts written against commit c1b8854 keep working: public.json has its commands and flags, and what its
- * HTTP API answered to one request per route. public-types.ts compares the exported types.
+ * Programs and scripts written against commit c1b8854 keep working: public.json has its commands and flags, and what
+ * its HTTP API answered to one request per route. public-types.ts compares the exported types.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

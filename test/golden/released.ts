@@ -1,6 +1,7 @@
 /**
- * The released format versions, each with a digest of its folder here and of its rows in `SINCE`. Neither may change, because
- * every later build must read what a release has stored, and must know which features a node of that version has.
+ * The released format versions, each with a digest of its folder here and of its rows in `SINCE`. Neither may change,
+ * because every later build must read what a release has stored, and must know which features a node of that version
+ * has.
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';

@@ -1,5 +1,6 @@
 /**
- * The database of small blobs has the entries that version 2 wrote: a test that fails here shows a change of the format.
+ * The database of small blobs has the entries that version 2 wrote: a test that fails here shows a change of the
+ * format.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

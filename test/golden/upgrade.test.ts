@@ -1,6 +1,7 @@
 // @module-tag process
 /**
- * The data directories of three voters of commit c1b8854, which were killed while a job ran, open whole in this version.
+ * The data directories of three voters of commit c1b8854, which were killed while a job ran, open whole in this
+ * version.
  */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

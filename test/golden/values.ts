@@ -1,6 +1,6 @@
 /**
- * Fixed values for the golden files: each message, each command, and the log of a data directory. No two fields of one type are
- * equal, and most take more than one byte.
+ * Fixed values for the golden files: each message, each command, and the log of a data directory. No two fields of one
+ * type are equal, and most take more than one byte.
  *
  * The compiler requires a value for each new message and command.
  */
@@ -607,7 +607,7 @@ const KEYED_LOG: Log = [
   keyedStep(3, 0, 400, { 2: { failure: { start: 200, end: 400, error: 'key "ö": no stock' } } }),
 ];
 
-/** It follows the snapshot: a retry, which lets the compaction happen, another failure, and a move. */
+/** The entries after the snapshot: a retry, which lets the compaction happen, another failure, and a move. */
 const KEYED_TAIL: Log = [
   { kind: 'retry-job', at: AT + 46, id: JOB_4, range: null, uncertain: false },
   keyedStep(4, 200, 800, { 2: { failure: { start: 600, end: 800, error: 'key "z": no stock' } } }),

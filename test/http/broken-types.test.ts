@@ -1,5 +1,6 @@
 /**
- * Job types that nodes have and cannot load: in the list of workers, in the answer to a submit, and in the reason of a job.
+ * Job types that nodes have and cannot load: in the list of workers, in the answer to a submit, and in the reason of a
+ * job.
  */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { CANDIDATES_MAX } from '../../src/base/limits.ts';

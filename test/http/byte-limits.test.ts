@@ -1,6 +1,6 @@
 /**
- * Size limits, each tested one byte below, exactly at and one byte above: a job, a dataset by its handle, and the output of
- * a runner, whose limit is lowered here because the real one is a GiB.
+ * Size limits, each tested one byte below, exactly at and one byte above: a job, a dataset by its handle, and the
+ * output of a runner, whose limit is lowered here because the real one is a GiB.
  */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { must } from '../../src/base/assert.ts';

@@ -1,6 +1,6 @@
 /**
- * Too many connections: a new one is always accepted, so that peers can connect; busy ones stay open; the one that has been
- * idle longest is closed.
+ * Too many connections: a new one is always accepted, so that peers can connect; busy ones stay open; the one that has
+ * been idle longest is closed.
  */
 import { EventEmitter } from 'node:events';
 import type { ServerResponse } from 'node:http';

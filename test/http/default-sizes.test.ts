@@ -1,4 +1,7 @@
-/** Tasks of the job type `http` end where its chunks do, so that their keys are the same after a restart. `parallel` fits into their windows. */
+/**
+ * Tasks of the job type `http` end where its chunks do, so that their keys are the same after a restart. `parallel`
+ * fits into their windows.
+ */
 import { expect, onTestFinished, test } from 'vitest';
 import { FakeNode, ID_1, serverOf } from './fake-node.ts';
 

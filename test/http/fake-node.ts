@@ -1,6 +1,6 @@
 /**
- * A NodeApi over a real state machine: commands are applied at once, as if a majority had accepted them. Tests set whether
- * the node leads, which leader it knows, and which errors occur.
+ * A NodeApi over a real state machine: commands are applied at once, as if a majority had accepted them. Tests set
+ * whether the node leads, which leader it knows, and which errors occur.
  */
 
 import type { FastifyInstance } from 'fastify';

@@ -114,7 +114,7 @@ test('the same submit is the same job even if the dataset has changed', async ()
 test('of two submits of one job that are planned concurrently, the first plan wins', async () => {
   put('books', 40);
   follower.make = async () => {
-    // The same submit through another node was faster.
+    // A duplicate submit through another node finishes first.
     leader.make = () => ({ input: 'books', start: 0, end: 3 });
     expect(await leader.ask({ id: ID_1 })).toMatchObject({ status: 201 });
     return { input: 'books', start: 0, end: 9 };

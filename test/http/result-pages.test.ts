@@ -1,4 +1,7 @@
-/** Results that are followed by point: each row once and in order, across failed points, retries, merges and broken transfers. */
+/**
+ * Results that are followed by point: each row once and in order, across failed points, retries, merges and broken
+ * transfers.
+ */
 
 import { once } from 'node:events';
 import { createServer, request } from 'node:http';

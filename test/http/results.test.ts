@@ -1,4 +1,7 @@
-/** Results over HTTP: through any node, in range order, while the job runs and afterwards, and never incomplete without notice. */
+/**
+ * Results over HTTP: through any node, in range order, while the job runs and afterwards, and never incomplete without
+ * notice.
+ */
 import { Table, tableFromIPC } from 'apache-arrow';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { must } from '../../src/base/assert.ts';

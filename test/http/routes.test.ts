@@ -1,4 +1,7 @@
-/** What the routes promise. After a change that is meant, `npx vitest run test/http/routes.test.ts -u` renews both files. */
+/**
+ * What the routes promise. After a change that is meant, `npx vitest run test/http/routes.test.ts -u` renews both
+ * files.
+ */
 import { expect, expectTypeOf, test } from 'vitest';
 import { openapiDocument } from '../../src/http/openapi/document.ts';
 import type { Access } from '../../src/http/route/route.ts';

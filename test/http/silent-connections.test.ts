@@ -1,6 +1,6 @@
 /**
- * The idle timeout of a connection closes it when the client is silent, never because a response takes long. A connection gets
- * a short timeout once its request has arrived, and the tests wait for its `timeout` events.
+ * The idle timeout of a connection closes it when the client is silent, never because a response takes long. A
+ * connection gets a short timeout once its request has arrived, and the tests wait for its `timeout` events.
  */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';

@@ -1,4 +1,7 @@
-/** A node with the worker role: without a replica or stored blobs, it serves datasets, results and inputs like any other. */
+/**
+ * A node with the worker role: without a replica or stored blobs, it serves datasets, results and inputs like any
+ * other.
+ */
 import { EventEmitter } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

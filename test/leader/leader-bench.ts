@@ -26,7 +26,7 @@ export class LeaderBench {
   readonly sent: { readonly to: string; readonly message: Sent }[] = [];
   readonly proposed: { readonly command: Command; readonly done: Done<Outcome> }[] = [];
   fresh = true;
-  /** Of workers with an older build. */
+  /** The protocol versions of workers with an older build. */
   readonly protocols = new Map<string, number>();
   readonly #disconnected = new Set<string>();
   full = false;

@@ -1,6 +1,6 @@
 /**
- * Mutants of the cluster at its limits: a state that is too large, voters that lose their disks, Masters without a state, changes of
- * running jobs, and large fleets.
+ * Mutants of the cluster at its limits: a state that is too large, voters that lose their disks, Masters without a
+ * state, changes of running jobs, and large fleets.
  */
 import { type Mutant, mutantsOf, type Rule, test } from './mutant.ts';
 

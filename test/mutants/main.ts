@@ -1,7 +1,7 @@
 /**
  * `npm run mutants [-- --row N]`: applies each known bug to a copy of the source tree, and checks that the named tests
- * or simulator seeds fail. Only those of the gate count. All of them must pass without a bug. The exit code is 1 if a mutant survives or cannot be
- * judged.
+ * or simulator seeds fail. Only those of the gate count. All of them must pass without a bug. The exit code is 1 if a
+ * mutant survives or cannot be judged.
  */
 import { parseArgs } from 'node:util';
 import { unreachable } from '../../src/base/assert.ts';

@@ -16,7 +16,7 @@ export interface CatchingTest {
   readonly file: string;
   /** The title without those of the surrounding groups. */
   readonly title: string;
-  /** It starts processes of the program, so its tree is built first. */
+  /** The test starts Polaris processes, so the mutated tree is built first. */
   readonly needsBuild?: boolean;
 }
 

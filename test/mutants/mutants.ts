@@ -1,5 +1,6 @@
 /**
- * All mutants: at least one for each row of the classic bugs, and for each rule of the contract of calls and of the planner.
+ * All mutants: at least one for each row of the classic bugs, and for each rule of the contract of calls and of the
+ * planner.
  */
 
 import { ADMISSION } from './admission.ts';

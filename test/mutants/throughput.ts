@@ -1,5 +1,6 @@
 /**
- * Mutants of what makes small jobs and tasks cheap: hosts that are reused, leases that wait, and entries with many grants.
+ * Mutants of what makes small jobs and tasks cheap: hosts that are reused, leases that wait, and entries with many
+ * grants.
  */
 import { builtTest, type Mutant, SEEDS, test } from './mutant.ts';
 

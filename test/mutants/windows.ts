@@ -1,5 +1,6 @@
 /**
- * Mutants of moving windows: the claims of at-least-once leases, and the inline outputs that make frequent commits cheap.
+ * Mutants of moving windows: the claims of at-least-once leases, and the inline outputs that make frequent commits
+ * cheap.
  */
 import { builtTest, type Mutant, mutantsOf, type Rule, test } from './mutant.ts';
 

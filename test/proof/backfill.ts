@@ -1,10 +1,11 @@
 /**
- * Is each row of a large table changed exactly once, and counted, while nodes are killed and the database loses commits?
+ * Is each row of a large table changed exactly once, and counted, while nodes are killed and the database loses
+ * commits?
  *
  *   [PG_BIN=DIR] [MYSQLD=FILE] tsx test/proof/backfill.ts [ROWS [SERVER]]
  *
- * PostgreSQL and MariaDB, and with the variables a second PostgreSQL and MySQL. Each has a table with gaps, one of them of 10⁹
- * ids. Three nodes work on it with a slot each.
+ * PostgreSQL and MariaDB, and with the variables a second PostgreSQL and MySQL. Each has a table with gaps, one of them
+ * of 10⁹ ids. Three nodes work on it with a slot each.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

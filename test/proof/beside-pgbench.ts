@@ -3,9 +3,9 @@
  *
  *   tsx test/proof/beside-pgbench.ts [RUNS [FIELD=VALUE]…]
  *
- * pgbench's own transaction locks one row per table, so it cannot deadlock with a batch. Half of the transactions are therefore
- * transfers, which lock two nearby accounts against the order of the key. All lock in descending order, so they never deadlock
- * with each other. With `lockSeconds=2` the measurement fails.
+ * pgbench's own transaction locks one row per table, so it cannot deadlock with a batch. Half of the transactions are
+ * therefore transfers, which lock two nearby accounts against the order of the key. All lock in descending order, so
+ * they never deadlock with each other. With `lockSeconds=2` the measurement fails.
  */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,14 +1,17 @@
 /**
- * The measured part of docs/internals/chaos.md: which runs are still to be made, their goals, and the table of the recorded ones.
+ * The measured part of docs/internals/chaos.md: which runs are still to be made, their goals, and the table of the
+ * recorded ones.
  *
- * Pure: equal records give equal bytes. Every recorded run is counted on the page, including those that broke a guarantee, and is
- * never repeated.
+ * Pure: equal records give equal bytes. Every recorded run is counted on the page, including those that broke a
+ * guarantee, and is never repeated.
  */
 import { brokenLines, counted, percentOf, tableRow, withShare } from '../../chaos/report.ts';
 import type { ChaosReport, Row } from '../../chaos/row.ts';
 import { COMMIT_EVERY_DEFAULT } from '../../src/state/model/options.ts';
 
-/** At this length the share of duplicates says how often a kill repeats a point; in shorter jobs short tasks distort it. */
+/**
+ * At this length the share of duplicates says how often a kill repeats a point; in shorter jobs short tasks distort it.
+ */
 const SHARE_LENGTH = 50_000;
 const SHARE_PERCENT_MAX = 0.5;
 /** Takes so long that it runs only on request. */
@@ -167,7 +170,10 @@ const COLUMNS = [
   'worst re-grant p99',
 ];
 
-/** One row for the runs that differ only in seed and length, or that belong to `--nemesis each`. With the options of a job, each length has its own. */
+/**
+ * One row for the runs that differ only in seed and length, or that belong to `--nemesis each`. With the options of a
+ * job, each length has its own.
+ */
 function tableOf(recorded: readonly Measured[], parts: readonly Part[]): string {
   const order = parts.map(({ title }) => title);
   const inOrder = recorded.toSorted((one, other) => order.indexOf(one.part) - order.indexOf(other.part));

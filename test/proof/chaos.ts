@@ -1,14 +1,15 @@
 /**
- * Runs the chaos test with many seeds, records each run in docs/chaos.json, and writes the table of docs/internals/chaos.md.
+ * Runs the chaos test with many seeds, records each run in docs/chaos.json, and writes the table of
+ * docs/internals/chaos.md.
  *
  *   tsx test/proof/chaos.ts [--seeds 5] [--lengths 1000,5000,10000,50000] [--compress 10] [--at-once 2] [--resume]
  *                           [--only TITLE] [--real-time] [--page]
  *
- * Each run is one call of `polaris chaos` with one seed and is recorded at once. A run that broke a guarantee does not stop
- * the others: the page names it, and the exit code is 1, as for a run that ended before it had counted.
+ * Each run is one call of `polaris chaos` with one seed and is recorded at once. A run that broke a guarantee does not
+ * stop the others: the page names it, and the exit code is 1, as for a run that ended before it had counted.
  *
- * `--resume` keeps the recorded runs and makes only the missing ones, and so does `--only`; without either, all runs are
- * made again. `--real-time` adds the runs without `--compress`. `--page` only writes the page again.
+ * `--resume` keeps the recorded runs and makes only the missing ones, and so does `--only`; without either, all runs
+ * are made again. `--real-time` adds the runs without `--compress`. `--page` only writes the page again.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,10 +1,11 @@
 /**
- * Is each row of a large table written once with its own answer, while nodes and connections are killed? And what is paid twice?
+ * Is each row of a large table written once with its own answer, while nodes and connections are killed? And what is
+ * paid twice?
  *
  *   tsx test/proof/computed-backfill.ts [ROWS]
  *
- * Three nodes with two slots each send the rows of a PostgreSQL table to a service in this process. The service refuses five
- * planted rows, and a constraint refuses the answers for five others.
+ * Three nodes with two slots each send the rows of a PostgreSQL table to a service in this process. The service refuses
+ * five planted rows, and a constraint refuses the answers for five others.
  */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';

@@ -3,10 +3,10 @@
  *
  *   tsx test/proof/data-jobs.ts [MB] [WORKERS,…]
  *
- * `wordcount` counts 50 MB of text on three voters and 1, 2, 3, 5 and 8 workers. Meanwhile another worker joins, a worker
- * and the leader are killed with kill -9 and restarted, and a worker is drained with SIGTERM. The result must equal that of
- * one process. Then `hash-files` runs under the same faults while its result is followed: rows must arrive before the job
- * is done, and all must be correct.
+ * `wordcount` counts 50 MB of text on three voters and 1, 2, 3, 5 and 8 workers. Meanwhile another worker joins, a
+ * worker and the leader are killed with kill -9 and restarted, and a worker is drained with SIGTERM. The result must
+ * equal that of one process. Then `hash-files` runs under the same faults while its result is followed: rows must
+ * arrive before the job is done, and all must be correct.
  */
 import { createHash } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -97,8 +97,8 @@ async function restart(cluster: LocalCluster, id: string): Promise<void> {
 }
 
 /**
- * Injects all faults. `spared` is never killed, since a client reads the result through it. Returns whether the job still
- * ran at the last fault.
+ * Injects all faults. `spared` is never killed, since a client reads the result through it. Returns whether the job
+ * still ran at the last fault.
  */
 async function injectFaults(cluster: LocalCluster, id: string, workers: number, spared = ''): Promise<boolean> {
   await reached(cluster, id, 0.1);

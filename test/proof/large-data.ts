@@ -5,8 +5,8 @@
  *
  * Each run starts three nodes and measures single commits of small jobs: first alone, then while `polaris dataset put`
  * sends the data through the leader until every node has a copy, then while `polaris dataset get` reads it through a
- * follower. The resident memory of each node must stay under 512 MiB, and no heartbeat may be so late that another leader
- * is elected. Nodes, CLI and measurement share one machine.
+ * follower. The resident memory of each node must stay under 512 MiB, and no heartbeat may be so late that another
+ * leader is elected. Nodes, CLI and measurement share one machine.
  */
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -101,7 +101,7 @@ async function measured(scene: Scene, quiet: number, name: string, step: Promise
 }
 
 interface Measured {
-  /** Of the slower direction. */
+  /** The p99 of commits during a transfer, divided by that without one, for the worse of the two directions. */
   readonly ratio: number;
   readonly peakMib: number;
   readonly elections: number;

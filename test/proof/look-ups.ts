@@ -3,7 +3,8 @@
  *
  *   tsx test/proof/look-ups.ts [KEYS]
  *
- * A job counts a million keys. The absent keys look like the others, and some are parts of them. All times are CPU time.
+ * A job counts a million keys. The absent keys look like the others, and some are parts of them. All times are CPU
+ * time.
  */
 import { childPids, cpuMs } from '../bench/cpu-time.ts';
 import { type CappedNodes, say, withCappedNodes } from './capped-nodes.ts';
@@ -12,7 +13,7 @@ const HEAP_MIB = 256;
 const RESIDENT_MIB_MAX = 512;
 const LOOK_UPS = 200;
 const LOOK_UP_MS_MAX = 10;
-/** Of the first look-up on a node, which reads all keys. */
+/** Time limit for the first look-up on a node, which reads all keys. */
 const FIRST_MS_MAX = 3_000;
 const REFUSAL_MS_MAX = 1_000;
 const TYPES = {

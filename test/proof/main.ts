@@ -3,9 +3,9 @@
  *
  *   npm run proof [-- [--seeds 2000] [--only TITLE]…]
  *
- * A result is the last line that the program printed, with its command, commit and machine. It is recorded as soon as its
- * program has ended, so an interrupted run keeps what it has. `--only` leaves all other results as they are. When a program
- * fails, its result is removed and the run stops.
+ * A result is the last line that the program printed, with its command, commit and machine. It is recorded as soon as
+ * its program has ended, so an interrupted run keeps what it has. `--only` leaves all other results as they are. When a
+ * program fails, its result is removed and the run stops.
  */
 import '../support/no-cloud.ts';
 import { spawn } from 'node:child_process';

@@ -3,8 +3,9 @@
  *
  *   tsx test/proof/many-failures.ts [CASE [FAILURES]]
  *
- * A job fails at scattered points, and its failures are listed and verified with the command line. Then their cause is removed, and
- * the job is retried. Each failed point must be listed once, and the result must have each row once, in order. The cases:
+ * A job fails at scattered points, and its failures are listed and verified with the command line. Then their cause is
+ * removed, and the job is retried. Each failed point must be listed once, and the result must have each row once, in
+ * order. The cases:
  *
  * - `million`: a function that fails at every second point and returns nothing.
  * - `rows`: the same with a row for each point, so that each failure ends an output.
@@ -86,7 +87,7 @@ const CASES: Readonly<Record<string, Case>> = {
   },
 };
 
-/** Of a process with all that it has started, also those that have ended. */
+/** Returns the CPU time of a process and all its descendants, including those that have exited. */
 function treeCpuMs(pid: number): number {
   const fields = must(readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1], 'a process has its times').split(' ');
   const own = 10 * fields.slice(11, 15).reduce((sum, ticks) => sum + Number(ticks), 0);

@@ -3,7 +3,8 @@
  *
  *   tsx test/proof/many-outputs.ts [ROWS]
  *
- * The job has no option, so every 100 points make an output. Each point emits 40 numbers. The result must have each once, in order.
+ * The job has no option, so every 100 points make an output. Each point emits 40 numbers. The result must have each
+ * once, in order.
  */
 import { createRequire } from 'node:module';
 import { pathToFileURL } from 'node:url';
@@ -15,7 +16,10 @@ import { type CappedNodes, say, withCappedNodes } from './capped-nodes.ts';
 const ROWS_PER_POINT = 40;
 const HEAP_MIB = 256;
 const RESIDENT_MIB_MAX = 768;
-/** Of the peak at the end to that at 70 %, by which the job has held as many outputs as it ever will. */
+/**
+ * Maximum ratio of the peak memory at the end to that at 70 %, when the job has already held as many outputs as it ever
+ * will.
+ */
 const GROWTH_MAX = 1.25;
 const ARROW = pathToFileURL(createRequire(import.meta.url).resolve('apache-arrow')).href;
 const CODE = `

@@ -1,6 +1,6 @@
 /**
- * Do as many workers as a cluster may have work a billion points while the leader and 1 % of them are killed each minute? In the
- * simulator, which charges the voters CPU time. A fleet of 100 workers is the measure of their traffic.
+ * Do as many workers as a cluster may have work a billion points while the leader and 1 % of them are killed each
+ * minute? In the simulator, which charges the voters CPU time. A fleet of 100 workers is the measure of their traffic.
  *
  *   node --max-old-space-size=8000 --import tsx test/proof/many-runners.ts [RUNNERS [NODES [POINT_MS]]]
  *

@@ -1,9 +1,11 @@
 /**
- * Do the calls of old and new workers give each row its answer under the leader of an earlier release, and after its upgrade?
+ * Do the calls of old and new workers give each row its answer under the leader of an earlier release, and after its
+ * upgrade?
  *
  *   tsx test/proof/old-leader.ts [COMMIT…]
  *
- * Each job has a slow row, one that fails once and one that always fails. A node of the role `worker` is never upgraded.
+ * Each job has a slow row, one that fails once and one that always fails. A node of the role `worker` is never
+ * upgraded.
  */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';

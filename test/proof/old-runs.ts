@@ -3,8 +3,8 @@
  *
  *   tsx test/proof/old-runs.ts [--only TEXT]
  *
- * An earlier release runs a command until it finishes, fails or is killed, and the present build repeats it. Each call appends its
- * row to a file outside the folder of the run. `--only` selects stories by their title.
+ * An earlier release runs a command until it finishes, fails or is killed, and the present build repeats it. Each call
+ * appends its row to a file outside the folder of the run. `--only` selects stories by their title.
  */
 
 import assert from 'node:assert/strict';

@@ -1,11 +1,13 @@
 /**
- * npx tsx test/proof/partition-moves.ts [RUNS [APPEND_MS]]: the gaps in the output of partitions while workers come and go.
+ * npx tsx test/proof/partition-moves.ts [RUNS [APPEND_MS]]: the gaps in the output of partitions while workers come and
+ * go.
  *
- * Three nodes count a line with a word for each of the 27 partitions at a steady rate. The last partition has 10 MB of keys, and is
- * the first that its owner gives away. Each event is compared with the time just before it.
+ * Three nodes count a line with a word for each of the 27 partitions at a steady rate. The last partition has 10 MB of
+ * keys, and is the first that its owner gives away. Each event is compared with the time just before it.
  *
- * While the fourth worker joins, it has the last core to itself, as it would have a machine of its own: the start of its processes
- * would take CPU time from the others, whether or not a partition moves. The rate falls with their cores, so their load stays.
+ * While the fourth worker joins, it has the last core to itself, as it would have a machine of its own: the start of
+ * its processes would take CPU time from the others, whether or not a partition moves. The rate falls with their cores,
+ * so their load stays.
  */
 
 import { ok } from 'node:assert';
@@ -25,7 +27,7 @@ import { ownersOf } from '../cluster/running-totals.ts';
 import { wordOf } from '../support/sentences.ts';
 
 const [RUNS = 5, APPEND_MS = 250] = process.argv.slice(2).map(Number);
-/** Of each measurement, unless its moves take longer. */
+/** Duration of each measurement, unless its moves take longer. */
 const WINDOW_MS = 10_000;
 /** One after the other, until V8 has compiled what the nodes run. */
 const WARM_UP_ROWS = 1_000;
@@ -35,7 +37,7 @@ const SETTLE_MS = 10_000;
 const PINNING_MS = 1_000;
 const WORDS = [...'abcdefghijklmnopqrstuvwxyzé'];
 const LARGE = WORDS.length - 1;
-/** Of 25 bytes each. */
+/** The number of keys in the large partition. Each has 25 bytes. */
 const LARGE_KEYS = 400_000;
 
 const dir = mkdtempSync(join(tmpdir(), 'polaris-moves-'));

@@ -1,4 +1,6 @@
-/** npx tsx test/proof/running-totals.ts: the same totals with any number of workers, through joins, drains and crashes. */
+/**
+ * npx tsx test/proof/running-totals.ts: the same totals with any number of workers, through joins, drains and crashes.
+ */
 import { strictEqual } from 'node:assert';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

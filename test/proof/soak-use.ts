@@ -1,8 +1,9 @@
 /**
  * What the nodes of the soak use, and whether that levels off.
  *
- * The files of LevelDB keep deleted values until a compaction, and the log keeps its entries until a snapshot. Under a light load
- * either can take longer than the soak. So these two are held to their bounds, and the data is counted by its live values.
+ * The files of LevelDB keep deleted values until a compaction, and the log keeps its entries until a snapshot. Under a
+ * light load either can take longer than the soak. So these two are held to their bounds, and the data is counted by
+ * its live values.
  */
 import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -76,7 +77,10 @@ async function addLiveValues(folder: string, use: DiskUse): Promise<void> {
   }
 }
 
-/** What has passed its bound, or with `isJudged` has grown from the middle third to the last. A steady leak grows by half. */
+/**
+ * What has passed its bound, or with `isJudged` has grown from the middle third to the last. A steady leak grows by
+ * half.
+ */
 export function growthIn(samples: Samples, isJudged: boolean): string[] {
   const third = Math.floor(samples.length / 3);
   const [middle, last] = [samples.slice(-2 * third, -third), samples.slice(-third)];

@@ -3,8 +3,8 @@
  *
  *   npx tsx test/proof/soak.ts [MINUTES]
  *
- * It fails if a result is wrong, if a call of the SDK throws, or if memory, descriptors or data keep growing. The first node is
- * never restarted, since a restart would hide a leak.
+ * It fails if a result is wrong, if a call of the SDK throws, or if memory, descriptors or data keep growing. The first
+ * node is never restarted, since a restart would hide a leak.
  */
 import '../support/no-cloud.ts';
 import { mkdirSync, writeFileSync } from 'node:fs';

@@ -3,8 +3,9 @@
  *
  *   tsx test/proof/stalls.ts [JOBS]
  *
- * Of three nodes, one is down while the jobs are submitted, and the others take snapshots and compare hashes. Then it gets a
- * snapshot, another one starts from its own, and the leader is killed. Turns are measured in CPU time (turn-meter.mjs).
+ * Of three nodes, one is down while the jobs are submitted, and the others take snapshots and compare hashes. Then it
+ * gets a snapshot, another one starts from its own, and the leader is killed. Turns are measured in CPU time
+ * (turn-meter.mjs).
  */
 import { readFileSync } from 'node:fs';
 import type { LocalCluster } from '../../chaos/cluster.ts';
@@ -45,7 +46,10 @@ function timeOf(log: string, event: string): number {
   return time === undefined ? 0 : Date.parse(time);
 }
 
-/** Before it listens, a node counts only while it loads its snapshot: the other turns load the program, whatever the jobs. */
+/**
+ * Before it listens, a node counts only while it loads its snapshot: the other turns load the program, whatever the
+ * jobs.
+ */
 function longestTurnMs(log: string): number {
   const [loading, loaded] = [timeOf(log, 'snapshot-loading'), timeOf(log, 'snapshot-loaded')];
   const listening = timeOf(log, 'listening');

@@ -1,6 +1,7 @@
 /**
- * Loaded into a node with `--import`: prints the CPU time of each long turn of its event loop. That is the time of the main thread
- * between two timers, so other processes on the machine do not count, and garbage collection does. Needs Linux.
+ * Loaded into a node with `--import`: prints the CPU time of each long turn of its event loop. That is the time of the
+ * main thread between two timers, so other processes on the machine do not count, and garbage collection does. Needs
+ * Linux.
  */
 import { openSync, readSync, writeSync } from 'node:fs';
 

@@ -3,8 +3,8 @@
  *
  *   tsx test/proof/upgrade.ts [COMMIT…]
  *
- * Each release is built from the git history in a temporary folder, with its own dependencies. A job whose Master collects runs
- * throughout, over a stream if the release has streams. One node of the role `worker` is never upgraded.
+ * Each release is built from the git history in a temporary folder, with its own dependencies. A job whose Master
+ * collects runs throughout, over a stream if the release has streams. One node of the role `worker` is never upgraded.
  */
 
 import assert from 'node:assert/strict';

@@ -1,5 +1,8 @@
 // @module-tag process
-/** The advice of `polaris run` about a job that goes on in a cluster is followed. advice.test.ts has the advice about stopped jobs. */
+/**
+ * The advice of `polaris run` about a job that goes on in a cluster is followed. advice.test.ts has the advice about
+ * stopped jobs.
+ */
 
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,5 +1,8 @@
 // @module-tag process
-/** Each piece of advice of `polaris run` is followed. It must give the right result, and run only the rows that it announces. */
+/**
+ * Each piece of advice of `polaris run` is followed. It must give the right result, and run only the rows that it
+ * announces.
+ */
 
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -174,7 +174,8 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     expect([(await backfill(dir, 'loaded', 1, '--catch-up')).exit, await counts('loaded')]).toEqual([0, ['2 x 1']]);
   });
 
-  // In the gate, the test of an emptied table refuses a statement in another spelling, and jobs/sql/takeover.test.ts takes one over.
+  // In the gate, the test of an emptied table refuses a statement in another spelling, and jobs/sql/takeover.test.ts
+  // takes one over.
   test('is not repeated under another spelling of its url, which takes it over with --amend', nightly(), async () => {
     await create('spelled');
     const fields = ['table=t', `statement=UPDATE t SET n = n + 1 ${RANGE}`];

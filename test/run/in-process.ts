@@ -1,6 +1,6 @@
 /**
- * Runs `polaris` in the process of the test, with its real node, job hosts and files. That costs a fraction of a new process, which
- * loads and compiles the program again. A test about processes or signals needs a `Call` instead.
+ * Runs `polaris` in the process of the test, with its real node, job hosts and files. That costs a fraction of a new
+ * process, which loads and compiles the program again. A test about processes or signals needs a `Call` instead.
  */
 import { Readable } from 'node:stream';
 // esbuild keeps the working directory in which it is loaded, and that of a command is deleted after its test.

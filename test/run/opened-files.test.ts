@@ -1,4 +1,6 @@
-/** The files that a function opens beside its code: which of them count, and what a command says when they have changed. */
+/**
+ * The files that a function opens beside its code: which of them count, and what a command says when they have changed.
+ */
 
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, existsSync, mkdirSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';

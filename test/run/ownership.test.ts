@@ -1,6 +1,7 @@
 // @module-tag process
 /**
- * One owner per run. Another host is imitated by its name or its pid namespace, and by removing the lock files that it would not see.
+ * One owner per run. Another host is imitated by its name or its pid namespace, and by removing the lock files that it
+ * would not see.
  */
 import * as fs from 'node:fs';
 import { hostname } from 'node:os';

@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * A run loses all that it has not synced. Its folder is a file system in an image, and a copy of that image lacks the page cache, as
- * the disk does after a loss of power.
+ * A run loses all that it has not synced. Its folder is a file system in an image, and a copy of that image lacks the
+ * page cache, as the disk does after a loss of power.
  */
 
 import { execFileSync } from 'node:child_process';

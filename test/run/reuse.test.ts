@@ -1,5 +1,7 @@
 // @module-tag process
-/** `polaris run` with another input than its last job: repairs, `--reuse` and `--files`, in a folder and on a cluster. */
+/**
+ * `polaris run` with another input than its last job: repairs, `--reuse` and `--files`, in a folder and on a cluster.
+ */
 
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';

@@ -1,5 +1,8 @@
 // @module-tag process
-/** `polaris run` over scattered rows, which reuse or a retry leaves: their tasks and chunks span the done rows between them. */
+/**
+ * `polaris run` over scattered rows, which reuse or a retry leaves: their tasks and chunks span the done rows between
+ * them.
+ */
 
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,5 +1,7 @@
 /**
- * The text of a scenario, as a list of blocks. A block consists of comments, a directive line, optional input, a line `----`, and the expected output up to a blank line. Printing a parsed script with its expected outputs gives the same text.
+ * The text of a scenario, as a list of blocks. A block consists of comments, a directive line, optional input, a line
+ * `----`, and the expected output up to a blank line. Printing a parsed script with its expected outputs gives the same
+ * text.
  */
 
 /** An error in a scenario, with its line. */

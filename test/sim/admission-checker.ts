@@ -1,12 +1,12 @@
 /**
  * Admission checker: whether a job may run, and where, compared with the log.
  *
- * Checked: a job that needs an approval gets no task, and does not end by itself, before another token than that of its submit has
- * approved it · a leader whose build has a job type that asks for approvals proposes none of its jobs without · once a node has
- * asked for approvals, each job of the type waits for one until the type is forgotten · code that asks for them gets no job that
- * was submitted before any node had offered its type · bundled code gets no job that a leader with the user's code has admitted · a
- * worker gets only tasks whose labels it has · a dry run has one task at a time, which is its whole range. That it begins no point
- * is checked in auditor.ts.
+ * Checked: a job that needs an approval gets no task, and does not end by itself, before another token than that of its
+ * submit has approved it · a leader whose build has a job type that asks for approvals proposes none of its jobs
+ * without · once a node has asked for approvals, each job of the type waits for one until the type is forgotten · code
+ * that asks for them gets no job that was submitted before any node had offered its type · bundled code gets no job
+ * that a leader with the user's code has admitted · a worker gets only tasks whose labels it has · a dry run has one
+ * task at a time, which is its whole range. That it begins no point is checked in auditor.ts.
  */
 
 import { must } from '../../src/base/assert.ts';

@@ -1,7 +1,8 @@
 /**
  * Admission: what decides whether a job may run, and where: labels of workers, approvals, and dry runs.
  *
- * Most seeds have none of it, and the random numbers come from a PRNG of their own, so that other parts of a seed do not change.
+ * Most seeds have none of it, and the random numbers come from a PRNG of their own, so that other parts of a seed do
+ * not change.
  */
 
 import { createPrng, type Prng } from '../../src/base/prng.ts';
@@ -14,7 +15,10 @@ export const ADMISSION_SINCE = 4;
 /** A job type whose jobs must be approved. */
 export const REVIEWED_TYPE = 'reviewed';
 
-/** Job types without a Master whose code differs between nodes: on strict ones, one asks for approvals and the other is bundled. */
+/**
+ * Job types without a Master whose code differs between nodes: on strict ones, one asks for approvals and the other is
+ * bundled.
+ */
 export const MIXED_TYPES = { approval: 'audited', bundled: 'sql' } as const;
 
 const CHANCE = 0.3;
@@ -52,7 +56,9 @@ export function isExcluded({ name, isOwnType, isUndeclared }: JobSpec, offers: r
   return (isOwnType === true && hash.includes('bundled:')) || (isUndeclared === true && hash.includes('approved:'));
 }
 
-/** For throttles of kind `url`. A voter of an older build would refuse the headers; a worker gets the job without them. */
+/**
+ * For throttles of kind `url`. A voter of an older build would refuse the headers; a worker gets the job without them.
+ */
 function withHookSecrets(plan: SeedPlan): SeedPlan {
   if (plan.nodes.some(({ config, oldLives = 0 }) => oldLives > 0 && config.role !== 'worker')) return plan;
   const jobs = plan.jobs.map((job) => {
@@ -63,7 +69,9 @@ function withHookSecrets(plan: SeedPlan): SeedPlan {
   return { ...plan, jobs };
 }
 
-/** For the jobs with a webhook that are likely to pause themselves. A voter of an older build would refuse the option. */
+/**
+ * For the jobs with a webhook that are likely to pause themselves. A voter of an older build would refuse the option.
+ */
 function withPauseNotices(plan: SeedPlan): SeedPlan {
   if (plan.nodes.some(({ oldLives = 0 }) => oldLives > 0)) return plan;
   const jobs = plan.jobs.map((job) => {

@@ -1,9 +1,10 @@
 /**
- * AnnotationClient: changes titles and labels of jobs and acknowledges them during the faults, and keeps its own list of them from the log.
+ * AnnotationClient: changes titles and labels of jobs and acknowledges them during the faults, and keeps its own list
+ * of them from the log.
  *
- * Checked: a job has the title and the labels of its first submit with all later changes, and nothing else changes them · while
- * an old member is left, they are refused and never lost · a job has its last acknowledgement until it is retried, fails or pauses
- * itself, and then none.
+ * Checked: a job has the title and the labels of its first submit with all later changes, and nothing else changes them
+ * · while an old member is left, they are refused and never lost · a job has its last acknowledgement until it is
+ * retried, fails or pauses itself, and then none.
  */
 
 import { must } from '../../src/base/assert.ts';

@@ -1,6 +1,6 @@
 /**
- * ApprovalClient: approves jobs that wait for it, with one of two access tokens, which may be that of their submit. Now and
- * then it has the cluster forget the job type whose code differs between nodes.
+ * ApprovalClient: approves jobs that wait for it, with one of two access tokens, which may be that of their submit. Now
+ * and then it has the cluster forget the job type whose code differs between nodes.
  */
 import type { Prng } from '../../src/base/prng.ts';
 import { MIXED_TYPES } from './admission.ts';
@@ -30,7 +30,7 @@ export class ApprovalClient {
     return [...this.#world.nodes.values()].some(({ plan }) => plan.isStrict === true);
   }
 
-  /** It never stops, so in the end all jobs are approved. */
+  /** Approves jobs at random intervals and never stops, so all jobs are approved eventually. */
   start(): void {
     this.#world.scheduler.after(this.#prng.next() * 2 * APPROVE_EVERY_MS, () => {
       const waiting = [...this.#world.auditor.table.jobs()].filter(({ submitter }) => submitter !== null);

@@ -1,9 +1,11 @@
 /**
- * Attempt: one run of one task, with its window and its end. A task that makes calls is a CallAttempt (call-attempt.ts).
+ * Attempt: one run of one task, with its window and its end. A task that makes calls is a CallAttempt
+ * (call-attempt.ts).
  *
- * Any other one is a LoopAttempt, which is a function of time. Its points begin one after the other and take `pointMs` each; at the
- * limit it waits. A program begins when its whole task is allowed. Between two changes its state at any time is computed, so a
- * thousand points cost one event, and the attempt can still be stopped in the middle of any of them.
+ * Any other one is a LoopAttempt, which is a function of time. Its points begin one after the other and take `pointMs`
+ * each; at the limit it waits. A program begins when its whole task is allowed. Between two changes its state at any
+ * time is computed, so a thousand points cost one event, and the attempt can still be stopped in the middle of any of
+ * them.
  *
  * Invariant of a loop: done <= begun <= done + 1, begun <= limit <= end.
  */

@@ -1,8 +1,8 @@
 /**
  * AuditChecker: each acknowledged change of a client is in the audit log, and says from where it came.
  *
- * Every request has an address of its own. Nothing is recorded while an old member is left, nor until the leader has applied
- * that none is.
+ * Every request has an address of its own. Nothing is recorded while an old member is left, nor until the leader has
+ * applied that none is.
  */
 import type { NodeId } from '../../src/base/types.ts';
 import type { AuditRecord, Requester } from '../../src/state/model/requester.ts';

@@ -4,11 +4,12 @@
  * It applies every committed entry to its own state machine, when the first node applies it, and records the history of
  * every lease. The execution log says what job hosts began, and when.
  *
- * Checked: only worked points are covered, each once, and only after their calls have succeeded · a cursor passes only points that are
- * covered, set aside or overtaken · each overtaken point gets one late outcome before its lease ends · a job that is done covers its
- * range · when a point begins, no later lease of it exists · nothing begins beyond the window or in a gap · repeated points are listed, and with
- * at-most-once only a retry repeats one · acknowledged cursors are committed · replicas with the same applied index have the same
- * bytes · the invariants of the state machine after each entry.
+ * Checked: only worked points are covered, each once, and only after their calls have succeeded · a cursor passes only
+ * points that are covered, set aside or overtaken · each overtaken point gets one late outcome before its lease ends ·
+ * a job that is done covers its range · when a point begins, no later lease of it exists · nothing begins beyond the
+ * window or in a gap · repeated points are listed, and with at-most-once only a retry repeats one · acknowledged
+ * cursors are committed · replicas with the same applied index have the same bytes · the invariants of the state
+ * machine after each entry.
  */
 import { crc32 } from 'node:zlib';
 import { must } from '../../src/base/assert.ts';
@@ -266,7 +267,10 @@ export class Auditor {
     }
   }
 
-  /** Each of these points stays with its lease, runs again, or is listed as failed or uncertain. None counts as a success. */
+  /**
+   * Each of these points stays with its lease, runs again, or is listed as failed or uncertain. None counts as a
+   * success.
+   */
   #setAside({ job: id, epoch, range, isLate, isOvertaken }: Extract<StateEvent, { kind: 'points-set-aside' }>): void {
     const lease = this.#lease(epoch);
     const { start, end } = range;
@@ -426,8 +430,8 @@ export class Auditor {
   }
 
   /**
-   * The proof names each covered point that had its effect more than once, and its figure is at least their number. Of a point that
-   * is not covered, the leader may never have learned that its request was sent again.
+   * The proof names each covered point that had its effect more than once, and its figure is at least their number. Of
+   * a point that is not covered, the leader may never have learned that its request was sent again.
    */
   #countsDoubled(job: JobView): void {
     const { id } = job.spec;
@@ -500,7 +504,9 @@ export class Auditor {
     }
   }
 
-  /** What a crash of the worker would repeat fits into `commitEvery` points for each slot, however many leases it holds. */
+  /**
+   * What a crash of the worker would repeat fits into `commitEvery` points for each slot, however many leases it holds.
+   */
   #fitsWindows(worker: NodeId, what: () => string): void {
     const view = this.table.worker(worker);
     if (view === undefined) return;
@@ -559,7 +565,7 @@ export class Auditor {
     return (reexecuted.find(has)?.times ?? 0) + (this.lost.get(spec.id)?.filter(has).length ?? 0);
   }
 
-  // ---- acknowledgements ----------------------------------------------------------------------------------------------
+  // ---- acknowledgements ---------------------------------------------------------------------------------------------
 
   /** A cursor that a leader acknowledged is committed. */
   reported(results: readonly ReportResult[]): void {

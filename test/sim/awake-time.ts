@@ -1,6 +1,6 @@
 /**
- * AwakeTime: the time of a machine without that in which it was suspended. Timers and job code stand still meanwhile, and
- * afterwards take as long as they still had to.
+ * AwakeTime: the time of a machine without that in which it was suspended. Timers and job code stand still meanwhile,
+ * and afterwards take as long as they still had to.
  */
 import type { Scheduler, SimEvent } from './scheduler.ts';
 

@@ -1,15 +1,17 @@
 /**
  * SimBlobStores: the blob copies of each node, and the reconciler that fetches and deletes them.
  *
- * A model of ReplicatedBlobStore, BlobReconciler and SpaceReclaimer (src/data/blobs), which need promises and files. A copy is a stamp here;
- * storing or deleting one is a turn of its node. As there, time passes between a look and the action: the stamp is read
- * before the content arrives, and garbage is deleted a little later, if its stamp has not changed. Small blobs that share a
- * pack or a sync there, whether sent or fetched, appear one by one here, which allows more orders.
+ * A model of ReplicatedBlobStore, BlobReconciler and SpaceReclaimer (src/data/blobs), which need promises and files. A
+ * copy is a stamp here; storing or deleting one is a turn of its node. As there, time passes between a look and the
+ * action: the stamp is read before the content arrives, and garbage is deleted a little later, if its stamp has not
+ * changed. Small blobs that share a pack or a sync there, whether sent or fetched, appear one by one here, which allows
+ * more orders.
  *
- * A node may begin a life without its database of small blobs, while its log is whole. It then fetches them like any others.
+ * A node may begin a life without its database of small blobs, while its log is whole. It then fetches them like any
+ * others.
  *
- * Invariants: copies survive a crash of their node and are lost with its disk or its database · only the state of the node itself
- * decides what it may delete · `deleted` is called for each deletion.
+ * Invariants: copies survive a crash of their node and are lost with its disk or its database · only the state of the
+ * node itself decides what it may delete · `deleted` is called for each deletion.
  */
 
 import { CONDEMNED_PER_ENTRY_MAX } from '../../src/base/limits.ts';
@@ -172,7 +174,10 @@ export class SimBlobStores {
     }
   }
 
-  /** A worker may have missed a change of the voters. That does not matter, since RemoteBlobStore lets a voter count the copies. */
+  /**
+   * A worker may have missed a change of the voters. That does not matter, since RemoteBlobStore lets a voter count the
+   * copies.
+   */
   #votersKnownAt(entrance: NodeId): readonly { readonly id: NodeId }[] {
     const { world } = this.#options;
     const { node, plan } = world.node(entrance);
@@ -223,7 +228,9 @@ export class SimBlobStores {
 
   // ---- full disks ---------------------------------------------------------------------------------------------------
 
-  /** Sends a node blobs that nothing will refer to, like the dropped rows of a stream, until it refuses a single byte. */
+  /**
+   * Sends a node blobs that nothing will refer to, like the dropped rows of a stream, until it refuses a single byte.
+   */
   flood(id: NodeId): void {
     this.#turn(id, (_sim, { appliedIndex }) => {
       const nextHash = (): BlobHash => (++this.#floodCount).toString(16).padStart(32, '0').padStart(64, 'f');

@@ -73,20 +73,21 @@ import type { ModelBugs } from './world.ts';
 
 export interface BrokenRule {
   readonly name: string;
-  /** It must be found within so many seeds. */
+  /** The simulator must find the bug within this many seeds. */
   readonly seedsMax: number;
   /** Near a seed that is known to find it, to save time. */
   readonly firstSeed?: number;
   /**
-   * The bug shows as a lack of progress: the virtual time in which a correct cluster ends. Seeds that need longer are passed over.
+   * The bug shows as a lack of progress: the virtual time in which a correct cluster ends. Seeds that need longer are
+   * passed over.
    */
   readonly livenessMs?: number;
   readonly bugs?: ModelBugs;
   /** The part of its seeds that has jobs with keyed state; none by default, to save time. */
   readonly keyedChance?: number;
-  /** The same for sinks that lose commits. */
+  /** The share of seeds with sinks that lose commits. */
   readonly sinkChance?: number;
-  /** The same for jobs that are planned at their start. */
+  /** The share of seeds with jobs that are planned at their start. */
   readonly startChance?: number;
   readonly floodChance?: number;
   readonly codeChance?: number;

@@ -1,6 +1,7 @@
 /**
- * CallAttempt: one run of a task that makes calls. It drives the real `CallWindow` in simulated time, as src/jobtype/calls/run-calls.ts does
- * with promises, so the window alone decides which calls begin and how their points are settled.
+ * CallAttempt: one run of a task that makes calls. It drives the real `CallWindow` in simulated time, as
+ * src/jobtype/calls/run-calls.ts does with promises, so the window alone decides which calls begin and how their points
+ * are settled.
  *
  * The outcome of a call is drawn when it begins, and that is when it has its effect.
  */
@@ -59,7 +60,9 @@ const ROUNDING_MS = 1e-5;
 const STRETCH_MAX = 4;
 /** After a stop, calls are cut off within this time. */
 const GRACE_MS_MAX = 1_000;
-/** A task has stalled if it begins no call for so long. It repeats its width as often, since the message may be lost. */
+/**
+ * A task has stalled if it begins no call for so long. It repeats its width as often, since the message may be lost.
+ */
 const STALLED_MS = 250;
 const TIMED_OUT: Failed = { kind: 'failed', error: 'the request timed out', isFinal: false, effect: 'unknown' };
 const STOPPED = AbortSignal.abort();
@@ -198,7 +201,10 @@ export class CallAttempt extends Attempt {
     return false;
   }
 
-  /** Points go back by being set aside. Only functions do that, and every leader that knows functions can set points aside. */
+  /**
+   * Points go back by being set aside. Only functions do that, and every leader that knows functions can set points
+   * aside.
+   */
   #givesBack(): boolean {
     return this.#settling !== 'in-order' && this.#host.prng.chance(0.3);
   }

@@ -17,9 +17,14 @@ export interface CalleeModel {
   readonly slowMs: number;
   /** This share of the calls fails, asks to wait or to pause, or is sent twice, whatever its points are. */
   readonly troubleChance: number;
-  /** A call works its points one by one and ends at the first bad one, as a function does. Otherwise a chunk fails as a whole. */
+  /**
+   * A call works its points one by one and ends at the first bad one, as a function does. Otherwise a chunk fails as a
+   * whole.
+   */
   readonly isSeries: boolean;
-  /** A task that only waits for slow calls gives up its other points and the rest of its width, as one of programs does. */
+  /**
+   * A task that only waits for slow calls gives up its other points and the rest of its width, as one of programs does.
+   */
   readonly narrows: boolean;
   /** The calls of these points fail alike, for good. Absent: none do. */
   readonly lockedPoints?: Range;
@@ -33,7 +38,9 @@ const CALLS_PER_JOB_MAX = 500;
 const EFFECTS: readonly Effect[] = ['none', 'unknown', 'accepted', 'answered'];
 const WAIT_MS_MAX = 1_000;
 
-/** Makes some jobs call, also under older leaders. It has a PRNG of its own, so that the rest of a seed does not change. */
+/**
+ * Makes some jobs call, also under older leaders. It has a PRNG of its own, so that the rest of a seed does not change.
+ */
 export function drawCalls(plan: SeedPlan): SeedPlan {
   const prng = createPrng(plan.seed ^ 0xca15);
   const hasCalls = prng.chance(SEED_CHANCE);

@@ -105,7 +105,7 @@ export class Churn {
     const { world, prng, duration, bootAfter } = this.#options;
     if (id === null || !world.faultBudget.mayRemove(id)) return false;
     const isDown = prng.chance(0.3);
-    // It is removed while it is down, and restarted afterwards.
+    // The member is removed while it is down, and restarted afterwards.
     if (isDown) {
       world.crash(id);
       bootAfter(id, DOWN_MS_MAX / 2 + duration(DOWN_MS_MAX));

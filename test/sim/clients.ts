@@ -337,7 +337,10 @@ export class Client {
   }
 }
 
-/** Clients give up on a protocol version that is not in effect: a member that the leader has not heard from may be lost for good. */
+/**
+ * Clients give up on a protocol version that is not in effect: a member that the leader has not heard from may be lost
+ * for good.
+ */
 function gated<T>(result: Result<T>): Result<T> {
   if (result.ok || !result.error.detail.includes('is not in effect yet')) return result;
   return { ok: false, error: new PolarisError('NOT_UNDERSTOOD', result.error.detail) };

@@ -1,6 +1,6 @@
 /**
- * CodeClient: during the faults, changes the code of jobs by retry and resume, has its blobs condemned and collected, and makes
- * set-ups fail. Afterwards it resumes the jobs that have paused for that.
+ * CodeClient: during the faults, changes the code of jobs by retry and resume, has its blobs condemned and collected,
+ * and makes set-ups fail. Afterwards it resumes the jobs that have paused for that.
  */
 
 import { must } from '../../src/base/assert.ts';
@@ -69,7 +69,10 @@ export class CodeClient {
     });
   }
 
-  /** Outside the histories, which do not know the jobs of schedules, and let a job that has paused itself continue at any time. */
+  /**
+   * Outside the histories, which do not know the jobs of schedules, and let a job that has paused itself continue at
+   * any time.
+   */
   #resume(id: JobId): void {
     this.#client.call<unknown>(
       (node, done) => node.api.change({ kind: 'control-job', id, action: 'resume' }, done),

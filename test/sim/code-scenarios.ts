@@ -97,7 +97,10 @@ export function lostDuringSetUp(seed: number): CodeScenario {
   return scenario;
 }
 
-/** A worker crashes before it reports the last points that it wrote to a sink. The other one has another installed version. */
+/**
+ * A worker crashes before it reports the last points that it wrote to a sink. The other one has another installed
+ * version.
+ */
 export function lostSinkWriter(seed: number): CodeScenario {
   const scenario = new CodeScenario(seed, [1, 1]);
   scenario.world.code.share = 0;

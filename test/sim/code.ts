@@ -1,10 +1,11 @@
 /**
- * SimCode: sent code and its set-up, and the checker of what the state says about code. Job hosts tell it what they really run.
+ * SimCode: sent code and its set-up, and the checker of what the state says about code. Job hosts tell it what they
+ * really run.
  *
- * Checked: a task runs the code that its job had at the grant, and no checkpoint of other code · the state names the version that
- * covered a point, or whose rows the sink has, and no other unless a sink may have them or the job has many ranges · a task that
- * never began costs no attempt and no uncertain point · a blob of code is held exactly while a job, a lease or a schedule has it,
- * and its copies stay (output-checker.ts).
+ * Checked: a task runs the code that its job had at the grant, and no checkpoint of other code · the state names the
+ * version that covered a point, or whose rows the sink has, and no other unless a sink may have them or the job has
+ * many ranges · a task that never began costs no attempt and no uncertain point · a blob of code is held exactly while
+ * a job, a lease or a schedule has it, and its copies stay (output-checker.ts).
  */
 import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
@@ -75,7 +76,7 @@ export class SimCode {
   /** Probabilities that a set-up fails. */
   failures = { transient: 0, lasting: 0 };
   setUpMsMin = 0;
-  /** Of all code that was uploaded. */
+  /** The hashes of all uploaded code. */
   readonly hashes = new Set<BlobHash>();
   readonly #world: World;
   readonly #prng: Prng;
@@ -97,7 +98,7 @@ export class SimCode {
 
   // ---- clients and job hosts ----------------------------------------------------------------------------------------
 
-  /** The same for the same key, so that a submit can be repeated. */
+  /** Adds sent code to a share of the specs. The choice depends on the key, so a repeated submit gets the same spec. */
   withCode<S extends ScheduledSpec>(spec: S, key: string): S {
     const { name, exposure, overseen, collects } = spec;
     const kind = KINDS[name];
@@ -110,7 +111,9 @@ export class SimCode {
     return { ...spec, name: kind === 'files' ? name : sentTypeName(name), code };
   }
 
-  /** As a client does: nothing is sent of code that the namespace has. No stamp either if too few copies could be made. */
+  /**
+   * As a client does: nothing is sent of code that the namespace has. No stamp either if too few copies could be made.
+   */
   upload({ code, namespace }: Pick<ScheduledSpec, 'code' | 'namespace'>, done: (stamp?: LogIndex) => void): void {
     const { auditor, nodes } = this.#world;
     if (code === undefined || auditor.table.code(code.version, namespace) !== undefined) return done();

@@ -4,8 +4,8 @@
  * Checked: a job starts only when its predecessor is done, or when an operator resumes it, and is paused with a reason
  * when the predecessor ends otherwise · no task is granted before the start time of its job · the jobs of one schedule
  * do not overlap, and each due time creates a job or is counted as skipped · a notice is about a run that has ended,
- * with the idempotency key of that run, or about a pause that no user asked for, with a key of its own · a notice counts as delivered only when its receiver accepted it · in the end
- * all notices are delivered.
+ * with the idempotency key of that run, or about a pause that no user asked for, with a key of its own · a notice
+ * counts as delivered only when its receiver accepted it · in the end all notices are delivered.
  *
  * The checker keeps its own records, and does not read the fields of the state machine that have the same purpose.
  */

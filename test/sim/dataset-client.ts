@@ -131,7 +131,7 @@ export class DatasetClient {
       ...rest,
     };
     this.#change(name, { kind: 'put', value: String(mark), expected }, change, (code) => {
-      // It took so long that the copies were deleted meanwhile.
+      // The put took so long that the blob's copies were deleted meanwhile.
       if (code === 'BLOB_CONDEMNED' && tries > 1) return this.#store(upload, 0, tries - 1);
       const isOpen = code === 'NO_LEADER' || code === 'OUTCOME_UNKNOWN' || code === 'TIMED_OUT';
       if (!isOpen || attempts <= 1 || !this.#on) return;

@@ -1,8 +1,10 @@
 /**
- * DeletionClient: submits pairs of jobs, of which the second runs after the first, and tries to delete both during the faults.
+ * DeletionClient: submits pairs of jobs, of which the second runs after the first, and tries to delete both during the
+ * faults.
  *
- * Checked: a deleted job had ended, and no open job waited for it · its record is gone, and its id and its mark are remembered · it
- * does not run again when it is submitted again. The checkers of outputs and code see that no other job loses a blob.
+ * Checked: a deleted job had ended, and no open job waited for it · its record is gone, and its id and its mark are
+ * remembered · it does not run again when it is submitted again. The checkers of outputs and code see that no other job
+ * loses a blob.
  */
 import { v4 as uuidv4 } from 'uuid';
 import type { Prng } from '../../src/base/prng.ts';

@@ -13,7 +13,7 @@ import type { SimNode, World } from './world.ts';
 
 export type DiskFaultKind = 'diskFailure' | 'diskFull' | 'diskSlow' | 'diskStall' | 'damage' | 'diskLoss';
 
-/** The same as for other crashes. */
+/** Maximum downtime of a node, equal to that after other crashes. */
 const DOWN_MS_MAX = 8_000;
 /** Longer than the two seconds after which a leader with a stalled disk steps down. */
 const STALL_MS_MAX = 9_000;
@@ -68,7 +68,10 @@ export class DiskFaults {
     this.#options.bootAfter(id, delay + DOWN_MS_MAX);
   }
 
-  /** By data that the node takes, or by another program: then a node that writes ends itself, and may restart on the full disk. */
+  /**
+   * By data that the node takes, or by another program: then a node that writes ends itself, and may restart on the
+   * full disk.
+   */
   #fill(sim: SimNode): boolean {
     const { world, prng, duration } = this.#options;
     const { id } = sim.plan.config;

@@ -31,7 +31,7 @@ export const FAIR_DISK: DiskSpeed = { writeMsMin: 0.2, writeMsMax: 0.8, stall: 0
 /** Probability that a write torn by a power cut leaves bytes that recovery cannot read. */
 const TORN_CHANCE = 0.4;
 
-/** Of a batch without its entries and snapshot: keys, HardState and the frame of LevelDB. */
+/** Size of a batch without its entries and snapshot: keys, HardState and LevelDB's framing. */
 const BATCH_BYTES = 100;
 
 /** The known contents of a disk. */

@@ -64,7 +64,10 @@ export function emittingRanges({ blockPoints, oddFrom }: DataModel, from: Point,
   return pieces;
 }
 
-/** The same for positions in a task. Across done gaps these are places, and one output spans the gaps between emitting points. */
+/**
+ * Like `emittingRanges`, but for positions in a task. If the task has done gaps, the positions are places, and one
+ * output spans the gaps between emitting points.
+ */
 export function emittingPlaces(order: TaskOrder, data: DataModel, { start, end }: Range): Range[] {
   if (order.hasDoneGaps !== true) return emittingRanges(data, start, end);
   const pieces: Range[] = [];

@@ -84,7 +84,10 @@ export class ExecutionLog {
   readonly #skipped = new Map<JobId, IntervalSet>();
   /** Points whose calls are in progress, or have ended without success. */
   readonly #unfinished = new Map<Epoch, IntervalSet>();
-  /** Points whose request had its effect and was sent again within the same call. The leader learns of that only afterwards. */
+  /**
+   * Points whose request had its effect and was sent again within the same call. The leader learns of that only
+   * afterwards.
+   */
   readonly #resent = new Map<JobId, Set<Point>>();
   /** Points that had more than one effect, in whichever way. */
   readonly #doubled = new Map<JobId, IntervalSet>();

@@ -63,7 +63,9 @@ import { BACKFILL_TYPE, type CallCounter, SHARING_TYPE, WIDE_TYPE } from './widt
 
 /** The longest call of a Master. */
 const MASTER_MS_MAX = 2_000;
-/** A host dies within this time after a split, when the leader has just granted the other half, or after it was reused. */
+/**
+ * A host dies within this time after a split, when the leader has just granted the other half, or after it was reused.
+ */
 const DIES_MS_MAX = 500;
 /** One of so many reused hosts dies. Chosen by the epoch, so that the random numbers of a seed stay the same. */
 const REUSED_DIES_EVERY = 7;
@@ -147,7 +149,7 @@ export interface SimExecutorOptions {
   readonly lockout: CallHost['lockout'];
   /** Null or absent while this worker is healthy. */
   readonly sickness?: () => Sickness | null;
-  /** Of its build. One of an older version works the points of a dry run, as a runner would. */
+  /** The protocol version of the worker's build. An older worker runs the points of a dry run, as a runner would. */
   readonly protocol: number;
   /** Whether it has a job type whose jobs must be approved. */
   readonly hasReviews: boolean;
@@ -158,7 +160,7 @@ export interface SimExecutorOptions {
   readonly partitions: SimPartitionHosts;
   readonly code: Pick<SimCode, 'setUp' | 'began' | 'called'>;
   readonly takesCode: boolean;
-  /** Of its installed job types. */
+  /** The code version of the worker's installed job types. */
   readonly version: string;
 }
 

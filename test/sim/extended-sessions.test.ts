@@ -7,7 +7,10 @@ import { Scenario, TTL_MS } from './scenario.ts';
 
 const RUNNER = { slots: 1, loss: 0, echo: 0, latencyMsMax: 5, troubleEveryMs: Infinity, releaseMsMax: 5 };
 
-/** Four runners have a TTL of 20 s. The first works with a wide window, and is then cut off while the others wait for its task. */
+/**
+ * Four runners have a TTL of 20 s. The first works with a wide window, and is then cut off while the others wait for
+ * its task.
+ */
 function cutOffRunner({ crashesLeader }: { crashesLeader: boolean }) {
   const scenario = new Scenario({ seed: 1, rhythm: { workersPerTtl: 1 } });
   const { world } = scenario;

@@ -7,7 +7,8 @@
  * any later time unless it was certainly refused, so it counts at once. No disk is damaged before all founders are
  * formed, because the founding record has one copy at first.
  *
- * Invariants: lost voters < intact voters that are not being removed · a disk stays lost until its node is a new member.
+ * Invariants: lost voters < intact voters that are not being removed · a disk stays lost until its node is a new
+ * member.
  */
 import type { NodeId } from '../../src/base/types.ts';
 

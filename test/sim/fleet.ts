@@ -7,9 +7,9 @@ const RUNNER = { slots: 1, loss: 0, echo: 0, latencyMsMax: 1, troubleEveryMs: In
 /** Runners start within this time. */
 const START_MS = 1_000;
 
-/** Of the leader, per virtual second. */
+/** The leader's load per virtual second. */
 export interface Load {
-  /** Of runners. Each is one message to the leader, and one back. */
+  /** Requests from runners. Each is one message to the leader, and one back. */
   readonly requests: number;
   /** To the other voters. */
   readonly messages: number;
@@ -19,7 +19,7 @@ export interface Load {
 export interface FleetResult {
   readonly idle: Load;
   readonly busy: Load;
-  /** Of the job, as a multiple of the time that its points alone take. */
+  /** The job's duration, as a multiple of the time that its points alone take. */
   readonly slowdown: number;
   readonly endedSessions: number;
 }

@@ -7,7 +7,8 @@
  * Checked: no job has more tasks than its limit · no job gets more points than its rate allows: in any period at most
  * rate × time and a burst of one second, and no extra burst after a leader change · a job with a hook is granted only
  * after a recent 'go' of this term · no job is granted a task while one of a higher priority, or of the same priority
- * and with less than its share, could get one · no namespace gets more slots than its quota · a drained worker gets no task.
+ * and with less than its share, could get one · no namespace gets more slots than its quota · a drained worker gets no
+ * task.
  */
 
 import { must } from '../../src/base/assert.ts';
@@ -249,7 +250,7 @@ export class GrantChecker {
     return taskCount + [...underWay].filter((one) => one.job === spec.id).length;
   }
 
-  // ---- Rates ---------------------------------------------------------------------------------------------------------
+  // ---- Rates --------------------------------------------------------------------------------------------------------
 
   #isWithinRate(watched: LeaderTerm, { spec, controls, returned }: JobView, { size, retry }: Grant): void {
     // The tasks of a job with holes have more points than they may work, which auditor.ts checks.
@@ -272,7 +273,8 @@ export class GrantChecker {
     const { process, buckets, since, replica } = watched;
     const now = this.#options.now();
     const bucket = buckets.get(job) ?? { level: 0, filledAt: since };
-    // The auditor sees the entries of a turn after the turn, but the leader keeps to a new rate as soon as it applies it.
+    // The auditor sees the entries of a turn after the turn, but the leader keeps to a new rate as soon as it applies
+    // it.
     const controls = replica.table.job(job)?.controls;
     const current = controls === undefined ? 0 : (controls.pointsPerSecond ?? Number.POSITIVE_INFINITY);
     const rate = Math.max(current, this.#fastest(job, bucket.filledAt));
@@ -307,7 +309,7 @@ export class GrantChecker {
     bucket.level = Math.min(capacity, bucket.level + grant.size - points);
   }
 
-  // ---- Hooks ---------------------------------------------------------------------------------------------------------
+  // ---- Hooks --------------------------------------------------------------------------------------------------------
 
   #hookAllows({ process, term }: LeaderTerm, { spec }: JobView): void {
     const { hookServices, now, trace } = this.#options;
@@ -326,7 +328,7 @@ export class GrantChecker {
     trace.count('grant: its hook says go');
   }
 
-  // ---- order of jobs -------------------------------------------------------------------------------------------------
+  // ---- order of jobs ------------------------------------------------------------------------------------------------
 
   #isInOrder(
     watched: LeaderTerm,
@@ -392,7 +394,7 @@ export class GrantChecker {
     return Math.min(countPoints(job).ahead + back, freshBeforePause(job)) - wanted > 0;
   }
 
-  // ---- committed grants ----------------------------------------------------------------------------------------------
+  // ---- committed grants ---------------------------------------------------------------------------------------------
 
   #forbid({ index, place }: { index: LogIndex; place: number }, term: Term, { worker, job }: Grant): void {
     this.#forbidden.set(`${index}/${term}/${place}`, `${worker} is drained and is granted a task of job ${job}`);

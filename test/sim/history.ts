@@ -1,10 +1,10 @@
 /**
  * History: the requests of clients about each job, their answers, and whether these are linearizable.
  *
- * A job is a register: submits, pauses, resumes, retries, cancels and deletions write it, reads read it, and the cluster itself
- * changes it when work begins, ends or fails. The history is linearizable if each operation can be given one point in
- * time between its request and its answer, such that all answers are those of one register. An operation without a
- * definite answer may have taken place at any later time, or never.
+ * A job is a register: submits, pauses, resumes, retries, cancels and deletions write it, reads read it, and the
+ * cluster itself changes it when work begins, ends or fails. The history is linearizable if each operation can be given
+ * one point in time between its request and its answer, such that all answers are those of one register. An operation
+ * without a definite answer may have taken place at any later time, or never.
  *
  * The method is that of Wing & Gong in Lowe's just-in-time form: process the events in order, keep every state that is
  * still possible, and let an operation take place only when an answer requires it.
@@ -45,9 +45,9 @@ interface PossibleWorld {
 
 /** What the log says about a job. */
 export interface JobTraits {
-  /** It paused after failures. */
+  /** The job paused itself after failures. */
   readonly pausesByItself?: boolean;
-  /** It was submitted unapproved. */
+  /** The job was submitted unapproved. */
   readonly needsApproval?: boolean;
   /** Its sink lost points, also after the job was done. */
   readonly losesPoints?: boolean;
@@ -181,7 +181,7 @@ function writes(
 ): PossibleWorld[] {
   const next: PossibleWorld[] = [];
   for (const question of ['submit', 'pause', 'resume', 'retry', 'cancel', 'approve', 'delete'] as const) {
-    // Of equal writes, the one with the earliest answer takes place first: exchanging two of them changes nothing.
+    // Equal writes are interchangeable, so try only the one with the earliest answer.
     const open = asked.filter((one) => one.question === question && !placed.has(one) && isWrite(one));
     const first = open.sort((a, b) => a.answeredAt - b.answeredAt)[0];
     if (first === undefined) continue;
@@ -220,7 +220,7 @@ export class Histories {
     operation.answeredAt = at;
   }
 
-  /** It was certainly refused. */
+  /** Removes an operation that was certainly refused. */
   dropped(id: JobId, operation: Operation): void {
     const list = this.#jobs.get(id) ?? [];
     list.splice(list.indexOf(operation), 1);

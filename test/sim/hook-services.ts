@@ -20,7 +20,7 @@ import type { Trace } from './trace.ts';
 /** The last answer of a hook that one process received. */
 export interface LastAnswer {
   readonly answer: 'go' | 'hold';
-  /** Of the node at the time of the request. */
+  /** The node's term at the time of the request. */
   readonly term: Term | null;
   readonly receivedAt: number;
   readonly sequence: number;

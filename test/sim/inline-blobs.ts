@@ -1,8 +1,9 @@
 /**
- * SimInlineBlobs: the inline outputs that nodes have taken from their logs. They are in the memory of a process until it flushes
- * them, as in SmallCopies.
+ * SimInlineBlobs: the inline outputs that nodes have taken from their logs. They are in the memory of a process until
+ * it flushes them, as in SmallCopies.
  *
- * Checked: no snapshot replaces a committed entry on a disk before the inline outputs of that entry were flushed to the same disk.
+ * Checked: no snapshot replaces a committed entry on a disk before the inline outputs of that entry were flushed to the
+ * same disk.
  */
 
 import type { Prng } from '../../src/base/prng.ts';

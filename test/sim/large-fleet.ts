@@ -1,6 +1,6 @@
 /**
- * A fleet of runners and worker nodes on three voters that are charged CPU time. Each minute, the leader and 1 % of the workers are
- * killed, and they restart.
+ * A fleet of runners and worker nodes on three voters that are charged CPU time. Each minute, the leader and 1 % of the
+ * workers are killed, and they restart.
  */
 import { must } from '../../src/base/assert.ts';
 import { RUNNERS_MAX } from '../../src/leader/runner-gateway.ts';
@@ -36,9 +36,12 @@ export interface LargeFleet {
 export interface LargeFleetResult {
   readonly seconds: number;
   readonly repeatedPoints: number;
-  /** The share of the workers' time that went into first executions of points, from the submit until the last point is granted. */
+  /**
+   * The share of the workers' time that went into first executions of points, from the submit until the last point is
+   * granted.
+   */
   readonly usefulShare: number;
-  /** The same share until the jobs are done, which includes the wait for the tasks of the last dead workers. */
+  /** Like `usefulShare`, but until the jobs are done, which includes waiting for the tasks of the last dead workers. */
   readonly overallShare: number;
   /** The requests of runners and the messages of nodes, per worker and second. */
   readonly traffic: number;
@@ -136,7 +139,9 @@ class Fleet {
     return `${tasks} tasks, ${auditor.leases.size} granted, ${this.traffic} messages, ${trace.counts.get('task released') ?? 0} released, idle ${idleMs}`;
   }
 
-  /** Returns the share of the workers' time since then that went into first executions, those not yet reported included. */
+  /**
+   * Returns the share of the workers' time since then that went into first executions, those not yet reported included.
+   */
   busyShare(since: number, pointMs: number): number {
     const { world } = this.#scenario;
     for (const runner of this.#runners) runner.recordBegun();

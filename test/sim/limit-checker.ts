@@ -1,10 +1,10 @@
 /**
- * Limit checker: named limits and budgets, compared with the calls that job code really begins (task-calls.ts). Requests are
- * counted, since their estimates are exact.
+ * Limit checker: named limits and budgets, compared with the calls that job code really begins (task-calls.ts).
+ * Requests are counted, since their estimates are exact.
  *
- * Checked: the calls that were requested and begun within any period keep to the rate · the jobs of a limit have no more tasks
- * than it allows · a job exceeds its budget only by calls that were under way when the leader changed · an ended task of a job with a
- * budget is charged at least what it has spent, also if its worker was lost.
+ * Checked: the calls that were requested and begun within any period keep to the rate · the jobs of a limit have no
+ * more tasks than it allows · a job exceeds its budget only by calls that were under way when the leader changed · an
+ * ended task of a job with a budget is charged at least what it has spent, also if its worker was lost.
  */
 import { amountOf, perSecond } from '../../src/base/services/spending.ts';
 import type { Epoch, JobId } from '../../src/base/types.ts';
@@ -43,13 +43,13 @@ interface Period {
 
 interface Account {
   calls: number;
-  /** Of these, by leases that have ended. */
+  /** The number of calls made by leases that have ended. */
   ended: number;
   /** What it may have beyond its budget. */
   spare: number;
   /** The highest budget so far. */
   budget: number;
-  /** It has had a task while it had no budget. */
+  /** The job has had a task while it had no budget. */
   wasFree: boolean;
 }
 

@@ -1,6 +1,6 @@
 /**
- * LimitClient: sets a named limit and submits jobs that share it, most of them with a budget. During the faults it raises the
- * budgets of those that have paused, and its service refuses some calls.
+ * LimitClient: sets a named limit and submits jobs that share it, most of them with a budget. During the faults it
+ * raises the budgets of those that have paused, and its service refuses some calls.
  */
 
 import { createPrng, type Prng } from '../../src/base/prng.ts';

@@ -1,4 +1,7 @@
-/** Every call fails alike for a while, in virtual time. The auditor checks that no point is lost, and none doubled unlisted. */
+/**
+ * Every call fails alike for a while, in virtual time. The auditor checks that no point is lost, and none doubled
+ * unlisted.
+ */
 import { expect, it } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { SHARED_CALLS } from '../../src/base/failures/shared-failures.ts';
@@ -23,7 +26,8 @@ it.each([
   ['at-least-once', false],
   ['at-most-once', true],
 ] as const)('with %s, a lockout (final: %s) blames no row, also across a change of the leader', (delivery, isFinal) => {
-  // The last success of a second task could be committed after the first failures, which would then be no part of the streak.
+  // The last success of a second task could be committed after the first failures, which would then be no part of the
+  // streak.
   const { scenario, id, view, untilPaused } = atWork({ delivery, tasksMax: 1 });
   const { world, client } = scenario;
   scenario.until('some points are done', () => view.coveredPoints > 300);

@@ -64,7 +64,10 @@ test('a point fails no sooner for the crashes that it shares with another one', 
   scenario.untilState(slow, 'done');
 });
 
-/** Kills and restarts each worker that has a task, before that can end a point, until `isOver`. Returns the number of kills. */
+/**
+ * Kills and restarts each worker that has a task, before that can end a point, until `isOver`. Returns the number of
+ * kills.
+ */
 function killAll(scenario: Scenario, id: JobId, isOver: (kills: number) => boolean): number {
   const { world } = scenario;
   const killed = new Set<number>();
@@ -134,7 +137,7 @@ test.each([1, 2])('two copies of a runner begin no point of an at-most-once job 
     releaseMsMax: 5,
   };
   for (const startMs of [0, 30]) {
-    // The same random numbers give the same instance id.
+    // Both runners use one seed, so they get the same instance id.
     world.scheduler.after(startMs, () => new SimRunner({ world, prng: createPrng(seed), plan }).start());
   }
   scenario.until('a session', () => world.auditor.table.worker(runnerId('r')) !== undefined);

@@ -1,4 +1,7 @@
-/** More failed ranges than a short list has room for, in virtual time. The auditor checks each grant against what is done. */
+/**
+ * More failed ranges than a short list has room for, in virtual time. The auditor checks each grant against what is
+ * done.
+ */
 import { expect, it } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { FAILED_RANGES_MAX } from '../../src/base/limits.ts';

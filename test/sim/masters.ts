@@ -3,7 +3,8 @@
  * can tell for every point whether it is in a state, and how often.
  *
  * A Master takes a random time. Sometimes it throws, its `restore` loses a value, its host dies, or a blob cannot be
- * read or stored. It reports one late row per output that it has collected, and ends its job at the `hit` of the metadata.
+ * read or stored. It reports one late row per output that it has collected, and ends its job at the `hit` of the
+ * metadata.
  *
  * Invariant: a state or result that is reported has enough copies.
  */

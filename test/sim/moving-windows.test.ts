@@ -1,4 +1,6 @@
-/** Windows that follow the rate, in virtual time. The auditor checks that no point begins before its claim is committed. */
+/**
+ * Windows that follow the rate, in virtual time. The auditor checks that no point begins before its claim is committed.
+ */
 
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { must } from '../../src/base/assert.ts';

@@ -1,10 +1,10 @@
 /**
  * NamespaceClient: uses the names and ids of one namespace in another, and changes quotas, during the faults.
  *
- * Checked: a job, a schedule or a dataset of another namespace is never found, neither to read nor to change it. That the
- * other one is not affected, the histories of jobs and datasets show. No entry uses more than a quota that is in force.
- * In some seeds a third namespace finishes more jobs than are kept: a job is evicted only while its namespace has more than
- * its share, and none has more after a submit.
+ * Checked: a job, a schedule or a dataset of another namespace is never found, neither to read nor to change it. That
+ * the other one is not affected, the histories of jobs and datasets show. No entry uses more than a quota that is in
+ * force. In some seeds a third namespace finishes more jobs than are kept: a job is evicted only while its namespace
+ * has more than its share, and none has more after a submit.
  *
  * Invariant: after `stop`, once it is not busy, there are no quotas, and the limits are the default ones.
  */

@@ -1,8 +1,9 @@
 /**
  * Outages: a fault in which the service that job code needs, such as a database, is away for a while, for all workers.
  *
- * The code then gives its task back with the reason, and what it did since its last report does not count. Half of the tasks
- * are asked to wait for some time. The code of half of the jobs names its service, so that its points are deferred.
+ * The code then gives its task back with the reason, and what it did since its last report does not count. Half of the
+ * tasks are asked to wait for some time. The code of half of the jobs names its service, so that its points are
+ * deferred.
  */
 
 import type { Prng } from '../../src/base/prng.ts';

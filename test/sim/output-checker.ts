@@ -10,8 +10,9 @@
  * stage is not repeated if its checkpoint was committed before the grant · the invariants of the state machine. Copies
  * on removed disks are not expected.
  *
- * A job with partitions has exactly the outputs from its smallest position on. A merged output counts as those that it replaced.
- * An output across done gaps has the points between them, and a job that has ended has no output within another one.
+ * A job with partitions has exactly the outputs from its smallest position on. A merged output counts as those that it
+ * replaced. An output across done gaps has the points between them, and a job that has ended has no output within
+ * another one.
  */
 
 import { must } from '../../src/base/assert.ts';

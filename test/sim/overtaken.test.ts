@@ -1,4 +1,7 @@
-/** Slow calls that the cursor overtakes, in virtual time. The auditor checks each late outcome, the window and the proof. */
+/**
+ * Slow calls that the cursor overtakes, in virtual time. The auditor checks each late outcome, the window and the
+ * proof.
+ */
 import { expect, it } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import type { Range } from '../../src/base/types.ts';

@@ -459,7 +459,7 @@ function drawJob(prng: Prng, submitAt: number): JobPlan {
   return { spec, model: { pointMs, poison, exposure }, submitAt };
 }
 
-/** Of a job that is submitted with one. */
+/** Returns the `traceparent` for a job that is submitted with a trace. */
 export function traceOf(id: string): string {
   return `00-${id.replaceAll('-', '')}-00f067aa0ba902b7-01`;
 }

@@ -1,6 +1,6 @@
 /**
- * Prefixes: the workers of `polaris run --on`, beside a cluster of one. Such a worker listens nowhere, and each start of a prefix
- * is another node with an empty disk. Its channel ends with the process of the run, and after a silence.
+ * Prefixes: the workers of `polaris run --on`, beside a cluster of one. Such a worker listens nowhere, and each start
+ * of a prefix is another node with an empty disk. Its channel ends with the process of the run, and after a silence.
  *
  * Invariant: the session of a worker is ended before its TTL only when its job hosts have ended.
  */

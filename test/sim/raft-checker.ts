@@ -84,7 +84,7 @@ export class RaftChecker {
     if (voter !== undefined) voter.wiped = voter.log();
   }
 
-  // ---- messages ------------------------------------------------------------------------------------------------------
+  // ---- messages -----------------------------------------------------------------------------------------------------
 
   sent(process: Process, message: WireMessage): void {
     switch (message.type) {
@@ -140,7 +140,7 @@ export class RaftChecker {
     expectThat(index <= last, () => `unsynced ack: ${process.id} acknowledges ${index}, its disk ends at ${last}`);
   }
 
-  // ---- disks ---------------------------------------------------------------------------------------------------------
+  // ---- disks --------------------------------------------------------------------------------------------------------
 
   durable(process: Process, batch: StoreBatch, log: DurableLog): void {
     for (const entry of batch.entries ?? []) {
@@ -189,7 +189,7 @@ export class RaftChecker {
     );
   }
 
-  // ---- applied entries -----------------------------------------------------------------------------------------------
+  // ---- applied entries ----------------------------------------------------------------------------------------------
 
   /** After each turn of a voter. */
   turned(process: Process, status: BasicStatus): void {
@@ -244,7 +244,7 @@ export class RaftChecker {
     this.#applied(entry);
   }
 
-  // ---- copies of committed entries -----------------------------------------------------------------------------------
+  // ---- copies of committed entries ----------------------------------------------------------------------------------
 
   #onMajority(entry: Entry, isLost: (id: NodeId) => boolean): void {
     const isOn = (log: DurableLog): boolean => {

@@ -91,7 +91,7 @@ describe('the history of a dataset is linearizable', () => {
     );
     const reads = [read([70, 71], 8, 'v4'), readNothing([72, 73]), read([74, 75], 20, 'v7'), read([76, 77], 30, 'v4')];
     expect(unexplainedOfRegister([...doubts, ...reads.slice(0, 3), conflict([80, 81], 20)])).toBeNull();
-    // The same content appears again only after another put.
+    // Replaced content can reappear only after another put.
     expect(unexplainedOfRegister([...doubts, ...reads])).toBe(reads[3]);
   });
 });

@@ -197,7 +197,7 @@ function writes(world: PossibleWorld, asked: readonly RegisterOperation[], orpha
     if (!isAsExpected(question.expected, world.state)) return [];
     const states = effects(operation, world, orphans);
     const kind = `${question.kind} ${JSON.stringify(states)}`;
-    // Of several unanswered writes with the same effect, one is enough.
+    // Try only one of several unanswered writes with the same effect.
     if (answer === null && tried.has(kind)) return [];
     tried.add(kind);
     const placed = new Set(world.placed).add(operation);
@@ -233,7 +233,7 @@ export class RegisterHistories {
     operation.answeredAt = at;
   }
 
-  /** It was certainly refused. */
+  /** Removes an operation that was certainly refused. */
   dropped(name: string, operation: RegisterOperation): void {
     const list = this.#registers.get(name) ?? [];
     list.splice(list.indexOf(operation), 1);

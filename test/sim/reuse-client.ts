@@ -1,10 +1,11 @@
 /**
- * ReuseClient: submits jobs, and during the faults lets later jobs take over their rows, as a repeated command does. It reads the earlier
- * job some time before its submit, while other requests resume, retry or take over the same job. Where code is sent, it also submits
- * functions and requests that reuse scattered rows, retries those that fail, and merges their outputs as the leader's node would.
+ * ReuseClient: submits jobs, and during the faults lets later jobs take over their rows, as a repeated command does. It
+ * reads the earlier job some time before its submit, while other requests resume, retry or take over the same job.
+ * Where code is sent, it also submits functions and requests that reuse scattered rows, retries those that fail, and
+ * merges their outputs as the leader's node would.
  *
- * Checked: a job reuses exactly what the earlier one had covered at its hand-over · a job is continued by at most one job, and gets no
- * lease afterwards · a reused point is not leased · the jobs of a named run form one chain.
+ * Checked: a job reuses exactly what the earlier one had covered at its hand-over · a job is continued by at most one
+ * job, and gets no lease afterwards · a reused point is not leased · the jobs of a named run form one chain.
  */
 
 import { v4 as uuidv4 } from 'uuid';

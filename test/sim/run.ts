@@ -66,17 +66,17 @@ export interface RunOptions {
   readonly livenessMs?: number;
   /** Probability that the seed has jobs with keyed state, in place of the usual one. */
   readonly keyedChance?: number;
-  /** The same for exactly-once jobs, whose sinks lose commits. */
+  /** Probability that the seed has exactly-once jobs, whose sinks lose commits. */
   readonly sinkChance?: number;
-  /** The same for jobs that are planned at their start. */
+  /** Probability that the seed has jobs that are planned at their start. */
   readonly startChance?: number;
-  /** The same for a namespace that finishes more jobs than are kept. */
+  /** Probability that the seed has a namespace that finishes more jobs than are kept. */
   readonly floodChance?: number;
-  /** The same for jobs with sent code. */
+  /** Probability that the seed has jobs with sent code. */
   readonly codeChance?: number;
-  /** The same for jobs that share a named limit. */
+  /** Probability that the seed has jobs that share a named limit. */
   readonly limitChance?: number;
-  /** The same for jobs whose Master ends them early or sends them tables. */
+  /** Probability that the seed has jobs whose Master ends them early or sends them tables. */
   readonly masterChance?: number;
   /** In place of REUSE_CHANCE. */
   readonly reuseChance?: number;
@@ -232,7 +232,10 @@ function play(world: World, plan: SeedPlan, options: RunOptions): void {
   settle(world, { operator, namespaceClient, datasetClient, streamClient, keyedClient, livenessMs });
 }
 
-/** Every other block of points is an output of less than a KiB, and on a slow link their copies take longer than the work. */
+/**
+ * Every other block of points is an output of less than a KiB, and on a slow link their copies take longer than the
+ * work.
+ */
 function copyingMs({ jobs, link }: SeedPlan): number {
   const outputsOf = ({ spec, model: { data } }: SeedPlan['jobs'][number]) =>
     data === undefined ? 0 : (spec.end - spec.start) / (2 * data.blockPoints);

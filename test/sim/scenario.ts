@@ -37,7 +37,7 @@ export interface ScenarioOptions {
   readonly voterSlots?: number;
   /** Slots of each worker-role node. */
   readonly workerSlots?: readonly number[];
-  /** Of all nodes. */
+  /** The labels that every node has. */
   readonly labels?: readonly string[];
   readonly oneHost?: boolean;
   readonly sessionTtlMs?: number;
@@ -277,7 +277,8 @@ export function cutOffLeader(seed: number): string | null {
 }
 
 /**
- * A worker with a wide window is paused, suspended or isolated in the middle of a long task, while another one has a free slot.
+ * A worker with a wide window is paused, suspended or isolated in the middle of a long task, while another one has a
+ * free slot.
  */
 export function silentWorker(
   seed: number,

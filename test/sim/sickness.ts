@@ -1,5 +1,6 @@
 /**
- * Sickness: a fault in which one worker fails all points of some jobs, fails a third of them, or is 50 times slower, without crashing.
+ * Sickness: a fault in which one worker fails all points of some jobs, fails a third of them, or is 50 times slower,
+ * without crashing.
  *
  * Checked: no failure is excused with at-most-once or with one attempt, nor that of a retry.
  */
@@ -50,7 +51,10 @@ export function whenSick(model: JobModel, { job, cursor, end }: TaskOrder, { kin
   return (end - cursor) * pointMs > SLOW_TASK_MS_MAX ? model : { ...model, pointMs };
 }
 
-/** The number of points that succeed before the first failure; infinite on a healthy worker, which draws no random number. */
+/**
+ * The number of points that succeed before the first failure; infinite on a healthy worker, which draws no random
+ * number.
+ */
 export function drawSuccesses(prng: Prng, { failureChance }: JobModel): number {
   if (failureChance === undefined) return Number.POSITIVE_INFINITY;
   let count = 0;

@@ -1,8 +1,9 @@
 /**
- * SimSinks: the sinks of exactly-once jobs. Each is a list of commits, of which it loses the newest ones: those that are not synced by
- * a crash, any by a failover. Only a confirmation syncs, and a loss during one breaks it off.
+ * SimSinks: the sinks of exactly-once jobs. Each is a list of commits, of which it loses the newest ones: those that
+ * are not synced by a crash, any by a failover. Only a confirmation syncs, and a loss during one breaks it off.
  *
- * Checked: when a job is done, its sink has all its points on disk, unless a failover took them after a confirmation had read them.
+ * Checked: when a job is done, its sink has all its points on disk, unless a failover took them after a confirmation
+ * had read them.
  */
 import { must } from '../../src/base/assert.ts';
 import { createPrng, type Prng } from '../../src/base/prng.ts';

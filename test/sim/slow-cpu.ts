@@ -1,9 +1,9 @@
 /**
  * SlowCpu: the turns of a node take time, in the order of the event loop of Node.js.
  *
- * Each round of the loop runs the timers that are due, then the input that has arrived until then, and then what was to run soon.
- * Requests of runners cost most, when they are read and when they are answered. A runner that gives up a request closes its
- * connection, and each round accepts only one new connection.
+ * Each round of the loop runs the timers that are due, then the input that has arrived until then, and then what was to
+ * run soon. Requests of runners cost most, when they are read and when they are answered. A runner that gives up a
+ * request closes its connection, and each round accepts only one new connection.
  */
 
 import { must } from '../../src/base/assert.ts';

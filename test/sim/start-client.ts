@@ -1,6 +1,6 @@
 /**
- * StartClient: submits jobs that are planned or checked at their start, and during the faults pauses, resumes and cancels them, changes
- * their metadata and settings, and submits them again.
+ * StartClient: submits jobs that are planned or checked at their start, and during the faults pauses, resumes and
+ * cancels them, changes their metadata and settings, and submits them again.
  */
 import { v4 as uuidv4 } from 'uuid';
 import { must } from '../../src/base/assert.ts';

@@ -1,10 +1,12 @@
 /**
- * SimStarts: the `preflight` and `plan` of simulated Masters, and the checker of jobs that await them. They take a random time, and
- * during the faults some find an outage or throw. Each plan has another range, and its number in the metadata.
+ * SimStarts: the `preflight` and `plan` of simulated Masters, and the checker of jobs that await them. They take a
+ * random time, and during the faults some find an outage or throw. Each plan has another range, and its number in the
+ * metadata.
  *
- * Invariants: a job is neither worked nor done before its start is committed · it starts once, by an attempt that began when nothing
- * else held it · it has the points of that attempt · its metadata is that of its submit, its plan and its changes, in log order ·
- * after its end, the metadata changes only while a retry has points to run · each task gets the tables of the start.
+ * Invariants: a job is neither worked nor done before its start is committed · it starts once, by an attempt that began
+ * when nothing else held it · it has the points of that attempt · its metadata is that of its submit, its plan and its
+ * changes, in log order · after its end, the metadata changes only while a retry has points to run · each task gets the
+ * tables of the start.
  */
 import { must } from '../../src/base/assert.ts';
 import type { Prng } from '../../src/base/prng.ts';

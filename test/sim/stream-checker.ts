@@ -1,9 +1,9 @@
 /**
- * Stream checker: each append has its rows once, without a gap between them, and no row is dropped that an open job or a
- * reader needs. A skipped row stays failed.
+ * Stream checker: each append has its rows once, without a gap between them, and no row is dropped that an open job or
+ * a reader needs. A skipped row stays failed.
  *
- * The checker keeps its own list of the appends that were committed, by producer and sequence, so it does not depend on what
- * the state machine remembers of them.
+ * The checker keeps its own list of the appends that were committed, by producer and sequence, so it does not depend on
+ * what the state machine remembers of them.
  */
 
 import type { BlobHash } from '../../src/base/tables/handle.ts';

@@ -1,9 +1,9 @@
 /**
- * StreamClient: producers that append to one stream and repeat what was not answered, jobs that work its rows, a reader,
- * changes of columns, and limits that drop rows, during the faults.
+ * StreamClient: producers that append to one stream and repeat what was not answered, jobs that work its rows, a
+ * reader, changes of columns, and limits that drop rows, during the faults.
  *
- * Invariant: after `stop`, once it is not busy, each append that was begun is in the stream, and the stream is sealed. So its jobs
- * must end.
+ * Invariant: after `stop`, once it is not busy, each append that was begun is in the stream, and the stream is sealed.
+ * So its jobs must end.
  */
 
 import { v4 as uuidv4 } from 'uuid';
@@ -33,7 +33,7 @@ const TWICE_CHANCE = 0.2;
 
 interface Producer {
   readonly name: string;
-  /** Of its last append, which may still be under way. */
+  /** The sequence number of the producer's last append, which may still be in progress. */
   sequence: number;
   isBusy: boolean;
 }

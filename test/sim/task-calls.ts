@@ -1,5 +1,6 @@
 /**
- * TaskCalls: the calls of one simulated task to a service with limits. They go on beside its points, for as long as its code runs.
+ * TaskCalls: the calls of one simulated task to a service with limits. They go on beside its points, for as long as its
+ * code runs.
  */
 import type { Prng } from '../../src/base/prng.ts';
 import { ROWS_BEGUN, type Units } from '../../src/base/services/spending.ts';

@@ -1,10 +1,11 @@
 /**
  * Time checker: the time of the cluster, compared with the wall clocks of its voters and with virtual time.
  *
- * Checked of each leader, once it has led for a while and can reach all voters: its time is one that a majority of the voters had recently, so no
- * job starts early and none is held back because of a minority of wrong clocks · the time by which lifetimes are measured
- * never runs faster than virtual time, however clocks are set and leaders change · by that time, each dataset expires when
- * it was to expire at first, which is within its lifetime. So none expires early or is kept for ever.
+ * Checked of each leader, once it has led for a while and can reach all voters: its time is one that a majority of the
+ * voters had recently, so no job starts early and none is held back because of a minority of wrong clocks · the time by
+ * which lifetimes are measured never runs faster than virtual time, however clocks are set and leaders change · by that
+ * time, each dataset expires when it was to expire at first, which is within its lifetime. So none expires early or is
+ * kept for ever.
  */
 import { must } from '../../src/base/assert.ts';
 import type { NodeId, Term } from '../../src/base/types.ts';

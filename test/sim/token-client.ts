@@ -1,7 +1,9 @@
 /**
- * TokenClient: creates, changes and revokes access tokens during the faults, and keeps its own list of them from the log.
+ * TokenClient: creates, changes and revokes access tokens during the faults, and keeps its own list of them from the
+ * log.
  *
- * Checked: a revoked token never becomes valid again · once there is a token, an administrator without an expiry is left.
+ * Checked: a revoked token never becomes valid again · once there is a token, an administrator without an expiry is
+ * left.
  */
 import type { Prng } from '../../src/base/prng.ts';
 import { type Role, type TokenSpec, tokenId } from '../../src/state/access/token.ts';
@@ -17,7 +19,7 @@ export class TokenClient {
   readonly #world: World;
   readonly #prng: Prng;
   readonly #client: Client;
-  /** Of each valid token: whether it is an administrator without an expiry. */
+  /** For each valid token, whether it is an administrator's token that never expires. */
   readonly #valid = new Map<string, boolean>();
   readonly #revoked = new Set<string>();
   #on = true;

@@ -1,10 +1,12 @@
 /**
  * SimVolume: the space on the file system of one node, shared by its log, its blobs, its ballast and other programs.
  *
- * It only counts bytes, and refuses what does not fit. What the node decides comes from the daemon's own src/base/system/disk-space.ts, at
- * the places of src/raft/store/disk-room.ts and ballast.ts. The log is never compacted here, which can only make the disk fuller.
+ * It only counts bytes, and refuses what does not fit. What the node decides comes from the daemon's own
+ * src/base/system/disk-space.ts, at the places of src/raft/store/disk-room.ts and ballast.ts. The log is never
+ * compacted here, which can only make the disk fuller.
  *
- * Invariants: a start always finds the space that it needs · a write to the log lacks space only while another program holds some.
+ * Invariants: a start always finds the space that it needs · a write to the log lacks space only while another program
+ * holds some.
  */
 import {
   ballastBytes,

@@ -1,6 +1,6 @@
 /**
- * Jobs with `parallel`, and the checks that they keep to it: by the widths of their leases, and by the calls that job hosts have in
- * progress.
+ * Jobs with `parallel`, and the checks that they keep to it: by the widths of their leases, and by the calls that job
+ * hosts have in progress.
  */
 import { createPrng, type Prng } from '../../src/base/prng.ts';
 import type { Epoch, JobId } from '../../src/base/types.ts';
@@ -15,7 +15,10 @@ export const WIDE_TYPE = 'http';
 /** Its tasks share slots. */
 export const SHARING_TYPE = 'exec';
 
-/** Backfill tasks share slots, and set their bad rows aside once the protocol version allows it. Seeds with reviews have another type of this name. */
+/**
+ * Backfill tasks share slots, and set their bad rows aside once the protocol version allows it. Seeds with reviews have
+ * another type of this name.
+ */
 export const BACKFILL_TYPE = 'sql';
 
 const CHANCE = 0.25;
@@ -69,7 +72,8 @@ export class CallCounter {
   }
 
   /**
-   * A task or one of its calls begins, and only then can the sum rise. A lower `parallel` holds from the next grant on, so the newest task at work has the limit.
+   * A task or one of its calls begins, and only then can the sum rise. A lower `parallel` holds from the next grant on,
+   * so the newest task at work has the limit.
    *
    * @param calls is 0 once the code has ended
    */

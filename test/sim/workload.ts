@@ -41,7 +41,7 @@ export interface StreamPlan {
   readonly producerCount: number;
   readonly jobCount: number;
   readonly appendEveryMs: number;
-  /** Of limits, readers and submits. */
+  /** Interval between the other requests: changes of limits and readers, and submits. */
   readonly changeEveryMs: number;
 }
 

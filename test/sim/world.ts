@@ -1,8 +1,8 @@
 /**
  * World: a whole cluster in one process, in virtual time, from one seed.
  *
- * The nodes are the real daemon (src/node/core/node.ts) with a simulated Env. The world provides machines, disks, network
- * and job hosts, and runs the checkers after each turn. Faults are decided by faults.ts or by a test.
+ * The nodes are the real daemon (src/node/core/node.ts) with a simulated Env. The world provides machines, disks,
+ * network and job hosts, and runs the checkers after each turn. Faults are decided by faults.ts or by a test.
  *
  * Invariant: everything that happens is a function of the options. The first violation stops the world.
  */
@@ -70,7 +70,7 @@ export interface NodePlan {
   readonly oldProtocol?: number;
   /** Every other life of it, from the first, has the strict code of MIXED_TYPES (admission.ts). Absent: none does. */
   readonly isStrict?: boolean;
-  /** It runs no sent code. Absent: it does, unless its build is too old. */
+  /** The node runs no sent code. By default it does, unless its build is too old. */
   readonly refusesCode?: boolean;
 }
 
@@ -147,11 +147,11 @@ export interface SimNode {
   comparedIndex: number;
   /** Applied at the end of the last turn that was examined. */
   turnedIndex: number;
-  /** It refused to start on a damaged disk, and must always do so. */
+  /** The node has refused to start on a damaged disk, and must keep refusing. */
   refused: boolean;
 }
 
-/** Of its present process. An older build ignores the flags that it does not know. */
+/** Returns the configuration of the node's current process. An older build ignores the flags that it does not know. */
 function configOf({ plan: { config, oldLives = 0, oldProtocol = 1 }, lives }: SimNode): NodeConfig {
   if (lives > oldLives) return config;
   const labels = oldProtocol < ADMISSION_SINCE ? [] : (config.labels ?? []);
@@ -209,7 +209,7 @@ export class World {
   /** Messages to other nodes, by sender. */
   readonly sentCounts = new Map<NodeId, number>();
   readonly #options: WorldOptions;
-  /** Of partition hosts, so that other random numbers of the seed do not depend on them. */
+  /** Partition hosts have their own PRNG, so that they do not affect the seed's other random numbers. */
   readonly #partitionPrng: Prng;
   readonly #hosts = new Map<string, Host>();
   readonly #wiped = new Set<NodeId>();
@@ -545,7 +545,10 @@ export class World {
     executor?.wake();
   }
 
-  /** A node outside the cluster finds no leader if it knows only addresses of members that are removed or never start again. */
+  /**
+   * A node outside the cluster finds no leader if it knows only addresses of members that are removed or never start
+   * again.
+   */
   isUnreachable(id: NodeId): boolean {
     const { join } = this.node(id).plan.config;
     const { members } = this.auditor.membership;
@@ -615,7 +618,7 @@ export class World {
     return leaders.length === 1 ? must(leaders[0], 'one leader').node : null;
   }
 
-  // ---- turns ---------------------------------------------------------------------------------------------------------
+  // ---- turns --------------------------------------------------------------------------------------------------------
 
   /** Adds a node with an empty disk, without starting it. */
   addNode(plan: NodePlan): void {

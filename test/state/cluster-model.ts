@@ -49,7 +49,7 @@ const WORKERS = ['w1', 'w2', 'w3'];
 const JOBS = 3;
 export const POINTS = 40;
 const COMMIT_EVERY = 4;
-/** Of some jobs, with gaps and with runs that touch. */
+/** The point list that some jobs use. It has both gaps and adjacent runs. */
 const LISTED = encodeRuns([
   { start: 0, end: 3, step: 1 },
   { start: 7, end: 20, step: 3 },

@@ -6,7 +6,10 @@ import { EVERYWHERE } from '../../src/state/model/range-list.ts';
 import { pointsOf } from '../../src/state/model/selection.ts';
 import type { JobView } from '../../src/state/model/views.ts';
 
-/** The covered points of a job with their versions, ascending. Ranges begin and end with a point, and may have gaps of its selection. */
+/**
+ * The covered points of a job with their versions, ascending. Ranges begin and end with a point, and may have gaps of
+ * its selection.
+ */
 export function coveredByVersion(job: Pick<JobView, 'spec' | 'coverage' | 'versions'>): VersionRange[] {
   const points = pointsOf(job.spec);
   const recorded = job.versions?.covered ?? [{ ...EVERYWHERE, versions: UNKNOWN }];

@@ -1,4 +1,6 @@
-/** Passwords in errors are masked by the proposer alone, so replicas of releases that know other spellings stay equal. */
+/**
+ * Passwords in errors are masked by the proposer alone, so replicas of releases that know other spellings stay equal.
+ */
 import { expect, test } from 'vitest';
 import { encodeCommand } from '../../src/state/commands/table.ts';
 import { Pen } from './fixtures.ts';

@@ -1,6 +1,6 @@
 /**
- * Compares answers with `/openapi.json`: status, media type, and JSON with its schema. Fields that a schema does not have are
- * wrong, too.
+ * Compares answers with `/openapi.json`: status, media type, and JSON with its schema. Fields that a schema does not
+ * have are wrong, too.
  */
 import type { ValidateFunction } from 'ajv';
 import { Ajv2020 } from 'ajv/dist/2020.js';

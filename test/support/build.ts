@@ -1,8 +1,8 @@
 /**
  * Builds before the tests, since their processes run the compiled program, unless that was built from the same sources.
  *
- * A program writes V8's code cache when it ends. Most nodes of the tests are killed, so one is ended properly here: with
- * its cache the others start in half of the CPU time.
+ * A program writes V8's code cache when it ends. Most nodes of the tests are killed, so one is ended properly here:
+ * with its cache the others start in half of the CPU time.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -63,8 +63,8 @@ function hashOfSources(): string {
 }
 
 /**
- * Halves the start of a Python process. Job hosts and most tests write no bytecode, so each would compile the package again, and
- * `python3` may be a wrapper such as that of pyenv, which searches for the interpreter each time.
+ * Halves the start of a Python process. Job hosts and most tests write no bytecode, so each would compile the package
+ * again, and `python3` may be a wrapper such as that of pyenv, which searches for the interpreter each time.
  */
 function preparePython(): void {
   const program = `import compileall, shlex, sys

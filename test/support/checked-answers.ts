@@ -1,6 +1,6 @@
 /**
- * Set-up of every test file: a test fails if a node answered something that `/openapi.json` does not describe. That holds for
- * servers in the process of the test, and for what it asks a LocalCluster.
+ * Set-up of every test file: a test fails if a node answered something that `/openapi.json` does not describe. That
+ * holds for servers in the process of the test, and for what it asks a LocalCluster.
  */
 import { subscribe } from 'node:diagnostics_channel';
 import { IncomingMessage } from 'node:http';

@@ -1,6 +1,6 @@
 /**
- * Any character that UTF-8 can encode, as the unit of `fc.string`. The unit `binary` of fast-check is the same, but has a
- * table of all characters, which takes a second to make in each process.
+ * Any character that UTF-8 can encode, as the unit of `fc.string`. The unit `binary` of fast-check is the same, but has
+ * a table of all characters, which takes a second to make in each process.
  */
 import fc from 'fast-check';
 

@@ -1,8 +1,8 @@
 /**
  * Database servers for tests. A test takes a database of a running server, unless it kills or configures its server.
  *
- * Each process of Vitest has one server per kind, and runs one file at a time. So a test has the whole server to itself, and may
- * read its sessions and create users. What it has created is dropped when it gives the database back.
+ * Each process of Vitest has one server per kind, and runs one file at a time. So a test has the whole server to
+ * itself, and may read its sessions and create users. What it has created is dropped when it gives the database back.
  */
 import { type Primary, runSql } from '../../chaos/replicas.ts';
 import { otherPostgresBinDir, startMariadb, startMysql, startPostgres } from '../../chaos/servers.ts';

@@ -1,5 +1,6 @@
 /**
- * Names the test that ran when a worker process of Vitest died, and how the process ended. Vitest 4 reports only that one did.
+ * Names the test that ran when a worker process of Vitest died, and how the process ended. Vitest 4 reports only that
+ * one did.
  */
 import type { ChildProcess } from 'node:child_process';
 import { subscribe } from 'node:diagnostics_channel';

@@ -1,6 +1,6 @@
 /**
- * The one way to skip a test: `test('…', needs('redis-server'), …)`, or the same for a `describe`. The run ends with a list of what
- * was missing (skip-list.ts).
+ * The one way to skip a test: `test('…', needs('redis-server'), …)`, or the same for a `describe`. The run ends with a
+ * list of what was missing (skip-list.ts).
  */
 import { spawnSync } from 'node:child_process';
 import { accessSync, constants, existsSync } from 'node:fs';

@@ -1,8 +1,8 @@
 /**
  * Import this first: the process and its children then have the account of no cloud, whatever the machine offers.
  *
- * An S3 client without keys asks the machine's metadata address for some. So there are keys, which open nothing, and every
- * address leads to a loopback port where nothing listens.
+ * An S3 client without keys asks the machine's metadata address for some. So there are keys, which open nothing, and
+ * every address leads to a loopback port where nothing listens.
  */
 const NOWHERE = 'http://127.0.0.1:9';
 

@@ -1,7 +1,9 @@
 /**
- * The configuration imports this before any test process starts, so that the tests see nothing of the user's environment.
+ * The configuration imports this before any test process starts, so that the tests see nothing of the user's
+ * environment.
  *
- * Variables are kept by name and not dropped by name, since Polaris, its drivers and the programs of the tests read hundreds.
+ * Variables are kept by name and not dropped by name, since Polaris, its drivers and the programs of the tests read
+ * hundreds.
  */
 
 import { chmodSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * Servers and nodes that the test files of one process share. They run until the tests end, when own-environment.ts kills them:
- * Vitest ends its processes with a signal, so these cannot clean up.
+ * Servers and nodes that the test files of one process share. They run until the tests end, when own-environment.ts
+ * kills them: Vitest ends its processes with a signal, so these cannot clean up.
  */
 import { channel } from 'node:diagnostics_channel';
 import { appendFileSync, mkdtempSync, readFileSync } from 'node:fs';
@@ -16,7 +16,10 @@ type Start<T> = (dir: string, endWithRun: (pid: number) => void) => Promise<T>;
 
 const started = new Map<string, Promise<unknown>>();
 
-/** This channel gets the key of each resource that a test takes, which counts as the use of a process (process-guard.ts). */
+/**
+ * This channel gets the key of each resource that a test takes, which counts as the use of a process
+ * (process-guard.ts).
+ */
 export const POOL_USES = channel('polaris: pool uses');
 
 /** Starts the resource in a directory of its own, at the first call with this key. */

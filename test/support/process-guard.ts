@@ -1,6 +1,7 @@
 /**
- * Set-up of every test file: the tag `process` says the truth (tiers.ts). A test without it fails if it starts a process or uses
- * the build, and a file with it fails if it does neither. Every tier checks that, so CI keeps the quick tier right.
+ * Set-up of every test file: the tag `process` says the truth (tiers.ts). A test without it fails if it starts a
+ * process or uses the build, and a file with it fails if it does neither. Every tier checks that, so CI keeps the quick
+ * tier right.
  */
 
 import childProcess from 'node:child_process';
@@ -16,7 +17,9 @@ const DIST = builtPath('/');
 
 const NAME = Symbol.for('polaris: process guard');
 const shared = globalThis as { [NAME]?: string[] };
-/** What the current file has done that needs the tag. Vitest runs this file for every test file, also in one process. */
+/**
+ * What the current file has done that needs the tag. Vitest runs this file for every test file, also in one process.
+ */
 const uses = shared[NAME] ?? [];
 uses.length = 0;
 
@@ -55,7 +58,10 @@ afterAll(({}, file) => {
   }
 });
 
-/** Records the calls of a function or a class that `useOf` describes by their first argument. The quick tier refuses them. */
+/**
+ * Records the calls of a function or a class that `useOf` describes by their first argument. The quick tier refuses
+ * them.
+ */
 function watch(owner: object, name: string, useOf: (first: unknown) => string | null): void {
   const record = ([first]: readonly unknown[]): void => {
     const use = useOf(first);

@@ -1,6 +1,7 @@
 /**
- * What tests know of processes that are not their children. Signal 0 says whether one exists, and `/proc` or `ps` only add its state.
- * So a process that cannot be seen is never taken for dead. This file shares no code with the product, whose kills it checks.
+ * What tests know of processes that are not their children. Signal 0 says whether one exists, and `/proc` or `ps` only
+ * add its state. So a process that cannot be seen is never taken for dead. This file shares no code with the product,
+ * whose kills it checks.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';

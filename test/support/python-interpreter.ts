@@ -1,4 +1,6 @@
-/** The interpreter behind `python3`, without the packages of the machine and without a wrapper such as that of pyenv. */
+/**
+ * The interpreter behind `python3`, without the packages of the machine and without a wrapper such as that of pyenv.
+ */
 import { execFileSync } from 'node:child_process';
 
 let path: string | undefined;

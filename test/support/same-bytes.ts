@@ -1,6 +1,6 @@
 /**
- * Set-up of every test file: equal bytes are equal at once. Vitest compares them one by one, which takes seconds for a large
- * snapshot. Bytes that differ are left to Vitest, which shows where.
+ * Set-up of every test file: equal bytes are equal at once. Vitest compares them one by one, which takes seconds for a
+ * large snapshot. Bytes that differ are left to Vitest, which shows where.
  */
 import { expect } from 'vitest';
 

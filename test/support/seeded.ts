@@ -1,4 +1,7 @@
-/** Set-up of every test file: properties are checked with the same values in each run, so that none fails by luck. FC_SEED sets others. */
+/**
+ * Set-up of every test file: properties are checked with the same values in each run, so that none fails by luck.
+ * FC_SEED sets others.
+ */
 import fc from 'fast-check';
 import { runsOfTier } from './tiers.ts';
 

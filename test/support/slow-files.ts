@@ -1,5 +1,6 @@
 /**
- * Ends a run with its slowest test files. Several files run at once, so their times add up to more than that of the run.
+ * Ends a run with its slowest test files. Several files run at once, so their times add up to more than that of the
+ * run.
  */
 import type { Reporter, TestModule } from 'vitest/node';
 

@@ -10,7 +10,10 @@ export const TEST_FILES: readonly string[] = readdirSync(join(ROOT, 'test'), { r
   .filter((name) => name.endsWith('.test.ts'))
   .map((name) => join('test', name));
 
-/** Each entry is a file, or a folder with a final slash. One that matches nothing is an error, so that no list outlives a move. */
+/**
+ * Each entry is a file, or a folder with a final slash. One that matches nothing is an error, so that no list outlives
+ * a move.
+ */
 export function testFilesAt(entries: readonly string[]): string[] {
   return entries.flatMap((entry) => {
     const files = TEST_FILES.filter((file) => (entry.endsWith('/') ? file.startsWith(entry) : file === entry));

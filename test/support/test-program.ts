@@ -1,5 +1,6 @@
 /**
- * Builds a program of the tests that runs in processes of its own. With tsx each of them would need 0.4 s of CPU time more.
+ * Builds a program of the tests that runs in processes of its own. With tsx each of them would need 0.4 s of CPU time
+ * more.
  */
 import { basename } from 'node:path';
 import { buildSync } from 'esbuild';

@@ -1,8 +1,8 @@
 /**
  * The tiers of tests. The scripts of package.json choose one with TEST_TIER.
  *
- * The gate is what CI runs for each change, in two parts: `core` is `npm test`, and `rest` has all other files. `all` runs every
- * night. It adds the tests that are tagged as nightly, and takes more runs of each property and more kills.
+ * The gate is what CI runs for each change, in two parts: `core` is `npm test`, and `rest` has all other files. `all`
+ * runs every night. It adds the tests that are tagged as nightly, and takes more runs of each property and more kills.
  * `quick` is a sample of all folders: it starts no process, needs no build, and takes fewer seeds.
  */
 import type { TestOptions } from 'vitest';
@@ -69,7 +69,10 @@ export const CORE_FILES: readonly string[] = [
   'test/docs/links.test.ts',
 ];
 
-/** The quick tier leaves these files out. Each takes seconds of CPU time, and has no count of runs that could be lowered. */
+/**
+ * The quick tier leaves these files out. Each takes seconds of CPU time, and has no count of runs that could be
+ * lowered.
+ */
 export const SLOW_FILES: readonly string[] = [
   // These are long scenarios of the simulator.
   'test/sim/ended-jobs.test.ts',
@@ -93,7 +96,10 @@ export const SLOW_FILES: readonly string[] = [
   'test/client/runner-data.test.ts',
 ];
 
-/** How many runs, rounds, kills or rows of a slow test this tier takes: the gate a quarter, and the quick tier an eighth. */
+/**
+ * How many runs, rounds, kills or rows of a slow test this tier takes: the gate a quarter, and the quick tier an
+ * eighth.
+ */
 export function runsOfTier(count: number): number {
   return IS_NIGHTLY ? count : Math.ceil(count / (IS_QUICK ? 8 : 4));
 }

@@ -1,5 +1,6 @@
 /**
- * The largest state that the web page must stay smooth with, as the answers of a node. It moves a little with each answer.
+ * The largest state that the web page must stay smooth with, as the answers of a node. It moves a little with each
+ * answer.
  */
 
 import { createPrng } from '../../src/base/prng.ts';

@@ -1,6 +1,7 @@
 // @module-tag process
 /**
- * The web page in a real Chromium, with a cluster of real processes: one of each for all tests, which build on each other.
+ * The web page in a real Chromium, with a cluster of real processes: one of each for all tests, which build on each
+ * other.
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -91,8 +91,8 @@ describe('lines', () => {
 });
 
 /**
- * Logs more than a socket takes, after another process that shared its stderr has exited: Node.js then makes it blocking
- * again, as that process had found it.
+ * Logs more than a socket takes, after another process that shared its stderr has exited: Node.js then makes it
+ * blocking again, as that process had found it.
  */
 const LOGS_A_LOT = `
   import { spawn } from 'node:child_process';

@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * The change of a running cluster from plain connections to TLS, in the steps of docs/reference/cluster.md. Each node has an
- * address and a certificate of its own.
+ * The change of a running cluster from plain connections to TLS, in the steps of docs/reference/cluster.md. Each node
+ * has an address and a certificate of its own.
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { PolarisClient } from '../../../src/client/polaris-client.ts';

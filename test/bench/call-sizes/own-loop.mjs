@@ -1,4 +1,5 @@
-// The counterpart of own_loop.py, with p-map as the bare form. `own-loop.mjs` alone prints the steps that take a millisecond.
+// The counterpart of own_loop.py, with p-map as the bare form. `own-loop.mjs` alone prints the steps that take a
+// millisecond.
 import { setTimeout as sleep } from 'node:timers/promises';
 import spin from './spin.js';
 

@@ -1,4 +1,6 @@
-/** `delay.js MS COMMAND…` runs the command, and delays its stdin and its stdout. Timers of one length keep their order. */
+/**
+ * `delay.js MS COMMAND…` runs the command, and delays its stdin and its stdout. Timers of one length keep their order.
+ */
 import { spawn } from 'node:child_process';
 
 const [delayMs, program, ...words] = process.argv.slice(2);

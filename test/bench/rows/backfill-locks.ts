@@ -15,7 +15,7 @@ const WRITERS = `SELECT extract(epoch FROM clock_timestamp() - xact_start)::floa
 
 let usualSeconds = 0;
 
-/** Of the oldest transaction that has written to the table; null if there is none. */
+/** Returns the age in seconds of the oldest transaction that has written to the table, or null if there is none. */
 async function ageOf(client: Client): Promise<number | null> {
   const { rows } = await client.query<{ seconds: number }>(WRITERS);
   return rows.length === 0 ? null : Math.max(...rows.map(({ seconds }) => seconds));

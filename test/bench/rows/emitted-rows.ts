@@ -1,8 +1,14 @@
-/** One row for each point, with default options: every 100 points are an output, which travels in the log entry that commits them. */
+/**
+ * One row for each point, with default options: every 100 points are an output, which travels in the log entry that
+ * commits them.
+ */
 import { always, type Benchmark, type Session } from '../benchmark.ts';
 import { startNoopCluster } from '../noop-jobs.ts';
 
-/** Both jobs have the same length, so that the start of their job hosts and the warm-up of their nodes are spread over as many points. */
+/**
+ * Both jobs have the same length, so that the start of their job hosts and the warm-up of their nodes are spread over
+ * as many points.
+ */
 const POINTS = 500_000;
 
 async function open(dir: string, statement?: string): Promise<Session> {

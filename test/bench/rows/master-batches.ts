@@ -1,4 +1,7 @@
-/** A gigabyte of batches from the Clients on three nodes to their Master, beside the same bytes over TCP into two synced files. */
+/**
+ * A gigabyte of batches from the Clients on three nodes to their Master, beside the same bytes over TCP into two synced
+ * files.
+ */
 import { once } from 'node:events';
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -19,7 +22,10 @@ const POLL_MS = 50;
 /** A run takes seconds. */
 const RUN_MS_MAX = 240_000;
 
-/** Each column has ones behind the number of its point, so no two outputs are the same blob. The Master adds up all values. */
+/**
+ * Each column has ones behind the number of its point, so no two outputs are the same blob. The Master adds up all
+ * values.
+ */
 const JOB_TYPE = `
 import { tableFromArrays } from 'apache-arrow';
 

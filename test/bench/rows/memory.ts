@@ -1,6 +1,6 @@
 /**
- * What a leader keeps after many jobs, of which it has the last ones. V8 returns garbage once it has seen little allocation in
- * its last ten samples, which an idle process takes every 8 s.
+ * What a leader keeps after many jobs, of which it has the last ones. V8 returns garbage once it has seen little
+ * allocation in its last ten samples, which an idle process takes every 8 s.
  */
 import { always, type Benchmark, type Session } from '../benchmark.ts';
 import { startNodes } from '../nodes.ts';

@@ -1,4 +1,6 @@
-/** What monitoring costs: the same submits to two clusters, while the metrics of all nodes of one are read each second. */
+/**
+ * What monitoring costs: the same submits to two clusters, while the metrics of all nodes of one are read each second.
+ */
 import { always, type Benchmark, type Session } from '../benchmark.ts';
 import { startNodes } from '../nodes.ts';
 import { openSubmits } from '../submits.ts';

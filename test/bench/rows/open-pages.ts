@@ -53,7 +53,9 @@ async function start(dir: string): Promise<Session> {
   };
 }
 
-/** Each has an event stream with the progress of the job, reads its map once per second, and the rest of it every five. */
+/**
+ * Each has an event stream with the progress of the job, reads its map once per second, and the rest of it every five.
+ */
 function openPages(url: string, job: string): () => void {
   const agent = new Agent({ keepAlive: true, maxSockets: 3 * PAGES });
   const read = (path: string): void => {

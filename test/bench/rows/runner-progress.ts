@@ -12,7 +12,7 @@ import { startNodes } from '../nodes.ts';
 const IN_FLIGHT = 64;
 const SAMPLE_MS = 2_000;
 const ASK_MS = 10_000;
-/** Of the key and the value: about as long as a report. */
+/** The value of each put. With its key, it is about as long as a progress report. */
 const VALUE = 'x'.repeat(100);
 
 /** Repeats each of these calls until the time is up, and gives the number of answers per second. */

@@ -1,4 +1,6 @@
-/** Whether the CPU time of the leader grows faster than the number of busy runners. Each has the same number of points. */
+/**
+ * Whether the CPU time of the leader grows faster than the number of busy runners. Each has the same number of points.
+ */
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { always, type Benchmark, type Contender } from '../benchmark.ts';

@@ -1,4 +1,7 @@
-/** Three jobs share the limits of one account, in requests and tokens, while the leader is killed. The tokens are the tighter limit. */
+/**
+ * Three jobs share the limits of one account, in requests and tokens, while the leader is killed. The tokens are the
+ * tighter limit.
+ */
 import { execFile, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -20,7 +23,10 @@ const KILLED_AFTER_MS = 10_000;
 /** Calls in progress, of each job or worker. */
 const PARALLEL = 20;
 const REFUSED_SHARE = 0.001;
-/** BullMQ starts so many calls in each window of its limiter. With fewer, the time between two windows would lower its rate. */
+/**
+ * BullMQ starts so many calls in each window of its limiter. With fewer, the time between two windows would lower its
+ * rate.
+ */
 const CALLS_PER_WINDOW = 40;
 
 const prng = createPrng(1);
@@ -79,7 +85,10 @@ async function openPolaris(dir: string): Promise<Session> {
   };
 }
 
-/** The shortest window with which the account would refuse few enough of these very calls. No user could know it in advance. */
+/**
+ * The shortest window with which the account would refuse few enough of these very calls. No user could know it in
+ * advance.
+ */
 function bestWindowMs(): number {
   for (let windowMs = 1; ; windowMs++) {
     const account = new Account();

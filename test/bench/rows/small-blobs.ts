@@ -1,6 +1,6 @@
 /**
- * A blob of 8 KB on a majority of three nodes, as each small dataset, output or checkpoint needs it: the CPU time of all nodes,
- * without what they need when idle.
+ * A blob of 8 KB on a majority of three nodes, as each small dataset, output or checkpoint needs it: the CPU time of
+ * all nodes, without what they need when idle.
  */
 
 import { randomBytes } from 'node:crypto';

@@ -1,4 +1,7 @@
-/** The first query of a node, which starts its engine and loads the rows. `BENCH_RELEASE` names a built checkout of e3ef97b. */
+/**
+ * The first query of a node, which starts its engine and loads the rows. `BENCH_RELEASE` names a built checkout of
+ * e3ef97b.
+ */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { always, type Benchmark, type Session, timed } from '../benchmark.ts';

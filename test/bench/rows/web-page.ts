@@ -1,6 +1,6 @@
 /**
- * The web page with the largest state that it must stay smooth with: while the pointer moves over the range of a job, and while
- * lists scroll, every frame has something to draw.
+ * The web page with the largest state that it must stay smooth with: while the pointer moves over the range of a job,
+ * and while lists scroll, every frame has something to draw.
  */
 import type { Page } from 'playwright-core';
 import { isMissing } from '../../support/needs.ts';

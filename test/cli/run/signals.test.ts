@@ -30,7 +30,7 @@ test('a first signal lets the running program end, a second does not, and none f
   rmSync(gate);
   const { exit, stderr } = await clean.ended;
   const done = begun().split('\n').length - 1;
-  // It dies by the signal, so that a loop of the shell ends too.
+  // The command dies by the signal, so that a shell loop around it ends too.
   expect(clean.process.signalCode).toBe('SIGINT');
   expect([exit, lastLine(stderr)]).toEqual([130, expect.stringContaining(`Stopped: ${done} of 10,000 points done`)]);
   // The request for the result was waiting, and its end is no fault.

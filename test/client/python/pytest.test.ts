@@ -19,7 +19,9 @@ afterAll(() => {
   if (packageCopy !== undefined) rmSync(packageCopy, { recursive: true });
 });
 
-/** Returns a copy of the package with its bytecode. Tests write none, so each script would compile the package again. */
+/**
+ * Returns a copy of the package with its bytecode. Tests write none, so each script would compile the package again.
+ */
 function compiledPackage(python: string): string {
   if (packageCopy === undefined) {
     packageCopy = mkdtempSync(join(tmpdir(), 'polaris-test-'));

@@ -1,7 +1,8 @@
 /**
  * What a second command does: the table of the planner, in the order of its rules.
  *
- * An outcome is the action, the reason, the id of the job that the reason names unless that is `a`, and the rows that are repeated.
+ * An outcome is the action, the reason, the id of the job that the reason names unless that is `a`, and the rows that
+ * are repeated.
  */
 import type {
   ChangeKind,

@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * One table of stories, which each front end plays on a real node. The table of the planner gives the action of each step, and the
- * rows that ran show it.
+ * One table of stories, which each front end plays on a real node. The table of the planner gives the action of each
+ * step, and the rows that ran show it.
  */
 
 import { execFile } from 'node:child_process';
@@ -25,7 +25,9 @@ type Step = readonly [title: string, rows: string, version: number];
 interface Story {
   readonly name: string;
   readonly delivery?: 'at-most-once';
-  /** The code has another comment in each step. But `map` reuses no rows of two versions, even if only comments differ. */
+  /**
+   * The code has another comment in each step. But `map` reuses no rows of two versions, even if only comments differ.
+   */
   readonly mapKeepsComment?: true;
   readonly steps: readonly Step[];
 }

@@ -33,7 +33,7 @@ export interface WorkbookParts {
   readonly sheets: Readonly<Record<string, string>>;
   /** The content of each `si`. */
   readonly strings?: readonly string[];
-  /** Of the styles from 1 on: a code, or the id of a built-in format. */
+  /** The number format of each style, starting at style 1: a format code, or the id of a built-in format. */
   readonly formats?: readonly (string | number)[];
   readonly is1904?: boolean;
 }

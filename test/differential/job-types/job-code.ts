@@ -1,8 +1,9 @@
 /**
- * Builds the Client and the Master of a specification. This code runs in job hosts, and gets the SDK of the build under test.
+ * Builds the Client and the Master of a specification. This code runs in job hosts, and gets the SDK of the build under
+ * test.
  *
- * A job host kills itself at the event of its crash. If the victim is the leader, the job reports the event and stays unfinished
- * until the test has killed the leader.
+ * A job host kills itself at the event of its crash. If the victim is the leader, the job reports the event and stays
+ * unfinished until the test has killed the leader.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RecordBatch } from 'apache-arrow';

@@ -1,5 +1,6 @@
 /**
- * The journal of one job: a file to which its Client, its Master and the test append events, and which survives their crashes.
+ * The journal of one job: a file to which its Client, its Master and the test append events, and which survives their
+ * crashes.
  */
 import { appendFileSync, readFileSync } from 'node:fs';
 import type { Row } from './spec.ts';

@@ -1,5 +1,6 @@
 /**
- * The faults of releases, each with a seed that shows it. They prove that the generator and the comparison can find such faults.
+ * The faults of releases, each with a seed that shows it. They prove that the generator and the comparison can find
+ * such faults.
  */
 import type { Mismatch } from './comparison.ts';
 

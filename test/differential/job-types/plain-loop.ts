@@ -1,5 +1,6 @@
 /**
- * The oracle: computes the result of a job type in one loop. It shares no code with Polaris or with the generated job code.
+ * The oracle: computes the result of a job type in one loop. It shares no code with Polaris or with the generated job
+ * code.
  */
 import type { Reduction, Row, Spec } from './spec.ts';
 

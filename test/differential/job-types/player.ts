@@ -1,9 +1,10 @@
 /**
  * Runs generated job types on three real nodes, each once without a crash and once with its crash.
  *
- * The jobs share one cluster and one kill of its leader. Jobs that need no such kill end first. The others then run up to the event
- * of their crash, and wait there. Of the voters, only the first leader has slots, so that a job needs few job hosts.
- * It has few of them, since a node with many slots lowers the priority of job code. A worker joins if more tasks wait.
+ * The jobs share one cluster and one kill of its leader. Jobs that need no such kill end first. The others then run up
+ * to the event of their crash, and wait there. Of the voters, only the first leader has slots, so that a job needs few
+ * job hosts. It has few of them, since a node with many slots lowers the priority of job code. A worker joins if more
+ * tasks wait.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

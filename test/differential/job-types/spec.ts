@@ -1,7 +1,8 @@
 /**
  * Generates the specification of a job type from a seed: its rows, its Client, its Master, and where it crashes.
  *
- * Each part draws from its own fork of the PRNG, so that a new choice in one part leaves the other parts of a seed unchanged.
+ * Each part draws from its own fork of the PRNG, so that a new choice in one part leaves the other parts of a seed
+ * unchanged.
  */
 import { createPrng, type Prng } from '../../../src/base/prng.ts';
 
@@ -56,7 +57,9 @@ export interface Spec {
   readonly rowsByPoint: readonly (readonly Row[])[];
 }
 
-/** A job has at least three stages of this many points. A chunk is shorter, and the last point of each stage has a row. */
+/**
+ * A job has at least three stages of this many points. A chunk is shorter, and the last point of each stage has a row.
+ */
 export const STAGE_POINTS = 10;
 export const POINTS_MAX = 5 * STAGE_POINTS;
 

@@ -1,6 +1,6 @@
 /**
- * A leader, a follower and a node of the role `worker` in this process, each with all its routes. The query engine is a stand-in
- * that answers with the rows of the first dataset that it is given.
+ * A leader, a follower and a node of the role `worker` in this process, each with all its routes. The query engine is a
+ * stand-in that answers with the rows of the first dataset that it is given.
  */
 
 import { join } from 'node:path';

@@ -1,5 +1,6 @@
 # promtool test rules test/http/metrics/alerts.test.yml
-# Each check lists all alerts that fire at its time. `5x9` is ten samples of 5, and `_x5` five scrapes without the series.
+# Each check lists all alerts that fire at its time.
+# `5x9` is ten samples of 5, and `_x5` five scrapes without the series.
 rule_files: [../../../docs/monitoring/alerts.yml]
 evaluation_interval: 1m
 tests:

@@ -13,7 +13,7 @@ import { FakeNode } from '../fake-node.ts';
 
 const NOW = 10_000;
 const TOMORROW = NOW + 86_400_000;
-/** Of the worker of a pen. */
+/** The number of slots of the worker in a `Pen`. */
 const SLOTS = 9;
 
 function readingOf(table: StateView, leader: Partial<Reading['api']> = {}): Reading {

@@ -58,7 +58,7 @@ describe('jobs', () => {
     expect([await idsIn('team-a'), await idsIn('default'), await idsIn('team-b')]).toEqual([[ID_1], [ID_2], []]);
     expect(await idsIn('*')).toEqual([ID_2, ID_1]);
     expect((await ask('GET', `/v1/jobs/${ID_1}?namespace=team-a`)).status).toBe(200);
-    // The same first characters are not ambiguous between namespaces.
+    // An id prefix is not ambiguous if its other match is in another namespace.
     expect((await ask('GET', `/v1/jobs/${ID_1.slice(0, 8)}`)).body.id).toBe(ID_2);
   });
 

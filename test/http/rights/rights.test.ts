@@ -1,6 +1,6 @@
 /**
- * Every route, field of a job, option and bundled job type against the rights of tokens: role, namespace and job types. A new one
- * fails here until ways.ts says what it gives access to.
+ * Every route, field of a job, option and bundled job type against the rights of tokens: role, namespace and job types.
+ * A new one fails here until ways.ts says what it gives access to.
  */
 import { readdirSync } from 'node:fs';
 import { resolve } from 'node:path';

@@ -76,11 +76,10 @@ export class Team {
   /** Over the dataset, and done. */
   endedJob = '';
   epoch = 0;
-  /** Of the dataset. */
+  /** The version of the dataset. */
   version = 0;
   readonly #cluster: FullCluster;
 
-  /** It has nothing yet. */
   constructor(cluster: FullCluster) {
     this.#cluster = cluster;
   }

@@ -40,7 +40,7 @@ export interface Way extends Pick<Question, 'body' | 'type' | 'until'> {
   /** What a token must name besides `*`. */
   readonly needs?: string;
   readonly query?: string;
-  /** It is about the job with partitions. */
+  /** The request addresses the job with partitions. */
   readonly isKeyed?: true;
   /** What the owner gets where the object is in no state for the request. */
   readonly owner?: ErrorCode;
@@ -249,11 +249,14 @@ export type Effect =
   | 'none'
   /** The leader runs a program, which needs `throttle:command`. */
   | 'runs'
-  /** The leader calls a URL within the operator's rules (test/base/secrets/hook-rules.test.ts); to read the answer needs `http`. */
+  /**
+   * The leader calls a URL within the operator's rules (test/base/secrets/hook-rules.test.ts); to read the answer needs
+   * `http`.
+   */
   | 'calls'
   /** Workers and the leader run it, which needs `code`. It must be of the namespace. */
   | 'sends'
-  /** It names an object, which must be of the namespace. */
+  /** The field names an object, which must belong to the namespace. */
   | 'refers';
 
 export interface FieldWay {

@@ -1,6 +1,7 @@
 // @module-tag process
 /**
- * Secrets, access tokens and client certificates of the job type http: what reaches which service, and what becomes public.
+ * Secrets, access tokens and client certificates of the job type http: what reaches which service, and what becomes
+ * public.
  */
 import { createPrivateKey } from 'node:crypto';
 import { once } from 'node:events';

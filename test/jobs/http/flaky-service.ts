@@ -1,6 +1,6 @@
 /**
- * An HTTP service on loopback that keeps an idempotency log, as one that takes payments does: a call with a known key gets the
- * first answer again and has no further effect. It can misbehave in all the ways that clients must expect.
+ * An HTTP service on loopback that keeps an idempotency log, as one that takes payments does: a call with a known key
+ * gets the first answer again and has no further effect. It can misbehave in all the ways that clients must expect.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';

@@ -1,5 +1,6 @@
 /**
- * Answers that refuse a call without failing it, or fail it with status 200: what is sent again, and what the leader is told.
+ * Answers that refuse a call without failing it, or fail it with status 200: what is sent again, and what the leader is
+ * told.
  */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

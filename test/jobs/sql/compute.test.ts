@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * Jobs with `select` on real servers: each row is written once with its own answer, no answer is paid twice, and values arrive as
- * they were.
+ * Jobs with `select` on real servers: each row is written once with its own answer, no answer is paid twice, and values
+ * arrive as they were.
  */
 
 import { execFile } from 'node:child_process';
@@ -1051,7 +1051,8 @@ describeEach(SERVERS, (server) => {
         `export default ({ id }: { id: number }, { nonRetryable }) => { ${source} };`,
       );
       const fields = Object.entries({ ...metadata, transform: './slug.ts' }).map((pair) => pair.join('='));
-      // The tests before this one leave unfinished jobs without a record, which a first command cannot tell from its own.
+      // The tests before this one leave unfinished jobs without a record, which a first command cannot tell from its
+      // own.
       const ended = await promisify(execFile)(
         process.execPath,
         [PROGRAM, 'run', 'sql', '--again', '-j', '1', ...fields],

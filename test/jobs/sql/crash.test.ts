@@ -1,6 +1,7 @@
 // @module-tag process
 /**
- * A PostgreSQL server that crashes loses what it has not written to its disk, and so do the commits that did not wait for that.
+ * A PostgreSQL server that crashes loses what it has not written to its disk, and so do the commits that did not wait
+ * for that.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

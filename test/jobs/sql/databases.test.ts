@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * The job type `sql` on real servers: each row is changed exactly once, and messy tables get the right result or an error that
- * names the cause.
+ * The job type `sql` on real servers: each row is changed exactly once, and messy tables get the right result or an
+ * error that names the cause.
  */
 
 import { createHash } from 'node:crypto';

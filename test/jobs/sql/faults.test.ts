@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * The job type `sql` in a cluster: kill -9 of a worker and of the leader, a failover to a lagging replica and a crash of the
- * database leave each row changed exactly once.
+ * The job type `sql` in a cluster: kill -9 of a worker and of the leader, a failover to a lagging replica and a crash
+ * of the database leave each row changed exactly once.
  */
 
 import { expect, test } from 'vitest';

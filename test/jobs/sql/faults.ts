@@ -1,9 +1,9 @@
 /**
- * A backfill on three nodes while workers, the leader and connections are killed, lagging replicas are promoted, and the database
- * crashes with lazy commits. Each row has a counter, which says how often it was changed.
+ * A backfill on three nodes while workers, the leader and connections are killed, lagging replicas are promoted, and
+ * the database crashes with lazy commits. Each row has a counter, which says how often it was changed.
  *
- * A fault often takes longer than the whole job would. So the traffic to the database is held during each, and the job goes on
- * for a share of the rows between two of them.
+ * A fault often takes longer than the whole job would. So the traffic to the database is held during each, and the job
+ * goes on for a share of the rows between two of them.
  */
 
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -193,7 +193,10 @@ class Experiment {
     }
   }
 
-  /** It hands lazy commits to the kernel at once, where a crash of the server alone would not lose them. @returns its pid */
+  /**
+   * Stalls the WAL writer, and returns its pid. The writer would otherwise hand asynchronous commits to the kernel at
+   * once, where they survive a crash of the server.
+   */
   async #stallWalWriter(): Promise<number> {
     const idle = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'WalWriterMain'";
     const { pid } = await this.#run.cluster.until('an idle WAL writer', async () => {

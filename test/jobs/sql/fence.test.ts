@@ -1,6 +1,6 @@
 /**
- * The fence of a backfill as its proof: what a server has lost is done again, rows are counted exactly, and tables of older
- * versions keep working. And what shares the transaction of a batch: several statements and the check.
+ * The fence of a backfill as its proof: what a server has lost is done again, rows are counted exactly, and tables of
+ * older versions keep working. And what shares the transaction of a batch: several statements and the check.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -23,7 +23,7 @@ import { UNTIMED_BATCHES } from './time-limits.ts';
 const BATCH_ROWS = 4;
 
 interface Kind {
-  /** Of the columns `a` and `b`. */
+  /** The SQL types of the columns `a` and `b`. */
   readonly types: readonly string[];
   /** SQL. The row in the middle is the bad one. */
   readonly keys: readonly string[];

@@ -23,7 +23,7 @@ export interface LeaseOptions extends Range {
   readonly taskTimeoutMs?: number;
   /** The leader takes late outcomes. */
   readonly mayOvertake?: boolean;
-  /** Of a job with limits or a budget. */
+  /** Meters the calls of a job with limits or a budget. */
   readonly meter?: Meter;
   /** Rows of the plan. */
   readonly input?: readonly RecordBatch[] | null;

@@ -1,4 +1,7 @@
-/** A backfill gives the result of its whole statement, while another session reloads, rewrites and locks the tables that it uses. */
+/**
+ * A backfill gives the result of its whole statement, while another session reloads, rewrites and locks the tables that
+ * it uses.
+ */
 
 import { createConnection } from 'mysql2/promise';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';

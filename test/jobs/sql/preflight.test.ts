@@ -1,7 +1,7 @@
 // @module-tag process
 /**
- * The preflight, the dry run and a job that only checks, on real servers: what would give a wrong result is refused with its fix,
- * everything else is accepted, and nothing stays behind.
+ * The preflight, the dry run and a job that only checks, on real servers: what would give a wrong result is refused
+ * with its fix, everything else is accepted, and nothing stays behind.
  */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';

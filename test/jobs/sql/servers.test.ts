@@ -1,5 +1,6 @@
 /**
- * What a backfill does about the state of its server: read-only, roles, errors of single rows, and writes of the application.
+ * What a backfill does about the state of its server: read-only, roles, errors of single rows, and writes of the
+ * application.
  */
 
 import { randomUUID } from 'node:crypto';

@@ -1,6 +1,6 @@
 /**
- * The plan beside the fence: a job that takes a backfill over changes each row once, also beside its first owner. And what `job set`
- * may change of a backfill.
+ * The plan beside the fence: a job that takes a backfill over changes each row once, also beside its first owner. And
+ * what `job set` may change of a backfill.
  */
 
 import type { RecordBatch } from 'apache-arrow';

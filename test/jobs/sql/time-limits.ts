@@ -7,7 +7,9 @@ export const UNTIMED_BATCHES = { batchSeconds: 15 } as const;
 
 const REAL_TRIAL = { ...TRIAL };
 
-/** Lets the trials of the preflight outlast a stall, in each test of the file. A cancelled trial changes the verdict. */
+/**
+ * Lets the trials of the preflight outlast a stall, in each test of the file. A cancelled trial changes the verdict.
+ */
 export function extendTrials(): void {
   beforeEach(() => limitTrials(60_000));
   afterEach(() => limitTrials());

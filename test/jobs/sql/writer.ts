@@ -1,5 +1,6 @@
 /**
- * An application that writes to accounts during a backfill, and migrations whose result does not depend on when it does so.
+ * An application that writes to accounts during a backfill, and migrations whose result does not depend on when it does
+ * so.
  */
 import type { Session } from '../../../jobs/sql/connection/session.ts';
 import { transaction } from '../../../jobs/sql/fence/task-progress.ts';
@@ -62,7 +63,9 @@ export function accountMigrations(isPostgres: boolean): readonly Migration[] {
   ];
 }
 
-/** For each account that a committed transaction has written: the sum that it added, or null if it deleted the account. */
+/**
+ * For each account that a committed transaction has written: the sum that it added, or null if it deleted the account.
+ */
 export type Ledger = ReadonlyMap<number, number | null>;
 
 export async function write(session: Session, seed: number, stop: AbortSignal, deletes: boolean): Promise<Ledger> {

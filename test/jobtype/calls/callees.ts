@@ -1,6 +1,6 @@
 /**
- * The callees of contract.test.ts. A row says how to start one on a task, so that each call asks the service of contract-job.ts
- * and ends as its status says. Where a part of a rule cannot apply to it, the row gives the reason.
+ * The callees of contract.test.ts. A row says how to start one on a task, so that each call asks the service of
+ * contract-job.ts and ends as its status says. Where a part of a rule cannot apply to it, the row gives the reason.
  */
 
 import { readFileSync, realpathSync, writeFileSync } from 'node:fs';

@@ -1,5 +1,6 @@
 /**
- * The two sides between which the contract holds a callee: the service that each of its calls asks, and the leader of its tasks.
+ * The two sides between which the contract holds a callee: the service that each of its calls asks, and the leader of
+ * its tasks.
  *
  * A test decides when each call ends and how, and reads what has become of each point.
  */
@@ -23,7 +24,10 @@ import type { AttemptEnding } from '../../../src/worker/jobhost/protocol/host-me
 const STATUSES = { done: 200, 'too few answers': 200, bad: 400, pause: 423, wait: 429, unknown: 500 } as const;
 export type Verdict = keyof typeof STATUSES;
 
-/** An event that has not happened after so long never will. A broken rule then fails its test by name, before the runner ends it. */
+/**
+ * An event that has not happened after so long never will. A broken rule then fails its test by name, before the runner
+ * ends it.
+ */
 const PATIENCE_MS = 30_000;
 /** Once that has happened the run has failed, and the same rule is not awaited so long for each other callee. */
 const PATIENCE_AFTER_FAILURE_MS = 1_000;

@@ -1,4 +1,7 @@
-/** The contract at the head of src/jobtype/calls/call-window.ts, on each real callee (callees.ts) under each of its deliveries. */
+/**
+ * The contract at the head of src/jobtype/calls/call-window.ts, on each real callee (callees.ts) under each of its
+ * deliveries.
+ */
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { SHARED_CALLS, SUSPICIOUS_CALLS } from '../../../src/base/failures/shared-failures.ts';
 import { readPause } from '../../../src/base/failures/task-pause.ts';

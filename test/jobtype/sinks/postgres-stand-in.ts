@@ -1,6 +1,6 @@
 /**
- * A stand-in for a PostgreSQL server, behind the real pool of `pg`: it answers the statements of the sink for one segment
- * [0, 4) of epoch 1, and ends sessions or fails statements on request.
+ * A stand-in for a PostgreSQL server, behind the real pool of `pg`: it answers the statements of the sink for one
+ * segment [0, 4) of epoch 1, and ends sessions or fails statements on request.
  */
 import { EventEmitter } from 'node:events';
 import { Pool, type PoolConfig } from 'pg';

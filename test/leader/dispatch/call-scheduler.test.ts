@@ -1,4 +1,7 @@
-/** Calls of metered tasks, with a leader whose log commits when the test says so. test/sim/limits.test.ts has whole clusters. */
+/**
+ * Calls of metered tasks, with a leader whose log commits when the test says so. test/sim/limits.test.ts has whole
+ * clusters.
+ */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { PROTOCOL, SINCE } from '../../../src/base/protocol.ts';
 import type { Units } from '../../../src/base/services/spending.ts';

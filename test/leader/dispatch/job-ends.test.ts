@@ -6,13 +6,16 @@ import type { SpecChanges } from '../../state/fixtures.ts';
 import { PlannerBench } from './planner-bench.ts';
 
 interface Costs {
-  /** Of a task, before its first point. */
+  /** Start-up time of a task, before its first point. */
   readonly startMs: number;
-  /** Of the points of a task. */
+  /** Returns the time that all points of a task take. */
   readonly workMs: (task: Task) => number;
 }
 
-/** The time of a job, and its number of tasks. No cursor moves before the end of its task, as while outputs are gathered. */
+/**
+ * The time of a job, and its number of tasks. No cursor moves before the end of its task, as while outputs are
+ * gathered.
+ */
 function run(workers: readonly string[], job: SpecChanges & { readonly name: string }, { startMs, workMs }: Costs) {
   const bench = new PlannerBench([], []);
   for (const worker of workers) bench.join(worker, [job.name]);

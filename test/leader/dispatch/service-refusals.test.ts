@@ -1,4 +1,7 @@
-/** Services that refuse points: a real dispatcher and state machine in virtual time, with tasks that behave like those of `http`. */
+/**
+ * Services that refuse points: a real dispatcher and state machine in virtual time, with tasks that behave like those
+ * of `http`.
+ */
 
 import { describe, expect, test } from 'vitest';
 import { must } from '../../../src/base/assert.ts';

@@ -1,8 +1,8 @@
 /**
  * A job whose outputs are collected, under several leaders, with Masters that are slow, fail or answer too late.
  *
- * The test has its own simple model of the state machine: proposals of a Master with an old epoch are refused, and one entry
- * both removes outputs and stores the state that contains them.
+ * The test has its own simple model of the state machine: proposals of a Master with an old epoch are refused, and one
+ * entry both removes outputs and stores the state that contains them.
  */
 
 import { must } from '../../../src/base/assert.ts';

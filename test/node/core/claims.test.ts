@@ -65,7 +65,7 @@ describe('an at-most-once task', () => {
     bench.pass(FENCE + TICK);
     bench.executor.ended({ epoch: 101, cursor: 4, begun: 5, ending: 'fail', error: 'terminated' });
     bench.pass(3 * BEAT);
-    // It wanted to claim up to 14, but that was not committed.
+    // The worker's claim up to 14 was not committed.
     expect(bench.take('report').at(-1)?.reports).toMatchObject([{ cursor: 4, begun: 10, ending: 'release' }]);
   });
 

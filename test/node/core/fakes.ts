@@ -1,6 +1,6 @@
 /**
- * Test doubles for the Env: a clock that the test advances, a network and an executor that record their calls, and a disk in
- * memory. Unlike the simulator, they do nothing on their own.
+ * Test doubles for the Env: a clock that the test advances, a network and an executor that record their calls, and a
+ * disk in memory. Unlike the simulator, they do nothing on their own.
  */
 import { must } from '../../../src/base/assert.ts';
 import { SILENT } from '../../../src/base/logging/logger.ts';

@@ -1,6 +1,6 @@
 /**
- * A cluster of nodes on one manual clock. Connections are made at once, messages arrive in the next turn, and no message is
- * lost unless the test isolates a node.
+ * A cluster of nodes on one manual clock. Connections are made at once, messages arrive in the next turn, and no
+ * message is lost unless the test isolates a node.
  */
 import { must } from '../../../src/base/assert.ts';
 import { Node } from '../../../src/node/core/node.ts';

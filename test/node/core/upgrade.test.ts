@@ -25,7 +25,9 @@ function fatalErrors(cluster: NodeCluster): Error[] {
   return [...cluster.lives.values()].flatMap((life) => life.fakes.fatal);
 }
 
-/** Commits entries until every node has applied this index, and returns the nodes that sent a hash of their state at it. */
+/**
+ * Commits entries until every node has applied this index, and returns the nodes that sent a hash of their state at it.
+ */
 function commitUntil(cluster: NodeCluster, index: number): string[] {
   const senders = new Set<string>();
   for (const life of cluster.lives.values()) {
@@ -208,7 +210,7 @@ describe('a cluster with a newer protocol version in effect', () => {
       () => [...cluster.lives.values()].every((life) => life.node.replica !== null),
       'the cluster is formed',
     );
-    // It announced the new version, and has not received the entry that puts it into effect.
+    // n3 has announced the new version, but has not received the entry that puts it into effect.
     cluster.life('n3').isCut = true;
     cluster.until(() => protocols(cluster).filter((protocol) => protocol === PROTOCOL).length === 2, 'it is raised');
     const { fatal } = restart(cluster, 'n3', OLD).fakes;

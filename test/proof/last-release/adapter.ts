@@ -1,8 +1,9 @@
 /**
  * Points the tests of the release at the present package.
  *
- * The release is never built. Its command, its exports and its Python package become links to the present ones, so none of its
- * programs can run by mistake. All paths in this file are those of the release; the present ones come from package.json.
+ * The release is never built. Its command, its exports and its Python package become links to the present ones, so none
+ * of its programs can run by mistake. All paths in this file are those of the release; the present ones come from
+ * package.json.
  */
 import { copyFileSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -86,7 +87,10 @@ function redirectImports(root: string): void {
   for (const [entry, index] of Object.entries(ENTRIES)) writeFileSync(join(root, index), `export * from '${entry}';\n`);
 }
 
-/** Tests call the command line in their own process, through `run` of this helper. Afterwards it starts the present command. */
+/**
+ * Tests call the command line in their own process, through `run` of this helper. Afterwards it starts the present
+ * command.
+ */
 function redirectCommandLine(root: string): void {
   const helper = 'test/cli/fake-io.ts';
   copyFileSync(join(import.meta.dirname, 'command.ts'), join(root, 'test/cli/command.ts'));

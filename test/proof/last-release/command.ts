@@ -1,6 +1,6 @@
 /**
- * Runs a command line as a process, for the tests of the release that ran it in their own. The adapter copies this file into the
- * release, so it imports no other file.
+ * Runs a command line as a process, for the tests of the release that ran it in their own. The adapter copies this file
+ * into the release, so it imports no other file.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

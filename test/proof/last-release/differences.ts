@@ -6,7 +6,10 @@ export interface Difference {
   readonly file: string;
   /** The titles of the suites and of the test, joined by spaces. */
   readonly test: string;
-  /** The wrong result or needless refusal that was corrected, the changed wording, or the internals that the test uses. Nothing else excuses a failure. */
+  /**
+   * The wrong result or needless refusal that was corrected, the changed wording, or the internals that the test uses.
+   * Nothing else excuses a failure.
+   */
   readonly reason: string;
 }
 

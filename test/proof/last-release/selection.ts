@@ -1,8 +1,9 @@
 /**
  * Selects the test files of the adapted release that need only the command or the exports of the package.
  *
- * A file is judged together with its helpers. One that runs the command or the Python package may also import internal modules,
- * for example to fill a database. Any other file must import the package, and nothing internal but the utilities of src/base.
+ * A file is judged together with its helpers. One that runs the command or the Python package may also import internal
+ * modules, for example to fill a database. Any other file must import the package, and nothing internal but the
+ * utilities of src/base.
  */
 import { existsSync, lstatSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,7 +13,9 @@ const RUNS_PROGRAM = /bin\/polaris\.js|installPackage\(|src\/client\/python'/;
 const IMPORTS_PACKAGE = /^import .* from 'polarisd[/']/m;
 /** A path into the build, as `builtPath('web')` or as `'../dist/web'`. */
 const BUILT_FILE = /builtPath\(['`]?([^'`)]+)|(?:\.\.\/|ROOT, ['`])dist\/([^'`]+)/g;
-/** With these modules a test runs a node, the loader of job types or the command line of the release in its own process. */
+/**
+ * With these modules a test runs a node, the loader of job types or the command line of the release in its own process.
+ */
 const RUNS_RELEASE = /^src\/(?:node\/core\/node|http\/server|cli\/main|worker\/jobhost\/node\/type-loader)\.ts$/;
 
 export function selectFiles(root: string): readonly string[] {

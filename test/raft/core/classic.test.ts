@@ -63,7 +63,7 @@ test('row 1: a vote is sent only after it is on disk, and survives a crash', () 
 test('row 1: a candidate requests votes, and counts its own, only after its own vote is on disk', () => {
   const cluster = campaigning(ABC);
   expect(cluster.sent('vote')).toEqual([]);
-  // It does not become leader before that, even with the votes of all others.
+  // The candidate does not become leader before the sync, even with the votes of all others.
   for (const from of ['b', 'c']) {
     cluster.inject({ type: 'vote-reply', from, to: 'a', term: 2, granted: true, ...CLAIM });
   }

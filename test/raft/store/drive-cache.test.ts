@@ -1,4 +1,7 @@
-/** macOS is imitated: only the `fsync` of Node.js empties the cache of the drive there, so these tests observe its calls. */
+/**
+ * macOS is imitated: only the `fsync` of Node.js empties the cache of the drive there, so these tests observe its
+ * calls.
+ */
 import { join } from 'node:path';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { SILENT } from '../../../src/base/logging/logger.ts';

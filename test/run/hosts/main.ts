@@ -1,6 +1,6 @@
 /**
- * Starts the hosts or the Slurm of the tests, to try `--on` by hand. It needs root and a build, and runs until it is ended, or for
- * two hours.
+ * Starts the hosts or the Slurm of the tests, to try `--on` by hand. It needs root and a build, and runs until it is
+ * ended, or for two hours.
  *
  *   npx tsx test/cli/run/hosts/main.ts ssh|slurm [COUNT]
  */

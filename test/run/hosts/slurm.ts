@@ -1,4 +1,7 @@
-/** Slurm with several slurmd on the loopback of one test machine. Its nodes share all folders, as those of most clusters do. */
+/**
+ * Slurm with several slurmd on the loopback of one test machine. Its nodes share all folders, as those of most clusters
+ * do.
+ */
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,6 +1,6 @@
 /**
- * Hosts with OpenSSH's server. Each has Polaris installed, sees the system read-only, and has its own empty home and temporary
- * folders. Its sshd listens on its own loopback, where only the ProxyCommand of `DIR/ssh_config` reaches it.
+ * Hosts with OpenSSH's server. Each has Polaris installed, sees the system read-only, and has its own empty home and
+ * temporary folders. Its sshd listens on its own loopback, where only the ProxyCommand of `DIR/ssh_config` reaches it.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';

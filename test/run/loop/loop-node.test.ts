@@ -1,4 +1,7 @@
-/** The order in which a LoopNode opens and closes runs. The test decides when a run has closed, and each call ends at once. */
+/**
+ * The order in which a LoopNode opens and closes runs. The test decides when a run has closed, and each call ends at
+ * once.
+ */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { PolarisError } from '../../../src/base/errors.ts';
 import type { NodeMessage, OpenCall } from '../../../src/client/loop/protocol.ts';

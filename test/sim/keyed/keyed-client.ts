@@ -1,9 +1,10 @@
 /**
- * KeyedClient: submits jobs with keyed state during the faults, pauses and cancels them, and retries or skips what has failed.
- * It also stands in for the merges and the garbage collection of src/data/blobs, and commits steps a second time.
+ * KeyedClient: submits jobs with keyed state during the faults, pauses and cancels them, and retries or skips what has
+ * failed. It also stands in for the merges and the garbage collection of src/data/blobs, and commits steps a second
+ * time.
  *
- * Invariant: after `stop`, once it awaits nothing, each worker has had its share of the partitions, each job has ended, and no
- * partition host is left.
+ * Invariant: after `stop`, once it awaits nothing, each worker has had its share of the partitions, each job has ended,
+ * and no partition host is left.
  */
 
 import { must } from '../../../src/base/assert.ts';
@@ -52,7 +53,9 @@ export class KeyedClient {
     });
   }
 
-  /** Whether each worker has had its share since the faults ended. The stream stays open until then, and so do its jobs. */
+  /**
+   * Whether each worker has had its share since the faults ended. The stream stays open until then, and so do its jobs.
+   */
   get wasBalanced(): boolean {
     return this.#wasBalanced;
   }

@@ -1,14 +1,14 @@
 /**
  * Partition checker: compares the keys and results of jobs with a plain count of their words.
  *
- * The checker keeps its own records: the owner of each partition, the worker that took steps under each epoch, the points that were
- * acknowledged, and the totals.
+ * The checker keeps its own records: the owner of each partition, the worker that took steps under each epoch, the
+ * points that were acknowledged, and the totals.
  *
- * Checked: an epoch has one worker, and only the owner changes a partition · the keys at its position are the count of the rows
- * below it · so are the keys of all partitions at the smallest position · results are those of the plain count, only grow, and are
- * dropped only if their job has a limit · a row is left out only on request, and is listed · a restored backup has the same
- * keys and results, and no owner. That outputs above a position are kept is checked in output-checker.ts, streams in
- * stream-checker.ts, and progress and balance in keyed-client.ts.
+ * Checked: an epoch has one worker, and only the owner changes a partition · the keys at its position are the count of
+ * the rows below it · so are the keys of all partitions at the smallest position · results are those of the plain
+ * count, only grow, and are dropped only if their job has a limit · a row is left out only on request, and is listed ·
+ * a restored backup has the same keys and results, and no owner. That outputs above a position are kept is checked in
+ * output-checker.ts, streams in stream-checker.ts, and progress and balance in keyed-client.ts.
  */
 
 import { must } from '../../../src/base/assert.ts';

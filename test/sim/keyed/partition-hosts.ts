@@ -1,8 +1,8 @@
 /**
  * SimPartitionHosts: the simulated partition hosts of a node. They keep running totals (words.ts) in the real KeyStore.
  *
- * A model of src/worker/jobhost/partitions, which needs promises and Arrow files. A call takes a random time. Hosts crash, blobs cannot be
- * read or stored, and job code throws: always for bad rows, and now and then for others.
+ * A model of src/worker/jobhost/partitions, which needs promises and Arrow files. A call takes a random time. Hosts
+ * crash, blobs cannot be read or stored, and job code throws: always for bad rows, and now and then for others.
  *
  * Invariants: a partition is in one call at a time · the blobs of a step that is reported have enough copies.
  */

@@ -1,5 +1,6 @@
 /**
- * WordCount: running totals over a stream that grows steadily, on three voters and some workers, for tests that cause their own faults.
+ * WordCount: running totals over a stream that grows steadily, on three voters and some workers, for tests that cause
+ * their own faults.
  */
 
 import { must } from '../../../src/base/assert.ts';

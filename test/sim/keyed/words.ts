@@ -1,8 +1,8 @@
 /**
  * Words: the rows of simulated jobs with keyed state, as a function of the point, and the contents of their blobs.
  *
- * Such a job keeps the running total of each word. While a total is odd, the word has a second key with a large value, so keys are
- * deleted as well, and changelogs are compacted after a few rows.
+ * Such a job keeps the running total of each word. While a total is odd, the word has a second key with a large value,
+ * so keys are deleted as well, and changelogs are compacted after a few rows.
  */
 import { createHash } from 'node:crypto';
 import { must } from '../../../src/base/assert.ts';

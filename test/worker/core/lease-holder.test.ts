@@ -93,7 +93,7 @@ describe('fencing', () => {
     holder.fence(FENCE);
     follow(holder, { orders: [orderOf(101)] }, FENCE);
     expect(actionsOf(holder)).toEqual(['fenced 0']);
-    // It was sent in time, and read too late.
+    // This keep-alive was sent in time, but its answer is read too late.
     holder.prove(1, FENCE + 1);
     follow(holder, {}, FENCE + 1);
     expect(actionsOf(holder)).toEqual([`deadline ${1 + FENCE}`]);

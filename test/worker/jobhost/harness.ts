@@ -68,7 +68,10 @@ export async function openBench(options: {
   return bench;
 }
 
-/** One executor for the tests of a file, which leave no task behind: a job host takes longer to start than most of them run. */
+/**
+ * One executor for the tests of a file, which leave no task behind: a job host takes longer to start than most of them
+ * run.
+ */
 export function shareBench(blobs: TaskBlobs): () => Bench {
   let shared: Bench | null = null;
   const bench = () => must(shared, 'it is opened before the first test');
@@ -199,7 +202,7 @@ export class Bench {
     return ending;
   }
 
-  /** The same, with the outputs of that event. */
+  /** Like `ending`, but includes the outputs and the time worked. */
   fullEnding(epoch: Epoch): Promise<ExecutorEnding> {
     return this.when((event) => {
       if (event.kind !== 'ended' || event.epoch !== epoch) return null;

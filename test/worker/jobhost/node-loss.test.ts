@@ -193,7 +193,7 @@ it('a service that a program left running on purpose is not ended with the next 
   const service = spawn('sleep', ['1000'], { detached: true, stdio: 'ignore', env });
   processes.push(service);
   const { pid = 0 } = service;
-  // Of the program, whose pid belongs to another process now.
+  // Record the program with a pid that now belongs to another process.
   writeFileSync(join(dataDir, 'hosts', '7'), JSON.stringify({ pid, startTime: '1', host: 7, mark }));
   await endLeftoverHosts(dataDir);
   expect(isRunning(pid)).toBe(true);

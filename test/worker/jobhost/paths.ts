@@ -22,8 +22,8 @@ const KEPT_DIR = join(PACKAGE_DIR, 'dist/test-programs/types');
 const WITH_PROVIDED_ARROW = ['collecting', 'emits'];
 
 /**
- * The job types for tests and the bundled ones. To describe one takes a process, so the descriptions are kept in dist until
- * the next build, under the hash of what they describe.
+ * The job types for tests and the bundled ones. To describe one takes a process, so the descriptions are kept in dist
+ * until the next build, under the hash of what they describe.
  */
 export async function loadTestTypes(): Promise<LoadedTypes> {
   const versions = await Promise.all([TYPES_DIR, BUNDLED_DIR].map(readVersion));

@@ -76,7 +76,8 @@ describe.each(KINDS)('a program %s', (_, kind) => {
     needs('process list'),
     async () => {
       const bench = await open();
-      // A host that continues may handle its two signals in two threads. It waits for the second one for a share of the run time.
+      // A host that continues may handle its two signals in two threads. It waits for the second one for a share of the
+      // run time.
       const { epoch, pid } = await begin(bench, `sleep 3; trap "exit 0" TERM; ${WAITS}`, kind);
       const host = Number(bench.hostStarts()[0]);
       process.kill(host, 'SIGSTOP');

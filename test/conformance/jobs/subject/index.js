@@ -1,4 +1,6 @@
-/** The code under test for nodes and `runner()`. programs/subject.py does the same in Python; faults.ts has the fields. */
+/**
+ * The code under test for nodes and `runner()`. programs/subject.py does the same in Python; faults.ts has the fields.
+ */
 import { appendFileSync, existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 

@@ -49,7 +49,7 @@ export class DataNode extends FakeNode {
   /** This node's own storage; unused with a shared place. */
   readonly disk = new MemoryBlobs();
   readonly store: BlobStore;
-  /** The same store, if the place of its blobs is checked. */
+  /** Equals `store` if the node checks the mark of its blob backend, and is null otherwise. */
   readonly marked: MarkedBlobStore | null;
   readonly peers: BlobPeers = createBlobPeers(() => this.#cluster.id);
   readonly spoolDir = mkdtempSync(join(tmpdir(), 'polaris-spool-'));

@@ -101,7 +101,7 @@ test('a node whose directory was never mounted is not ready and stores nothing, 
   await expect(putDataset(cluster, 2)).rejects.toMatchObject({ code: 'BLOB_STORE_FAILED', detail: third });
   await putDataset(cluster, 0);
   expect(await marksIn('mount-point')).toEqual([]);
-  // It serves what the others have, and as the leader it confirms their copies.
+  // The third node still serves the blobs of the others, and confirms their copies if it is the leader.
   const { blobStore } = cluster.node(2);
   expect(await blobStore.isStamped(HASH, 0)).toBe(true);
   expect((await gather((await blobStore.open(HASH)).read())).equals(CONTENT)).toBe(true);

@@ -10,7 +10,7 @@ import type { BlobHarness } from '../store/conformance.ts';
 import { directoryHarness } from '../store/directory.ts';
 
 export interface OwnBlobsHarness extends BlobHarness {
-  /** Of the database. */
+  /** The path of the database. */
   readonly path: string;
   /** The directory alone, as older versions open it. */
   openFiles(): Promise<BlobStore>;

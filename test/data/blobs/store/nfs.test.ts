@@ -1,6 +1,6 @@
 /**
- * A directory on NFS: a node lists the changes of another one late, and its open files end when the other removes them. Both
- * are simulated in the calls to the file system.
+ * A directory on NFS: a node lists the changes of another one late, and its open files end when the other removes them.
+ * Both are simulated in the calls to the file system.
  */
 import type { FileHandle } from 'node:fs/promises';
 import { basename } from 'node:path';

@@ -143,7 +143,10 @@ const VERSIONS = `<?xml version="1.0"?><ListVersionsResult><IsTruncated>false</I
   <DeleteMarker><Key>KEY</Key><VersionId>MARKER</VersionId><IsLatest>true</IsLatest></DeleteMarker>
 </ListVersionsResult>`;
 
-/** Answers deletes and listings of versions as a bucket with versioning does. @returns the versions that were deleted. */
+/**
+ * Answers deletes and listings of versions as a bucket with versioning does.
+ * @returns the versions that were deleted.
+ */
 function keepVersions({ marker, refuses = false }: { marker: string; refuses?: boolean }): string[] {
   const deleted: string[] = [];
   server.fault = ({ method, url = '' }, response) => {

@@ -289,7 +289,7 @@ describe('a worker', () => {
     announce(worker, 'n3', 'n4', 5, peersOf('n1', 'n2', 'n3', 'n4'));
     announce(worker, 'n1', 'n1', 4, peersOf('n1', 'n2', 'n3'));
     expect(known()).toEqual(['n3', 'n4']);
-    // It stays connected to them, since one of them may know the leader.
+    // The worker stays connected to the removed members, since one of them may know the leader.
     expect(worker.fakes.network.dialled).toContain('there:n2');
     announce(worker, 'n4', 'n4', 5, peersOf('n3', 'n4', 'n5'), 9);
     expect(known()).toEqual(['n3', 'n4', 'n5']);

@@ -1,6 +1,6 @@
 /**
- * A Client that emits each of its points, and an ordered Master that collects them. Once, the Master kills its job host after it
- * has collected a batch and before the new state is stored.
+ * A Client that emits each of its points, and an ordered Master that collects them. Once, the Master kills its job host
+ * after it has collected a batch and before the new state is stored.
  */
 import { existsSync, writeFileSync } from 'node:fs';
 import { tableFromArrays } from 'apache-arrow';

@@ -1,4 +1,7 @@
-/** A Client that does nothing, and a Master that records each completion notice and refuses it until the gate file exists. */
+/**
+ * A Client that does nothing, and a Master that records each completion notice and refuses it until the gate file
+ * exists.
+ */
 import { appendFileSync, existsSync } from 'node:fs';
 
 export class Idle {

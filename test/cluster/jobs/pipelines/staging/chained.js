@@ -1,6 +1,6 @@
 /**
- * Four stages that record each execution. Each point blocks once, before or after the work of one stage, until its worker is
- * killed.
+ * Four stages that record each execution. Each point blocks once, before or after the work of one stage, until its
+ * worker is killed.
  */
 import { appendFileSync, existsSync, writeFileSync } from 'node:fs';
 import { pipeline } from 'polarisd';

@@ -1,4 +1,7 @@
-/** One point throws and one kills its process, until they are repaired. Each attempt records the range that it ran as `FIRST END`. */
+/**
+ * One point throws and one kills its process, until they are repaired. Each attempt records the range that it ran as
+ * `FIRST END`.
+ */
 import { appendFileSync, existsSync } from 'node:fs';
 
 export class Poisoned {
