@@ -164,7 +164,8 @@ check(call([1, 2, 3], reuse=True), [6, 3, 2], ["3"], "keep their answers")
 once = {"delivery": "at-most-once"}
 call([1, 0], options=once)
 subprocess.run(["polaris", "runs", "remove", "--all"], check=True)
-assert "again=True" in refusal(lambda: call([1, 2], options=once))`,
+assert "again=True" in refusal(lambda: call([1, 2], options=once, reuse=True))
+check(call([1, 2], options=once), [6, 3], ["1", "2"], "")`,
     }),
   );
 

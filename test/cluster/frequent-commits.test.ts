@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { SESSION_TTL_MS_MIN } from '../../src/node/config.ts';
 import type { OutputTicket, RunnerJson } from '../../src/protocol/api/tasks.ts';
-import { installRelease, programOf, startRelease } from '../proof/release.ts';
+import { programOf, startRelease } from '../proof/release.ts';
 import { needs } from '../support/needs.ts';
 import { testDirectory } from '../support/test-directory.ts';
 import { nightly } from '../support/tiers.ts';
@@ -130,10 +130,14 @@ test(
   },
 );
 
-test('a runner has a fixed window if it or its node has version 9', nightly(needs('python3', 'release')), async () => {
-  const counts = await listedBeside(installRelease('dd1764ae'));
-  expect(Math.min(...counts), String(counts)).toBeGreaterThanOrEqual(POINTS - FATAL);
-});
+test(
+  'a runner has a fixed window if it or its node has version 9',
+  nightly(needs('python3', 'release 9')),
+  async () => {
+    const counts = await listedBeside(process.env['RELEASE_9'] ?? '');
+    expect(Math.min(...counts), String(counts)).toBeGreaterThanOrEqual(POINTS - FATAL);
+  },
+);
 
 /** Takes the only task of a job with two points. */
 async function takeTask(fixture: ClusterFixture) {

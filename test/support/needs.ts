@@ -121,6 +121,10 @@ const REQUIREMENTS = {
     isMet: () => process.env['RELEASE'] !== undefined,
     hint: 'RELEASE names the checkout that .ci/install-release builds',
   },
+  'release 9': {
+    isMet: () => process.env['RELEASE_9'] !== undefined,
+    hint: 'RELEASE_9 names the checkout that `.ci/install-release dd1764ae` builds',
+  },
   'S3 server': {
     isMet: () => process.env['POLARIS_TEST_S3'] !== undefined,
     hint: 'POLARIS_TEST_S3=http://KEY:SECRET@127.0.0.1:PORT/BUCKET',

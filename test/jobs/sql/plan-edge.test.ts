@@ -3,6 +3,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { runSql } from '../../../chaos/replicas.ts';
 import { compactFence, inspectFence } from '../../../jobs/sql/fence/proof.ts';
 import { preflight } from '../../../jobs/sql/preflight/preflight.ts';
 import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
@@ -121,7 +122,9 @@ for (const server of SERVERS) {
       await db.query('CREATE TABLE copies (id int)');
       const copying = async (target: string): Promise<SqlMetadata> => {
         const body = `INSERT INTO ${target} (id) SELECT id + 9 FROM t WHERE id >= a AND id < b`;
-        await db.query(
+        // MySQL cannot prepare this statement.
+        await runSql(
+          { kind: isPostgres ? 'postgres' : 'mysql', url: db.url },
           `CREATE PROCEDURE to_${target}(a bigint, b bigint) ${isPostgres ? `LANGUAGE sql AS '${body}'` : body}`,
         );
         return { ...metadata, statement: `CALL to_${target}(:start, :end)` };
