@@ -34,6 +34,11 @@ export const DIFFERENCES: readonly Difference[] = [
     test: 'a checkpoint and an output of more than 10 MiB use at most 256 bytes of the log each',
     reason: 'Internals: it reads the log of an upgraded cluster with the decoder of the release.',
   },
+  {
+    file: 'test/cli/run/parallel.test.ts',
+    test: 'a run that passed {point} in env on as text is continued that way',
+    reason: "Internals: it calls the release's own parser, which needs a build of the release.",
+  },
   ...[
     'the Python planner decides each case as the table says',
     'both planners agree on the cases with any other flags',
