@@ -152,7 +152,6 @@ export const REPLICATION: readonly Mutant[] = [
         'test/raft/core/classic.test.ts',
         'row 13: an append that begins before the snapshot is not a conflict, and its new entries are appended',
       ),
-      SEEDS,
     ],
   },
   {

@@ -103,7 +103,9 @@ describeEach(SERVERS, (server) => {
   });
 
   test('the batch that a lost lease left running does not take effect twice', async () => {
-    await create('lost', [1, 2, 3]);
+    // The usual constraint on `n` would roll back a second change even without the fence.
+    await db().query('CREATE TABLE lost (id bigint PRIMARY KEY, n int NOT NULL DEFAULT 0)');
+    await db().query('INSERT INTO lost (id) VALUES (1), (2), (3)');
     const range = { job: nextJob(), start: 1, end: 4, metadata: metadata('lost', PATIENT) };
     const { working, openGate } = await startAtGate(range);
     const watcher = await db().session();
