@@ -22,6 +22,10 @@ test('a slow task that has not waited claims one point ahead', () => {
   expect(windowAt(0).needs(5, 6, 10, at(10_000))).toBe(7);
 });
 
+test('a quick task that has not waited claims a second of work ahead', () => {
+  expect(windowAt(0).needs(1_999, 2_000, 2_500, at(2_000))).toBe(3_000);
+});
+
 test('a wait does not raise the claim while other tasks use all cores', () => {
   expect(windowAt(0).needs(10, 10, 10, { now: 10_000, isBusy: true, sharesCores: true })).toBe(12);
 });
