@@ -41,7 +41,7 @@ interface Requirement {
   readonly hint?: string;
   /** A test that needs only such things can be in the quick tier. */
   readonly startsNoProcess?: true;
-  /** The gate has another server of this kind, so tests with this one are nightly. */
+  /** The gate has another server or release of this kind, so tests with this one are nightly. */
   readonly isFurtherKind?: true;
 }
 
@@ -124,6 +124,7 @@ const REQUIREMENTS = {
   'release 9': {
     isMet: () => process.env['RELEASE_9'] !== undefined,
     hint: 'RELEASE_9 names the checkout that `.ci/install-release dd1764ae` builds',
+    isFurtherKind: true,
   },
   'S3 server': {
     isMet: () => process.env['POLARIS_TEST_S3'] !== undefined,
