@@ -71,6 +71,8 @@ export class SimBlobStores {
   transferMsMax = TRANSFER_MS_MAX;
   /** The blobs that were ever stored or inline. Others, such as the states of Masters, count as present everywhere. */
   readonly modelled = new Set<BlobHash>();
+  /** For each stored blob, the applied index at which its last writer read the voters. */
+  readonly votersReadAt = new Map<BlobHash, LogIndex>();
   /** The blobs that a test has removed from all disks. */
   readonly destroyed = new Set<BlobHash>();
   readonly #options: SimBlobStoresOptions;
@@ -147,6 +149,7 @@ export class SimBlobStores {
     const known = this.#votersKnownAt(entrance);
     const knownAt = (world.node(entrance).node?.replica ?? world.auditor).table.appliedIndex;
     this.modelled.add(hash);
+    this.votersReadAt.set(hash, knownAt);
     const made = new Map<NodeId, Copy>();
     const wanted = Math.floor(known.length / 2) + 1;
     let settled = false;

@@ -8,6 +8,7 @@ import { knownVoters } from '../../src/data/blobs/known-voters.ts';
 import { SESSION_TTL_MS_MIN } from '../../src/node/config.ts';
 import { MembershipController } from '../../src/node/core/membership/membership-controller.ts';
 import { handleOf } from '../state/fixtures.ts';
+import type { Stored } from './blob-stores.ts';
 import { Scenario, type ScenarioOptions } from './scenario.ts';
 
 const HANDLE = handleOf(1);
@@ -54,14 +55,15 @@ class Cluster extends Scenario {
     return answers[0] as T;
   }
 
-  store(): LogIndex {
-    return this.answerOf((done) =>
-      this.world.blobStores.store('n1', HANDLE.hash, (stored) => {
+  store(entrance: NodeId = 'n1', fewAtFirst?: number): LogIndex {
+    return this.answerOf((done) => {
+      const record = (stored: Stored | null): void => {
         const copies = must(stored, 'enough copies');
         this.world.copies.stored(HANDLE.rows, copies);
         done(copies.stamp);
-      }),
-    );
+      };
+      this.world.blobStores.store(entrance, HANDLE.hash, record, fewAtFirst);
+    });
   }
 
   put(stamp = this.store()): string {
@@ -100,6 +102,20 @@ function withHolderDown(): { readonly cluster: Cluster; readonly holder: NodeId 
   return { cluster, holder };
 }
 
+/** Node n3 misses two promotions. All nodes restart, and n3 stores a blob on two of the three voters that it knows. */
+function withLaggingWriter(options: Partial<ScenarioOptions> = {}): { cluster: Cluster; stamp: LogIndex } {
+  const cluster = new Cluster(3, options);
+  const { world } = cluster;
+  world.crash('n3');
+  cluster.grow('n4', 'n5');
+  cluster.until('both vote', () => cluster.votes('n4') && cluster.votes('n5'));
+  for (const id of ['n1', 'n2', 'n4', 'n5']) world.crash(id);
+  for (const id of world.nodes.keys()) world.boot(id);
+  const stamp = cluster.store('n3', 1);
+  cluster.until('all are upgraded', () => cluster.isReady('n3') && world.auditor.table.protocol === PROTOCOL);
+  return { cluster, stamp };
+}
+
 describe('promotion', () => {
   it('one node grows to three, and its disk may fail as soon as they are ready', () => {
     const cluster = new Cluster(1);
@@ -124,6 +140,16 @@ describe('promotion', () => {
     const stamp = cluster.store();
     cluster.grow('n2', 'n3');
     expect([cluster.put(stamp), cluster.put()]).toEqual(['BLOB_CONDEMNED', 'ok']);
+  });
+
+  it('a blob of a node that has missed two promotions must be stored again', () => {
+    const { cluster, stamp } = withLaggingWriter();
+    expect(cluster.put(stamp)).toBe('BLOB_CONDEMNED');
+  });
+
+  it('promotions beside old members leave no fence, so such a blob is accepted after the upgrade too', () => {
+    const { cluster, stamp } = withLaggingWriter({ oldLives: 1, oldProtocol: SINCE.catchUp - 1 });
+    expect(cluster.put(stamp)).toBe('ok');
   });
 
   it('while tasks run, a blob of the former voters is still accepted for a moment', () => {
