@@ -5,6 +5,7 @@
  *
  * Invariant: no process and no mount is left after a run, however it ended.
  */
+import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -175,6 +176,8 @@ class Run {
       ...(spec.mode === 'soft' && { crash: { seed: plan.seed, ...compressed(plan.crashEvery, plan.compress) } }),
     };
     const body = {
+      // A submit that failed may have been committed. With the same id, its retry creates no second job.
+      id: randomUUID(),
       name: needsJobType(spec) ? 'append-crashing' : 'append',
       start: 0,
       end: spec.length,
