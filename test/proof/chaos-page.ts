@@ -6,7 +6,7 @@
  * guarantee, and is never repeated.
  */
 import { brokenLines, counted, percentOf, tableRow, withShare } from '../../chaos/report.ts';
-import type { ChaosReport, Row } from '../../chaos/row.ts';
+import { type ChaosReport, NEMESES, type Row } from '../../chaos/row.ts';
 import { COMMIT_EVERY_DEFAULT } from '../../src/state/model/options.ts';
 
 /**
@@ -14,6 +14,8 @@ import { COMMIT_EVERY_DEFAULT } from '../../src/state/model/options.ts';
  */
 const SHARE_LENGTH = 50_000;
 const SHARE_PERCENT_MAX = 0.5;
+/** Mixed nemeses each strike less often. With all of them, a job of this length lasts until each has been due. */
+const ALL_NEMESES_LENGTH = '30000';
 /** Takes so long that it runs only on request. */
 export const IN_REAL_TIME = 'In real time';
 
@@ -91,7 +93,12 @@ export function partsOf({ lengths, compress }: Settings): Part[] {
     // Some nemeses strike rarely: a shorter job would end before they do.
     {
       title: `Nemeses, ${third} points`,
-      args: ['--compress', compress, '--lengths', third, ...redis, '--nemesis', 'each'],
+      args: ['--compress', compress, '--lengths', third, ...redis, ...NEMESES.flatMap((name) => ['--nemesis', name])],
+      seeds: 1,
+    },
+    {
+      title: 'All nemeses together',
+      args: ['--compress', compress, '--lengths', ALL_NEMESES_LENGTH, ...redis, '--nemesis', NEMESES.join(',')],
       seeds: 1,
     },
     ...each.slice(5),
