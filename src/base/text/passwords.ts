@@ -9,15 +9,15 @@
  * - A placeholder stays.
  * - No replica calls it while it applies an entry, so the rules may change with any release.
  */
+import { credentialNameEnds } from './credentials.ts';
 
 const MASK = '***';
 
 /** A fast pre-check: everything that is masked matches this. Most texts do not, and are scanned only once. */
 const HINT = /pass|pwd|secret|token|key|authorization|bearer|cookie|identified|:\/\/|@tcp|mysql|maria|curl|redis-cli/i;
 
-/** Ends of names whose value is a password, such as `DB_PASSWORD`, `dbPassword` and `X-Api-Key`. */
-const NAME_ENDS =
-  'pass(?:word|wd|phrase)?|pwd|secret|token|authorization|cookie|(?:api|access|secret|private|account)[_-]?key';
+/** A value under the name of a credential is hidden, even if it does not look like one. */
+const NAME_ENDS = credentialNameEnds('setting');
 const NAME = new RegExp(`(?:${NAME_ENDS})$`, 'i');
 /** Names that have such an ending but are not passwords. */
 const OTHER_NAME = /(?:^-*no-password|(?:by|com|sur)pass|oldpwd|(?:page|next|continuation|fencing)[_-]?token)$/i;

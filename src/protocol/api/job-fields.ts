@@ -5,6 +5,7 @@
  *
  * Invariant: in case of doubt a field is `work`, which never changes without the user's consent.
  */
+import { hasCredentialName } from '../../base/text/credentials.ts';
 import { withoutPasswordFields } from '../../base/text/passwords.ts';
 import type { Json, JsonFields } from '../../base/types.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
@@ -30,9 +31,6 @@ export const SQL_TUNING: readonly string[] = [
 /** Objects whose parts are compared one by one. */
 const GROUPS = ['headers', 'http', 'http.headers', 'env', 'params'];
 
-/** Headers, parameters of a query and variables that carry a token. `Idempotency-Key` and `pageToken` do not. */
-const TOKEN_NAME =
-  /^(?!.*(?:page|next|continuation)[_-]?token$)(?:key|sig|.*(?:auth|authorization|token|secret|password|cookie|signature|credentials?|(?:api|access|account|subscription|functions|auth|app)[_-]?key))$/i;
 const PASSWORD_VARIABLES = ['PGPASSWORD', 'MYSQL_PWD'];
 /** As in jobs/sql/connection/url.ts, the user ends at the last `@` before the path. */
 const DATABASE_URL =
@@ -75,7 +73,7 @@ function kindOf(type: string, path: FieldPath, before: Json | undefined, after: 
   if ((group === 'env' && PASSWORD_VARIABLES.includes(name)) || isSame(withoutDatabasePasswords)) return 'access';
   if (name === 'url' && isSame(withoutQueryTokens)) return 'tokens';
   const isOfRow = [before, after].some((value) => textOf(value).includes('{row'));
-  return group !== undefined && group !== 'http' && TOKEN_NAME.test(name) && !isOfRow ? 'tokens' : 'work';
+  return group !== undefined && group !== 'http' && hasCredentialName(name, 'request') && !isOfRow ? 'tokens' : 'work';
 }
 
 export function isTuning(type: string, [field = '', part = '']: FieldPath): boolean {
@@ -112,7 +110,7 @@ function withoutQueryTokens(value: Json): Json {
   if (typeof value !== 'string' || !value.includes('?') || HASHED_URL.test(value)) return value;
   const at = value.indexOf('?');
   const isToken = (parameter: string) =>
-    TOKEN_NAME.test(parameter.split('=')[0] ?? '') && !/\{(?!secret\.)/.test(parameter);
+    hasCredentialName(parameter.split('=')[0] ?? '', 'request') && !/\{(?!secret\.)/.test(parameter);
   return withQuery(value.slice(0, at), value.slice(at + 1), (parameter) => !isToken(parameter));
 }
 
