@@ -4,11 +4,11 @@
  * A new field or kind of message, log entry or snapshot needs a row here and golden files (test/golden/main.ts); so
  * does a new rule of the state machine. It takes effect once all members know its version, and for a task once its
  * worker does. A version takes further rows until it is released: 1 is commit c1b8854, 6 is e3ef97b, 7 is 73bea397, 8
- * is 54b2acac, 9 is dd1764ae, and 10 is df2a3bde.
+ * is 54b2acac, 9 is dd1764ae, 10 is df2a3bde, and 11 is 3bb0646e.
  */
 
 /** The version of this build, and the oldest that it supports. */
-export const PROTOCOL = 11;
+export const PROTOCOL = 12;
 export const PROTOCOL_MIN = 1;
 
 export const SINCE = {

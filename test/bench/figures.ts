@@ -63,6 +63,7 @@ const PROTOCOL_OF_COMMIT = {
   '54b2acac': 8,
   dd1764ae: 9,
   df2a3bde: 10,
+  '3bb0646e': 11,
 };
 
 /** A figure that the run has not measured stays with its own origin, unless `rows` no longer lists it. */

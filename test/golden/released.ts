@@ -19,6 +19,7 @@ export const RELEASED_DIGESTS: ReadonlyMap<number, string> = new Map([
   [8, '06888da81d3aedd1'],
   [9, '6e8de09e118419ef'],
   [10, 'ac6ae03ce2b595e0'],
+  [11, '6e583227bc05ceb0'],
 ]);
 
 export function digestOfVersion(version: number): string {

@@ -20,6 +20,7 @@ import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { installRelease, programOf, startRelease } from './release.ts';
 
 const RELEASES = [
+  { commit: '3bb0646e', callees: ['http', 'program', 'javascript', 'python'], hasWidth: true },
   { commit: 'df2a3bde', callees: ['http', 'program', 'javascript', 'python'], hasWidth: true },
   { commit: 'dd1764ae', callees: ['http', 'program', 'javascript', 'python'], hasWidth: true },
   { commit: '54b2acac', callees: ['http', 'program', 'javascript', 'python'], hasWidth: true },
