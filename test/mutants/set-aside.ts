@@ -10,6 +10,10 @@ const EXPIRY = test(
   'test/cli/runs.test.ts',
   'runs that are set aside are listed, and the oldest expire with a tombstone',
 );
+const CHAIN = builtTest(
+  'test/client/rerun/front-ends.test.ts',
+  'reuse goes back to no older answer of a chain of interrupted jobs',
+);
 const REPEATS = 'Rows that are done run again.';
 const STALE = 'The user takes old answers for new ones.';
 
@@ -74,6 +78,26 @@ const RULES: readonly Omit<Mutant, 'row'>[] = [
         'the age of answers is named from one hour on, and survives a repair',
       ),
     ],
+  },
+  {
+    name: 'reuse takes other answers for equal ones',
+    why: STALE,
+    edits: [
+      { file: 'src/client/rerun/newer-answers.ts', find: 'newer !== (await digest(reused, rows))', replace: 'false' },
+    ],
+    catchers: [CHAIN],
+  },
+  {
+    name: 'reuse overlooks the answers of the job that was interrupted first',
+    why: STALE,
+    edits: [{ file: 'src/client/rerun/set-aside.ts', find: 'isBetween(job)', replace: 'false' }],
+    catchers: [CHAIN],
+  },
+  {
+    name: 'reuse is refused although the answers are equal',
+    why: REPEATS,
+    edits: [{ file: 'src/client/rerun/newer-answers.ts', find: 'newer === undefined', replace: 'true' }],
+    catchers: [CHAIN],
   },
 ];
 

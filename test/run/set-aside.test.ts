@@ -55,6 +55,17 @@ test('--reuse takes the rows of the job before an interrupted one', async () => 
   expect(await send(dir, 'abcde', ['--reuse'])).toMatchObject(ran('e', /4 reused/));
 });
 
+test('--reuse takes a shorter list with newer answers, and runs the other rows again', async () => {
+  const dir = testDirectory();
+  const program = 'wc -c <history && echo >>history';
+  writeFileSync(join(dir, 'history'), '');
+  await send(dir, 'abcd', [], { program, input: 'monday.txt' });
+  await send(dir, 'a', [], { program, input: 'tuesday.txt' });
+  expect(await send(dir, 'abcde', ['--reuse'], { program, input: 'wednesday.txt' })).toMatchObject(
+    ran('bcde', /1 reused/),
+  );
+});
+
 test('--reuse does not undo an interrupted --again', nightly(), async () => {
   const dir = testDirectory();
   await send(dir, 'abcd');

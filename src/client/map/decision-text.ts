@@ -24,9 +24,9 @@ function repetitionText({ job, rows }: Repetition<KnownJob>): string {
 
 /** Returns null if the job has not changed, or has no answers. */
 export function amendedNotice(job: KnownJob): MapNotice | null {
-  const [change] = job.changes;
-  if (change === undefined || job.done === 0) return null;
-  return { kind: 'amended', job: job.id, text: `keeping the answers, although ${changeText(job, change)}` };
+  if (job.changes.length === 0 || job.done + (job.absentRows ?? 0) === 0) return null;
+  const changes = job.changes.map((change) => changeText(job, change)).join(' and ');
+  return { kind: 'amended', job: job.id, text: `keeping the answers, although ${changes}` };
 }
 
 /**
@@ -101,6 +101,8 @@ function changeText({ id, json }: KnownJob, { kind, names = [] }: Change): strin
       return `job ${id} has this runName, and was not submitted by map`;
     case 'fields':
       return `job ${id} differs in ${names.join(', ')}`;
+    case 'newer-answers':
+      return `job ${names[0]} has newer answers than job ${id} for some items`;
     case 'mixed-versions':
       return `job ${id} has run several versions of the code`;
     default:
@@ -108,7 +110,9 @@ function changeText({ id, json }: KnownJob, { kind, names = [] }: Change): strin
   }
 }
 
-function remedyOf({ kind }: Change): string {
+function remedyOf({ kind, names = [] }: Change): string {
+  if (kind === 'newer-answers')
+    return `If job ${names[0]} was interrupted, repeat its call to continue it. Pass amend: true to keep the older answers`;
   if (kind === 'delivery') return 'Pass that delivery to keep its answers';
   return kind === 'fixed-fields' ? 'Pass another runName' : 'Pass amend: true to keep its answers';
 }

@@ -122,8 +122,9 @@ function asideJobs(call: MapCall, jobs: readonly JobJson[], latest: JobJson, own
   const unfinished = unfinishedAside(jobs, amend).filter(
     (job) => job !== latest && !needsWork(job) && job.progress.done <= call.items.length,
   );
-  const found = new Set([...(reuse ? beforeInterrupted(jobs, latest, previousOf) : []), ...unfinished]);
-  return [...found].slice(0, ASIDE_JOBS_MAX).map((job) => asideJob(call, job));
+  const repeated = reuse ? beforeInterrupted(jobs, latest, previousOf) : [];
+  const found = new Set([...repeated, ...unfinished]);
+  return [...found].slice(0, Math.max(ASIDE_JOBS_MAX, repeated.length)).map((job) => asideJob(call, job));
 }
 
 /** A cluster hands a job over only once. */

@@ -24,6 +24,7 @@ import { answerAgeText } from '../rerun/answer-age.ts';
 import { drive } from '../rerun/driver.ts';
 import { withKeptOptions } from '../rerun/kept-options.ts';
 import { underName, withNewestJob } from '../rerun/named-run.ts';
+import { CANNOT_DIGEST } from '../rerun/newer-answers.ts';
 import { hasOtherCode, jobAfter, type KnownJob } from '../rerun/previous-job.ts';
 import { applySettings, isAccepted } from '../rerun/settings.ts';
 import type { SubmitOptions } from '../submit/submit-options.ts';
@@ -130,6 +131,10 @@ function act(client: MapClient, call: MapCall, facts: MapFacts, digest: string, 
       await storeItems();
       // An older cluster cannot compare rows.
       return client.compare(id, { input }, { ...(signal && { signal }) }).catch(unless('NOT_UNDERSTOOD', 'NOT_FOUND'));
+    },
+    async digestAnswers({ id }, answersAt) {
+      const comparing = client.compare(id, { input, answersAt }, { ...(signal && { signal }) });
+      return (await comparing.catch(unless(...CANNOT_DIGEST)))?.answersDigest;
     },
     async keep({ action, reason: { job } }) {
       const isResized = !facts.isNamed && !hasLabels({ map: digest })(job.json);

@@ -5,11 +5,13 @@
 import { unreachable } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Comparison, Facts, Keep, PreviousJob, Refusal, Reuse, StartOver } from './facts.ts';
+import { type AnswerDigester, findNewerAnswers } from './newer-answers.ts';
 import { plan } from './planner.ts';
 
 export interface Actions<Job extends PreviousJob, Result> {
   /** Compares the rows of the command with those of the job. Resolves with null if that is not possible. */
   compare(job: Job): Promise<Comparison | null>;
+  readonly digestAnswers: AnswerDigester<Job>;
   keep(decision: Keep<Job>): Promise<Result>;
   submit(decision: Reuse<Job> | StartOver<Job>): Promise<Result>;
   errorOf(refusal: Refusal<Job>): Error;
@@ -32,7 +34,17 @@ export async function drive<Job extends PreviousJob, Result>(
     case 'print':
     case 'continue':
       return actions.keep(decision);
-    case 'reuse':
+    case 'reuse': {
+      const { job } = decision.reason;
+      const newer = await findNewerAnswers(facts, job, actions.digestAnswers);
+      if (newer === undefined) return actions.submit(decision);
+      const changes = [...job.changes, { kind: 'newer-answers', names: [newer.id] }];
+      // A job with this change is not examined again, so the recursion ends.
+      return drive(
+        { ...facts, otherRows: facts.otherRows.map((one) => (one === job ? { ...job, changes } : one)) },
+        actions,
+      );
+    }
     case 'start-over':
       return actions.submit(decision);
     case 'refuse':

@@ -103,6 +103,8 @@ export type ChangeKind =
   | 'file-digests'
   /** The job has rows from two versions of its code or its fields. */
   | 'mixed-versions'
+  /** A later job, whose id is the only name, has done rows of this one again, with other answers (newer-answers.ts). */
+  | 'newer-answers'
   /** An earlier release ran a script for bash with dash. */
   | 'shell'
   /** The pickles of objects that a Python function uses. Equal objects may have different pickles. */

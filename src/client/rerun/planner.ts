@@ -9,8 +9,8 @@
  * - Every decision to start over has a reason.
  */
 import { unreachable } from '../../base/assert.ts';
-import type { RangeJson } from '../../protocol/api/jobs.ts';
 import type { Change, Changed, Comparison, Decision, Facts, FrontEnd, PreviousJob, Repetition } from './facts.ts';
+import { sharedPoints } from './ranges.ts';
 
 /** The front ends were released with these differences, and programs rely on them. None applies to a named run. */
 interface Conventions {
@@ -159,7 +159,8 @@ function planCompared<Job extends PreviousJob>(facts: Facts<Job>, all: readonly 
   const repaired = wantsRows(facts)
     ? undefined
     : sources.find((job) => job.comparison.isRepair && conflictOf(facts, job)?.action !== 'start-over');
-  const job = repaired ?? bestSource(facts, sources);
+  const current = sources.filter((job) => !isPassedOver(facts, job));
+  const job = repaired ?? bestSource(facts, current) ?? bestSource(facts, sources);
   const guarded = jobs.find((one) => (job === undefined || one.isReadOnly) && mustNotRepeat(one, all));
   if (guarded !== undefined && (guarded.isReadOnly || !wantsRows(facts))) {
     return { action: 'refuse', reason: { kind: 'unfinished', job: guarded, rows: sharedRows(guarded) } };
@@ -185,6 +186,12 @@ function planCompared<Job extends PreviousJob>(facts: Facts<Job>, all: readonly 
   if (objection !== null) return objection;
   if (isTrialOf(job)) return { action: 'start-over', reason: { kind: 'other-rows', job }, repeated };
   return { action: 'reuse', reason: { kind: job === repaired ? 'repair' : 'requested', job }, repeated };
+}
+
+/** Whether the job gives way to a later one with newer answers, although it has more of the rows. */
+function isPassedOver(facts: Facts, job: PreviousJob): boolean {
+  const conflict = conflictOf(facts, job);
+  return conflict?.action === 'start-over' && conflict.reason.change.kind === 'newer-answers';
 }
 
 /** Whether the command returns to a job that was set aside. Otherwise that job is only named. */
@@ -303,6 +310,9 @@ function effectOf(facts: Facts, job: PreviousJob, { kind }: Change): Effect {
       return isDisposable ? 'start-over' : 'keep';
     case 'mixed-versions':
       return isDisposable && facts.reuse ? 'start-over' : 'keep';
+    // The other rows of this job would run again, which a user who has interrupted just that must decide.
+    case 'newer-answers':
+      return job.isAside || job.hasEffects ? 'refuse' : 'start-over';
     case 'shell':
     case 'objects':
       return 'refuse';
@@ -429,16 +439,4 @@ function byMostDone(one: Compared<PreviousJob>, other: Compared<PreviousJob>): n
 function doneOnlyBy({ comparison: one }: Compared<PreviousJob>, { comparison: other }: Compared<PreviousJob>): number {
   if (one.doneRanges === undefined || other.doneRanges === undefined) return Math.max(0, one.done - other.done);
   return one.done - sharedPoints(one.doneRanges, other.doneRanges);
-}
-
-/** Counts the points that two ascending lists of ranges have in common. */
-function sharedPoints(left: readonly RangeJson[], right: readonly RangeJson[]): number {
-  let shared = 0;
-  for (let [l, r] = [0, 0]; l < left.length && r < right.length; ) {
-    const [[leftStart, leftEnd], [rightStart, rightEnd]] = [left[l]!, right[r]!];
-    shared += Math.max(0, Math.min(leftEnd, rightEnd) - Math.max(leftStart, rightStart));
-    if (leftEnd < rightEnd) l++;
-    else r++;
-  }
-  return shared;
 }

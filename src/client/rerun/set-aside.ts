@@ -8,7 +8,10 @@ import { RUN_LABEL } from '../../protocol/api/deletion-marks.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isUnfinished } from '../../protocol/api/reuse.ts';
 
-/** Maximum set-aside jobs that a command is compared with. In a folder, each takes about half a second. */
+/**
+ * Maximum set-aside jobs that a command is compared with, unless `beforeInterrupted` finds more. In a folder, each takes
+ * about half a second.
+ */
 export const ASIDE_JOBS_MAX = 4;
 
 /**
@@ -34,7 +37,8 @@ export function areTrials(later: readonly JobJson[], { progress }: JobJson): boo
 }
 
 /**
- * Returns the job whose rows `latest` was repeating when it was interrupted, perhaps through further interrupted jobs.
+ * Returns the job whose rows `latest` was repeating when it was interrupted. The jobs that were interrupted in between
+ * precede it, since they may have newer answers.
  *
  * @param jobs the jobs of one command, the newest first
  * @param previousOf returns the id of the job that a job has followed with other rows, unless `again` asked for it
@@ -49,7 +53,9 @@ export function beforeInterrupted(
     const isInterrupted = found.finishedAt === null && found.reused === undefined;
     if (isInterrupted && job.id === previousOf(found)) found = job;
   }
-  return found === latest || found.continuedBy !== undefined ? [] : [found];
+  if (found === latest || found.continuedBy !== undefined) return [];
+  const isBetween = ({ createdAt }: JobJson): boolean => found.createdAt < createdAt && createdAt < latest.createdAt;
+  return [...jobs.filter((job) => isBetween(job) && job.finishedAt === null && job.progress.done > 0), found];
 }
 
 function rowsKeyOf({ id, labels }: JobJson): string {

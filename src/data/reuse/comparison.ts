@@ -7,12 +7,13 @@
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { partOf } from '../../protocol/api/job-fields.ts';
-import { type ComparisonJson, hasEffects } from '../../protocol/api/reuse.ts';
+import { type CompareRequest, type ComparisonJson, hasEffects } from '../../protocol/api/reuse.ts';
 import { maySpanHoles } from '../../state/model/done-gaps.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import type { AbsentRows, JobSpec, RowTable } from '../../state/model/job-types.ts';
 import { hasRowsLeft } from '../../state/model/reuse.ts';
 import type { JobView } from '../../state/model/views.ts';
+import { digestAnswers } from './answer-digest.ts';
 import { changeOfColumns, formerTextColumns, listed, unpairedColumns } from './column-changes.ts';
 import { NO_ROW } from './match-rows.ts';
 import { digesterFor, matchTables, type NewRows, type Readable, runSteps, type StoredTable } from './match-tables.ts';
@@ -33,8 +34,12 @@ export interface Taken extends Reused {
   readonly absent?: AbsentRows;
 }
 
-/** @throws PolarisError BAD_REQUEST, BLOB_MISSING, BLOB_STORE_FULL */
-export async function compareRows(earlier: EarlierJob, rows: NewRows): Promise<ComparisonJson> {
+/** @throws PolarisError BAD_REQUEST, BLOB_MISSING, BLOB_STORE_FULL, and with `answersAt` as `digestAnswers` */
+export async function compareRows(
+  earlier: EarlierJob,
+  rows: NewRows,
+  answersAt?: CompareRequest['answersAt'],
+): Promise<ComparisonJson> {
   const { job } = earlier;
   const digester = await digesterFor(storedTableOf(earlier), rows);
   const matched = await match(earlier, rows, digester);
@@ -46,7 +51,9 @@ export async function compareRows(earlier: EarlierJob, rows: NewRows): Promise<C
   const isRelated = equal > 0 || (edit === 'corrected' && job.uncertainPoints > 0);
   const isRepair = hasRowsLeft(job) && isRelated && edit !== 'other';
   const formerTexts = formerTextColumns(job.spec, digester.schemas);
+  const answers = { outputs: job.outputs, pointColumns: traitsOf(job.spec).pointColumns, blobStore: earlier.blobStore };
   const optional = {
+    ...(answersAt && { answersDigest: await digestAnswers(matched, answers, answersAt, rows.signal) }),
     ...(doneRanges && { doneRanges }),
     ...(job.uncertainPoints > 0 && begunRanges && { begunRanges }),
     ...(formerTexts.length > 0 && { formerTexts }),

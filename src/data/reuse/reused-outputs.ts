@@ -83,21 +83,11 @@ export async function reuseRows(
     earlier.blobStore,
     earlier.outputs.map(({ handle }) => handle),
   );
-  for (const { start, end, handle, offset = 0 } of earlier.outputs) {
-    const whole = { start, end, rows: handle.rows };
-    let place: RowPlacer | undefined;
-    const batches = batchesOf(earlier.blobStore, { handle }, signal, ({ origins }) => {
-      place = rowPlacer(originsOf(origins, whole), targets.subarray(offset), earlier.pointColumns, parts);
-    });
-    for await (const batch of batches) {
-      signal.throwIfAborted();
-      for (const [number, piece] of place!(common === null ? batch : withColumns(batch, common))) {
-        const bytes = await bytesOf(writeArrowStream(sourceOf(piece)));
-        buckets.add(number, new Uint8Array(Float64Array.of(bytes.length).buffer));
-        buckets.add(number, bytes);
-      }
-      await buckets.spillIfFull();
-    }
+  for await (const [number, piece] of placedAnswers(earlier, targets, parts, common, signal)) {
+    const bytes = await bytesOf(writeArrowStream(sourceOf(piece)));
+    buckets.add(number, new Uint8Array(Float64Array.of(bytes.length).buffer));
+    buckets.add(number, bytes);
+    await buckets.spillIfFull();
   }
   const arePlain = common !== null && isInferred(common);
   const outputs: (StampedOutput | null)[] = [];
@@ -111,6 +101,32 @@ export async function reuseRows(
     outputs.push(...(await Promise.all(storing)));
   }
   return { ...plan, outputs: outputs.filter((output) => output !== null) };
+}
+
+/**
+ * Yields the answers that have a target, under their new points and with the number of their part.
+ *
+ * @param common the columns that all batches get, or null to leave them their own.
+ * @throws PolarisError WRONG_STATE, BLOB_MISSING
+ */
+export async function* placedAnswers(
+  { blobStore, outputs, pointColumns }: Pick<EarlierAnswers, 'blobStore' | 'outputs' | 'pointColumns'>,
+  targets: Int32Array,
+  parts: readonly Range[],
+  common: Schema | null,
+  signal: AbortSignal,
+): AsyncGenerator<readonly [number, RecordBatch]> {
+  for (const { start, end, handle, offset = 0 } of outputs) {
+    const whole = { start, end, rows: handle.rows };
+    let place: RowPlacer | undefined;
+    const batches = batchesOf(blobStore, { handle }, signal, ({ origins }) => {
+      place = rowPlacer(originsOf(origins, whole), targets.subarray(offset), pointColumns, parts);
+    });
+    for await (const batch of batches) {
+      signal.throwIfAborted();
+      yield* place!(common === null ? batch : withColumns(batch, common));
+    }
+  }
 }
 
 /** Ascending ranges that contain all done points. */

@@ -166,7 +166,8 @@ function textReader({ field, data }: Column, by: PairedColumn['by']): (row: numb
  * Returns canonical text for a nested value. Keys are sorted, and nulls are omitted because a stored object also has
  * the keys of all other rows.
  */
-function nestedText(value: unknown): string {
+export function nestedText(value: unknown): string {
+  if (value instanceof Uint8Array) return `<${Buffer.from(value).toString('base64')}>`;
   if (Array.isArray(value)) return `[${value.map(nestedText).join()}]`;
   if (typeof value === 'number' || typeof value === 'bigint') return String(value);
   if (typeof value !== 'object' || value === null || value instanceof Date) return JSON.stringify(value);

@@ -46,6 +46,13 @@ import { findDataset } from './job-plan.ts';
 /** Limit on concurrent comparisons per namespace. Each takes a core of the leader, and memory for its rows. */
 export const COMPARISONS_MAX = 2;
 
+const position = z.int().nonnegative();
+const positions = z
+  .array(z.tuple([position, position]))
+  .refine((ranges) => ranges.every(([start, end], at) => start < end && start >= (ranges[at - 1]?.[1] ?? 0)), {
+    message: 'must be ascending ranges that do not overlap',
+  });
+
 const comparisonsOf = perNamespace(() => ({ count: 0 }));
 
 export const REUSE_ROUTES: readonly Route<HttpContext>[] = [
@@ -55,7 +62,12 @@ export const REUSE_ROUTES: readonly Route<HttpContext>[] = [
     access: withoutMetadata('submit'),
     since: SINCE.reuse,
     body: jsonBody(
-      z.strictObject({ input: datasetName, files: datasetName.exactOptional(), loose: z.boolean().exactOptional() }),
+      z.strictObject({
+        input: datasetName,
+        files: datasetName.exactOptional(),
+        loose: z.boolean().exactOptional(),
+        answersAt: positions.exactOptional(),
+      }),
     ),
     answer: 'ComparisonJson',
     errors: [...JOB_ERRORS, 'NOT_FOUND', 'WRONG_STATE'],
@@ -67,7 +79,9 @@ export const REUSE_ROUTES: readonly Route<HttpContext>[] = [
         const files = await filesOf(context, body.files, input);
         const { compareRows } = await import('../../data/reuse/comparison.ts');
         return reply.send(
-          await withEarlier(context, pathId(request), { input, files, loose: body.loose, signal }, compareRows),
+          await withEarlier(context, pathId(request), { input, files, loose: body.loose, signal }, (earlier, rows) =>
+            compareRows(earlier, rows, body.answersAt),
+          ),
         );
       });
     },

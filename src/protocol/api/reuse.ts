@@ -28,6 +28,8 @@ export interface CompareRequest {
    * only one side has.
    */
   readonly loose?: boolean;
+  /** Ascending ranges of positions in the dataset. The response then has `answersDigest`. */
+  readonly answersAt?: readonly RangeJson[];
 }
 
 /** How the rows of a dataset differ from the input of a job. */
@@ -48,6 +50,8 @@ export interface ComparisonJson {
    * none.
    */
   readonly formerTexts?: readonly string[];
+  /** Digest of the job's answers for the rows of `answersAt`. Two jobs with equal answers have the same one. */
+  readonly answersDigest?: string;
 }
 
 /** Whether a job has rows that are open, failed or uncertain, so that a repair continues it. A cancel gives them up. */

@@ -25,7 +25,8 @@ export async function asideJobs(
 ): Promise<RunJob[]> {
   const ofCommand = related.filter(({ job }) => isSameWork(job, work));
   const jobs = ofCommand.map(({ job }) => job);
-  const sources = [...repeatedBy(work, known[0], related), ...unfinishedAside(jobs, work.isAmend)];
+  const repeated = repeatedBy(work, known[0], related);
+  const sources = [...repeated, ...unfinishedAside(jobs, work.isAmend)];
   const finished = jobs.filter(
     (job, at) => isAtMostOnce(job) && !isUnfinished(job) && areTrials(jobs.slice(0, at), job),
   );
@@ -33,7 +34,7 @@ export async function asideJobs(
     .flatMap((wanted) => ofCommand.filter(({ job }) => job === wanted))
     .filter((stored) => !known.includes(stored) && !isRunning(stored));
   const found: RunJob[] = [];
-  for (const stored of hidden.slice(0, ASIDE_JOBS_MAX)) {
+  for (const stored of hidden.slice(0, Math.max(ASIDE_JOBS_MAX, repeated.length))) {
     // A cluster hands a job over only once.
     const isReadOnly = !sources.includes(stored.job) || (stored.run === null && stored.job.continuedBy !== undefined);
     found.push({ ...(await jobOfOtherInput(backend, work, stored)), isAside: true, isReadOnly });
@@ -41,7 +42,7 @@ export async function asideJobs(
   return found;
 }
 
-/** With `--reuse`, returns the job whose rows the latest one was repeating when it was interrupted. */
+/** With `--reuse`, returns the jobs whose rows the latest one was repeating when it was interrupted. */
 export function repeatedBy(work: Work, latest: StoredJob | undefined, all: readonly StoredJob[]): JobJson[] {
   if (!work.isReuse || latest === undefined || isRunning(latest)) return [];
   return beforeInterrupted(

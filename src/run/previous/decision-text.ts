@@ -206,6 +206,8 @@ export function changeText({ kind, names = [] }: Change): string {
       return files === ''
         ? 'the earlier job has rows of two versions of its code or its fields'
         : `${files} has changed during the earlier job`;
+    case 'newer-answers':
+      return `job ${names[0]} has newer answers for some rows`;
     case 'shell':
       return `an earlier release ran the script with dash, which misreads ${files}, so rows that count as done may be wrong`;
     default:
@@ -223,7 +225,9 @@ function conflictText({ job: { json }, change }: Changed<RunJob>, request: Submi
   return `${changeText(change)}${versions}, and ${subject} ${id} has ${countOf(progress.done)} of ${pointsOf(progress.total)} done${absent}`;
 }
 
-function conflictAdvice({ job, change: { kind } }: Changed<RunJob>): string {
+function conflictAdvice({ job, change: { kind, names = [] } }: Changed<RunJob>): string {
+  if (kind === 'newer-answers')
+    return `Only one job can be reused. If job ${names[0]} was interrupted, repeat its command to continue it. --again runs all rows, and --amend keeps the older answers`;
   if (kind === 'tables') {
     const again = 'The tables of a job are fixed. Use --again to run all rows with the new ones';
     return changesCodeAndTables(job) ? again : `${again}, or --amend to keep the job with the old ones`;

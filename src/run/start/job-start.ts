@@ -52,7 +52,7 @@ import { acceptOpenedFiles } from '../versions/opened-files.ts';
 import { changeFields } from './change-fields.ts';
 import { continueJob, takesCode, waitsForOthers } from './continue-job.ts';
 import { refuseDeleted } from './refuse-deleted.ts';
-import { compareRows, submitReusing } from './reuse-rows.ts';
+import { compareRows, digestAnswers, submitReusing } from './reuse-rows.ts';
 import { renewLabels, repeatedBeforeLabel, withOwnLabels } from './run-labels.ts';
 
 /**
@@ -127,6 +127,7 @@ async function act(
   const driveWith = (request: Submission): Promise<Start> =>
     drive(facts, {
       compare: (job) => compareRows(invocation, job, request, isWanted(facts, job)),
+      digestAnswers: (job, rows) => digestAnswers(invocation, job, request, rows),
       keep: (decision) => keepJob(invocation, status, decision),
       async submit(decision) {
         if (!work.isAgain && status.lost === null) await refuseSecondBackfill(invocation, status);

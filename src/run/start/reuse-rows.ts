@@ -10,12 +10,13 @@ import type { SubmitOptions } from '../../client/polaris-client.ts';
 import { nothingRan } from '../../client/rerun/driver.ts';
 import type { Comparison, Reuse } from '../../client/rerun/facts.ts';
 import { withKeptOptions } from '../../client/rerun/kept-options.ts';
+import { CANNOT_DIGEST } from '../../client/rerun/newer-answers.ts';
 import { sharesRows } from '../../client/rerun/planner.ts';
 import { needsWork } from '../../client/rerun/previous-job.ts';
 import { defaultOptions } from '../../protocol/api/default-options.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
-import type { JobJson } from '../../protocol/api/jobs.ts';
-import { isActive, isUnfinished } from '../../protocol/api/reuse.ts';
+import type { JobJson, RangeJson } from '../../protocol/api/jobs.ts';
+import { type CompareRequest, isActive, isUnfinished } from '../../protocol/api/reuse.ts';
 import { differencesOf, namesOf, omittedTuning } from '../model/amendments.ts';
 import type { Invocation } from '../model/backend.ts';
 import type { RunClient } from '../model/host.ts';
@@ -71,14 +72,27 @@ export async function compareRows(
   }
 }
 
-async function compare(
-  { engine, work, signal }: Invocation,
+/** Digests the answers that a compared job has for these rows. Resolves with undefined if it cannot. */
+export async function digestAnswers(
+  { engine, signal }: Invocation,
   job: RunJob,
-  { input, files, start }: Submission,
-): Promise<Comparison> {
-  const rows = { input: must(input, 'only a job with an input is compared'), ...(files && { files }) };
+  submission: Submission,
+  answersAt: readonly RangeJson[],
+): Promise<string | undefined> {
+  const rows = { ...rowsOf(submission, job.comparison?.isLoose === true), answersAt };
+  const comparing = engine.withPrevious(job, () => engine.client.compare(job.id, rows, { signal }));
+  return (await comparing.catch(unless(...CANNOT_DIGEST)))?.answersDigest;
+}
+
+function rowsOf({ input, files }: Submission, isLoose: boolean): CompareRequest {
+  const name = must(input, 'only a job with an input is compared');
+  return { input: name, ...(files && { files }), ...(isLoose && { loose: true }) };
+}
+
+async function compare({ engine, work, signal }: Invocation, job: RunJob, submission: Submission): Promise<Comparison> {
+  const { files, start } = submission;
   const request = async (isLoose: boolean): Promise<Comparison> => {
-    const comparison = await engine.client.compare(job.id, { ...rows, ...(isLoose && { loose: true }) }, { signal });
+    const comparison = await engine.client.compare(job.id, rowsOf(submission, isLoose), { signal });
     // Two files of which no row is done may just have a row in common.
     const isRelated = job.isSameSource || sharesRows({ ...job, comparison });
     // Removing a row moves the later ones, and a command with `{point}` answers differently for them there.

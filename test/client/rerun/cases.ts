@@ -38,6 +38,7 @@ const shares = (start: number, end: number, more: Partial<Comparison> = {}): Par
   comparison: { rows: 9, done: end - start, doneRanges: [[start, end]], begun: 0, isRepair: false, ...more },
 });
 const code = changed('code');
+const newer = changed('newer-answers');
 const repaired = shares(0, 5, { isRepair: true });
 const respelled = shares(0, 5, { isRepair: true, isLoose: true });
 
@@ -177,6 +178,8 @@ const TABLE: readonly Row[] = [
   ['the list after a trial that has taken its job over', { amend, ...aside([atMostOnce, { isReadOnly: true }, shares(0, 5, { begun: 1, isRepair: true })]) }, 'refuse unfinished'],
   ['a finished job behind a trial', { reuse, ...aside([finished, atMostOnce, { isReadOnly: true }, shares(0, 6)]) }, 'reuse requested b, repeats 6'],
   ['reuse after an interruption', { reuse, ...own(later, paused), ...aside([finished, shares(0, 6)], paused, shares(0, 4)) }, 'reuse requested'],
+  ['reuse after an interruption with newer answers', { reuse, ...aside([finished, newer, shares(0, 6)], paused, shares(0, 4)) }, 'refuse changed'],
+  ['reuse after an interruption with newer answers, amend', { reuse, amend, ...aside([finished, newer, shares(0, 6)], paused, shares(0, 4)) }, 'reuse requested'],
   ['reuse after a late interruption', { reuse, ...own(later, paused), ...aside([finished, shares(0, 6)], paused, shares(0, 7)) }, 'continue same-rows b'],
   ['reuse after an interruption, changed code', { reuse, ...aside([finished, code, shares(0, 6)], paused, shares(0, 4)) }, 'reuse requested b, repeats 2'],
   ['reuse after an interruption with an uncertain row', { reuse, ...aside([finished, atMostOnce, shares(0, 6)], paused, atMostOnce, { uncertain: 1 }, shares(0, 0, { begun: 1 })) }, 'refuse repeats-effects b'],
@@ -185,6 +188,8 @@ const TABLE: readonly Row[] = [
   ['the same rows after a trial', { ...own(atMostOnce), ...files([shares(0, 5)], [later, finished, shares(5, 6)]) }, { run: 'continue same-rows, repeats 1' }],
   ['the same rows after an unfinished trial', { ...own(atMostOnce), ...files([shares(0, 5)], [later, shares(5, 6)]) }, { run: 'refuse repeats-effects b' }],
   ['reuse, two files', { reuse, ...files([later, finished, shares(6, 8)], [finished, shares(0, 6)]) }, { run: 'reuse requested' }],
+  ['reuse, a shorter file with newer answers', { reuse, ...files([later, finished, shares(0, 2)], [finished, newer, shares(0, 6)]) }, { run: 'reuse requested b' }],
+  ['reuse, a shorter file with newer answers, effects', { reuse, ...files([later, finished, posts, shares(0, 2)], [finished, posts, newer, shares(0, 6)]) }, { run: 'refuse changed' }],
   ['reuse, two versions of a file', { reuse, ...files([finished, shares(0, 6)], [later, finished, shares(0, 5)]) }, { run: 'reuse requested b' }],
   ['reuse, an unfinished job of another list', { reuse, ...files([shares(0, 1)]) }, { run: 'start-over no-shared-rows' }],
   ['reuse, no job', { reuse }, 'start-over first-run'],

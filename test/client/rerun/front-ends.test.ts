@@ -95,6 +95,7 @@ const cluster = namespacePerTest();
 interface Command extends Pick<Facts, 'again' | 'amend' | 'reuse' | 'isNamed'>, Pick<Story, 'delivery'> {
   readonly cwd: string;
   readonly rows: readonly object[];
+  readonly pauseAfter?: number | undefined;
 }
 
 interface Player {
@@ -124,18 +125,29 @@ const PLAYERS: readonly Player[] = [
 ];
 
 async function run(command: Command, env: Readonly<Record<string, string>>): Promise<string> {
-  const { cwd, rows, isNamed, delivery } = command;
+  const { cwd, rows, isNamed, delivery, pauseAfter } = command;
   writeFileSync(join(cwd, 'rows.jsonl'), rows.map((row) => `${JSON.stringify(row)}\n`).join(''));
   const flags = (['again', 'amend', 'reuse'] as const).filter((flag) => command[flag]).map((flag) => `--${flag}`);
   if (isNamed) flags.push('--run-name', RUN_NAME);
   if (delivery !== undefined) flags.push('--delivery', delivery);
+  if (pauseAfter !== undefined) flags.push('--option', `pauseAfter=${pauseAfter}`);
   const words = ['run', './work.py:f', '--input', 'rows.jsonl', '-j', '1', ...flags];
   const { stdout, stderr } = await polarisIn(cwd, words, { env });
   return stdout + stderr;
 }
 
-function mapInPython({ cwd, rows, again, amend, reuse, isNamed, delivery }: Command, map: string): Promise<string> {
-  const options = { again, amend, reuse, run_name: isNamed ? RUN_NAME : null, parallel: 1, options: { delivery } };
+function mapInPython(
+  { cwd, rows, again, amend, reuse, isNamed, delivery, pauseAfter }: Command,
+  map: string,
+): Promise<string> {
+  const options = {
+    again,
+    amend,
+    reuse,
+    run_name: isNamed ? RUN_NAME : null,
+    parallel: 1,
+    options: { delivery, pauseAfter },
+  };
   const script = `import json, logging, sys, polarisd
 logging.basicConfig(level="INFO")
 print(*${map}("work.py:f", json.loads(sys.argv[1]), **json.loads(sys.argv[2])))`;
@@ -145,14 +157,23 @@ print(*${map}("work.py:f", json.loads(sys.argv[1]), **json.loads(sys.argv[2])))`
   return new Promise((resolve) => execFile(python, args, { cwd, env }, (_, out, errors) => resolve(out + errors)));
 }
 
-async function mapInTypeScript({ cwd, rows, again, amend, reuse, isNamed, delivery }: Command): Promise<string> {
+async function mapInTypeScript({
+  cwd,
+  rows,
+  again,
+  amend,
+  reuse,
+  isNamed,
+  delivery,
+  pauseAfter,
+}: Command): Promise<string> {
   const lines: unknown[] = [];
   const { url, namespace } = cluster();
   const client = new PolarisClient({ urls: [url], namespace, onWarning: (text) => lines.push(text) });
   const options = {
     ...{ again, amend, reuse, parallel: 1 },
     ...(isNamed && { runName: RUN_NAME }),
-    ...(delivery !== undefined && { options: { delivery } }),
+    options: { ...(delivery && { delivery }), ...(pauseAfter && { pauseAfter }) },
   };
   try {
     for await (const answer of client.map(join(cwd, 'work.py:f'), rows, options)) lines.push(answer);
@@ -189,6 +210,32 @@ describe.each(PLAYERS)('$name', needs('python3'), ({ frontEnd, invoke, playsInGa
     const options = playsInGate ? {} : nightly();
     test(`runs the rows that the table says: ${story.name}`, options, () => play(story));
   }
+
+  test('reuse goes back to no older answer of a chain of interrupted jobs', playsInGate ? {} : nightly(), async () => {
+    // Polaris does not watch files outside the project.
+    const [cwd, outside] = [project({}), project({})];
+    const [model, log] = [join(outside, 'model'), join(outside, 'calls')];
+    const source = `def f(row):
+    with open(${JSON.stringify(log)}, "a") as log: log.write(row["id"])
+    with open(${JSON.stringify(model)}) as model: return row["id"] + model.read()
+`;
+    writeFileSync(join(cwd, 'work.py'), source);
+    async function ask(letters: string, version: string, more: Partial<Command> = {}) {
+      writeFileSync(model, version);
+      writeFileSync(log, '');
+      const flags = { again: false, amend: false, reuse: false, isNamed: false };
+      const output = await invoke({ ...flags, cwd, rows: Array.from(letters, (id) => ({ id })), ...more });
+      return { called: readFileSync(log, 'utf8'), output };
+    }
+    await ask('abcd', '@1');
+    await ask('dcbae', '@1', { pauseAfter: 2 });
+    expect(await ask('abcde', '@1', { reuse: true })).toMatchObject({ called: 'e' });
+
+    await ask('abcdef', '@2', { pauseAfter: 2 });
+    await ask('abcdefg', '@1', { pauseAfter: 1 });
+    const refusal = expect.stringMatching(/has newer answers.*nothing ran.*repeat its.*again/);
+    expect(await ask('abcdefg', '@2', { reuse: true })).toEqual({ called: '', output: refusal });
+  });
 
   async function play({ steps, delivery, mapKeepsComment }: Story): Promise<void> {
     const cwd = project({});

@@ -9,8 +9,12 @@ from .facts import Decision, Facts, PreviousJob, Repetition
 
 AMEND_ADVICE = "If you change the code, pass amend=True to keep the answers so far"
 AGAIN = "again=True to run all rows"
-REMEDIES = {"delivery": "Pass that delivery to keep its answers", "fixed-fields": "Pass another run_name"}
-"""Advice for the changes that `amend` does not accept."""
+REMEDIES = {
+    "delivery": "Pass that delivery to keep its answers",
+    "fixed-fields": "Pass another run_name",
+    "newer-answers": "If the newer job was interrupted, repeat its call to continue it. Pass amend=True to keep the older answers",
+}
+"""Advice for the changes that need more than a mention of `amend`."""
 OLD_ANSWERS_HOURS = 1
 """Younger answers are those of an ordinary restart."""
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import time
 import uuid
 from functools import partial
-from typing import Any, Callable, Mapping
+from typing import Any, Callable, Mapping, Sequence
 
 from .. import tables
 from .._answers import AWAITED_PAUSES, LOOK_SECONDS
@@ -21,8 +21,9 @@ from ..errors import PolarisError, _ignoring
 from . import decision_text
 from .backend import Backend
 from .call import CALL_LABEL, MAP_IDS_MAX, NAME_LABEL, PREVIOUS_LABEL, ROWS_LABEL, WORK_LABEL, derived_id
-from .facts import Comparison, Facts, PreviousJob
+from .facts import Change, Comparison, Facts, PreviousJob
 from .kept_options import kept_options
+from .newer_answers import find_newer_answers
 from .planner import plan
 from .previous import facts_under_name, json_form, unnamed_facts
 
@@ -78,6 +79,9 @@ class Driver:
         while (decision := plan(facts)).action == "compare":
             for one in decision.jobs:
                 one.is_compared, one.comparison = True, self._compare(one.json)
+        if decision.action == "reuse" and (older := decision.job) and (newer := find_newer_answers(facts, older, self._digest_answers)):
+            older.changes = [*older.changes, Change("newer-answers", f"job {newer.id} has newer answers for some rows")]
+            decision = plan(facts)
         if decision.action == "refuse":
             raise decision_text.refusal(decision)
         job = None if decision.action == "start-over" else decision.job
@@ -147,13 +151,22 @@ class Driver:
         return {**fields, "metadata": metadata, "options": {**self._kept_options, **fields["options"]}, "input": self._dataset(binary == "all")}
 
     def _compare(self, job: Mapping[str, Any]) -> Comparison | None:
-        id, body = job["id"], {"input": self._dataset(_has_buffers(job))}
         # An older cluster compares no rows, and another script may have just begun to continue a local job.
         with _ignoring("NOT_UNDERSTOOD", "NOT_FOUND", "ALREADY_RUNNING"):
-            self._backend.client_of(id)
-            found = self._client._nodes.call("POST", f"/v1/jobs/{id}/compare", body, timeout=REUSE_SECONDS, long=True).json()
+            found = self._request_comparison(job)
             return Comparison(found["done"], found.get("begun", 0), found["isRepair"], found["rows"], found.get("doneRanges"), found.get("begunRanges", ()))
         return None
+
+    def _digest_answers(self, job: PreviousJob, rows: Sequence[Sequence[int]]) -> str | None:
+        # An older node does not know the field.
+        with _ignoring("BAD_REQUEST", "WRONG_STATE"):
+            return self._request_comparison(job.json, answersAt=rows)["answersDigest"]
+        return None
+
+    def _request_comparison(self, job: Mapping[str, Any], **fields: object) -> Mapping[str, Any]:
+        body = {"input": self._dataset(_has_buffers(job)), **fields}
+        self._backend.client_of(job["id"])
+        return self._client._nodes.call("POST", f"/v1/jobs/{job['id']}/compare", body, timeout=REUSE_SECONDS, long=True).json()
 
     def _drain(self, job: PreviousJob) -> None:
         """Waits for the job's tasks to end. After a pause or a cancel they end within seconds, or with the session of their worker."""

@@ -190,7 +190,7 @@ def effect_of(facts: Facts, job: PreviousJob, kind: str) -> str:
         return "start-over" if may_restart(facts, job) else "refuse"
     if kind == "mixed-versions":
         return "start-over" if facts.reuse and not is_unfinished(job) and not job.has_effects else "keep"
-    assert kind == "objects", kind
+    assert kind in ("objects", "newer-answers"), kind
     return "refuse"
 
 
@@ -240,12 +240,17 @@ def done_only_by(job: PreviousJob, other: PreviousJob) -> int:
     return job.shared.done - shared_points(job.shared.done_ranges, other.shared.done_ranges)
 
 
-def shared_points(left: Sequence[Sequence[int]], right: Sequence[Sequence[int]]) -> int:
-    shared = reached = 0
+def common_ranges(left: Sequence[Sequence[int]], right: Sequence[Sequence[int]]) -> list[tuple[int, int]]:
+    common, reached = [], 0
     for start, end in sorted(map(tuple, (*left, *right))):
-        shared += max(0, min(end, reached) - start)
+        if start < min(end, reached):
+            common.append((start, min(end, reached)))
         reached = max(reached, end)
-    return shared
+    return common
+
+
+def shared_points(left: Sequence[Sequence[int]], right: Sequence[Sequence[int]]) -> int:
+    return sum(end - start for start, end in common_ranges(left, right))
 
 
 def first_change_of(job: PreviousJob) -> Change:

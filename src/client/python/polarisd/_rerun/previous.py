@@ -85,8 +85,9 @@ def _aside_jobs(backend: Backend, facts: Facts, jobs: Sequence[PreviousJob], lat
     if facts.own is not None and not wants_rows(facts):
         return []
     unfinished = [job for job in unfinished_aside(jobs, facts.amend) if job is not latest and job.state != "running" and job.done <= len(backend.call.items)]
-    found = dict.fromkeys([*(before_interrupted(jobs, latest) if facts.reuse else []), *unfinished])
-    return [_aside(backend, job) for job in list(found)[:ASIDE_JOBS_MAX]]
+    repeated = before_interrupted(jobs, latest) if facts.reuse else []
+    found = list(dict.fromkeys([*repeated, *unfinished]))
+    return [_aside(backend, job) for job in found[: max(ASIDE_JOBS_MAX, len(repeated))]]
 
 
 def _aside(backend: Backend, job: PreviousJob) -> PreviousJob:

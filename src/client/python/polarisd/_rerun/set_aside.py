@@ -9,7 +9,7 @@ from .facts import PreviousJob
 from .planner import is_unfinished
 
 ASIDE_JOBS_MAX = 4
-"""Maximum set-aside jobs that a call is compared with. In a folder, each takes about half a second."""
+"""Maximum set-aside jobs that a call is compared with, unless `before_interrupted` finds more. In a folder, each takes about half a second."""
 
 
 def unfinished_aside(jobs: Sequence[PreviousJob], amend: bool) -> Iterator[PreviousJob]:
@@ -27,9 +27,12 @@ def unfinished_aside(jobs: Sequence[PreviousJob], amend: bool) -> Iterator[Previ
 
 
 def before_interrupted(jobs: Sequence[PreviousJob], latest: PreviousJob) -> list[PreviousJob]:
-    """Returns the job whose rows `latest` was repeating when it was interrupted, perhaps through further interrupted jobs."""
+    """Returns the job whose rows `latest` was repeating when it was interrupted, after the jobs that were interrupted in between."""
     found = latest
     for job in jobs:
         if found.json["finishedAt"] is None and job.id == found.json["labels"].get(PREVIOUS_LABEL):
             found = job
-    return [] if found is latest or found.is_handed_over else [found]
+    if found is latest or found.is_handed_over:
+        return []
+    between = [job for job in jobs if found.created_at < job.created_at < latest.created_at]
+    return [*(job for job in between if job.json["finishedAt"] is None and job.done > 0), found]
