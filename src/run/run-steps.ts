@@ -2,10 +2,12 @@
  * The steps of a run around `startJob`. A front end follows the job between `beginWork` and `finishWork`.
  */
 
+import { relative } from 'node:path';
 import type { JobJson, VerifyJson } from '../protocol/api/jobs.ts';
 import { plainText } from '../protocol/api/message-text.ts';
 import { hasEffects } from '../protocol/api/reuse.ts';
 import { RunOfOtherDatabase } from './backfill/backfill-start.ts';
+import { keptChanges } from './kept-changes.ts';
 import type { Backend, Invocation, Start } from './model/backend.ts';
 import type { RunHost } from './model/host.ts';
 import { PROGRAM_LABEL } from './model/previous.ts';
@@ -47,37 +49,42 @@ export async function withEngine<T>(
   }
 }
 
-/**
- * Reports the sources of done rows that have changed, and returns those that void the proof. Call it before
- * `beginWork`.
- */
-export async function findStaleFiles(invocation: Invocation, start: Start): Promise<readonly string[]> {
+export interface ReviewedRows {
+  /** These sources of done rows have changed, which voids the proof. */
+  readonly staleFiles: readonly string[];
+  /** The done rows are kept although these have changed. */
+  readonly keptChanges: readonly string[];
+}
+
+/** Reports what has changed since the rows were done. Call it before `beginWork`. */
+export async function reviewDoneRows(invocation: Invocation, start: Start): Promise<ReviewedRows> {
   const { host, engine, work } = invocation;
   const changes = await engine.checkSources?.(start);
   // The planner compares this label, and must not ask again about a script that was accepted.
   if (start.how === 'stored' && work.isAmend) await renewProgramLabel(invocation, start.job);
-  if (changes === undefined) {
-    await warnOfEditedScript(invocation, start);
-    return [];
-  }
-  const { stale, touched, repaired } = changes;
-  if (stale.length + touched.length + repaired.length > 0) {
+  if (changes !== undefined && changes.stale.length + changes.touched.length + changes.repaired.length > 0) {
     const canReuse = isReusable(work.request, work.input !== null);
     host.warn(sourcesChangedText(changes, hasEffects(start.job), canReuse));
   }
-  return stale;
+  const reviewed = changes === undefined ? await withEditedScript(invocation, start) : start;
+  return { staleFiles: changes?.stale ?? [], keptChanges: await keptChanges(invocation, reviewed, changes) };
 }
 
 /**
- * The workers of a cluster may have their own copy of the script, so an edit on this machine does not void the proof.
+ * Adds an edit of the script to the changes of a cluster's job. The workers may have their own copy of the script, so
+ * an edit on this machine does not void the proof.
  */
-async function warnOfEditedScript({ host, work }: Invocation, { job }: Start): Promise<void> {
+async function withEditedScript({ host, work }: Invocation, start: Start): Promise<Start> {
   const { programVersion, request, isAmend } = work;
-  const isEdited = programVersion !== null && (job.labels[PROGRAM_LABEL] ?? programVersion) !== programVersion;
-  if (!isEdited || isAmend || job.progress.done === 0) return;
+  const { job, kept } = start;
+  if (kept === undefined || programVersion === null || job.progress.done === 0) return start;
+  if ((kept.json.labels[PROGRAM_LABEL] ?? programVersion) === programVersion) return start;
   const { programFiles } = await import('./versions/program-version.ts');
-  const changes = { stale: [], touched: [], repaired: programFiles(request.metadata), templates: [] };
-  host.warn(sourcesChangedText(changes, hasEffects(job), false));
+  const repaired = programFiles(request.metadata);
+  const changes = { stale: [], touched: [], repaired, accepted: [], templates: [] };
+  if (!isAmend) host.warn(sourcesChangedText(changes, hasEffects(job), false));
+  const edit = { kind: 'script', names: repaired.map((file) => relative('.', file)) } as const;
+  return { ...start, kept: { ...kept, changes: [...kept.changes, edit] } };
 }
 
 /** Lets the tasks of the job run, unless its result is stored. */
@@ -101,23 +108,24 @@ export async function beginWork(
 }
 
 /**
- * Checks the files of a job that has ended, and closes the engine. Returns the files whose change between two rows
- * voids the proof.
+ * Checks the files of a job that has ended, and closes the engine. Returns the opened files whose change between two
+ * rows voids the proof, or else those that have changed since the function read them.
  */
 export async function finishWork(
   invocation: Invocation,
   job: JobJson,
   how: Start['how'],
   verified: VerifyJson,
-): Promise<readonly string[]> {
+): Promise<{ readonly mixedFiles: readonly string[]; readonly changedFiles: readonly string[] }> {
   const { host, backend, engine, work, signal } = invocation;
-  const mixed = isProven(verified) ? mixedFilesOf(invocation, job) : [];
-  if (mixed.length === 0 && backend.scope === null)
-    await warnOfOpenedFiles(host, runIdOf(work), job, how === 'stored' ? 'stored' : 'ended');
+  const mixedFiles = isProven(verified) ? mixedFilesOf(invocation, job) : [];
+  const isCompared = mixedFiles.length === 0 && backend.scope === null;
+  const moment = how === 'stored' ? 'stored' : 'ended';
+  const changedFiles = isCompared ? await warnOfOpenedFiles(host, runIdOf(work), job, moment) : [];
   if (how !== 'stored') await checkProgram(invocation, job);
   await work.files?.settle(host);
   await engine.finish(signal);
-  return mixed;
+  return { mixedFiles, changedFiles };
 }
 
 /** Uncertain points count as covered, but their rows are not in the result. */

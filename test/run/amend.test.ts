@@ -105,11 +105,28 @@ test('a new token continues a job that stopped at 401, and its command runs noth
   const renewed = await post('?access_token=renewed');
   expect([renewed.exit, idIn(renewed)]).toEqual([0, idIn(failed)]);
   expect(renewed.stderr).not.toMatch(/expired|renewed/);
+  expect(lastLine(renewed.stderr)).toContain('url from one token to another token');
   await removeFinished(new RunFolder(dir), idIn(failed));
   expect([(await post('?access_token=renewed')).stderr, ids()]).toEqual([
     expect.stringContaining('RUN_REMOVED'),
     '1234',
   ]);
+});
+
+test('a live key does not continue the rows of a test key unasked, and a renewed one is named', async () => {
+  const { post, ids, rows } = await setUp('cluster', (request) => (request.includes('expired') ? 401 : 201));
+  const withKey = (key: string) => post('', `headers.Authorization=Bearer ${key}`);
+  await withKey('sk_test_expired012345');
+  const refused = await withKey('sk_live_renewed012345');
+  expect([refused.exit, refused.stderr, ids()]).toEqual([1, expect.stringMatching(/another account.*--again/), '12']);
+  writeFileSync(rows, 'id\n1\n2\n3\n');
+  expect([(await withKey('sk_live_renewed012345')).exit, ids()]).toEqual([1, '12']);
+  const repaired = await withKey('sk_test_renewed012345');
+  expect([lastLine(repaired.stderr), ids()]).toEqual([
+    expect.stringMatching(/^Verified: .*another headers\.Authorization/),
+    '123',
+  ]);
+  expect(refused.stderr + repaired.stderr).not.toContain('sk_');
 });
 
 test('a new token is refused after other failures, and --again gives it a job of its own', nightly(), async () => {

@@ -42,7 +42,9 @@ test('a job whose table has changed is kept only with --amend, and gives way onc
   await run(dir, ...TRIAL);
   writeFileSync(file, 'new');
   expect(await run(dir)).toMatchObject(refused(/"rates" has changed.*--again/s));
-  expect(await run(dir, '--amend')).toMatchObject(printed('old', 'use the old'));
+  const amended = await run(dir, '--amend');
+  expect(amended).toMatchObject(printed('old', 'use the old'));
+  expect(amended.stderr).toMatch(/Verified: .*predate a change of the table "rates".*\n$/);
   expect(await run(dir)).toMatchObject(printed('new', '"rates" has changed since job'));
   expect(await run(dir)).toMatchObject(printed('new', 'NOTHING RAN'));
   rmSync(file);

@@ -145,16 +145,40 @@ test.each(
   expect([exit, stdout, lastLine(stderr).includes('1 reused')]).toEqual([0, result, word === 'old']);
 });
 
-test('the last line says that --amend has kept the answers of other code', async () => {
+test('the last line names the code whose change --amend has accepted', async () => {
   const { write, run } = folder();
   write('rows.csv', 'n\n1\n');
   write('f.mjs', 'export default (row) => row.n * 2;');
   await run('./f.mjs --input rows.csv');
-  expect(lastLine((await run('./f.mjs --input rows.csv --amend')).stderr)).not.toContain('--amend');
+  expect(lastLine((await run('./f.mjs --input rows.csv --amend')).stderr)).not.toContain('predate');
   write('f.mjs', 'export default (row) => row.n * 10;');
   const { exit, stdout, stderr } = await run('./f.mjs --input rows.csv --amend');
   expect([exit, stdout]).toEqual([0, 'n,result\n1,2\n']);
-  expect(lastLine(stderr)).toContain('the code has changed, and --amend keeps the earlier answers');
+  expect(lastLine(stderr)).toContain('done rows may predate a change of the code (');
+  write('f.mjs', 'export default (row) => row.n * 2;');
+  expect(lastLine((await run('./f.mjs --input rows.csv')).stderr)).not.toContain('predate');
+});
+
+test('the last line names accepted files for as long as it prints their answers', async () => {
+  const { write, run } = folder();
+  const note = /^Verified: .*; done rows may predate a change of model, photo \(/;
+  const lastOf = async (flags: string) => lastLine((await run(`./f.mjs --input rows.txt${flags}`)).stderr);
+  write('f.mjs', "import fs from 'node:fs'; export default () => fs.readFileSync('model', 'utf8');");
+  write('rows.txt', 'photo\n');
+  for (const name of ['model', 'photo']) write(name, 'one');
+  await lastOf('');
+  for (const name of ['model', 'photo']) write(name, 'other');
+  expect(await lastOf(' --amend')).toMatch(note);
+  expect(await lastOf('')).toMatch(note);
+  write('rows.txt', 'photo\nmore\n');
+  expect(await lastOf(' --reuse')).toMatch(note);
+});
+
+test('the last line names the field that a finished named range has accepted', async () => {
+  const { run } = folder();
+  await run('--run-name n --start 0 --end 1 -- echo one');
+  const { stderr } = await run('--run-name n --start 0 --end 1 --amend -- echo two');
+  expect(lastLine(stderr)).toMatch(/^Verified: .*predate a change of command/);
 });
 
 test('the last line names a variable of the command that had another value for some rows', async () => {

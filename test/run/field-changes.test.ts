@@ -9,7 +9,7 @@ import type { Json } from '../../src/base/types.ts';
 import { hostOf } from '../../src/cli/run/cli-host.ts';
 import type { CliIo } from '../../src/cli/terminal/io.ts';
 import { plan } from '../../src/client/rerun/planner.ts';
-import { type FieldKind, type Fields, fieldDifferences } from '../../src/protocol/api/job-fields.ts';
+import { changesKeyMode, type FieldKind, type Fields, fieldDifferences } from '../../src/protocol/api/job-fields.ts';
 import type { FailedJson, JobJson } from '../../src/protocol/api/jobs.ts';
 import { amendableFields, fieldsToSet, requestedChanges } from '../../src/run/model/amendments.ts';
 import type { Backend } from '../../src/run/model/backend.ts';
@@ -196,3 +196,12 @@ function fieldChanges(name: string, before: Json, after: Json): Record<FieldKind
   for (const { kind, path } of fieldDifferences(name, before, after)) changes[kind].push(path.join('.'));
   return changes;
 }
+
+test.each([
+  ['Bearer sk_test_0123456789ab', 'Bearer sk_live_0123456789ab', true],
+  [`Basic ${btoa('sk_live_0123456789ab:')}`, `Basic ${btoa('sk_test_0123456789ab:')}`, true],
+  ['Bearer sk_live_0123456789ab', 'Bearer sk_live_ba9876543210', false],
+  ['Bearer 0123456789ab', 'Bearer sk_live_0123456789ab', false],
+])('from %s to %s, the mode of the key changes: %s', (before, after, isChanged) => {
+  expect(changesKeyMode({ path: ['headers', 'Authorization'], kind: 'tokens', before, after })).toBe(isChanged);
+});

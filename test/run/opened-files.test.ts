@@ -3,7 +3,16 @@
  */
 
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, existsSync, mkdirSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { PROGRAM } from '../../chaos/cluster.ts';
@@ -264,8 +273,9 @@ test.for([
 });
 
 describe('a file that the function had no time to hash', () => {
-  function recordStamp(): void {
+  function recordStamp(prepare = () => {}): void {
     enterProject({ model: 'one' });
+    prepare();
     const directory = openedDirOf(new RunFolder().dirOf('run'));
     mkdirSync(directory, { recursive: true });
     appendFileSync(join(directory, 'job'), '\n{"kind":"read","pa');
@@ -273,8 +283,19 @@ describe('a file that the function had no time to hash', () => {
     new OpenedRecord(join(directory, 'job')).append({ kind: 'read', path: 'model', among: null, stamp, sha256: null });
   }
 
-  test('has changed if its stamp has', async () => {
+  test('has changed if its time has', async () => {
     recordStamp();
+    utimesSync('model', 1, 1);
+    expect(await changedOpenedFiles('run', 'job')).toEqual(['model']);
+  });
+
+  test('is the same in a copy that has its size and its time', async () => {
+    recordStamp(() => utimesSync('model', 1, 1));
+    write({ copy: 'one' });
+    utimesSync('copy', 1, 1);
+    renameSync('copy', 'model');
+    for (const _ of ['unhashed', 'hashed']) expect(await changedOpenedFiles('run', 'job')).toEqual([]);
+    write({ model: 'two' });
     utimesSync('model', 1, 1);
     expect(await changedOpenedFiles('run', 'job')).toEqual(['model']);
   });

@@ -1,6 +1,18 @@
 /** Which changes of scripts and of the files that rows name make a result stale. */
 
-import { appendFileSync, readFileSync, rmSync, statSync, truncateSync, utimesSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  chmodSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  truncateSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { basename, join } from 'node:path';
 import { tableFromArrays } from 'apache-arrow';
 import { describe, expect, test } from 'vitest';
@@ -14,6 +26,8 @@ import { nightly } from '../support/tiers.ts';
 import { Call, lastLine, writeScript } from './calls.ts';
 import { polarisIn } from './in-process.ts';
 
+/** In seconds. No file of a test is as new. */
+const LATER = 2 ** 32;
 const SILENT = { stale: [], touched: [] };
 
 /** A run over the files `a` and `b`, without a node. */
@@ -41,6 +55,9 @@ function recordedRun() {
       return { stale: changes.stale.map((one) => basename(one)), touched: changes.touched.map((one) => basename(one)) };
     },
     end: () => dropWrittenSources(folder, 'run', Number.POSITIVE_INFINITY),
+    /** Notices that the job was killed at this time. */
+    recover: (killedAtMs: number) => dropWrittenSources(folder, 'run', killedAtMs),
+    record: join(folder.dirOf('run'), 'sources.json'),
     /** Waits until the clock of the file system shows the write. */
     edit(name: string, text: string) {
       const before = statSync(path(name), { throwIfNoEntry: false })?.ctimeMs;
@@ -117,10 +134,69 @@ test('a file that is too large to hash warns for a new time, and is stale with a
   await begin({ left: 'a' });
   end();
   const before = statSync(path('a')).ctimeMs;
-  while (statSync(path('a')).ctimeMs === before) utimesSync(path('a'), 1, 1);
+  while (statSync(path('a')).ctimeMs === before) utimesSync(path('a'), LATER, LATER);
   expect(await begin({ done: 'a' })).toEqual({ stale: [], touched: ['a'] });
   truncateSync(path('a'), 1);
   expect(await begin({ done: 'a' })).toEqual({ stale: ['a'], touched: [] });
+});
+
+test.for([
+  { other: 'an older file', seconds: 1, stale: ['a'] },
+  { other: 'a newer file', seconds: LATER, stale: ['a'] },
+  { other: 'a copy with its time', seconds: 2, stale: [] },
+])('$other in place of one that is too large to hash makes $stale stale', async ({ seconds, stale }) => {
+  const { begin, end, path } = recordedRun();
+  for (const name of ['a', 'b']) truncateSync(path(name), HASHED_SOURCE_BYTES_MAX + 1);
+  utimesSync(path('a'), 2, 2);
+  await begin({ left: 'a' });
+  end();
+  utimesSync(path('b'), seconds, seconds);
+  renameSync(path('b'), path('a'));
+  expect(await begin({ done: 'a' })).toEqual({ stale, touched: [] });
+});
+
+test('a recorded digest decides even beyond the bound of one command', async () => {
+  const { begin, end, path } = recordedRun();
+  const create = (name: string, text: string) => {
+    writeFileSync(path('new'), text);
+    truncateSync(path('new'), HASHED_SOURCE_BYTES_MAX / 2 + 1);
+    utimesSync(path('new'), 1, 1);
+    renameSync(path('new'), path(name));
+  };
+  for (const name of 'ab') create(name, 'one');
+  await begin({ left: 'a' });
+  await begin({ done: 'a', left: 'b' });
+  end();
+  for (const name of 'ab') create(name, 'two');
+  expect((await begin({ done: 'ab' })).stale).toEqual(['a', 'b']);
+});
+
+test('a file in a folder that was moved there after a kill is stale', async () => {
+  const { begin, recover, path, edit } = recordedRun();
+  for (const name of ['d', 'e']) mkdirSync(path(name));
+  writeFileSync(path('d/a'), 'one');
+  writeFileSync(path('e/a'), 'two');
+  while (statSync(path('b')).ctimeMs <= statSync(path('e/a')).ctimeMs) edit('b', 'one');
+  rmSync(path('a'));
+  symlinkSync('d/a', path('a'));
+  await begin({ left: 'a' });
+  renameSync(path('d'), path('old'));
+  renameSync(path('e'), path('d'));
+  recover(Date.now() + 1);
+  expect((await begin({ done: 'a' })).stale).toEqual(['a']);
+});
+
+test('a file that a killed job has written is not stale in a copy of its folder', async () => {
+  const { begin, recover, path, edit, record } = recordedRun();
+  await begin({ left: 'ab' });
+  edit('a', 'two');
+  const killedAtMs = statSync(path('a')).ctimeMs;
+  // Like a copy, this renews only the change time.
+  for (const file of [record, path('a'), path('b')])
+    while (statSync(file).ctimeMs <= killedAtMs) chmodSync(file, 0o600);
+  edit('b', 'two');
+  recover(killedAtMs);
+  expect((await begin({ done: 'ab' })).stale).toEqual(['b']);
 });
 
 test('the search finds a path in a word of the command, and soon leaves rows that name no files', async () => {
@@ -177,6 +253,20 @@ describe('polaris run', { tags: 'process' }, () => {
       expect(await run()).toMatchObject({ exit: 0, stderr: expect.not.stringContaining('changed') });
     },
   );
+
+  test('--reuse compares a file of the command line by its content', async () => {
+    const dir = testDirectory();
+    const run = (rows: string) => runIn(dir, ['--reuse', '--', 'grep', '{}', 'd/list'], rows);
+    for (const name of ['d', 'e']) mkdirSync(join(dir, name));
+    writeFileSync(join(dir, 'd/list'), 'a1\nb1\nc1\n');
+    writeFileSync(join(dir, 'e/list'), 'a2\nb2\nc2\n');
+    await run('a\n');
+    chmodSync(join(dir, 'd/list'), 0o600);
+    expect(lastLine((await run('a\nb\n')).stderr)).toContain('1 reused');
+    renameSync(join(dir, 'd'), join(dir, 'old'));
+    renameSync(join(dir, 'e'), join(dir, 'd'));
+    expect((await run('a\nb\nc\n')).stdout).toBe('a2\nb2\nc2\n');
+  });
 
   test('a file that all rows write is not stale after a kill, and one that they read is', async () => {
     const dir = testDirectory();

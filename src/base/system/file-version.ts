@@ -54,6 +54,11 @@ export function stampAt(path: string): string {
   return `${size} ${mtimeNs} ${ctimeNs} ${ino}`;
 }
 
+/** Compares two results of `stampAt` by the parts that `cp -a` keeps. */
+export function hasSameSizeAndTime(one: string, other: string): boolean {
+  return one.split(' ', 2).join() === other.split(' ', 2).join();
+}
+
 /** Returns the SHA-256 of a file. One that keeps growing is read only up to `size`. @throws errors of the disk */
 export async function hashFile(path: string, size: number, signal?: AbortSignal): Promise<string> {
   const file = await open(path, READ_FLAGS);

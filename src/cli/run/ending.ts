@@ -7,12 +7,12 @@ import { asideText } from '../../protocol/api/aside-workers.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { lostFilesText } from '../../run/durability/lost-files.ts';
+import { keptChangesNote } from '../../run/kept-changes.ts';
 import type { CutOff, Interruption, Start } from '../../run/model/backend.ts';
 import { AMEND_OR_AGAIN, changedFilesText, sameCommand } from '../../run/model/change-text.ts';
 import { TEXT_COLUMNS_LABEL } from '../../run/model/previous.ts';
 import { isReusable } from '../../run/model/reusable.ts';
-import { changeText } from '../../run/previous/decision-text.ts';
-import { finishWork, isProven } from '../../run/run-steps.ts';
+import { finishWork, isProven, type ReviewedRows } from '../../run/run-steps.ts';
 import { staleFilesText } from '../../run/versions/source-text.ts';
 import { notableVariables } from '../../run/versions/variables.ts';
 import { hasRefusedRows } from '../../state/model/reasons.ts';
@@ -39,7 +39,7 @@ export async function conclude(
   followed: Followed,
   start: Start,
   filter: RepeatFilter,
-  { staleFiles, notes }: { readonly staleFiles: readonly string[]; readonly notes: readonly string[] },
+  { staleFiles, keptChanges, notes }: ReviewedRows & { readonly notes: readonly string[] },
 ): Promise<number> {
   const [{ isWritten }, { how }] = [followed, start];
   // The database of a backfill may know an earlier end than the job that has taken it over.
@@ -58,7 +58,11 @@ export async function conclude(
   if (how === 'stored' && !goesOn) sayNothingRan(invocation, job);
   else if (job.state === 'cancelled' && !hasRefusedRows(job)) say('The job was cancelled. --again starts anew.');
   // The clean-up of the folder may print a warning, and the proof is the last line.
-  const mixedFiles = await finishWork(invocation, job, how, verified);
+  const { mixedFiles, changedFiles } = await finishWork(invocation, job, how, verified);
+  const kept = keptChangesNote(
+    keptChanges.filter((name) => !staleFiles.includes(name)),
+    changedFiles,
+  );
   const objection =
     resultProblem(job, verified) ??
     (isProven(verified) ? objectionOf(invocation, { mixedFiles, staleFiles, isWritten }) : null);
@@ -71,18 +75,21 @@ export async function conclude(
         verified,
         how === 'stored',
         answers,
-        [...filter.warnings, ...differencesOf(invocation, start, job, variables), ...notes],
+        [...filter.warnings, ...differencesOf(invocation, start, job, variables), ...kept, ...notes],
         canReuse,
       ),
     );
-  else say(`Not verified: ${[objection, ...lostFilesNote(invocation, job)].join('; ')} (job ${job.id})`);
+  else
+    say(
+      `Not verified: ${[objection, ...lostFilesNote(invocation, job), ...kept.map(plainText)].join('; ')} (job ${job.id})`,
+    );
   return exitOf(job) || (isProven(verified) && objection === null ? 0 : ERRORS.FAILED_RANGES.exit);
 }
 
 /** Returns notes on differences that may surprise the user, although they cause no row to run again. */
 function differencesOf(
   invocation: CliInvocation,
-  { acceptedEdit, how }: Start,
+  { how }: Start,
   job: JobJson,
   changedVariables: readonly string[],
 ): readonly string[] {
@@ -92,7 +99,6 @@ function differencesOf(
   const variables = changedVariables.map((name) => `$${name}`);
   return [
     ...lostFilesNote(invocation, job),
-    ...(acceptedEdit === undefined ? [] : [`${changeText(acceptedEdit)}, and --amend keeps the earlier answers`]),
     ...(variables.length === 0 ? [] : [`done rows had another value of ${variables.join(', ')}`]),
     ...(texts === undefined ? [] : [`all rows got ${texts} as text, as before the repair`]),
     ...(sharesThreads ? [`with --slots ${threads}, concurrent calls shared the variables of the module`] : []),

@@ -18,7 +18,7 @@ import type { TableForm } from '../../run/model/input.ts';
 import type { Work } from '../../run/model/work.ts';
 import { withFormerBody } from '../../run/previous/former-keys.ts';
 import { replayNotes } from '../../run/replay-notes.ts';
-import { beginWork, findStaleFiles, withEngine, withPreviousJobs } from '../../run/run-steps.ts';
+import { beginWork, reviewDoneRows, withEngine, withPreviousJobs } from '../../run/run-steps.ts';
 import { startJob, withRequest } from '../../run/start/job-start.ts';
 import { dryRun } from '../job/job-dry-run.ts';
 import { resultOptionsOf } from '../job/result-output.ts';
@@ -160,7 +160,7 @@ async function runJob(invocation: CliInvocation, screen: RunScreen, asked: WorkO
   const beganAt = io.now();
   const start = await startJob(invocation);
   const options = await withOptionalKeys(asked, invocation.work, signal);
-  const staleFiles = await findStaleFiles(invocation, start);
+  const reviewed = await reviewDoneRows(invocation, start);
   const notes = await replayNotes(invocation, start);
   if (signal.aborted)
     return { exit: await stop(invocation, start, causeOf(signal), (await engine.drain?.(start.job.id)) ?? null) };
@@ -188,7 +188,7 @@ async function runJob(invocation: CliInvocation, screen: RunScreen, asked: WorkO
   }
   if (typeof followed === 'string') return { exit: await stop(invocation, start, followed, cutOff) };
   return {
-    exit: await conclude(invocation, followed, start, filter, { staleFiles, notes }),
+    exit: await conclude(invocation, followed, start, filter, { ...reviewed, notes }),
     ended: { job: followed.job, isStored: start.how === 'stored' },
   };
 }

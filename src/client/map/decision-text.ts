@@ -9,8 +9,10 @@ import type { MapNotice } from './map-call.ts';
 
 const AGAIN = 'again: true to run all items';
 
-export function storedNotice({ id }: KnownJob, age: string | null): MapNotice {
-  const text = `nothing runs: these are the stored answers of job ${id}${age === null ? '' : `; ${age}`}. Pass ${AGAIN}`;
+export function storedNotice({ id, json }: KnownJob, age: string | null): MapNotice {
+  const hasOtherCode = json.versions?.some((version) => version !== json.code?.version);
+  const notes = [...(age === null ? [] : [age]), ...(hasOtherCode ? ['answers may predate a change of the code'] : [])];
+  const text = `nothing runs: these are the stored answers of job ${[id, ...notes].join('; ')}. Pass ${AGAIN}`;
   return { kind: 'stored', job: id, text };
 }
 

@@ -5,7 +5,8 @@
  *
  * Invariant: in case of doubt a field is `work`, which never changes without the user's consent.
  */
-import { hasCredentialName } from '../../base/text/credentials.ts';
+import { orNull } from '../../base/failures/or-null.ts';
+import { hasCredentialName, keyModeOf } from '../../base/text/credentials.ts';
 import { withoutPasswordFields } from '../../base/text/passwords.ts';
 import type { Json, JsonFields } from '../../base/types.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
@@ -87,6 +88,17 @@ export function isTuning(type: string, [field = '', part = '']: FieldPath): bool
  */
 export function resizesChunks({ path, before, after }: FieldDifference): boolean {
   return path.join('.') === 'chunk' && before !== undefined && after !== undefined;
+}
+
+/** Whether a test key replaces a live key, or the reverse. */
+export function changesKeyMode({ before, after }: FieldDifference): boolean {
+  const [former, present] = [before, after].map((value) => keyModeOf(decodedBasic(textOf(value))));
+  return former !== '' && present !== '' && former !== present;
+}
+
+/** Some services take their key as the user of basic authentication, which is sent as Base64. */
+function decodedBasic(text: string): string {
+  return text.replace(/(?<=Basic )[A-Za-z\d+/]+/i, (encoded) => orNull(() => atob(encoded)) ?? encoded);
 }
 
 /** Whether the field decides by the body of an answer if its row is done. */

@@ -24,15 +24,25 @@ export type FileStats = Pick<Stats, 'size' | 'mtimeMs' | 'ctimeMs' | 'dev' | 'in
 export function dropWrittenSources(folder: RunFolder, id: string, endedAtMs: number | null): void {
   const record = folder.read(id, 'sources.json');
   if (record === null || record.inUseCount === 0) return;
-  const isWritten = ({ path, stamp, state }: Source): boolean => {
+  const stored = fileStats(join(folder.dirOf(id), 'sources.json'));
+  const { inUseSinceMs = stored?.mtimeMs ?? 0 } = record;
+  const untilMs = endedAtMs ?? Infinity;
+  // A copy of the folder has new change times, so only its modification times tell when the job wrote a file.
+  const isCopy = stored !== null && stored.mtimeMs <= untilMs && untilMs < stored.ctimeMs;
+  const isWritten = (source: Source): boolean => {
     // A file that was stale before the job went on stays stale.
-    if (state === 'changed') return false;
-    const stats = fileStats(path);
-    return stats === null || (stampOf(stats) !== stamp && stats.ctimeMs <= (endedAtMs ?? Infinity));
+    if (source.state === 'changed') return false;
+    const stats = fileStats(source.path);
+    if (stats === null) return true;
+    if (isCopy ? stats.mtimeMs === source.modifiedMs : stampOf(stats) === source.stamp) return false;
+    const changedAtMs = isCopy ? stats.mtimeMs : stats.ctimeMs;
+    // The files of a folder that was moved there after a kill keep their old times.
+    const wasMovedThere = untilMs < Infinity && changedAtMs < inUseSinceMs && !hasInode(source, stats);
+    return changedAtMs <= untilMs && !wasMovedThere;
   };
   const files = record.files.filter((file, at) => at >= record.inUseCount || !isWritten(file));
   const inUseCount = endedAtMs === null ? record.inUseCount - (record.files.length - files.length) : 0;
-  folder.write(id, 'sources.json', { ...record, files, inUseCount });
+  folder.write(id, 'sources.json', { ...record, files, inUseCount, inUseSinceMs });
 }
 
 /**
@@ -70,4 +80,8 @@ export function fileStats(path: string): FileStats | null {
 /** The stamp uses the change time, since every write sets it and no program can set it back. */
 export function stampOf({ size, ctimeMs, ino }: FileStats): string {
   return `${size} ${ctimeMs} ${ino}`;
+}
+
+export function hasInode({ stamp }: Source, { ino }: FileStats): boolean {
+  return stamp.endsWith(` ${ino}`);
 }

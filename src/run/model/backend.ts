@@ -3,7 +3,6 @@
  */
 
 import type { Point, Range } from '../../base/types.ts';
-import type { Change } from '../../client/rerun/facts.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { JobTraits } from '../../state/model/job-traits.ts';
 import type { RunClient, RunHost } from './host.ts';
@@ -82,8 +81,8 @@ export interface Start {
   readonly retried: number;
   /** The database of a backfill would not show that its table was emptied since the job began. */
   readonly hidesTruncate?: boolean;
-  /** `--amend` has kept the answers of a finished job despite this change. */
-  readonly acceptedEdit?: Change | undefined;
+  /** The job whose done rows the command keeps, and how the command differs from it. */
+  readonly kept?: Pick<RunJob, 'json' | 'changes'> | undefined;
 }
 
 /** One execution of a command. */

@@ -34,6 +34,8 @@ export const REPEATED_BEFORE_LABEL = 'polaris-repeated-before';
 export const DIFFERING_FILE_LABEL = 'polaris-differing-file';
 /** Names the fields, such as `command`, that had other values when an earlier job did rows that this one has kept. */
 export const OTHER_FIELDS_LABEL = 'polaris-other-fields';
+/** Names the code, files and fields whose change was accepted for the done rows (kept-changes.ts). */
+export const KEPT_CHANGES_LABEL = 'polaris-kept-changes';
 /** Names the columns that a repair has kept as text, although they no longer look like text. */
 export const TEXT_COLUMNS_LABEL = 'polaris-text-columns';
 /** Label that repeats the fingerprint label if the code versions of the inherited rows differ only in comments. */

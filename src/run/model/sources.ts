@@ -25,6 +25,8 @@ export interface SourceRecord {
   readonly files: readonly Source[];
   /** While the job runs, this is the number of files of its input, which it may write. Otherwise it is 0. */
   readonly inUseCount: number;
+  /** When the job began to use them, by the clock of the file system. If absent, this is the time of the record's file. */
+  readonly inUseSinceMs?: number;
 }
 
 /** The sources of done rows that differ from the record. */
@@ -34,6 +36,8 @@ export interface SourceChanges {
   readonly touched: readonly string[];
   /** These scripts were edited while rows were left, which is how a program is repaired. */
   readonly repaired: readonly string[];
+  /** `--amend` has kept the done rows of these files, which would be stale or touched. */
+  readonly accepted: readonly string[];
   /** With these values, `--files` would cover the files among `stale` and `touched` that rows name. */
   readonly templates: readonly string[];
 }

@@ -9,12 +9,18 @@ import type { Change, ChangeKind } from '../../client/rerun/facts.ts';
 import { hasOtherCode, knownJob } from '../../client/rerun/previous-job.ts';
 import type { CodeFile } from '../../jobtype/code/manifest.ts';
 import { FINGERPRINT_LABEL } from '../../protocol/api/deletion-marks.ts';
-import { type FieldDifference, fieldDifferences, resizesChunks } from '../../protocol/api/job-fields.ts';
+import {
+  changesKeyMode,
+  type FieldDifference,
+  fieldDifferences,
+  resizesChunks,
+} from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isContinuable, isUnfinished } from '../../protocol/api/reuse.ts';
 import { quotesRefusedToken } from '../../state/model/reasons.ts';
 import { isShDash } from '../../worker/jobhost/process/bash-syntax.ts';
 import { bashSyntaxOf } from '../../worker/jobhost/process/program-shell.ts';
+import { RunFolder } from '../folder/run-folder.ts';
 import { differencesOf, isAmendable, namesOf, needsConsent } from '../model/amendments.ts';
 import type { Backend } from '../model/backend.ts';
 import type { RunClient } from '../model/host.ts';
@@ -76,7 +82,9 @@ export async function fieldChanges(
 ): Promise<Change[]> {
   const names = namesOf(differences);
   if (names.length === 0 || differences.some(({ kind }) => kind !== 'tokens')) return named('fields', names);
-  return named(isUnfinished(job) && (await wasTokenRefused()) ? 'refused-token' : 'token', names);
+  // The effects of the done rows have landed in another account.
+  const leavesRows = job.progress.done + (job.named?.absentRows ?? 0) > 0 && differences.some(changesKeyMode);
+  return named(isUnfinished(job) && !leavesRows && (await wasTokenRefused()) ? 'refused-token' : 'token', names);
 }
 
 export async function codeChanges(work: Work, stored: StoredJob): Promise<Change[]> {
@@ -88,7 +96,7 @@ export async function codeChanges(work: Work, stored: StoredJob): Promise<Change
     ...named('script', await filesOfAddedCode(work, job)),
     ...flagged('file-digests', work.files !== null && job.hasFiles !== true),
     ...named('opened-files', await openedFiles(work, stored)),
-    ...(comparesProgram && work.request.name === 'exec' ? await programChanges(work, job) : []),
+    ...(comparesProgram && work.request.name === 'exec' ? await programChanges(work, stored) : []),
   ];
 }
 
@@ -139,14 +147,21 @@ async function openedFiles({ isReuse }: Work, { job, run }: StoredJob): Promise<
 }
 
 /** Compares the script of a local program, and the other files that its command line names. */
-async function programChanges({ request, input, programVersion }: Work, job: JobJson): Promise<Change[]> {
+async function programChanges({ request, input, programVersion }: Work, { job, run }: StoredJob): Promise<Change[]> {
   const { argumentFiles, programFiles, programFunctions } = await import('../versions/program-version.ts');
   const isEditedAfter = (time: string | null) => (file: string) =>
     time !== null && Math.floor(statSync(file).ctimeMs) > Date.parse(time);
   const shown = (files: readonly string[]): string[] => files.map((file) => relative('.', file));
   // A file that has changed before the end of the job may be its output.
   const others = argumentFiles(request.metadata).filter((file) => file !== resolve(input?.label ?? ''));
-  const changes = named('argument-files', shown(others.filter(isEditedAfter(job.finishedAt))));
+  const { changeOf } = await import('../versions/compare-sources.ts');
+  const record =
+    run === null || job.finishedAt === null || others.length === 0 ? null : new RunFolder().read(run, 'sources.json');
+  const hasChanged = (file: string): boolean => {
+    const source = record?.jobId === job.id ? record.files.find(({ path }) => resolve(path) === file) : undefined;
+    return source === undefined ? isEditedAfter(job.finishedAt)(file) : changeOf(source, statSync(file)) !== 'same';
+  };
+  const changes = named('argument-files', shown(others.filter(hasChanged)));
   if (programVersion === null) return changes;
 
   const scripts = programFiles(request.metadata);

@@ -14,7 +14,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { unless } from '../../base/failures/expected-errors.ts';
 import { derivedId } from '../../base/ids/derived-id.ts';
 import { drive } from '../../client/rerun/driver.ts';
-import type { Change, ChangeKind, Facts, Keep, Reuse, StartOver } from '../../client/rerun/facts.ts';
+import type { Facts, Keep, Reuse, StartOver } from '../../client/rerun/facts.ts';
 import { withNewestJob } from '../../client/rerun/named-run.ts';
 import { isWanted, plan } from '../../client/rerun/planner.ts';
 import { jobAfter, needsWork } from '../../client/rerun/previous-job.ts';
@@ -64,8 +64,6 @@ const JOBS_SEEN = 1_000;
  * The ids of the jobs of one command end alike, so a job to which the label was copied does not pass for one of them.
  */
 const SHARED_DIGITS = 12;
-
-const EDITS: readonly ChangeKind[] = ['code', 'script', 'opened-files', 'shell-function'];
 
 type NewJob = Reuse<RunJob> | StartOver<RunJob>;
 
@@ -170,7 +168,8 @@ async function keepJob(
   const tables = job.changes.find(({ kind }) => kind === 'tables');
   if (tables !== undefined)
     host.warn(`${changeText(tables)}, but all rows of job ${job.id} use the old content; --again uses the new one`);
-  await acceptOpenedFiles(given, job);
+  const supplied = await acceptOpenedFiles(given, job);
+  const kept = { json: job.json, changes: [...job.changes, { kind: 'opened-files', names: supplied } as const] };
   await cancelOpen(
     host,
     engine.client,
@@ -179,7 +178,7 @@ async function keepJob(
   const invocation = inThisDatabase(given, status, job.json);
   if (action === 'print') {
     await changeFields(invocation, job.json);
-    return { job: job.json, how: 'stored', retried: 0, acceptedEdit: acceptedEdit(work, job) };
+    return { job: job.json, how: 'stored', retried: 0, kept };
   }
   if (repeated !== undefined) {
     host.warn(`${repetitionText(repeated)}, and they run again`);
@@ -187,7 +186,7 @@ async function keepJob(
   }
   const start = await continueJob(invocation, job);
   await renewLabels(invocation, job.json, takesCode(work, job));
-  return start;
+  return { ...start, kept };
 }
 
 async function replaceJobs(
@@ -209,17 +208,7 @@ async function replaceJobs(
     known.filter(({ id }) => id !== job.reused?.job),
   );
   if (lost !== null) return takenOver(invocation, job, lost);
-  const edit =
-    decision.action === 'reuse' && job.reused ? acceptedEdit(invocation.work, decision.reason.job) : undefined;
-  return { job, how: 'new', retried: 0, acceptedEdit: edit };
-}
-
-/**
- * Returns the edit that `--amend` has accepted for a done job, so that it can be reported. A script may keep `--amend`
- * from an earlier repair, and then does not expect the answers of old code.
- */
-function acceptedEdit({ isAmend }: Work, { state, changes }: RunJob): Change | undefined {
-  return isAmend && state === 'done' ? changes.find(({ kind }) => EDITS.includes(kind)) : undefined;
+  return { job, how: 'new', retried: 0, kept: decision.action === 'reuse' ? decision.reason.job : undefined };
 }
 
 /** Leaves out the warning about a moving key if the last line will have it, where it qualifies the proof. */

@@ -12,7 +12,7 @@ import { plainText } from '../../protocol/api/message-text.ts';
 import { hasEffects, isUnfinished } from '../../protocol/api/reuse.ts';
 import { LABEL_VALUE_LENGTH_MAX, LABELS_MAX, type Labels } from '../../state/model/annotations.ts';
 import { DEFAULT_ATTEMPTS_LABEL } from '../../state/model/aside-workers.ts';
-import { differencesOf, namesOf } from '../model/amendments.ts';
+import { differencesOf, namesOf, needsConsent } from '../model/amendments.ts';
 import type { Invocation } from '../model/backend.ts';
 import {
   DIFFERING_FILE_LABEL,
@@ -112,12 +112,12 @@ function otherFieldsLabel({ work }: Invocation, reused: JobJson): Labels {
   const hasOlderRows = Boolean(reused.reused?.points || named?.absentRows);
   const names = new Set([
     ...(hasOlderRows ? (labels[OTHER_FIELDS_LABEL]?.split(', ') ?? []) : []),
-    ...namesOf(differences.filter((one) => one.kind === 'work' && !resizesChunks(one))),
+    ...namesOf(differences.filter((one) => needsConsent(one) && !resizesChunks(one))),
   ]);
   return names.size === 0 ? {} : { [OTHER_FIELDS_LABEL]: listValue([...names]) };
 }
 
-function listValue(names: readonly string[]): string {
+export function listValue(names: readonly string[]): string {
   return headOf(plainText(names.join(', ')), LABEL_VALUE_LENGTH_MAX).trim();
 }
 

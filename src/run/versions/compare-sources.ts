@@ -2,17 +2,20 @@
  * Compares the sources of a job with their record, and makes the next record.
  *
  * Invariants: a file is recorded only before a row that names it runs, so the outputs of done rows and the rows of
- * older releases never count · a file is stale only if its size or its digest differs · it stays stale until it is
+ * older releases never count · a file is stale only if `changeOf` says so · it stays stale until it is
  * accepted, or restored before a further row is done.
  */
 
-import { budgetedHasher, changeBetween, type FileChange } from '../../base/system/file-version.ts';
+import { budgetedHasher, type FileChange } from '../../base/system/file-version.ts';
 import { MIB } from '../../base/units.ts';
-import { stampOf } from '../folder/written-sources.ts';
+import { type FileStats, hasInode, stampOf } from '../folder/written-sources.ts';
 import type { Source, SourceChanges, SourceRecord } from '../model/sources.ts';
 import { NAMED_FILES_MAX, type NamedFile } from './named-files.ts';
 
-/** The job waits while its sources are hashed. On a local disk, either bound is reached in a fraction of a second. */
+/**
+ * The job waits while its new sources are hashed. On a local disk, either bound is reached in a fraction of a second. A
+ * source that has a digest is always hashed again once its stamp changes.
+ */
 export const HASHED_SOURCES_MAX = 5_000;
 export const HASHED_SOURCE_BYTES_MAX = 64 * MIB;
 /** On a network disk this bound is reached first. */
@@ -42,16 +45,23 @@ export function compareSources(
   now: () => number,
 ): { readonly next: Sources; readonly changes: SourceChanges } {
   const hash = boundedHasher(now);
-  const renewed = (file: PresentFile, source: Source | undefined): Source | null => {
-    if (source === undefined) return file.isLeft ? sourceOf(file, hash) : null;
+  const compared = (file: PresentFile, source: Source): Source => {
     const stamp = stampOf(file.stats);
-    if (stamp === source.stamp && source.state === 'same') return source;
-    if (isAmend || !file.isDone) return sourceOf(file, hash);
     const { doneRowsAtChange = doneRows, ...former } = source;
     // Rows were done with each of two contents, so no content makes all answers current.
     if (doneRowsAtChange !== doneRows) return source;
-    const state = stamp === source.stamp && source.state === 'changed' ? 'changed' : stateOf(file, source, hash);
+    const state = changeOf(source, file.stats);
     return { ...former, stamp, state, ...(state === 'changed' && file.isLeft && { doneRowsAtChange }) };
+  };
+  const accepted = new Set<string>();
+  const renewed = (file: PresentFile, source: Source | undefined): Source | null => {
+    if (source === undefined) return file.isLeft ? sourceOf(file, hash) : null;
+    if (stampOf(file.stats) === source.stamp && source.state === 'same') return source;
+    if (!file.isDone) return sourceOf(file, hash);
+    const next = compared(file, source);
+    if (!isAmend || next.state === 'same') return next;
+    accepted.add(file.path);
+    return sourceOf(file, hash);
   };
 
   const repaired: string[] = [];
@@ -82,15 +92,29 @@ export function compareSources(
       files: [...ownFiles, ...otherFiles.values()].slice(0, NAMED_FILES_MAX),
       inUseCount: files.some(({ isLeft }) => isLeft) ? ownFiles.length : 0,
     },
-    changes: { stale: pathsIn('changed'), touched: pathsIn('touched'), repaired, templates: [...templates] },
+    changes: {
+      stale: pathsIn('changed'),
+      touched: pathsIn('touched'),
+      repaired,
+      accepted: [...accepted],
+      templates: [...templates],
+    },
   };
 }
 
-function stateOf(file: PresentFile, source: Source, hash: Hasher): FileChange {
-  if (file.stats.size !== source.bytes) return 'changed';
-  const sha256 = source.sha256 === null ? null : hash(file);
+/** Compares the file that is at the path of a source now with the one from which the done rows came. */
+export function changeOf(source: Source, stats: FileStats): FileChange {
+  if (stampOf(stats) === source.stamp) return source.state;
+  if (stats.size !== source.bytes) return 'changed';
+  if (source.sha256 !== null) {
+    const sha256 = budgetedHasher(stats.size)(source.path, stats.size);
+    if (sha256 !== null) return sha256 === source.sha256 ? 'same' : 'changed';
+  }
   // A copy or a move of the folder keeps only the modification time.
-  return changeBetween({ ...source, stamp: String(source.modifiedMs) }, { stamp: String(file.stats.mtimeMs), sha256 });
+  if (stats.mtimeMs === source.modifiedMs) return 'same';
+  // `touch` keeps the inode and advances the time. All else has put another file there.
+  const mayBeTouched = source.state !== 'changed' && hasInode(source, stats) && stats.mtimeMs > source.modifiedMs;
+  return mayBeTouched ? 'touched' : 'changed';
 }
 
 function sourceOf(file: PresentFile, hash: Hasher): Source {

@@ -7,7 +7,7 @@
 import { existsSync, mkdirSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { orNull } from '../../base/failures/or-null.ts';
-import { changeBetween, stampAt } from '../../base/system/file-version.ts';
+import { hasSameSizeAndTime, stampAt } from '../../base/system/file-version.ts';
 import { MIB } from '../../base/units.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { pointsOf } from '../../protocol/api/message-text.ts';
@@ -134,14 +134,14 @@ export function inheritOpenedFiles(from: JobOfRun, to: JobOfRun, accepted: reado
   });
 }
 
-/** Warns if the rows of a job are not all from the present content of its files. */
-export async function warnOfOpenedFiles(host: RunHost, runId: string, job: JobJson, moment: Moment): Promise<void> {
+/** Warns if the rows of a job are not all from the present content of its files, and returns those files. */
+export async function warnOfOpenedFiles(host: RunHost, runId: string, job: JobJson, moment: Moment): Promise<string[]> {
   const { id, progress, code } = job;
   const file = recordFileOf({ runId, jobId: id });
   if (progress.done === 0) {
     // No row came from what was read so far, as when a broken model is replaced.
     if (moment === 'continued') usable(file, () => rmSync(file, { force: true }));
-    return;
+    return [];
   }
   if (moment === 'continued' && code?.kind === 'python' && !knowsOpenedFiles(runId, id)) {
     usable(file, () => {
@@ -150,8 +150,8 @@ export async function warnOfOpenedFiles(host: RunHost, runId: string, job: JobJs
     });
   }
   const changed = await changedOpenedFiles(runId, id);
-  if (changed.length === 0) return;
-  host.warn(openedFilesText(job, changed, moment));
+  if (changed.length > 0) host.warn(openedFilesText(job, changed, moment));
+  return changed;
 }
 
 /**
@@ -170,18 +170,21 @@ export async function passOnOpenedFiles(
   inheritOpenedFiles({ runId: run, jobId: job.id }, { runId: runIdOf(work), jobId }, accepted);
 }
 
-/** Accepts the changed or supplied files of a job that keeps its rows, so that the user is not asked again. */
+/**
+ * Accepts the changed or supplied files of a job that keeps its rows, so that the user is not asked again. Returns the
+ * supplied ones.
+ */
 export async function acceptOpenedFiles(
   { host, engine }: Invocation,
   { json: job, run, changes }: RunJob,
-): Promise<void> {
-  if (run === null || job.code === undefined || job.progress.done === 0) return;
+): Promise<readonly string[]> {
+  if (run === null || job.code === undefined || job.progress.done === 0) return [];
   const own = { runId: run, jobId: job.id };
   const changed = changes.find(({ kind }) => kind === 'opened-files')?.names;
-  if (changed !== undefined) {
-    await warnOfOpenedFiles(host, run, job, isContinuable(job) ? 'continued' : 'stored');
-    accept(own, changed);
-  } else if (isContinuable(job)) accept(own, await repairedFiles(engine, own, job.reason));
+  if (changed !== undefined) await warnOfOpenedFiles(host, run, job, isContinuable(job) ? 'continued' : 'stored');
+  const supplied = changed === undefined && isContinuable(job) ? await repairedFiles(engine, own, job.reason) : [];
+  accept(own, changed ?? supplied);
+  return supplied;
 }
 
 /**
@@ -238,11 +241,12 @@ async function isUnchanged(record: OpenedRecord, path: string, suppliedUntilMs: 
   if (mark !== null) return mark === version.sha256;
   const stamp = stampAt(path);
   const hasStamp = stamp === version.stamp;
-  const needsHash = version.sha256 === null ? hasStamp : !hasStamp || statSync(path).size <= TRUSTED_STAMP_BYTES;
-  const sha256 = needsHash ? await sha256OfFile(path) : null;
-  if (stampAt(path) !== stamp || changeBetween(version, { stamp, sha256 }) !== 'same') return false;
-  const isNews = version.sha256 === null || (!hasStamp && (record.readings.get(path)?.length ?? 0) < STAMPS_KEPT);
-  if (isNews) record.append({ ...version, stamp, sha256 });
+  if (version.sha256 === null && !hasSameSizeAndTime(stamp, version.stamp)) return false;
+  if (version.sha256 !== null && hasStamp && statSync(path).size > TRUSTED_STAMP_BYTES) return true;
+  const sha256 = await sha256OfFile(path);
+  if (stampAt(path) !== stamp || sha256 !== (version.sha256 ?? sha256)) return false;
+  if (version.sha256 === null) record.append({ ...version, sha256 });
+  if (!hasStamp && (record.readings.get(path)?.length ?? 0) < STAMPS_KEPT) record.append({ ...version, stamp, sha256 });
   return true;
 }
 

@@ -260,6 +260,8 @@ describe.each(PLAYERS)('$name', needs('python3'), ({ frontEnd, invoke, playsInGa
       }
       const expected = expectedOf(step, outcome.startsWith('start-over') ? [] : kept);
       expect(called, context).toEqual(expected.called);
+      if (outcome === 'print same-rows' && frontEnd !== 'map')
+        expect(output, title).toContain('predate a change of the code');
       if (outcome === 'start-over changed') expect(output, title).toContain('code');
       if (letters.includes('x')) expect(output, title).toMatch(delivery === undefined ? 'bad row' : 'uncertain');
       else expect(output.match(/\w@\d/g), context).toEqual(expected.answers);

@@ -13,4 +13,10 @@ export interface Difference {
   readonly reason: string;
 }
 
-export const DIFFERENCES: readonly Difference[] = [];
+export const DIFFERENCES: readonly Difference[] = [
+  {
+    file: 'test/run/differences.test.ts',
+    test: 'the last line says that --amend has kept the answers of other code',
+    reason: 'Changed wording: one note names all accepted changes.',
+  },
+];

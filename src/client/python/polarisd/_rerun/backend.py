@@ -73,8 +73,8 @@ class Backend:
         if job is None:
             return
         if decision.action == "print":
-            self.say(f"job {job.id} has run this code over these rows, so these are its answers; again=True runs it anew")
-        elif decision.action == "reuse" and job.changes and job.done > 0:
+            self.say(decision_text.stored(job))
+        elif decision.action == "reuse" and job.changes and job.done + job.absent_rows > 0:
             self.say(decision_text.reused(job))
         elif decision.action == "start-over" and job.done > 0 and not decision_text.is_unrelated(job, facts):
             self.say(decision_text.started_over(decision, facts))

@@ -33,6 +33,12 @@ def repetition(repeated: Repetition) -> str:
     return f"job {repeated.job.id} {'may have' if repeated.job.uncertain > 0 else 'has'} done {repeated.rows:,} of the rows that would run"
 
 
+def stored(job: PreviousJob) -> str:
+    has_other_code = any(version != job.json["code"]["version"] for version in job.json.get("versions") or ())
+    note = ", which may predate a change of the code" if has_other_code else ""
+    return f"job {job.id} has run this code over these rows, so these are its answers{note}; again=True runs it anew"
+
+
 def reused(job: PreviousJob) -> str:
     changes = " and ".join(change.text for change in job.changes)
     return f"the rows that job {job.id} has done keep their answers" + (changes and f", although {changes}")
