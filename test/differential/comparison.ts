@@ -3,7 +3,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Observation } from './player.ts';
-import { type Command, describeCommand, type Story } from './story.ts';
+import { type Command, describeCommand, describeStory, type Story } from './story.ts';
 
 const COMPARED = ['exit', 'stdout', 'called', 'table'] as const;
 
@@ -45,5 +45,5 @@ export function describeMismatch(mismatch: Mismatch): string {
     ...differingFields(mismatch).map((field) => `    ${field}: ${JSON.stringify(mismatch[build][field])}`),
     `    last message: ${mismatch[build].stderr.trimEnd().split('\n').at(-1)}`,
   ]);
-  return [`seed ${story.seed}, ${story.frontEnd}: command ${position + 1} differs`, ...commands, ...builds].join('\n');
+  return [`${describeStory(story)}: command ${position + 1} differs`, ...commands, ...builds].join('\n');
 }

@@ -4,7 +4,7 @@
  * The code of all front ends but the backfill asks a service for each call. Polaris watches the files and variables
  * that code reads, so only a service can record, fail and hold calls without changing what Polaris decides.
  */
-import { CHUNK_ROWS, type Command, type Flag, type FrontEndName } from './story.ts';
+import { CHUNK_ROWS, type Command, dataPathOf, type Flag, type FrontEndName, keyOf, outPathOf } from './story.ts';
 
 export interface Invocation {
   readonly files: Readonly<Record<string, string>>;
@@ -31,13 +31,21 @@ const ONE_ATTEMPT = ['--option', 'maxAttempts=1'];
 const EQUAL_TASKS = ['--option', `taskSize=${10 * CHUNK_ROWS}`];
 
 export const FRONT_ENDS: Readonly<Record<FrontEndName, FrontEnd>> = {
-  program: (command, url) => ({
-    files: {
-      ...inputsOf(command),
-      'work.sh': `# ${command.comment}\ncurl -fsS -o /dev/null ${url}/$1:$2 && echo $1 $2 code${command.code} $(cat $3)\n`,
-    },
-    argv: [...runOf(command, '--input', inputOf(command)), '--', 'sh', 'work.sh', '{row.id}', '{row.text}', 'data.txt'],
-  }),
+  program(command, url) {
+    const program = command.style.namesModel
+      ? ['sh', '-c', 'MODEL=$MODEL exec sh "$@"', 'sh', 'work.sh']
+      : ['sh', 'work.sh'];
+    const words = [...program, '{row.id}', '{row.text}', dataPathOf(command)];
+    const script = `# ${command.comment}
+reply=$(curl -fsS ${url}/$1:$2) || exit
+quote=\${reply#*:\\"}
+echo $1 $2 code${command.code} $(cat $3) $MODEL \${quote%%\\"*}
+`;
+    return {
+      files: { ...inputsOf(command), 'work.sh': script },
+      argv: [...runOf(command, '--input', inputOf(command)), '--', ...words],
+    };
+  },
 
   function: (command, url) => ({
     files: {
@@ -59,10 +67,11 @@ export default async (rows, context) => (await work(rows)).map((answer, i) => ({
     argv: runOf(command, './work.mjs', '--input', inputOf(command), '--chunk', String(CHUNK_ROWS), ...EQUAL_TASKS),
   }),
 
-  http: (command, url) => ({
-    files: inputsOf(command),
-    argv: runOf(command, 'http', '--input', inputOf(command), `url=${url}/{row.id}:{row.text}`, 'result.row=row'),
-  }),
+  http(command, url) {
+    const fields = [`url=${url}/{row.id}:{row.text}`, 'result.row=row', 'result.quote=quote'];
+    if (command.style.key !== undefined) fields.push(`headers.Authorization=Bearer ${keyOf(command)}`);
+    return { files: inputsOf(command), argv: runOf(command, 'http', '--input', inputOf(command), ...fields) };
+  },
 
   map(command, url) {
     const { flags, parallel, commitsEachCall } = command;
@@ -97,26 +106,39 @@ export default async (rows, context) => (await work(rows)).map((answer, i) => ({
     return { ...pythonScript(command, url, options, main), env: loopEnvOf(command) };
   },
 
-  loop: (command, url) => ({
-    files: {
-      ...inputsOf(command),
-      'main.mjs': `import { map } from 'polarisd';
-${javascriptOf(command, url)}
-const rows = JSON.parse(readFileSync('rows.json', 'utf8'));
-const options = { returnErrors: true, ...JSON.parse(readFileSync(0, 'utf8')) };
-const answers = await map(rows, async (row) => (await work([row]))[0], options);
-console.log(answers.map((answer) => (answer instanceof Error ? 'failed' : answer)).join('\\n'));
-process.exitCode = Number(answers.some((answer) => answer instanceof Error));
-`,
-      'options.json': JSON.stringify({ ...loopOptionsOf(command), concurrency: command.parallel }),
-    },
-    argv: ['sh', '-c', 'exec node main.mjs < options.json'],
-    env: loopEnvOf(command),
-  }),
+  loop(command, url) {
+    const script = linesOf(
+      `import { map } from 'polarisd';`,
+      javascriptOf(command, url),
+      `const rows = JSON.parse(readFileSync('rows.json', 'utf8'));`,
+      `const [options, failsAtEnd] = JSON.parse(readFileSync(0, 'utf8'));`,
+      `const answers = await map(rows, async (row) => (await work([row]))[0], { returnErrors: true, ...options });`,
+      `const lines = answers.map((answer) => (answer instanceof Error ? 'failed' : answer));`,
+      `console.log(lines.join('\\n'));`,
+      writesReport(command) && `writeFileSync(${javascriptSettingsOf(command)}.out, JSON.stringify(lines));`,
+      `process.exitCode = Number(failsAtEnd || lines.includes('failed'));`,
+    );
+    const options = { ...loopOptionsOf(command), concurrency: command.parallel };
+    return {
+      files: {
+        ...inputsOf(command),
+        'main.mjs': script,
+        'options.json': JSON.stringify([options, command.failsAtEnd]),
+      },
+      argv: scriptOf(command, url, 'node main.mjs'),
+      env: loopEnvOf(command),
+    };
+  },
 };
 
-export function variablesOf({ variable, schedulerId }: Command): Readonly<Record<string, string>> {
-  return { REGION: `region${variable}`, SLURM_JOB_ID: String(schedulerId) };
+export function variablesOf(command: Command): Readonly<Record<string, string>> {
+  const { variable, schedulerId, style } = command;
+  return {
+    MODEL: `model${variable}`,
+    SLURM_JOB_ID: String(schedulerId),
+    ...(style.settings === 'variables' && { OUT: outPathOf(command) }),
+    ...(style.key === 'variable' && { API_TOKEN: keyOf(command) }),
+  };
 }
 
 function inputOf({ inputName }: Command): string {
@@ -128,7 +150,7 @@ function inputsOf(command: Command): Invocation['files'] {
   return {
     [inputOf(command)]: `id,text\n${rows.map(({ id, text }) => `${id},${text}\n`).join('')}`,
     'rows.json': JSON.stringify(rows),
-    'data.txt': `data${data}`,
+    [dataPathOf(command)]: `data${data}`,
   };
 }
 
@@ -138,18 +160,42 @@ function runOf({ flags, parallel, commitsEachCall }: Command, ...words: readonly
   return ['polaris', 'run', ...words, '-j', String(parallel), ...ONE_ATTEMPT, ...given];
 }
 
+function javascriptSettingsOf({ style }: Command): string {
+  return style.settings === 'arguments' ? 'args' : 'CONFIG';
+}
+
 /** The code avoids `fetch`, since each process would have to load and compile it. */
-function javascriptOf({ code, comment }: Command, url: string): string {
-  return `import { readFileSync } from 'node:fs';
-import { get } from 'node:http';
-// ${comment}
-async function work(rows) {
-  const url = '${url}/' + rows.map(({ id, text }) => id + ':' + text).join('/');
-  const headers = { region: process.env.REGION, trace: process.env.SLURM_JOB_ID };
-  const response = await new Promise((resolve, reject) => get(url, { headers }, resolve).on('error', reject));
-  if (response.resume().statusCode !== 200) throw new Error('bad row');
-  return rows.map(({ id, text }) => [id, text, 'code${code}', readFileSync('data.txt', 'utf8')].join(' '));
-}`;
+function javascriptOf(command: Command, url: string): string {
+  const { code, comment, style } = command;
+  const { host } = new URL(url);
+  const settings = javascriptSettingsOf(command);
+  return linesOf(
+    `import { createWriteStream, openSync, readFileSync, writeFileSync, writeSync } from 'node:fs';`,
+    `import { get } from 'node:http';`,
+    `import { json } from 'node:stream/consumers';`,
+    style.settings === 'arguments' && `import { parseArgs } from 'node:util';`,
+    style.settings === 'arguments' &&
+      `const { values: args } = parseArgs({ options: { host: { type: 'string' }, out: { type: 'string' } } });`,
+    style.settings === 'variables' && `const CONFIG = { host: '${host}', out: process.env.OUT };`,
+    style.sink === 'stream' && `const sink = createWriteStream(${settings}.out, { flags: 'a' });`,
+    style.sink === 'descriptor' && `const sink = openSync(${settings}.out, 'a');`,
+    style.key === 'constant' && `const HEADERS = { Authorization: 'Bearer ${keyOf(command)}' };`,
+    `// ${comment}`,
+    `async function work(rows) {`,
+    `  const names = rows.map(({ id, text }) => id + ':' + text);`,
+    `  const url = 'http://' + ${style.settings ? `${settings}.host` : `'${host}'`} + '/' + names.join('/');`,
+    `  const headers = { trace: process.env.SLURM_JOB_ID };`,
+    style.key === 'constant' && `  Object.assign(headers, HEADERS);`,
+    style.key === 'variable' && `  headers.Authorization = 'Bearer ' + process.env.API_TOKEN;`,
+    `  const response = await new Promise((resolve, reject) => get(url, { headers }, resolve).on('error', reject));`,
+    `  const { quote } = await json(response);`,
+    `  if (response.statusCode !== 200) throw new Error('bad row');`,
+    style.sink === 'stream' && `  await new Promise((resolve) => sink.write(names[0] + '\\n', resolve));`,
+    style.sink === 'descriptor' && `  writeSync(sink, names[0] + '\\n');`,
+    `  const data = readFileSync('${dataPathOf(command)}', 'utf8');`,
+    `  return rows.map(({ id, text }) => [id, text, 'code${code}', data, process.env.MODEL, quote].join(' '));`,
+    `}`,
+  );
 }
 
 /**
@@ -157,33 +203,66 @@ async function work(rows) {
  * code.
  */
 function pythonScript(command: Command, url: string, options: object, main: string): Invocation {
-  const script = `import http.client, json, os, sys
-from concurrent.futures import ThreadPoolExecutor
-import polarisd
+  const { code, comment, style } = command;
+  const { host } = new URL(url);
+  const field = (name: string) => (style.settings === 'arguments' ? `args.${name}` : `CONFIG["${name}"]`);
+  const script = linesOf(
+    'import argparse, http.client, json, os, sys',
+    'from concurrent.futures import ThreadPoolExecutor',
+    'import polarisd',
+    style.settings === 'arguments' &&
+      `parser = argparse.ArgumentParser()
+parser.add_argument("--host")
+parser.add_argument("--out")
+args = parser.parse_args()`,
+    style.settings === 'variables' && `CONFIG = {"host": "${host}", "out": os.environ["OUT"]}`,
+    style.sink === 'stream' && `sink = open(${field('out')}, "a")`,
+    style.sink === 'descriptor' && `sink = open(${field('out')}, "ab", buffering=0)`,
+    style.key === 'constant' && `HEADERS = {"Authorization": "Bearer ${keyOf(command)}"}`,
+    `# ${comment}`,
+    'def work(row):',
+    '    name = "{id}:{text}".format(**row)',
+    `    service = http.client.HTTPConnection(${style.settings ? field('host') : `"${host}"`})`,
+    '    headers = {"trace": os.environ["SLURM_JOB_ID"]}',
+    style.key === 'constant' && '    headers.update(HEADERS)',
+    style.key === 'variable' && '    headers["Authorization"] = "Bearer " + os.environ["API_TOKEN"]',
+    '    service.request("GET", "/" + name, headers=headers)',
+    '    response = service.getresponse()',
+    '    if response.status != 200:',
+    '        raise ValueError("bad row")',
+    style.sink === 'stream' && '    print(name + "\\n", end="", file=sink, flush=True)',
+    style.sink === 'descriptor' && '    sink.write(name.encode() + b"\\n")',
+    `    with open("${dataPathOf(command)}") as data:`,
+    `        parts = [data.read(), os.environ["MODEL"], json.load(response)["quote"]]`,
+    `    return "{id} {text} code${code} ".format(**row) + " ".join(parts)`,
+    'def show(answers):',
+    '    lines = ["failed" if isinstance(answer, Exception) else answer for answer in answers]',
+    '    print(*lines, sep="\\n")',
+    writesReport(command) && `    with open(${field('out')}, "w") as report:\n        json.dump(lines, report)`,
+    '    sys.exit(int(fails_at_end or "failed" in lines))',
+    'if __name__ == "__main__":',
+    '    options, fails_at_end = json.load(sys.stdin)',
+    '    with open("rows.json") as file:',
+    '        rows = json.load(file)',
+    `    ${main}`,
+  );
+  return {
+    files: { ...inputsOf(command), 'main.py': script, 'options.json': JSON.stringify([options, command.failsAtEnd]) },
+    argv: scriptOf(command, url, 'python3 main.py'),
+  };
+}
 
-# ${command.comment}
-def work(row):
-    service = http.client.HTTPConnection("${new URL(url).host}")
-    headers = {"region": os.environ["REGION"], "trace": os.environ["SLURM_JOB_ID"]}
-    service.request("GET", "/{id}:{text}".format(**row), headers=headers)
-    if service.getresponse().status != 200:
-        raise ValueError("bad row")
-    with open("data.txt") as data:
-        return "{id} {text} code${command.code} ".format(**row) + data.read()
+function scriptOf(command: Command, url: string, script: string): readonly string[] {
+  const settings = ` --host ${new URL(url).host} --out ${outPathOf(command)}`;
+  return ['sh', '-c', `exec ${script}${command.style.settings === 'arguments' ? settings : ''} < options.json`];
+}
 
-def show(answers):
-    lines = ["failed" if isinstance(answer, Exception) else answer for answer in answers]
-    print(*lines, sep="\\n")
-    sys.exit(int("failed" in lines))
+function writesReport({ style }: Command): boolean {
+  return style.settings !== undefined && style.sink === undefined;
+}
 
-if __name__ == "__main__":
-    options = json.load(sys.stdin)
-    with open("rows.json") as file:
-        rows = json.load(file)
-    ${main}
-`;
-  const files = { ...inputsOf(command), 'main.py': script, 'options.json': JSON.stringify(options) };
-  return { files, argv: ['sh', '-c', 'exec python3 main.py < options.json'] };
+function linesOf(...lines: readonly (string | false)[]): string {
+  return lines.map((line) => (line === false ? '' : `${line}\n`)).join('');
 }
 
 /** A loop keeps its answers for other rows only under a name. */

@@ -6,7 +6,7 @@
  * for all of them, so that an ambiguity never becomes a fault.
  */
 import type { Observation } from './player.ts';
-import { type Command, type FrontEndName, isLoop, rowName, type Step } from './story.ts';
+import { type Command, type Flag, type FrontEndName, isLoop, rowName, type Step } from './story.ts';
 
 export interface Start {
   readonly frontEnd: FrontEndName;
@@ -25,6 +25,25 @@ export interface Entry extends Start {
 /** The newest entry is the last. */
 export type Ledger = readonly Entry[];
 
+/**
+ * A rule of the oracle returns how the start breaks it, or null.
+ *
+ * @param ledger has the entries that are visible to the start
+ * @param earlier are all starts before this one
+ */
+export type Rule = (start: Start, ledger: Ledger, earlier: readonly Start[]) => string | null;
+
+const ROWS_SHOWN = 5;
+
+export function describeRows(rows: readonly string[], what: string): string | null {
+  return rows.length === 0 ? null : `${rows.length} rows ${what}, such as ${rows.slice(0, ROWS_SHOWN).join(' ')}`;
+}
+
+/** Returns true if a call of this start has succeeded for the row. */
+export function hasAnswered({ seen }: Start, row: string): boolean {
+  return seen.calls.some((call) => call.row === row && call.outcome === 'done');
+}
+
 export function rowsOf({ command }: Start): readonly string[] {
   return command.rows.map(rowName);
 }
@@ -36,6 +55,18 @@ export function hasRows(start: Start, rows: readonly string[]): boolean {
 
 export function haveSameRows(one: Start, other: Start): boolean {
   return String(rowsOf(one)) === String(rowsOf(other));
+}
+
+export function has({ command }: Start, flag: Flag): boolean {
+  return command.flags.includes(flag);
+}
+
+export function isAtMostOnce(start: Start): boolean {
+  return has(start, 'at-most-once') && start.frontEnd !== 'backfill';
+}
+
+export function canReuse(start: Start): boolean {
+  return !isLoop(start.frontEnd) && start.frontEnd !== 'backfill' && !isNamed(start);
 }
 
 /** A loop expresses `reuse` by a name. */
@@ -76,14 +107,13 @@ export function entryOf(start: Start, visible: Ledger): Entry {
   const { calls, called, exit } = start.seen;
   const sources = sourcesOf(start, visible);
   const isInherited = (row: string) => sources.length > 0 && sources.every(({ done }) => done.includes(row));
-  const isAnswered = (row: string) => calls.some((call) => call.row === row && call.outcome === 'done');
   // An `http` job sees the status of a rejected request, so it knows that the request had no effect.
   const effective = calls.filter(({ outcome }) => outcome !== 'failed' || start.frontEnd !== 'http');
   const effectsOf = (row: string): number =>
     effective.filter((call) => call.row === row).length +
     (sources.length === 0 ? 0 : Math.min(...sources.map(({ effects }) => effects.get(row) ?? 0)));
   const rows = rowsOf(start);
-  const done = rows.filter((row) => (called.includes(row) ? isAnswered(row) : isInherited(row)));
+  const done = rows.filter((row) => (called.includes(row) ? hasAnswered(start, row) : isInherited(row)));
   // A stale result is finished, although its exit code is not 0.
   const state = exit === 0 || done.length === rows.length ? 'finished' : 'unfinished';
   return { ...start, state, done, effects: new Map(rows.map((row) => [row, effectsOf(row)])) };

@@ -1,13 +1,15 @@
 /**
  * Plays generated stories with the present build. The oracle judges each of them.
  *
- *   npm run stories -- [--stories 200] [--from 1000] [--release df2a3bde] [--front-end NAME] [--verbose]
- *   npm run stories -- --oracle-only [--stories 200] [--from 1000]
- *   npm run stories -- --upgrade [--release df2a3bde]
+ *   npm run stories -- [--stories 200] [--from 2000] [--release 3bb0646e] [--front-end NAME] [--verbose]
+ *   npm run stories -- --oracle-only [--stories 200] [--from 2000]
+ *   npm run stories -- --known-faults [--release 3bb0646e]
+ *   npm run stories -- --upgrade [--release 3bb0646e]
  *
  * The first form also plays them with the release, and adds the story of each change that releases.ts lists. It fails
- * if the builds differ in another way, or if such a story does not show its change. With `--upgrade`, the present
- * build continues unfinished runs of the release.
+ * if the builds differ in another way, or if such a story does not show its change. With `--known-faults`, the oracle
+ * must find each listed fault of the release there, and none in the present build. With `--upgrade`, the present build
+ * continues unfinished runs of the release.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,11 +20,11 @@ import { startPostgres } from '../../chaos/servers.ts';
 import { PACKAGE_DIR } from '../../src/base/system/package.ts';
 import { installRelease, LAST_RELEASE } from '../proof/release.ts';
 import { describeMismatch, findMismatch } from './comparison.ts';
-import { findFault } from './oracle.ts';
+import { findFault, findFaults } from './oracle.ts';
 import { type Observation, play } from './player.ts';
-import { FIRST_PLOT_SEED, generateStory } from './plots.ts';
-import { type Change, RELEASES } from './releases.ts';
-import { describeCommand, type Story } from './story.ts';
+import { FIRST_REPLAY_SEED, generateStory } from './plots.ts';
+import { type Change, RELEASES, type Release } from './releases.ts';
+import { describeCommand, describeStory, type Story } from './story.ts';
 import { findUpgradeFault, UPGRADES } from './upgrades.ts';
 
 /** The number of stories that are played at once: one per core of a small machine. */
@@ -32,9 +34,10 @@ const { values: flags } = parseArgs({
   options: {
     release: { type: 'string', default: LAST_RELEASE },
     stories: { type: 'string', default: '200' },
-    from: { type: 'string', default: String(FIRST_PLOT_SEED) },
+    from: { type: 'string', default: String(FIRST_REPLAY_SEED) },
     'front-end': { type: 'string' },
     'oracle-only': { type: 'boolean', default: false },
+    'known-faults': { type: 'boolean', default: false },
     upgrade: { type: 'boolean', default: false },
     verbose: { type: 'boolean', default: false },
   },
@@ -60,9 +63,7 @@ async function checkEach(all: readonly Story[], passes: (story: Story) => Promis
   const failed: number[] = [];
   const lane = async (): Promise<void> => {
     for (const story of left) {
-      const hasPassed = await passes(story).catch((thrown) =>
-        print(`seed ${story.seed}, ${story.frontEnd}: ${thrown}`),
-      );
+      const hasPassed = await passes(story).catch((thrown) => print(`${describeStory(story)}: ${thrown}`));
       if (hasPassed !== true) failed.push(story.seed);
     }
   };
@@ -77,7 +78,7 @@ function judge(story: Story, observations: readonly Observation[], find = findFa
   const fault = find(story, observations);
   if (fault === null && !flags.verbose) return true;
   const verdict = fault === null ? 'no fault' : `command ${fault.position + 1} breaks "${fault.rule}": ${fault.text}`;
-  print(`seed ${story.seed}, ${story.frontEnd}: ${verdict}`);
+  print(`${describeStory(story)}: ${verdict}`);
   for (const [at, { exit, calls, stderr }] of observations.entries()) {
     print(`  ${at + 1}. ${describeCommand(story.commands[at]!)} → exit ${exit}, ${calls.length} calls`);
     for (const line of stderr
@@ -100,9 +101,26 @@ function checkUpgrades(): Promise<boolean> {
   );
 }
 
-async function compare(): Promise<boolean> {
+function chosenRelease(): Release {
   const release = RELEASES[flags.release];
   if (release === undefined) throw new Error(`--release must be one of ${Object.keys(RELEASES).join(', ')}`);
+  return release;
+}
+
+function checkKnownFaults(): Promise<boolean> {
+  const { faults = [] } = chosenRelease();
+  const tree = installRelease(flags.release);
+  return checkEach(faults.flatMap(({ seeds }) => seeds).map(generateStory), async (story) => {
+    const { name, rule } = faults.find(({ seeds }) => seeds.includes(story.seed))!;
+    const released = await play(story, tree, createDatabase);
+    const isFound = findFaults(story, released).some((fault) => fault.rule === rule);
+    print(`${describeStory(story)}: ${isFound ? 'found' : 'NOT FOUND'} in ${flags.release}: ${name}`);
+    return judge(story, await play(story, PACKAGE_DIR, createDatabase)) && isFound;
+  });
+}
+
+async function compare(): Promise<boolean> {
+  const release = chosenRelease();
   const trees = [installRelease(flags.release), PACKAGE_DIR];
   const stories = generateStories(release.changes.flatMap(({ seed }) => seed ?? [])).filter(release.canPlay);
   const found: Change[] = [];
@@ -121,6 +139,12 @@ async function compare(): Promise<boolean> {
   return havePassed && expected.every((change) => found.includes(change));
 }
 
+function check(): Promise<boolean> {
+  if (flags.upgrade) return checkUpgrades();
+  if (flags['known-faults']) return checkKnownFaults();
+  return flags['oracle-only'] ? checkAlone() : compare();
+}
+
 async function createDatabase(): Promise<string> {
   const name = `story_${++databases}`;
   await admin.query(`CREATE DATABASE ${name}`);
@@ -132,8 +156,7 @@ const server = await startPostgres(dir);
 const admin = new pg.Pool({ connectionString: server.url, max: 1 });
 let databases = 0;
 try {
-  const checkStories = flags['oracle-only'] ? checkAlone : compare;
-  process.exitCode = (await (flags.upgrade ? checkUpgrades() : checkStories())) ? 0 : 1;
+  process.exitCode = (await check()) ? 0 : 1;
 } finally {
   await admin.end();
   await server.stop();

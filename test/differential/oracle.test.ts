@@ -2,13 +2,14 @@ import { describe, expect, test } from 'vitest';
 import { findMismatch } from './comparison.ts';
 import { findFault } from './oracle.ts';
 import type { Observation } from './player.ts';
-import { FIRST_PLOT_SEED, generateStory } from './plots.ts';
+import { FIRST_PLOT_SEED, FIRST_REPLAY_SEED, generateStory } from './plots.ts';
 import { RELEASES } from './releases.ts';
 import {
   type Command,
   FRONT_END_NAMES,
   type FrontEndName,
   firstFiles,
+  keyOf,
   plainCommand,
   rowName,
   type Story,
@@ -55,7 +56,10 @@ describe('an unfinished record', () => {
     {},
     { steps: ['move'] },
     { steps: ['clean up'] },
+    { steps: ['cp -a'] },
     { schedulerId: 2 },
+    { key: 2 },
+    { out: 2 },
     { variable: 2, flags: ['amend'] },
   ])('must be continued after %j', (more) => {
     expect(brokenRule('loop', KILLED, start('1 2 3', '2 3', more))).toBeUndefined();
@@ -69,6 +73,8 @@ describe('an unfinished record', () => {
     { flags: ['again'] },
     { flags: ['run-name'] },
     { code: 2 },
+    { key: 2, account: 'live' },
+    { out: 2, style: { settings: 'variables', sink: 'stream' } },
   ])('need not be continued after %j', (more) => {
     expect(brokenRule('map', KILLED, runAll(more))).toBeUndefined();
   });
@@ -95,7 +101,8 @@ describe('an unfinished record', () => {
       const starts = [KILLED, start('1 2 3', '2 3', { stdout })];
       return findUpgradeFault(storyOf('loop', ...starts), starts)?.text;
     };
-    expect(['1 ok\n2 ok\n3 ok', '2 ok\n3 ok'].map(faultOf)).toEqual([undefined, 'an answer is missing']);
+    expect(faultOf('1 ok code1\n2 ok code1\n3 ok code1')).toBeUndefined();
+    expect(faultOf('')).toBe('an answer is missing');
   });
 });
 
@@ -149,6 +156,115 @@ test('a build does not pass by leaving rows out', () => {
   expect(brokenRule('program', start('1', '', { exit: 2 }))).toBe('no row is left out');
 });
 
+describe('the values', () => {
+  const UNNAMED = 'an answer is right, or the last line names the difference';
+  const VERIFIED = 'polaris: work: Verified: 3 of 3 points done';
+  const naming = (name: string) => ({ stderr: `${VERIFIED}; earlier answers had another ${name}\n` });
+
+  /** Prints for each row the answer of the start at the same position. */
+  function printing(played: Played, ...origins: readonly Played[]): Played {
+    const lines = origins.map(({ code, data, variable, price, account }, at) => {
+      const { id, text } = played.rows[at]!;
+      return `${id} ${text} code${code} data${data} model${variable} price${price} account-${account}\n`;
+    });
+    return { ...played, stdout: lines.join('') };
+  }
+
+  /** The second start keeps the answer of the first row. */
+  function ruleAfterKill(frontEnd: FrontEndName, more: Partial<Played>): string | undefined {
+    const next = start('1 2 3', '2 3', { stderr: VERIFIED, ...more });
+    return brokenRule(frontEnd, { ...KILLED, style: next.style }, printing(next, KILLED, next, next));
+  }
+
+  test.each<[string, Partial<Played>]>([
+    ['code', { code: 2 }],
+    ['../data.txt', { data: 2 }],
+    ['$MODEL', { variable: 2, flags: ['amend'] }],
+    ['CONFIG.out', { out: 2, price: 2 }],
+    ['$API_TOKEN', { key: 2, account: 'live' }],
+    ['HEADERS', { key: 2, price: 2 }],
+  ])('of an earlier start may be kept only if the last line names %s', (name, change) => {
+    expect(ruleAfterKill('loop', change)).toBe(UNNAMED);
+    expect(ruleAfterKill('loop', { ...change, ...naming('credential') })).toBe(UNNAMED);
+    expect(ruleAfterKill('loop', { ...change, stderr: `${name} has changed\n${VERIFIED}` })).toBe(UNNAMED);
+    expect(ruleAfterKill('loop', { ...change, ...naming(name) })).toBeUndefined();
+  });
+
+  test('of a service may be old, and so may a variable that the command line of a program does not name', () => {
+    expect(ruleAfterKill('loop', { price: 2 })).toBeUndefined();
+    expect(ruleAfterKill('program', { variable: 2 })).toBeUndefined();
+    expect(ruleAfterKill('program', { variable: 2, style: { namesModel: true } })).toBe(UNNAMED);
+    expect(ruleAfterKill('map', { variable: 2 })).toBe(UNNAMED);
+  });
+
+  test('of other code are not named by a single hash, or by advice', () => {
+    const lines = ['by code a74805', 'If you change the code, add --amend', 'by code a74805 and 8eb4dc'];
+    expect(lines.map((stderr) => ruleAfterKill('function', { code: 2, stderr }))).toEqual([
+      UNNAMED,
+      UNNAMED,
+      undefined,
+    ]);
+  });
+
+  test('need no name if the start is refused', () => {
+    expect(brokenRule('loop', KILLED, start('1 2 3', '', { key: 2, account: 'live', exit: 1 }))).toBeUndefined();
+  });
+
+  test('must belong to their rows, and come from a call', () => {
+    const first = runAll();
+    const { stdout } = printing(first, first, first, first);
+    const wrong = [
+      stdout.split('\n').reverse().join('\n'),
+      stdout.replace(/^1.*\n/, ''),
+      stdout.replace('price1', 'price2'),
+    ];
+    expect(brokenRule('program', { ...first, stdout })).toBeUndefined();
+    for (const one of wrong) expect(brokenRule('program', { ...first, stdout: one })).toMatch('its own answer');
+  });
+
+  test('of a backfill are those in its table', () => {
+    const table = ['1 ×1 ok code1', '2 ×1 ok code2', '3 ×1 ok code2'];
+    const ruleFor = (stderr: string) =>
+      brokenRule('backfill', KILLED, start('1 2 3', '2 3', { code: 2, flags: ['amend'], table, stderr }));
+    expect(['Verified', 'Verified; changed on the way: statement'].map(ruleFor)).toEqual([UNNAMED, undefined]);
+  });
+
+  test('must be in the output file of this start', () => {
+    const renamed = { style: { settings: 'variables', sink: 'stream' }, out: 2, written: ['2:ok', '3:ok'] } as const;
+    expect(ruleAfterKill('loop', renamed)).toMatch('the output file');
+    expect(ruleAfterKill('loop', { ...renamed, ...naming('CONFIG.out') })).toBeUndefined();
+    expect(ruleAfterKill('loop', { ...renamed, written: ['1:ok', '2:ok', '3:ok'] })).toBeUndefined();
+  });
+
+  test('of a finished map are computed again after another unread field, unless it is named, amended or failed', () => {
+    const ruleFor = (first: Played, more: Partial<Played> = {}) => {
+      const next = start('1 2 3', '', { out: 2, flags: first.flags, ...naming('args.out'), ...more });
+      return brokenRule('map', first, printing(next, first, first, first));
+    };
+    const failed = runAll({ failsAtEnd: true, exit: 1 });
+    expect(ruleFor(runAll())).toMatch('a finished map runs again');
+    expect(ruleFor(runAll(), { flags: ['amend'] })).toBeUndefined();
+    expect(ruleFor(runAll({ flags: ['run-name'] }))).toBeUndefined();
+    expect(ruleFor(runAll({ flags: ['at-most-once'] }))).toBeUndefined();
+    expect(ruleFor(failed)).toBeUndefined();
+    expect(brokenRule('map', failed, runAll({ out: 2 }))).toMatch('keeps its finished map');
+  });
+
+  test('of an interrupted rerun are not replaced by older ones, whatever the last line says', () => {
+    const [old, interrupted] = [runAll(), start('1 2 3 4', '1 2?', { variable: 2 })];
+    const next = start('1 2 3 4 5', '4 5', { variable: 2, flags: ['reuse'], ...naming('$MODEL') });
+    const ruleFor = (last: Played) => brokenRule('program', old, interrupted, last);
+    expect(ruleFor(printing(next, old, old, old, next, next))).toMatch('never goes back');
+    expect(ruleFor(printing(next, interrupted, old, old, next, next))).toBeUndefined();
+    expect(ruleFor(start('1 2 3 4 5', '', { variable: 2, flags: ['reuse'], exit: 1 }))).toBeUndefined();
+  });
+
+  test('are not excused by a last line that names what has not changed, or that shows a key', () => {
+    expect(ruleAfterKill('loop', naming('$MODEL'))).toMatch('only what has changed');
+    expect(ruleAfterKill('loop', { key: 2, ...naming(`$API_TOKEN ${keyOf(KILLED)}`) })).toBe('no message has a key');
+  });
+});
+
 test('the builds may differ where the oracle faults the release', () => {
   const isAccepted = (released: readonly Played[], present: readonly Played[]) => {
     const mismatch = findMismatch(storyOf('loop', ...released), released, present)!;
@@ -165,4 +281,12 @@ test.each(FRONT_END_NAMES)('300 stories take each step with the front end %s', (
     .flatMap(({ steps, edits, isTrial }) => [...steps, ...edits, isTrial && 'trial']);
   expect(taken).toEqual(expect.arrayContaining(['move', 'cancel', 'clean up', 'variable', 'requeue']));
   expect(taken.includes('trial')).toBe(name !== 'backfill');
+});
+
+test.each(['map', 'resumable', 'loop'])('400 stories make each change that a replay may miss with %s', (name) => {
+  const taken = Array.from({ length: 400 }, (_, at) => generateStory(FIRST_REPLAY_SEED + at))
+    .flatMap(({ frontEnd, commands }) => (frontEnd === name ? commands : []))
+    .flatMap(({ steps, edits, style }) => [...steps, ...edits, ...Object.keys(style)]);
+  const changes = ['out', 'price', 'live key', 'renew key', 'sink', 'older data', 'cp -a'];
+  expect(taken).toEqual(expect.arrayContaining(changes));
 });

@@ -1,5 +1,6 @@
 /**
- * Judges one build by the calls that it really made, since a comparison misses the faults that two builds share.
+ * Judges one build by the calls that it really made and the answers that it gave, since a comparison misses the faults
+ * that two builds share. The rules about answers are in values.ts.
  *
  * Each rule is a promise of docs/reference/reruns.md, maps.md or guarantees.md. Where those allow several outcomes,
  * such as keeping the rows or refusing, so does the oracle.
@@ -7,18 +8,25 @@
 import {
   afterStart,
   afterStep,
+  canReuse,
+  describeRows,
   type Entry,
   entryOf,
+  has,
+  hasAnswered,
   hasRows,
   haveSameRows,
+  isAtMostOnce,
   isNamed,
   type Ledger,
+  type Rule,
   rowsOf,
   type Start,
   visibleTo,
 } from './ledger.ts';
 import type { Observation } from './player.ts';
-import { type Flag, isLoop, rowName, type Story } from './story.ts';
+import { type Files, isLoop, isScript, rowName, type Story } from './story.ts';
+import { VALUE_RULES } from './values.ts';
 
 export interface Fault {
   readonly position: number;
@@ -26,14 +34,10 @@ export interface Fault {
   readonly text: string;
 }
 
-/** Returns how the start breaks the rule, or null. The ledger has the entries that are visible to the start. */
-type Rule = (start: Start, ledger: Ledger) => string | null;
-
-const ROWS_SHOWN = 5;
 /** `polaris runs remove --finished` removes the runs in these states. */
 const FINISHED_STATES = ['done', 'cancelled', 'replaced'];
 
-const RULES: Readonly<Record<string, Rule>> = {
+const CALL_RULES: Readonly<Record<string, Rule>> = {
   'an unfinished record is found'(start, ledger) {
     const entry = unfinishedWithRowsOf(start, ledger);
     if (entry === undefined) return null;
@@ -41,6 +45,12 @@ const RULES: Readonly<Record<string, Rule>> = {
     if (!isRestart && !has(start, 'amend')) return null;
     if (isRefused(start.seen) && haveSameRows(start, entry)) return 'the command was refused';
     return repeatsOf(start, entry.done);
+  },
+
+  'a script that has failed keeps its finished map'(start, ledger) {
+    const last = ledger.at(-1);
+    if (last?.state !== 'finished' || !last.command.failsAtEnd) return null;
+    return haveSameRows(start, last) && isUnchanged(start, last) ? repeatsOf(start, last.done) : null;
   },
 
   'a notice names a record that stays aside'(start, ledger) {
@@ -100,62 +110,63 @@ const RULES: Readonly<Record<string, Rule>> = {
       known.flatMap(({ done }) => done),
     );
   },
+
+  // A build that calls nothing would keep all other rules.
+  'no row is left out'(start, _, earlier) {
+    const { calls, exit } = start.seen;
+    if (earlier.length === 0 && calls.length === 0 && exit !== 'killed') return 'the first command made no call';
+    // A repeated backfill does not look for new or edited rows.
+    if (exit !== 0 || (start.frontEnd === 'backfill' && earlier.length > 0)) return null;
+    const omitted = rowsOf(start).filter((row) => ![...earlier, start].some((one) => hasAnswered(one, row)));
+    return describeRows(omitted, 'never succeeded');
+  },
 };
 
 /** Returns the first fault. Later commands start from a wrong state, so they prove nothing. */
-export function findFault({ frontEnd, commands }: Story, observations: readonly Observation[]): Fault | null {
+export function findFault(story: Story, observations: readonly Observation[]): Fault | null {
+  return findFaults(story, observations)[0] ?? null;
+}
+
+/** Returns each rule that each command breaks, in the order of the commands. */
+export function findFaults({ frontEnd, commands }: Story, observations: readonly Observation[]): readonly Fault[] {
+  const starts = observations.map((seen, position) => ({ frontEnd, command: commands[position]!, seen }));
+  const faults: Fault[] = [];
   let ledger: Ledger = [];
-  const answered = new Set<string>();
-  for (const [position, seen] of observations.entries()) {
-    const start = { frontEnd, command: commands[position]!, seen };
+  for (const [position, start] of starts.entries()) {
     for (const step of start.command.steps) ledger = afterStep(ledger, step, observations[position - 1]);
-    for (const [rule, check] of Object.entries(RULES)) {
-      const text = check(start, visibleTo(start, ledger));
-      if (text !== null) return { position, rule, text };
+    for (const [rule, check] of Object.entries<Rule>({ ...CALL_RULES, ...VALUE_RULES })) {
+      const text = check(start, visibleTo(start, ledger), starts.slice(0, position));
+      if (text !== null) faults.push({ position, rule, text });
     }
-    for (const { row, outcome } of seen.calls) if (outcome === 'done') answered.add(row);
-    const text = omissionsOf(start, position, answered);
-    if (text !== null) return { position, rule: 'no row is left out', text };
     ledger = afterStart(ledger, start);
   }
-  return null;
+  return faults;
 }
 
 export function isRefused({ calls, exit, stdout }: Observation): boolean {
   return calls.length === 0 && stdout === '' && (exit === 1 || exit === 2);
 }
 
-/** A build that calls nothing would keep all other rules. */
-function omissionsOf(start: Start, position: number, answered: ReadonlySet<string>): string | null {
-  const { calls, exit } = start.seen;
-  if (position === 0 && calls.length === 0 && exit !== 'killed') return 'the first command made no call';
-  // A repeated backfill does not look for new or edited rows.
-  if (exit !== 0 || (start.frontEnd === 'backfill' && position > 0)) return null;
-  return describeRows(
-    rowsOf(start).filter((row) => !answered.has(row)),
-    'never succeeded',
-  );
-}
-
-function has({ command }: Start, flag: Flag): boolean {
-  return command.flags.includes(flag);
-}
-
-function isAtMostOnce(start: Start): boolean {
-  return has(start, 'at-most-once') && start.frontEnd !== 'backfill';
-}
-
-function canReuse(start: Start): boolean {
-  return !isLoop(start.frontEnd) && start.frontEnd !== 'backfill' && !isNamed(start);
-}
-
-/** The folder's path, the input's name and the scheduler's id are no changes. Only scripts compare variables. */
-function isUnchanged({ frontEnd, command }: Start, entry: Entry): boolean {
+/**
+ * The folder's path, the input's name, the scheduler's id and an unread field are no changes. Only scripts compare
+ * variables.
+ */
+function isUnchanged(start: Start, entry: Entry): boolean {
+  const { frontEnd, command } = start;
+  const differs = (part: keyof Files) => command[part] !== entry.command[part];
   // An `http` job has no code.
-  if (frontEnd === 'http') return true;
-  const isScript = isLoop(frontEnd) || frontEnd === 'map';
-  if (isScript && command.variable !== entry.command.variable) return false;
-  return (['code', 'data', 'comment'] as const).every((part) => command[part] === entry.command[part]);
+  if (frontEnd === 'http') return !differs('key');
+  if (isScript(frontEnd) && differs('variable')) return false;
+  if (differs('out') && (command.style.sink !== undefined || hasOtherCommandLine(start, entry))) return false;
+  // A renewed key counts if the map is finished, or if a text that may name its account has changed, as rows.json does.
+  if (differs('key') && (entry.state === 'finished' || !haveSameRows(start, entry))) return false;
+  return !(['code', 'data', 'comment', 'account'] as const).some(differs);
+}
+
+/** Each command line of an unnamed loop has its own run. */
+function hasOtherCommandLine(start: Start, entry: Entry): boolean {
+  const { style, out } = start.command;
+  return isLoop(start.frontEnd) && !isNamed(start) && style.settings === 'arguments' && out !== entry.command.out;
 }
 
 /** Returns the newest entry whose input the start repeats or repairs, if it is unfinished. */
@@ -165,7 +176,15 @@ function unfinishedWithRowsOf(start: Start, ledger: Ledger): Entry | undefined {
     done.length > 0 &&
     hasRows(start, done) &&
     String(command.rows.map(({ id }) => id).filter((id) => ids.has(id))) === String([...ids]);
-  const entry = ledger.findLast((one) => haveSameRows(start, one)) ?? ledger.findLast(isRepaired);
+  // Another command line gets the answers only with `amend`, and only if all that the function reads is equal.
+  const isInReach = (one: Entry) =>
+    !hasOtherCommandLine(start, one) ||
+    ((has(start, 'amend') || isAtMostOnce(start)) &&
+      isUnchanged({ ...start, command: { ...start.command, out: one.command.out } }, one) &&
+      start.command.style.sink === undefined &&
+      haveSameRows(start, one));
+  const entries = ledger.filter(isInReach);
+  const entry = entries.findLast((one) => haveSameRows(start, one)) ?? entries.findLast(isRepaired);
   return entry?.state === 'unfinished' ? entry : undefined;
 }
 
@@ -189,8 +208,4 @@ function repeatsOf({ seen }: Start, rows: readonly string[]): string | null {
     seen.called.filter((row) => rows.includes(row)),
     'ran again',
   );
-}
-
-function describeRows(rows: readonly string[], what: string): string | null {
-  return rows.length === 0 ? null : `${rows.length} rows ${what}, such as ${rows.slice(0, ROWS_SHOWN).join(' ')}`;
 }

@@ -11,10 +11,11 @@ import {
   renameSync,
   rmSync,
   symlinkSync,
+  utimesSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { delimiter, dirname, join } from 'node:path';
+import { basename, delimiter, dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -26,12 +27,13 @@ import { NO_SYNC } from '../support/no-sync.ts';
 import { processEnd } from '../support/processes.ts';
 import { barePython } from '../support/python-interpreter.ts';
 import { FRONT_ENDS, type Invocation, variablesOf } from './front-ends.ts';
-import type { Step, Story } from './story.ts';
+import { type Command, outPathOf, type Step, type Story } from './story.ts';
 import { createTable, type Effects, startService, type Target } from './targets.ts';
 
 /** A command takes about a second. This limit ends one that hangs. */
 const COMMAND_TIMEOUT_MS = 120_000;
 const POLL_MS = 100;
+const YEAR_MS = 365 * 24 * 3_600_000;
 
 export interface Observation extends Effects {
   readonly exit: number | 'killed';
@@ -43,6 +45,8 @@ export interface Observation extends Effects {
   readonly stderr: string;
   /** The states that `polaris runs` lists after a trial. */
   readonly listed?: readonly string[];
+  /** The rows in the output file of this command, if its function appends to one. */
+  readonly written?: readonly string[];
 }
 
 interface Shell {
@@ -64,21 +68,26 @@ export async function play(
   firstTree = tree,
 ): Promise<Observation[]> {
   const home = mkdtempSync(join(tmpdir(), 'polaris-story-'));
-  let shell: Shell = { cwd: join(home, 'project'), env: install(firstTree, home) };
-  mkdirSync(shell.cwd);
+  let shell: Shell = { cwd: join(home, 'site/project'), env: install(firstTree, home) };
+  mkdirSync(shell.cwd, { recursive: true });
+  // The archives precede the first command, so that no time of their files shows a change.
+  const archived = story.commands.filter(({ edits }) => edits.includes('older data'));
+  for (const command of archived) archiveData(archiveOf(home, command), command);
   const target = story.frontEnd === 'backfill' ? await createTable(await createDatabase()) : await startService();
   try {
     const observations: Observation[] = [];
     for (const command of story.commands) {
       if (observations.length === 1) shell = { ...shell, env: install(tree, home) };
       for (const step of command.steps) shell = await takeStep(step, shell, observations.at(-1));
+      if (archived.includes(command)) shell = await takeOlderData(archiveOf(home, command), command, shell);
       const invocation = FRONT_ENDS[story.frontEnd](command, target.url);
       saveChanged(shell.cwd, invocation.files);
       await target.prepare(command);
       const env = { ...shell.env, ...variablesOf(command), ...invocation.env };
       const ended = await execute({ ...invocation, env }, shell.cwd, target);
       const runs = command.isTrial && { listed: (await listRuns(shell)).map(({ state }) => state) };
-      observations.push({ ...ended, ...runs, ...(await target.effects()) });
+      const output = command.style.sink !== undefined && { written: readOutput(shell.cwd, command) };
+      observations.push({ ...ended, ...runs, ...output, ...(await target.effects()) });
     }
     return observations;
   } finally {
@@ -94,6 +103,12 @@ async function takeStep(step: Step, shell: Shell, previous: Observation | undefi
       const cwd = `${shell.cwd}-moved`;
       renameSync(shell.cwd, cwd);
       return { ...shell, cwd };
+    }
+    case 'cp -a':
+    case 'cp -r': {
+      const site = dirname(shell.cwd);
+      await copy(step === 'cp -a' ? '-a' : '-r', site, `${site}-copy`);
+      return { ...shell, cwd: join(`${site}-copy`, basename(shell.cwd)) };
     }
     case 'cancel': {
       const [newest] = previous?.exit === 'killed' ? await listRuns(shell) : [];
@@ -134,8 +149,48 @@ function install(tree: string, home: string): Readonly<Record<string, string>> {
 function saveChanged(cwd: string, files: Invocation['files']): void {
   for (const [name, content] of Object.entries(files)) {
     const path = join(cwd, name);
+    mkdirSync(dirname(path), { recursive: true });
     if (!existsSync(path) || readFileSync(path, 'utf8') !== content) writeFileSync(path, content);
   }
+}
+
+function archiveOf(home: string, { data }: Command): string {
+  return join(home, `archive${data}`);
+}
+
+/** Each version of the data is a year older than the one before it, and has the same size. */
+function archiveData(archive: string, { data }: Command): void {
+  const path = join(archive, 'data.txt');
+  const time = new Date(Date.now() - data * YEAR_MS);
+  mkdirSync(archive);
+  writeFileSync(path, `data${data}`);
+  utimesSync(path, time, time);
+}
+
+/** Brings the project and the archived data together, without a write to the data file. */
+async function takeOlderData(archive: string, command: Command, shell: Shell): Promise<Shell> {
+  const { dataFolder } = command.style;
+  switch (dataFolder) {
+    case '..':
+      await copy('-a', shell.cwd, archive);
+      return { ...shell, cwd: join(archive, basename(shell.cwd)) };
+    case 'tables':
+      rmSync(join(shell.cwd, dataFolder), { recursive: true });
+      renameSync(archive, join(shell.cwd, dataFolder));
+      return shell;
+    default:
+      renameSync(join(archive, 'data.txt'), join(shell.cwd, 'data.txt'));
+      return shell;
+  }
+}
+
+async function copy(flag: '-a' | '-r', from: string, to: string): Promise<void> {
+  await promisify(execFile)('cp', [flag, from, to]);
+}
+
+function readOutput(cwd: string, command: Command): readonly string[] {
+  const path = join(cwd, outPathOf(command));
+  return existsSync(path) ? readFileSync(path, 'utf8').split('\n').filter(Boolean) : [];
 }
 
 async function execute(

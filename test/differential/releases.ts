@@ -2,10 +2,11 @@
  * The releases that stories are played against, and the changes by which the present build may differ from each.
  */
 import { differingFields, type Mismatch } from './comparison.ts';
-import { findFault, isRefused } from './oracle.ts';
+import { findFaults, isRefused } from './oracle.ts';
 import type { Observation } from './player.ts';
-import { FIRST_PLOT_SEED } from './plots.ts';
+import { FIRST_PLOT_SEED, isReplaySeed } from './plots.ts';
 import { type Edit, isLoop, type Story } from './story.ts';
+import { VALUE_RULES } from './values.ts';
 
 export interface Change {
   readonly name: string;
@@ -15,10 +16,19 @@ export interface Change {
   readonly explains: (mismatch: Mismatch, ofRelease: readonly Observation[]) => boolean;
 }
 
+/** A wrong result of a release. The oracle must find it there, which proves that the stories can reach it. */
+export interface KnownFault {
+  readonly name: string;
+  readonly rule: string;
+  /** The story of each seed shows the fault, each in another front end or style. */
+  readonly seeds: readonly number[];
+}
+
 export interface Release {
   /** Returns false if the story needs a feature that the release lacks. */
   readonly canPlay: (story: Story) => boolean;
   readonly changes: readonly Change[];
+  readonly faults?: readonly KnownFault[];
 }
 
 function commandsUntil({ story, position }: Mismatch): Story['commands'] {
@@ -47,13 +57,59 @@ function differsInHeldCall(mismatch: Mismatch): boolean {
   return before.every((row) => released.called.includes(row) === present.called.includes(row));
 }
 
-/** docs/reference/releases.md lists these changes. */
-const SINCE_VERSION_10: readonly Change[] = [
-  {
+/** Wrong calls leave another state behind. A wrong answer may only lack a name, so it excuses no later command. */
+function breaksRule(seed: number): Change {
+  return {
     name: 'the release breaks a rule of the oracle',
-    seed: 1_041,
-    explains: ({ story, position }, ofRelease) => findFault(story, ofRelease.slice(0, position + 1)) !== null,
+    seed,
+    explains: ({ story, position }, ofRelease) =>
+      findFaults(story, ofRelease.slice(0, position + 1)).some(
+        (fault) => fault.position === position || !(fault.rule in VALUE_RULES),
+      ),
+  };
+}
+
+const UNNAMED: keyof typeof VALUE_RULES = 'an answer is right, or the last line names the difference';
+
+const FAULTS_OF_VERSION_11: readonly KnownFault[] = [
+  {
+    name: 'a nightly map with another --out replays the prices of the first night',
+    rule: 'a finished map runs again after another unread field',
+    seeds: [2_380],
   },
+  { name: 'an unread field that has changed is not named', rule: UNNAMED, seeds: [2_035, 2_065, 2_104] },
+  { name: 'the rows of a test key never reach the live account', rule: UNNAMED, seeds: [2_001, 2_108, 2_142, 2_352] },
+  { name: 'a renewed key is not named', rule: UNNAMED, seeds: [2_040, 2_077] },
+  {
+    name: 'an output file with a new name lacks the done rows',
+    rule: 'the output file has each row, or the last line names it',
+    seeds: [2_044, 2_184, 2_220],
+  },
+  { name: 'older data at the same path is no change', rule: UNNAMED, seeds: [2_050, 2_084, 2_119, 2_186] },
+  { name: 'a faithful copy is refused', rule: 'an unfinished record is found', seeds: [2_055] },
+  { name: 'a standing amend does not name the variable', rule: UNNAMED, seeds: [2_023, 2_057, 2_304] },
+  {
+    name: 'reuse goes back to the old model after an interrupted rerun',
+    rule: 'reuse never goes back to an older answer',
+    seeds: [2_025, 2_027, 2_130, 3_253],
+  },
+];
+
+/** docs/reference/releases.md lists these changes. */
+const SINCE_VERSION_11: readonly Change[] = [
+  {
+    name: 'reuse keeps the answers of an interrupted job, or is refused',
+    explains(mismatch, ofRelease) {
+      const { command, position, present } = mismatch;
+      const wasInterrupted = position > 1 && ofRelease[position - 1]?.exit === 'killed';
+      const hasOtherAnswers = hasEdit(mismatch, 'variable', 'price');
+      return command.flags.includes('reuse') && wasInterrupted && hasOtherAnswers && isRefused(present);
+    },
+  },
+];
+
+const SINCE_VERSION_10: readonly Change[] = [
+  breaksRule(1_041),
   {
     name: 'at-most-once does not repeat the rows of an unfinished start unasked',
     seed: 1_041,
@@ -139,11 +195,15 @@ const SINCE_VERSION_8: readonly Change[] = [
 ];
 
 export const RELEASES: Readonly<Record<string, Release>> = {
-  df2a3bde: { canPlay: () => true, changes: SINCE_VERSION_10 },
-  dd1764ae: { canPlay: () => true, changes: [...SINCE_VERSION_9, ...SINCE_VERSION_10] },
+  '3bb0646e': { canPlay: () => true, changes: [breaksRule(2_380), ...SINCE_VERSION_11], faults: FAULTS_OF_VERSION_11 },
+  df2a3bde: { canPlay: ({ seed }) => !isReplaySeed(seed), changes: [...SINCE_VERSION_10, ...SINCE_VERSION_11] },
+  dd1764ae: {
+    canPlay: ({ seed }) => !isReplaySeed(seed),
+    changes: [...SINCE_VERSION_9, ...SINCE_VERSION_10, ...SINCE_VERSION_11],
+  },
   '54b2acac': {
     canPlay: ({ seed, frontEnd, commands }) =>
       seed < FIRST_PLOT_SEED && !isLoop(frontEnd) && commands.every(({ flags }) => !flags.includes('run-name')),
-    changes: [...SINCE_VERSION_8, ...SINCE_VERSION_10],
+    changes: [...SINCE_VERSION_8, ...SINCE_VERSION_10, ...SINCE_VERSION_11],
   },
 };

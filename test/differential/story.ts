@@ -27,25 +27,50 @@ export interface Row {
   readonly text: string;
 }
 
-/** What the user has in the folder. */
+/** How the code is written. It stays the same throughout a story. */
+export interface Style {
+  /** Where a script takes its settings from. The function reads their field `host`, and never their field `out`. */
+  readonly settings?: 'arguments' | 'variables';
+  /** How the script opens the file `out` if the function appends to it. Otherwise the script writes it at its end. */
+  readonly sink?: 'stream' | 'descriptor';
+  /** Where the function takes the key of the service from. */
+  readonly key?: 'variable' | 'constant';
+  /** The folder of the data file, if it is not that of the project. */
+  readonly dataFolder?: '..' | 'tables';
+  /** The command line of a program names the variable `MODEL`. */
+  readonly namesModel?: true;
+}
+
+/** What the user has in the folder and around it. */
 export interface Files {
+  readonly style: Style;
   readonly rows: readonly Row[];
   /** Each answer has the versions of the code and of a data file that the code reads. */
   readonly code: number;
   readonly data: number;
   /** The version of a comment in the code. */
   readonly comment: number;
-  /** The values of two variables that the code reads: one of the user, and the id that a scheduler assigns. */
+  /** The values of two variables that the code reads: `MODEL`, and the id that a scheduler assigns. */
   readonly variable: number;
   readonly schedulerId: number;
   /** The version of the input's file name. */
   readonly inputName: number;
+  /** The version of the output's file name. */
+  readonly out: number;
+  /** The version of the service's key, and the account that the key belongs to. */
+  readonly key: number;
+  readonly account: 'test' | 'live';
+  /** What the service answers. */
+  readonly price: number;
 }
 
 export type Flag = 'again' | 'amend' | 'reuse' | 'run-name' | 'at-most-once';
 export type Edit = keyof typeof EDITS;
-/** `cancel` acts only on the job of a killed command. `clean up` removes the finished runs. */
-export type Step = 'move' | 'cancel' | 'clean up' | 'remove all';
+/**
+ * `cancel` acts only on the job of a killed command. `clean up` removes the finished runs. After a copy of the project
+ * and its data, the user works in the copy. Only `cp -a` keeps the times of the files.
+ */
+export type Step = 'move' | 'cancel' | 'clean up' | 'remove all' | 'cp -a' | 'cp -r';
 
 export interface Command extends Files {
   /** What the user has changed since the previous command. */
@@ -62,6 +87,8 @@ export interface Command extends Files {
   readonly failingId: number | null;
   /** The command is killed during its first call for a row at this position or a later one. */
   readonly killPosition: number | null;
+  /** The script exits with 1 after it has received all answers. */
+  readonly failsAtEnd: boolean;
 }
 
 export interface Story {
@@ -88,6 +115,12 @@ const EDITS = {
   variable: ({ variable }) => ({ variable: variable + 1 }),
   requeue: ({ schedulerId }) => ({ schedulerId: schedulerId + 1 }),
   'rename input': ({ inputName }) => ({ inputName: inputName + 1 }),
+  // The player brings this file from an archive, instead of writing it.
+  'older data': ({ data }) => ({ data: data + 1 }),
+  out: ({ out }) => ({ out: out + 1 }),
+  price: ({ price }) => ({ price: price + 1 }),
+  'renew key': ({ key }) => ({ key: key + 1 }),
+  'live key': ({ key }) => ({ key: key + 1, account: 'live' }),
 } as const satisfies Record<string, (files: Files, prng: Prng) => Partial<Files>>;
 
 /** The edits that users make most often are listed twice. */
@@ -122,20 +155,22 @@ export function generateFreeStory(seed: number): Story {
       parallel: isKilled || prng.chance(0.5) ? 1 : 4,
       failingId: prng.chance(0.15) ? pick(prng, files.rows).id : null,
       killPosition: isKilled ? prng.integer(0, files.rows.length) : null,
+      failsAtEnd: false,
     };
   });
   const commitsEachCall = commands.some(({ killPosition }) => killPosition !== null);
   return { seed, frontEnd, commands: commands.map((command) => ({ ...command, commitsEachCall })) };
 }
 
-export function firstFiles(rowCount: number, badId: number | null): Files {
+export function firstFiles(rowCount: number, badId: number | null, style: Style = {}): Files {
   const rows = Array.from({ length: rowCount }, (_, at) => ({ id: at + 1, text: at + 1 === badId ? BAD : 'ok' }));
-  return { rows, code: 1, data: 1, comment: 1, variable: 1, schedulerId: 7_300_001, inputName: 1 };
+  const versions = { code: 1, data: 1, comment: 1, variable: 1, inputName: 1, out: 1, key: 1, price: 1 };
+  return { style, rows, ...versions, schedulerId: 7_300_001, account: 'test' };
 }
 
 /** Returns a command without edits, steps, flags or faults. */
 export function plainCommand(files: Files): Command {
-  const faults = { commitsEachCall: true, failingId: null, killPosition: null };
+  const faults = { commitsEachCall: true, failingId: null, killPosition: null, failsAtEnd: false };
   return { ...files, ...faults, edits: [], steps: [], isTrial: false, flags: [], parallel: 1 };
 }
 
@@ -153,6 +188,27 @@ export function isLoop(frontEnd: FrontEndName): boolean {
   return frontEnd === 'resumable' || frontEnd === 'loop';
 }
 
+export function isScript(frontEnd: FrontEndName): boolean {
+  return isLoop(frontEnd) || frontEnd === 'map';
+}
+
+export function dataPathOf({ style }: Files): string {
+  return style.dataFolder === undefined ? 'data.txt' : `${style.dataFolder}/data.txt`;
+}
+
+export function outPathOf({ out }: Files): string {
+  return `day${out}.txt`;
+}
+
+export function keyOf({ account, key }: Files): string {
+  return `sk_${account}_${`k${key}`.repeat(12)}`;
+}
+
+export function describeStory({ seed, frontEnd, commands }: Story): string {
+  const style = Object.entries(commands[0]!.style).map(([part, form]) => (form === true ? part : `${part}: ${form}`));
+  return [`seed ${seed}`, frontEnd, ...style].join(', ');
+}
+
 export function describeCommand(command: Command): string {
   const { edits, steps, isTrial, flags, parallel, failingId, killPosition, rows } = command;
   const shown = rows.filter(({ text }) => isTrial || text !== 'ok').slice(0, FEW_ROWS);
@@ -162,6 +218,7 @@ export function describeCommand(command: Command): string {
     [...flags, `-j ${parallel}`].join(', '),
     failingId !== null && `the row with id ${failingId} fails`,
     killPosition !== null && `killed at position ${killPosition}`,
+    command.failsAtEnd && 'the script fails at its end',
   ];
   return parts.filter(Boolean).join('; ');
 }

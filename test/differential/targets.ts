@@ -40,19 +40,21 @@ export interface Target {
 const HOLD_SECONDS = 3_600;
 const JSON_TYPE = { 'content-type': 'application/json' };
 
-/** A request names its rows as `/ID:TEXT/ID:TEXT`. */
+/** A request names its rows as `/ID:TEXT/ID:TEXT`. The quote in the answer has the price, and the account of the key. */
 export async function startService(): Promise<Target> {
   let command: Command;
   let calls: Call[] = [];
   let heldPosition: number | null = null;
-  const server = createServer(({ url = '' }, response) => {
+  const server = createServer(({ url = '', headers }, response) => {
     const names = url.split('/').slice(1);
     const positions = names.map((name) => command.rows.findIndex((row) => name === rowName(row)));
     const answer = positions.some((position) => fails(command, command.rows[position])) ? 'failed' : 'done';
     const outcome = positions.some((position) => isHeld(command, position)) ? 'held' : answer;
     for (const row of names) calls.push({ row, outcome });
+    const account = /sk_(test|live)_/.exec(headers.authorization ?? '')?.[1] ?? 'test';
+    const body = JSON.stringify({ quote: `price${command.price} account-${account}`, row: names[0] });
     if (outcome === 'held') heldPosition = Math.min(...positions);
-    else response.writeHead(outcome === 'done' ? 200 : 422, JSON_TYPE).end(JSON.stringify({ row: names[0] }));
+    else response.writeHead(outcome === 'done' ? 200 : 422, JSON_TYPE).end(body);
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   return {

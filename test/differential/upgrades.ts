@@ -3,7 +3,18 @@
  */
 import { type Fault, findFault } from './oracle.ts';
 import type { Observation } from './player.ts';
-import { type Command, FEW_ROWS, FRONT_END_NAMES, firstFiles, plainCommand, type Story } from './story.ts';
+import {
+  type Command,
+  FEW_ROWS,
+  FRONT_END_NAMES,
+  type FrontEndName,
+  firstFiles,
+  isLoop,
+  isScript,
+  plainCommand,
+  type Story,
+  type Style,
+} from './story.ts';
 
 const OPENINGS: readonly Partial<Command>[] = [
   { killPosition: 6 },
@@ -11,10 +22,20 @@ const OPENINGS: readonly Partial<Command>[] = [
   { failingId: 5, flags: ['at-most-once'] },
 ];
 
+/** A release may have recorded less about these than the present build does. */
+function stylesOf(frontEnd: FrontEndName): readonly Style[] {
+  const dataFolder = isLoop(frontEnd) || frontEnd === 'program' ? '..' : 'tables';
+  if (!isScript(frontEnd)) return frontEnd === 'program' || frontEnd === 'function' ? [{ dataFolder }] : [];
+  return [
+    { settings: 'variables', sink: 'stream', key: 'variable' },
+    { settings: 'arguments', key: 'constant', dataFolder },
+  ];
+}
+
 /** These stories are not generated, so their seeds only number them. */
 export const UPGRADES: readonly Story[] = FRONT_END_NAMES.flatMap((frontEnd) =>
-  OPENINGS.map((opening) => {
-    const command = { ...plainCommand(firstFiles(FEW_ROWS, null)), flags: opening.flags ?? [] };
+  [...OPENINGS, ...stylesOf(frontEnd).map((style): Partial<Command> => ({ failingId: 5, style }))].map((opening) => {
+    const command = { ...plainCommand(firstFiles(FEW_ROWS, null, opening.style)), flags: opening.flags ?? [] };
     return { frontEnd, commands: [{ ...command, ...opening }, command] };
   }),
 ).map((story, seed) => ({ ...story, seed }));
