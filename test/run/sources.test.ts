@@ -142,9 +142,9 @@ test('a file that is too large to hash warns for a new time, and is stale with a
 
 test.for([
   { other: 'an older file', seconds: 1, stale: ['a'] },
-  { other: 'a newer file', seconds: LATER, stale: ['a'] },
+  { other: 'a newer file', seconds: LATER, stale: [], touched: ['a'] },
   { other: 'a copy with its time', seconds: 2, stale: [] },
-])('$other in place of one that is too large to hash makes $stale stale', async ({ seconds, stale }) => {
+])('$other in place of one that is too large to hash makes $stale stale', async ({ seconds, stale, touched = [] }) => {
   const { begin, end, path } = recordedRun();
   for (const name of ['a', 'b']) truncateSync(path(name), HASHED_SOURCE_BYTES_MAX + 1);
   utimesSync(path('a'), 2, 2);
@@ -152,7 +152,7 @@ test.for([
   end();
   utimesSync(path('b'), seconds, seconds);
   renameSync(path('b'), path('a'));
-  expect(await begin({ done: 'a' })).toEqual({ stale, touched: [] });
+  expect(await begin({ done: 'a' })).toEqual({ stale, touched });
 });
 
 test('a recorded digest decides even beyond the bound of one command', async () => {

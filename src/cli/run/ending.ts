@@ -59,10 +59,13 @@ export async function conclude(
   else if (job.state === 'cancelled' && !hasRefusedRows(job)) say('The job was cancelled. --again starts anew.');
   // The clean-up of the folder may print a warning, and the proof is the last line.
   const { mixedFiles, changedFiles } = await finishWork(invocation, job, how, verified);
-  const kept = keptChangesNote(
-    keptChanges.filter((name) => !staleFiles.includes(name)),
-    changedFiles,
-  );
+  // If the job is complete, the objection names the stale files.
+  const kept = isProven(verified)
+    ? keptChangesNote(
+        keptChanges.filter((name) => !staleFiles.includes(name)),
+        changedFiles,
+      )
+    : keptChangesNote(keptChanges, [...staleFiles, ...changedFiles]);
   const objection =
     resultProblem(job, verified) ??
     (isProven(verified) ? objectionOf(invocation, { mixedFiles, staleFiles, isWritten }) : null);

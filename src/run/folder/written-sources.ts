@@ -82,6 +82,6 @@ export function stampOf({ size, ctimeMs, ino }: FileStats): string {
   return `${size} ${ctimeMs} ${ino}`;
 }
 
-export function hasInode({ stamp }: Source, { ino }: FileStats): boolean {
+function hasInode({ stamp }: Source, { ino }: FileStats): boolean {
   return stamp.endsWith(` ${ino}`);
 }

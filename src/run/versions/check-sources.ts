@@ -12,7 +12,7 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { RunFolder } from '../folder/run-folder.ts';
 import { fileStats, watchForWrites } from '../folder/written-sources.ts';
 import type { Start } from '../model/backend.ts';
-import type { SourceChanges, SourceRecord } from '../model/sources.ts';
+import type { Source, SourceChanges, SourceRecord } from '../model/sources.ts';
 import type { Work } from '../model/work.ts';
 import { compareSources, type PresentFile } from './compare-sources.ts';
 import { findNamedFiles, type NamedFile } from './named-files.ts';
@@ -30,10 +30,10 @@ interface LocalRun {
 export async function checkSources(run: LocalRun, start: Start): Promise<SourceChanges> {
   const { folder, id, work, now } = run;
   const { job, how } = start;
-  const recorded = recordOf(run, job);
   const scripts = commandFiles(work, start, programFiles);
   // Unlike a script, another file of the command line may be an output, as the files of rows may.
   const others = commandFiles(work, start, argumentFiles);
+  const recorded = withPathsOf([...scripts, ...others], recordOf(run, job));
   const ofRows = (await filesOf(run, job)).filter(({ path }) => !others.some((other) => other.path === path));
   // Leave out the command's own output: the list of `ls | polaris run … > sums` includes `sums`.
   const isOwnOutput = ownOutputTest();
@@ -51,6 +51,14 @@ export async function checkSources(run: LocalRun, start: Start): Promise<SourceC
   else folder.write(id, 'sources.json', { jobId: job.id, ...next });
   if (how !== 'stored') for (const { path } of others) watchForWrites(folder, id, path);
   return changes;
+}
+
+/** Release 0.5.0 and earlier ones stored a file outside the folder by its absolute path. */
+function withPathsOf(present: readonly PresentFile[], record: SourceRecord | null): SourceRecord | null {
+  const paths = new Map(present.flatMap(({ path }) => (path.startsWith('../') ? [[resolve(path), path]] : [])));
+  const renamed = (sources: readonly Source[]): Source[] =>
+    sources.map((source) => (paths.has(source.path) ? { ...source, path: paths.get(source.path)! } : source));
+  return record && { ...record, scripts: renamed(record.scripts), files: renamed(record.files) };
 }
 
 function doneRowsOf({ progress, named }: JobJson): number {
@@ -85,7 +93,8 @@ function commandFiles(
     const stats = fileStats(file);
     if (stats === null || file === resolve(input?.label ?? '')) return [];
     const inner = relative('.', file);
-    const path = inner.startsWith('../') ? file : inner;
+    // A path such as `../data` leads to another file once the project has moved.
+    const path = inner.startsWith('../') && !JSON.stringify(request.metadata).includes(inner) ? file : inner;
     return { path, stats, isDone: doneRowsOf(job) > 0, isLeft: how !== 'stored' };
   });
 }

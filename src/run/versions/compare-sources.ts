@@ -8,7 +8,7 @@
 
 import { budgetedHasher, type FileChange } from '../../base/system/file-version.ts';
 import { MIB } from '../../base/units.ts';
-import { type FileStats, hasInode, stampOf } from '../folder/written-sources.ts';
+import { type FileStats, stampOf } from '../folder/written-sources.ts';
 import type { Source, SourceChanges, SourceRecord } from '../model/sources.ts';
 import { NAMED_FILES_MAX, type NamedFile } from './named-files.ts';
 
@@ -112,8 +112,8 @@ export function changeOf(source: Source, stats: FileStats): FileChange {
   }
   // A copy or a move of the folder keeps only the modification time.
   if (stats.mtimeMs === source.modifiedMs) return 'same';
-  // `touch` keeps the inode and advances the time. All else has put another file there.
-  const mayBeTouched = source.state !== 'changed' && hasInode(source, stats) && stats.mtimeMs > source.modifiedMs;
+  // `touch` and a plain copy advance the time, so only an older file is surely another one.
+  const mayBeTouched = source.state !== 'changed' && stats.mtimeMs > source.modifiedMs;
   return mayBeTouched ? 'touched' : 'changed';
 }
 
