@@ -27,6 +27,7 @@ import { jobsOfRun } from './folder/visit-run.ts';
 import type { Machines } from './model/backend.ts';
 import type { RunHost } from './model/host.ts';
 import type { CodePaths } from './model/submission.ts';
+import { lostScratchOf, type Place, watchScratch } from './versions/job-scratch.ts';
 import { changedOpenedFiles, inheritOpenedFiles, type JobOfRun, watchOpenedFiles } from './versions/opened-files.ts';
 
 /** Maximum buffered lines about machines. Further lines are dropped until the script polls. */
@@ -58,6 +59,8 @@ interface OpenRequest extends Pick<Watch, 'folders' | 'ignored'> {
   readonly slots?: number | null;
   /** A pickled function reads these variables. */
   readonly usedEnv?: readonly string[];
+  /** The variables of the ids and scratch folders that the function uses. */
+  readonly assigned?: readonly string[];
 }
 
 type MapRequest =
@@ -65,6 +68,7 @@ type MapRequest =
   | { readonly type: 'open-earlier'; readonly runId: string }
   | ({ readonly type: 'changed' } & JobOfRun)
   | { readonly type: 'inherit'; readonly from: JobOfRun; readonly to: JobOfRun; readonly accepted: readonly string[] }
+  | ({ readonly type: 'scratch'; readonly reused?: JobJson['reused'] | null } & JobOfRun)
   | { readonly type: 'work' }
   | { readonly type: 'close' }
   | { readonly type: 'machines'; readonly jobId: string }
@@ -108,6 +112,11 @@ export class MapNode {
         return changedOpenedFiles(request.runId, request.jobId);
       case 'inherit':
         return inheritOpenedFiles(request.from, request.to, request.accepted);
+      case 'scratch':
+        return lostScratchOf(this.#placeOf(request.runId), {
+          id: request.jobId,
+          ...(request.reused && { reused: request.reused }),
+        });
       case 'work':
         await this.#closeEarlier();
         return run.startWork();
@@ -185,6 +194,7 @@ export class MapNode {
       ...(name === null ? { command } : { name }),
       again: request.again || (isOutdated && !request.hasEffects && !reuses && name === null),
       jobType: ANY_FUNCTION,
+      watch: (jobs: () => readonly JobJson[]) => watchScratch(this.#placeOf(id), request.assigned ?? [], jobs),
     };
     const machines = { on, env, usedEnv, slotsMin: request.processes ?? 1, isMap: true };
     this.#run =
@@ -201,7 +211,11 @@ export class MapNode {
     const previous = { earlier, older: older.slice(0, OLDER_JOBS_MAX), similar, removed: folder.tombstoneOf(command) };
     const found = { runId: id, runsDir: folder.runsDir, isNew, wasRemoved, ...previous };
     // The machines of `on` take far longer to start than this process.
-    return { ...folder.holderOf(id), ...found, isReusable: on.length === 0 };
+    return { ...folder.holderOf(id), ...found, isReusable: on.length === 0, watchesScratch: true };
+  }
+
+  #placeOf(runId: string): Place {
+    return { folder: this.#folder, runId, environment: this.#host.environment };
   }
 
   /** An empty file marks the runs with this key. The labels of a killed run could only be read by starting its node. */

@@ -1,6 +1,6 @@
 /**
  * The notes of the last line about answers that a command takes from an earlier one: their age, the files that they
- * name, and the files that were not compared.
+ * name or have left in a scratch folder, and the files that were not compared.
  */
 import { join } from 'node:path';
 import { PolarisError } from '../base/errors.ts';
@@ -15,6 +15,7 @@ import { fileStats } from './folder/written-sources.ts';
 import type { Invocation, Start } from './model/backend.ts';
 import { fileNamesText } from './model/change-text.ts';
 import { runIdOf } from './model/work.ts';
+import { lostScratchOf } from './versions/job-scratch.ts';
 
 /** The first answers are searched for paths, up to this many. Each text costs a system call. */
 export const SEARCHED_ANSWERS_MAX = 1_000;
@@ -33,6 +34,10 @@ export async function replayNotes(invocation: Invocation, { job, how }: Start): 
   const sources = folder.read(runIdOf(work), 'sources.json')?.files.map(({ path }) => path) ?? [];
   // With `--files`, the sources are not recorded by name.
   if (how !== 'new' && work.files === null) notes.push(...(await overwrittenNotes(invocation, job, new Set(sources))));
+
+  const place = { folder, runId: runIdOf(work), environment: host.environment };
+  const lost = lostScratchOf(place, job).map(({ variable }) => `$${variable}`);
+  if (lost.length > 0) notes.push(`files that done rows have left in ${lost.join(' and ')} are gone`);
 
   const { NAMED_FILES_MAX } = await import('./versions/named-files.ts');
   if (sources.length >= NAMED_FILES_MAX)

@@ -2,7 +2,7 @@
 /** A command that differs from the previous one gives the result of a plain loop, or says truly what differs. */
 
 import { once } from 'node:events';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { dirname, join } from 'node:path';
@@ -206,6 +206,44 @@ test(
     expect(await call('5940')).toMatch(/done rows had another value of \$API_TOKEN, \$LSB_JOBID(?!,)/);
   },
 );
+
+test('the last line of an incomplete job names a file beside which its project was moved', async () => {
+  const top = testDirectory();
+  for (const [year, rate] of Object.entries({ second: '3', first: '2' })) {
+    mkdirSync(join(top, year));
+    writeFileSync(join(top, year, 'rate'), rate);
+  }
+  const words = ['run', '--', 'test {} = a && cat ../rate', ':::', 'a', 'b'];
+  mkdirSync(join(top, 'first/code'));
+  expect((await polarisIn(join(top, 'first/code'), words)).stdout).toBe('2');
+  renameSync(join(top, 'first/code'), join(top, 'second/code'));
+  expect(lastLine((await polarisIn(join(top, 'second/code'), words)).stderr)).toMatch(/^Incomplete.* \.\.\/rate/);
+});
+
+test('the last line names a key of the environment that has gone from test to live, and no renewed one', async () => {
+  const { write, run } = folder();
+  write('charge.sh', 'test $1 != "$BAD"');
+  const call = async (key: string, BAD = '') =>
+    lastLine((await run('-- sh charge.sh {} ::: a b', { env: { BAD, STRIPE: `sk_${key.padEnd(24, '1')}` } })).stderr);
+  await call('test_a', 'b');
+  expect(await call('test_b')).not.toContain('STRIPE');
+  expect(await call('live_c')).toContain('another value of $STRIPE');
+});
+
+test('the last line names a scratch folder that a requeued job has found empty', async () => {
+  const { write, run } = folder();
+  write('case.sh', 'test $1 != "$BAD" && echo $1 > "$TMPDIR/$1"');
+  const TMPDIR = join(testDirectory(), 'pbs.51[3].server');
+  const call = async (BAD = '') => {
+    rmSync(TMPDIR, { recursive: true, force: true });
+    mkdirSync(TMPDIR);
+    return lastLine(
+      (await run('-- sh case.sh {} ::: a b', { env: { BAD, TMPDIR, PBS_JOBID: '51[3].server' } })).stderr,
+    );
+  };
+  expect(await call('b')).not.toContain('TMPDIR');
+  expect(await call()).toContain('files that done rows have left in $TMPDIR are gone');
+});
 
 test('the last line names a changed scratch folder only if a script leaves files there', nightly(), async () => {
   const { write, run } = folder();

@@ -42,7 +42,7 @@ const MODE = /(?<![A-Za-z\d])(test|live)[_-][A-Za-z\d]{12}/g;
 
 /** @param name the variable, field, header or parameter that holds the value */
 export function isCredential(name: string, value: string, place: Place): boolean {
-  if (!hasCredentialName(name, place)) return false;
+  if (!hasCredentialName(name, place) || (place !== 'request' && PROGRAM_CURSOR.test(name))) return false;
   // A model has tokens too, so that name alone makes no credential.
   if (place === 'setting' && /token$/i.test(name)) {
     const token = value.replace(SCHEME, '');
@@ -54,7 +54,7 @@ export function isCredential(name: string, value: string, place: Place): boolean
 
 /** Whether a value under this name may be a credential. */
 export function hasCredentialName(name: string, place: Place): boolean {
-  return NAMES[place].test(name) && !OTHER_NAME.test(name) && (place === 'request' || !PROGRAM_CURSOR.test(name));
+  return NAMES[place].test(name) && !OTHER_NAME.test(name);
 }
 
 /** Whether the text is one word with letters and digits. */

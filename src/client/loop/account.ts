@@ -36,8 +36,17 @@ const EPOCH = /(?<!\d)(\d{10})\d*(?:\.\d+)?/g;
 
 type Named<Value> = readonly [name: string, value: Value];
 
-/** @param source the text of the calling file */
-export function accountDigest(credentials: readonly string[], mapper: object, reads: Reads, source: string): string {
+/**
+ * @param source the text of the calling file
+ * @param isFormer as in `Masker`
+ */
+export function accountDigest(
+  credentials: readonly string[],
+  mapper: object,
+  reads: Reads,
+  source: string,
+  isFormer: boolean,
+): string {
   const unread = [...reads].flatMap(([owner, { named }]) => entriesOf(owner).filter(([name]) => !named.has(name)));
   const words = new Set(source.match(/\w{2,}/g));
   const environment = Object.entries(process.env).filter(([name]) => words.has(name));
@@ -50,7 +59,7 @@ export function accountDigest(credentials: readonly string[], mapper: object, re
   const files = new Set([...names.filter((name) => CONFIG_FILE.test(name)), ...(source.match(READ_FILE) ?? [])]);
   texts.push(...[...files].flatMap(textsOfFile));
 
-  const masker = new Masker(process.env, credentials);
+  const masker = new Masker(process.env, credentials, isFormer);
   // A text may contain a credential that only a later name reveals.
   for (const [name, text] of texts) masker.mask(text, name);
   const kept = texts.flatMap(([name, text]) => {

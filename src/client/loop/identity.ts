@@ -5,9 +5,10 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import { orNull } from '../../base/failures/or-null.ts';
+import { keyModeOf } from '../../base/text/credentials.ts';
 import { pathOfScript, sourceOf } from './closure.ts';
 import { classNameOf, Digester, digestOf, fieldsOf, isPlainObject } from './digests.ts';
-import { type Normalized, normalize } from './normalized.ts';
+import { normalize } from './normalized.ts';
 import type { OpenCall } from './protocol.ts';
 import { type Reach, withoutComments } from './reach.ts';
 import { readsOf } from './reads.ts';
@@ -35,7 +36,8 @@ let initialNames: ReadonlySet<string> | undefined;
 export type Identity = Pick<
   OpenCall,
   'title' | 'text' | 'file' | 'values' | 'code' | 'objects' | 'variables' | 'paths' | 'settings'
-> & { readonly normalized: Normalized };
+> &
+  Required<Pick<OpenCall, 'normalized' | 'fields' | 'keyModes'>>;
 
 /** Returns the place from which this function was called. */
 export function callerOf(called: (...args: never[]) => unknown): CallSite | null {
@@ -87,7 +89,17 @@ export function identityOf(
     settings,
     paths: pathsOf(reach),
     normalized: normalize(mapper, reach, reads, [source ?? '', text], settings),
+    fields: reach.fieldDigests(),
+    keyModes: keyModesOf(source ?? ''),
   };
+}
+
+/** A client may hide its key, so the environment variables that the calling file names are searched too. */
+function keyModesOf(source: string): Record<string, string> {
+  const modes = Object.entries(process.env).map(([name, value = '']) => [name, keyModeOf(value)] as const);
+  return Object.fromEntries(
+    modes.flatMap(([name, mode]) => (mode && source.includes(name) ? [[`$${name}`, mode]] : [])),
+  );
 }
 
 function pathsOf({ texts }: Reach): string[] {

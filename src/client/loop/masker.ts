@@ -2,44 +2,24 @@
  * Masker: replaces the values that differ between invocations of a script: credentials, and the ids and folders that a
  * scheduler assigns. polarisd/code/_masker.py has the same rules.
  *
- * What is masked is not compared, so these rules are stricter than those that hide passwords in messages. A name alone
- * makes no credential, since `pad_token: '<pad>'` is a setting.
+ * All ids get one mask, and so do all folders, since two variables may be equal at one invocation and differ at the next.
  */
+import {
+  type Assigned,
+  assignedVariables,
+  type Environment,
+  SCRATCH_FOLDERS,
+} from '../../base/system/assigned-variables.ts';
+import { isCredential, isRandom } from '../../base/text/credentials.ts';
 
-/** The environment variables that the system or a scheduler sets for each invocation of a script. */
-export const ASSIGNED: readonly string[] = [
-  'SLURM_JOB_ID',
-  'SLURM_JOBID',
-  'SLURM_ARRAY_JOB_ID',
-  'SLURM_TMPDIR',
-  'PBS_JOBID',
-  'LSB_JOBID',
-  'INVOCATION_ID',
-  'TMPDIR',
-];
 /** A longer text is data, and is not searched. */
 export const TEXT_LENGTH_MAX = 10_000;
 /** Each text is searched for each credential. Further ones are data, such as the tokens of all users. */
 const CREDENTIALS_MAX = 100;
 export const MASK = '<credential>';
-const NAME =
-  /(?:token|secret|authorization|cookie|(?:api|access|secret|private|subscription)[_-]?key(?:[_-]?id)?|(passw(?:or)?d))$/i;
-const CURSOR = /(?:page|next|continuation|sync|resume)[_-]?token$/i;
-/** Matches one word with letters and digits that is no address or path. */
-const RANDOM = /^(?!0x|\.*\/|\w+:\/\/)(?=.*\d)(?=.*[A-Za-z])\S+$/;
 const FORMS =
   /\b(?:Bearer|Basic|[Tt]oken) ([\w.~+/=-]{16,})|:\/\/[^\s:/@]*:([^\s/@]{8,})@|\b((?:sk[_-]|eyJ)[\w.-]{20,})/g;
 const PARAMETER = /(?<![\w-])([\w-]+)=([^\s&;]+)/g;
-
-type Environment = Readonly<Record<string, string | undefined>>;
-
-/** The longest value comes first, since a folder may contain the id. */
-export function assignedVariables(environment: Environment): (readonly [variable: string, value: string])[] {
-  // PBS appends the index of an array to the id, in brackets.
-  return ASSIGNED.map((name) => [name, environment[name]?.replace(/\[.*|\/+$/, '') ?? ''] as const)
-    .filter(([, value]) => value !== '')
-    .sort(([, one], [, other]) => other.length - one.length);
-}
 
 export class Masker {
   /** `folder`, `credentials` and `assigned` hold the values that were replaced. */
@@ -49,13 +29,19 @@ export class Masker {
   readonly #known: Set<string>;
   /** The working directory is replaced at the start of paths, since it may move. */
   readonly #folder = process.cwd();
-  readonly #assigned: readonly (readonly [variable: string, value: string])[];
+  readonly #assigned: Assigned;
+  readonly #isFormer: boolean;
 
-  /** @param known credentials that another masker has found */
-  constructor(environment: Environment = process.env, known: readonly string[] = []) {
+  /**
+   * @param known credentials that another masker has found
+   * @param isFormer masks as release 0.5.0 did, which named each mask after its variable
+   */
+  constructor(environment: Environment = process.env, known: readonly string[] = [], isFormer = false) {
     const ofVariables = Object.entries(environment).flatMap(([name, value = '']) => credentialsIn(name, value));
     this.#known = new Set([...known, ...ofVariables]);
-    this.#assigned = assignedVariables(environment);
+    const assigned = assignedVariables(environment);
+    this.#assigned = isFormer ? assigned.map(([name, value]) => [name, value.replace(/\[.*/, '')]) : assigned;
+    this.#isFormer = isFormer;
   }
 
   /** @param name the variable, field or key that holds the text */
@@ -67,7 +53,8 @@ export class Masker {
       masked = masked.replaceAll(value, (_, at: number, whole: string) => {
         if (/\d/.test(whole.charAt(at - 1) + whole.charAt(at + value.length))) return value;
         this.assigned[variable] = value;
-        return `<${variable}>`;
+        if (this.#isFormer) return `<${variable}>`;
+        return SCRATCH_FOLDERS.includes(variable) ? '<scratch>' : '<id>';
       });
     }
     return masked;
@@ -91,20 +78,14 @@ export class Masker {
 
   #learn(text: string, name: string): void {
     for (const credential of credentialsIn(name, text)) this.#known.add(credential);
-    for (const [, ...groups] of text.matchAll(FORMS))
-      if (RANDOM.test(groups.join(''))) this.#known.add(groups.join(''));
+    for (const [, ...groups] of text.matchAll(FORMS)) if (isRandom(groups.join(''))) this.#known.add(groups.join(''));
     for (const [, key = '', value = ''] of text.matchAll(PARAMETER))
-      if (isCredential(key, value)) this.#known.add(value);
+      if (isCredential(key, value, 'code')) this.#known.add(value);
   }
 }
 
 /** Each value of a list such as `user=7; session=…` is judged alone, since the others may name the account. */
 function credentialsIn(name: string, text: string): string[] {
   const values = text.includes(';') ? Array.from(text.matchAll(PARAMETER), ([, , value = '']) => value) : [];
-  return (values.length > 0 ? values : [text]).filter((value) => isCredential(name, value));
-}
-
-function isCredential(name: string, value: string): boolean {
-  const found = NAME.exec(name);
-  return found !== null && !CURSOR.test(name) && value.length >= (found[1] ? 8 : 16) && RANDOM.test(value);
+  return (values.length > 0 ? values : [text]).filter((value) => isCredential(name, value, 'code'));
 }

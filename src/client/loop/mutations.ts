@@ -10,10 +10,11 @@
 
 import { WriteStream } from 'node:fs';
 import { Socket } from 'node:net';
+import { resolve } from 'node:path';
 import { callShowingThis, wordsOf } from './closure.ts';
 import { Digester, fieldsOf, isPlainObject, publicPartsOf } from './digests.ts';
 import { isConnection, prunedView } from './normalized.ts';
-import { RARE_CHANGE } from './protocol.ts';
+import { type Output, RARE_CHANGE } from './protocol.ts';
 import { Reach } from './reach.ts';
 import { fieldOf, type Reads, readsOf } from './reads.ts';
 import { isSmallJson } from './small-json.ts';
@@ -56,7 +57,8 @@ export class Mutations {
   #compareAt = 0;
   #answeredCount = 0;
   readonly #clients: readonly object[];
-  readonly #streams = new Set<WriteStream>();
+  /** The file streams that the mapper reaches, with the names of their variables. */
+  readonly #streams = new Map<WriteStream, string>();
 
   /**
    * @param clients objects that the rows share, and whose state changes are ignored
@@ -67,6 +69,10 @@ export class Mutations {
     this.#mapper = mapper;
     this.#before = reach;
     this.#watch(firstRows);
+  }
+
+  get outputs(): Output[] {
+    return [...this.#streams].flatMap(([{ path }, name]) => (path ? [[name, resolve(String(path))] as const] : []));
   }
 
   /** Runs one call of the mapper, after recording the state to compare with. */
@@ -135,7 +141,7 @@ export class Mutations {
 
   /** Resolves when the file streams that the mapper reaches are flushed. Returns null if they already are. */
   flushStreams(): Promise<unknown> | null {
-    const busy = [...this.#streams].filter(
+    const busy = [...this.#streams.keys()].filter(
       (stream) => stream.writableLength > 0 && stream.writable && !stream.writableCorked,
     );
     return busy.length === 0
@@ -183,7 +189,7 @@ export class Mutations {
     for (const { name, value, isOwn, depth } of queue) {
       if (typeof value !== 'object' || value === null || seen.has(value) || seen.size === WATCHED_MAX) continue;
       seen.add(value);
-      if (value instanceof WriteStream) this.#streams.add(value);
+      if (value instanceof WriteStream) this.#streams.set(value, name);
       // A file that is not in append mode counts as a mutation, because the next run truncates it.
       if (value instanceof WriteStream && !String(Reflect.get(value, 'flags')).startsWith('a')) this.#found.add(name);
       const named = this.#reads.get(value)?.named;

@@ -26,6 +26,8 @@ export interface Normalized {
   readonly credentials: readonly string[];
   readonly assigned: { readonly [variable: string]: string };
   readonly folder: string | null;
+  /** The same description with the masks of release 0.5.0, for its records. Absent unless a value was assigned. */
+  readonly former?: Normalized;
 }
 
 /** Leaves out the unread fields, and the clients that the mapper creates on demand. */
@@ -51,7 +53,20 @@ export function normalize(
   sources: readonly string[],
   settings: Normalized['settings'],
 ): Normalized {
-  const masker = new Masker();
+  const normalized = describe(mapper, reach, reads, sources, settings, false);
+  if (Object.keys(normalized.assigned).length === 0) return normalized;
+  return { ...normalized, former: describe(mapper, reach, reads, sources, settings, true) };
+}
+
+function describe(
+  mapper: object,
+  reach: Reach,
+  reads: Reads,
+  sources: readonly string[],
+  settings: Normalized['settings'],
+  isFormer: boolean,
+): Normalized {
+  const masker = new Masker(process.env, [], isFormer);
   const mask = (text: string, name: string): string => masker.mask(text, name);
   const masked = Object.entries(settings).flatMap(([name, value]) => {
     const json = JSON.stringify(value, (key, part) => (typeof part === 'string' ? mask(part, key || name) : part));
@@ -64,7 +79,7 @@ export function normalize(
   return {
     code,
     settings: Object.fromEntries(masked),
-    account: credentials.length === 0 ? '' : accountDigest(credentials, mapper, reads, sources.join('\n')),
+    account: credentials.length === 0 ? '' : accountDigest(credentials, mapper, reads, sources.join('\n'), isFormer),
     credentials,
     assigned: masker.assigned,
     folder: masker.folder,

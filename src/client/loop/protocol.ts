@@ -24,6 +24,8 @@ export const RERUN_VARIABLE = 'POLARIS_RERUN';
  * answers are mixed instead of the call being refused.
  */
 export const RARE_CHANGE = 'effect on some rows';
+/** A run notes the versions of this many files. A lazy call reports the files of as many rows. */
+export const NOTED_FILES_MAX = 200_000;
 export type Rerun = 'amend' | 'again';
 
 /** Distinguishes a call from the other calls of its script. All values but `title` are digests. */
@@ -60,6 +62,15 @@ export interface OpenCall extends CallIdentity {
   readonly generators?: readonly string[];
   /** Absent if the script has the package of an earlier release, or could not inspect its function. */
   readonly normalized?: Normalized;
+  /**
+   * The digests of the function's variables or of their fields, read or not, so that a message can name those that
+   * differ. The packages of release 0.5.0 and earlier send neither this nor the next two fields.
+   */
+  readonly fields?: { readonly [name: string]: string };
+  /** The modes of keys that the settings and credentials do not show, by the variable that holds the key. */
+  readonly keyModes?: { readonly [name: string]: string };
+  /** The open files that the function may write to. */
+  readonly outputs?: readonly Output[];
   readonly pid: number;
   /** A `script` ends, so its finished calls are replayed after a crash. The other programs go on indefinitely. */
   readonly program: 'script' | 'server' | 'notebook';
@@ -92,6 +103,8 @@ export interface OpenCall extends CallIdentity {
  * call.
  */
 export type RowFile = readonly [row: number, path: string, isNested?: boolean];
+
+export type Output = readonly [variable: string, absolutePath: string];
 
 /** A row has this word as a text or a number. */
 export type Mention = readonly [row: number, word: string];

@@ -8,6 +8,11 @@ import { Digester, fieldsOf, isPlainObject, type View } from './digests.ts';
 
 /** Limit on inspector requests. Each function and each instance with private fields needs one, of about 1 ms. */
 const INSPECTIONS_MAX = 200;
+/** Digests of fields stop at this depth and number. A message then names the object that contains the field. */
+const FIELD_DEPTH = 2;
+const FIELDS_MAX = 300;
+/** Matches a key that a message may show. Any other key is data, and may be a secret. */
+const FIELD_NAME = /^(?!.*[A-Za-z\d]{20})[A-Za-z_][\w-]{0,63}$/;
 /** Matches a string literal or an escape, which are captured, or else whitespace and comments. */
 const TEXT_OR_COMMENT =
   /("(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|`(?:\\[\s\S]|[^`\\])*`|\\.)|(?:\s|\/\/.*|\/\*[\s\S]*?\*\/)+/g;
@@ -77,12 +82,38 @@ export class Reach {
     );
   }
 
+  /** Returns the `fields` of the protocol. A client has no digest, since it may be created on demand. */
+  fieldDigests(): Record<string, string> {
+    const digests: Record<string, string> = {};
+    const pending = Array.from(this.variables, ([name, { value }]) => ({ name, value, depth: 0 }));
+    for (const { name, value, depth } of pending) {
+      if ((value ?? null) === null || typeof value === 'function' || this.objects.has(value as object)) continue;
+      const keys = depth < FIELD_DEPTH ? this.#keysOf(value) : [];
+      if (keys.length === 0 || pending.length + keys.length > FIELDS_MAX) digests[name] = this.#digester.line(value);
+      else
+        for (const key of keys) {
+          const field = Object.getOwnPropertyDescriptor(value, key)?.value;
+          pending.push({ name: `${name}.${key}`, value: field, depth: depth + 1 });
+        }
+    }
+    return digests;
+  }
+
   /** Returns the fields of an instance of the user's own classes, or null. */
   fieldsOf(instance: object): unknown[] | null {
     const types = this.#classesOf(instance);
     if (types.length === 0) return null;
     const hasPrivate = types.some((type) => sourceOf(type).includes('.#')) && this.#inspections++ < INSPECTIONS_MAX;
     return [...types, ...fieldsOf(instance), ...((hasPrivate && privateFieldsOf(instance)?.values()) || [])];
+  }
+
+  /** Returns the keys of a record or of an instance of the user's classes, unless they would not show all its data. */
+  #keysOf(value: unknown): string[] {
+    if (typeof value !== 'object' || value === null || Symbol.toStringTag in value || Array.isArray(value)) return [];
+    const types = isPlainObject(value) ? null : this.#classesOf(value);
+    if (types?.length === 0 || types?.some((type) => sourceOf(type).includes('.#'))) return [];
+    const keys = Object.keys(value);
+    return keys.every((key) => FIELD_NAME.test(key)) ? keys : [];
   }
 
   #classesOf(instance: object): object[] {

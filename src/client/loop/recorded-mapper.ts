@@ -95,6 +95,7 @@ export class RecordedMapper<Row> {
       settings: { ...identity.settings, ...classesOf(rows ?? []) },
       rows: rows === null ? '' : hash('sha256', digests),
       rowFiles: rows?.flatMap((row, at) => this.#pathsOf(row).map((path) => [at, path] as const)) ?? [],
+      outputs: this.#mutations.outputs,
       total: this.#total,
       width: Math.min(concurrency, rows?.length ?? options.buffersize!),
       script: JSON.stringify(process.argv[1] === undefined ? process.execArgv : process.argv.slice(1)),

@@ -17,6 +17,7 @@ import {
   AnswerBatch,
   type CloseCall,
   forEachAnswer,
+  NOTED_FILES_MAX,
   type NodeMessage,
   type OpenCall,
   type Permit,
@@ -99,7 +100,8 @@ export class Recorder implements Receiver {
   add(line: string, classes: RowReport['classes'], pathsOf: () => readonly string[]): number {
     Object.assign(this.#report.classes, classes);
     this.#report.lines.push(line);
-    if (!this.#permit?.isReplayOver) for (const path of pathsOf()) this.#report.rowFiles.push([this.#pulled, path]);
+    if (!this.#permit?.isReplayOver || this.#pulled < NOTED_FILES_MAX)
+      for (const path of pathsOf()) this.#report.rowFiles.push([this.#pulled, path]);
     return this.#pulled++;
   }
 

@@ -21,7 +21,9 @@ import type { RunClient, RunHost } from '../model/host.ts';
 import { keyOf, keyOfJob } from '../model/identity.ts';
 import { runIdOf, type Work } from '../model/work.ts';
 import { stoppedAtCredentials } from '../previous/changes.ts';
+import { watchScratch } from '../versions/job-scratch.ts';
 import { watchOpenedFiles } from '../versions/opened-files.ts';
+import { namedVariables } from '../versions/variables.ts';
 import { chosenSlots, localSlots, slotsOfEachMachine } from './slots.ts';
 
 /** How long a run waits for its completion notices: enough for a few attempts at a webhook. */
@@ -116,6 +118,8 @@ async function openEngine(
     reuses: work.isReuse,
     isTemporary: isDryRun,
     jobType: isFunction(request.code?.manifest) ? ANY_FUNCTION : request.name,
+    watch: (jobs: () => readonly JobJson[]) =>
+      watchScratch({ folder, runId: id, environment: host.environment }, namedVariables(work), jobs),
   };
   const run =
     remote === undefined || isDryRun

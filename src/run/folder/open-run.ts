@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { PolarisError } from '../../base/errors.ts';
 import { unless } from '../../base/failures/expected-errors.ts';
 import type { Settings } from '../../node/config.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
 import { claimRun } from './claim-run.ts';
 import { cleanUp, discard, removeFinished, warnOfCleanUp } from './clean-up.ts';
@@ -48,6 +49,8 @@ export interface RunOptions extends Pick<PrivateNodeOptions, 'expectsWorkers' | 
   readonly folder?: RunFolder;
   /** The caller owns the run already. */
   readonly ownership?: Ownership | undefined;
+  /** Called when the work starts. The function that it returns gets the jobs after the node has stopped. */
+  readonly watch?: (jobs: () => readonly JobJson[]) => (last: readonly JobJson[]) => void;
 }
 
 export interface OpenRun extends Pick<PrivateNode, 'drain' | 'closeKept' | 'started' | 'jobs' | 'startWork'> {
@@ -70,8 +73,7 @@ export interface OpenRun extends Pick<PrivateNode, 'drain' | 'closeKept' | 'star
 export async function openRun(host: RunHost, options: RunOptions): Promise<OpenRun> {
   const { id, name, slots, again = false, isTemporary = false, folder = new RunFolder() } = options;
   folder.create();
-  const stored = folder.read(id, 'run.json');
-  const known = folder.storedJobs(id);
+  const [stored, known] = [folder.read(id, 'run.json'), folder.storedJobs(id)];
   if (again && name === undefined && known.length >= JOBS_PER_RUN_MAX) await removeFinished(folder, id);
   const settings = { ...options.settings, ...(slots !== undefined && { slots }) };
   const expectedType = again || known[0]?.state !== 'done' ? options.jobType : undefined;
@@ -82,11 +84,13 @@ export async function openRun(host: RunHost, options: RunOptions): Promise<OpenR
   const own = { ...nodeOptions, id, expectedType, expectsWorkers, executorOf, earlierNode: () => other };
   const node = await (ownership ? startPrivateNode(host, own, ownership) : takeNode(host, own, options.signal));
   const inherit = () => inheritFromReused(folder, id, node, [id, ...othersStopped.keys()]);
+  let endWatch: ((last: readonly JobJson[]) => void) | undefined;
   const stop = async (isSpent = isTemporary): Promise<void> => {
     if (name !== undefined) await collectGarbage(host, node);
     await node.stop((jobs) => {
       // A job that reuses all its rows starts no work.
       inherit();
+      endWatch?.(jobs);
       // The journals of a script may have answers before its node has a job.
       if (isSpent || (jobs.length === 0 && folder.read(id, 'script.json') === null)) discard(folder, id);
     });
@@ -122,6 +126,7 @@ export async function openRun(host: RunHost, options: RunOptions): Promise<OpenR
       jobs: node.jobs,
       startWork() {
         inherit();
+        endWatch ??= options.watch?.(node.jobs);
         node.startWork();
       },
       rowsWithLostFiles: (job) => rowsWithLostFiles(folder, id, job),

@@ -34,6 +34,7 @@ import type { Json, Range } from '../../base/types.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { syncDirectory } from '../../raft/store/sync-mark.ts';
 import { startTimeOf } from '../../worker/jobhost/protocol/processes.ts';
+import type { JobScratch } from '../model/scratch.ts';
 import type { SourceRecord } from '../model/sources.ts';
 import { generationDir, newestGeneration } from './generations.ts';
 import { FOLDER, IS_MOVED, RUNS } from './local-runs.ts';
@@ -87,6 +88,7 @@ interface RunFiles {
   /** The jobs when the node last stopped, newest first. Absent while it runs, and after a crash. */
   'jobs.json': { readonly jobs: readonly JobJson[] };
   'sources.json': SourceRecord;
+  'scratch.json': { readonly jobs: Record<string, JobScratch> };
   /** The key of the last command that continued the run with other fields. */
   'amended.json': { readonly key: string };
   /** By job, the points whose files may not be durable yet (unsynced-rows.ts). */
@@ -120,6 +122,7 @@ interface RunFiles {
 const DURABLE_FILES: readonly (keyof RunFiles)[] = [
   'run.json',
   'sources.json',
+  'scratch.json',
   'amended.json',
   'script.json',
   'unsynced.json',

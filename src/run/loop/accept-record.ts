@@ -3,13 +3,15 @@
  */
 import { type OpenCall, RARE_CHANGE } from '../../client/loop/protocol.ts';
 import type { CallRecord, Found } from './call-store.ts';
+import { differingValues, switchedKeys } from './differences.ts';
 import { Overlap, rowLinesOf } from './journal/overlap.ts';
 import { rootFolder } from './local-paths.ts';
-import { changeOf, rowsText } from './loop-notices.ts';
+import { adviceFor, changeOf, rowsText } from './loop-notices.ts';
 import type { LoopRun } from './loop-run.ts';
-import { type NamedFiles, newerFiles } from './named-files.ts';
-import { inheritedUse, keepsOtherCredential, otherAccount } from './normalized-call.ts';
-import type { Change, Pairing } from './previous-call.ts';
+import { type LostEffects, lostEffects } from './lost-effects.ts';
+import type { NamedFiles } from './named-files.ts';
+import { type Comparable, inheritedUse, keepsOtherCredential, otherAccount } from './normalized-call.ts';
+import { amendedValues, type Change, type Pairing } from './previous-call.ts';
 import { filesOfUnfinishedRows, wordsToFind } from './repaired-files.ts';
 import { differingSettings } from './settings.ts';
 
@@ -18,9 +20,10 @@ export class NeedsChoice extends Error {
   /** Words for the script to find in its rows, which may show that only unfinished rows use an edited file. */
   readonly words: readonly string[];
 
-  /** @param done null if the number is unknown */
-  constructor(done: number | null, change: Change, words: readonly string[] = []) {
-    super(`an earlier run has done ${done === null ? 'some of these rows' : rowsText(done)}, and ${changeOf(change)}`);
+  /** @param done null if the number is unknown. @param changes the first one is shown */
+  constructor(done: number | null, changes: readonly [Change, ...Change[]], words: readonly string[] = []) {
+    const rows = done === null ? 'some of these rows' : rowsText(done);
+    super(`an earlier run has done ${rows}, and ${changeOf(changes[0])}${adviceFor(changes)}`);
     this.words = words;
   }
 }
@@ -34,7 +37,16 @@ export interface CallStart {
   explainRestart(text: string): void;
 }
 
-export type Candidate = Pairing<CallRecord & { readonly isUsed: boolean }> & Pick<Found, 'journal'>;
+export interface Candidate
+  extends Pairing<CallRecord & Pick<Comparable, 'isAligned'> & { readonly isUsed: boolean }>,
+    Pick<Found, 'journal'> {
+  /** The run that has the earlier call, if that is another one. */
+  readonly runId?: string;
+}
+
+/** A named call keeps its answers for good, so the names of its differences are bounded. */
+const OVERLOOKED_MAX = 100;
+const NOTHING_LOST: LostEffects = { renamed: [], places: [], doubts: [] };
 
 /** Returns the `CallRecord` to store when the call resumes this earlier call. @throws NeedsChoice */
 export async function acceptRecord(start: CallStart, fresh: CallRecord, candidate: Candidate): Promise<CallRecord> {
@@ -42,13 +54,25 @@ export async function acceptRecord(start: CallStart, fresh: CallRecord, candidat
   const { recorded, journal } = candidate;
   const { id, order, job, written, finishedAt, mutated, grown, classes, donors, trialOf } = recorded;
   const isCompared = !recorded.isUsed && journal.doneCount > 0;
-  const differing = isCompared ? [...differingSettings(recorded, fresh), ...rewoundGenerators(recorded, call)] : [];
+  const lost = isCompared ? lostEffects(recorded, call, files) : NOTHING_LOST;
+  const settings = [...differingSettings(recorded, fresh), ...rewoundGenerators(recorded, call)];
+  const differing = isCompared ? [...new Set([...settings, ...lost.places])] : [];
   const edited = isCompared ? await editedFiles(start, candidate) : { asked: [], mixed: [] };
-  const [change] = journal.hasOutcomes ? changesOf(start, candidate, differing, edited.asked) : [];
+  const ofEffects = isCompared ? changesOfEffects(recorded, fresh, lost) : [];
+  const changes = journal.hasOutcomes ? changesOf(start, candidate, differing, edited.asked, ofEffects) : [];
+  const [change, ...further] = changes;
   if (change !== undefined && (call.rerun !== 'amend' || change.kind === 'delivery' || change.kind === 'moved')) {
     const mayBeRepair = change.kind === 'inputs' && call.total !== null && call.mentions === undefined;
-    throw new NeedsChoice(journal.doneCount, change, mayBeRepair ? wordsToFind(files.listings, edited.asked) : []);
+    const words = mayBeRepair ? wordsToFind(files.listings, edited.asked) : [];
+    throw new NeedsChoice(journal.doneCount, [change, ...further], words);
   }
+  const mixed = [
+    ...new Set([...recorded.mixed, ...differing, ...edited.mixed, ...mutated.filter((name) => name === RARE_CHANGE)]),
+  ];
+  const amended = call.rerun === 'amend' ? [...amendedValues(changes, recorded, fresh), ...mixed] : [];
+  const overlooked = isCompared
+    ? [...differingValues(recorded, fresh), ...amended, ...lost.doubts]
+    : recorded.overlooked;
 
   // Empty `rows` mark a journal that lazy calls share. Adding or removing `buffersize` must not change that.
   const rows = call.rows && recorded.rows ? call.rows : recorded.rows;
@@ -67,16 +91,18 @@ export async function acceptRecord(start: CallStart, fresh: CallRecord, candidat
     overruled: recorded.overruled,
     usedValues: journal.doneCount > 0 ? inheritedUse(recorded, fresh) : [],
     hadOtherCredential: journal.doneCount > 0 && keepsOtherCredential(recorded, fresh),
+    overlooked: journal.doneCount > 0 ? [...new Set(overlooked)].slice(0, OVERLOOKED_MAX) : [],
+    // A client that is created on demand may have no key yet.
+    keyModes: { ...recorded.keyModes, ...fresh.keyModes },
+    scratch: lost.keptScratch ?? recorded.scratch,
     stopped: recorded.stopped ?? undefined,
   };
   if (call.rerun === 'amend') return accepted;
-  const rare = mutated.filter((name) => name === RARE_CHANGE);
-  const mixed = [
-    ...new Set([...recorded.mixed, ...differing, ...edited.mixed, ...rare, ...otherAccount(recorded, fresh, call)]),
-  ];
   // A lazy call compares the files of its rows as it pulls them.
-  const checkedAt = call.total === null ? run.seenAt(recorded) : fresh.checkedAt;
-  return { ...accepted, mixed, checkedAt, mutated, grown, classes };
+  const past = run.pastOf(recorded);
+  const checked = call.total === null ? { checkedAt: past.seenAt, checkedRoot: past.root } : {};
+  const doubts = [...new Set([...mixed, ...otherAccount(recorded, fresh, call)])];
+  return { ...accepted, ...checked, mixed: doubts, mutated, grown, classes };
 }
 
 /** Whether at-most-once rows may only look new, since they have absolute paths and their folder has moved. */
@@ -93,31 +119,48 @@ function rewoundGenerators({ drawn = [], finishedAt }: CallRecord, { generators 
   return rewound.map((state) => `state of the seeded ${state.split('#')[0]}`);
 }
 
+/** Returns the changes that make the effects of further rows land elsewhere than those of the done rows. */
+function changesOfEffects(recorded: Candidate['recorded'], fresh: CallRecord, { renamed }: LostEffects): Change[] {
+  const keys = switchedKeys(recorded, fresh);
+  // If nothing else differs, the script may write one file per invocation, so the call is only mixed.
+  const isRenamed = renamed.length > 0 && (recorded.isAligned === true || recorded.code !== fresh.code);
+  return [
+    ...(keys.length > 0 ? [{ kind: 'mode', names: keys } as const] : []),
+    ...(isRenamed ? [{ kind: 'renamed', names: renamed } as const] : []),
+  ];
+}
+
 function changesOf(
   start: CallStart,
   candidate: Candidate,
   settings: readonly string[],
   edited: readonly string[],
+  ofEffects: readonly Change[],
 ): readonly Change[] {
   const { call, files } = start;
   const { recorded, changes, journal } = candidate;
   if (recorded.delivery !== call.delivery) return [{ kind: 'delivery' }];
   if (recorded.isUsed || journal.doneCount === 0) return changes;
   const emptied = files.emptied(recorded);
-  if (emptied.length > 0) return [{ kind: 'emptied', names: emptied }];
   const asksForSettings = call.canAsk || (call.name === null && recorded.finishedAt !== null);
   const names = [...edited, ...(asksForSettings ? settings : [])];
-  return names.length > 0 ? [...changes, { kind: 'inputs', names }] : changes;
+  return [
+    ...(emptied.length > 0 ? [{ kind: 'emptied', names: emptied } as const] : []),
+    ...ofEffects,
+    ...changes,
+    ...(names.length > 0 ? [{ kind: 'inputs', names } as const] : []),
+  ];
 }
 
 /** Finds the edited files. The edit of a file that only unfinished rows name is a repair, and is left out. */
 async function editedFiles(
   { run, call, digests, files }: CallStart,
-  { recorded, journal }: Candidate,
+  { recorded, journal, runId }: Candidate,
 ): Promise<{ readonly asked: readonly string[]; readonly mixed: readonly string[] }> {
-  const seenAt = run.seenAt(recorded);
-  const ofFunction = await files.edited(recorded, seenAt);
-  const newer = new Set(await newerFiles(new Set(call.rowFiles.map(([, path]) => path)), seenAt));
+  const history = run.historyOf(runId);
+  const past = run.pastOf(recorded);
+  const ofFunction = await files.edited(recorded, history, past);
+  const newer = new Set(await history.changed(new Set(call.rowFiles.map(([, path]) => path)), past));
   if ((newer.size === 0 && call.mentions === undefined) || call.total === null) return { asked: ofFunction, mixed: [] };
   const { done } = new Overlap(journal, rowLinesOf(digests));
   const repaired = call.mentions && filesOfUnfinishedRows(files.listings, call.mentions, done);

@@ -122,12 +122,15 @@ class Adoption {
     const { run, call, digests } = this.#start;
     const stored = store.records.get(donor.recorded.id);
     if (stored === undefined) return;
-    const { settings } = donor.recorded;
+    const { settings, overlooked } = donor.recorded;
+    const past = run.pastOf(stored, donor.runId);
     const recorded = {
       ...stored,
       ...(settings && { settings }),
+      overlooked,
       isUsed: false,
-      checkedAt: run.seenAt(stored, donor.runId),
+      checkedAt: past.seenAt,
+      checkedRoot: past.root,
     };
     const journal = await store.journalOf(stored.id);
     try {
@@ -135,7 +138,7 @@ class Adoption {
       const overlap = new Overlap(journal, rowLinesOf(digests));
       if (donor.kind === 'aside' && hasMovedRows(this.#start, candidate, overlap)) {
         if (call.rerun === 'again') return store.remove(stored.id);
-        throw new NeedsChoice(journal.doneCount, { kind: 'moved' });
+        throw new NeedsChoice(journal.doneCount, [{ kind: 'moved' }]);
       }
       if (this.#wants(candidate, overlap)) await this.#adopt(candidate, overlap, store);
       else if (donor.kind === 'aside') await this.#passOver(candidate, overlap, store);
@@ -213,7 +216,8 @@ class Adoption {
       const usedValues = [...new Set([own, accepted].flatMap((record) => record.usedValues ?? []))];
       const triedRows = [own, accepted].flatMap((record) => record.triedRows ?? []);
       const hadOtherCredential = own.hadOtherCredential || accepted.hadOtherCredential;
-      const merged = { donors, mixed, usedValues, triedRows, hadOtherCredential };
+      const overlooked = [...new Set([own, accepted].flatMap((record) => record.overlooked ?? []))];
+      const merged = { donors, mixed, overlooked, usedValues, triedRows, hadOtherCredential };
       return { ...own, ...merged, keptSlotCount: undefined, asideAt: undefined };
     }
     const { asideAt, keptSlotCount } = donor.recorded;

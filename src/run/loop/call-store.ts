@@ -22,7 +22,10 @@ export const CALLS_DIR = 'calls';
 export interface CallRecord
   extends CallIdentity,
     FileRecord,
-    Pick<Comparable, 'normalized' | 'usedValues' | 'hadOtherCredential'>,
+    Pick<
+      Comparable,
+      'normalized' | 'usedValues' | 'hadOtherCredential' | 'scratch' | 'fields' | 'keyModes' | 'overlooked'
+    >,
     Pick<OpenCall, 'delivery' | 'total'> {
   readonly id: string;
   /** The position of the call in its run. */
@@ -43,10 +46,10 @@ export interface CallRecord
   readonly absentCount: number;
   /** The files that the call names were unedited up to this time, in epoch ms. */
   readonly checkedAt: number;
+  /** The `root` at that time. A lazy call keeps both until it has compared the files of all its rows. */
+  readonly checkedRoot?: string | undefined;
   /** When its last row ran, in epoch ms. Null while it is unfinished. */
   readonly finishedAt: number | null;
-  /** The folder that contained `.polaris/` when the call last ran. Earlier releases did not store it. */
-  readonly root?: string;
   /** The call is set aside: no later call resumes it, but one may copy its answers (adopt-records.ts). */
   readonly isAside?: boolean;
   /** When the answers were first set aside, in epoch ms. Setting them aside again keeps this time. */

@@ -5,9 +5,11 @@ import { randomUUID } from 'node:crypto';
 import { acceptRecord, type CallStart, type Candidate, hasMovedRows, NeedsChoice } from './accept-record.ts';
 import { adoptRecords } from './adopt-records.ts';
 import type { CallRecord, Found } from './call-store.ts';
+import { describe } from './differences.ts';
 import { absentOf, noteBegunElsewhere, Overlap, rowLinesOf } from './journal/overlap.ts';
 import { rootFolder } from './local-paths.ts';
 import { otherArgumentsText, startedOverText } from './loop-notices.ts';
+import { lostEffects } from './lost-effects.ts';
 import { alignRecords, normalizedRecord } from './normalized-call.ts';
 import { type Change, pairNamed, pairUnnamed } from './previous-call.ts';
 import type { Guarded } from './repeat-guard.ts';
@@ -38,8 +40,16 @@ async function continued(start: CallStart, fresh: CallRecord, candidate: Candida
   const { run, call, digests } = start;
   const { recorded, journal } = candidate;
   const { id, order, job } = recorded;
+  const mayRepeat = call.name === null && call.rerun === null && recorded.delivery !== 'at-most-once';
+  // As after a change of a setting, a finished call runs again without a question.
+  const lost = mayRepeat && recorded.finishedAt !== null ? lostEffects(recorded, call, start.files).places : [];
+  if (lost.length > 0) start.explainRestart(startedOverText(lost));
   // A script may use a name for many calls, and only the first one starts it over.
-  if ((call.rerun === 'again' && !recorded.isUsed) || (!journal.hasOutcomes && recorded.delivery !== call.delivery)) {
+  if (
+    (call.rerun === 'again' && !recorded.isUsed) ||
+    lost.length > 0 ||
+    (!journal.hasOutcomes && recorded.delivery !== call.delivery)
+  ) {
     const overlap = call.name === null && call.total !== null ? new Overlap(journal, rowLinesOf(digests)) : null;
     journal.close();
     // `again` applies only to this call's rows, so an earlier call that has other done rows is set aside.
@@ -61,7 +71,7 @@ function refuseExpired({ run, call, digests }: CallStart): void {
   if (call.name !== null || call.delivery !== 'at-most-once') return;
   const samples = run.tombstones.find(call.title, rowLinesOf(digests), call.total === null);
   if (samples.length === 0) return;
-  if (call.rerun !== 'again') throw new NeedsChoice(null, { kind: 'expired' });
+  if (call.rerun !== 'again') throw new NeedsChoice(null, [{ kind: 'expired' }]);
   run.tombstones.remove(call.title, samples);
 }
 
@@ -77,13 +87,16 @@ function newRecord({ call, files }: CallStart): CallRecord {
     root: rootFolder(),
     settings: settingDigests(call.settings),
     normalized: normalizedRecord(call.normalized),
+    ...describe(call),
     files: files.digests,
+    outputs: files.outputKeys,
     grown: {},
     written: [],
     mixed: [],
     mutated: [],
     absentCount: 0,
     checkedAt: Date.now(),
+    checkedRoot: rootFolder(),
     finishedAt: null,
   };
 }

@@ -12,10 +12,12 @@ import { isDeepStrictEqual } from 'node:util';
 import { deferred } from '../../base/async/deferred.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { parseRate, perSecond } from '../../base/services/spending.ts';
+import { statsAt } from '../../base/system/file-version.ts';
 import type { CloseCall, NodeMessage, Permit, RowReport } from '../../client/loop/protocol.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { IntervalSet } from '../../state/model/interval-set.ts';
 import { isPausedFor } from '../../state/model/reasons.ts';
+import { ScratchFiles } from '../versions/scratch-files.ts';
 import type { VolatileUse } from '../versions/volatile-use.ts';
 import { type CallStart, NeedsChoice } from './accept-record.ts';
 import type { CallRecord } from './call-store.ts';
@@ -25,6 +27,7 @@ import { blocksOf, linesOf } from './journal/slot-matcher.ts';
 import {
   barOf,
   continuedText,
+  cutShortNotes,
   KEY_ADVICE,
   lostFilesWarning,
   OTHER_CREDENTIAL_NOTICE,
@@ -35,7 +38,7 @@ import {
   stoppedText,
   UNSEARCHED_FILES,
 } from './loop-notices.ts';
-import { newerFiles } from './named-files.ts';
+import { environmentOf } from './lost-effects.ts';
 import { volatileUseOf } from './normalized-call.ts';
 import type { Conflict, Guarded, RepeatGuard } from './repeat-guard.ts';
 import { RowLedger } from './row-ledger.ts';
@@ -85,6 +88,7 @@ export class LoopCall {
   readonly #journal: Journal;
   readonly #ledger: RowLedger;
   readonly #volatileUse: VolatileUse | null;
+  readonly #scratch: ScratchFiles | null;
   readonly #job = randomUUID();
   readonly #isAtMostOnce: boolean;
   readonly #startedAt = performance.now();
@@ -104,6 +108,8 @@ export class LoopCall {
     this.#ranBeforeCount = ranBeforeCount + (guard?.omittedCount ?? 0);
     this.#journal = journal;
     this.#volatileUse = volatileUseOf(context.call);
+    const named = Object.keys(context.call.normalized?.assigned ?? {});
+    this.#scratch = ScratchFiles.watch(environmentOf(context.call), named, record.scratch ?? {});
     this.#isAtMostOnce = delivery === 'at-most-once';
     this.#gapMs = gapOf(rate);
     this.#ledger = new RowLedger(journal, this.#isAtMostOnce ? this.#job : null, total === null ? AHEAD_ROWS : 0);
@@ -122,6 +128,10 @@ export class LoopCall {
     const ledger = this.#ledger;
     const settled = deferred<void>();
     const job = { id: this.#job, former: this.#found.job, call, ledger, closed: settled.promise };
+    // A lazy call notes the files of its rows after it has compared them.
+    void run
+      .historyOf()
+      .note({ ...files.watched, ...(call.total === null && { ofRows: [] }) }, this.#found.checkedAt, false);
     await this.#replay();
     if (call.total !== null) run.addJob({ ...job, total: call.total });
     const committer = new AnswerCommitter(this.#journal, run.syncer, () => {
@@ -141,6 +151,7 @@ export class LoopCall {
     ledger.close(ending === null && call.total === null, [...(ending?.unstarted ?? []), ...unpermitted]);
     this.#update({ ...files.outputs(this.#found, ledger.answered.points, true) });
     if (ledger.answered.points > 0) this.#noteUsedValues(null);
+    if (ledger.answered.points > 0) this.#noteScratch({ ending });
     await committer.close();
     await this.#syncing;
     await this.#journal.file.sync();
@@ -173,6 +184,7 @@ export class LoopCall {
       });
     if (report.answered.length > 0) this.#noteUsedValues(body);
     this.#ledger.receive(report, body);
+    if (report.answered.length > 0) this.#noteScratch(null);
     if (this.#conflict !== null && !this.#isRefused && !this.#ledger.isBusy) this.#refuse(this.#conflict.question);
     this.#sendPermit();
     this.#isDirty = true;
@@ -213,14 +225,16 @@ export class LoopCall {
    */
   async #match({ call, pulled, lines, rowFiles }: RowReport): Promise<void> {
     const ledger = this.#ledger;
-    const newer = new Set(
-      await newerFiles(
-        rowFiles.map(([, path]) => path),
-        this.#found.checkedAt,
-      ),
+    const { run, files } = this.#context;
+    const paths = rowFiles.map(([, path]) => path);
+    const past = { seenAt: this.#found.checkedAt, root: this.#found.checkedRoot };
+    const newer = new Set(this.#journal.matcher.left === 0 ? [] : await run.historyOf().changed(paths, past));
+    // The source itself may write its files again, with other content.
+    const own = new Set(
+      [...newer].filter((path) => (statsAt(path)?.ctimeMs ?? 0) > performance.timeOrigin + this.#startedAt),
     );
-    // The source itself may write its files again, with the same content or not.
-    const own = new Set(await newerFiles(newer, performance.timeOrigin + this.#startedAt));
+    files.addRowFiles(rowFiles);
+    if (paths.length > 0) void run.historyOf().note({ ofFunction: [], ofRows: paths }, Date.now() + 1, false);
     // Nothing is awaited from here on, since a permit must not overtake the replay.
     const { matcher, doneCount, replayedCount } = this.#journal;
     const { left } = matcher;
@@ -234,7 +248,7 @@ export class LoopCall {
     const names = rowFiles.flatMap(([row, path]) => (newer.has(path) && ledger.replayed.contains(row) ? path : []));
     const rewritten = names.filter((path) => own.has(path));
     this.#rewritten ??= rewritten[0];
-    if (names.length > rewritten.length) return this.#refuse(new NeedsChoice(doneCount, { kind: 'inputs', names }));
+    if (names.length > rewritten.length) return this.#refuse(new NeedsChoice(doneCount, [{ kind: 'inputs', names }]));
     for (const batch of batches) void this.#context.send({ type: 'replay', call, rows: batch.rows }, batch.encode());
   }
 
@@ -298,6 +312,18 @@ export class LoopCall {
     use.searchFiles(answers === null);
     if (use.names.size > 0)
       this.#update({ usedValues: [...new Set([...(this.#record.usedValues ?? []), ...use.names])] });
+  }
+
+  /** @param last null unless the call has ended */
+  #noteScratch(last: { readonly ending: Ending | null } | null): void {
+    if (this.#scratch === null || !(last !== null || this.#scratch.isDue)) return;
+    const ledger = this.#ledger;
+    const isKilled = last !== null && last.ending === null;
+    const open = ledger.firstOpenRow(last?.ending?.unstarted ?? []);
+    // Until the script has closed the call, further rows may begin.
+    const ended = last === null || isKilled ? Math.min(open, ledger.announced) : open;
+    const progress = { begun: ledger.announced, ended, doneCount: ledger.answered.points, isRough: false, isKilled };
+    this.#update({ scratch: this.#scratch.search(progress) });
   }
 
   get #record(): CallRecord {
@@ -407,6 +433,7 @@ export class LoopCall {
       );
     else if (isNotable && !isCutShort)
       notify(proofText({ ...counts, total }, this.#job, repeatedCount, this.#describeReplay()));
+    else if (isCutShort) for (const text of cutShortNotes(this.#describeReplay())) notify(text);
     if (lostFiles.points > 0) notify(lostFilesWarning(lostFiles.ranges));
   }
 
@@ -416,6 +443,7 @@ export class LoopCall {
       // Earlier releases stored no answer times, so the call's creation time bounds the age.
       ageMs: Date.now() - (this.#ledger.oldestAt || this.#context.run.createdAt(this.#found)),
       mixed: this.#record.mixed.concat(this.#rewritten ?? []),
+      overlooked: this.#record.overlooked ?? [],
       hadOtherCredential: this.#record.hadOtherCredential === true,
       overwritten: this.#overwritten,
       uncompared: [...this.#context.files.uncompared],

@@ -10,13 +10,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Deferred, deferred } from '../../base/async/deferred.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { parseRate } from '../../base/services/spending.ts';
-import { type OpenCall, RERUN_VARIABLE, type ScriptMessage } from '../../client/loop/protocol.ts';
+import { NOTED_FILES_MAX, type OpenCall, RERUN_VARIABLE, type ScriptMessage } from '../../client/loop/protocol.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { checkRunName } from '../../protocol/api/named-run.ts';
 import { warnOfCleanUp } from '../folder/clean-up.ts';
 import { RunFolder } from '../folder/run-folder.ts';
 import type { RunHost } from '../model/host.ts';
 import { NeedsChoice } from './accept-record.ts';
+import type { Watched } from './file-history.ts';
 import { findRecord } from './find-record.ts';
 import { blocksOf } from './journal/slot-matcher.ts';
 import { type CallContext, type Ending, gapOf, LoopCall } from './loop-call.ts';
@@ -51,8 +52,8 @@ export class LoopNode {
    * the inner key is the row's digest. A call whose rows are not known in advance uses '', which matches every row.
    */
   readonly #versions = new Map<string, Map<string, { readonly code: string; readonly settings: SettingDigests }>>();
-  /** By run, the ids of the calls whose files the script itself may still change before it exits. */
-  readonly #seen = new Map<LoopRun, string[]>();
+  /** By run, the calls whose files the script itself may still change before it exits, and these files. */
+  readonly #seen = new Map<LoopRun, Record<'ids' | keyof Watched, Set<string>>>();
   /** When the last call with each rate ended, in epoch ms. */
   readonly #ratedAt = new Map<string | null, number>();
   readonly #closing = new Set<Promise<void>>();
@@ -83,8 +84,9 @@ export class LoopNode {
     const open = [...this.#calls.values()];
     for (const { closed } of open) closed.resolve(null);
     await Promise.all(open.map(({ ended }) => ended));
-    for (const [run, ids] of this.#seen) run.noteSeen(ids);
-    for (const key of this.#runs.keys()) this.#closeRun(key, hasEndedWell && this.#incomplete.size === 0);
+    const isComplete = hasEndedWell && this.#incomplete.size === 0;
+    for (const [run, seen] of this.#seen) if (!(isComplete && run.isSpentByScript)) await run.noteSeen(seen.ids, seen);
+    for (const key of this.#runs.keys()) this.#closeRun(key, isComplete);
     await Promise.all(this.#closing);
   }
 
@@ -190,8 +192,13 @@ export class LoopNode {
     if (isSpent || program === 'notebook') this.#used.delete(record.id);
     if (isSpent) return;
     if (!isComplete && !opened.call.hasCheckedFiles) return;
-    if (program === 'script') this.#seen.set(run, [...(this.#seen.get(run) ?? []), record.id]);
-    else run.noteSeen([record.id]);
+    const { watched } = context.files;
+    if (program !== 'script') return run.noteSeen([record.id], watched);
+    const seen = this.#seen.get(run) ?? { ids: new Set(), ofFunction: new Set(), ofRows: new Set() };
+    this.#seen.set(run, seen);
+    seen.ids.add(record.id);
+    for (const kind of ['ofFunction', 'ofRows'] as const)
+      for (const path of watched[kind]) if (seen[kind].size < NOTED_FILES_MAX) seen[kind].add(path);
   }
 
   async #find(context: CallContext): Promise<Guarded & { readonly isShared: boolean }> {

@@ -16,11 +16,12 @@ import type { Change } from './previous-call.ts';
 
 const BAR_CELLS = 20;
 const NAMES_SHOWN = 5;
+/** The last line is the only place that names the differences which were overlooked, so it shows more of them. */
+const OVERLOOKED_SHOWN = 12;
 /** The final summary states the age of replayed answers only from this age on, so an ordinary restart omits it. */
 const NAMED_AGE_MS = 3_600_000;
 const AGAIN = `${RERUN_VARIABLE}=again runs all rows`;
-const OTHER_CREDENTIAL = 'earlier answers had another credential';
-export const OTHER_CREDENTIAL_NOTICE = `${OTHER_CREDENTIAL}. If it was that of another account, ${AGAIN}`;
+export const OTHER_CREDENTIAL_NOTICE = `earlier answers had another credential. If it was that of another account, ${AGAIN}`;
 export const UNSEARCHED_FILES = `files that answers name, beyond ${MENTION_DEPTH} levels of ${MENTION_FIELDS_MAX} fields`;
 export const KEY_ADVICE = 'If the rows are the same, pass key to say what identifies them';
 
@@ -37,6 +38,8 @@ export interface Replay {
   readonly ageMs: number;
   /** The settings and inputs that had other values when the answers were recorded. */
   readonly mixed: readonly string[];
+  /** The values that differ without counting, or whose change `amend` has accepted. */
+  readonly overlooked: readonly string[];
   readonly hadOtherCredential: boolean;
   /** A file that a replayed answer names, and that was written after that answer. */
   readonly overwritten: string | undefined;
@@ -80,6 +83,12 @@ export function proofText(counts: RowCounts, job: string, repeated: number, repl
   return `${isMixed ? 'Mixed' : 'Verified'}: ${proof}${replayText(replay)} (job ${job})`;
 }
 
+/** A call that its mapper has ended has no proof, but must still say what differed. */
+export function cutShortNotes(replay: Replay | null): string[] {
+  const text = replayText(replay);
+  return text === '' ? [] : [`ended early${text}`];
+}
+
 function replayText(replay: Replay | null): string {
   if (replay === null) return '';
   const { ageMs, mixed, overwritten, uncompared } = replay;
@@ -87,9 +96,12 @@ function replayText(replay: Replay | null): string {
     mixed.length > 0 && `earlier answers had another ${abridgedList(mixed, NAMES_SHOWN)}`,
     overwritten !== undefined && `an earlier answer names ${overwritten}, which was overwritten since`,
   ].filter(Boolean);
+  const overlooked = [...(replay.hadOtherCredential ? [CREDENTIAL] : []), ...replay.overlooked].filter(
+    (name) => !mixed.includes(name),
+  );
   const parts = [
     doubts.length > 0 && `, but ${doubts.join(', and ')}`,
-    replay.hadOtherCredential && !mixed.includes(CREDENTIAL) && `; ${OTHER_CREDENTIAL}`,
+    overlooked.length > 0 && `; earlier answers had another ${abridgedList(overlooked, OVERLOOKED_SHOWN)}`,
     ageMs >= NAMED_AGE_MS && `; replayed answers are up to ${secondsText(ageMs / 1_000)} old`,
     uncompared.length > 0 && `; not compared: ${abridgedList(uncompared, NAMES_SHOWN)}`,
   ];
@@ -117,6 +129,8 @@ export function changeOf({ kind, names = [] }: Change): string {
   return {
     delivery: 'it had another delivery, so its rows cannot be kept',
     emptied: `what they wrote to ${listed} is gone. Only again writes it once more, and a script that empties its output should return the data instead`,
+    renamed: `they wrote to another file than ${listed}. Only again writes them there`,
+    mode: `${listed} has changed between test and live. Only again gives those rows their effect in this account`,
     mutated: `the function changes ${listed}, which a row that is kept would not do. If those changes matter, only again gives the right result`,
     twins: 'it made several equal calls, which can only be told apart by their order',
     function: 'it had another function',
@@ -130,6 +144,13 @@ export function changeOf({ kind, names = [] }: Change): string {
       'its folder has moved. The rows have other paths now, so only again can go on, unless you move the folder back',
     expired: 'its record has expired. They are at-most-once, so only again runs them',
   }[kind];
+}
+
+/** A start with other arguments may be a repair or new work, and only a name says which. */
+export function adviceFor(changes: readonly Change[]): string {
+  return changes.some(({ kind }) => kind === 'command' || kind === 'late')
+    ? '. If each start is new work, as with a daily job, give the map a name with the day, such as "mail-2027-01-31"'
+    : '';
 }
 
 export function barOf({ done, failed, total }: RowCounts, ran: number, seconds: number): string {

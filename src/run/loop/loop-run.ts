@@ -29,6 +29,7 @@ import { isAlive, isOfThisHost, processOf, type RunFolder, thisProcess } from '.
 import { LOCK_POLL_MS, LOCK_WAIT_MS } from '../folder/visit-run.ts';
 import type { RunHost } from '../model/host.ts';
 import { CALLS_DIR, type CallRecord, CallStore, type Found } from './call-store.ts';
+import { FileHistory, type Past, type Watched } from './file-history.ts';
 import { noteFinishedRows } from './finished-rows.ts';
 import { Overlap } from './journal/overlap.ts';
 import { localPath } from './local-paths.ts';
@@ -96,6 +97,7 @@ export class LoopRun {
   #ownership: Ownership | undefined;
   #starting: Promise<void> | undefined;
   #timer: NodeJS.Timeout | undefined;
+  readonly #histories = new Map<string, FileHistory>();
   readonly #waitingJobs: CallJob[] = [];
   #followed: Promise<unknown> = Promise.resolve();
 
@@ -113,6 +115,11 @@ export class LoopRun {
     this.syncer = createFileSyncer(call.pid);
     this.isNew = found === undefined;
     this.ready = this.#open();
+  }
+
+  /** Whether the run is sure to be removed if its script ends well. */
+  get isSpentByScript(): boolean {
+    return this.#call.name === null && this.inherited.size === 0;
   }
 
   /** Starts the Raft node and ignores a failure, which leaves a new run without jobs but loses no answer. */
@@ -136,16 +143,28 @@ export class LoopRun {
     return order > COUNTED_ORDER_MAX ? order : (this.#folder.read(this.id, 'run.json')?.createdAt ?? Date.now());
   }
 
-  /** Returns the time until which a change of a file counts as the script's own, in epoch ms. */
-  seenAt({ id, checkedAt }: CallRecord, runId = this.id): number {
-    return Math.max(this.#folder.read(runId, 'seen.json')?.calls[id] ?? 0, checkedAt);
+  /** Returns the invocation that has last compared the files of a call. */
+  pastOf({ id, checkedAt, checkedRoot, root }: CallRecord, runId = this.id): Past {
+    const seenAt = this.#folder.read(runId, 'seen.json')?.calls[id] ?? 0;
+    return seenAt > checkedAt ? { seenAt, root } : { seenAt: checkedAt, root: checkedRoot ?? root };
   }
 
-  /** Stores the current time as `seenAt` for the calls with these ids. This works even after the run is closed. */
-  noteSeen(ids: Iterable<string>): void {
-    const calls = this.#folder.read(this.id, 'seen.json')?.calls ?? {};
+  historyOf(runId = this.id): FileHistory {
+    if (!this.#histories.has(runId))
+      this.#histories.set(runId, new FileHistory(join(this.#folder.dirOf(runId), 'file-history')));
+    return this.#histories.get(runId)!;
+  }
+
+  /**
+   * Stores the current time as `seenAt` for the calls with these ids, and the versions that their files have now. This
+   * works even after the run is closed.
+   */
+  async noteSeen(ids: Iterable<string>, files: Watched): Promise<void> {
     // Round up, because file times have fractions of a millisecond.
-    for (const id of ids) calls[id] = Date.now() + 1;
+    const now = Date.now() + 1;
+    await this.historyOf().note(files, now, true);
+    const calls = this.#folder.read(this.id, 'seen.json')?.calls ?? {};
+    for (const id of ids) calls[id] = now;
     // Without the file, the next run only asks more often.
     orNull(() => this.#folder.write(this.id, 'seen.json', { calls }));
   }
@@ -175,6 +194,7 @@ export class LoopRun {
     this.syncer.close();
     const isRemoved = isOpen ? await this.#prune(isScriptComplete).catch((thrown) => this.#warn(thrown)) : this.isNew;
     for (const { journal } of this.shared.values()) journal.close();
+    if (isRemoved) await this.historyOf().abandon();
     if (!isRemoved || this.#starting !== undefined) await this.startRaft();
     if (this.jobs !== null) this.jobs.isSpent = isRemoved;
     await this.#followed;

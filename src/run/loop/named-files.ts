@@ -3,7 +3,7 @@
  * previous run.
  *
  * The node does not see who opens a file. So a change while the script ran counts as the script's own, and a later one
- * as the user's edit, unless the file has the content with which the call began. A file that changes during a call is
+ * as the user's edit (file-history.ts), unless the file has the content with which the call began. A file that changes during a call is
  * an output, and is not compared.
  *
  * A script often empties its output before its loop, and the rows that are replayed would then be missing there. So the
@@ -14,26 +14,24 @@
 import { hash } from 'node:crypto';
 import { readdirSync, type Stats } from 'node:fs';
 import { dirname, join, resolve, sep } from 'node:path';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { orNull } from '../../base/failures/or-null.ts';
-import { derivedId } from '../../base/ids/derived-id.ts';
 import { budgetedHasher, statsAt } from '../../base/system/file-version.ts';
 import { MIB } from '../../base/units.ts';
-import type { OpenCall } from '../../client/loop/protocol.ts';
+import { NOTED_FILES_MAX, type OpenCall } from '../../client/loop/protocol.ts';
 import { countOf } from '../../protocol/api/point-names.ts';
 import { RUNS } from '../folder/local-runs.ts';
-import { localPath } from './local-paths.ts';
+import { isLog } from '../versions/folder-search.ts';
+import type { FileHistory, Past, Watched } from './file-history.ts';
+import { filesBelow, LISTED_ENTRIES_MAX } from './folder-listing.ts';
+import { keysOf, pathKey } from './local-paths.ts';
 
 /** Reading the sizes takes at most this part of the time, since a folder may have millions of files. */
 const READING_SHARE = 0.02;
 /** A larger file is identified by its size and time, since each call hashes its files before its first row. */
 const HASHED_BYTES_MAX = 4 * MIB;
-/** The search of a folder ends after this many entries, which take about a second. */
-const ENTRIES_MAX = 200_000;
 /** A script reports at most this many paths of a function, beginning with those that exist. */
 const PATHS_MAX = 200;
 const WATCHED_ROW_FILES = 20;
-const ENTRIES_PER_TURN = 1_000;
 
 /** The stored state of the files that a call names. Each path is stored as a short digest, its key. */
 export interface FileRecord {
@@ -43,6 +41,10 @@ export interface FileRecord {
   readonly grown: { readonly [key: string]: number };
   /** All outputs. They stay outputs, even if no row of a later run writes to them. */
   readonly written: readonly string[];
+  /** The open files of the function, except logs. Earlier releases did not store them. */
+  readonly outputs?: readonly string[] | undefined;
+  /** The folder that contained `.polaris/` when the call last ran. Earlier releases did not store it. */
+  readonly root?: string;
 }
 
 export class NamedFiles {
@@ -54,46 +56,73 @@ export class NamedFiles {
   readonly uncompared = new Set<string>();
   readonly #before: ReadonlyMap<string, FileState>;
   readonly #paths: readonly string[];
+  readonly #outputs: readonly string[];
+  /** The folders that rows name, which are watched only for growth. */
+  readonly #folders: readonly string[];
+  readonly #ofRows = new Set<string>();
   #readAt = 0;
 
-  constructor({ name, paths, rowFiles }: Pick<OpenCall, 'name' | 'paths' | 'rowFiles'>) {
+  constructor({ name, paths, rowFiles, outputs = [] }: Pick<OpenCall, 'name' | 'paths' | 'rowFiles' | 'outputs'>) {
     // Rows may name their outputs, so the folders of the first rows are watched for growth. Named runs are exempt,
     // since their outputs may be collected between runs.
     const folders = rowFiles.slice(0, name === null ? WATCHED_ROW_FILES : 0).map(([, path]) => dirname(path));
     this.#paths = paths;
-    this.#before = new Map(
-      [...new Set([...paths, ...folders.filter((folder) => !hasRuns(folder))])].map((path) => [path, stateOf(path)]),
-    );
-    const files = [...this.#before].filter(([, { stats }]) => stats?.isFile());
-    this.digests = Object.fromEntries(files.map(([path, { stats }]) => [keyOf(path), digestOf(path, stats!)]));
+    this.#folders = folders.filter((folder) => !hasRuns(folder));
+    this.#outputs = [...new Set(outputs.flatMap(([variable, path]) => (isLog(path, variable) ? [] : path)))];
+    this.#before = new Map([...paths, ...this.#folders, ...this.#outputs].map((path) => [path, stateOf(path)]));
+    const files = [...this.#before].filter(([path, { stats }]) => stats?.isFile() && paths.includes(path));
+    this.digests = Object.fromEntries(files.map(([path, { stats }]) => [pathKey(path), digestOf(path, stats!)]));
+    this.addRowFiles(rowFiles);
   }
 
-  /** Returns the outputs that were emptied before the call. */
-  emptied({ grown }: FileRecord): string[] {
-    return [...this.#before].flatMap(([path, { size }]) =>
-      size <= (grown[keyOf(path)] ?? grown[releasedKeyOf(path)] ?? -1) ? path : [],
-    );
+  get outputKeys(): string[] {
+    return this.#outputs.map((path) => pathKey(path));
   }
 
-  /**
-   * Returns the inputs that the function names, or that are in a folder which it names, and that were edited since this
-   * time.
-   */
-  async edited({ files, written }: FileRecord, seenAt: number): Promise<string[]> {
+  /** The files whose versions the history needs. */
+  get watched(): Watched {
+    const isCompared = (path: string): boolean => !this.#before.get(path)?.stats?.isDirectory() || !hasRuns(path);
+    return { ofFunction: this.#paths.filter(isCompared), ofRows: this.#ofRows };
+  }
+
+  addRowFiles(rowFiles: OpenCall['rowFiles']): void {
+    for (const [, path] of rowFiles) if (this.#ofRows.size < NOTED_FILES_MAX) this.#ofRows.add(path);
+  }
+
+  /** Returns the outputs that the function or its rows name, and that were emptied before the call. */
+  emptied(record: FileRecord): string[] {
+    return [...new Set([...this.#paths, ...this.#folders])].filter((path) => this.#isEmptied(record, path));
+  }
+
+  /** Returns the open files that were emptied, and those that have replaced a file with the data of done rows. */
+  lostOutputs(record: FileRecord): { readonly emptied: string[]; readonly renamed: string[] } {
+    const { outputs = [], grown, root } = record;
+    const present = this.#outputs.flatMap((path) => keysOf(path, root));
+    const isLeft = outputs.some((key) => key in grown && !present.includes(key));
+    const isNew = (path: string): boolean => !keysOf(path, root).some((key) => outputs.includes(key));
+    return {
+      emptied: this.#outputs.filter((path) => this.#isEmptied(record, path)),
+      renamed: isLeft ? this.#outputs.filter(isNew) : [],
+    };
+  }
+
+  /** Returns the inputs that the function names, or that are in a folder which it names, and that have changed. */
+  async edited({ files, written }: FileRecord, history: FileHistory, past: Past): Promise<string[]> {
     const edited: string[] = [];
     if (this.#paths.filter((path) => this.#before.get(path)?.stats).length >= PATHS_MAX)
       this.uncompared.add(`the function's files beyond the first ${PATHS_MAX}`);
-    for (const [path, { stats }] of this.#before) {
-      const keys = [keyOf(path), releasedKeyOf(path)] as const;
-      const recorded = files[keys[0]] ?? files[keys[1]];
-      if (keys.some((key) => written.includes(key)) || !this.#paths.includes(path)) continue;
+    for (const path of new Set(this.#paths)) {
+      const { stats } = this.#before.get(path)!;
+      const keys = keysOf(path, past.root);
+      const [recorded] = keys.flatMap((key) => files[key] ?? []);
+      if (keys.some((key) => written.includes(key))) continue;
       if (stats === null && recorded !== undefined) edited.push(path);
-      if (stats === null) continue;
-      if (stats.isFile() && stats.ctimeMs > seenAt && this.digests[keys[0]] !== recorded) edited.push(path);
-      if (stats.isDirectory() && !hasRuns(path)) {
-        const { found, isWhole } = filesBelow(path);
-        if (!isWhole) this.uncompared.add(`the entries of ${path} beyond the first ${countOf(ENTRIES_MAX)}`);
-        const inner = await newerFiles(found, seenAt);
+      if (stats?.isFile() && this.digests[pathKey(path)] !== recorded)
+        edited.push(...(await history.changed([path], past)));
+      if (stats?.isDirectory() && !hasRuns(path)) {
+        const { found, isWhole } = await filesBelow(path);
+        if (!isWhole) this.uncompared.add(`the entries of ${path} beyond the first ${countOf(LISTED_ENTRIES_MAX)}`);
+        const inner = await history.changed(found, past, path);
         if (inner.length > 0) this.listings.set(path, found);
         for (const file of inner) if (!this.#before.has(file)) edited.push(file);
       }
@@ -107,37 +136,30 @@ export class NamedFiles {
    */
   isOverwritten({ grown }: FileRecord, path: string, time: number): boolean {
     const stats = statsAt(path);
-    return stats?.isFile() === true && Math.floor(stats.mtimeMs) > time && !(keyOf(path) in grown);
+    return stats?.isFile() === true && Math.floor(stats.mtimeMs) > time && !(pathKey(path) in grown);
   }
 
   /** Returns the outputs that have been written or have grown, or null if the next poll is not due yet. */
-  outputs(former: FileRecord, answeredCount: number, isLast: boolean): Omit<FileRecord, 'files'> | null {
+  outputs(former: FileRecord, answeredCount: number, isLast: boolean): Pick<FileRecord, 'grown' | 'written'> | null {
     const began = performance.now();
     if (began < this.#readAt && !isLast) return null;
     const written = new Set(former.written);
     const grown = { ...former.grown };
     for (const [path, before] of this.#before) {
       const { size, stats } = stateOf(path);
-      if (stats?.ctimeMs !== before.stats?.ctimeMs || size !== before.size) written.add(keyOf(path));
+      if (stats?.ctimeMs !== before.stats?.ctimeMs || size !== before.size) written.add(pathKey(path));
       // Other programs change a folder such as /tmp too, so it must grow with the rows.
       const isGrown = size > before.size && (!stats?.isDirectory() || 2 * (size - before.size) >= answeredCount);
-      if (isGrown && answeredCount > 0) grown[keyOf(path)] = before.size;
+      if (isGrown && answeredCount > 0) grown[pathKey(path)] = before.size;
     }
     if (answeredCount > 0) this.#readAt = performance.now() + (performance.now() - began) / READING_SHARE;
     return { grown, written: [...written] };
   }
-}
 
-/** Returns the paths of the files that have changed after this time, in epoch ms. */
-export async function newerFiles(paths: Iterable<string>, time: number): Promise<string[]> {
-  const newer: string[] = [];
-  let count = 0;
-  for (const path of paths) {
-    if (++count % ENTRIES_PER_TURN === 0) await nextTurn();
-    const stats = statsAt(path);
-    if (stats?.isFile() && stats.ctimeMs > time) newer.push(path);
+  #isEmptied({ grown, root }: FileRecord, path: string): boolean {
+    const [before = -1] = keysOf(path, root).flatMap((key) => grown[key] ?? []);
+    return this.#before.get(path)!.size <= before;
   }
-  return newer;
 }
 
 interface FileState {
@@ -156,31 +178,6 @@ function hasRuns(folder: string): boolean {
   return [process.cwd(), resolve(RUNS)].some((inner) => join(inner, sep).startsWith(join(folder, sep)));
 }
 
-/** Lists the files below a folder, except hidden entries and compiled modules, which belong to tools. */
-function filesBelow(top: string): { readonly found: string[]; readonly isWhole: boolean } {
-  const found: string[] = [];
-  const folders = [top];
-  let count = 0;
-  for (const folder of folders) {
-    for (const entry of orNull(() => readdirSync(folder, { withFileTypes: true })) ?? []) {
-      if (++count > ENTRIES_MAX) return { found, isWhole: false };
-      if (entry.name.startsWith('.') || entry.name === '__pycache__') continue;
-      if (entry.isDirectory()) folders.push(join(folder, entry.name));
-      else found.push(join(folder, entry.name));
-    }
-  }
-  return { found, isWhole: true };
-}
-
 function digestOf(path: string, { size, mtimeMs }: Stats): string {
   return (budgetedHasher(HASHED_BYTES_MAX)(path, size) ?? hash('sha256', `${size} ${mtimeMs}`)).slice(0, 8);
-}
-
-function keyOf(path: string): string {
-  return releasedKeyOf(localPath(path));
-}
-
-/** Hashes a path as it is. Earlier releases applied this to the absolute path. */
-function releasedKeyOf(path: string): string {
-  return derivedId('polaris named file', path).slice(0, 8);
 }

@@ -5,15 +5,19 @@
  * Invariants:
  * - An earlier call that equals the new one exactly is preferred.
  * - A finished call with another credential keeps its digests, since it may belong to another account.
- * - A call stored by an earlier release keeps its digests, which are computed as they were then.
+ * - A call stored by an earlier release is compared with digests that are computed as they were then.
+ * - A call that gets new digests has the names of what differed in `overlooked`.
  */
 import { hash } from 'node:crypto';
 import { isAbsolute, join, sep } from 'node:path';
+import { JOB_IDS, SCRATCH_FOLDERS } from '../../base/system/assigned-variables.ts';
 import type { Normalized } from '../../client/loop/normalized.ts';
-import type { CallIdentity, OpenCall } from '../../client/loop/protocol.ts';
+import type { OpenCall } from '../../client/loop/protocol.ts';
+import type { ScratchRecord } from '../model/scratch.ts';
 import { VolatileUse } from '../versions/volatile-use.ts';
+import { type Described, differingValues } from './differences.ts';
 import { rootFolder } from './local-paths.ts';
-import { differingSettings, type SettingDigests } from './settings.ts';
+import { differingSettings } from './settings.ts';
 
 /** Stands for all credentials of a call, beside the names of its assigned variables. */
 export const CREDENTIAL = 'credential';
@@ -26,13 +30,17 @@ export interface NormalizedRecord extends Pick<Normalized, 'code' | 'account'> {
   readonly settings: Digests;
   /** The digests of the `volatileValues`. */
   readonly volatile: Digests;
+  /** As in `Normalized`. Among stored calls that have assigned values, only those of release 0.5.0 lack it. */
+  readonly former?: NormalizedRecord | undefined;
 }
 
-export interface Comparable extends CallIdentity {
-  readonly settings?: SettingDigests;
+export interface Comparable extends Described {
   readonly normalized?: NormalizedRecord | undefined;
   /** The names of the volatile values that an answer contains, or that are in a path which the function has written. */
   readonly usedValues?: readonly string[] | undefined;
+  readonly scratch?: ScratchRecord | undefined;
+  /** `alignRecords` has replaced digests of its code or values. This is never stored. */
+  readonly isAligned?: boolean | undefined;
   /** Some answers were made with another credential than that of `normalized`. */
   readonly hadOtherCredential?: boolean | undefined;
   readonly finishedAt: number | null;
@@ -57,7 +65,8 @@ export function normalizedRecord(normalized: Normalized | undefined): Normalized
       Array.from(values, ([name, one]) => [name, hash('sha256', salt + JSON.stringify(one)).slice(0, 6)]),
     );
   const volatile = digestsOf(volatileValues(normalized));
-  return { code: code + place, account, settings: digestsOf(Object.entries(settings), place), volatile };
+  const former = normalizedRecord(normalized.former);
+  return { code: code + place, account, settings: digestsOf(Object.entries(settings), place), volatile, former };
 }
 
 /** Gives the new call's digests to the earlier calls that are equivalent to it. @param fresh describes the new call */
@@ -77,7 +86,7 @@ export function alignRecords<Recorded extends Comparable & { readonly isUsed: bo
   // A server works for many accounts, and so does a script whose calls had different credentials.
   const former = related.filter((one) => !one.isUsed || hasOtherCredential(one, fresh));
   const mayRenew = program !== 'server' && !former.some((one) => hasOtherCredential(one, former[0]!));
-  const swept = sweptRows(unused.filter(({ normalized }) => normalized?.code === fresh.normalized?.code));
+  const swept = sweptRows(unused.filter((one) => one.normalized?.code === normalizedFor(one, fresh)?.code));
   return records.map((one) => {
     const isOfSweep = swept.has(one.rows) && one.code !== fresh.code;
     return candidates.has(one) && !isOfSweep ? aligned(one, fresh, mayRenew) : one;
@@ -87,7 +96,11 @@ export function alignRecords<Recorded extends Comparable & { readonly isUsed: bo
 /** Returns the `usedValues` of a call that keeps earlier answers, including values that were not searched for then. */
 export function inheritedUse({ normalized, usedValues = [] }: Comparable, fresh: Comparable): string[] {
   const assigned = Object.keys(fresh.normalized?.volatile ?? {}).filter((name) => name !== CREDENTIAL);
-  return [...new Set([...usedValues, ...assigned.filter((name) => normalized?.volatile[name] === undefined)])];
+  const wasSearched = (name: string): boolean => {
+    const alike = [JOB_IDS, SCRATCH_FOLDERS].find((names) => names.includes(name)) ?? [name];
+    return alike.some((one) => normalized?.volatile[one] !== undefined);
+  };
+  return [...new Set([...usedValues, ...assigned.filter((name) => !wasSearched(name))])];
 }
 
 /** Returns null for a call that has no volatile values. */
@@ -98,7 +111,7 @@ export function volatileUseOf(
   const folders = Object.values(call.settings).filter(
     (one): one is string => typeof one === 'string' && isAbsolute(one),
   );
-  return values.size === 0 ? null : new VolatileUse(values, call.normalized!.assigned, [...call.paths, ...folders]);
+  return values.size === 0 ? null : new VolatileUse(values, [...call.paths, ...folders]);
 }
 
 /**
@@ -107,7 +120,8 @@ export function volatileUseOf(
  */
 export function otherAccount(recorded: Comparable, fresh: Comparable, { name }: Pick<OpenCall, 'name'>): string[] {
   const isDoubtful =
-    (name === null && recorded.finishedAt !== null) || recorded.normalized?.account !== fresh.normalized?.account;
+    (name === null && recorded.finishedAt !== null) ||
+    recorded.normalized?.account !== normalizedFor(recorded, fresh)?.account;
   return isDoubtful && hasOtherCredential(recorded, fresh) ? [CREDENTIAL] : [];
 }
 
@@ -123,19 +137,27 @@ function sweptRows(records: readonly Comparable[]): Set<string> {
 }
 
 function aligned<Recorded extends Comparable>(recorded: Recorded, fresh: Comparable, mayRenew: boolean): Recorded {
-  const [before, now] = [recorded.normalized, fresh.normalized];
+  const [before, now] = [recorded.normalized, normalizedFor(recorded, fresh)];
   if (before === undefined || now === undefined) return recorded;
-  if (recorded.usedValues?.some((name) => before.volatile[name] !== now.volatile[name])) return recorded;
+  const used = [...(recorded.usedValues ?? []), ...Object.keys(recorded.scratch ?? {})];
+  if (used.some((name) => before.volatile[name] !== now.volatile[name])) return recorded;
   const harmless = Object.entries(fresh.settings ?? {}).filter(
     ([name]) => name in now.settings && before.settings[name] === now.settings[name],
   );
-  const result = { ...recorded, settings: { ...recorded.settings, ...Object.fromEntries(harmless) } };
+  const settings = { ...recorded.settings, ...Object.fromEntries(harmless) };
+  const result = { ...recorded, settings, overlooked: differingValues(recorded, fresh) };
   const isRenewal = mayRenew && recorded.finishedAt === null && before.account === now.account;
   if (hasOtherCredential(recorded, fresh) && !isRenewal) return recorded;
   // A setting that differs may come from an unread field, which then tells the two calls apart.
   if (before.code !== now.code || differingSettings(result, fresh, !isRenewal).length > 0) return result;
   const { text, file, values, code, variables } = fresh;
-  return { ...result, text, file, values, code, variables };
+  const isAligned = code !== recorded.code || values !== recorded.values;
+  return { ...result, text, file, values, code, variables, isAligned };
+}
+
+/** Returns the new call's description with the masks that the earlier call was stored with. */
+function normalizedFor(recorded: Comparable, { normalized }: Comparable): NormalizedRecord | undefined {
+  return recorded.normalized?.former === undefined ? (normalized?.former ?? normalized) : normalized;
 }
 
 /** A call without a credential may not have created its client yet. */

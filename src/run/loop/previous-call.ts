@@ -6,6 +6,7 @@
  */
 import { type CallIdentity, type OpenCall, RARE_CHANGE } from '../../client/loop/protocol.ts';
 import type { CallRecord } from './call-store.ts';
+import { changedVariables, type Described, differingValues } from './differences.ts';
 import { differingSettings } from './settings.ts';
 
 /** Matches the settings that stand for environment variables and imported modules. */
@@ -15,6 +16,8 @@ export interface Change {
   readonly kind:
     | 'delivery'
     | 'emptied'
+    | 'renamed'
+    | 'mode'
     | 'mutated'
     | 'twins'
     | 'function'
@@ -134,8 +137,18 @@ export function changesOf(recorded: RecordedCall, call: CallIdentity): Change[] 
   return changes;
 }
 
-export function changedVariables({ variables }: CallIdentity, call: CallIdentity): string[] {
-  return Object.keys(variables).filter((name) => call.variables[name]?.startsWith(variables[name]!) === false);
+/** Returns the names for the changes that `amend` has accepted. */
+export function amendedValues(changes: readonly Change[], recorded: Described, fresh: Described): string[] {
+  const isEdited = recorded.file !== fresh.file || recorded.text !== fresh.text;
+  return changes.flatMap(({ kind, names = [] }) => {
+    if (kind === 'mutated') return names.map((name) => `effect on ${name}`);
+    if (kind === 'command') return differingValues(recorded, fresh).length === 0 ? 'command line' : [];
+    const isCode =
+      kind === 'code' || kind === 'function' || (kind === 'inputs' && isEdited && recorded.code !== fresh.code);
+    // `differingValues` names the fields of these variables.
+    const files = names.filter((name) => !(name in fresh.variables));
+    return isCode ? ['version of the code', ...files] : files;
+  });
 }
 
 function isEqual(one: CallIdentity, other: CallIdentity): boolean {

@@ -58,6 +58,13 @@ export class RowLedger {
     return this.#inProgress().points > 0;
   }
 
+  /** Returns the first row that may be in progress, or Infinity. @param unstarted as in `CloseCall` */
+  firstOpenRow(unstarted: readonly RangeJson[]): number {
+    const open = this.#inProgress();
+    for (const rows of unstarted.filter(([start, end]) => start < end)) open.subtract(...rows);
+    return open.ranges[0]?.start ?? Infinity;
+  }
+
   slotOf(row: number): number {
     return this.#slotsOf([row, row + 1])[0]![0];
   }

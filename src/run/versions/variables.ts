@@ -6,20 +6,23 @@
  * label records the values, and the last line names those that differ. The label has 16 bits of a digest of each, too
  * few to identify a secret.
  *
- * A value that a scheduler assigns to each start is no difference, unless the rows use it.
+ * A value that a scheduler assigns to each start is no difference, unless the rows use it. Of any other variable, only
+ * the mode of a key is recorded, since a key that goes from `test` to `live` sends the further rows to another account.
  */
 
 import { hash } from 'node:crypto';
 import { resolve } from 'node:path';
 import { PolarisError } from '../../base/errors.ts';
+import { assignedVariables, SCRATCH_FOLDERS } from '../../base/system/assigned-variables.ts';
+import { keyModeOf } from '../../base/text/credentials.ts';
 import { MIB } from '../../base/units.ts';
-import { assignedVariables } from '../../client/loop/masker.ts';
 import { partOf } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { LABEL_VALUE_LENGTH_MAX } from '../../state/model/annotations.ts';
 import type { Invocation, Start } from '../model/backend.ts';
 import type { RunClient } from '../model/host.ts';
-import { hasNewFiles, VolatileUse } from './volatile-use.ts';
+import { hasNewFiles } from './scratch-files.ts';
+import { VolatileUse } from './volatile-use.ts';
 
 /** Label with pairs such as `MODEL=3fa1`, separated by spaces. */
 const VARIABLES_LABEL = 'polaris-variables';
@@ -27,7 +30,6 @@ const VARIABLES_LABEL = 'polaris-variables';
 const SEVERAL = '*';
 /** Marks a scratch folder in which rows have left files, as in `TMPDIR=3fa1=files`. */
 const HAS_FILES = '=files';
-const SCRATCH_FOLDERS = ['SLURM_TMPDIR', 'TMPDIR'];
 const VARIABLE = /\$\{?([A-Za-z_]\w*)\}?/g;
 const DIGEST_DIGITS = 4;
 /** The last line waits while the result is searched, so a larger result counts as if it had the value. */
@@ -74,7 +76,7 @@ export async function notableVariables(invocation: Invocation, start: Start, job
   const filled = hasRun ? await recordFilledFolders(invocation, job, changed) : filledFolders(job);
   const assigned = assignedVariables(invocation.host.environment).filter(([name]) => changed.includes(name));
   const uses = hasRun && assigned.length > 0 ? await usesOf(invocation, job, assigned) : null;
-  const named = namedVariables(invocation.work);
+  const named = [...namedVariables(invocation.work), ...keyModesOf(invocation.host).keys()];
   return changed.filter((name) => filled.includes(name) || (uses?.get(name) ?? named.includes(name)));
 }
 
@@ -113,8 +115,7 @@ async function usesOf(
   if (result === null) return null;
   const text = commandText(work).replace(VARIABLE, (_, name: string) => host.environment[name] ?? '');
   const paths = text.split(/[\s<>="';]+/).map((word) => resolve(word.replace(/\{.*/, '')));
-  const ids = Object.fromEntries(assigned.filter(([name]) => !SCRATCH_FOLDERS.includes(name)));
-  const use = new VolatileUse(new Map(assigned.map(([name, value]) => [name, [value]])), ids, paths);
+  const use = new VolatileUse(new Map(assigned.map(([name, value]) => [name, [value]])), paths);
   use.searchAnswers(result);
   use.searchFiles(true);
   return new Map(assigned.map(([name]) => [name, use.names.has(name)]));
@@ -140,19 +141,25 @@ function commandText({ request }: Command['work']): string {
   return [partOf(request.metadata, ['command'])].flat().join(' ');
 }
 
-function namedVariables(work: Command['work']): string[] {
+export function namedVariables(work: Command['work']): string[] {
   return work.request.name === 'exec' ? Array.from(commandText(work).matchAll(VARIABLE), ([, name = '']) => name) : [];
 }
 
 /** Returns the digests of the command's variables. Empty on a cluster, whose workers have their own variables. */
 function digestsOf({ host, backend, work }: Command): ReadonlyMap<string, string> {
   const { request } = work;
-  const digests = new Map<string, string>();
-  if ((request.name !== 'exec' && work.codePaths === null) || backend.scope !== null) return digests;
-  for (const name of [...namedVariables(work), ...SCRATCH_FOLDERS]) {
-    if (partOf(request.metadata, ['env', name]) !== undefined) continue;
-    const value = JSON.stringify([name, host.environment[name] ?? null]);
-    digests.set(name, hash('sha256', value).slice(0, DIGEST_DIGITS));
-  }
-  return digests;
+  if (backend.scope !== null) return new Map();
+  const runsCode = request.name === 'exec' || work.codePaths !== null;
+  const names = runsCode ? [...namedVariables(work), ...SCRATCH_FOLDERS] : [];
+  const values = new Map<string, string | null>(names.map((name) => [name, host.environment[name] ?? null]));
+  // A request gets a variable only as a secret.
+  if (runsCode || JSON.stringify(request.metadata).includes('{secret.'))
+    for (const [name, mode] of keyModesOf(host)) if (!values.has(name)) values.set(name, mode);
+  const own = [...values].filter(([name]) => partOf(request.metadata, ['env', name]) === undefined);
+  return new Map(own.map((pair) => [pair[0], hash('sha256', JSON.stringify(pair)).slice(0, DIGEST_DIGITS)]));
+}
+
+function keyModesOf({ environment }: Command['host']): Map<string, string> {
+  const modes = Object.entries(environment).map(([name, value = '']) => [name, keyModeOf(value)] as const);
+  return new Map(modes.filter(([name, mode]) => mode !== '' && /^\w+$/.test(name)));
 }

@@ -1,50 +1,34 @@
 /**
  * VolatileUse: finds out whether rows depend on a value that differs at the next start, such as the id of a Slurm job
- * or its scratch folder. They do if an answer contains the value, or if they write to a path with it.
+ * or its scratch folder. They do if an answer contains the value, or if they write to a path with the id.
+ * scratch-files.ts finds what they leave in a scratch folder.
  *
- * Polaris does not see who writes a file. So any change in a scratch folder counts, and so does any entry near the
- * function's paths whose name has the id.
+ * Polaris does not see who writes a file. So any entry near the function's paths counts if its name has the id.
  */
-import { readdirSync } from 'node:fs';
-import { dirname, isAbsolute, join, relative } from 'node:path';
+import { dirname } from 'node:path';
 import { serialize } from 'node:v8';
-import { orNull } from '../../base/failures/or-null.ts';
-import { ownOutputTest, statsAt } from '../../base/system/file-version.ts';
+import { JOB_IDS } from '../../base/system/assigned-variables.ts';
+import { statsAt } from '../../base/system/file-version.ts';
+import { entriesOf, SCHEDULER_LOG, SEARCHING_SHARE } from './folder-search.ts';
 
-/** A search ends after this many entries, which take about 50 ms. A larger scratch folder counts as written. */
-const ENTRIES_MAX = 10_000;
 /** Search depth for an id, enough for `results/model/ID`. */
 const ID_DEPTH = 3;
-/** Searching takes at most this part of the time. */
-const SEARCHING_SHARE = 0.02;
-/** Schedulers name the log of a job after its id. */
-const LOG = /\.(?:out|err|log|[oe]\d+)$/;
-/** Matches the temporary files of Polaris and Node.js. */
-const OWN_FILE = /^(?:polaris-|node-compile-cache)/;
 
 export class VolatileUse {
   readonly names = new Set<string>();
   readonly #forms: (readonly [name: string, bytes: Buffer])[];
-  readonly #assigned: readonly (readonly [name: string, value: string])[];
+  readonly #ids: readonly (readonly [name: string, value: string])[];
   readonly #paths: readonly string[];
-  /** By scratch folder, the time after which a change counts, in epoch ms. */
-  readonly #changedAt = new Map<string, number>();
   #searchAt = 0;
 
   /**
-   * @param values are searched in answers
-   * @param assigned are searched in paths
+   * @param values are searched in answers, and the ids among them in paths
    * @param paths the absolute paths that the function may name
    */
-  constructor(
-    values: ReadonlyMap<string, readonly string[]>,
-    assigned: { readonly [name: string]: string },
-    paths: readonly string[],
-  ) {
+  constructor(values: ReadonlyMap<string, readonly string[]>, paths: readonly string[]) {
     this.#forms = [...values].flatMap(([name, texts]) => texts.flatMap(formsOf).map((form) => [name, form] as const));
-    this.#assigned = Object.entries(assigned);
+    this.#ids = [...values].flatMap(([name, [id]]) => (id && JOB_IDS.includes(name) ? [[name, id] as const] : []));
     this.#paths = paths;
-    for (const folder of Object.values(assigned).filter(isAbsolute)) this.#changedAt.set(folder, lastChangeIn(folder));
   }
 
   searchAnswers(bytes: Uint8Array): void {
@@ -58,31 +42,17 @@ export class VolatileUse {
   searchFiles(isLast: boolean): void {
     const began = performance.now();
     if (began < this.#searchAt && !isLast) return;
-    for (const [name, value] of this.#assigned)
-      if (!this.names.has(name) && this.#isWritten(value)) this.names.add(name);
+    for (const [name, value] of this.#ids) if (!this.names.has(name) && this.#isWritten(value)) this.names.add(name);
     this.#searchAt = performance.now() + (performance.now() - began) / SEARCHING_SHARE;
   }
 
   #isWritten(value: string): boolean {
-    const changedAt = this.#changedAt.get(value);
-    if (changedAt !== undefined) return changedAt === Infinity || lastChangeIn(value) > changedAt;
-    const hasId = (path: string): boolean => path.includes(value) && !LOG.test(path);
+    const hasId = (path: string): boolean => path.includes(value) && !SCHEDULER_LOG.test(path);
     if (this.#paths.some((path) => hasId(path) && statsAt(path) !== null)) return true;
     // The end of a template, such as `/part.csv`, looks like a file in the root.
     const tops = [process.cwd(), ...this.#paths.map((path) => (statsAt(path)?.isDirectory() ? path : dirname(path)))];
     return entriesOf(new Set(tops.filter((top) => top !== dirname(top))), ID_DEPTH).some(hasId);
   }
-}
-
-/** Whether a scratch folder still has a file that was written after this time, in epoch ms. */
-export function hasNewFiles(folder: string, since: number): boolean {
-  const entries = entriesOf([folder], Infinity);
-  const isOwnOutput = ownOutputTest();
-  const isNew = (path: string): boolean => {
-    const stats = OWN_FILE.test(relative(folder, path)) ? null : statsAt(path);
-    return stats?.isFile() === true && stats.ctimeMs > since && !isOwnOutput(stats);
-  };
-  return entries.length === ENTRIES_MAX || entries.some(isNew);
 }
 
 /** Returns the bytes that the value may have in JSON, Arrow, a pickle, or the output of `marshal` or `v8.serialize`. */
@@ -101,24 +71,4 @@ function formsOf(value: string): Buffer[] {
     serialized,
     ...(number < 65_536 ? [pickled] : []),
   ];
-}
-
-function lastChangeIn(folder: string): number {
-  const entries = entriesOf([folder], Infinity);
-  if (entries.length === ENTRIES_MAX) return Infinity;
-  return Math.max(...[folder, ...entries].map((path) => statsAt(path)?.ctimeMs ?? 0));
-}
-
-/** Lists the folders breadth-first, without entering those of tools, such as `.polaris/`. */
-function entriesOf(tops: Iterable<string>, depth: number): string[] {
-  const folders = Array.from(tops, (top) => [top, depth] as [string, number]);
-  const paths: string[] = [];
-  for (const [folder, left] of folders) {
-    for (const entry of orNull(() => readdirSync(folder, { withFileTypes: true })) ?? []) {
-      const path = join(folder, entry.name);
-      if (paths.push(path) === ENTRIES_MAX) return paths;
-      if (left > 1 && entry.isDirectory() && !/^\.|^node_modules$/.test(entry.name)) folders.push([path, left - 1]);
-    }
-  }
-  return paths;
 }

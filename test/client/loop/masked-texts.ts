@@ -1,4 +1,4 @@
-/** What the maskers of both languages must make of a text. */
+/** What both languages must make of a text. */
 const SECRET = 'a1'.repeat(12);
 const MASK = '<credential>';
 
@@ -8,6 +8,8 @@ export const ENVIRONMENT = {
   SLURM_ARRAY_TASK_ID: '42',
   PBS_JOBID: '5150[3].server',
   SLURM_TMPDIR: '/local/700/',
+  SLURM_ARRAY_JOB_ID: '698',
+  TMPDIR: '/var/pbs.5150[3].server',
 };
 
 /** Without a third item, the text stays as it is. */
@@ -27,9 +29,42 @@ export const MASKED_TEXTS: readonly (readonly [name: string, text: string, maske
   ['token', `0x${SECRET}`],
   ['secret', '/etc/accounts/number1'],
   ['', 'Basic characterizations'],
-  ['', 'job-700', 'job-<SLURM_JOB_ID>'],
-  ['', '/local/700/in', '<SLURM_TMPDIR>/in'],
-  ['', '5150[3].server', '<PBS_JOBID>[3].server'],
+  ['', 'job-700', 'job-<id>'],
+  ['', '/local/700/in', '<scratch>/in'],
+  ['', '5150[3].server', '<id>[3].server'],
+  ['', 'array-698', 'array-<id>'],
+  ['', '/var/pbs.5150[3].server/in', '<scratch>/in'],
+  ['eos_token', '<|reserved_special_token_0|>'],
   ['', '17001'],
   ['', '42'],
+];
+
+export const VARIABLES: readonly (readonly [name: string, value: string, isCredential: boolean])[] = [
+  ['DB_PASSWORD', 'x', true],
+  ['OPENAI_API_KEY', 'none', true],
+  ['CRM_TOKEN', SECRET, true],
+  ['CRM_TOKEN', `Bearer ${SECRET}`, true],
+  ['HF_TOKEN', 'hf_aBcDeFgHiJkLmNoPqRsT', true],
+  ['EOS_TOKEN', '</s>', false],
+  ['EOS_TOKEN', '<|reserved_special_token_0|>', false],
+  ['MAX_TOKEN', '4096', false],
+  ['PAGE_TOKEN', SECRET, false],
+  ['MODEL', SECRET, false],
+];
+
+export const KEY_MODES: readonly (readonly [text: string, mode: string])[] = [
+  [`Bearer sk_test_${SECRET}`, 'test'],
+  [`live_${SECRET}`, 'live'],
+  [`rk_test_${SECRET} rk_live_${SECRET}`, 'live test'],
+  [`contest_${SECRET}`, ''],
+  ['test_rows.csv', ''],
+];
+
+export const LOGS: readonly (readonly [path: string, variable: string, isLog: boolean])[] = [
+  ['/app/run-7.log.1', 'out', true],
+  ['/app/logs/7.txt', 'out', true],
+  ['/app/7.txt', 'errorLog', true],
+  ['/app/7.txt', 'log_file', true],
+  ['/app/catalog.csv', 'logins', false],
+  ['/logs/app/results.out', 'out', false],
 ];

@@ -4,14 +4,17 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { JOB_IDS, SCRATCH_FOLDERS } from '../../../src/base/system/assigned-variables.ts';
 import { PACKAGE_DIR } from '../../../src/base/system/package.ts';
+import { isCredential, keyModeOf } from '../../../src/base/text/credentials.ts';
 import { identityOf } from '../../../src/client/loop/identity.ts';
-import { ASSIGNED, Masker } from '../../../src/client/loop/masker.ts';
+import { Masker } from '../../../src/client/loop/masker.ts';
 import { Mutations } from '../../../src/client/loop/mutations.ts';
 import { Reach } from '../../../src/client/loop/reach.ts';
 import { setupOf } from '../../../src/client/loop/setup.ts';
+import { isLog } from '../../../src/run/versions/folder-search.ts';
 import { testDirectory } from '../../support/test-directory.ts';
-import { ENVIRONMENT, MASKED_TEXTS } from './masked-texts.ts';
+import { ENVIRONMENT, KEY_MODES, LOGS, MASKED_TEXTS, VARIABLES } from './masked-texts.ts';
 
 type Mapper = () => unknown;
 type Make = (config: { readonly lang: string; readonly size: number }) => Mapper;
@@ -64,6 +67,35 @@ test('only credentials and assigned values are masked', () => {
   for (const [name, text, masked = text] of MASKED_TEXTS) expect(new Masker(ENVIRONMENT).mask(text, name)).toBe(masked);
 });
 
+test('credentials, the modes of keys and logs are recognized as in Python', () => {
+  for (const [name, value, expected] of VARIABLES) expect(isCredential(name, value, 'setting'), value).toBe(expected);
+  for (const [text, mode] of KEY_MODES) expect(keyModeOf(text), text).toBe(mode);
+  for (const [path, variable, expected] of LOGS) expect(isLog(path, variable), path).toBe(expected);
+});
+
+test('the masks of release 0.5.0 are sent only if a value was assigned', () => {
+  const describeIn = (id: string, array: string) => {
+    vi.stubEnv('SLURM_JOB_ID', id);
+    vi.stubEnv('SLURM_ARRAY_JOB_ID', array);
+    return normalizedOf(using(`${array}_3`, (tag) => () => tag));
+  };
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const [one, other] = [describeIn('471104', '471100'), describeIn('471250', '471250')];
+  expect(one.code).toBe(other.code);
+  expect(one.former!.code).not.toBe(other.former!.code);
+  expect(describeIn('', '').former).toBeUndefined();
+});
+
+test('each field has a digest under its name, unless that may be a secret or the field is a client', () => {
+  const digestsOf = (out: string, client: Socket | null) => {
+    const config = { lang: 'de', paths: { out }, client, tokens: { ['a1'.repeat(12)]: out } };
+    return new Reach(() => config.lang).fieldDigests();
+  };
+  const [one, other] = [digestsOf('monday', null), digestsOf('tuesday', new Socket())];
+  expect(Object.keys(other)).toEqual(['config.lang', 'config.tokens', 'config.paths.out']);
+  expect(Object.keys(other).filter((name) => one[name] !== other[name])).toEqual(['config.tokens', 'config.paths.out']);
+});
+
 test('the manual and Python list the same assigned variables', () => {
   const namesIn = (file: string, lines: RegExp) =>
     readFileSync(join(PACKAGE_DIR, file), 'utf8')
@@ -71,8 +103,9 @@ test('the manual and Python list the same assigned variables', () => {
       ?.join()
       .match(/(?<=["`])[A-Z_]+/g)
       ?.sort();
-  expect(namesIn('docs/reference/changes.md', /^\| (?:ids|scratch).*/gm)).toEqual(ASSIGNED.toSorted());
-  expect(namesIn('src/client/python/polarisd/code/_masker.py', /^ASSIGNED.*/gm)).toEqual(ASSIGNED.toSorted());
+  const assigned = [...JOB_IDS, ...SCRATCH_FOLDERS].sort();
+  expect(namesIn('docs/reference/changes.md', /^\| (?:ids|scratch folders) \|.*/gm)).toEqual(assigned);
+  expect(namesIn('src/client/python/polarisd/code/_masker.py', /^(?:JOB_IDS|SCRATCH_FOLDERS).*/gm)).toEqual(assigned);
 });
 
 test('a field that a mapper never names does not count', () => {
@@ -171,7 +204,7 @@ test('the account is found in variables, settings and tokens, and a timestamp is
 test('the working directory is masked at the start of a path, except in a scratch folder', () => {
   const here = process.cwd();
   const masked = ['/out', '2/out', '/tmp/part'].map((end) => new Masker({ TMPDIR: `${here}/tmp` }).mask(here + end));
-  expect(masked).toEqual(['<folder>/out', `${here}2/out`, '<TMPDIR>/part']);
+  expect(masked).toEqual(['<folder>/out', `${here}2/out`, '<scratch>/part']);
 });
 
 test('a script may collect answers in a field that its mapper never names', () => {

@@ -1,4 +1,4 @@
-import { mkdirSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { encodeAnswer } from '../../../src/client/loop/answer-codec.ts';
@@ -113,19 +113,37 @@ test('an id is found in an answer as a text and as a number', () => {
   expect(isUsedBy('other')).toBe(false);
 });
 
-test('a write to a scratch folder or under an id is found, and the log of the job is not', () => {
-  const [scratch, out] = [testDirectory(), testDirectory()];
-  const part = join(scratch, 'part');
-  writeFileSync(part, '');
-  const { ctimeMs } = statSync(part);
-  const normalized = { ...NORMALIZED, assigned: { JOB: ID, TMPDIR: scratch } };
+test('a write under an id is found, and the log of the job is not', () => {
+  const out = testDirectory();
+  const normalized = { ...NORMALIZED, assigned: { SLURM_JOB_ID: ID } };
   const use = volatileUseOf({ paths: [out], settings: {}, normalized })!;
   writeFileSync(join(out, `slurm-${ID}.out`), '');
   use.searchFiles(true);
   expect([...use.names]).toEqual([]);
   mkdirSync(join(out, 'model', ID), { recursive: true });
-  // The clock of a file system advances in steps.
-  while (statSync(part).ctimeMs === ctimeMs) writeFileSync(part, 'row');
   use.searchFiles(true);
-  expect([...use.names]).toEqual(['JOB', 'TMPDIR']);
+  expect([...use.names]).toEqual(['SLURM_JOB_ID']);
+});
+
+test('an id was searched for even if another variable had it then', () => {
+  const [ofArray, ofTask] = ['SLURM_ARRAY_JOB_ID', 'SLURM_JOB_ID'].map((name) =>
+    recordOf('a', { assigned: { [name]: ID } }),
+  );
+  expect(inheritedUse(ofArray!, ofTask!)).toEqual([]);
+});
+
+test('a record of release 0.5.0 is compared with its own masks', () => {
+  const assigned = { SLURM_JOB_ID: ID };
+  const former = { ...NORMALIZED, assigned, code: 'named masks' };
+  const call = recordOf('b', { assigned, former });
+  expect(codesFor(call, [recordOf('a', former)])).toBe('b');
+  expect(codesFor(call, [recordOf('a', { assigned, former: { ...former, code: 'another name' } })])).toBe('b');
+  expect(codesFor(call, [recordOf('a', { ...former, code: 'edited' })])).toBe('a');
+});
+
+test('a scratch folder with files of done rows counts if its path changes', () => {
+  const inFolder = (folder: string, fields = {}) => recordOf(folder, { assigned: { TMPDIR: folder } }, fields);
+  const scratch = { TMPDIR: { files: ['part'], isData: false } };
+  expect(codesFor(inFolder('/2'), [inFolder('/1')])).toBe('/2');
+  expect(codesFor(inFolder('/2'), [inFolder('/1', { scratch })])).toBe('/1');
 });

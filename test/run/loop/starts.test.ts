@@ -1,8 +1,9 @@
 /** What one start of a script leaves for the next. The test plays the script, and its runs have no Raft node. */
-import { mkdirSync, renameSync, utimesSync, writeFileSync } from 'node:fs';
+import { appendFileSync, cpSync, mkdirSync, renameSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { deferred } from '../../../src/base/async/deferred.ts';
+import type { Normalized } from '../../../src/client/loop/normalized.ts';
 import { AnswerBatch, forEachAnswer, type NodeMessage, type OpenCall } from '../../../src/client/loop/protocol.ts';
 import { discard } from '../../../src/run/folder/clean-up.ts';
 import type { RunOptions } from '../../../src/run/folder/open-run.ts';
@@ -44,6 +45,8 @@ interface Options extends Partial<OpenCall> {
   readonly args?: readonly string[];
   /** The script claims the rows after the bad one too, and reports that it has not started them. */
   readonly claimsAll?: boolean;
+  /** The side effect of a row. */
+  readonly effect?: (row: string) => void;
 }
 
 beforeEach(() => {
@@ -58,7 +61,7 @@ beforeEach(() => {
 });
 
 /** Runs a script with one call for each word. Each letter is a row, and its own answer. */
-async function start(words: string, { bad, args = [], claimsAll = false, ...fields }: Options = {}) {
+async function start(words: string, { bad, args = [], claimsAll = false, effect, ...fields }: Options = {}) {
   const ended = { calls: '', said: '' };
   const replayed = new Map<number, string | null>();
   let opened = deferred<NodeMessage>();
@@ -100,6 +103,7 @@ async function start(words: string, { bad, args = [], claimsAll = false, ...fiel
       expect(replayed.get(at) ?? row).toBe(row);
       if (replayed.has(at)) continue;
       ended.calls += row;
+      if (row !== bad) effect?.(row);
       if (row !== bad) answers.add(at, Buffer.from(row));
     }
     const answerFiles = [...replayed].flatMap(([at, answer]) => (answer ? [[at, resolve(answer)] as const] : []));
@@ -403,4 +407,187 @@ test('the last line says if a function names more files than are compared', asyn
   for (const path of paths) writeFileSync(path, '');
   await start('ab', { paths, bad: 'b' });
   expect(await start('ab', { paths })).toEqual(ran('b', 'not compared'));
+});
+
+const NORMALIZED: Normalized = { code: 'read', settings: {}, account: '', credentials: [], assigned: {}, folder: null };
+const lastLine = ({ said }: { readonly said: string }): string => said.trim().split('\n').at(-1)!;
+
+/** The function reads no field of `config`. */
+function withConfig(fields: Record<string, string>, normalized: Partial<Normalized> = {}): Options {
+  const code = JSON.stringify(fields);
+  return { code, fields, variables: { config: code.slice(-6) }, normalized: { ...NORMALIZED, ...normalized } };
+}
+
+describe('the last line', () => {
+  test('names an unread field that differs, for as long as those answers are kept', async () => {
+    await start('abcd', { bad: 'b', ...withConfig({ 'config.lang': 'de', 'config.out': 'monday' }) });
+    const tuesday = withConfig({ 'config.lang': 'de', 'config.out': 'tuesday' });
+    expect(lastLine(await start('abcd', { bad: 'c', ...tuesday }))).toContain(
+      '; earlier answers had another config.out.',
+    );
+    expect(lastLine(await start('abcd', tuesday))).toMatch(
+      /Verified: .*; earlier answers had another config.out \(job/,
+    );
+  });
+
+  test('says nothing of an unchanged restart, or of a difference before the first answer', async () => {
+    await start('abc', { bad: 'a', ...withConfig({ 'config.out': 'monday' }) });
+    await start('abc', { bad: 'b', ...withConfig({ 'config.out': 'tuesday' }) });
+    expect(await start('abc', withConfig({ 'config.out': 'tuesday' }))).toEqual({
+      calls: 'bc',
+      said: expect.not.stringContaining('another'),
+    });
+  });
+
+  test('names what amend accepts, and not its value', async () => {
+    writeFileSync('rate', '2');
+    const paths = [resolve('rate')];
+    await start('ab', { bad: 'z', paths, settings: { $MODEL: 'small' } });
+    writeFileSync('rate', '3');
+    const ended = await start('ab', { ...AMEND, paths, code: 'fixed', settings: { $MODEL: 'large' } });
+    expect(ended.calls).toBe('');
+    expect(lastLine(ended)).toContain(
+      `Verified: 2 of 2 points done, none ran twice; earlier answers had another $MODEL, version of the code, ${paths[0]} (`,
+    );
+  });
+
+  test('names a renewed token, and is mixed after a change of a token that is no credential', async () => {
+    const tokens = (credential: string, end: string) => ({
+      settings: { $API_TOKEN: credential.repeat(8), $EOS_TOKEN: end },
+    });
+    await start('abc', { bad: 'b', ...tokens('a1', '</s>') });
+    expect(lastLine(await start('abc', { bad: 'c', ...tokens('b2', '</s>') }))).toContain(
+      'done, 1 left; earlier answers had another $API_TOKEN.',
+    );
+    expect(lastLine(await start('abc', tokens('b2', '<end>')))).toMatch(
+      /Mixed: .*, but earlier answers had another \$EOS_TOKEN;/,
+    );
+  });
+});
+
+describe('the place where effects land', () => {
+  const keyOf = (mode: string, filler: string): string => `sk_${mode}_${filler.repeat(8)}`;
+
+  test.each([
+    ['a variable', (key: string) => withConfig({ 'config.key': key }, { credentials: [key] })],
+    ['a client', (key: string) => ({ settings: { 'client.api_key': key } })],
+    ['the environment', (key: string) => ({ keyModes: { $STRIPE_KEY: key.split('_')[1]! } })],
+  ])('a key in %s may be renewed, and may not go from test to live', async (_, withKey) => {
+    await start('abcd', { bad: 'b', ...withKey(keyOf('test', 'a1')) });
+    expect(await start('abcd', { bad: 'c', ...withKey(keyOf('test', 'b2')) })).toEqual(ran('bc'));
+    expect(await start('abcd', withKey(keyOf('live', 'c3')))).toEqual(ran('', 'between test and live'));
+    expect(await start('abcd', { ...AGAIN, ...withKey(keyOf('live', 'c3')) })).toEqual(ran('abcd'));
+  });
+
+  function appendingTo(file: string, variable = 'out'): Options {
+    appendFileSync(file, '');
+    return { outputs: [[variable, resolve(file)]], effect: (row) => appendFileSync(file, row) };
+  }
+
+  test('an output that is named by an unread field may not change, but a log may', async () => {
+    const named = (file: string, variable?: string) => ({
+      ...withConfig({ 'config.out': file }),
+      ...appendingTo(file, variable),
+    });
+    await start('abc', { bad: 'c', ...named('trial.txt') });
+    expect(await start('abc', named('final.txt'))).toEqual(ran('', `another file than ${resolve('final.txt')}.`));
+    await start('abc', { bad: 'c', ...AGAIN, ...named('first.txt', 'errorLog') });
+    expect(await start('abc', named('second.txt', 'errorLog'))).toEqual(ran('c', 'Verified'));
+  });
+
+  test('an output per start, or an emptied one, makes a call mixed and repeats a finished one', async () => {
+    await start('abc', { bad: 'b', ...appendingTo('1.txt') });
+    expect(await start('abc', { bad: 'z', ...appendingTo('2.txt') })).toEqual(ran('bc', 'Mixed'));
+    rmSync('2.txt');
+    expect(await start('abc', appendingTo('2.txt'))).toEqual(ran('abc', `another content of ${resolve('2.txt')}`));
+  });
+
+  test('an output to which no row has written does not count', async () => {
+    await start('abc', { bad: 'z', outputs: appendingTo('errors-1.txt').outputs! });
+    expect(await start('abc', { outputs: appendingTo('errors-2.txt').outputs! })).toEqual(ran('', 'Verified'));
+  });
+
+  test.each([
+    [{}, ran('ab', 'another content of $TMPDIR')],
+    [ONCE, ran('', 'content of $TMPDIR has changed')],
+  ])('a finished call whose scratch folder was emptied runs again or asks: %o', async (options, expected) => {
+    const scratch = resolve('../pbs.51[3].server');
+    const assigned = { SLURM_JOB_ID: '471100', TMPDIR: scratch };
+    const job = {
+      ...options,
+      ...withConfig({}, { assigned }),
+      effect: (row: string) => writeFileSync(`${scratch}/${row}`, row),
+    };
+    mkdirSync(scratch);
+    await start('ab', { bad: 'z', ...job });
+    expect(await start('ab', { bad: 'z', ...job })).toEqual(ran('', 'Verified'));
+    rmSync(scratch, { recursive: true });
+    mkdirSync(scratch);
+    expect(await start('ab', job)).toEqual(expected);
+  });
+});
+
+describe('another file at the same path', () => {
+  /** All files get the same size and time, so only their content differs. */
+  function write(files: Record<string, string>): void {
+    for (const [path, text] of Object.entries(files)) {
+      mkdirSync(resolve(path, '..'), { recursive: true });
+      writeFileSync(path, text);
+      utimesSync(path, 1_000, 1_000);
+    }
+  }
+  const NAMINGS = [
+    ['the function', (folder: string): Options => ({ paths: [resolve(folder, 'a')] })],
+    ['a folder of the function', (folder: string): Options => ({ paths: [resolve(folder)] })],
+    ['a row', (folder: string): Options => ({ rowFiles: [[0, resolve(folder, 'a')]] })],
+  ] as const;
+
+  test.each(NAMINGS)('is a change if %s names it and an older folder was moved there', async (_, naming) => {
+    write({ 'data/a': '2', 'older/a': '3' });
+    await start('abc', { bad: 'c', ...naming('data') });
+    renameSync('data', 'newer');
+    renameSync('older', 'data');
+    expect(await start('abc', naming('data'))).toEqual(ran('', `${resolve('data/a')} has changed`));
+  });
+
+  test.each(NAMINGS)('is a change if %s names it and the project was copied beside it', async (_, naming) => {
+    write({ '../data/a': '2', '../other/data/a': '3' });
+    await start('abc', { bad: 'c', ...naming('../data') });
+    cpSync('.', '../other/draft', { recursive: true });
+    process.chdir('../other/draft');
+    expect(await start('abc', naming('../data'))).toEqual(ran('', `${resolve('../data/a')} has changed`));
+  });
+
+  test.each(NAMINGS)('is no change in a copy of the whole project, if %s names it', async (_, naming) => {
+    write({ 'data/a': '2' });
+    await start('abc', { bad: 'c', ...naming('data') });
+    cpSync('.', '../copy', { recursive: true });
+    process.chdir('../copy');
+    expect(await start('abc', naming('data'))).toEqual(ran('c', 'Verified'));
+  });
+
+  test('is a change if it has the content that the script gave it after the call', async () => {
+    write({ part: 'first' });
+    const rowFiles = [[0, resolve('part')]] as const;
+    await start('ab', { bad: 'z', rowFiles, effect: () => writeFileSync('part', 'second') });
+    write({ part: 'second' });
+    expect(await start('ab', { rowFiles })).toEqual(ran('', 'part has changed'));
+  });
+
+  test('is no change if the script has written it, or the run has no versions', async () => {
+    write({ 'data/a': '2', 'older/a': '3' });
+    const rowFiles = [[0, resolve('data/a')]] as const;
+    await start('abcd', { bad: 'b', rowFiles, effect: () => writeFileSync('data/a', 'converted') });
+    expect(await start('abcd', { bad: 'c', rowFiles })).toEqual(ran('bc'));
+    const folder = new RunFolder();
+    rmSync(resolve(folder.dirOf(folder.ids()[0]!), 'file-history'));
+    renameSync('data', 'newer');
+    renameSync('older', 'data');
+    expect(await start('abcd', { rowFiles })).toEqual(ran('cd', 'Verified'));
+  });
+});
+
+test('the refusal of a daily at-most-once call advises a name with the day', async () => {
+  await start('abc', { bad: 'b', args: ['monday'], ...ONCE });
+  expect(await start('abc', { args: ['tuesday'], ...ONCE })).toEqual(ran('', 'a name with the day'));
 });

@@ -20,7 +20,9 @@ from polarisd._resumable.digests import Digester
 from polarisd._resumable.identity import Identity
 from polarisd._resumable.mutations import Mutations
 from polarisd.code import _normalized, _setup
+from polarisd.code._credentials import is_credential, key_mode_of
 from polarisd.code._masker import Masker
+from polarisd.code._places import is_log
 
 
 class Reader:
@@ -223,9 +225,30 @@ def check_mutations():
     assert changed_by(lambda row: client.pool.append(row)) == ["client"]
 
 
-if __name__ == "__main__":
-    for name, text, *masked in json.loads(sys.argv[1]):
+def check_shared_cases(texts, variables, modes, logs):
+    for name, text, *masked in texts:
         assert [Masker().mask(text, name)] == (masked or [text]), text
+    for name, value, expected in variables:
+        assert is_credential(name, value, "environment") == expected, value
+    for text, mode in modes:
+        assert key_mode_of(text) == mode, text
+    for path, variable, expected in logs:
+        assert is_log(path, variable) == expected, path
+
+
+def check_named_fields():
+    def fields_with(size, client):
+        reader, args = Reader(size), argparse.Namespace(out=size, tokens={"a1" * 12: size})
+        reader.client = client
+        return Identity(lambda row: (reader.lang, args.out), Digester(), (None, None)).fields["fields"]
+
+    one, other = fields_with(1, None), fields_with(2, Client())
+    assert sorted(name for name in {*one, *other} if one.get(name) != other.get(name)) == ["args.out", "args.tokens", "reader.size"], other
+
+
+if __name__ == "__main__":
+    check_shared_cases(*json.loads(sys.argv[1]))
+    check_named_fields()
     # This file uses `eval`, so all fields would count as its setup.
     with mock.patch.object(_normalized, "with_setup", lambda reads: reads):
         check_fields()

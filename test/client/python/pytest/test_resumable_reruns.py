@@ -269,7 +269,7 @@ def test_a_server_replays_no_finished_call(project):
         ),
         pytest.param("class Task: run = lambda self: 'old'", "row.run()", "[Task() for _ in range(4)]", "another class Task", marks=pytest.mark.nightly),
         pytest.param("os.system('rm -rf out; mkdir out')", "open(row, 'w')", "[f'out/{at}' for at in range(4)]", "/out is gone", marks=pytest.mark.nightly),
-        pytest.param("open('part', 'w').write('same')", "open(row['path'])", "[{'path': 'part'}] * 4", "Mixed: 4 of 4", marks=pytest.mark.nightly),
+        pytest.param("open('part', 'w').write(str(os.getpid()))", "open(row['path'])", "[{'path': 'part'}] * 4", "Mixed: 4 of 4", marks=pytest.mark.nightly),
         pytest.param(
             "CONFIG = {'prompt': 'text'}; open('text', 'w').write('old')", "open(CONFIG['prompt'])", "range(4)", "/text has changed", marks=pytest.mark.nightly
         ),

@@ -1,24 +1,30 @@
 """The backend of a `polarisd.map` on a cluster.
 
-Invariant: a call says so whenever it yields answers of an earlier one, and whenever it gives them up.
+Invariant: a call says so whenever it yields answers of an earlier one, and whenever it gives them up. Its last line names what differed.
 """
 
 from __future__ import annotations
 
-from typing import Any, Mapping, Sequence
+from functools import partial
+from typing import Any, Callable, Mapping, Sequence
 
 from .._rerun import decision_text
 from .._rerun.backend import Backend
 from .._rerun.facts import Change, Decision, Facts
 from .._terminal import say
 from ..client import PolarisClient
+from ..code._named_values import CODE
 from ..errors import PolarisError, _ignoring
+from ..transport import Nodes
 from ..types import Job
-from . import same_code
+from . import delivered, differences, same_code
 from .answer_files import AnswerFiles
 from .script_call import OBJECTS_LABEL, ScriptCall
+from .unread import is_interactive
 
 NAMES_SHOWN = 5
+OVERLOOKED_SHOWN = 12
+"""The last line is the only place that names the differences which were overlooked, so it shows more of them."""
 _made: set[str] = set()
 """The calls that this process has made. A loop over several lists is not told each time that its rows have changed."""
 
@@ -39,18 +45,56 @@ class Cluster(Backend):
     has_changed_files = False
     """`stop` sets this if the next call will find a change."""
     _has_other_credential = False
+    _kept: Mapping[str, Any] | None = None
+    """The job whose answers the call keeps."""
+
+    def __init__(self, call: ScriptCall, client: PolarisClient) -> None:
+        super().__init__(call, client)
+        self._changed: dict[str, list[str]] = {}
+        """By job, the names of the files and other differences that `data_changes` has found."""
+        self._overlooked: list[str] = []
+        """The differences from the kept job that `differences.differing_values` does not find."""
 
     def code_changes(self, job: Mapping[str, Any]) -> list[Change]:
         changes, names = super().code_changes(job), self.call.code.names
-        if changes and self._is_equivalent(job):
+        if not changes or self._is_equivalent(job):
             return []
-        return [Change("code", f"its code or a value that it reads ({_listed(names)}) has changed")] if changes and names else changes
+        if differing := ["its code" if name == CODE else name for name in differences.differing_values(job, self.call.code.values)]:
+            text = _have_changed(differing)
+        else:
+            text = f"its code or a value that it reads ({_listed(names)}) has changed" if names else changes[0].text
+        if self._has_same_answers(job):
+            text += " and the last script has used the answers (under a run_name=, such a change keeps them)"
+        return [Change("code", text)]
+
+    def data_changes(self, job: Mapping[str, Any]) -> list[Change]:
+        self._changed[job["id"]] = []
+        places = differences.changed_places(job, self.call.code.values) if _has_answers(job) else []
+        return self._change_of(job, "code", places)
+
+    def _change_of(self, job: Mapping[str, Any], kind: str, names: list[str]) -> list[Change]:
+        self._changed[job["id"]] += names
+        return [Change(kind, _have_changed(names))] if names else []
 
     def code_labels(self) -> dict[str, str]:
-        return same_code.label_of(self.call.archive.version, self.call.code.normalized, self._has_other_credential)
+        normalized = same_code.label_of(self.call.archive.version, self.call.code.normalized, self._has_other_credential)
+        return {**normalized, **differences.labels_of(self.call.code.values, self._kept, self._overlooked)}
 
     def _is_equivalent(self, job: Mapping[str, Any]) -> bool:
+        # The user of a notebook repeats a cell to get the same answers.
+        own = delivered.pending_mark(job["id"]) if job["state"] == "done" and not is_interactive() else None
+        mark = own or self._stored_mark(job)
+        return (mark is None or delivered.allows(mark, job, self.call)) and self._has_same_answers(job)
+
+    def _has_same_answers(self, job: Mapping[str, Any]) -> bool:
         return same_code.is_equivalent(job, self.call.code.normalized, lambda: self._uses_assigned(job))
+
+    def _stored_mark(self, job: Mapping[str, Any]) -> str | None:
+        return job["labels"].get(delivered.LABEL)
+
+    def mark_store(self, id: str) -> Callable[[str], None]:
+        """Returns a function that stores the job's mark of delivered.py, even after the call has ended."""
+        return partial(_label_delivered, self.client._nodes, id)
 
     def _uses_assigned(self, job: Mapping[str, Any]) -> bool:
         """Always True, since a cluster does not know where the function has written."""
@@ -61,6 +105,9 @@ class Cluster(Backend):
         _made.add(self.call.key)
         kept = job if job is not None and decision.action != "start-over" and job.done + job.absent_rows > 0 else None
         self._has_other_credential = kept is not None and same_code.has_other_credential(kept.json, self.call.code.normalized)
+        self._kept = None if kept is None else kept.json
+        if kept is not None:
+            self._overlooked = self._other_differences(kept.json)
         if job is None:
             return
         if decision.action == "reuse":
@@ -72,6 +119,16 @@ class Cluster(Backend):
         if self._has_other_credential:
             self.say("earlier answers had another credential. If it was that of another account, pass again=True")
 
+    def _other_differences(self, job: Mapping[str, Any]) -> list[str]:
+        names = self._changed.get(job["id"], [])
+        is_unnamed = not (names or self._has_other_credential or self.call.has_code_of(job) or differences.differing_values(job, self.call.code.values))
+        return list(dict.fromkeys([*names, *["value in the script"] * is_unnamed, *differences.overlooked_names(job)]))
+
+    def say_last_line(self) -> None:
+        values = [] if self._kept is None else differences.differing_values(self._kept, self.call.code.values)
+        if names := list(dict.fromkeys([*["credential"] * self._has_other_credential, *values, *self._overlooked])):
+            self.say(f"earlier answers had another {_listed(names, OVERLOOKED_SHOWN)}")
+
     def _on_found(self, job: Mapping[str, Any]) -> None:
         self.found, done, code = job, job["progress"]["done"], self.call.code
         # Changed objects do not count as a code change if the job has no answers yet.
@@ -82,6 +139,10 @@ class Cluster(Backend):
         if job["state"] != "done" and job["labels"].get(same_code.LABEL, normalized) != normalized:
             with _ignoring("FORBIDDEN"):
                 self.client.label(job["id"], **{same_code.LABEL: normalized})
+        labels = {label: text for label, text in differences.labels_of(code.values, self._kept, self._overlooked).items() if job["labels"].get(label) != text}
+        if job["state"] != "done" and labels:
+            with _ignoring("FORBIDDEN", "BAD_LABEL"):
+                self.client.label(job["id"], **labels)
         caveat = "" if code.dump is None else " It was found by its name, and not all that the function uses can be compared."
         if job["state"] == "done":
             self.say(f"nothing runs: these are the stored answers of job {job['id']}.{caveat} again=True runs all rows from scratch")
@@ -106,5 +167,18 @@ class Cluster(Backend):
         """Does nothing, since a cluster outlives the call."""
 
 
-def _listed(names: Sequence[str]) -> str:
-    return ", ".join(names[:NAMES_SHOWN]) + (f" and {len(names) - NAMES_SHOWN:,} more" if len(names) > NAMES_SHOWN else "")
+def _label_delivered(nodes: Nodes, id: str, mark: str) -> None:
+    with _ignoring("FORBIDDEN", "BAD_LABEL", "JOB_NOT_FOUND"):
+        nodes.call("PATCH", f"/v1/jobs/{id}", {"labels": {delivered.LABEL: mark}}, timeout=delivered.TIMEOUT_SECONDS)
+
+
+def _has_answers(job: Mapping[str, Any]) -> bool:
+    return job["progress"]["done"] + job.get("named", {}).get("absentRows", 0) > 0
+
+
+def _have_changed(names: Sequence[str]) -> str:
+    return f"{_listed(names)} {'has' if len(names) == 1 else 'have'} changed"
+
+
+def _listed(names: Sequence[str], shown: int = NAMES_SHOWN) -> str:
+    return ", ".join(names[:shown]) + (f" and {len(names) - shown:,} more" if len(names) > shown else "")

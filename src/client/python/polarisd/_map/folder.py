@@ -10,6 +10,7 @@ import os
 import shutil
 import sys
 from contextlib import suppress
+from functools import cached_property, partial
 from typing import Any, Callable, Mapping, Sequence, TypeVar
 
 from .._rerun.call import MAP_IDS_MAX, derived_id
@@ -22,10 +23,10 @@ from ..code.functions import _is_installed
 from ..errors import PolarisError, _ignoring
 from ..transport import Nodes
 from ..types import Job
-from . import credential_files, row_files, same_code, text_keys
+from . import credential_files, delivered, row_files, same_code, text_keys
 from .answer_files import AnswerFiles
 from .child import Child
-from .cluster import Cluster, _listed, _made
+from .cluster import Cluster, _has_answers, _listed, _made
 from .script_call import OBJECTS_LABEL, ScriptCall
 
 T = TypeVar("T")
@@ -101,22 +102,38 @@ class Folder(Cluster):
 
     def data_changes(self, job: Mapping[str, Any]) -> list[Change]:
         id, call = job["id"], self.call
+        changes = super().data_changes(job)
         if not _has_answers(job):
             return []
         if not os.path.exists(self._record(id)):
             return [Change("opened-files", f"it is not known which files job {id} has read")]
         paths = self._changed_files(job)
-        if not paths and call.has_rows_of(job) and job["finishedAt"] is not None:
-            paths = row_files.named_and_newer([*call.items, *map(json.dumps, call.code.texts)], self._record(id), self._child.cwd, job["finishedAt"])
-            paths = self._without_repairs(job, paths)
-        changes = [Change("opened-files", f"{_listed(paths)} {'has' if len(paths) == 1 else 'have'} changed")] if paths else []
+        if not paths and call.has_rows_of(job):
+            named = self._without_repairs(job, row_files.named_and_changed(self._named_paths, self._record(id), self._child.cwd, job["finishedAt"]))
+            # A script may write such a file at each start, so an interrupted job would never end.
+            paths = named if job["finishedAt"] is not None else []
+            self._changed[id] += named
+        lost = self._child.ask("scratch", {**self._of_run(id), "reused": job.get("reused")}) if self._opened.get("watchesScratch") else []
+        self._changed[id] += [f"content of ${one['variable']}" for one in lost]
+        changes += self._change_of(job, "opened-files", [*paths, *(f"content of ${one['variable']}" for one in lost if one["isChange"])])
         if job["labels"].get(OBJECTS_LABEL) != call.code.objects and not self._is_equivalent(job):
             # In another process equal objects may have other pickles, so this proves little about a job that was only interrupted.
             is_interrupted = id in self._own and job["state"] != "done" and job["progress"]["failed"] == 0 and call.key not in _made
             changes.append(Change("objects" if is_interrupted else "code", "an object that it uses may have changed"))
+            self._changed[id].append("object that it uses")
         if self._has_other_variables(job):
             changes.append(Change("code", "an environment variable whose name it computes has changed"))
         return changes
+
+    @cached_property
+    def _named_paths(self) -> list[str]:
+        return row_files.named_paths([*self.call.items, *map(json.dumps, self.call.code.texts)], self._child.cwd)
+
+    def _stored_mark(self, job: Mapping[str, Any]) -> str | None:
+        return next(row_files._lines(self._record(job["id"]) + delivered.SUFFIX), None)
+
+    def mark_store(self, id: str) -> Callable[[str], None]:
+        return partial(_write_mark, self._record(id) + delivered.SUFFIX)
 
     def code_labels(self) -> dict[str, str]:
         computed = self.call.code.computed
@@ -185,6 +202,7 @@ class Folder(Cluster):
             with suppress(FileNotFoundError):
                 os.remove(record)
         row_files.accept(record + SUFFIX, self._child.cwd)
+        row_files.forget_named(record)
         if call.code.normalized is not None:
             credential_files.accept(record, self._renewed_files(self._reused or id), call.code.normalized.credential_files)
         same_code.store_assigned(record, call.code.normalized, has_machines=bool(call.machines["on"]))
@@ -214,6 +232,7 @@ class Folder(Cluster):
         # What Python prints while it exits is still shown.
         self._child.ask("drain", {"jobId": id})
         job = self.client.show(id)
+        row_files.store_named(self._named_paths, self._record(id), self._child.cwd)
         if job["progress"]["done"] > 0 and (changed := self._changed_files(job)):
             self.has_changed_files = True
             if not self.call.amend and (mixed := sorted(row_files.mixed(self._record(id)).intersection(changed))):
@@ -265,6 +284,7 @@ def _open_request(call: ScriptCall, cwd: str) -> dict[str, Any]:
         "pythonPath": os.pathsep.join(filter(None, [*(path for path in own if os.path.realpath(path) != call.code.root), os.environ.get("PYTHONPATH")])),
         "folders": [*own, os.sep],
         "ignored": [path for path in system if not any(is_within(one, path) for one in (cwd, call.code.root))],
+        "assigned": [] if call.code.normalized is None else call.code.normalized.variables,
         "usedEnv": call.code.variables,
         **call.machines,
         "again": call.again,
@@ -284,5 +304,7 @@ def _pause_all(client: PolarisClient) -> set[str]:
     return {job["id"] for job in jobs}
 
 
-def _has_answers(job: Mapping[str, Any]) -> bool:
-    return job["progress"]["done"] + job.get("named", {}).get("absentRows", 0) > 0
+def _write_mark(path: str, mark: str) -> None:
+    # A later call of the script may have cleaned the run up.
+    with suppress(OSError), open(path, "w") as file:
+        json.dump(mark, file)

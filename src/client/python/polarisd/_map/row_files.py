@@ -4,20 +4,26 @@ from __future__ import annotations
 
 import datetime
 import json
+import math
 import os
 import re
 from contextlib import suppress
-from typing import Any, Iterable, Iterator, Sequence
+from typing import Any, Callable, Iterable, Iterator, Sequence
 
 from ..callee._data_files import SUFFIX, line_of, stamp_of
 
 OPENED_FILES_MAX = 256
 """The limit of src/worker/jobhost/function/opened-record.ts."""
+COPY_NANOSECONDS_MIN = 20_000_000
+"""Renaming a record changes its ctime within this time after its last write."""
+NAMED_SUFFIX = ".named"
+"""This file beside the record of opened files has the stamps that the named files had when the job last stopped."""
 _TEXT = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*":?')
 
 
 def changed(record: str, cwd: str) -> list[str]:
-    return [path for path, stamps in _read(record).items() if None not in stamps and stamps != {stamp_of(os.path.join(cwd, path))}]
+    is_same = _stamp_test(record)
+    return [path for path, stamps in _read(record).items() if None not in stamps and not is_same(stamps, stamp_of(os.path.join(cwd, path)))]
 
 
 def mixed(opened: str) -> set[str]:
@@ -33,7 +39,7 @@ def mixed(opened: str) -> set[str]:
 
 def accept(record: str, cwd: str) -> None:
     """Updates the record as if the files had always had their present content. No function may be running."""
-    if not changed(record, cwd):
+    if not (_is_copy(record) or changed(record, cwd)):
         return
     with open(f"{record}.tmp", "wb") as file:
         for path, stamps in _read(record).items():
@@ -63,18 +69,54 @@ def without_dropped(paths: list[str], items: Sequence[str], opened: str, cwd: st
     return [path for path in paths if not is_dropped(os.path.normpath(os.path.join(cwd, path)))]
 
 
-def named_and_newer(items: Sequence[str], opened: str, cwd: str, time: str) -> list[str]:
-    """Returns the files that rows name and that changed after the job ended, since no record shows what a native library reads.
+def named_paths(items: Sequence[str], cwd: str) -> list[str]:
+    """Returns the texts in these lines of JSON that may be paths."""
+    here = set(os.listdir(cwd))
+    return sorted(text for text in _texts(items) if (text in here or "/" in text) and text.strip("./"))
 
-    A file that changed earlier may be the job's own output.
+
+def store_named(texts: Sequence[str], opened: str, cwd: str) -> None:
+    """Records the files that rows or the code name, since no record shows what a native library reads. They may be the job's own output."""
+    stamps = [(text, stamp) for text in texts if (stamp := stamp_of(os.path.join(cwd, text))) is not None]
+    with suppress(OSError), open(opened + NAMED_SUFFIX, "wb") as file:
+        file.writelines(line_of(*pair) for pair in stamps)
+
+
+def forget_named(opened: str) -> None:
+    with suppress(FileNotFoundError):
+        os.remove(opened + NAMED_SUFFIX)
+
+
+def named_and_changed(texts: Sequence[str], opened: str, cwd: str, finished_at: str | None) -> list[str]:
+    """Returns the named files that differ from their stamps. Without a stamp, as for a folder, only a change after the job's end counts.
 
     @param opened the record of opened files, which has its own verdict on those that it knows
     """
-    known = {line["path"] for line in _lines(opened)}
-    since, here = datetime.datetime.fromisoformat(time.replace("Z", "+00:00")).timestamp(), set(os.listdir(cwd))
-    paths = {text: os.path.join(cwd, text) for text in _texts(items) if text in here or "/" in text}
-    newer = [text for text, path in paths.items() if text.strip("./") and os.path.exists(path) and _changed_at(path, cwd) > since]
-    return sorted(text for text in newer if os.path.relpath(paths[text], cwd) not in known)
+    known, stamps, is_same = {line["path"] for line in _lines(opened)}, _read(opened + NAMED_SUFFIX), _stamp_test(opened + NAMED_SUFFIX)
+    since = math.inf if finished_at is None else datetime.datetime.fromisoformat(finished_at.replace("Z", "+00:00")).timestamp()
+    is_copy = _is_copy(opened + NAMED_SUFFIX)
+
+    def has_changed(text: str, path: str) -> bool:
+        if text in stamps:
+            return not is_same(stamps[text], stamp_of(path))
+        return (os.path.getmtime(path) if is_copy and os.path.isdir(path) else _changed_at(path, cwd)) > since
+
+    paths = {text: os.path.join(cwd, text) for text in texts}
+    return [text for text, path in paths.items() if os.path.exists(path) and has_changed(text, path) and os.path.relpath(path, cwd) not in known]
+
+
+def _stamp_test(record: str) -> Callable[[set[str | None], str | None], bool]:
+    """Returns a test of whether a file has its one recorded stamp. A copy of the project keeps only the sizes and modification times."""
+    parts = 2 if _is_copy(record) else None
+    return lambda stamps, stamp: stamp is not None and len(stamps) == 1 and str(*stamps).split()[:parts] == stamp.split()[:parts]
+
+
+def _is_copy(record: str) -> bool:
+    """Whether the record was copied with its times. A write sets both of them."""
+    with suppress(OSError):
+        found = os.stat(record)
+        return found.st_ctime_ns - found.st_mtime_ns > COPY_NANOSECONDS_MIN
+    return False
 
 
 def _changed_at(path: str, cwd: str) -> float:

@@ -35,7 +35,8 @@ def has_other_credential(job: Mapping[str, Any], code: NormalizedCode | None) ->
     """Whether the job has run with another credential. Its digest is salted with the code, so it can only be compared if that is equal."""
     label = job["labels"].get(LABEL, "")
     former = label.split("-")[1:]
-    return label.endswith(SEVERAL) or (code is not None and former[:1] == code.digests[:1] and former[:2] != code.digests[:2])
+    present = [] if code is None else _digests_like(former, code)
+    return label.endswith(SEVERAL) or (code is not None and former[:1] == present[:1] and former[:2] != present[:2])
 
 
 def is_equivalent(job: Mapping[str, Any], code: NormalizedCode | None, uses_assigned: Callable[[], bool]) -> bool:
@@ -44,9 +45,14 @@ def is_equivalent(job: Mapping[str, Any], code: NormalizedCode | None, uses_assi
     # Other callers may wait for a running job.
     if code is None or len(former) != len(code.digests) or not job["code"]["version"].startswith(version) or job["state"] in ("pending", "running"):
         return False
-    same_code, same_credentials, same_account, same_assigned = (one == other for one, other in zip(former, code.digests))
+    same_code, same_credentials, same_account, same_assigned = (one == other for one, other in zip(former, _digests_like(former, code)))
     is_renewal = job["state"] != "done" and same_account
     return same_code and (same_credentials or is_renewal) and (same_assigned or not uses_assigned())
+
+
+def _digests_like(stored: list[str], code: NormalizedCode) -> list[str]:
+    """Returns the digests of the code, as the release that has stored these would compute them."""
+    return code.former_digests if stored[:1] == code.former_digests[:1] else code.digests
 
 
 def store_assigned(record: str, code: NormalizedCode | None, *, has_machines: bool) -> None:

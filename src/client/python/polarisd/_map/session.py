@@ -13,6 +13,7 @@ import time
 from contextlib import nullcontext, suppress
 from typing import Any, Generator, Iterator, Mapping, Sequence
 
+from .. import _ending
 from .._answers import LOOK_SECONDS, is_stalled, pages
 from .._rerun.decision_text import AMEND_ADVICE
 from .._rerun.driver import Driver
@@ -20,7 +21,7 @@ from ..callee._differences import GLOBALS, LOST_CLASS
 from ..client import PolarisClient
 from ..errors import _RESUMABLE, PolarisError
 from ..process_local import ProcessLocal
-from . import unread
+from . import delivered, unread
 from .child import Child, close_idle
 from .cluster import Cluster, _listed
 from .display import Display
@@ -55,6 +56,8 @@ def answers(
     next(source)
     if session.display is not None:
         unread.working.add(session)
+    if delivered.mark_of(call) is not None and not unread.is_interactive():
+        _ending.watch()
     _exit_in_subprocess.get()
     return unread.tracked(source, session)
 
@@ -99,8 +102,9 @@ class Session:
         self.readers: set[object] = set()
         self.is_complete = False
         self._id = Driver(backend).start()
+        self._is_done = backend.found is not None and backend.found["state"] == "done"
         self.display: Display | None = None
-        if backend.found is None or backend.found["state"] != "done":
+        if not self._is_done:
             self.display = Display(backend, self._id, progress, self._observe)
             backend.work(self._id)
             self.display.start()
@@ -173,6 +177,9 @@ class Session:
             raise
         finally:
             self._backend.close(at_once=False)
+        if (self.is_complete or self._is_done) and (mark := delivered.mark_of(self._call)) is not None:
+            delivered.note(self._id, mark, self._backend.mark_store(self._id))
+        self._backend.say_last_line()
 
     def _stop(self, display: Display) -> None:
         job = None
@@ -184,7 +191,8 @@ class Session:
                 job = self._backend.stop(self._id, self.is_complete)
         finally:
             display.close()
-        if job is None or job["state"] == "done":
+        self._is_done = job is not None and job["state"] == "done"
+        if job is None or self._is_done:
             return
         progress = f"{job['progress']['done']:,} of {len(self._call.items):,} rows done"
         if not self.is_complete:
@@ -220,6 +228,8 @@ def _at_exit(_status: unread.ExitStatus) -> None:
                 unread.finish(only_dropped=False)
         for session in list(_open.get().values()):
             session.close()
+        if _ending.is_well() and not unread.has_failed():
+            delivered.store_all()
     finally:
         close_idle()
 

@@ -48,7 +48,7 @@ def tracked(answers: Answers, key: object) -> Answers:
     next(reader)
     reference = weakref.ref(reader)
     _unread.get()[answers] = reference, key
-    if working and not _is_interactive():
+    if working and not is_interactive():
         _ending.watch(traces_while=lambda: working)
     return reader
 
@@ -76,8 +76,12 @@ def finish(*, only_dropped: bool) -> None:
                 raise
 
 
+def has_failed() -> bool:
+    return _failed.get().is_set()
+
+
 def is_normal_exit() -> bool:
-    return not _is_interactive() and _ending.is_well()
+    return not is_interactive() and _ending.is_well()
 
 
 class ExitStatus:
@@ -87,13 +91,13 @@ class ExitStatus:
     """
 
     def __del__(self) -> None:
-        if _failed.get().is_set() and is_normal_exit():
+        if has_failed() and is_normal_exit():
             from ..callee.serve import _flush_files
 
             _flush_files()
             os._exit(1)
 
 
-def _is_interactive() -> bool:
+def is_interactive() -> bool:
     """Whether the session is interactive. A user who leaves a prompt or restarts a kernel does not expect to wait."""
     return hasattr(sys, "ps1")

@@ -34,6 +34,8 @@ PULL_SECONDS = 0.05
 """A pull that takes longer marks the source as slow. The available answers are then read before the next pull."""
 BACKOFF_SECONDS = 0.5
 """The delay before the second attempt. It doubles with each further one, as that of a job does."""
+NOTED_FILES_MAX = 200_000
+"""This has the same meaning as in the protocol."""
 GOES_ON = "With return_exceptions=True the loop goes on"
 PICKLED_BYTES = 64 << 20
 """Each pickle of a chunk has what its rows share, so a lazy call keeps fewer rows if their pickles exceed this size."""
@@ -247,6 +249,7 @@ class Call:
     def _open(self) -> None:
         names, rows = self._names, self.work.source.rows
         request = {**names.identity.fields, "width": self.work.sizer.width, "rows": "", "total": None, "rowFiles": names.files(rows, 0)}
+        request["outputs"] = self._mutations.outputs
         if self._is_exhausted:
             request.update(rows=hashlib.sha256(names.first_lines).hexdigest(), total=len(rows))
             self._pulled.append(Chunk(range(len(rows)), rows, 0))
@@ -265,7 +268,7 @@ class Call:
         work, recorder, start = self.work, self.recorder, self.recorder.pulled
         rows = block = work.source.pull(start, work.sizer.size(self._limit))
         lines, classes = self._names.describe(rows)
-        paths = [] if recorder.permit["isReplayOver"] else self._names.files(rows, start)
+        paths = [] if recorder.permit["isReplayOver"] and start >= NOTED_FILES_MAX else self._names.files(rows, start)
         # The pool reports a row that has no pickle.
         with suppress(Exception):
             if work.pickles and type(rows) is list and not PLAIN.issuperset(map(type, rows)):

@@ -14,8 +14,10 @@ from typing import Any, NamedTuple, Sequence
 
 from .._leaves import PATH
 from ..code._clients import is_connection, settings_of
+from ..code._fields import field_digests, variable_digests
 from ..code._masker import Masker
-from ..code._normalized import Pruned, normalize
+from ..code._normalized import Normalized, Pruned, normalize
+from ..code._places import key_modes
 from ..code._reach import SCALARS, Cache, Reach, _is_own, environment_of, kind_of
 from ..code._reads import Reads, reads_of
 from .digests import Digester, MaskingDigester
@@ -34,6 +36,8 @@ class _Description(NamedTuple):
     masked_digest: str
     masker: Masker | None
     """Has the values that `masked_digest` leaves out, if there are any."""
+    former_digest: str
+    """Has the masks of release 0.5.0."""
 
 
 _objects: dict[int, _Description] = {}
@@ -66,8 +70,8 @@ class Identity:
         """The variables that the function can change, and their digests."""
         initializer = Reach(setup[2:], is_pickled=True, cache=cache)
         texts = reach.texts | initializer.texts
-        environment = {f"${name}": value for name, value in environment_of(texts).items()}
-        environment.update(indirect_settings([reach, initializer], variables.values(), texts))
+        indirect, omitted = indirect_settings([reach, initializer], variables.values(), texts)
+        environment = {**{f"${name}": value for name, value in environment_of(texts).items()}, **indirect}
         clients = _named_clients([*reach.objects, *(value for _, value in rows.clients.values())], variables)
         self.fields = {
             "title": self.title,
@@ -80,9 +84,18 @@ class Identity:
             "objects": _digest([one.number for one in described]),
             "variables": {name: _digest(digest, getattr(_objects.get(id(variables[name])), "digest", "")) for name, digest in digests.items()},
         }
-        # This enters further objects, which may raise. Only the exact digests count then.
+        # These enter further objects, which may raise. Only the exact digests count then.
         with suppress(Exception):
-            self.fields["normalized"] = self._normalized(cache, environment, {name: one for name, one in clients.items() if id(one) not in rows.clients})
+            self.fields["keyModes"] = key_modes(reach, omitted)
+            fields = field_digests(variables, cache, is_pickled=True, describe=lambda one: _described(one).digest)
+            self.fields["fields"] = {**{name: digest for name, digest in fields.items() if digest}, **variable_digests(omitted)}
+        with suppress(Exception):
+            found = normalize(self._functions, self.reads, cache, _is_compared, is_pickled=True, folder=os.getcwd())
+            own_clients = {name: one for name, one in clients.items() if id(one) not in rows.clients}
+            normalized = _normalized(found, environment, own_clients)
+            if normalized["assigned"]:
+                normalized["former"] = _normalized(found.former(), environment, own_clients)
+            self.fields["normalized"] = normalized
 
     def present_digests(self) -> dict[str, str]:
         return self._watched({})[1]
@@ -91,30 +104,6 @@ class Identity:
         variables = self._data_of(Pruned(self._functions, self.reads, cache), self.reads)
         return variables, {name: Pruned(value, self.reads, cache).digest for name, value in variables.items()}
 
-    def _normalized(self, cache: Cache, environment: dict[str, str], clients: dict[str, Any]) -> dict[str, Any]:
-        """Returns the `Normalized` of the protocol."""
-        found = normalize(self._functions, self.reads, cache, _is_compared, is_pickled=True, folder=os.getcwd())
-        masker, read, opened = found.masker, set(map(id, found.objects)), set(map(id, found.connections))
-        settings = {**environment, **_settings_of({name: one for name, one in clients.items() if id(one) in read})}
-        masked = {name: value for name, value in masker.mask_json(settings).items() if value != settings[name]}
-        # The digest has the other clients, such as a namespace, as far as they are read.
-        unread = _settings_of({name: one for name, one in clients.items() if id(one) not in read and id(one) not in opened})
-        # The settings lack the variables that hold credentials.
-        for name in sorted(found.texts.intersection(os.environ)):
-            masker.mask(os.environ[name])
-        described = list(map(_described, found.objects))
-        for inner in filter(None, (one.masker for one in described)):
-            masker.credentials |= inner.credentials
-            masker.assigned.update(inner.assigned)
-        return {
-            "code": _digest(found.digest, [one.masked_digest for one in described]),
-            "settings": {**masked, **dict.fromkeys(unread)},
-            "account": account.digest() if (account := found.account()) else "",
-            "credentials": sorted(masker.credentials),
-            "assigned": masker.assigned,
-            "folder": masker.folder,
-        }
-
     def _data_of(self, reach: Reach, reads: Reads) -> dict[str, Any]:
         function, (_, arguments) = self._functions[:2]
         read = ((name, value) for (_, name), value in reach._read.items())
@@ -122,6 +111,30 @@ class Identity:
         # A method such as `found.append` stands for its object.
         owned = ((name, getattr(value, "__self__", value) if inspect.isroutine(value) else value) for name, value in variables)
         return {name: value for name, value in owned if not (inspect.isroutine(value) or inspect.ismodule(value) or isinstance(value, type))}
+
+
+def _normalized(found: Normalized, environment: dict[str, str | None], clients: dict[str, Any]) -> dict[str, Any]:
+    """Returns the `Normalized` of the protocol."""
+    masker, read, opened = found.masker, set(map(id, found.objects)), set(map(id, found.connections))
+    settings = {**environment, **_settings_of({name: one for name, one in clients.items() if id(one) in read})}
+    masked = {name: value for name, value in masker.mask_json(settings).items() if value != settings[name]}
+    # The digest has the other clients, such as a namespace, as far as they are read.
+    unread = _settings_of({name: one for name, one in clients.items() if id(one) not in read and id(one) not in opened})
+    # The settings lack the variables that hold credentials.
+    for name in sorted(found.texts.intersection(os.environ)):
+        masker.mask(os.environ[name])
+    described = list(map(_described, found.objects))
+    for inner in filter(None, (one.masker for one in described)):
+        masker.credentials |= inner.credentials
+        masker.assigned.update(inner.assigned)
+    return {
+        "code": _digest(found.digest, [one.former_digest if masker.is_former else one.masked_digest for one in described]),
+        "settings": {**masked, **dict.fromkeys(unread)},
+        "account": account.digest() if (account := found.account()) else "",
+        "credentials": sorted(masker.credentials),
+        "assigned": masker.assigned,
+        "folder": masker.folder,
+    }
 
 
 def class_digests(classes: set[type]) -> dict[str, str]:
@@ -188,7 +201,9 @@ def _described(value: Any) -> _Description:
     digest = "" if digester.opaque else line
     settings = settings_of(value) if digest else {}
     is_masked = settings and (masker := Masker()).mask_json(settings) != settings
-    masked = (MaskingDigester(masker).line(value), masker) if is_masked else (digest, None)
+    masked_digest = MaskingDigester(masker).line(value) if is_masked else digest
+    former_digest = MaskingDigester(Masker(is_former=True)).line(value) if is_masked and masker.assigned else masked_digest
+    masked = masked_digest, masker if is_masked else None, former_digest
     try:
         weakref.finalize(value, _objects.pop, id(value), None)
     except TypeError:

@@ -7,26 +7,30 @@ from __future__ import annotations
 
 import functools
 import os
-from typing import Any, Iterable
+from typing import Any, Iterable, Sequence
 
 from ..code._computed_names import computed_names
 from ..code._inner_imports import inner_imports
+from ..code._places import omitted_variables, token_settings
 from ..code._reach import Reach, environment_of
 from ..code._reads import _is_own_function
 
 
-def indirect_settings(reaches: Iterable[Reach], variables: Iterable[Any], named: set[str]) -> dict[str, str]:
-    """@param named the texts of the functions, whose environment variables are settings already"""
+def indirect_settings(reaches: Sequence[Reach], variables: Iterable[Any], named: set[str]) -> tuple[dict[str, str | None], set[str]]:
+    """Also returns the variables that may hold credentials. @param named the texts of the functions, whose other variables are settings already"""
     initial = _initial_names()
     values = [*variables, *(value for reach in reaches for _, value in reach._seen.values())]
     modules = inner_imports(filter(_is_own_function, values))
-    settings = {f"module {name}": source.digest for name, source in modules.items()}
+    settings: dict[str, str | None] = {f"module {name}": source.digest for name, source in modules.items()}
     texts = named.union(*(source.texts for source in modules.values()))
-    if names := (texts | computed_names(texts, values)) - named:
+    computed = computed_names(texts, values)
+    if names := (texts | computed) - named:
         found = environment_of(names)
         settings.update({f"variable {name}": value for name, value in found.items()})
         settings["set of variables"] = " ".join(name for name in found if name in initial)
-    return settings
+    omitted = {name for reach in reaches for name in omitted_variables(reach, texts | computed.intersection(os.environ))}
+    settings.update({f"variable {name}": value for name, value in token_settings(omitted).items()})
+    return settings, omitted
 
 
 @functools.lru_cache(maxsize=1)

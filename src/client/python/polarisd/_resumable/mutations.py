@@ -25,6 +25,7 @@ from contextlib import suppress
 from typing import Any, Iterable, Sequence
 
 from ..code._clients import is_client, is_connection, thread_connections
+from ..code._places import output_path
 from ..code._reach import SCALARS, _is_own, kind_of
 from ..code._reads import field_of, is_namespace
 from . import terminal
@@ -62,6 +63,8 @@ class Mutations:
         self._clients = {key: client for key, client in {**identity.nested_clients, **clients}.items() if not _is_own(type(client[1]).__module__)}
         self.files: list[Any] = [sys.stdout] if is_in_process else []
         """The open files that the function may write to."""
+        self.outputs: list[tuple[str, str]] = []
+        """This has the same meaning as in the protocol."""
         self._found: dict[str, None] = {}
         self._containers: list[tuple[str, Any, int, bool]] = []
         self._of_clients: set[int] = set()
@@ -166,6 +169,8 @@ class Mutations:
             if type(value) in (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom):
                 if self._is_in_process:
                     self.files.append(value)
+                if (path := output_path(value)) is not None:
+                    self.outputs.append((name, path))
                 if _is_overwritten(value):
                     self._found[name] = None
             if isinstance(value, _MEMORY):

@@ -38,13 +38,13 @@ _EPOCH = re.compile(r"(?<!\d)(\d{10})\d*(\.\d+)?")
 
 
 class Account:
-    """@param unread the names and values of the fields that the function does not read"""
+    """@param found has masked the function's values. @param unread the names and values of the fields that the function does not read"""
 
-    def __init__(self, credentials: Iterable[str], unread: Iterable[tuple[Any, Any]]) -> None:
-        self._credentials = set(credentials)
+    def __init__(self, found: Masker, unread: Iterable[tuple[Any, Any]]) -> None:
+        self._credentials, self._is_former = set(found.credentials), found.is_former
         modules = _script_modules()
         sources = [module["__file__"] for module in modules if module.get("__file__")]
-        literals = {text for source in sources for text in _literals_of(source)}
+        literals = script_literals()
         variables = [(name, value) for module in modules for name, value in list(module.items()) if not name.startswith("_")]
         self._texts = [
             *_texts_in(unread, 0),
@@ -59,7 +59,7 @@ class Account:
     def digest(self) -> str:
         entries = [entry for content in self._contents(filter(_CONFIG_FILE.search, self._names)) for entry in _entries_of(content)]
         texts = [*self._texts, *entries]
-        masker = Masker(os.getcwd(), self._credentials)
+        masker = Masker(os.getcwd(), self._credentials, is_former=self._is_former)
         # A text may contain a credential that only a later name reveals.
         for name, text in texts:
             masker.mask(text, name)
@@ -78,6 +78,11 @@ class Account:
                 if os.path.isfile(path) and 0 < os.path.getsize(path) <= TEXT_CHARACTERS_MAX:
                     with open(path, "rb") as file:
                         yield file.read()
+
+
+def script_literals() -> set[str]:
+    """Returns the quoted words in the script and in the user's modules that it imports."""
+    return {text for module in _script_modules() if module.get("__file__") for text in _literals_of(module["__file__"])}
 
 
 def _script_modules() -> list[dict[str, Any]]:

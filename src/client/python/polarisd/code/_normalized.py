@@ -63,14 +63,22 @@ class Pruned(Reach):
 class Normalized(Pruned):
     """Also masks the credentials and assigned values, and enters namespaces."""
 
-    def __init__(self, value: Any, reads: Reads, cache: Cache, is_pickled: bool, folder: str | None) -> None:
-        self.masker = Masker(folder)
+    def __init__(self, value: Any, reads: Reads, cache: Cache, is_pickled: bool, folder: str | None, is_former: bool = False) -> None:
+        self.masker = Masker(folder, is_former=is_former)
+        self._value, self._folder = value, folder
         super().__init__(value, reads, cache, is_pickled=is_pickled)
+
+    def former(self) -> Normalized:
+        """Returns the same description with the masks of release 0.5.0, for the runs that it has stored."""
+        return Normalized(self._value, self.reads, self._cache, self._is_pickled, self._folder, is_former=True)
+
+    def with_all_fields(self) -> Normalized:
+        return Normalized(self._value, Reads(), self._cache, self._is_pickled, self._folder)
 
     def account(self) -> Account | None:
         """Returns None unless the masker has found a credential."""
         unread = ((key, one) for owner, read in self.reads.fields.values() for key, one in list(fields_of(owner).items()) if key not in read)
-        return Account(self.masker.credentials, unread) if self.masker.credentials else None
+        return Account(self.masker, unread) if self.masker.credentials else None
 
     def _add(self, value: Any, depth: int) -> None:
         name = ""
@@ -97,7 +105,7 @@ def normalize(functions: Any, reads: Reads, cache: Cache, is_compared: Callable[
     found = Normalized(functions, reads, cache, is_pickled, folder)
     if not reads.fields or all(_is_inert(one) or is_compared(one) for one in [*found.objects, *found.connections]):
         return found
-    return Normalized(functions, Reads(), cache, is_pickled, folder)
+    return found.with_all_fields()
 
 
 def _is_inert(value: Any) -> bool:

@@ -32,6 +32,7 @@ from ._configured import configured_fields, sendable_fields
 from ._excerpt import NoExcerpt, excerpt
 from ._fingerprint import fingerprint_of
 from ._masker import MASK, Masker
+from ._named_values import NamedValues, data_outputs, named_values
 from ._normalized import Normalized, normalize
 from ._reach import Cache, Reach, environment_of, kind_of
 from ._reads import reads_of
@@ -63,6 +64,12 @@ class NormalizedCode(NamedTuple):
     credential_files: dict[str, str]
     folder: str | None
     """The working directory, if a value has it. It is one of the assigned values, since it may move."""
+    variables: list[str]
+    """The variables that have the other assigned values."""
+    unrenewed: str
+    """A digest of all but the credentials and the folder, with the unread fields and the ids. It is empty if there is neither."""
+    former_digests: list[str]
+    """The `digests` as release 0.5.0 computed them."""
 
 
 class Prepared(NamedTuple):
@@ -87,6 +94,7 @@ class Prepared(NamedTuple):
     """None if all that the version covers counts."""
     computed: str | None = None
     """A digest of the environment variables with computed names. The version omits them, so that the jobs of earlier releases continue."""
+    values: NamedValues = NamedValues()
 
 
 class _NeedsPickle(Exception):
@@ -119,7 +127,8 @@ def prepare(function: Callable[..., Any] | str, folder: Path | None, *, is_local
     if source is not None:
         files[main] = File(source)
     sources = [file.content for path, file in files.items() if path.endswith(".py")]
-    variables = environment_of({*reach.texts, *(text for one in sources for text in _imported_texts(one))}) if is_local else {}
+    texts = {*reach.texts, *(text for one in sources for text in _imported_texts(one))}
+    variables = environment_of(texts) if is_local else {}
     archive = _write(manifest, {**files, **_values_file(reach, variables, is_local)}, empty_folders, modules)
     paths = {"entry": os.path.abspath(found[0]), **({} if folder is None else {"folder": root})}
 
@@ -135,34 +144,58 @@ def prepare(function: Callable[..., Any] | str, folder: Path | None, *, is_local
     with suppress(Exception):
         reads = reads_of([home and function], (), cache, is_pickled=False)
         values = normalize(home and function, reads, cache, lambda _: False, is_pickled=False, folder=os.getcwd() if is_local else None)
-        return prepared._replace(normalized=_normalized(values, variables, describe))
+        prepared = prepared._replace(normalized=_normalized(values, variables, describe))
+        texts |= _computed_names(reach).intersection(os.environ)
+        named = named_values(reach, cache, describe(values)[0], values.masker.credentials, texts if is_local else None, is_pickled=False)
+        return prepared._replace(values=named)
     return prepared
+
+
+def _computed_names(reach: Reach) -> set[str]:
+    values = [*reach._read.values(), *(value for _, value in [*reach.enclosed, *reach._seen.values()])]
+    return computed_names(reach.texts, values) - reach.texts
 
 
 def _computed_digest(reach: Reach) -> str | None:
     """Returns None unless the function may compute the name of an environment variable."""
-    values = [*reach._read.values(), *(value for _, value in [*reach.enclosed, *reach._seen.values()])]
-    names = computed_names(reach.texts, values) - reach.texts
+    names = _computed_names(reach)
     # A longer digest would help to guess a password.
-    return hashlib.sha256(json.dumps(Masker().mask_json(environment_of(names))).encode()).hexdigest()[:8] if names else None
+    return hashlib.sha256(json.dumps(Masker(is_former=True).mask_json(environment_of(names))).encode()).hexdigest()[:8] if names else None
 
 
 def _normalized(values: Normalized, variables: dict[str, str], describe: Callable[[Normalized], Any]) -> NormalizedCode | None:
     """@param describe returns what counts beside the values and the environment variables"""
-    masker = values.masker
-    masked = masker.mask_json(variables)
-    # These add the credentials that the source has, or reads from the environment.
-    for text in sorted(values.texts):
-        masker.mask(os.environ.get(text, text))
+    masker, masked = values.masker, _masked_variables(values, variables)
     if not (values.reads.fields or values.reads.stores or masker.credentials or masker.assigned or masker.folder):
         return None
-    code = [values.digest, masked, describe(values)]
-    assigned = sorted(filter(None, [*masker.assigned.values(), masker.folder]))
+    code, outputs = [values.digest, masked, describe(values)], data_outputs(values)
+    digests = former_digests = _digests_of(values, [*code, *outputs])
+    if masker.assigned or outputs:
+        former = values.former()
+        former_digests = _digests_of(former, [former.digest, _masked_variables(former, variables), describe(former)])
+    whole = (masker.credentials or masker.folder) and [values.with_all_fields().digest, digests[0], sorted(masker.assigned.values())]
+    unrenewed = hashlib.sha256(json.dumps(whole).encode()).hexdigest()[:16] if whole else ""
+    files = account.credential_files() if (account := values.account()) else {}
+    return NormalizedCode(digests, _assigned_values(masker), files, masker.folder, list(masker.assigned), unrenewed, former_digests)
+
+
+def _masked_variables(values: Normalized, variables: dict[str, str]) -> Any:
+    masked = values.masker.mask_json(variables)
+    # These add the credentials that the source has, or reads from the environment.
+    for text in sorted(values.texts):
+        values.masker.mask(os.environ.get(text, text))
+    return masked
+
+
+def _digests_of(values: Normalized, code: list[Any]) -> list[str]:
     account = values.account()
     # The code salts each digest, so that a reader of the label cannot look a password up.
-    parts = [None, sorted(masker.credentials), account and account.digest(), assigned]
-    digests = [hashlib.sha256(json.dumps([code, part]).encode()).hexdigest()[:16] for part in parts]
-    return NormalizedCode(digests, assigned, account.credential_files() if account else {}, masker.folder)
+    parts = [None, sorted(values.masker.credentials), account and account.digest(), _assigned_values(values.masker)]
+    return [hashlib.sha256(json.dumps([code, part]).encode()).hexdigest()[:16] for part in parts]
+
+
+def _assigned_values(masker: Masker) -> list[str]:
+    return sorted(filter(None, [*masker.assigned.values(), masker.folder]))
 
 
 def _masked(file: File, masker: Masker) -> File:
@@ -289,8 +322,8 @@ def _dump(value: Any, file: Any, masker: Masker | None = None) -> None:
     (Pickler if masker is None else MaskingPickler)(file).dump(value)
 
 
-def _normalized_pickle(parts: list[Any], variables: dict[str, str], cache: Cache) -> NormalizedCode | None:
-    """@param parts the function and the settings of libraries"""
+def _normalized_pickle(parts: list[Any], variables: dict[str, str], cache: Cache) -> tuple[NormalizedCode | None, set[str]]:
+    """Also returns the credentials. @param parts the function and the settings of libraries"""
     digests: dict[int, str] = {}
 
     def digest_of(value: Any, masker: Masker | None = None) -> str:
@@ -303,9 +336,15 @@ def _normalized_pickle(parts: list[Any], variables: dict[str, str], cache: Cache
 
     values = normalize(parts, reads_of(parts, (), cache, is_pickled=True), cache, lambda one: digest_of(one) != "", is_pickled=True, folder=os.getcwd())
     objects = [*values.objects, *values.connections]
-    for client in filter(is_client, objects):
-        digest_of(client, values.masker)
-    return _normalized(values, variables, lambda _: [list(map(digest_of, objects)), sys.prefix, _UNPICKLER])
+
+    def describe(found: Normalized) -> list[Any]:
+        for client in filter(is_client, objects):
+            digest_of(client, found.masker)
+        return [list(map(digest_of, objects)), sys.prefix, _UNPICKLER]
+
+    # The clients may have the only credentials.
+    describe(values)
+    return _normalized(values, variables, describe), values.masker.credentials
 
 
 def _pickled(function: Any, is_named: bool) -> Prepared:
@@ -339,7 +378,11 @@ def _pickled(function: Any, is_named: bool) -> Prepared:
     named = tuple(set(os.environ).intersection(reach.texts))
     paths, names = {"entry": os.path.join(root, entry)}, [*reach.names, *variables]
     sums = checksums(function, reach, root, reach.assigned)
-    normalized = None
+    prepared = Prepared(archive, title, root, paths, names, reach.texts, sums, dump, objects.hexdigest()[:32], named, None, _computed_digest(reach))
     with suppress(Exception):
-        normalized = _normalized_pickle(parts, variables, cache) if is_named else None
-    return Prepared(archive, title, root, paths, names, reach.texts, sums, dump, objects.hexdigest()[:32], named, normalized, _computed_digest(reach))
+        if is_named:
+            normalized, credentials = _normalized_pickle(parts, variables, cache)
+            prepared = prepared._replace(normalized=normalized)
+            texts = reach.texts | _computed_names(reach).intersection(os.environ)
+            return prepared._replace(values=named_values(reach, cache, reach.code_digest, credentials, texts, is_pickled=True))
+    return prepared

@@ -21,6 +21,7 @@ from typing import Any, Dict, Iterable, Tuple
 
 from ..errors import bad_code
 from ..values import classes_of
+from ._credentials import TOKEN_CHARACTERS_MIN, has_credential_name
 from .functions import _is_installed, _script_of
 from .script_globals import _changed_names, _changes
 
@@ -30,8 +31,6 @@ SCALARS = frozenset(
         *("datetime.date", "datetime.datetime", "datetime.timedelta", "decimal.Decimal", "fractions.Fraction", "pathlib.PosixPath", "uuid.UUID"),
     }
 )
-CREDENTIAL = re.compile(r"(API_?KEY|ACCESS_KEY(_ID)?|TOKEN|SECRET(_KEY)?|PASSWORD)$")
-"""Matches the environment variables that hold credentials. Renewing one repairs a job, and must not invalidate its answers."""
 WALKED_ITEMS = 50
 """A larger container is compared as JSON if possible, since a vocabulary has millions of items."""
 HASHED_CELLS = 10_000_000
@@ -47,13 +46,13 @@ def kind_of(value: Any) -> str:
 
 
 def credentials() -> dict[str, str]:
-    """Maps the values of credentials to the names of their variables. Short values are omitted, since they may equal a setting by chance."""
-    return {value: name for name, value in os.environ.items() if CREDENTIAL.search(name) and len(value) >= 16}
+    """Maps the values of the variables that `environment_of` omits to their names. Short values may equal a setting by chance, and are left out."""
+    return {value: name for name, value in os.environ.items() if has_credential_name(name, "environment") and len(value) >= TOKEN_CHARACTERS_MIN}
 
 
 def environment_of(texts: Iterable[str]) -> dict[str, str]:
-    """Returns the environment variables that these texts name, without credentials."""
-    return {name: os.environ[name] for name in sorted(set(os.environ).intersection(texts)) if name != "_" and not CREDENTIAL.search(name)}
+    """Returns the environment variables that these texts name, without those that may hold a credential. _places.py compares those."""
+    return {name: os.environ[name] for name in sorted(set(os.environ).intersection(texts)) if name != "_" and not has_credential_name(name, "environment")}
 
 
 class Reach:
@@ -71,14 +70,18 @@ class Reach:
         """The variables of closures, with their values."""
         self.objects: list[Any] = []
         """The objects of which the digest covers only the type."""
+        self.substituted: set[str] = set()
+        """The environment variables whose names stand for their values in the digest."""
         self._is_pickled, self._credentials = is_pickled, credentials()
         self._cache = {} if cache is None else cache
-        self._digest = hashlib.sha256()
+        self._digest, self._code_digest = hashlib.sha256(), hashlib.sha256()
         self._seen: dict[int, tuple[int, Any]] = {}
         self._read: dict[tuple[str, str], Any] = {}
         self._called: set[tuple[str, str]] = set()
         self._add(function, 0)
         self.digest = self._digest.hexdigest()
+        self.code_digest = self._code_digest.hexdigest()
+        """Covers the bytecode of the user's functions and their texts, without the values that they read."""
 
     def require_as_imported(self, *, also_script: bool = False) -> None:
         """Refuses a global of an imported module that differs from the literal in its file, which is what a worker would get."""
@@ -112,7 +115,10 @@ class Reach:
     def _add(self, value: Any, depth: int) -> None:
         kind = kind_of(value)
         if kind in SCALARS or kind in ("builtins.range", "pandas.Timestamp", "pandas.Timedelta", "pandas.Period"):
-            return self._note(self._credentials.get(value, value) if type(value) is str else hex(value) if type(value) is int else value, kind)
+            if type(value) is str and value in self._credentials:
+                value = self._credentials[value]
+                self.substituted.add(value)
+            return self._note(hex(value) if type(value) is int else value, kind)
         # Whether equal tuples are one object differs between a source and its cached bytecode.
         if not isinstance(value, (tuple, frozenset)):
             if id(value) in self._seen:
@@ -189,6 +195,7 @@ class Reach:
             constants = tuple(one for one in code.co_consts if not isinstance(one, CodeType))
             self.texts.update(one for one in constants if type(one) is str)
             self.files.add(code.co_filename)
+            self._code_digest.update(code.co_code + ascii([code.co_names, [one for one in constants if kind_of(one) in SCALARS]]).encode())
             if self._is_pickled:
                 yield from (code.co_code, code.co_names, code.co_varnames, constants)
         yield from (function.__defaults__, function.__kwdefaults__)

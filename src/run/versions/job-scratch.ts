@@ -1,0 +1,86 @@
+/**
+ * Keeps the record of scratch files (scratch-files.ts) for the jobs of a local run, in its `scratch.json`.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { orNull } from '../../base/failures/or-null.ts';
+import type { Environment } from '../../base/system/assigned-variables.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import type { RunFolder } from '../folder/run-folder.ts';
+import type { JobScratch } from '../model/scratch.ts';
+import { lostScratchFolders, ScratchFiles } from './scratch-files.ts';
+
+/** A kill hides the files of the rows that have ended within this time, if no row ended before. */
+const SEARCH_MS = 200;
+
+export interface LostScratch {
+  readonly variable: string;
+  /** The folder held the data of done rows, and no invocation has gone on without it yet. */
+  readonly isChange: boolean;
+}
+
+export interface Place {
+  readonly folder: RunFolder;
+  readonly runId: string;
+  readonly environment: Environment;
+}
+
+/** Returns the scratch folders that have lost files of the job's done rows. */
+export function lostScratchOf(place: Place, job: Pick<JobJson, 'id' | 'reused'>): LostScratch[] {
+  const { folders, lost } = recordOf(place, job);
+  const found = lostScratchFolders(folders, place.environment);
+  return [...new Set([...found, ...lost])].map((variable) => ({
+    variable,
+    isChange: found.includes(variable) && folders[variable]!.isData,
+  }));
+}
+
+/**
+ * Watches the scratch folders while the run's open job works. Returns a function that ends the watch.
+ *
+ * @param named the variables that the code of the rows uses
+ */
+export function watchScratch(
+  place: Place,
+  named: readonly string[],
+  jobs: () => readonly JobJson[],
+): (last: readonly JobJson[]) => void {
+  const { folder, runId, environment } = place;
+  const job = jobs().find(({ state }) => state === 'running' || state === 'pending');
+  if (job === undefined) return () => {};
+  const former = job.progress.done === 0 ? { folders: {}, lost: [] } : recordOf(place, job);
+  const gone = lostScratchFolders(former.folders, environment);
+  const lost = [...new Set([...former.lost, ...gone])];
+  const kept = Object.fromEntries(Object.entries(former.folders).filter(([name]) => !gone.includes(name)));
+  const store = (folders: JobScratch['folders']): void => {
+    const stored = folder.read(runId, 'scratch.json')?.jobs ?? {};
+    if (isDeepStrictEqual(stored[job.id] ?? { folders: {}, lost: [] }, { folders, lost })) return;
+    // A full disk must not stop the run for the sake of a warning.
+    orNull(() => folder.write(runId, 'scratch.json', { jobs: { ...stored, [job.id]: { folders, lost } } }));
+  };
+  store(kept);
+  const files = ScratchFiles.watch(environment, named, kept);
+  if (files === null) return () => {};
+
+  const search = (all: readonly JobJson[], isLast: boolean): void => {
+    const { progress, finishedAt } = all.find(({ id }) => id === job.id) ?? job;
+    const doneCount = progress.done - job.progress.done;
+    if (doneCount <= 0) return;
+    const isEnded = finishedAt !== null;
+    const ended = progress.done + progress.failed;
+    const rows = { begun: ended + progress.leased, ended: isEnded ? Infinity : ended, doneCount };
+    store(files.search({ ...rows, isRough: !isEnded, isKilled: isLast && !isEnded }));
+  };
+  const timer = setInterval(() => files.isDue && search(jobs(), false), SEARCH_MS).unref();
+  return (last) => {
+    clearInterval(timer);
+    search(last, true);
+  };
+}
+
+/** A job that has reused rows starts with the record of the job that had them. */
+function recordOf({ folder, runId }: Place, { id, reused }: Pick<JobJson, 'id' | 'reused'>): JobScratch {
+  const jobsOf = (run: string) => orNull(() => folder.read(run, 'scratch.json'))?.jobs ?? {};
+  const own = jobsOf(runId)[id];
+  const [inherited] = own || !reused ? [] : folder.ids().flatMap((run) => jobsOf(run)[reused.job] ?? []);
+  return own ?? inherited ?? { folders: {}, lost: [] };
+}

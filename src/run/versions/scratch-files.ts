@@ -1,0 +1,161 @@
+/**
+ * ScratchFiles: a sample of the files that done rows have left in the scratch folders. A scheduler empties such a
+ * folder, and may give the next invocation the same path, so only the files show whether the work is still there.
+ *
+ * Polaris does not see who writes a file. A file is *settled* once it has outlived all rows that had begun when it
+ * appeared, so a temporary file of a row in progress never is. A folder holds the *data* of the rows if it has settled
+ * files, and these either grow in number with the rows, or the code names the folder and no other job shares it. Other
+ * files may be a cache, so their loss is only reported.
+ */
+import { hash } from 'node:crypto';
+import { join, relative, resolve, sep } from 'node:path';
+import { assignedVariables, type Environment, SCRATCH_FOLDERS } from '../../base/system/assigned-variables.ts';
+import { ownOutputTest, statsAt } from '../../base/system/file-version.ts';
+import { FOLDER } from '../folder/local-runs.ts';
+import type { ScratchRecord, ScratchSample } from '../model/scratch.ts';
+import { entriesOf, isLog, SCHEDULER_LOG, SEARCHED_ENTRIES_MAX, SEARCHING_SHARE } from './folder-search.ts';
+
+/** A scheduler removes all files, so a few suffice to notice it. */
+const SAMPLED_MAX = 10;
+/** Matches the temporary files of Polaris and Node.js. */
+const OWN_FILE = /^(?:polaris-|node-compile-cache)/;
+/** The sticky bit, which marks a folder that all users share, such as /tmp. */
+const SHARED_MODE = 0o1000;
+/** The clock of a file system may lag by this much. */
+const CLOCK_LAG_MS = 10;
+
+export interface RowProgress {
+  /** No row from this number on has begun. */
+  readonly begun: number;
+  /** All rows below this number have ended. It is infinite if no row is in progress any more. */
+  readonly ended: number;
+  /** The rows that this invocation has done. */
+  readonly doneCount: number;
+  /** The first two numbers only count rows, so a slow row may be older than they suggest. */
+  readonly isRough: boolean;
+  /** The process of the rows has died, so the scheduler may be emptying the folder already. */
+  readonly isKilled?: boolean;
+}
+
+/** Returns the variables whose folder lacks a recorded file. */
+export function lostScratchFolders(record: ScratchRecord | undefined, environment: Environment): string[] {
+  const folders = new Map(assignedVariables(environment));
+  return Object.entries(record ?? {}).flatMap(([name, { files }]) => {
+    const folder = folders.get(name);
+    const entries = folder === undefined ? [] : entriesOf([folder], Infinity);
+    if (entries.length === SEARCHED_ENTRIES_MAX) return [];
+    const present = new Set(entries.flatMap((path) => digestsOf(folder!, path)));
+    return files.every((file) => present.has(file)) ? [] : name;
+  });
+}
+
+/** Whether a scratch folder still has a file that was written after this time, in epoch ms. */
+export function hasNewFiles(folder: string, since: number): boolean {
+  const entries = entriesOf([folder], Infinity);
+  return entries.length === SEARCHED_ENTRIES_MAX || newFiles(folder, entries, since).length > 0;
+}
+
+export class ScratchFiles {
+  readonly #folders: readonly WatchedFolder[];
+  readonly #inherited: ScratchRecord;
+  #searchAt = 0;
+
+  /**
+   * Returns null if there is nothing to watch. Without a scheduler, a scratch folder rarely goes away, and may be large.
+   *
+   * @param named the variables that the code of the rows uses
+   * @param inherited the folders that still have the files of earlier invocations
+   */
+  static watch(environment: Environment, named: readonly string[], inherited: ScratchRecord): ScratchFiles | null {
+    const assigned = assignedVariables(environment);
+    const hasScheduler = assigned.some(([name]) => name !== 'TMPDIR');
+    const folders = assigned.flatMap(([name, path]) => {
+      if (!SCRATCH_FOLDERS.includes(name)) return [];
+      const isNamed = assigned.some(([other, value]) => value === path && named.includes(other));
+      const hasRuns = resolve(FOLDER).startsWith(join(path, sep));
+      const isOfJob = hasScheduler && !hasRuns && ((statsAt(path)?.mode ?? 0) & SHARED_MODE) === 0;
+      return isNamed || isOfJob ? new WatchedFolder(name, path, isNamed && isOfJob) : [];
+    });
+    return folders.length === 0 ? null : new ScratchFiles(folders, inherited);
+  }
+
+  private constructor(folders: readonly WatchedFolder[], inherited: ScratchRecord) {
+    this.#folders = folders;
+    this.#inherited = inherited;
+  }
+
+  /** Whether the last search is long enough ago. */
+  get isDue(): boolean {
+    return performance.now() >= this.#searchAt;
+  }
+
+  search(progress: RowProgress): ScratchRecord {
+    const began = performance.now();
+    const record = { ...this.#inherited };
+    for (const folder of this.#folders) {
+      const sample = folder.search(progress);
+      if (sample.files.length > 0 && record[folder.name]?.isData !== true) record[folder.name] = sample;
+    }
+    this.#searchAt = performance.now() + (performance.now() - began) / SEARCHING_SHARE;
+    return record;
+  }
+}
+
+class WatchedFolder {
+  readonly name: string;
+  readonly #path: string;
+  readonly #isForRows: boolean;
+  readonly #since = Date.now() - CLOCK_LAG_MS;
+  /** By path, the digest of each new file, and the number of rows that must end before it is settled. */
+  readonly #files = new Map<string, { digest: string; settledAt: number | null }>();
+  #hasTemporaryFiles = false;
+
+  /** @param isForRows the code names the folder, and no other job shares it */
+  constructor(name: string, path: string, isForRows: boolean) {
+    this.name = name;
+    this.#path = path;
+    this.#isForRows = isForRows;
+  }
+
+  search({ begun, ended, doneCount, isRough, isKilled = false }: RowProgress): ScratchSample {
+    for (const [path, file] of this.#files) {
+      // The row that wrote the file may have been unknown at the first search, since its report was on the way.
+      file.settledAt ??= begun;
+      const [digest] = digestsOf(this.#path, path);
+      if (digest !== undefined) file.digest = digest;
+      else if (!isKilled) this.#hasTemporaryFiles = this.#files.delete(path);
+    }
+    for (const path of newFiles(this.#path, entriesOf([this.#path], Infinity), this.#since)) {
+      const [digest] =
+        this.#files.has(path) || this.#files.size >= SEARCHED_ENTRIES_MAX ? [] : digestsOf(this.#path, path);
+      if (digest !== undefined) this.#files.set(path, { digest, settledAt: null });
+    }
+    const all = [...this.#files.values()];
+    const settled = all.filter(({ settledAt }) => (settledAt ?? Number.MAX_VALUE) <= ended);
+    const isSure = settled.length > 0 && !(isRough && this.#hasTemporaryFiles);
+    const kept = this.#hasTemporaryFiles ? settled : all;
+    const grows = 2 * kept.length >= Math.min(doneCount, SEARCHED_ENTRIES_MAX);
+    const files = (isSure ? settled : kept).slice(0, SAMPLED_MAX).map(({ digest }) => digest);
+    return { files, isData: isSure && (this.#isForRows || grows) };
+  }
+}
+
+/** Returns the files of this user that were written after this time, without logs and the files of the project. */
+function newFiles(folder: string, entries: readonly string[], since: number): string[] {
+  const isOwnOutput = ownOutputTest();
+  const project = join(process.cwd(), sep);
+  const hasProject = project.startsWith(join(folder, sep));
+  return entries.filter((path) => {
+    const inner = relative(folder, path);
+    if (OWN_FILE.test(inner) || SCHEDULER_LOG.test(inner) || isLog(inner)) return false;
+    const stats = hasProject && path.startsWith(project) ? null : statsAt(path);
+    return stats?.isFile() === true && stats.ctimeMs > since && stats.uid === process.getuid?.() && !isOwnOutput(stats);
+  });
+}
+
+/** Returns the digests that a file matches, its own first. A file that was empty may have got content since. */
+function digestsOf(folder: string, path: string): string[] {
+  const stats = statsAt(path);
+  const kinds = stats?.isFile() !== true ? [] : stats.size > 0 ? ['filled', 'empty'] : ['empty'];
+  return kinds.map((kind) => hash('sha256', `${kind} ${relative(folder, path)}`).slice(0, 12));
+}

@@ -1,0 +1,69 @@
+import { chmodSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { lostScratchFolders, ScratchFiles } from '../../src/run/versions/scratch-files.ts';
+import { testDirectory } from '../support/test-directory.ts';
+
+function scratch(named: readonly string[] = []) {
+  const folder = testDirectory();
+  const environment = { SLURM_JOB_ID: '7', TMPDIR: folder };
+  const files = ScratchFiles.watch(environment, named, {})!;
+  return {
+    folder,
+    environment,
+    write: (name: string, text = 'data') => writeFileSync(join(folder, name), text),
+    remove: (name: string) => rmSync(join(folder, name)),
+    search: (ended: number, begun = ended + 1, more = {}) =>
+      files.search({ begun, ended, doneCount: Math.min(ended, begun), isRough: false, ...more }),
+  };
+}
+
+test('the files of done rows are data, and are lost if they are missing or empty', () => {
+  const { environment, write, remove, search } = scratch();
+  for (const row of [1, 2, 3]) {
+    write(`part-${row}`);
+    search(row);
+  }
+  const record = search(4);
+  expect(record['TMPDIR']?.isData).toBe(true);
+  expect(lostScratchFolders(record, environment)).toEqual([]);
+  expect(lostScratchFolders(record, { ...environment, TMPDIR: testDirectory() })).toEqual(['TMPDIR']);
+  write('part-1', '');
+  expect(lostScratchFolders(record, environment)).toEqual(['TMPDIR']);
+  remove('part-1');
+  expect(lostScratchFolders(record, environment)).toEqual(['TMPDIR']);
+});
+
+test('the temporary file of a slow row and the logs are not recorded', () => {
+  const { folder, write, remove, search } = scratch(['TMPDIR']);
+  mkdirSync(join(folder, 'logs'));
+  for (const name of ['slow', 'fast', 'run.log', 'slurm-7.out', 'logs/7.txt']) write(name);
+  search(0, 2);
+  remove('fast');
+  for (const begun of [3, 30, 300]) expect(search(0, begun, { doneCount: begun - 2 })).toEqual({});
+});
+
+test('a few files are data only if the code names the folder', () => {
+  for (const named of [[], ['TMPDIR']]) {
+    const { write, search } = scratch(named);
+    write('cache');
+    search(1);
+    expect(search(Infinity, 100)['TMPDIR']?.isData).toBe(named.length > 0);
+  }
+});
+
+test('files that vanish after a kill stay in the record', () => {
+  const { write, remove, search } = scratch();
+  write('part');
+  search(1);
+  remove('part');
+  expect(search(1, 2, { isKilled: true })['TMPDIR']?.files).toHaveLength(1);
+});
+
+test('a folder is watched only if the code names it, or a scheduler has made it for one job', () => {
+  const TMPDIR = testDirectory();
+  expect(ScratchFiles.watch({ TMPDIR }, [], {})).toBeNull();
+  expect(ScratchFiles.watch({ TMPDIR }, ['TMPDIR'], {})).not.toBeNull();
+  chmodSync(TMPDIR, 0o1777);
+  expect(ScratchFiles.watch({ TMPDIR, SLURM_JOB_ID: '7' }, [], {})).toBeNull();
+});
