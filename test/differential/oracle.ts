@@ -2,7 +2,7 @@
  * Judges one build by the calls that it really made and the answers that it gave, since a comparison misses the faults
  * that two builds share. The rules about answers are in values.ts.
  *
- * Each rule is a promise of docs/reference/reruns.md, maps.md or guarantees.md. Where those allow several outcomes,
+ * Each rule is a promise of docs/reference/changes.md, reruns.md, maps.md or guarantees.md. Where those allow several outcomes,
  * such as keeping the rows or refusing, so does the oracle.
  */
 import {
@@ -43,6 +43,7 @@ const CALL_RULES: Readonly<Record<string, Rule>> = {
     if (entry === undefined) return null;
     const isRestart = isUnchanged(start, entry) && (entry === ledger.at(-1) || isAtMostOnce(start) || isNamed(start));
     if (!isRestart && !has(start, 'amend')) return null;
+    if (isRefused(start.seen) && mayGoBack(start, entry, ledger)) return null;
     if (isRefused(start.seen) && haveSameRows(start, entry)) return 'the command was refused';
     return repeatsOf(start, entry.done);
   },
@@ -75,6 +76,9 @@ const CALL_RULES: Readonly<Record<string, Rule>> = {
   'the refusal of a corrected input names reuse and again'(start, ledger) {
     const entry = correctedBy(start, ledger);
     if (entry === undefined || !isAtMostOnce(start) || !isRefused(start.seen) || !isUnchanged(start, entry))
+      return null;
+    // A repair that has the row of a trial is refused for that row.
+    if (ledger.some(({ command, done }) => command.isTrial && done.some((row) => rowsOf(start).includes(row))))
       return null;
     const ways = canReuse(start) && !has(start, 'reuse') ? ['reuse', 'again'] : ['again'];
     const missing = ways.filter((way) => !start.seen.stderr.includes(way));
@@ -157,10 +161,21 @@ function isUnchanged(start: Start, entry: Entry): boolean {
   // An `http` job has no code.
   if (frontEnd === 'http') return !differs('key');
   if (isScript(frontEnd) && differs('variable')) return false;
-  if (differs('out') && (command.style.sink !== undefined || hasOtherCommandLine(start, entry))) return false;
+  // A worker imports the script of a map, and so reads each variable that its top level names.
+  const importsOut = frontEnd === 'map' && command.style.settings === 'variables';
+  if (differs('out') && (command.style.sink !== undefined || importsOut || hasOtherCommandLine(start, entry)))
+    return false;
   // A renewed key counts if the map is finished, or if a text that may name its account has changed, as rows.json does.
   if (differs('key') && (entry.state === 'finished' || !haveSameRows(start, entry))) return false;
   return !(['code', 'data', 'comment', 'account'] as const).some(differs);
+}
+
+/** Whether `reuse` could take an older job that has given other answers than this entry. */
+function mayGoBack(start: Start, entry: Entry, ledger: Ledger): boolean {
+  const hasOtherAnswers = ({ command, done }: Entry) =>
+    done.some((row) => entry.done.includes(row)) &&
+    (['variable', 'price', 'account'] as const).some((part) => command[part] !== entry.command[part]);
+  return has(start, 'reuse') && !has(start, 'amend') && ledger.slice(0, ledger.indexOf(entry)).some(hasOtherAnswers);
 }
 
 /** Each command line of an unnamed loop has its own run. */

@@ -65,6 +65,7 @@ export const VALUE_RULES = {
     // The original input continues its own job after a trial. A kill leaves at-most-once rows without their answers.
     if (last.command.isTrial || last.state === 'removed' || (isAtMostOnce(last) && last.seen.exit === 'killed'))
       return null;
+    if (has(start, 'amend') && /\banswers in job\b|\bnewer answers\b/.test(start.seen.stderr)) return null;
     const older = answersOf(start).filter(
       (answer) => hasAnswered(last, answer.row) && originsOf(answer, [last, start]).length === 0,
     );
@@ -72,6 +73,11 @@ export const VALUE_RULES = {
   },
 
   'an answer is right, or the last line names the difference'(start, _, earlier) {
+    // The database of a backfill keeps only its last statement, so a removed run takes the note of an edit with it.
+    const isRemoved = ({ command }: Start) =>
+      command.steps.some((step) => step === 'clean up' || step === 'remove all');
+    const isUnedited = earlier.at(-1)?.command.code === start.command.code;
+    if (start.frontEnd === 'backfill' && isUnedited && [...earlier, start].some(isRemoved)) return null;
     const answers = answersOf(start);
     for (const difference of Object.keys(NAMES) as readonly Difference[]) {
       if (isMentioned(start, difference)) continue;
@@ -116,10 +122,10 @@ function differencesOf(part: Part, start: Start, origins: readonly Start[]): rea
     case 'account':
       return ['key'];
     case 'variable':
-      // "What is not compared" in reruns.md: `polaris run` sees only the variables that a command line names.
+      // changes.md: `polaris run` sees only the variables that a command line names.
       return isScript(start.frontEnd) || start.command.style.namesModel ? [part] : [];
     case 'price':
-      // The same section exempts the answers of services. What Polaris has overlooked to replay one is not exempt.
+      // The same page exempts the answers of services. What Polaris has overlooked to replay one is not exempt.
       return (['out', 'key'] as const).filter((one) =>
         origins.every(({ command }) => command[one] !== start.command[one]),
       );
