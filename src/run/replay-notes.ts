@@ -15,7 +15,7 @@ import { fileStats } from './folder/written-sources.ts';
 import type { Invocation, Start } from './model/backend.ts';
 import { fileNamesText } from './model/change-text.ts';
 import { runIdOf } from './model/work.ts';
-import { lostScratchOf } from './versions/job-scratch.ts';
+import { lostScratchOf, restagedScratchOf } from './versions/job-scratch.ts';
 
 /** The first answers are searched for paths, up to this many. Each text costs a system call. */
 export const SEARCHED_ANSWERS_MAX = 1_000;
@@ -38,6 +38,7 @@ export async function replayNotes(invocation: Invocation, { job, how }: Start): 
   const place = { folder, runId: runIdOf(work), environment: host.environment };
   const lost = lostScratchOf(place, job).map(({ variable }) => `$${variable}`);
   if (lost.length > 0) notes.push(`files that done rows have left in ${lost.join(' and ')} are gone`);
+  for (const variable of restagedScratchOf(place, job)) notes.push(`done rows had other input in $${variable}`);
 
   const { NAMED_FILES_MAX } = await import('./versions/named-files.ts');
   if (sources.length >= NAMED_FILES_MAX)

@@ -46,7 +46,7 @@ export const CHANGES: readonly Mutant[] = mutantsOf(1_200, [
   ['a sweep over an unread field shares answers', STALE, RECORDS, ' && !isOfSweep', '', SWEEP],
   ['a finished call goes to another account', STALE, RECORDS, ' && recorded.finishedAt === null', '', RENEWAL],
   ['an id in the answers is ignored', STALE, RECORDS, 'before.volatile[name] !== now.volatile[name]', 'false', IDS],
-  ['a write to a scratch folder is ignored', STALE, RECORDS, ', ...Object.keys(recorded.scratch ?? {})', '', SCRATCH],
+  ['a write to a scratch folder is ignored', STALE, RECORDS, ', ...filled', '', SCRATCH],
   ['the setup of a library is ignored', STALE, `${CODE}/_normalized.py`, 'reads = with_setup(reads)', 'pass', PYTHON],
   ['an old record is compared with the new masks', REFUSED, RECORDS, 'normalized?.former ?? normalized', 'normalized', FORMER],
   ['a temporary file counts as data', REFUSED, 'src/run/versions/scratch-files.ts', 'this.#hasTemporaryFiles ? settled : all', 'all', TEMPORARY],

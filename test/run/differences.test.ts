@@ -245,6 +245,19 @@ test('the last line names a scratch folder that a requeued job has found empty',
   expect(await call()).toContain('files that done rows have left in $TMPDIR are gone');
 });
 
+test('the last line names a scratch folder into which a requeued job has copied other input', nightly(), async () => {
+  const { write, run } = folder();
+  write('case.sh', 'test $1 != "$BAD" && cat "$TMPDIR/rate"');
+  const call = async (rate: string, BAD = '') => {
+    const TMPDIR = testDirectory();
+    writeFileSync(join(TMPDIR, 'rate'), rate);
+    return lastLine((await run('-- sh case.sh {} ::: a b', { env: { BAD, TMPDIR, SLURM_JOB_ID: '471100' } })).stderr);
+  };
+  await call('2', 'b');
+  expect(await call('2', 'b')).not.toContain('input');
+  expect(await call('3')).toContain('done rows had other input in $TMPDIR');
+});
+
 test('the last line names a changed scratch folder only if a script leaves files there', nightly(), async () => {
   const { write, run } = folder();
   write('case.sh', 'test $1 != "$BAD" && touch $SLURM_TMPDIR/$1 $TMPDIR/$1 && rm $TMPDIR/$1');

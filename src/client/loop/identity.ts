@@ -5,7 +5,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import { orNull } from '../../base/failures/or-null.ts';
-import { keyModeOf } from '../../base/text/credentials.ts';
+import { hasCredentialName, isCredential, keyModeOf } from '../../base/text/credentials.ts';
 import { pathOfScript, sourceOf } from './closure.ts';
 import { classNameOf, Digester, digestOf, fieldsOf, isPlainObject } from './digests.ts';
 import { normalize } from './normalized.ts';
@@ -76,6 +76,7 @@ export function identityOf(
   const isCompared = (one: object): boolean => 'write' in one || textsOf(one, SETTING_DEPTH).length > 0;
   const direct = [...reach.objects].every(isCompared) ? readsOf(mapper, [...clients, ...firstRows]) : new Map();
   const reads = direct.size === 0 ? direct : withSetup(direct, findSetup());
+  const keys = keysNamedBy(source ?? '');
   return {
     title: mapper.name || basename(caller ?? 'map'),
     text: digestOf(text),
@@ -89,17 +90,17 @@ export function identityOf(
     settings,
     paths: pathsOf(reach),
     normalized: normalize(mapper, reach, reads, [source ?? '', text], settings),
-    fields: reach.fieldDigests(),
-    keyModes: keyModesOf(source ?? ''),
+    fields: { ...reach.fieldDigests(), ...Object.fromEntries(keys.map(([name, key]) => [name, digestOf(key)])) },
+    keyModes: Object.fromEntries(keys.map(([name, key]) => [name, keyModeOf(key)]).filter(([, mode]) => mode !== '')),
   };
 }
 
 /** A client may hide its key, so the environment variables that the calling file names are searched too. */
-function keyModesOf(source: string): Record<string, string> {
-  const modes = Object.entries(process.env).map(([name, value = '']) => [name, keyModeOf(value)] as const);
-  return Object.fromEntries(
-    modes.flatMap(([name, mode]) => (mode && source.includes(name) ? [[`$${name}`, mode]] : [])),
-  );
+function keysNamedBy(source: string): (readonly [name: string, key: string])[] {
+  return Object.entries(process.env).flatMap(([name, value = '']) => {
+    const isKey = isCredential(name, value, 'setting') || keyModeOf(value) !== '';
+    return isKey && source.includes(name) ? [[`$${name}`, value] as const] : [];
+  });
 }
 
 function pathsOf({ texts }: Reach): string[] {
@@ -172,7 +173,23 @@ function computedVariables({ words, texts }: Reach): OpenCall['settings'] {
   return {
     ...Object.fromEntries(names.map((name) => [`variable ${name}`, process.env[name]])),
     'set of variables': names.filter((name) => initialNames!.has(name)).join(' '),
+    ...variableFamilies([...new Set(affixes)], present),
   };
+}
+
+/** Returns the variables between a prefix and a suffix, as in `EVAL_${role}_MODEL`, as one setting for each pattern. */
+function variableFamilies(affixes: readonly string[], present: readonly string[]): OpenCall['settings'] {
+  const names = present.filter((name) => !hasCredentialName(name, 'setting'));
+  const suffixes = affixes.filter((one) => one.startsWith('_'));
+  const families = affixes
+    .filter((one) => !suffixes.includes(one))
+    .flatMap((prefix) =>
+      suffixes.map((suffix) => {
+        const found = names.filter((name) => name.startsWith(prefix) && name.endsWith(suffix));
+        return [`variable ${prefix}*${suffix}`, found.map((name) => [name, process.env[name]]).join(' ')];
+      }),
+    );
+  return Object.fromEntries(families);
 }
 
 /**

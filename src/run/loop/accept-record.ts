@@ -46,7 +46,7 @@ export interface Candidate
 
 /** A named call keeps its answers for good, so the names of its differences are bounded. */
 const OVERLOOKED_MAX = 100;
-const NOTHING_LOST: LostEffects = { renamed: [], places: [], doubts: [] };
+const NOTHING_LOST: LostEffects = { renamed: [], places: [], doubts: [], restaged: [] };
 
 /** Returns the `CallRecord` to store when the call resumes this earlier call. @throws NeedsChoice */
 export async function acceptRecord(start: CallStart, fresh: CallRecord, candidate: Candidate): Promise<CallRecord> {
@@ -67,7 +67,13 @@ export async function acceptRecord(start: CallStart, fresh: CallRecord, candidat
     throw new NeedsChoice(journal.doneCount, [change, ...further], words);
   }
   const mixed = [
-    ...new Set([...recorded.mixed, ...differing, ...edited.mixed, ...mutated.filter((name) => name === RARE_CHANGE)]),
+    ...new Set([
+      ...recorded.mixed,
+      ...differing,
+      ...edited.mixed,
+      ...lost.restaged,
+      ...mutated.filter((name) => name === RARE_CHANGE),
+    ]),
   ];
   const amended = call.rerun === 'amend' ? [...amendedValues(changes, recorded, fresh), ...mixed] : [];
   const overlooked = isCompared
@@ -145,8 +151,8 @@ function changesOf(
   const asksForSettings = call.canAsk || (call.name === null && recorded.finishedAt !== null);
   const names = [...edited, ...(asksForSettings ? settings : [])];
   return [
-    ...(emptied.length > 0 ? [{ kind: 'emptied', names: emptied } as const] : []),
     ...ofEffects,
+    ...(emptied.length > 0 ? [{ kind: 'emptied', names: emptied } as const] : []),
     ...changes,
     ...(names.length > 0 ? [{ kind: 'inputs', names } as const] : []),
   ];

@@ -11,6 +11,7 @@ import { RERUN_VARIABLE } from '../../client/loop/protocol.ts';
 import { pointsOf } from '../../protocol/api/message-text.ts';
 import { countOf } from '../../protocol/api/point-names.ts';
 import { lostFilesText, rowsAtText } from '../durability/lost-files.ts';
+import { LOST } from './lost-effects.ts';
 import { CREDENTIAL } from './normalized-call.ts';
 import type { Change } from './previous-call.ts';
 
@@ -93,7 +94,7 @@ function replayText(replay: Replay | null): string {
   if (replay === null) return '';
   const { ageMs, mixed, overwritten, uncompared } = replay;
   const doubts = [
-    mixed.length > 0 && `earlier answers had another ${abridgedList(mixed, NAMES_SHOWN)}`,
+    ...differencesText(mixed, NAMES_SHOWN),
     overwritten !== undefined && `an earlier answer names ${overwritten}, which was overwritten since`,
   ].filter(Boolean);
   const overlooked = [...(replay.hadOtherCredential ? [CREDENTIAL] : []), ...replay.overlooked].filter(
@@ -101,11 +102,20 @@ function replayText(replay: Replay | null): string {
   );
   const parts = [
     doubts.length > 0 && `, but ${doubts.join(', and ')}`,
-    overlooked.length > 0 && `; earlier answers had another ${abridgedList(overlooked, OVERLOOKED_SHOWN)}`,
+    ...differencesText(overlooked, OVERLOOKED_SHOWN).map((text) => `; ${text}`),
     ageMs >= NAMED_AGE_MS && `; replayed answers are up to ${secondsText(ageMs / 1_000)} old`,
     uncompared.length > 0 && `; not compared: ${abridgedList(uncompared, NAMES_SHOWN)}`,
   ];
   return parts.filter(Boolean).join('');
+}
+
+function differencesText(names: readonly string[], shown: number): string[] {
+  const lost = names.flatMap((name) => (name.startsWith(LOST) ? name.slice(LOST.length) : []));
+  const others = names.filter((name) => !name.startsWith(LOST));
+  return [
+    ...(lost.length > 0 ? [`what earlier rows wrote to ${abridgedList(lost, shown)} is gone`] : []),
+    ...(others.length > 0 ? [`earlier answers had another ${abridgedList(others, shown)}`] : []),
+  ];
 }
 
 export function lostFilesWarning(rows: readonly Range[]): string {
@@ -128,7 +138,7 @@ export function changeOf({ kind, names = [] }: Change): string {
   const listed = abridgedList(names, NAMES_SHOWN);
   return {
     delivery: 'it had another delivery, so its rows cannot be kept',
-    emptied: `what they wrote to ${listed} is gone. Only again writes it once more, and a script that empties its output should return the data instead`,
+    emptied: `what they wrote to ${listed} is gone. Only again writes it once more. If the script empties it at each start, return the data instead`,
     renamed: `they wrote to another file than ${listed}. Only again writes them there`,
     mode: `${listed} has changed between test and live. Only again gives those rows their effect in this account`,
     mutated: `the function changes ${listed}, which a row that is kept would not do. If those changes matter, only again gives the right result`,

@@ -1,21 +1,27 @@
 /**
  * Finds the places that held what the done rows of a call have written, and that the next invocation does not have: an
- * open file of the function, or a scratch folder. A log does not count.
+ * open file of the function, or a scratch folder. A log does not count. It also finds other input files in that folder.
  */
-import type { Environment } from '../../base/system/assigned-variables.ts';
+import { assignedVariables, type Environment } from '../../base/system/assigned-variables.ts';
 import type { OpenCall } from '../../client/loop/protocol.ts';
 import type { ScratchRecord } from '../model/scratch.ts';
 import { lostScratchFolders } from '../versions/scratch-files.ts';
+import { restagedFolders } from '../versions/staged-files.ts';
 import type { CallRecord } from './call-store.ts';
 import type { NamedFiles } from './named-files.ts';
+
+/** Begins the name of a file or scratch folder that has lost what done rows wrote. */
+export const LOST = 'content of ';
 
 export interface LostEffects {
   /** The outputs that have replaced a file with the data of done rows. */
   readonly renamed: readonly string[];
   /** Names these, the outputs that were emptied, and the scratch folders that have lost such data. */
   readonly places: readonly string[];
-  /** Names the scratch folders that have lost other files, such as a cache. */
+  /** Names the scratch folders that have lost other files, such as a cache, or have other files that it may not read. */
   readonly doubts: readonly string[];
+  /** Names the scratch folders that the function names, and that have other input files. */
+  readonly restaged: readonly string[];
   /** The scratch folders that still have their files. */
   readonly keptScratch?: ScratchRecord;
 }
@@ -24,12 +30,19 @@ export function lostEffects(recorded: CallRecord, call: OpenCall, files: NamedFi
   const { renamed, emptied } = files.lostOutputs(recorded);
   const lost = lostScratchFolders(recorded.scratch, environmentOf(call));
   const namesOf = (isData: boolean): string[] =>
-    lost.filter((name) => recorded.scratch![name]!.isData === isData).map((name) => `content of $${name}`);
-  const outputs = [...renamed.map((path) => `output file (${path})`), ...emptied.map((path) => `content of ${path}`)];
+    lost.filter((name) => recorded.scratch![name]!.isData === isData).map((name) => `${LOST}$${name}`);
+  const outputs = [...renamed.map((path) => `output file (${path})`), ...emptied.map((path) => LOST + path)];
+  const restaged = restagedFolders(recorded.scratch, environmentOf(call));
+  const named = Object.values(call.normalized?.assigned ?? {});
+  const inputsOf = (isNamed: boolean): string[] =>
+    assignedVariables(environmentOf(call)).flatMap(([name, folder]) =>
+      restaged.includes(name) && named.includes(folder) === isNamed ? `input in $${name}` : [],
+    );
   return {
     renamed,
     places: [...outputs, ...namesOf(true)],
-    doubts: namesOf(false),
+    doubts: [...namesOf(false), ...inputsOf(false)],
+    restaged: inputsOf(true),
     keptScratch: Object.fromEntries(Object.entries(recorded.scratch ?? {}).filter(([name]) => !lost.includes(name))),
   };
 }

@@ -139,7 +139,8 @@ function sweptRows(records: readonly Comparable[]): Set<string> {
 function aligned<Recorded extends Comparable>(recorded: Recorded, fresh: Comparable, mayRenew: boolean): Recorded {
   const [before, now] = [recorded.normalized, normalizedFor(recorded, fresh)];
   if (before === undefined || now === undefined) return recorded;
-  const used = [...(recorded.usedValues ?? []), ...Object.keys(recorded.scratch ?? {})];
+  const filled = Object.entries(recorded.scratch ?? {}).flatMap(([name, { files }]) => (files.length > 0 ? name : []));
+  const used = [...(recorded.usedValues ?? []), ...filled];
   if (used.some((name) => before.volatile[name] !== now.volatile[name])) return recorded;
   const harmless = Object.entries(fresh.settings ?? {}).filter(
     ([name]) => name in now.settings && before.settings[name] === now.settings[name],

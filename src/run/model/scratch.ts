@@ -7,6 +7,8 @@ export interface ScratchSample {
   readonly files: readonly string[];
   /** The files are the data of the rows, and not a cache. */
   readonly isData: boolean;
+  /** The files that were there before the rows ran: a digest of the content for each digest of a path. */
+  readonly staged?: { readonly [path: string]: string };
 }
 
 /** By the variable that names the folder. */
@@ -16,4 +18,6 @@ export interface JobScratch {
   readonly folders: ScratchRecord;
   /** The variables whose folders had lost files when the job went on. */
   readonly lost: readonly string[];
+  /** The variables whose folders had other input files then. */
+  readonly restaged?: readonly string[];
 }

@@ -11,7 +11,7 @@ export const SEARCHED_ENTRIES_MAX = 10_000;
 export const SEARCHING_SHARE = 0.02;
 /** Schedulers name the log of a job after its id. */
 export const SCHEDULER_LOG = /\.(?:out|err|log|[oe]\d+)$/;
-/** Matches the word in `run.log.1` or `logfile`. polarisd/code/_outputs.py has the same pattern. */
+/** Matches the word in `run.log.1` or `logfile`. polarisd/code/_logs.py has the same pattern. */
 const LOG_WORD = /(?<![a-z])log(?:s|file|ger)?(?![a-z])|\.err$/i;
 
 /** Whether the name of the file, of its folder or of its variable says that it is a log. */

@@ -8,6 +8,7 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { RunFolder } from '../folder/run-folder.ts';
 import type { JobScratch } from '../model/scratch.ts';
 import { lostScratchFolders, ScratchFiles } from './scratch-files.ts';
+import { restagedFolders } from './staged-files.ts';
 
 /** A kill hides the files of the rows that have ended within this time, if no row ended before. */
 const SEARCH_MS = 200;
@@ -34,6 +35,12 @@ export function lostScratchOf(place: Place, job: Pick<JobJson, 'id' | 'reused'>)
   }));
 }
 
+/** Returns the variables of the scratch folders that had other input files for some done rows of the job. */
+export function restagedScratchOf(place: Place, job: Pick<JobJson, 'id' | 'reused'>): string[] {
+  const { folders, restaged = [] } = recordOf(place, job);
+  return [...new Set([...restagedFolders(folders, place.environment), ...restaged])];
+}
+
 /**
  * Watches the scratch folders while the run's open job works. Returns a function that ends the watch.
  *
@@ -50,12 +57,14 @@ export function watchScratch(
   const former = job.progress.done === 0 ? { folders: {}, lost: [] } : recordOf(place, job);
   const gone = lostScratchFolders(former.folders, environment);
   const lost = [...new Set([...former.lost, ...gone])];
+  const restaged = job.progress.done === 0 ? [] : restagedScratchOf(place, job);
   const kept = Object.fromEntries(Object.entries(former.folders).filter(([name]) => !gone.includes(name)));
   const store = (folders: JobScratch['folders']): void => {
     const stored = folder.read(runId, 'scratch.json')?.jobs ?? {};
-    if (isDeepStrictEqual(stored[job.id] ?? { folders: {}, lost: [] }, { folders, lost })) return;
+    const record = { folders, lost, restaged };
+    if (isDeepStrictEqual(stored[job.id] ?? { folders: {}, lost: [], restaged: [] }, record)) return;
     // A full disk must not stop the run for the sake of a warning.
-    orNull(() => folder.write(runId, 'scratch.json', { jobs: { ...stored, [job.id]: { folders, lost } } }));
+    orNull(() => folder.write(runId, 'scratch.json', { jobs: { ...stored, [job.id]: record } }));
   };
   store(kept);
   const files = ScratchFiles.watch(environment, named, kept);

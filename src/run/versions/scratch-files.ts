@@ -14,6 +14,7 @@ import { ownOutputTest, statsAt } from '../../base/system/file-version.ts';
 import { FOLDER } from '../folder/local-runs.ts';
 import type { ScratchRecord, ScratchSample } from '../model/scratch.ts';
 import { entriesOf, isLog, SCHEDULER_LOG, SEARCHED_ENTRIES_MAX, SEARCHING_SHARE } from './folder-search.ts';
+import { STAGED_MAX, stagedEntry } from './staged-files.ts';
 
 /** A scheduler removes all files, so a few suffice to notice it. */
 const SAMPLED_MAX = 10;
@@ -42,7 +43,7 @@ export function lostScratchFolders(record: ScratchRecord | undefined, environmen
   const folders = new Map(assignedVariables(environment));
   return Object.entries(record ?? {}).flatMap(([name, { files }]) => {
     const folder = folders.get(name);
-    const entries = folder === undefined ? [] : entriesOf([folder], Infinity);
+    const entries = folder === undefined || files.length === 0 ? [] : entriesOf([folder], Infinity);
     if (entries.length === SEARCHED_ENTRIES_MAX) return [];
     const present = new Set(entries.flatMap((path) => digestsOf(folder!, path)));
     return files.every((file) => present.has(file)) ? [] : name;
@@ -73,8 +74,9 @@ export class ScratchFiles {
       if (!SCRATCH_FOLDERS.includes(name)) return [];
       const isNamed = assigned.some(([other, value]) => value === path && named.includes(other));
       const hasRuns = resolve(FOLDER).startsWith(join(path, sep));
-      const isOfJob = hasScheduler && !hasRuns && ((statsAt(path)?.mode ?? 0) & SHARED_MODE) === 0;
-      return isNamed || isOfJob ? new WatchedFolder(name, path, isNamed && isOfJob) : [];
+      const isPrivate = !hasRuns && ((statsAt(path)?.mode ?? 0) & SHARED_MODE) === 0;
+      const isOfJob = hasScheduler && isPrivate;
+      return isNamed || isOfJob ? new WatchedFolder(name, path, isNamed && isOfJob, isPrivate) : [];
     });
     return folders.length === 0 ? null : new ScratchFiles(folders, inherited);
   }
@@ -94,7 +96,11 @@ export class ScratchFiles {
     const record = { ...this.#inherited };
     for (const folder of this.#folders) {
       const sample = folder.search(progress);
-      if (sample.files.length > 0 && record[folder.name]?.isData !== true) record[folder.name] = sample;
+      const former = record[folder.name];
+      const keepsFormer = former !== undefined && (former.isData || sample.files.length === 0);
+      const { staged } = folder;
+      if (sample.files.length + Object.keys(staged).length > 0)
+        record[folder.name] = { ...(keepsFormer ? former : sample), staged };
     }
     this.#searchAt = performance.now() + (performance.now() - began) / SEARCHING_SHARE;
     return record;
@@ -105,16 +111,29 @@ class WatchedFolder {
   readonly name: string;
   readonly #path: string;
   readonly #isForRows: boolean;
-  readonly #since = Date.now() - CLOCK_LAG_MS;
+  readonly #since: number;
   /** By path, the digest of each new file, and the number of rows that must end before it is settled. */
   readonly #files = new Map<string, { digest: string; settledAt: number | null }>();
+  /** By path, the entries of the input files that no row has changed. */
+  readonly #staged: Map<string, ReturnType<typeof stagedEntry>>;
   #hasTemporaryFiles = false;
 
-  /** @param isForRows the code names the folder, and no other job shares it */
-  constructor(name: string, path: string, isForRows: boolean) {
+  /**
+   * @param isForRows the code names the folder, and a scheduler has made it for this job
+   * @param isPrivate no other user shares the folder
+   */
+  constructor(name: string, path: string, isForRows: boolean, isPrivate: boolean) {
     this.name = name;
     this.#path = path;
     this.#isForRows = isForRows;
+    const inputs = isPrivate ? newFiles(path, entriesOf([path], Infinity), 0).slice(0, STAGED_MAX) : [];
+    this.#staged = new Map(inputs.map((input) => [input, stagedEntry(path, input)]));
+    // A file that was staged within the lag of the clock is no file of a row.
+    this.#since = Math.max(Date.now() - CLOCK_LAG_MS, ...inputs.map((input) => statsAt(input)?.ctimeMs ?? 0));
+  }
+
+  get staged(): NonNullable<ScratchSample['staged']> {
+    return Object.fromEntries(this.#staged.values());
   }
 
   search({ begun, ended, doneCount, isRough, isKilled = false }: RowProgress): ScratchSample {
@@ -126,6 +145,7 @@ class WatchedFolder {
       else if (!isKilled) this.#hasTemporaryFiles = this.#files.delete(path);
     }
     for (const path of newFiles(this.#path, entriesOf([this.#path], Infinity), this.#since)) {
+      this.#staged.delete(path);
       const [digest] =
         this.#files.has(path) || this.#files.size >= SEARCHED_ENTRIES_MAX ? [] : digestsOf(this.#path, path);
       if (digest !== undefined) this.#files.set(path, { digest, settledAt: null });

@@ -232,6 +232,15 @@ test('connections are no change at any depth, but collected objects are', () => 
   expect(changedBy(() => app.all.push(new Socket()))).toEqual(['app']);
 });
 
+test('the variables between a prefix and a suffix are one setting', () => {
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const mapper = (role: string) => process.env[`EVAL_${role}_MODEL`];
+  const settingOf = () => identityOf(mapper, new Reach(mapper), null).settings['variable EVAL_*_MODEL'];
+  expect(settingOf()).toBe('');
+  vi.stubEnv('EVAL_JUDGE_MODEL', 'large');
+  expect(settingOf()).toContain('large');
+});
+
 test('an environment variable with a computed name is a setting', () => {
   onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv('ACME_MODEL', 'big');

@@ -527,6 +527,20 @@ describe('the place where effects land', () => {
   });
 });
 
+test('a call is mixed if its scratch folder has other input, at any path, and not after a copy of the same', async () => {
+  const staging = (id: string, text: string): Options => {
+    const TMPDIR = resolve(`../job.${id}`);
+    mkdirSync(TMPDIR);
+    writeFileSync(`${TMPDIR}/rates.db`, text);
+    return withConfig({}, { assigned: { TMPDIR } });
+  };
+  await start('abcd', { bad: 'b', ...staging('1', 'old') });
+  expect((await start('abcd', { bad: 'c', ...staging('2', 'old') })).said).not.toContain('input');
+  expect(await start('abcd', staging('3', 'new'))).toEqual(
+    ran('cd', 'but earlier answers had another input in $TMPDIR'),
+  );
+});
+
 describe('another file at the same path', () => {
   /** All files get the same size and time, so only their content differs. */
   function write(files: Record<string, string>): void {

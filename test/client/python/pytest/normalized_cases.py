@@ -21,8 +21,8 @@ from polarisd._resumable.identity import Identity
 from polarisd._resumable.mutations import Mutations
 from polarisd.code import _normalized, _setup
 from polarisd.code._credentials import is_credential, key_mode_of
+from polarisd.code._logs import is_log
 from polarisd.code._masker import Masker
-from polarisd.code._places import is_log
 
 
 class Reader:

@@ -43,7 +43,10 @@ def test_an_unread_field_counts_once_a_script_has_ended_well_with_the_answers(pr
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize(("call", "stdout"), [(MAP.replace("options", "return_exceptions=True, options"), "2 2"), (ONCE, "1 1"), (MAP.replace("options", "run_name='prices', options"), "1 1")])
+@pytest.mark.parametrize(
+    ("call", "stdout"),
+    [(MAP.replace("options", "return_exceptions=True, options"), "2 2"), (ONCE, "1 1"), (MAP.replace("options", "run_name='prices', options"), "1 1")],
+)
 def test_a_failed_row_keeps_no_nightly_map_open_and_only_unnamed_work_runs_again(project, call, stdout):
     project.write(SCRIPT.format(call=call, **NIGHTLY))
     project.run("monday", PRICE="1", BAD="2" if "return_exceptions" in call else "-1")
@@ -79,6 +82,38 @@ def test_a_key_that_only_a_library_has_may_not_go_from_test_to_live(project, cal
 
 
 @pytest.mark.nightly
+@pytest.mark.parametrize("call", [LOOP, MAP])
+def test_another_key_in_a_library_is_named(project, call):
+    project.write(SCRIPT.format(call=call, top='json.api_key = os.environ["stripe".upper()]', answer="json.dumps(row)"))
+    project.run(STRIPE="sk_live_" + "a1" * 12, BAD="2")
+    assert "json.api_key" in last_line(project.run(STRIPE="sk_live_" + "b2" * 12))
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("call", [LOOP, MAP])
+def test_a_variable_between_a_prefix_and_a_suffix_counts(project, call):
+    project.write(SCRIPT.format(call=call, top="", answer='os.environ.get(f"EVAL_{row}_MODEL", "small")'))
+    project.run(FAILS="1")
+    assert project.run(EVAL_1_MODEL="large").stdout == "small large small"
+
+
+def test_a_map_whose_files_are_gone_says_so_and_overlooks_nothing(project):
+    project.write(SCRIPT.format(call=MAP, top=NIGHTLY["top"], answer='open(f"{row}.json", "w").write(CONFIG["price"])'))
+    project.run("monday", FAILS="1")
+    (project.folder / "0.json").unlink()
+    assert "what earlier rows wrote to 0.json is gone" in last_line(project.run("monday", FAILS="1"))
+    assert len(project.run("tuesday").calls) == 3
+
+
+@pytest.mark.nightly
+def test_a_key_in_a_field_causes_no_warning(project):
+    (project.folder / "judge.py").write_text("class Judge:\n    def __init__(self):\n        self.api_key = 'a1' * 12\n")
+    project.write(SCRIPT.format(call=MAP, top="from judge import Judge\njudge = Judge()", answer="len(judge.api_key)"))
+    ended = project.run()
+    assert (ended.stdout, ended.stderr) == ("24 24 24", ""), ended
+
+
+@pytest.mark.nightly
 def test_a_map_starts_over_once_its_scratch_folder_has_lost_the_files_of_its_rows(project, tmp_path_factory):
     scratch = tmp_path_factory.mktemp("scratch") / "pbs.5150[3].server"
     project.write(SCRIPT.format(call=MAP, top="", answer='open(f"{os.environ[\'TMPDIR\']}/{row}", "w").write("x")'))
@@ -98,9 +133,11 @@ def test_a_map_is_kept_in_a_copy_of_its_project_and_not_with_older_files(project
     for folder, text in ("older", "3"), ("data", "2"):
         (project.folder / folder).mkdir()
         (project.folder / folder / "a").write_text(text)
-        os.utime(project.folder / folder / "a", (int(text), int(text)))
+        os.utime(project.folder / folder / "a", (1, 1))
     project.run()
     project.folder = shutil.copytree(project.folder, project.folder.with_name(f"{project.folder.name}-copy"))
+    assert project.run().calls == []
+    shutil.copytree((project.folder / "data").rename(project.folder / "packed"), project.folder / "data")
     assert project.run().calls == []
     (project.folder / "data").rename(project.folder / "newer")
     (project.folder / "older").rename(project.folder / "data")

@@ -25,6 +25,8 @@ from .unread import is_interactive
 NAMES_SHOWN = 5
 OVERLOOKED_SHOWN = 12
 """The last line is the only place that names the differences which were overlooked, so it shows more of them."""
+LOST = "content of "
+"""Begins the name of a file or scratch folder that has lost what done rows wrote."""
 _made: set[str] = set()
 """The calls that this process has made. A loop over several lists is not told each time that its rows have changed."""
 
@@ -127,7 +129,11 @@ class Cluster(Backend):
     def say_last_line(self) -> None:
         values = [] if self._kept is None else differences.differing_values(self._kept, self.call.code.values)
         if names := list(dict.fromkeys([*["credential"] * self._has_other_credential, *values, *self._overlooked])):
-            self.say(f"earlier answers had another {_listed(names, OVERLOOKED_SHOWN)}")
+            lost = [name[len(LOST) :] for name in names if name.startswith(LOST)]
+            others = [name for name in names if not name.startswith(LOST)]
+            parts = [f"what earlier rows wrote to {_listed(lost)} is gone"] if lost else []
+            parts += [f"earlier answers had another {_listed(others, OVERLOOKED_SHOWN)}"] if others else []
+            self.say("; ".join(parts))
 
     def _on_found(self, job: Mapping[str, Any]) -> None:
         self.found, done, code = job, job["progress"]["done"], self.call.code

@@ -16,6 +16,7 @@ from typing import Any, Callable, Mapping, Sequence, TypeVar
 from .._rerun.call import MAP_IDS_MAX, derived_id
 from .._rerun.facts import Change, Decision, Facts
 from ..callee._data_files import SUFFIX
+from ..callee._left_files import LEFT_SUFFIX
 from ..client import PolarisClient
 from ..code._prepared import PICKLE
 from ..code.files import is_within
@@ -26,7 +27,7 @@ from ..types import Job
 from . import credential_files, delivered, row_files, same_code, text_keys
 from .answer_files import AnswerFiles
 from .child import Child
-from .cluster import Cluster, _has_answers, _listed, _made
+from .cluster import LOST, Cluster, _has_answers, _listed, _made
 from .script_call import OBJECTS_LABEL, ScriptCall
 
 T = TypeVar("T")
@@ -114,8 +115,9 @@ class Folder(Cluster):
             paths = named if job["finishedAt"] is not None else []
             self._changed[id] += named
         lost = self._child.ask("scratch", {**self._of_run(id), "reused": job.get("reused")}) if self._opened.get("watchesScratch") else []
-        self._changed[id] += [f"content of ${one['variable']}" for one in lost]
-        changes += self._change_of(job, "opened-files", [*paths, *(f"content of ${one['variable']}" for one in lost if one["isChange"])])
+        self._changed[id] += [f"{LOST}${one['variable']}" for one in lost]
+        self._changed[id] += [f"{LOST}{path}" for path in row_files.lost_outputs(self._record(id), self._child.cwd)[:1]]
+        changes += self._change_of(job, "opened-files", [*paths, *(f"{LOST}${one['variable']}" for one in lost if one["isChange"])])
         if job["labels"].get(OBJECTS_LABEL) != call.code.objects and not self._is_equivalent(job):
             # In another process equal objects may have other pickles, so this proves little about a job that was only interrupted.
             is_interrupted = id in self._own and job["state"] != "done" and job["progress"]["failed"] == 0 and call.key not in _made
@@ -128,6 +130,10 @@ class Folder(Cluster):
     @cached_property
     def _named_paths(self) -> list[str]:
         return row_files.named_paths([*self.call.items, *map(json.dumps, self.call.code.texts)], self._child.cwd)
+
+    def _has_same_answers(self, job: Mapping[str, Any]) -> bool:
+        # A script that has cleared its outputs and differs in any way begins new work.
+        return super()._has_same_answers(job) and not row_files.lost_outputs(self._record(job["id"]), self._child.cwd)
 
     def _stored_mark(self, job: Mapping[str, Any]) -> str | None:
         return next(row_files._lines(self._record(job["id"]) + delivered.SUFFIX), None)
@@ -194,8 +200,9 @@ class Folder(Cluster):
         record, call = self._record(id), self.call
         if self._reused is not None:
             earlier = self._of_run(self._reused)
-            with suppress(FileNotFoundError):
-                shutil.copyfile(self._record(self._reused) + SUFFIX, record + SUFFIX)
+            for suffix in (SUFFIX, LEFT_SUFFIX):
+                with suppress(FileNotFoundError):
+                    shutil.copyfile(self._record(self._reused) + suffix, record + suffix)
             self._child.ask("inherit", {"from": earlier, "to": self._of_run(id), "accepted": self._child.ask("changed", earlier) if call.amend else []})
         elif self.found is not None and not _has_answers(self.found):
             # No answer came from what was read so far, as when a broken model is replaced.

@@ -8,22 +8,27 @@ import math
 import os
 import re
 from contextlib import suppress
-from typing import Any, Callable, Iterable, Iterator, Sequence
+from typing import Any, Dict, Iterable, Iterator, Optional, Sequence
 
-from ..callee._data_files import SUFFIX, line_of, stamp_of
+from ..callee._data_files import SUFFIX, Hasher, hash_of, line_of, stamp_of
+from ..callee._left_files import LEFT_SUFFIX
 
 OPENED_FILES_MAX = 256
 """The limit of src/worker/jobhost/function/opened-record.ts."""
-COPY_NANOSECONDS_MIN = 20_000_000
-"""Renaming a record changes its ctime within this time after its last write."""
 NAMED_SUFFIX = ".named"
 """This file beside the record of opened files has the stamps that the named files had when the job last stopped."""
+Stamps = Dict[Optional[str], Optional[str]]
+"""The stamps of a file without their hashes, each with its whole form."""
 _TEXT = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*":?')
 
 
 def changed(record: str, cwd: str) -> list[str]:
-    is_same = _stamp_test(record)
-    return [path for path, stamps in _read(record).items() if None not in stamps and not is_same(stamps, stamp_of(os.path.join(cwd, path)))]
+    return [path for path, stamps in _read(record).items() if None not in stamps and not _is_same(stamps, os.path.join(cwd, path))]
+
+
+def lost_outputs(opened: str, cwd: str) -> list[str]:
+    """Returns the sampled files that done rows have written, and that are gone (callee/_left_files.py)."""
+    return sorted({path for path in _lines(opened + LEFT_SUFFIX) if not os.path.lexists(os.path.join(cwd, path))})
 
 
 def mixed(opened: str) -> set[str]:
@@ -39,12 +44,14 @@ def mixed(opened: str) -> set[str]:
 
 def accept(record: str, cwd: str) -> None:
     """Updates the record as if the files had always had their present content. No function may be running."""
-    if not (_is_copy(record) or changed(record, cwd)):
+    recorded = {path: (stamps, stamp_of(os.path.join(cwd, path))) for path, stamps in _read(record).items()}
+    if all(None in stamps or stamps.keys() == {stamp} for stamps, stamp in recorded.values()):
         return
+    hasher = Hasher()
     with open(f"{record}.tmp", "wb") as file:
-        for path, stamps in _read(record).items():
-            if (stamp := stamp_of(os.path.join(cwd, path))) is not None:
-                file.write(line_of(path, None if None in stamps else stamp))
+        for path, (stamps, stamp) in recorded.items():
+            if stamp is not None:
+                file.write(line_of(path, None if None in stamps else stamps.get(stamp) or hasher.with_hash(os.path.join(cwd, path), stamp)))
     os.replace(f"{record}.tmp", record)
 
 
@@ -77,7 +84,9 @@ def named_paths(items: Sequence[str], cwd: str) -> list[str]:
 
 def store_named(texts: Sequence[str], opened: str, cwd: str) -> None:
     """Records the files that rows or the code name, since no record shows what a native library reads. They may be the job's own output."""
-    stamps = [(text, stamp) for text in texts if (stamp := stamp_of(os.path.join(cwd, text))) is not None]
+    known, hasher = _data_inputs(opened), Hasher()
+    paths = {text: path for text in texts if os.path.relpath(path := os.path.join(cwd, text), cwd) not in known}
+    stamps = [(text, hasher.with_hash(path, stamp)) for text, path in paths.items() if (stamp := stamp_of(path, with_folders=True)) is not None]
     with suppress(OSError), open(opened + NAMED_SUFFIX, "wb") as file:
         file.writelines(line_of(*pair) for pair in stamps)
 
@@ -88,35 +97,32 @@ def forget_named(opened: str) -> None:
 
 
 def named_and_changed(texts: Sequence[str], opened: str, cwd: str, finished_at: str | None) -> list[str]:
-    """Returns the named files that differ from their stamps. Without a stamp, as for a folder, only a change after the job's end counts.
+    """Returns the named files that differ from their stamps. Without a stamp, only a change after the job's end counts.
 
-    @param opened the record of opened files, which has its own verdict on those that it knows
+    @param opened the record of opened files. It has its own verdict on those that it knows, and so has that of data files
     """
-    known, stamps, is_same = {line["path"] for line in _lines(opened)}, _read(opened + NAMED_SUFFIX), _stamp_test(opened + NAMED_SUFFIX)
+    known = {line["path"] for line in _lines(opened)} | _data_inputs(opened)
+    stamps = _read(opened + NAMED_SUFFIX)
     since = math.inf if finished_at is None else datetime.datetime.fromisoformat(finished_at.replace("Z", "+00:00")).timestamp()
-    is_copy = _is_copy(opened + NAMED_SUFFIX)
 
     def has_changed(text: str, path: str) -> bool:
-        if text in stamps:
-            return not is_same(stamps[text], stamp_of(path))
-        return (os.path.getmtime(path) if is_copy and os.path.isdir(path) else _changed_at(path, cwd)) > since
+        return not _is_same(stamps[text], path, with_folders=True) if text in stamps else _changed_at(path, cwd) > since
 
     paths = {text: os.path.join(cwd, text) for text in texts}
-    return [text for text, path in paths.items() if os.path.exists(path) and has_changed(text, path) and os.path.relpath(path, cwd) not in known]
+    return [text for text, path in paths.items() if os.path.exists(path) and os.path.relpath(path, cwd) not in known and has_changed(text, path)]
 
 
-def _stamp_test(record: str) -> Callable[[set[str | None], str | None], bool]:
-    """Returns a test of whether a file has its one recorded stamp. A copy of the project keeps only the sizes and modification times."""
-    parts = 2 if _is_copy(record) else None
-    return lambda stamps, stamp: stamp is not None and len(stamps) == 1 and str(*stamps).split()[:parts] == stamp.split()[:parts]
+def _data_inputs(opened: str) -> set[str]:
+    return {path for path, stamps in _read(opened + SUFFIX).items() if None not in stamps}
 
 
-def _is_copy(record: str) -> bool:
-    """Whether the record was copied with its times. A write sets both of them."""
-    with suppress(OSError):
-        found = os.stat(record)
-        return found.st_ctime_ns - found.st_mtime_ns > COPY_NANOSECONDS_MIN
-    return False
+def _is_same(stamps: Stamps, path: str, *, with_folders: bool = False) -> bool:
+    """Compares a file with its one recorded version. A copy has another ctime, and two files may have the same size and mtime."""
+    present = stamp_of(path, with_folders=with_folders)
+    if present is None or len(stamps) != 1 or present in stamps:
+        return present is not None and len(stamps) == 1
+    (size, mtime, _, *digest), (present_size, present_mtime, _) = str(*stamps.values()).split(), present.split()
+    return size == present_size and (digest == [hash_of(path)] if digest else mtime == present_mtime)
 
 
 def _changed_at(path: str, cwd: str) -> float:
@@ -129,11 +135,13 @@ def _texts(items: Sequence[str]) -> set[str]:
     return {json.loads(text) if "\\" in text else text[1:-1] for item in items for text in _TEXT.findall(item) if text[-1] != ":"}
 
 
-def _read(record: str) -> dict[str, set[str | None]]:
-    stamps: dict[str, set[str | None]] = {}
+def _read(record: str) -> dict[str, Stamps]:
+    found: dict[str, Stamps] = {}
     for path, stamp in _lines(record):
-        stamps.setdefault(path, set()).add(stamp)
-    return stamps
+        stamps, bare = found.setdefault(path, {}), stamp and " ".join(stamp.split()[:3])
+        if bare not in stamps or stamp != bare:
+            stamps[bare] = stamp
+    return found
 
 
 def _lines(record: str) -> Iterator[Any]:

@@ -117,7 +117,8 @@ class Session:
             if line.startswith(LOST_CLASS):
                 found.append(f"{line}. {_RESUMABLE}")
             elif line.startswith(GLOBALS):
-                theirs = (word.partition("=") for word in line[len(GLOBALS) :].split())
+                # The log hides a checksum whose name is that of a credential.
+                theirs = (word.partition("=") for word in line[len(GLOBALS) :].split() if not word.endswith("=***"))
                 if names := [name for name, _, checksum in theirs if call.code.checksums.get(name, checksum) != checksum]:
                     found.append(f"a worker has another value of {_listed(names)} than this script, since it runs the import again: pass it in params={{…}}")
         return new_warnings(call.title, found)

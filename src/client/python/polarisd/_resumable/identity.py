@@ -14,10 +14,10 @@ from typing import Any, NamedTuple, Sequence
 
 from .._leaves import PATH
 from ..code._clients import is_connection, settings_of
-from ..code._fields import field_digests, variable_digests
+from ..code._fields import field_digests, text_digests, variable_digests
 from ..code._masker import Masker
 from ..code._normalized import Normalized, Pruned, normalize
-from ..code._places import key_modes
+from ..code._places import hidden_keys, key_modes
 from ..code._reach import SCALARS, Cache, Reach, _is_own, environment_of, kind_of
 from ..code._reads import Reads, reads_of
 from .digests import Digester, MaskingDigester
@@ -86,9 +86,10 @@ class Identity:
         }
         # These enter further objects, which may raise. Only the exact digests count then.
         with suppress(Exception):
-            self.fields["keyModes"] = key_modes(reach, omitted)
+            keys = hidden_keys(reach, omitted)
+            self.fields["keyModes"] = key_modes(keys)
             fields = field_digests(variables, cache, is_pickled=True, describe=lambda one: _described(one).digest)
-            self.fields["fields"] = {**{name: digest for name, digest in fields.items() if digest}, **variable_digests(omitted)}
+            self.fields["fields"] = {**{name: digest for name, digest in fields.items() if digest}, **variable_digests(omitted), **text_digests(keys)}
         with suppress(Exception):
             found = normalize(self._functions, self.reads, cache, _is_compared, is_pickled=True, folder=os.getcwd())
             own_clients = {name: one for name, one in clients.items() if id(one) not in rows.clients}

@@ -9,7 +9,7 @@ import functools
 import os
 from typing import Any, Iterable, Sequence
 
-from ..code._computed_names import computed_names
+from ..code._computed_names import computed_names, variable_families
 from ..code._inner_imports import inner_imports
 from ..code._places import omitted_variables, token_settings
 from ..code._reach import Reach, environment_of
@@ -30,6 +30,7 @@ def indirect_settings(reaches: Sequence[Reach], variables: Iterable[Any], named:
         settings["set of variables"] = " ".join(name for name in found if name in initial)
     omitted = {name for reach in reaches for name in omitted_variables(reach, texts | computed.intersection(os.environ))}
     settings.update({f"variable {name}": value for name, value in token_settings(omitted).items()})
+    settings.update({f"variable {pattern[1:]}": values for pattern, values in variable_families(texts).items()})
     return settings, omitted
 
 

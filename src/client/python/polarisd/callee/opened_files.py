@@ -26,6 +26,7 @@ from typing import TYPE_CHECKING, Any, Iterator, Mapping
 
 from ..code._masker import assigned_variables
 from ._data_files import RUN_VARIABLE, DataFiles
+from ._left_files import LeftFiles
 from ._originals import moved
 
 if TYPE_CHECKING:
@@ -97,7 +98,7 @@ class FileWatcher:
         self._assigned = {value: _state_of(value) for _, value in assigned_variables() if RUN_VARIABLE in os.environ}
         """The ids and scratch folders of this start that the function of a `map` has not written to, with the state of each folder."""
         self._hashed_bytes = 0
-        self._data = DataFiles(watch["record"])
+        self._data, self._left = DataFiles(watch["record"]), LeftFiles(watch["record"])
         with open(watch["record"], encoding="utf-8", errors="replace") as lines:
             for line in lines:
                 with suppress(ValueError, KeyError, TypeError):
@@ -109,6 +110,7 @@ class FileWatcher:
     def end(self, series: object) -> None:
         del self._orders[series]
         self._cells.pop(series, None)
+        self._left.ended(series)
         # No event tells that a database is written, so one that changes in place during the calls counts as the function's own.
         for path, before in list(self._databases.items()):
             now = _state_of(path)
@@ -235,7 +237,12 @@ class FileWatcher:
                 self._notice_assigned(os.fsdecode(given), is_path=True)
             # The source of an imported module is not opened while its bytecode is up to date.
             absolute = self._watched(os.fsdecode(given) if is_write else _COMPILED.sub(r"\1.py", os.fsdecode(given)))
-            if absolute is None or (path := self._relative(absolute)) in self._written or path in self._recent_writes:
+            if absolute is None:
+                return
+            path = self._relative(absolute)
+            if is_write and self._orders:
+                self._left.written(absolute, path, list(self._orders))
+            if path in self._written or path in self._recent_writes:
                 return
             if is_listed:
                 # The folders of the command and of the code get outputs, too.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from typing import Any
 
@@ -12,6 +13,14 @@ STEM_MAX = 100
 """A longer text is data, and no part of a name."""
 _AFFIX = re.compile(r"(?:\{\w*\}|%s)?(_[A-Z][A-Z0-9_]*|[A-Z][A-Z0-9_]*_)(?:\{\w*\}|%s)?")
 """Matches the constant part of a computed name, as in `_MODEL`, `{}_MODEL` or `MODEL_%s`."""
+
+
+def variable_families(texts: set[str]) -> dict[str, str]:
+    """Returns the variables between a prefix and a suffix in the code, as in `f"EVAL_{role}_MODEL"`, as one text for each such pattern."""
+    affixes = sorted({match[1] for match in map(_AFFIX.fullmatch, texts) if match})
+    pairs = [(prefix, suffix) for prefix in affixes for suffix in affixes if prefix[0] != "_" and suffix[0] == "_"]
+    names = {f"${prefix}*{suffix}": [name for name in os.environ if name.startswith(prefix) and name.endswith(suffix)] for prefix, suffix in pairs}
+    return {pattern: ascii(environment_of(found)) for pattern, found in names.items()}
 
 
 def computed_names(texts: set[str], values: list[Any]) -> set[str]:

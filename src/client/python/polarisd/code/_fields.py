@@ -45,7 +45,11 @@ def field_digests(variables: Mapping[str, Any], cache: Cache, *, is_pickled: boo
 
 def variable_digests(names: Iterable[str]) -> dict[str, str]:
     """Returns the digests of those environment variables that are set."""
-    return {f"${name}": _digest([os.environ[name]]) for name in sorted(names) if name in os.environ}
+    return text_digests({f"${name}": os.environ[name] for name in sorted(names) if name in os.environ})
+
+
+def text_digests(texts: Mapping[str, str]) -> dict[str, str]:
+    return {name: _digest([text]) for name, text in texts.items()}
 
 
 class _WithoutConnections(Pruned):

@@ -5,9 +5,11 @@ from __future__ import annotations
 import os
 from typing import Any, Iterable, Mapping, NamedTuple
 
+from ._computed_names import variable_families
 from ._credentials import key_mode_of
-from ._fields import field_digests, variable_digests
-from ._places import is_log, key_modes, omitted_variables, output_path, token_settings
+from ._fields import field_digests, text_digests, variable_digests
+from ._logs import is_log
+from ._places import hidden_keys, key_modes, omitted_variables, output_path, token_settings
 from ._reach import Cache, Reach
 
 CODE = "version of the code"
@@ -28,12 +30,14 @@ def named_values(reach: Reach, cache: Cache, source: str, credentials: Iterable[
     values: dict[str, Any] = {name if module == "__main__" else f"{module}.{name}": value for (module, name), value in reach._read.items()}
     values.update(reach.enclosed)
     omitted = set() if texts is None else omitted_variables(reach, texts)
-    others = {CODE: source, **variable_digests(omitted.union(texts or ()) - {"_"})}
+    keys = hidden_keys(reach, omitted, has_environment=texts is not None)
+    others = {CODE: source, **text_digests(keys), **variable_digests(omitted.union(texts or ()) - {"_"})}
     described = {name: field_digests({name: value}, cache, is_pickled=is_pickled, describe=_path_of) for name, value in values.items()}
     fields = {name: digest for digests in described.values() for name, digest in digests.items()}
     variables = {name: ascii(digests) for name, digests in described.items() if digests}
-    modes = {**key_modes(reach, omitted, has_environment=texts is not None), "a key": key_mode_of(" ".join(credentials))}
+    modes = {**key_modes(keys), "a key": key_mode_of(" ".join(credentials))}
     places = {f"${name}": value for name, value in token_settings(omitted).items()}
+    places.update({} if texts is None else variable_families(reach.texts))
     places.update({f"the mode (test or live) of {name}": mode for name, mode in modes.items() if mode})
     return NamedValues({**others, **fields}, {**others, **variables}, places)
 

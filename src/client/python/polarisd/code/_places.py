@@ -7,19 +7,16 @@ from __future__ import annotations
 
 import io
 import os
-import re
 from contextlib import suppress
 from types import ModuleType
-from typing import Any, Iterable
+from typing import Any, Iterable, Mapping
 
 from ._account import script_literals
-from ._credentials import has_credential_name, is_credential, key_mode_of
+from ._credentials import Place, has_credential_name, is_credential, key_mode_of
 from ._reach import Reach
 
 KEY_CHARACTERS_MAX = 1_000
 """A longer text is no key."""
-_LOG_WORD = re.compile(r"(?<![a-z])log(?:s|file|ger)?(?![a-z])|\.err$", re.I)
-"""This is the pattern of src/run/versions/folder-search.ts."""
 
 
 def omitted_variables(reach: Reach, texts: Iterable[str]) -> set[str]:
@@ -33,14 +30,18 @@ def token_settings(names: Iterable[str]) -> dict[str, str | None]:
     return {name: None if value is None or is_credential(name, value, "environment") else value for name, value in values.items()}
 
 
-def key_modes(reach: Reach, names: Iterable[str], *, has_environment: bool = True) -> dict[str, str]:
-    """Returns the modes of the keys in the function's libraries, as in `stripe.api_key`, and in the environment variables of its script."""
+def hidden_keys(reach: Reach, names: Iterable[str], *, has_environment: bool = True) -> dict[str, str]:
+    """Returns the keys in the function's libraries, as in `stripe.api_key`, and in the environment variables of its script."""
     modules = [one for one in reach._read.values() if type(one) is ModuleType]
-    modes = _modes_of((f"{module.__name__}.{name}", value) for module in modules for name, value in list(vars(module).items()))
-    if has_environment and (variables := _modes_of(os.environ.items())):
+    keys = _keys_among(((f"{module.__name__}.{name}", value) for module in modules for name, value in list(vars(module).items())), "code")
+    if has_environment and (variables := _keys_among(os.environ.items(), "environment")):
         named = script_literals().union(names)
-        modes.update({f"${name}": mode for name, mode in variables.items() if name in named})
-    return modes
+        keys.update({f"${name}": key for name, key in variables.items() if name in named})
+    return keys
+
+
+def key_modes(keys: Mapping[str, str]) -> dict[str, str]:
+    return {name: mode for name, key in keys.items() if (mode := key_mode_of(key))}
 
 
 def output_path(value: Any) -> str | None:
@@ -53,12 +54,6 @@ def output_path(value: Any) -> str | None:
     return None
 
 
-def is_log(path: str, variable: str) -> bool:
-    """Whether the name of the file, of its folder or of its variable says that it is a log."""
-    folder, name = os.path.split(path)
-    words = re.sub("(?<=[a-z])(?=[A-Z])", " ", variable)
-    return bool(_LOG_WORD.search(words) or _LOG_WORD.search(name)) or os.path.basename(folder).lower() in ("log", "logs")
-
-
-def _modes_of(values: Iterable[tuple[str, Any]]) -> dict[str, str]:
-    return {name: mode for name, value in values if type(value) is str and len(value) <= KEY_CHARACTERS_MAX and (mode := key_mode_of(value))}
+def _keys_among(values: Iterable[tuple[str, Any]], place: Place) -> dict[str, str]:
+    texts = ((name, value) for name, value in values if type(value) is str and len(value) <= KEY_CHARACTERS_MAX)
+    return {name: text for name, text in texts if is_credential(name, text, place) or key_mode_of(text)}

@@ -1,0 +1,44 @@
+"""A sample of the files that the function of a local `map` has written and left behind. They hold the data of done rows.
+
+A file is sampled once it has outlived the series of calls that were in progress when it was written, so a temporary file never is.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from contextlib import suppress
+from typing import Iterable
+
+from ..code._logs import is_log
+from ._data_files import RUN_VARIABLE
+
+LEFT_SUFFIX = ".left"
+SAMPLED_MAX = 10
+"""Each process samples this many files. A folder is usually removed whole."""
+PENDING_MAX = 1_000
+"""Further writes are ignored until a series ends."""
+
+
+class LeftFiles:
+    """Threads share it without a lock. A race only repeats a line."""
+
+    def __init__(self, record: str) -> None:
+        self._record = record + LEFT_SUFFIX
+        self._left = SAMPLED_MAX if RUN_VARIABLE in os.environ else 0
+        self._sampled: set[str] = set()
+        self._pending: dict[str, tuple[str, set[object]]] = {}
+        """By path, the absolute path of a written file, and the series that may still remove it."""
+
+    def written(self, absolute: str, path: str, running: Iterable[object]) -> None:
+        if self._left > 0 and path not in self._sampled and len(self._pending) < PENDING_MAX and not is_log(absolute, ""):
+            self._pending[path] = absolute, set(running)
+
+    def ended(self, series: object) -> None:
+        for path, (absolute, running) in list(self._pending.items()):
+            running.discard(series)
+            if not running and self._pending.pop(path, None) is not None and self._left > 0 and os.path.isfile(absolute):
+                self._left -= 1
+                self._sampled.add(path)
+                with suppress(OSError), open(self._record, "a") as file:
+                    file.write(f"\n{json.dumps(path)}")
