@@ -1,11 +1,12 @@
-import { chmodSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { lostScratchFolders, ScratchFiles } from '../../src/run/versions/scratch-files.ts';
 import { testDirectory } from '../support/test-directory.ts';
 
-function scratch(named: readonly string[] = []) {
+function scratch(named: readonly string[] = [], staged: Record<string, string> = {}) {
   const folder = testDirectory();
+  for (const [name, text] of Object.entries(staged)) writeFileSync(join(folder, name), text);
   const environment = { SLURM_JOB_ID: '7', TMPDIR: folder };
   const files = ScratchFiles.watch(environment, named, {})!;
   return {
@@ -34,6 +35,20 @@ test('the files of done rows are data, and are lost if they are missing or empty
   expect(lostScratchFolders(record, environment)).toEqual(['TMPDIR']);
 });
 
+test.each([
+  ['appended to', 'header row'],
+  ['updated', 'HEADER'],
+])('a file that rows have %s is lost if the job creates it again', (_, written) => {
+  const { folder, environment, write, search } = scratch(['TMPDIR'], { table: 'header' });
+  const changedAt = () => statSync(join(folder, 'table')).ctimeMs;
+  // The clock of a file system advances in steps.
+  for (const before = changedAt(); changedAt() === before; ) write('table', written);
+  const record = search(1, 2, { isRough: true });
+  expect([record['TMPDIR']?.isData, lostScratchFolders(record, environment)]).toEqual([true, []]);
+  for (const before = changedAt(); changedAt() === before; ) write('table', 'header');
+  expect(lostScratchFolders(record, environment)).toEqual(['TMPDIR']);
+});
+
 test('the temporary file of a slow row and the logs are not recorded', () => {
   const { folder, write, remove, search } = scratch(['TMPDIR']);
   mkdirSync(join(folder, 'logs'));
@@ -58,6 +73,15 @@ test('files that vanish after a kill stay in the record', () => {
   search(1);
   remove('part');
   expect(search(1, 2, { isKilled: true })['TMPDIR']?.files).toHaveLength(1);
+});
+
+test('files that vanish with their folder stay in the record', () => {
+  const { folder, write, search } = scratch();
+  write('part');
+  search(1);
+  rmSync(folder, { recursive: true });
+  expect(search(2)['TMPDIR']?.files).toHaveLength(1);
+  mkdirSync(folder);
 });
 
 test('a folder is watched only if the code names it, or a scheduler has made it for one job', () => {

@@ -9,6 +9,9 @@ import { keyModeOf } from '../../base/text/credentials.ts';
 import type { CallIdentity, OpenCall } from '../../client/loop/protocol.ts';
 import { differingSettings, SECRET_DIGITS, type SettingDigests } from './settings.ts';
 
+/** Stands for the place of a key that was found in the function's values. */
+const ANY_KEY = 'a key';
+
 type Texts = { readonly [name: string]: string };
 
 /** The records of release 0.5.0 and earlier have none of the last three fields. */
@@ -24,7 +27,7 @@ export interface Described extends CallIdentity {
 
 export function describe(call: OpenCall): Pick<Described, 'fields' | 'keyModes'> {
   const { fields, settings, normalized } = call;
-  const texts = { ...settings, 'a key': normalized?.credentials ?? [] };
+  const texts = { ...settings, [ANY_KEY]: normalized?.credentials ?? [] };
   const modes = Object.entries(texts).map(([name, value]) => [name, keyModeOf(JSON.stringify(value))]);
   // A longer digest would help to guess a password.
   const shortened = (digest: string): string => hash('sha256', digest).slice(0, SECRET_DIGITS + 2);
@@ -36,7 +39,8 @@ export function describe(call: OpenCall): Pick<Described, 'fields' | 'keyModes'>
 
 /** Returns the places whose key has another mode now. */
 export function switchedKeys({ keyModes = {} }: Described, fresh: Described): string[] {
-  return Object.keys(keyModes).filter((name) => (fresh.keyModes?.[name] ?? keyModes[name]) !== keyModes[name]);
+  const names = Object.keys(keyModes).filter((name) => (fresh.keyModes?.[name] ?? keyModes[name]) !== keyModes[name]);
+  return names.length > 1 ? names.filter((name) => name !== ANY_KEY) : names;
 }
 
 /** Returns the values that differ, whether they count or not, and those that differed at earlier invocations. */

@@ -2,9 +2,17 @@
  * What a run records of the files that done rows have left in scratch folders (versions/scratch-files.ts).
  */
 
+export interface ScratchFile {
+  /** A digest of the path below the folder. */
+  readonly key: string;
+  /** The smallest size that the file had after a row wrote it. */
+  readonly size: number;
+  /** The digest of the content that the rows have changed, if the file was there before them. */
+  readonly original?: string;
+}
+
 export interface ScratchSample {
-  /** Each digest covers the path below the folder, and whether the file has content. */
-  readonly files: readonly string[];
+  readonly files: readonly ScratchFile[];
   /** The files are the data of the rows, and not a cache. */
   readonly isData: boolean;
   /** The files that were there before the rows ran: a digest of the content for each digest of a path. */

@@ -70,10 +70,13 @@ export function watchScratch(
   const files = ScratchFiles.watch(environment, named, kept);
   if (files === null) return () => {};
 
+  let searchedCount = 0;
   const search = (all: readonly JobJson[], isLast: boolean): void => {
     const { progress, finishedAt } = all.find(({ id }) => id === job.id) ?? job;
     const doneCount = progress.done - job.progress.done;
-    if (doneCount <= 0) return;
+    // Without progress, the script may be dead and the scheduler may be emptying the folder.
+    if (doneCount <= (isLast ? 0 : searchedCount)) return;
+    searchedCount = doneCount;
     const isEnded = finishedAt !== null;
     const ended = progress.done + progress.failed;
     const rows = { begun: ended + progress.leased, ended: isEnded ? Infinity : ended, doneCount };

@@ -7,14 +7,14 @@
  * files, and these either grow in number with the rows, or the code names the folder and no other job shares it. Other
  * files may be a cache, so their loss is only reported.
  */
-import { hash } from 'node:crypto';
+import type { Stats } from 'node:fs';
 import { join, relative, resolve, sep } from 'node:path';
 import { assignedVariables, type Environment, SCRATCH_FOLDERS } from '../../base/system/assigned-variables.ts';
 import { ownOutputTest, statsAt } from '../../base/system/file-version.ts';
 import { FOLDER } from '../folder/local-runs.ts';
-import type { ScratchRecord, ScratchSample } from '../model/scratch.ts';
+import type { ScratchFile, ScratchRecord, ScratchSample } from '../model/scratch.ts';
 import { entriesOf, isLog, SCHEDULER_LOG, SEARCHED_ENTRIES_MAX, SEARCHING_SHARE } from './folder-search.ts';
-import { STAGED_MAX, stagedEntry } from './staged-files.ts';
+import { contentOf, keyOf, STAGED_MAX } from './staged-files.ts';
 
 /** A scheduler removes all files, so a few suffice to notice it. */
 const SAMPLED_MAX = 10;
@@ -38,15 +38,20 @@ export interface RowProgress {
   readonly isKilled?: boolean;
 }
 
-/** Returns the variables whose folder lacks a recorded file. */
+/** Returns the variables whose folder lacks a recorded file, or has it without what the rows wrote. */
 export function lostScratchFolders(record: ScratchRecord | undefined, environment: Environment): string[] {
   const folders = new Map(assignedVariables(environment));
   return Object.entries(record ?? {}).flatMap(([name, { files }]) => {
     const folder = folders.get(name);
     const entries = folder === undefined || files.length === 0 ? [] : entriesOf([folder], Infinity);
     if (entries.length === SEARCHED_ENTRIES_MAX) return [];
-    const present = new Set(entries.flatMap((path) => digestsOf(folder!, path)));
-    return files.every((file) => present.has(file)) ? [] : name;
+    const paths = new Map(entries.map((path) => [keyOf(folder!, path), path]));
+    const isIntact = ({ key, size, original }: ScratchFile): boolean => {
+      const path = paths.get(key);
+      if (path === undefined || (statsAt(path)?.size ?? -1) < size) return false;
+      return original === undefined || original !== contentOf(path);
+    };
+    return files.every(isIntact) ? [] : name;
   });
 }
 
@@ -112,10 +117,11 @@ class WatchedFolder {
   readonly #path: string;
   readonly #isForRows: boolean;
   readonly #since: number;
-  /** By path, the digest of each new file, and the number of rows that must end before it is settled. */
-  readonly #files = new Map<string, { digest: string; settledAt: number | null }>();
-  /** By path, the entries of the input files that no row has changed. */
-  readonly #staged: Map<string, ReturnType<typeof stagedEntry>>;
+  #stats: Stats | null;
+  /** By path, each written file, and the number of rows that must end before it is settled. */
+  readonly #files = new Map<string, { file: ScratchFile; settledAt: number | null }>();
+  /** By path, the content of the sampled files that were there before the rows. */
+  readonly #originals: ReadonlyMap<string, string>;
   #hasTemporaryFiles = false;
 
   /**
@@ -126,38 +132,61 @@ class WatchedFolder {
     this.name = name;
     this.#path = path;
     this.#isForRows = isForRows;
+    this.#stats = statsAt(path);
     const inputs = isPrivate ? newFiles(path, entriesOf([path], Infinity), 0).slice(0, STAGED_MAX) : [];
-    this.#staged = new Map(inputs.map((input) => [input, stagedEntry(path, input)]));
+    this.#originals = new Map(inputs.map((input) => [input, contentOf(input)]));
     // A file that was staged within the lag of the clock is no file of a row.
     this.#since = Math.max(Date.now() - CLOCK_LAG_MS, ...inputs.map((input) => statsAt(input)?.ctimeMs ?? 0));
   }
 
   get staged(): NonNullable<ScratchSample['staged']> {
-    return Object.fromEntries(this.#staged.values());
+    const unchanged = [...this.#originals].filter(([path]) => !this.#files.has(path));
+    return Object.fromEntries(unchanged.map(([path, content]) => [keyOf(this.#path, path), content]));
   }
 
   search({ begun, ended, doneCount, isRough, isKilled = false }: RowProgress): ScratchSample {
-    for (const [path, file] of this.#files) {
+    // The node outlives its script, and the next job may have made the folder anew meanwhile.
+    const stats = statsAt(this.#path);
+    this.#stats ??= stats;
+    const isReplaced = this.#stats !== null && !isSameFolder(this.#stats, stats);
+    for (const [path, written] of this.#files) {
       // The row that wrote the file may have been unknown at the first search, since its report was on the way.
-      file.settledAt ??= begun;
-      const [digest] = digestsOf(this.#path, path);
-      if (digest !== undefined) file.digest = digest;
-      else if (!isKilled) this.#hasTemporaryFiles = this.#files.delete(path);
+      written.settledAt ??= begun;
+      if (isKilled || isReplaced) continue;
+      const file = this.#describe(path, written.file);
+      if (file !== null) written.file = file;
+      else this.#hasTemporaryFiles = this.#files.delete(path);
     }
-    for (const path of newFiles(this.#path, entriesOf([this.#path], Infinity), this.#since)) {
-      this.#staged.delete(path);
-      const [digest] =
-        this.#files.has(path) || this.#files.size >= SEARCHED_ENTRIES_MAX ? [] : digestsOf(this.#path, path);
-      if (digest !== undefined) this.#files.set(path, { digest, settledAt: null });
+    for (const path of isReplaced ? [] : newFiles(this.#path, entriesOf([this.#path], Infinity), this.#since)) {
+      const file = this.#files.has(path) || this.#files.size >= SEARCHED_ENTRIES_MAX ? null : this.#describe(path);
+      // A file that was there before the rows is no temporary one.
+      if (file !== null) this.#files.set(path, { file, settledAt: this.#originals.has(path) ? 0 : null });
     }
     const all = [...this.#files.values()];
     const settled = all.filter(({ settledAt }) => (settledAt ?? Number.MAX_VALUE) <= ended);
-    const isSure = settled.length > 0 && !(isRough && this.#hasTemporaryFiles);
+    const sure = isRough && this.#hasTemporaryFiles ? settled.filter(({ settledAt }) => settledAt === 0) : settled;
     const kept = this.#hasTemporaryFiles ? settled : all;
     const grows = 2 * kept.length >= Math.min(doneCount, SEARCHED_ENTRIES_MAX);
-    const files = (isSure ? settled : kept).slice(0, SAMPLED_MAX).map(({ digest }) => digest);
-    return { files, isData: isSure && (this.#isForRows || grows) };
+    const files = (sure.length > 0 ? sure : kept).slice(0, SAMPLED_MAX).map(({ file }) => file);
+    return { files, isData: sure.length > 0 && (this.#isForRows || grows) };
   }
+
+  /** Returns null if the file is gone. */
+  #describe(path: string, former?: ScratchFile): ScratchFile | null {
+    const stats = statsAt(path);
+    if (stats?.isFile() !== true) return null;
+    // An empty file may only have been opened so far.
+    const size = Math.min(stats.size, former?.size || stats.size);
+    const original = this.#originals.get(path);
+    const isChanged = original !== undefined && (former?.original !== undefined || original !== contentOf(path));
+    return { key: keyOf(this.#path, path), size, ...(isChanged && { original }) };
+  }
+}
+
+/** A new folder may get the inode of a removed one, so its birth time counts too, where the file system has one. */
+function isSameFolder(former: Stats, present: Stats | null): boolean {
+  if (present?.ino !== former.ino) return false;
+  return present.birthtimeMs === former.birthtimeMs || present.birthtimeMs === present.ctimeMs;
 }
 
 /** Returns the files of this user that were written after this time, without logs and the files of the project. */
@@ -171,11 +200,4 @@ function newFiles(folder: string, entries: readonly string[], since: number): st
     const stats = hasProject && path.startsWith(project) ? null : statsAt(path);
     return stats?.isFile() === true && stats.ctimeMs > since && stats.uid === process.getuid?.() && !isOwnOutput(stats);
   });
-}
-
-/** Returns the digests that a file matches, its own first. A file that was empty may have got content since. */
-function digestsOf(folder: string, path: string): string[] {
-  const stats = statsAt(path);
-  const kinds = stats?.isFile() !== true ? [] : stats.size > 0 ? ['filled', 'empty'] : ['empty'];
-  return kinds.map((kind) => hash('sha256', `${kind} ${relative(folder, path)}`).slice(0, 12));
 }

@@ -19,11 +19,6 @@ const CACHED_MAX = 1_000;
 
 const digests = new Map<string, string>();
 
-/** Returns the entry of `ScratchSample.staged` for a file. */
-export function stagedEntry(folder: string, path: string): readonly [key: string, content: string] {
-  return [keyOf(folder, path), contentOf(path)];
-}
-
 /** Returns the variables whose folder has another file in the place of a recorded one. A missing file fails its rows. */
 export function restagedFolders(record: ScratchRecord | undefined, environment: Environment): string[] {
   return assignedVariables(environment).flatMap(([name, folder]) => {
@@ -37,11 +32,12 @@ export function restagedFolders(record: ScratchRecord | undefined, environment: 
   });
 }
 
-function keyOf(folder: string, path: string): string {
+export function keyOf(folder: string, path: string): string {
   return hash('sha256', relative(folder, path)).slice(0, 12);
 }
 
-function contentOf(path: string): string {
+/** Returns a digest of a file, or only its size if it is large. */
+export function contentOf(path: string): string {
   const { size = 0, ino, ctimeMs } = statsAt(path) ?? {};
   const stamp = [path, size, ino, ctimeMs].join(' ');
   if (digests.size >= CACHED_MAX) digests.clear();

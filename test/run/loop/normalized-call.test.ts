@@ -143,7 +143,7 @@ test('a record of release 0.5.0 is compared with its own masks', () => {
 
 test('a scratch folder with files of done rows counts if its path changes', () => {
   const inFolder = (folder: string, fields = {}) => recordOf(folder, { assigned: { TMPDIR: folder } }, fields);
-  const scratch = { TMPDIR: { files: ['part'], isData: false } };
+  const scratch = { TMPDIR: { files: [{ key: 'part', size: 1 }], isData: false } };
   expect(codesFor(inFolder('/2'), [inFolder('/1')])).toBe('/2');
   expect(codesFor(inFolder('/2'), [inFolder('/1', { scratch })])).toBe('/1');
 });

@@ -106,6 +106,14 @@ def test_a_map_whose_files_are_gone_says_so_and_overlooks_nothing(project):
 
 
 @pytest.mark.nightly
+def test_a_map_starts_over_if_its_script_has_emptied_the_file_to_which_rows_append(project):
+    project.write(SCRIPT.format(call=f'open("out", "w").write("h") and {MAP}', top="", answer='os.write(os.open("out", os.O_WRONLY | os.O_APPEND), b"r")'))
+    project.run(BAD="2")
+    assert "content of out has changed" in project.run().stderr
+    assert (project.folder / "out").read_text() == "hrrr"
+
+
+@pytest.mark.nightly
 def test_a_key_in_a_field_causes_no_warning(project):
     (project.folder / "judge.py").write_text("class Judge:\n    def __init__(self):\n        self.api_key = 'a1' * 12\n")
     project.write(SCRIPT.format(call=MAP, top="from judge import Judge\njudge = Judge()", answer="len(judge.api_key)"))

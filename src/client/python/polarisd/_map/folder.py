@@ -16,7 +16,6 @@ from typing import Any, Callable, Mapping, Sequence, TypeVar
 from .._rerun.call import MAP_IDS_MAX, derived_id
 from .._rerun.facts import Change, Decision, Facts
 from ..callee._data_files import SUFFIX
-from ..callee._left_files import LEFT_SUFFIX
 from ..client import PolarisClient
 from ..code._prepared import PICKLE
 from ..code.files import is_within
@@ -116,8 +115,11 @@ class Folder(Cluster):
             self._changed[id] += named
         lost = self._child.ask("scratch", {**self._of_run(id), "reused": job.get("reused")}) if self._opened.get("watchesScratch") else []
         self._changed[id] += [f"{LOST}${one['variable']}" for one in lost]
-        self._changed[id] += [f"{LOST}{path}" for path in row_files.lost_outputs(self._record(id), self._child.cwd)[:1]]
-        changes += self._change_of(job, "opened-files", [*paths, *(f"{LOST}${one['variable']}" for one in lost if one["isChange"])])
+        outputs = row_files.lost_outputs(self._record(id), self._child.cwd)
+        self._changed[id] += [LOST + path for path in list(outputs)[:1]]
+        # A file that is gone may have been collected. One that was emptied is written again by the script.
+        emptied = [*(path for path, is_emptied in outputs.items() if is_emptied), *(f"${one['variable']}" for one in lost if one["isChange"])]
+        changes += self._change_of(job, "opened-files", [*paths, *(LOST + name for name in emptied)])
         if job["labels"].get(OBJECTS_LABEL) != call.code.objects and not self._is_equivalent(job):
             # In another process equal objects may have other pickles, so this proves little about a job that was only interrupted.
             is_interrupted = id in self._own and job["state"] != "done" and job["progress"]["failed"] == 0 and call.key not in _made
@@ -200,9 +202,9 @@ class Folder(Cluster):
         record, call = self._record(id), self.call
         if self._reused is not None:
             earlier = self._of_run(self._reused)
-            for suffix in (SUFFIX, LEFT_SUFFIX):
-                with suppress(FileNotFoundError):
-                    shutil.copyfile(self._record(self._reused) + suffix, record + suffix)
+            with suppress(FileNotFoundError):
+                shutil.copyfile(self._record(self._reused) + SUFFIX, record + SUFFIX)
+            row_files.inherit_outputs(self._record(self._reused), record, self._child.cwd)
             self._child.ask("inherit", {"from": earlier, "to": self._of_run(id), "accepted": self._child.ask("changed", earlier) if call.amend else []})
         elif self.found is not None and not _has_answers(self.found):
             # No answer came from what was read so far, as when a broken model is replaced.

@@ -26,9 +26,25 @@ def changed(record: str, cwd: str) -> list[str]:
     return [path for path, stamps in _read(record).items() if None not in stamps and not _is_same(stamps, os.path.join(cwd, path))]
 
 
-def lost_outputs(opened: str, cwd: str) -> list[str]:
-    """Returns the sampled files that done rows have written, and that are gone (callee/_left_files.py)."""
-    return sorted({path for path in _lines(opened + LEFT_SUFFIX) if not os.path.lexists(os.path.join(cwd, path))})
+def lost_outputs(opened: str, cwd: str) -> dict[str, bool]:
+    """Returns the sampled files that lack what done rows have written (callee/_left_files.py), each with whether it was emptied and not removed."""
+    sizes = {(path, size): _size_of(os.path.join(cwd, path)) for path, size in _lines(opened + LEFT_SUFFIX)}
+    return {path: present >= 0 for (path, size), present in sorted(sizes.items()) if present < size}
+
+
+def inherit_outputs(source: str, opened: str, cwd: str) -> None:
+    """Copies the sample to a job that keeps the answers, without the files whose loss is accepted with that."""
+    lost = lost_outputs(source, cwd)
+    if kept := [line for line in _lines(source + LEFT_SUFFIX) if line[0] not in lost]:
+        with open(opened + LEFT_SUFFIX, "w") as file:
+            file.writelines(f"\n{json.dumps(line)}" for line in kept)
+
+
+def _size_of(path: str) -> int:
+    """Returns -1 for a missing file."""
+    with suppress(OSError):
+        return os.path.getsize(path)
+    return -1
 
 
 def mixed(opened: str) -> set[str]:

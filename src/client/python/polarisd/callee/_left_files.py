@@ -1,6 +1,7 @@
 """A sample of the files that the function of a local `map` has written and left behind. They hold the data of done rows.
 
 A file is sampled once it has outlived the series of calls that were in progress when it was written, so a temporary file never is.
+Each line is `[path, size]`. The size is 0 unless the function appends to the file, which then only grows.
 """
 
 from __future__ import annotations
@@ -27,18 +28,18 @@ class LeftFiles:
         self._record = record + LEFT_SUFFIX
         self._left = SAMPLED_MAX if RUN_VARIABLE in os.environ else 0
         self._sampled: set[str] = set()
-        self._pending: dict[str, tuple[str, set[object]]] = {}
-        """By path, the absolute path of a written file, and the series that may still remove it."""
+        self._pending: dict[str, tuple[str, bool, set[object]]] = {}
+        """By path, the absolute path of a written file, whether it is appended to, and the series that may still remove it."""
 
-    def written(self, absolute: str, path: str, running: Iterable[object]) -> None:
+    def written(self, absolute: str, path: str, running: Iterable[object], *, is_appended: bool) -> None:
         if self._left > 0 and path not in self._sampled and len(self._pending) < PENDING_MAX and not is_log(absolute, ""):
-            self._pending[path] = absolute, set(running)
+            self._pending[path] = absolute, is_appended, set(running)
 
     def ended(self, series: object) -> None:
-        for path, (absolute, running) in list(self._pending.items()):
+        for path, (absolute, is_appended, running) in list(self._pending.items()):
             running.discard(series)
             if not running and self._pending.pop(path, None) is not None and self._left > 0 and os.path.isfile(absolute):
                 self._left -= 1
                 self._sampled.add(path)
                 with suppress(OSError), open(self._record, "a") as file:
-                    file.write(f"\n{json.dumps(path)}")
+                    file.write(f"\n{json.dumps([path, os.path.getsize(absolute) if is_appended else 0])}")

@@ -126,7 +126,7 @@ class FileWatcher:
         if event not in _EVENTS:
             return
         if event == "open":
-            self._notice(args[0], is_write=bool(args[2] & (os.O_WRONLY | os.O_RDWR)))
+            self._notice(args[0], is_write=bool(args[2] & (os.O_WRONLY | os.O_RDWR)), is_appended=bool(args[2] & os.O_APPEND))
         elif event in ("os.listdir", "os.scandir"):
             # An import lists each folder of the path, and opens the module that counts.
             if not sys._getframe(1).f_code.co_filename.startswith("<frozen importlib"):
@@ -226,7 +226,7 @@ class FileWatcher:
         if self._relative(path) in self._readings:
             self._databases.setdefault(path, _state_of(path))
 
-    def _notice(self, given: Any, *, is_write: bool, is_listed: bool = False) -> None:
+    def _notice(self, given: Any, *, is_write: bool, is_listed: bool = False, is_appended: bool = False) -> None:
         """Records an access to a path. If the record cannot be written, the error fails the call, whose answer could not be told from a stale one."""
         # The watcher opens files itself.
         if getattr(self._local, "is_noticing", False) or not isinstance(given, (str, bytes, os.PathLike)):
@@ -241,7 +241,7 @@ class FileWatcher:
                 return
             path = self._relative(absolute)
             if is_write and self._orders:
-                self._left.written(absolute, path, list(self._orders))
+                self._left.written(absolute, path, list(self._orders), is_appended=is_appended)
             if path in self._written or path in self._recent_writes:
                 return
             if is_listed:

@@ -35,7 +35,7 @@ def named_values(reach: Reach, cache: Cache, source: str, credentials: Iterable[
     described = {name: field_digests({name: value}, cache, is_pickled=is_pickled, describe=_path_of) for name, value in values.items()}
     fields = {name: digest for digests in described.values() for name, digest in digests.items()}
     variables = {name: ascii(digests) for name, digests in described.items() if digests}
-    modes = {**key_modes(keys), "a key": key_mode_of(" ".join(credentials))}
+    modes = {**key_modes(keys), "a key": key_mode_of(" ".join(one for one in credentials if one not in keys.values()))}
     places = {f"${name}": value for name, value in token_settings(omitted).items()}
     places.update({} if texts is None else variable_families(reach.texts))
     places.update({f"the mode (test or live) of {name}": mode for name, mode in modes.items() if mode})
