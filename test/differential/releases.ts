@@ -106,6 +106,20 @@ const SINCE_VERSION_11: readonly Change[] = [
       return command.flags.includes('reuse') && wasInterrupted && hasOtherAnswers && isRefused(present);
     },
   },
+  {
+    name: 'a copy of the whole project continues',
+    seed: 7_059,
+    explains: (mismatch) => mismatch.command.steps.some((step) => step.startsWith('cp ')) && keepsMore(mismatch),
+  },
+  {
+    name: 'a finished loop whose output has another name runs again without a question',
+    seed: 7_085,
+    explains({ command, position, story, released, present }) {
+      const hasOtherOutput = command.style.sink !== undefined && command.edits.includes('out');
+      const wasFinished = story.commands[position - 1]?.failsAtEnd === true;
+      return hasOtherOutput && wasFinished && isRefused(released) && present.called.length === command.rows.length;
+    },
+  },
 ];
 
 const SINCE_VERSION_10: readonly Change[] = [
