@@ -362,7 +362,7 @@ assert os.listdir(".polaris/runs") == []
 check(run(f, [1], name="n"), [2], ["1"], "")
 check(run(f, [1], name="n"), [2], [], "found by its name")
 K = 3
-check(run(f, [1], name="n"), [3], ["1"], "a value that it reads (K) has changed")`),
+check(run(f, [1], name="n"), [3], ["1"], "since K has changed")`),
   );
 
   // The gate replaces a model in run/opened-files.test.ts.

@@ -166,7 +166,9 @@ function isUnchanged(start: Start, entry: Entry): boolean {
   if (differs('out') && (command.style.sink !== undefined || importsOut || hasOtherCommandLine(start, entry)))
     return false;
   // A renewed key counts if the map is finished, or if a text that may name its account has changed, as rows.json does.
-  if (differs('key') && (entry.state === 'finished' || !haveSameRows(start, entry))) return false;
+  // An at-most-once job is finished even with uncertain rows, since it runs none of them again.
+  const hasEnded = frontEnd === 'map' && isAtMostOnce(entry) && entry.seen.exit !== 'killed';
+  if (differs('key') && (entry.state === 'finished' || hasEnded || !haveSameRows(start, entry))) return false;
   return !(['code', 'data', 'comment', 'account'] as const).some(differs);
 }
 

@@ -19,4 +19,27 @@ export const DIFFERENCES: readonly Difference[] = [
     test: 'the last line says that --amend has kept the answers of other code',
     reason: 'Changed wording: one note names all accepted changes.',
   },
+  {
+    file: 'test/client/python-map.test.ts',
+    test: 'a cell continues only under a name, and not after a change that can be seen',
+    reason: 'Changed wording: the notice names only the value that has changed.',
+  },
+  ...[
+    'Python leaves out only what cannot change an answer',
+    'the bytecode of the oldest and the newest Python shows the same reads',
+  ].map((test) => ({
+    file: 'test/client/python/normalized.test.ts',
+    test,
+    reason: 'Internals: all ids of a scheduler have one mask.',
+  })),
+  {
+    file: 'test/client/python/pytest.test.ts',
+    test: 'test_no_change.py',
+    reason: 'Changed wording: `polarisd.map` repeats the note on a credential in its last line.',
+  },
+  {
+    file: 'test/client/python/pytest.test.ts',
+    test: 'test_resumable_reruns.py',
+    reason: 'Needless warning: a file that is written again with the same content is no change.',
+  },
 ];
