@@ -46,7 +46,8 @@ export function isCredential(name: string, value: string, place: Place): boolean
   // A model has tokens too, so that name alone makes no credential.
   if (place === 'setting' && /token$/i.test(name)) {
     const token = value.replace(SCHEME, '');
-    return token.length >= TOKEN_LENGTH_MIN && (isRandom(token) || (WORD.test(token) && /[a-z][A-Z]/.test(token)));
+    if (isRandom(token)) return token.length >= PASSWORD_LENGTH_MIN;
+    return token.length >= TOKEN_LENGTH_MIN && WORD.test(token) && /[a-z][A-Z]/.test(token);
   }
   const lengthMin = /passw(?:or)?d$/i.test(name) ? PASSWORD_LENGTH_MIN : TOKEN_LENGTH_MIN;
   return place !== 'code' || (value.length >= lengthMin && isRandom(value));

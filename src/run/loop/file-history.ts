@@ -65,6 +65,11 @@ export class FileHistory {
     this.#path = path;
   }
 
+  /** Whether further files get no version. */
+  get isFull(): boolean {
+    return this.#versions.size >= NOTED_FILES_MAX;
+  }
+
   /** Returns the files that have changed since that invocation. @param folder the listed folder that has all of them */
   async changed(paths: Iterable<string>, past: Past, folder?: string): Promise<string[]> {
     const wasListed = folder !== undefined && this.#versionsUntil(folder, past).at(-1) === 'listed';
@@ -101,7 +106,7 @@ export class FileHistory {
         if (!isFolder || this.#isAbandoned) continue;
         const { found, isWhole } = await filesBelow(path);
         await this.#noteFiles(found, at);
-        const isNoted = isWhole && !this.#isAbandoned && this.#versions.size < NOTED_FILES_MAX;
+        const isNoted = isWhole && !this.#isAbandoned && !this.isFull;
         this.#add(path, at, isNoted ? 'listed' : 'unknown');
         this.#listAt = performance.now() + (performance.now() - began) / SEARCHING_SHARE;
       }
@@ -144,7 +149,7 @@ export class FileHistory {
   #add(path: string, at: number, state: State): void {
     const key = pathKey(path, KEY_LENGTH);
     const versions = this.#versions.get(key) ?? [];
-    if (versions.at(-1)?.[2] === state || (versions.length === 0 && this.#versions.size >= NOTED_FILES_MAX)) return;
+    if (versions.at(-1)?.[2] === state || (versions.length === 0 && this.isFull)) return;
     this.#versions.set(key, [...versions, [key, at, state]]);
     this.#versionCount++;
     this.#unwritten += `\n${JSON.stringify([key, at, state])}`;

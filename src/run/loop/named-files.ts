@@ -111,6 +111,7 @@ export class NamedFiles {
     const edited: string[] = [];
     if (this.#paths.filter((path) => this.#before.get(path)?.stats).length >= PATHS_MAX)
       this.uncompared.add(`the function's files beyond the first ${PATHS_MAX}`);
+    if (history.isFull) this.uncompared.add(`older versions of the files beyond the first ${countOf(NOTED_FILES_MAX)}`);
     for (const path of new Set(this.#paths)) {
       const { stats } = this.#before.get(path)!;
       const keys = keysOf(path, past.root);

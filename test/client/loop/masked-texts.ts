@@ -44,6 +44,7 @@ export const VARIABLES: readonly (readonly [name: string, value: string, isCrede
   ['OPENAI_API_KEY', 'none', true],
   ['CRM_TOKEN', SECRET, true],
   ['CRM_TOKEN', `Bearer ${SECRET}`, true],
+  ['CRM_TOKEN', 'ab12cd34', true],
   ['HF_TOKEN', 'hf_aBcDeFgHiJkLmNoPqRsT', true],
   ['EOS_TOKEN', '</s>', false],
   ['EOS_TOKEN', '<|reserved_special_token_0|>', false],

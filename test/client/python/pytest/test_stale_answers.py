@@ -114,6 +114,15 @@ def test_a_map_starts_over_if_its_script_has_emptied_the_file_to_which_rows_appe
 
 
 @pytest.mark.nightly
+def test_a_named_map_only_names_an_emptied_file(project):
+    call = 'open("out", "w") and ' + MAP.replace("options", "run_name='rows', options")
+    project.write(SCRIPT.format(call=call, top="", answer='os.write(os.open("out", os.O_WRONLY | os.O_APPEND), b"r")'))
+    project.run(BAD="2")
+    second = project.run()
+    assert (second.calls, last_line(second)) == (["2"], "polaris: work: what earlier rows wrote to out is gone"), second
+
+
+@pytest.mark.nightly
 def test_a_key_in_a_field_causes_no_warning(project):
     (project.folder / "judge.py").write_text("class Judge:\n    def __init__(self):\n        self.api_key = 'a1' * 12\n")
     project.write(SCRIPT.format(call=MAP, top="from judge import Judge\njudge = Judge()", answer="len(judge.api_key)"))

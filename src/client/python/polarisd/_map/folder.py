@@ -117,8 +117,10 @@ class Folder(Cluster):
         self._changed[id] += [f"{LOST}${one['variable']}" for one in lost]
         outputs = row_files.lost_outputs(self._record(id), self._child.cwd)
         self._changed[id] += [LOST + path for path in list(outputs)[:1]]
-        # A file that is gone may have been collected. One that was emptied is written again by the script.
-        emptied = [*(path for path, is_emptied in outputs.items() if is_emptied), *(f"${one['variable']}" for one in lost if one["isChange"])]
+        # A file that is gone may have been collected, and an emptied one may only show progress. So neither causes a refusal.
+        may_repeat = call.run_name is None and call.delivery in (None, "at-least-once")
+        emptied = [path for path, is_emptied in outputs.items() if is_emptied and may_repeat]
+        emptied += (f"${one['variable']}" for one in lost if one["isChange"])
         changes += self._change_of(job, "opened-files", [*paths, *(LOST + name for name in emptied)])
         if job["labels"].get(OBJECTS_LABEL) != call.code.objects and not self._is_equivalent(job):
             # In another process equal objects may have other pickles, so this proves little about a job that was only interrupted.

@@ -35,7 +35,9 @@ def is_credential(name: str, value: str, place: Place) -> bool:
     # A model has tokens too, so that name alone makes no credential.
     if name.endswith("TOKEN"):
         token = _SCHEME.sub("", value)
-        return len(token) >= TOKEN_CHARACTERS_MIN and (is_random(token) or bool(_WORD.fullmatch(token) and re.search("[a-z][A-Z]", token)))
+        if is_random(token):
+            return len(token) >= PASSWORD_CHARACTERS_MIN
+        return len(token) >= TOKEN_CHARACTERS_MIN and bool(_WORD.fullmatch(token) and re.search("[a-z][A-Z]", token))
     return True
 
 
