@@ -2,6 +2,7 @@ import { chmodSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { lostScratchFolders, ScratchFiles } from '../../src/run/versions/scratch-files.ts';
+import { restagedFolders } from '../../src/run/versions/staged-files.ts';
 import { testDirectory } from '../support/test-directory.ts';
 
 function scratch(named: readonly string[] = [], staged: Record<string, string> = {}) {
@@ -90,4 +91,13 @@ test('a folder is watched only if the code names it, or a scheduler has made it 
   expect(ScratchFiles.watch({ TMPDIR }, ['TMPDIR'], {})).not.toBeNull();
   chmodSync(TMPDIR, 0o1777);
   expect(ScratchFiles.watch({ TMPDIR, SLURM_JOB_ID: '7' }, [], {})).toBeNull();
+});
+
+test('a large input of the same size is told apart by its beginning', () => {
+  const large = (head: string) => head.padEnd(9 << 20);
+  const { environment, write, search } = scratch(['TMPDIR'], { 'rates.db': large('old') });
+  const record = search(1);
+  expect(restagedFolders(record, environment)).toEqual([]);
+  write('rates.db', large('new'));
+  expect(restagedFolders(record, environment)).toEqual(['TMPDIR']);
 });

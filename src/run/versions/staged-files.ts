@@ -12,7 +12,7 @@ import { entriesOf } from './folder-search.ts';
 
 /** Other data differs in most of its files, so a sample suffices. */
 export const STAGED_MAX = 20;
-/** A larger file is compared by its size, so that the sample takes a fraction of a second. */
+/** Only this much of a file is hashed, so that the sample takes a fraction of a second. */
 const HASHED_BYTES_MAX = 8 * MIB;
 /** The digests are cleared at this number. A script that makes many calls then hashes its files again. */
 const CACHED_MAX = 1_000;
@@ -36,12 +36,14 @@ export function keyOf(folder: string, path: string): string {
   return hash('sha256', relative(folder, path)).slice(0, 12);
 }
 
-/** Returns a digest of a file, or only its size if it is large. */
+/** Returns the size of a file, and a digest of its beginning. */
 export function contentOf(path: string): string {
   const { size = 0, ino, ctimeMs } = statsAt(path) ?? {};
   const stamp = [path, size, ino, ctimeMs].join(' ');
   if (digests.size >= CACHED_MAX) digests.clear();
-  if (!digests.has(stamp))
-    digests.set(stamp, budgetedHasher(HASHED_BYTES_MAX)(path, size)?.slice(0, 12) ?? String(size));
+  if (!digests.has(stamp)) {
+    const digest = budgetedHasher(HASHED_BYTES_MAX)(path, Math.min(size, HASHED_BYTES_MAX));
+    digests.set(stamp, `${size} ${digest?.slice(0, 12) ?? ''}`);
+  }
   return digests.get(stamp)!;
 }
