@@ -17,6 +17,7 @@ const RULES: readonly Rule[] = [
   ['strings of digits are not compared with numbers', UNDOUBTED, 'src/worker/jobhost/thread/task-values.ts', 'isBigint || isDigits ||', 'isBigint ||', plain('strings of digits in a table and numbers in the input get a doubt')],
   ['a worker sends a doubt only once', UNDOUBTED, 'src/worker/core/doubt-sender.ts', 'this.#isDue = this.#pending.size > 0;', '', doubts('a doubt that the leader has not recorded reaches its successor')],
   ['a doubt is proposed beside an old voter', 'That voter cannot read the log.', 'src/leader/masters/doubt-recorder.ts', ' || table.protocol < SINCE.doubts', '', test('test/leader/doubt-recorder.test.ts', 'a doubt is settled without a proposal while a voter is too old for it')],
+  ['a generator of a state may yield one object twice', WRONG, 'src/worker/jobhost/masters/master-files.ts', 'seen.has(object) || shared.has(object)', 'shared.has(object)', plain('a generator of a state is refused if it yields one object twice')],
 ];
 
 export const VALUES: readonly Mutant[] = mutantsOf(770, RULES);
