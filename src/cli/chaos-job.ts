@@ -108,13 +108,21 @@ function dataCopier(io: CliIo, args: CliArguments): (to: PolarisClient, name: st
     const settings = settingsOf(io, args);
     if (settings.url === undefined && (await copyRunResult(hostOf(io), new RunFolder(), name, testCluster)))
       return true;
-    const rows = await readRows(await connect(io, settings), name).catch((cause) => {
-      const problem = `the dataset "${name}" cannot be copied from your cluster (${errorText(cause)})`;
-      throw new PolarisError('NOT_FOUND', `${problem}; name the cluster with --url, or a file with --input`, { cause });
-    });
+    const usersCluster = await connect(io, settings);
+    // Each attempt reads the rows anew, so that the upload outlasts an election in the test cluster.
+    const rows = async function* (): AsyncIterable<Uint8Array> {
+      yield* await readRows(usersCluster, name).catch((cause) => {
+        throw notCopied(name, cause);
+      });
+    };
     await testCluster.datasets.put(name, rows, { contentType: MEDIA_TYPES.arrow });
     return true;
   };
+}
+
+function notCopied(name: string, cause: unknown): PolarisError {
+  const problem = `the dataset "${name}" cannot be copied from your cluster (${errorText(cause)})`;
+  return new PolarisError('NOT_FOUND', `${problem}; name the cluster with --url, or a file with --input`, { cause });
 }
 
 /** Reads a dataset, the present rows of a stream or a job's result, in the order in which a node resolves the name. */

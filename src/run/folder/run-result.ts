@@ -31,7 +31,7 @@ export async function readRunResult(
 
 /**
  * Stores a result of this folder as a dataset of the same name. Returns false if the folder has no such job.
- * @throws as `withResult`
+ * @throws as `readResult`
  */
 export async function copyRunResult(
   host: RunHost,
@@ -40,8 +40,14 @@ export async function copyRunResult(
   { datasets }: Pick<RunClient, 'datasets'>,
 ): Promise<boolean> {
   const found = await findRunResult(host, folder, name);
-  if (found !== null) await withResult(host, folder, found, (body) => datasets.put(name, body));
-  return found !== null;
+  if (found === null) return false;
+  // Each attempt reads the result anew, so that the upload outlasts an election.
+  await new Visit(host, folder, found.run).during((client) =>
+    datasets.put(name, async function* () {
+      yield* await readResult(client, found.job);
+    }),
+  );
+  return true;
 }
 
 async function findRunResult(host: RunHost, folder: RunFolder, name: string): Promise<LocalJob | null> {
