@@ -257,20 +257,21 @@ describe('gzip', () => {
 describe('memory', { tags: 'process' }, () => {
   /** Peak in MiB. Node, tsx and the libraries take about 100; holding all of the data would take at least 256 more. */
   const MIB_MAX = 300;
+  /** JSON lines take 270 to 305 on Node.js 24, and no more for four times the data. */
+  const JSONL_MIB_MAX = 340;
   /** The Parquet writer also holds a row group, in JavaScript and in WebAssembly, and then takes 270 to 320. */
   const PARQUET_MIB_MAX = 400;
   const program = testProgram(join(import.meta.dirname, 'memory-child.ts'));
 
   const WAYS = [
-    ['256 MiB of text', 'text', 256],
-    ['256 MiB of Arrow', 'arrow', 250],
-    ['256 MiB of CSV', 'csv', 256],
-    ['256 MiB of JSON lines', 'jsonl', 256],
-    ['256 MiB to and from Parquet', 'parquet', 256],
+    ['256 MiB of text', 'text', 256, MIB_MAX],
+    ['256 MiB of Arrow', 'arrow', 250, MIB_MAX],
+    ['256 MiB of CSV', 'csv', 256, MIB_MAX],
+    ['256 MiB of JSON lines', 'jsonl', 256, JSONL_MIB_MAX],
+    ['256 MiB to and from Parquet', 'parquet', 256, PARQUET_MIB_MAX],
   ] as const;
 
-  for (const [what, way, mibMin] of WAYS) {
-    const mibMax = way === 'parquet' ? PARQUET_MIB_MAX : MIB_MAX;
+  for (const [what, way, mibMin, mibMax] of WAYS) {
     // The gate takes only the cheapest format at this size.
     test(`converting ${what} takes less than ${mibMax} MiB`, nightlyUnless(way === 'arrow'), async () => {
       const folder = await mkdtemp(join(tmpdir(), 'polaris-formats-'));
