@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { PACKAGE_DIR } from '../../../src/base/system/package.ts';
 import type { Facts, FrontEnd } from '../../../src/client/rerun/facts.ts';
-import { PolarisClient } from '../../../src/index.ts';
+import { type MapNotice, PolarisClient } from '../../../src/index.ts';
 import { namespacePerTest } from '../../cluster/namespaces.ts';
 import { polarisIn } from '../../run/in-process.ts';
 import { needs } from '../../support/needs.ts';
@@ -169,11 +169,13 @@ async function mapInTypeScript({
 }: Command): Promise<string> {
   const lines: unknown[] = [];
   const { url, namespace } = cluster();
-  const client = new PolarisClient({ urls: [url], namespace, onWarning: (text) => lines.push(text) });
+  const client = new PolarisClient({ urls: [url], namespace });
   const options = {
     ...{ again, amend, reuse, parallel: 1 },
     ...(isNamed && { runName: RUN_NAME }),
     options: { ...(delivery && { delivery }), ...(pauseAfter && { pauseAfter }) },
+    // These are the warnings, and the notice `stored`.
+    onNotice: ({ kind, text }: MapNotice) => void (kind !== 'other-items' && lines.push(text)),
   };
   try {
     for await (const answer of client.map(join(cwd, 'work.py:f'), rows, options)) lines.push(answer);
