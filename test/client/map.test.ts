@@ -299,6 +299,15 @@ test('a call whose last job was deleted needs again, even after an edit of a com
   expect(jobs[3]).toBe(jobs[2]);
 });
 
+test('in Python, again runs all rows right after the last answer of the same call', needs('python3'), () => {
+  // The last answer arrives a moment before its job ends, and about one call in five falls into that moment.
+  const script = `import sys, polarisd
+client = polarisd.PolarisClient(sys.argv[1])
+print(len({answer for _ in range(20) for answer in client.map("./fresh.py:fresh", [1], again=True)}))`;
+  const cwd = project({ 'fresh.py': 'import uuid\ndef fresh(item): return uuid.uuid4().hex\n' });
+  expect(runPython(cwd, script, ...urls())).toBe('20\n');
+});
+
 test('Python deletes jobs by a label, and its map then needs again', nightly(needs('python3')), () => {
   const script = `import sys, polarisd
 client = polarisd.PolarisClient(sys.argv[1])

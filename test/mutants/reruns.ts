@@ -100,6 +100,7 @@ const RULES: readonly Rule[] = [
   ['a job goes on without regard to a spot check', MISLEADS, 'continued === undefined', 'true'],
   ['a row that always fails blocks a growing list', BLOCKS, '!mayBeCorrected(job)'],
   ['reuse goes back to older answers', STALE, "job.isAside || job.hasEffects ? 'refuse' : 'start-over'", "'keep'"],
+  ['again joins a job that has no row left', STALE, 'own.isEnding'],
 ];
 
 export const RERUNS: readonly Mutant[] = RULES.map(([name, why, find, replace = 'false'], at) => ({

@@ -44,7 +44,10 @@ export interface MapItemsOptions extends Pick<CodeOptions, 'onCode'> {
   readonly title?: string;
   /** An item that is done under this name does not run again, and every other item does. */
   readonly runName?: string;
-  /** Run all items from scratch. Without `runName`, a job of the same call that has not ended is continued instead. */
+  /**
+   * Run all items from scratch. Without `runName`, a job of the same call is continued instead if it is paused, or
+   * still has items to run.
+   */
   readonly again?: boolean;
   /** Run only the items that the last call with this code, these params and this title has not done. */
   readonly reuse?: boolean;

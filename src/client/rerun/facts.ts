@@ -46,6 +46,8 @@ export interface PreviousJob {
   readonly done: number;
   readonly failed: number;
   readonly uncertain: number;
+  /** The job still runs, but has no row left. A caller may already have read all its answers. */
+  readonly isEnding?: boolean;
   /** The rows of its named run that the job keeps although its input lacks them. */
   readonly absentRows?: number;
   readonly isAtLeastOnce: boolean;

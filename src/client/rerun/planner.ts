@@ -59,7 +59,8 @@ export function plan<Job extends PreviousJob>(facts: Facts<Job>): Decision<Job> 
 }
 
 function isJoined({ own, isNamed, frontEnd }: Facts): boolean {
-  return !isNamed && own?.changes.length === 0 && CONVENTIONS[frontEnd].againJoins.includes(own.state);
+  if (isNamed || own === null || own.isEnding) return false;
+  return own.changes.length === 0 && CONVENTIONS[frontEnd].againJoins.includes(own.state);
 }
 
 /** Whether the command takes over done rows however the input has changed. */

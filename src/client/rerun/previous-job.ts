@@ -26,6 +26,7 @@ export function knownJob(json: JobJson, changes: readonly Change[], isLocal = fa
     // A job that its Master has ended has nothing to retry.
     failed: json.endedEarly === undefined ? failuresToRetry(json) : 0,
     uncertain: progress.uncertain,
+    isEnding: json.state === 'running' && progress.leased + progress.pending === 0,
     absentRows: json.named?.absentRows ?? 0,
     isAtLeastOnce: options.delivery === 'at-least-once',
     hasEffects: hasEffects(json),

@@ -57,6 +57,7 @@ const TABLE: readonly Row[] = [
   ['a first command', {}, 'start-over first-run'],
   ['again', { again, ...own(finished) }, 'start-over again'],
   ['again, a running job', { again, ...own(running) }, byKind('start-over again', 'continue same-rows')],
+  ['again, a running job without a row left', { again, ...own(finished, running, { isEnding: true }) }, 'start-over again'],
   ['again, a paused job', { again, ...own(paused) }, { run: 'start-over again', map: 'start-over again', client: 'continue same-rows' }],
   ['again, a running job with other code', { again, ...own(running, code) }, 'start-over again'],
 

@@ -176,7 +176,7 @@ class PolarisClient:
         ...         print(answer)
 
         Repeating the call continues its job: all answers are yielded, but only rows without an answer run. Changed code or
-        rows start a new job, and so does `again` after a job has ended. A row that has failed raises `RowFailed` in its place.
+        rows start a new job, and so does `again` once the job has run all its rows. A row that has failed raises `RowFailed` in its place.
         If you have corrected only failed rows, only those run. `reuse` skips the rows that the previous call has done.
         `amend` keeps the answers of that call although the code has changed. With `chunk`, `match` names the key by which answers
         are matched to rows, such as "id". With `return_exceptions`, a `RowFailed` is yielded and the iteration goes on.

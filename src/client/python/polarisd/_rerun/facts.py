@@ -33,6 +33,7 @@ class PreviousJob:
     is_handed_over: bool
     changes: Sequence[Change]
     absent_rows: int = 0
+    is_ending: bool = False
     is_latest: bool = False
     is_aside: bool = False
     is_read_only: bool = False

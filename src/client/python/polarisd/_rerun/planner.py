@@ -28,7 +28,7 @@ def plan(facts: Facts) -> Decision:
 def is_joined(facts: Facts) -> bool:
     own = facts.own
     states = ("running", "paused") if facts.front_end == "client" else ("running",)
-    return not facts.is_named and own is not None and not own.changes and own.state in states
+    return not facts.is_named and own is not None and not own.is_ending and not own.changes and own.state in states
 
 
 def wants_rows(facts: Facts) -> bool:

@@ -160,5 +160,6 @@ def _known(job: Mapping[str, Any], changes: Sequence[Change]) -> PreviousJob:
         is_handed_over="continuedBy" in job,
         changes=changes,
         absent_rows=job.get("named", {}).get("absentRows", 0),
+        is_ending=job["state"] == "running" and progress["leased"] + progress["pending"] == 0,
         json=job,
     )
