@@ -39,6 +39,9 @@ export function adapt(root: string, present: string): void {
   // A process needs the address of the cluster in place of its client.
   const withUrl = '{ client, environment: { POLARIS_URL } }';
   replace(root, 'test/cluster/sent-code.test.ts', /(?<=run\(\w+, )\{ client \}/g, withUrl);
+  // A report may gain fields, but must lose none.
+  const keys = 'Object.keys(rowWith()).sort()';
+  replace(root, 'test/chaos/runs.test.ts', keys, `expect.arrayContaining(${keys})`);
   // Some tests compare the version of the Python package with this one.
   replace(root, 'package.json', /"version": "[^"]+"/, `"version": "${manifestOf(present).version}"`);
   writeFileSync(join(root, 'vitest.config.ts'), vitestConfig(present));
