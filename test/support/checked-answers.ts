@@ -35,12 +35,14 @@ afterEach(async () => {
   if (complaints.length > 0) throw new Error(complaints[0]);
 });
 
-async function look(answer: Parameters<AnswerCheck['complaint']>[0]): Promise<void> {
+/** Does not hold up the answer: on a busy machine, the check takes longer to load than a follower waits for its leader. */
+function look(answer: Parameters<AnswerCheck['complaint']>[0]): void {
   const checked = shared[NAME];
   if (checked === undefined) return;
-  const looking = compare(checked, answer);
+  const looking = compare(checked, answer)
+    .catch((thrown) => void checked.complaints.push(String(thrown)))
+    .finally(() => checked.pending.delete(looking));
   checked.pending.add(looking);
-  await looking.finally(() => checked.pending.delete(looking));
 }
 
 async function compare(checked: Checked, answer: Parameters<AnswerCheck['complaint']>[0]): Promise<void> {
@@ -72,7 +74,7 @@ async function lookAtPayload(request: FastifyRequest, reply: FastifyReply, paylo
     return Readable.from(lookedAt(payload, answer), { objectMode: false });
   }
   const isText = typeof payload === 'string' || Buffer.isBuffer(payload);
-  await look({ ...answer, body: isText ? String(payload) : undefined });
+  look({ ...answer, body: isText ? String(payload) : undefined });
   return payload;
 }
 
@@ -82,7 +84,7 @@ async function* lookedAt(source: Readable, answer: Omit<Parameters<typeof look>[
     chunks.push(Buffer.from(chunk));
     yield chunk;
   }
-  await look({ ...answer, body: String(Buffer.concat(chunks)) });
+  look({ ...answer, body: String(Buffer.concat(chunks)) });
 }
 
 function watchClusters(): void {
@@ -91,7 +93,7 @@ function watchClusters(): void {
     const answer = await request.apply(this, given);
     const [, method, path] = given;
     const contentType = answer.headers.get('content-type') ?? '';
-    await look({ method, path, status: answer.status, contentType, body: answer.body });
+    look({ method, path, status: answer.status, contentType, body: answer.body });
     return answer;
   };
 }
