@@ -7,6 +7,7 @@ import {
   existsSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   renameSync,
   rmSync,
@@ -19,6 +20,7 @@ import { basename, delimiter, dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { orNull } from '../../src/base/failures/or-null.ts';
 import type { RunJson } from '../../src/cli/runs/runs-list.ts';
 import { type Holder, RunFolder } from '../../src/run/folder/run-folder.ts';
 import { NO_CLOUD } from '../support/no-cloud.ts';
@@ -210,11 +212,20 @@ async function execute(
     if (!isLate && (nodes[0] === undefined || !(await target.isHolding(nodes[0])))) continue;
     // The node of a script is in a process group of its own.
     const others = nodes.map(({ pid }) => pid).filter((pid) => pid !== child.pid);
+    const hosts = jobHosts(cwd);
     for (const pid of [...others, -Number(child.pid)]) process.kill(pid, 'SIGKILL');
-    const [[, stderr]] = await Promise.all([ending, ...others.map(processEnd)]);
+    // Job hosts end themselves and delete their records. `cp` fails if a file disappears while it copies.
+    const [[, stderr]] = await Promise.all([ending, ...[...others, ...hosts].map(processEnd)]);
     if (isLate) throw new Error(`${argv.join(' ')} has not ended within ${COMMAND_TIMEOUT_MS / 1_000} s:\n${stderr}`);
     return { exit: 'killed', stdout: '', stderr };
   }
+}
+
+/** The pids of the job hosts of the working nodes. */
+function jobHosts(cwd: string): readonly number[] {
+  const folder = new RunFolder(cwd);
+  const working = folder.ids().filter((id) => folder.holderOf(id)?.isWorking === true);
+  return working.flatMap((id) => orNull(() => readdirSync(join(folder.dataDirOf(id), 'hosts'))) ?? []).map(Number);
 }
 
 function workingNodes(cwd: string): readonly Holder[] {
