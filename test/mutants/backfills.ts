@@ -41,7 +41,7 @@ const RULES: readonly Rule[] = [
   ['a row is tried again before the other rows', 'A table that refers to itself loses rows.', 'src/leader/dispatch/grant-planner.ts', 'job.tasks.some(({ attempts }) => attempts === 0)', 'false', test('test/leader/dispatch/grant-planner.test.ts', 'as a row of a backfill, waits for the tasks that have other rows')],
   ['a flush trusts old positions of the log', 'A crash of MySQL undoes a confirmed job.', 'jobs/sql/connection/mysql-flush.ts', 'isMaria ? first.written : null', 'first.written as bigint | null', of('mysql-flush', 'a flush does not trust the positions that MySQL had before the commit')],
   ['an emptied target is not counted', MISSES, 'jobs/sql/fence/replaced-tables.ts', 'rows < inserted', 'false', builtTest('test/run/databases.test.ts', 'warns if the target of its copy was emptied')],
-  ['a partition without privileges is not locked through its parent', 'A job never passes a hot row.', 'jobs/sql/hot-rows.ts', '::int >= 130000', '::int < 0', of('other-sessions', 'such a row of a partition is written with privileges only on the parent')],
+  ['a partition without privileges is not locked through its parent', 'A job never passes a hot row.', 'jobs/sql/hot-rows.ts', '::int >= 130000', '::int < 0', of('other-sessions', 'the table lock for a partition without privileges is that of its parent')],
   ['the qualifier of a column with the range is ignored', 'A join over an indexed column is refused.', 'jobs/sql/preflight/statements.ts', 'ambiguous.every(isQualified)', 'ambiguous.length === 0', of('advice', 'a qualified column becomes the key, although a joined table has one of its name')],
 ];
 

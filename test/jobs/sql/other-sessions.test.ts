@@ -7,6 +7,7 @@ import { createConnection } from 'mysql2/promise';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import type { Session } from '../../../jobs/sql/connection/session.ts';
 import { transaction } from '../../../jobs/sql/fence/task-progress.ts';
+import { HotRow } from '../../../jobs/sql/hot-rows.ts';
 import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { waitReason } from '../../../src/base/errors.ts';
 import { type Database, SERVERS, takeDatabase } from '../../support/databases.ts';
@@ -186,12 +187,32 @@ describeEach(SERVERS, (server) => {
       expect(await column('SELECT count(*) FROM stats')).toEqual([0]);
     });
 
-    test('such a row of a partition is written with privileges only on the parent', async () => {
-      const role = `${db.name}_merger_${jobs}`;
+    /** Partitions `stats`, and returns a role that has privileges only on the parent. */
+    async function roleOfParent(): Promise<string> {
+      const role = `${db.name}_merger_${jobs++}`;
       await db.query(`DROP TABLE stats; CREATE TABLE stats (id int PRIMARY KEY, likes int NOT NULL) PARTITION BY RANGE (id);
         CREATE TABLE stats_all PARTITION OF stats DEFAULT; INSERT INTO stats SELECT id, -1000 FROM users;
         CREATE ROLE ${role} LOGIN; CREATE SCHEMA AUTHORIZATION ${role};
         GRANT USAGE ON SCHEMA public TO ${role}; GRANT SELECT, UPDATE ON stats, users, likes TO ${role}`);
+      return role;
+    }
+
+    // The next test can pass without the lock, if the application happens to pause.
+    test('the table lock for a partition without privileges is that of its parent', async () => {
+      const role = await roleOfParent();
+      const batch = await connect();
+      const row = new HotRow(batch, String(HOT), null);
+      row.noteConflict();
+      await batch.begin(LIMITS);
+      await batch.query(`SET LOCAL ROLE ${role}`);
+      await batch.query(`UPDATE stats SET likes = 0 WHERE id = ${HOT}`);
+      await expect(row.isolation.beforeCommit?.()).rejects.toThrow('keeps changing');
+      await batch.rollback();
+      expect(row.isolation.lockedTables).toEqual(['public.stats']);
+    });
+
+    test('such a row of a partition is written with privileges only on the parent', async () => {
+      const role = await roleOfParent();
       const statement = `MERGE INTO stats s USING users u ON s.id = u.id AND ${RANGE} WHEN MATCHED THEN UPDATE SET likes = ${COUNT}`;
       const likes = await besideHotRow({ url: db.url.replace('polaris@', `${role}@`), fenceSchema: role, statement });
       expect(await column('SELECT likes FROM stats ORDER BY id')).toEqual([0, 0, 0, likes, 0, 0]);
