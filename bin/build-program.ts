@@ -1,7 +1,6 @@
 /**
- * Builds the program `polaris`, the job host, the thread of a function and the bundled job types. They share no class
- * with a user's code, so they have everything in their own files. Those are CommonJS, because V8 can cache only that
- * (bin/launcher.ts).
+ * Builds the program `polaris`, the job host, the threads of job code and the bundled job types. They have everything in
+ * their own files. Those are CommonJS, because V8 can cache only that (bin/launcher.ts).
  */
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -11,6 +10,7 @@ import { must } from '../src/base/assert.ts';
 import { builtPath, PACKAGE_DIR } from '../src/base/system/package.ts';
 import { CODE_ENTRIES } from '../src/worker/jobhost/protocol/code-entries.ts';
 import { COMMON, UNBUNDLED, withoutUnused } from './build-options.ts';
+import { arrowFiles, PROVIDED_ENTRIES } from './build-provided.ts';
 import { bundle } from './bundle.ts';
 import { withPlainExports } from './plain-exports.ts';
 
@@ -123,7 +123,7 @@ const WORKER_MAINS = {
   'conversion-main': 'src/data/conversion/conversion-main.ts',
 };
 
-/** These entry points run self-contained job types and the bundled ones, whose modules they share. */
+/** These entry points run job types. They share their modules with the bundled types and the provided packages. */
 const BUNDLED_MAINS = Object.fromEntries(
   Object.entries(CODE_ENTRIES).map(([role, entry]) => [`${role}-main`, `${entry}.ts`]),
 );
@@ -159,16 +159,17 @@ export async function buildPrograms(jobTypes: readonly string[]): Promise<void> 
 }
 
 async function buildLaunchers(): Promise<void> {
-  await bundle({
-    ...COMMON,
-    entryPoints: ['polaris', ...Object.keys({ ...WORKER_MAINS, ...BUNDLED_MAINS })].map((out) => ({
-      in: 'bin/launcher.ts',
-      out,
-    })),
-    outdir: builtPath('bin'),
-    format: 'cjs',
-    banner: { js: '#!/usr/bin/env node' },
-  });
+  const launchers = (programs: readonly string[], providesPackages: boolean) =>
+    bundle({
+      ...COMMON,
+      entryPoints: programs.map((out) => ({ in: 'bin/launcher.ts', out })),
+      outdir: builtPath('bin'),
+      format: 'cjs',
+      define: { PROVIDES_PACKAGES: String(providesPackages) },
+      banner: { js: '#!/usr/bin/env node' },
+    });
+  await launchers(['polaris', ...Object.keys(WORKER_MAINS)], false);
+  await launchers(Object.keys(BUNDLED_MAINS), true);
   writeFileSync(builtPath('bin/package.json'), '{ "type": "commonjs" }\n');
 }
 
@@ -212,16 +213,17 @@ async function buildWorkerMains(): Promise<void> {
 async function buildBundledTypes(jobTypes: readonly string[]): Promise<void> {
   const types = Object.fromEntries(jobTypes.map((module) => [`job-${basename(dirname(module))}`, module]));
   const { metafile, write } = await compile({
-    entryPoints: { ...BUNDLED_MAINS, ...types },
+    entryPoints: { ...BUNDLED_MAINS, ...PROVIDED_ENTRIES, ...types },
     splitting: true,
     chunkNames: 'bundled-[name]-[hash]',
     // Each thread of a backfill loads pg, so that is cached too.
     external: [...UNBUNDLED.filter((name) => name !== 'pg'), 'pg-native'],
-    plugins: [withoutUnused, importsByLauncher],
+    plugins: [withoutUnused, importsByLauncher, zodAsNamespace, arrowFiles],
   });
+  const joined = Object.values({ ...BUNDLED_MAINS, ...PROVIDED_ENTRIES });
   for (const [path, { entryPoint = '' }] of Object.entries(metafile.outputs)) {
     if (jobTypes.includes(entryPoint)) write(`dist/${dirname(entryPoint)}/index.js`, [path]);
-    else write(path, Object.values(BUNDLED_MAINS).includes(entryPoint) ? importsOf(path, metafile) : [path]);
+    else write(path, joined.includes(entryPoint) ? importsOf(path, metafile) : [path]);
   }
 }
 

@@ -1,36 +1,26 @@
 /**
- * Builds dist with esbuild: the library with all processes that run job code, and the programs of bin/build-program.ts.
+ * Builds dist with esbuild: the library, and the programs of bin/build-program.ts.
  *
  * Without bundling, a starting node or job host would open some 560 small files; bundled, it needs less than half of
- * the CPU time. All entries of the library are built as one graph, so a class exists only once: job code, its thread
- * and the library share `Client`. The bundled job types are a second graph
- * (src/worker/jobhost/protocol/code-entries.ts). Type declarations come from `tsc -p tsconfig.build.json`.
+ * the CPU time. All entries of the library are built as one graph, so a class exists only once. Type declarations come
+ * from `tsc -p tsconfig.build.json`.
  */
 
 import { chmodSync, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { builtPath, PACKAGE_DIR } from '../src/base/system/package.ts';
+import { HOOKS_ENTRY } from '../src/worker/jobhost/loader/module-loader.ts';
 import { describeBundled } from '../src/worker/jobhost/node/type-loader.ts';
-import { CODE_ENTRIES } from '../src/worker/jobhost/protocol/code-entries.ts';
-import {
-  PACKAGE_LOADERS,
-  type ProvidedName,
-  providedManifest,
-  providedModule,
-} from '../src/worker/jobhost/protocol/provided-packages.ts';
 import { EMPTY_MODULE } from '../src/worker/jobhost/protocol/thread-data.ts';
 import { COMMON, SHARED_WITH_JOBS, UNBUNDLED, withoutUnused } from './build-options.ts';
 import { buildPrograms } from './build-program.ts';
+import { writeProvidedPackages } from './build-provided.ts';
 import { buildWeb } from './build-web.ts';
 import { bundle, writeBundledLicences } from './bundle.ts';
 
 /**
  * Processes that share no class with job code. Each is built alone: it loads fewer files, and starts a quarter sooner.
  */
-const ALONE = [
-  'src/worker/jobhost/process/describe-main.ts',
-  'src/http/query/engine-main.ts',
-  'src/worker/jobhost/node/sweep-main.ts',
-];
+const ALONE = [`${HOOKS_ENTRY}.ts`, 'src/http/query/engine-main.ts', 'src/worker/jobhost/node/sweep-main.ts'];
 
 /** Every other module that is started as a process or thread, or that users import. */
 const ENTRIES = [
@@ -38,7 +28,6 @@ const ENTRIES = [
   'src/jobtype/sinks/index.ts',
   'src/client/testing/index.ts',
   'src/client/testing/attempt-main.ts',
-  ...Object.values(CODE_ENTRIES).map((entry) => `${entry}.ts`),
   'chaos/demo.ts',
   ...jobTypes('chaos/demo-jobs'),
   ...jobTypes('chaos/jobs'),
@@ -85,14 +74,6 @@ async function buildTesting(): Promise<void> {
   });
 }
 
-/** @param specifier imports the package from dist @param exports those of the manifest, whose `package` is a link */
-async function buildProvided(name: ProvidedName, specifier: string, exports: object): Promise<void> {
-  const names = Object.keys(await import(name === 'polarisd' ? '../src/index.ts' : name)).join(', ');
-  const copy = `globalThis[Symbol.for('${PACKAGE_LOADERS}')]?.['${name}']() ?? import('${specifier}')`;
-  writeFileSync(providedModule(name), `export const { ${names} } = await (${copy});\n`);
-  writeFileSync(providedManifest(name), JSON.stringify({ exports }));
-}
-
 rmSync(builtPath(''), { recursive: true, force: true });
 await Promise.all([
   buildLibrary(ENTRIES),
@@ -105,13 +86,5 @@ await Promise.all([
 chmodSync(builtPath('bin/polaris.js'), 0o755);
 writeBundledLicences();
 writeFileSync(EMPTY_MODULE, 'export {};\n');
-await buildProvided('apache-arrow', 'apache-arrow', {
-  '.': { import: './provided.mjs', require: './package/Arrow.node.js' },
-  './*': { import: './package/*.mjs', require: './package/*.js' },
-});
-await buildProvided('polarisd', './src/index.js', {
-  '.': { import: './provided.mjs', require: './package/dist/src/index.js' },
-  './sinks': './package/dist/src/jobtype/sinks/index.js',
-  './testing': { require: './package/dist/testing/index.cjs', default: './package/dist/src/client/testing/index.js' },
-});
+await writeProvidedPackages();
 await describeBundled(builtPath('jobs'), `${PACKAGE_DIR}/jobs`);

@@ -23,7 +23,10 @@ import {
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { Script } from 'node:vm';
-import { SAVE_CODE_CACHE } from '../src/base/system/compiled-code.ts';
+import { PROVIDED_PARTS, SAVE_CODE_CACHE } from '../src/base/system/compiled-code.ts';
+
+/** The build sets this for the programs that are bundled with the provided packages (bin/build-provided.ts). */
+declare const PROVIDES_PACKAGES: boolean;
 
 interface Loaded {
   exports: object;
@@ -183,4 +186,5 @@ async function writeNext(): Promise<void> {
 }
 
 for (const event of ['exit', SAVE_CODE_CACHE]) process.on(event, writeNow);
+if (PROVIDES_PACKAGES) Object.defineProperty(globalThis, Symbol.for(PROVIDED_PARTS), { value: load });
 load(CHUNK + basename(__filename));

@@ -34,6 +34,7 @@ import type { TraceEvent } from '../raft/core/types.ts';
 import { DEFAULT_NAMESPACE } from '../state/namespaces/namespace.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import { createExecutor } from '../worker/jobhost/node/executor.ts';
+import { COMPILED_DIR } from '../worker/jobhost/node/import-lists.ts';
 import { loadTypes } from '../worker/jobhost/node/type-loader.ts';
 import { retryTypes } from '../worker/jobhost/node/type-retries.ts';
 import { announcePriority } from '../worker/jobhost/protocol/priority.ts';
@@ -86,6 +87,8 @@ export interface StartedNode {
   readonly printed: OutputStore;
   readonly address: Address;
   readonly jobTypes: readonly string[];
+  /** The real paths of the user's files that an installed job type imports. */
+  importsOf(jobType: string): readonly string[];
   /** Serves a connection of a worker that the owner has started. Requires `expectsWorkers`. */
   accept(socket: Socket): void;
   /** Ends the child processes that idle job hosts keep for reuse. */
@@ -225,7 +228,8 @@ export async function startNode(
     app.server.emit('connection', socket);
   };
   const closeKept = () => executor.closeKept();
-  return { node, data, printed, address, jobTypes: [...types.keys()], accept, closeKept, stop };
+  const importsOf = (name: string): string[] => types.get(name)?.imported?.map(({ path }) => path) ?? [];
+  return { node, data, printed, address, jobTypes: [...types.keys()], importsOf, accept, closeKept, stop };
 }
 
 /** Returns the addresses of all members and workers, as the leader knows them. */
@@ -237,7 +241,7 @@ async function openTypes({ jobsDir, dataDir }: NodeProcessConfig, log: Logger): 
   const loaded = await loadTypes({
     bundledDir: BUNDLED_JOBS,
     userDir: jobsDir,
-    compiledDir: resolve(dataDir, 'job-types'),
+    compiledDir: resolve(dataDir, COMPILED_DIR),
   });
   for (const { name, path, reason } of loaded.broken) {
     log.error({ jobType: name, path, reason }, 'job type cannot be loaded');

@@ -15,7 +15,7 @@ import { LocalCallee } from '../../../src/jobtype/calls/local-callee.ts';
 import { CUT_OFF, type Outcome, outcomeOf } from '../../../src/jobtype/calls/outcome.ts';
 import { pythonEntry } from '../../../src/jobtype/code/manifest.ts';
 import { SetUpError } from '../../../src/worker/jobhost/protocol/set-up.ts';
-import { placeIn, showSourceLines } from '../../../src/worker/jobhost/protocol/source-lines.ts';
+import { placeIn } from '../../../src/worker/jobhost/protocol/source-lines.ts';
 import type { UnpackedCode } from '../../../src/worker/jobhost/protocol/unpacked-code.ts';
 import { ANSWERED, type CodeCall, callsOf } from './code-calls.ts';
 import type { Column } from './columns.ts';
@@ -44,7 +44,7 @@ export async function transformStep(task: StepTask, columns: readonly Column[]):
 
 async function importFunction({ directory, manifest }: UnpackedCode): Promise<JobFunction<unknown>> {
   const module = join(directory, manifest.entry);
-  showSourceLines(module, true);
+  process.setSourceMapsEnabled(true);
   const exported: { readonly default?: unknown } = await import(pathToFileURL(module).href);
   if (typeof exported.default !== 'function') throw new Error('its default export is not a function');
   return exported.default as JobFunction<unknown>;

@@ -11,7 +11,7 @@ import { assert } from '../assert.ts';
 export const PACKAGE_DIR = find(dirname(fileURLToPath(import.meta.url)));
 
 /**
- * Path of a built file, given by its path in the sources: `builtPath('src/worker/jobhost/process/describe-main.js')`.
+ * Path of a built file, given by its path in the sources: `builtPath('src/http/query/engine-main.js')`.
  */
 export function builtPath(source: string): string {
   return join(PACKAGE_DIR, 'dist', source);

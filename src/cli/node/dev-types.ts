@@ -1,5 +1,5 @@
 /**
- * Watches the job types of `polaris dev`.
+ * Watches the job types of `polaris dev`: their folders, and the user's files that they import from elsewhere.
  *
  * The folders are polled, since file system events differ between platforms, network drives and editors. A few hundred
  * files take a millisecond.
@@ -8,6 +8,7 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isOfFinder } from '../../jobtype/code/manifest.ts';
+import { readImportLists, stampAt } from '../../worker/jobhost/node/import-lists.ts';
 
 const LOOK_MS = 500;
 /** A job type with more files would not load either. */
@@ -41,25 +42,41 @@ export function changedTypes(before: TypeFiles, now: TypeFiles): readonly string
   return [...names].filter((name) => before.get(name) !== now.get(name)).sort();
 }
 
+/** Returns the stamps of the imported files that differ from those which a node has loaded, by job type. */
+export async function editedImports(compiledDir: string): Promise<TypeFiles> {
+  const lists = Object.entries(await readImportLists(compiledDir)).map(([name, stamps]) => {
+    const edited = Object.entries(stamps).filter(([path, stamp]) => stampAt(path) !== stamp);
+    return [name, edited.map(([path]) => `${path} ${stampAt(path)}\n`).join('')] as const;
+  });
+  return new Map(lists.filter(([, text]) => text !== ''));
+}
+
+export interface WatchedTypes {
+  readonly directory: string;
+  /** The state of the files when the nodes started. */
+  readonly files: TypeFiles;
+  /** The directory of the snapshots of the node that restarts first. */
+  readonly compiledDir: string;
+}
+
 /**
  * Calls `changed` when files have changed and then stayed the same for one poll. Changes during that call are reported
  * after it.
- *
- * @param loaded the files when the nodes last loaded them
  */
 export async function watchTypes(
-  directory: string,
-  loaded: TypeFiles,
+  { directory, files: loaded, compiledDir }: WatchedTypes,
   changed: (names: readonly string[]) => Promise<void>,
   ended: AbortSignal,
 ): Promise<void> {
-  let running = loaded;
-  let last = loaded;
+  let running = { files: loaded, edits: new Map() as TypeFiles };
+  let last = running;
   while (!ended.aborted) {
     await sleep(LOOK_MS, undefined, { signal: ended }).catch(() => {});
-    const now = await typeFilesIn(directory);
-    const names = changedTypes(running, now);
-    const isSettled = changedTypes(last, now).length === 0;
+    const now = { files: await typeFilesIn(directory), edits: await editedImports(compiledDir) };
+    // An edit stays if the node has not restarted, and is reported only once.
+    const edited = changedTypes(running.edits, now.edits).filter((name) => now.edits.has(name));
+    const names = [...new Set([...changedTypes(running.files, now.files), ...edited])].sort();
+    const isSettled = changedTypes(last.files, now.files).length + changedTypes(last.edits, now.edits).length === 0;
     last = now;
     if (names.length === 0 || !isSettled || ended.aborted) continue;
     running = now;

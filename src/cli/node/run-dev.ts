@@ -10,12 +10,13 @@ import { availableCores } from '../../base/system/available-cores.ts';
 import { ask } from '../../client/transport/exchange.ts';
 import { SETTINGS } from '../../node/config.ts';
 import { removeRoot, rootsIn, WRITTEN } from '../../worker/jobhost/node/code-removal.ts';
+import { COMPILED_DIR } from '../../worker/jobhost/node/import-lists.ts';
 import { type CliArguments, rejectValue, textOf } from '../terminal/command.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { onSignals, STOP_SIGNALS } from '../terminal/stops.ts';
 import { DevNode, nodeArguments } from './dev-node.ts';
 import { choosePorts } from './dev-ports.ts';
-import { type TypeFiles, typeFilesIn, watchTypes } from './dev-types.ts';
+import { typeFilesIn, type WatchedTypes, watchTypes } from './dev-types.ts';
 import { INIT_ADVICE, runBelowReaper } from './reaper.ts';
 
 /** More voters only make commits slower. */
@@ -36,7 +37,8 @@ export async function runDev(io: CliIo, args: CliArguments, nodesDefault: number
     const slots = textOf(args, 'slots') ?? String(Math.max(1, Math.floor(availableCores() / count)));
     const jobs = textOf(args, 'jobs');
     // Record the files before the nodes read them, so that no change is missed.
-    const types = jobs === null ? null : { directory: jobs, files: await typeFilesIn(jobs) };
+    const compiledDir = join(directory, 'n1', COMPILED_DIR);
+    const types = jobs === null ? null : { directory: jobs, files: await typeFilesIn(jobs), compiledDir };
     const nodes = ports.map(
       (port, index) =>
         new DevNode(`n${index + 1}`, `http://127.0.0.1:${port}`, [
@@ -66,12 +68,6 @@ async function removeTemporary(directory: string): Promise<void> {
     else for (const path of pathsIn(dataDir)) if (path !== written) remove(path);
   }
   if (pathsIn(directory).length === 0) remove(directory);
-}
-
-interface WatchedTypes {
-  readonly directory: string;
-  /** The state of the files when the nodes started. */
-  readonly files: TypeFiles;
 }
 
 /** Waits until all nodes have ended. Returns 0 if the user stopped them. */
@@ -114,7 +110,7 @@ async function superviseNodes(io: CliIo, nodes: readonly DevNode[], types: Watch
 async function reloadTypes(
   io: CliIo,
   nodes: readonly DevNode[],
-  { directory, files }: WatchedTypes,
+  types: WatchedTypes,
   ended: AbortSignal,
 ): Promise<void> {
   const reload = async (names: readonly string[]): Promise<void> => {
@@ -127,7 +123,7 @@ async function reloadTypes(
     if (ended.aborted) return;
     io.stderr.write('polaris: all nodes have the new code, and jobs that were running go on with it\n');
   };
-  await watchTypes(directory, files, reload, ended);
+  await watchTypes(types, reload, ended);
 }
 
 /** Prints the addresses of the nodes once the first running node, which clients contact, knows a leader. */

@@ -7,6 +7,7 @@ import { isBuiltin } from 'node:module';
 import { dirname, relative } from 'node:path';
 import type { OnLoadResult, OnResolveArgs, OnResolveResult, Plugin, PluginBuild } from 'esbuild';
 import { OF_THE_WORKER, packageNameIn } from '../../jobtype/code/compiler.ts';
+import { asUnderTsx } from './as-under-tsx.ts';
 import { SCRIPT_FILE } from './code-source.ts';
 import { asksForPlace, withPlace } from './module-places.ts';
 import { needs, type Package, type Packages } from './packages.ts';
@@ -98,9 +99,10 @@ export function loadSource(
 ): OnLoadResult | undefined {
   if (!SCRIPT_FILE.test(path)) return undefined;
   const bytes = readFileSync(path);
-  const source = sourceText(bytes);
+  const written = sourceText(bytes);
+  const source = isPackage ? written : asUnderTsx(path, written);
   const loaded = { loader: 'default', resolveDir: dirname(path) } as const;
-  if (!asksForPlace(source)) return isUtf16(bytes) ? { ...loaded, contents: source } : undefined;
+  if (!asksForPlace(source)) return isUtf16(bytes) || source !== written ? { ...loaded, contents: source } : undefined;
   placed.set(path, source);
   return { ...loaded, contents: withPlace(source, place, isPackage) };
 }

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { badCode, type CodeFile, type CodeManifest, namedFolders } from '../../jobtype/code/manifest.ts';
 import type { Description } from '../../jobtype/exported-type.ts';
 import { removeFolder, unpack } from '../../worker/jobhost/node/code-files.ts';
-import { loadProblem } from '../../worker/jobhost/node/load-problem.ts';
-import { describeInChild, describerPath, typeWarning } from '../../worker/jobhost/node/type-loader.ts';
+import { loadProblem, typeWarning } from '../../worker/jobhost/node/load-problem.ts';
+import { describeAlone } from '../../worker/jobhost/node/type-describer.ts';
 import { linkWorkerPackages } from '../../worker/jobhost/node/worker-packages.ts';
 import { BUNDLE } from './bundle.ts';
 
@@ -26,7 +26,7 @@ export async function describeFiles(
     await unpack(files, folder, new AbortController().signal);
     for (const path of namedFolders(fields)) mkdirSync(join(folder, path), { recursive: true });
     const cwd = join(folder, fields.cwd ?? '');
-    const described = await describeInChild(describerPath(), join(folder, BUNDLE), undefined, { cwd }).catch(
+    const { description: described } = await describeAlone(join(folder, BUNDLE), { cwd }).catch(
       async (thrown: unknown) => {
         throw badCode(await loadProblem(folder, entry, thrown), thrown);
       },

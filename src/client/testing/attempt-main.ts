@@ -3,13 +3,12 @@
  * so that no further job code runs. A last thread compares the results of all runs.
  */
 
-import { pathToFileURL } from 'node:url';
 import { parentPort } from 'node:worker_threads';
 import type { RecordBatch } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
 import { textWithCauses } from '../../base/secrets/error-causes.ts';
 import { exportedType, hasCollect } from '../../jobtype/exported-type.ts';
-import { showSourceLines } from '../../worker/jobhost/protocol/source-lines.ts';
+import { importModule } from '../../worker/jobhost/protocol/job-module.ts';
 import { attempt } from './attempt.ts';
 import type { AttemptOrder, AttemptReport, ResultOrder } from './attempt-threads.ts';
 import type { SentOutput } from './memory-data.ts';
@@ -26,8 +25,7 @@ async function run({ module, order, input, datasets, checkpoint, secrets, stopAt
   let acknowledged = order.cursor;
   let [begun, awaited] = [order.cursor, order.cursor];
   try {
-    showSourceLines(module);
-    const exported = exportedType(await import(pathToFileURL(module).href));
+    const exported = exportedType(await importModule(module));
     if (exported.kind === 'program') throw new Error('a program has no code to run in a thread');
     const isWhole = exported.kind === 'pipeline';
     // Import Arrow only if needed: it takes longer to load than most attempts run.

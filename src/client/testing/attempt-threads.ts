@@ -8,6 +8,7 @@ import { Worker } from 'node:worker_threads';
 import { PolarisError } from '../../base/errors.ts';
 import { builtPath } from '../../base/system/package.ts';
 import type { FoundCheckpoint } from '../../jobtype/checkpoint-plan.ts';
+import type { ModuleSetup } from '../../worker/jobhost/protocol/host-messages.ts';
 import type { WorkOrder } from '../../worker/jobhost/thread/running-task.ts';
 import type { Position } from './continuation.ts';
 import type { SentOutput } from './memory-data.ts';
@@ -98,8 +99,7 @@ export interface StoredCheckpoint extends FoundCheckpoint {
 
 /** The message that starts the thread of an attempt. */
 export interface AttemptOrder {
-  /** Absolute path of the module. */
-  readonly module: string;
+  readonly module: Pick<ModuleSetup, 'module' | 'snapshot'>;
   readonly order: WorkOrder;
   /** An Arrow stream; null without input. */
   readonly input: Uint8Array | null;

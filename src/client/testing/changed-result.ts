@@ -3,12 +3,12 @@
  * Master, so `checkDelivery` calls it in a thread.
  */
 
-import { pathToFileURL } from 'node:url';
 import { tableFromIPC } from 'apache-arrow';
 import { textWithCauses } from '../../base/secrets/error-causes.ts';
 import type { Value } from '../../data/arrow/column-values.ts';
 import { batchesOfRows } from '../../data/rows/row-batches.ts';
 import { describeExports, exportedType } from '../../jobtype/exported-type.ts';
+import { importModule } from '../../worker/jobhost/protocol/job-module.ts';
 import type { ResultOrder } from './attempt-threads.ts';
 import type { Emitted, SentOutput } from './memory-data.ts';
 import { comparableRows, differenceOf } from './result-difference.ts';
@@ -21,7 +21,7 @@ const CLIENT_ADVICE = 'emit the rows of a point before the code asks for the nex
 
 /** Returns null if no crash changes the result, or if there is no single result without a crash. */
 export async function findChange({ module, metadata, secrets, calm, crashed }: ResultOrder): Promise<string | null> {
-  const exports = await import(pathToFileURL(module).href);
+  const exports = await importModule(module);
   const { declared, master } = exportedType(exports);
   const { collects } = describeExports(exports);
   const resultOf = async (outputs: readonly SentOutput[], restores: boolean): Promise<Value[]> => {

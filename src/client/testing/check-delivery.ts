@@ -85,7 +85,7 @@ export interface DeliveryReport {
  */
 export async function checkDelivery(jobType: string | URL, options: DeliveryOptions): Promise<DeliveryReport> {
   using module = await openTested(jobType);
-  const { path, description } = module;
+  const { setup, description } = module;
   if (description.kind === 'program') {
     const instead = 'after a crash, the points run again that it has not reported on file descriptor 3';
     throw new PolarisError('BAD_OPTION', `a program makes no calls between which it could be ended: ${instead}`);
@@ -98,7 +98,7 @@ export async function checkDelivery(jobType: string | URL, options: DeliveryOpti
     throw new PolarisError('BAD_RANGE', 'the job has no points: the end must be above the start');
   const bytes = input === null ? null : (await import('apache-arrow')).tableToIPC(input, 'stream');
   const datasets = await sendDatasets(options.datasets);
-  const threads = new AttemptThreads({ module: path, input: bytes, datasets, secrets: options.secrets ?? {} });
+  const threads = new AttemptThreads({ module: setup, input: bytes, datasets, secrets: options.secrets ?? {} });
   try {
     // The range of a pipeline is acknowledged as a unit.
     const commitEvery = description.kind === 'pipeline' ? range.end - range.start : order.commitEvery;

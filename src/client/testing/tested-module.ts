@@ -9,12 +9,12 @@ import { PolarisError } from '../../base/errors.ts';
 import { stopCompiler } from '../../jobtype/code/compiler.ts';
 import type { Description } from '../../jobtype/exported-type.ts';
 import { loadProblem } from '../../worker/jobhost/node/load-problem.ts';
-import { openType } from '../../worker/jobhost/node/type-loader.ts';
-import { type TypeFolder, typeFolder } from '../../worker/jobhost/node/type-modules.ts';
+import { type TypeFolder, typeFolder } from '../../worker/jobhost/node/type-folder.ts';
+import { TypeOpener } from '../../worker/jobhost/node/type-opener.ts';
+import type { ModuleSetup } from '../../worker/jobhost/protocol/host-messages.ts';
 
 interface TestedModule extends Disposable {
-  /** Absolute path. */
-  readonly path: string;
+  readonly setup: Pick<ModuleSetup, 'module' | 'snapshot'>;
   readonly description: Description;
 }
 
@@ -24,8 +24,8 @@ export async function openTested(jobType: string | URL): Promise<TestedModule> {
   const compiledDir = mkdtempSync(join(tmpdir(), 'polaris-tested-'));
   const remove = (): void => rmSync(compiledDir, { recursive: true, force: true });
   try {
-    const { path, description } = await openType(folder, compiledDir);
-    return { path, description, [Symbol.dispose]: remove };
+    const { module, snapshot, description } = await new TypeOpener(folder, { compiledDir }).open();
+    return { setup: { module, snapshot }, description, [Symbol.dispose]: remove };
   } catch (thrown) {
     remove();
     throw new PolarisError('BAD_OPTION', await loadProblem(folder.path, folder.entry, thrown), { cause: thrown });

@@ -1,11 +1,10 @@
 /**
- * Compiles job code into one module, for installed job types and for sent code alike. Callers differ only in their
- * plugins, which decide what becomes part of the module: sent code carries its packages, and those of an installed type
- * stay where they are.
+ * Compiles job code into one module. Callers differ only in their plugins, which decide what becomes part of the
+ * module: sent code carries its packages, and those of a local function or an installed type stay where they are.
  */
 import { join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { BuildFailure, BuildOptions, Metafile } from 'esbuild';
+import type { BuildFailure, BuildOptions, Metafile, PluginBuild } from 'esbuild';
 import { must } from '../../base/assert.ts';
 import { shellWord } from '../../base/text/shell.ts';
 import { badCode } from './manifest.ts';
@@ -15,15 +14,15 @@ export const OUTPUT = 'polaris-bundle.ts.mjs';
 /** Job code may import these packages without installing them, since every worker has them. */
 export const OF_THE_WORKER = ['polarisd', 'apache-arrow'];
 
+/** Resolves packages as Node.js does: no conditions of bundlers, and no sources instead of built files. */
+export const RESOLVES_AS_NODE = { platform: 'node', conditions: [], mainFields: ['main'] } satisfies BuildOptions;
+
 const OPTIONS = {
+  ...RESOLVES_AS_NODE,
   outfile: OUTPUT,
   write: false,
   bundle: true,
   format: 'esm',
-  platform: 'node',
-  // Resolve packages as Node does: no bundler conditions, and no sources instead of built files.
-  conditions: [],
-  mainFields: ['main'],
   // Reserve the first line, which `linkedModule` replaces with the header.
   banner: { js: '//' },
   sourcemap: 'external',
@@ -48,16 +47,29 @@ export interface Built {
 export type Compiler = typeof import('esbuild');
 
 let compiler: Promise<Compiler> | null = null;
+let resolving: Promise<Pick<PluginBuild, 'resolve'>> | null = null;
 
 export function loadCompiler(): Promise<Compiler> {
   compiler ??= import('esbuild');
   return compiler;
 }
 
+/** Returns the compiler's resolver, which only a plugin can get. It keeps esbuild running until `stopCompiler`. */
+export function resolver(): Promise<Pick<PluginBuild, 'resolve'>> {
+  resolving ??= loadCompiler().then(async ({ context }) => {
+    const builds: PluginBuild[] = [];
+    const plugins = [{ name: 'resolver', setup: (build: PluginBuild) => void builds.push(build) }];
+    await context({ ...RESOLVES_AS_NODE, bundle: true, logLevel: 'silent', plugins });
+    return must(builds[0], 'a context sets its plugins up');
+  });
+  return resolving;
+}
+
 /** Stops the esbuild process, if one was started. */
 export async function stopCompiler(): Promise<void> {
   const used = compiler;
   compiler = null;
+  resolving = null;
   await (await used)?.stop();
 }
 
@@ -109,8 +121,12 @@ export function linkedModule(header: string, built: Built, root: string, nameOf:
   const sources = built.map.sources.map((source) =>
     /^\w+:/.test(source) ? source : nameOf(resolve(root, unescaped(source))).replace(/^(?:\.\.\/)+/, ''),
   );
-  const map = Buffer.from(JSON.stringify({ ...built.map, sources })).toString('base64');
-  return `${header}${built.code.slice(OPTIONS.banner.js.length)}${MAP_COMMENT}${map}\n`;
+  return `${header}${built.code.slice(OPTIONS.banner.js.length)}${inlineMap({ ...built.map, sources })}`;
+}
+
+/** Returns the last line of a module with this source map. */
+export function inlineMap(map: object): string {
+  return `${MAP_COMMENT}${Buffer.from(JSON.stringify(map)).toString('base64')}\n`;
 }
 
 /** Decodes percent escapes, since modules and the sources of a map are named by URLs. */

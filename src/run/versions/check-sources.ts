@@ -30,7 +30,7 @@ interface LocalRun {
 export async function checkSources(run: LocalRun, start: Start): Promise<SourceChanges> {
   const { folder, id, work, now } = run;
   const { job, how } = start;
-  const scripts = commandFiles(work, start, programFiles);
+  const scripts = [...commandFiles(work, start, programFiles), ...typeFiles(run, start)];
   // Unlike a script, another file of the command line may be an output, as the files of rows may.
   const others = commandFiles(work, start, argumentFiles);
   const recorded = withPathsOf([...scripts, ...others], recordOf(run, job));
@@ -96,6 +96,15 @@ function commandFiles(
     // A path such as `../data` leads to another file once the project has moved.
     const path = inner.startsWith('../') && !JSON.stringify(request.metadata).includes(inner) ? file : inner;
     return { path, stats, isDone: doneRowsOf(job) > 0, isLeft: how !== 'stored' };
+  });
+}
+
+/** Returns the user's files that an installed job type imports. Like a script, they may be edited to repair a job. */
+function typeFiles({ started }: LocalRun, { job, how }: Start): PresentFile[] {
+  return started.importsOf(job.name).flatMap((file) => {
+    const stats = fileStats(file);
+    const isDone = doneRowsOf(job) > 0;
+    return stats === null ? [] : { path: relative('.', file), stats, isDone, isLeft: how !== 'stored' };
   });
 }
 

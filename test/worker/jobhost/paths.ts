@@ -10,7 +10,6 @@ import { type LoadedType, type LoadedTypes, loadTypes } from '../../../src/worke
 import { readVersion } from '../../../src/worker/jobhost/node/type-version.ts';
 
 export const HOST_ENTRY = join(PACKAGE_DIR, 'dist/bin/host-main.js');
-export const DESCRIBER_ENTRY = join(PACKAGE_DIR, 'dist/src/worker/jobhost/process/describe-main.js');
 export const BUNDLED_DIR = join(PACKAGE_DIR, 'dist/jobs');
 export const TYPES_DIR = join(PACKAGE_DIR, 'test/worker/jobhost/types');
 export const NODE_ENTRY = join(PACKAGE_DIR, 'test/worker/jobhost/node-process.ts');
@@ -21,7 +20,7 @@ const KEPT_DIR = join(PACKAGE_DIR, 'dist/test-programs/types');
  * until the next build, under the hash of what they describe.
  */
 export async function loadTestTypes(): Promise<LoadedTypes> {
-  const versions = await Promise.all([TYPES_DIR, BUNDLED_DIR].map(readVersion));
+  const versions = await Promise.all([TYPES_DIR, BUNDLED_DIR].map((folder) => readVersion(folder)));
   const kept = join(KEPT_DIR, `${versions.map(({ hash }) => hash.slice(0, 16)).join('-')}.json`);
   if (existsSync(kept)) return new Map(JSON.parse(readFileSync(kept, 'utf8')) as [string, LoadedType][]);
   const options = {

@@ -3,11 +3,12 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symli
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { SILENT } from '../../../src/base/logging/logger.ts';
-import { describeInChild, loadTypes } from '../../../src/worker/jobhost/node/type-loader.ts';
+import { describeAlone } from '../../../src/worker/jobhost/node/type-describer.ts';
+import { loadTypes } from '../../../src/worker/jobhost/node/type-loader.ts';
 import { retryTypes } from '../../../src/worker/jobhost/node/type-retries.ts';
 import { readVersion } from '../../../src/worker/jobhost/node/type-version.ts';
 import { makeDataDir, processEnd } from './harness.ts';
-import { BUNDLED_DIR, DESCRIBER_ENTRY, TYPES_DIR } from './paths.ts';
+import { BUNDLED_DIR, TYPES_DIR } from './paths.ts';
 
 let directory: string;
 
@@ -169,7 +170,7 @@ describe('a directory of job types', () => {
     ['loops', 'for (;;);'],
   ])('a type that never finishes loading is given up: it %s', async (name, source) => {
     const path = write(name, source);
-    await expect(describeInChild(DESCRIBER_ENTRY, join(path, 'index.js'), 1_000)).rejects.toThrow(
+    await expect(describeAlone(join(path, 'index.js'), {}, 1_000)).rejects.toThrow(
       'was not loaded after',
     );
   });
@@ -197,7 +198,7 @@ describe('a directory of job types', () => {
       'const pause = Date.now() + 20; while (Date.now() < pause); await new Promise((r) => setTimeout(r, 80));';
     const source = `for (const end = Date.now() + 4000; Date.now() < end; ) { ${work} } export class Slow { work() {} }`;
     const module = join(write('slow', source), 'index.js');
-    expect(await describeInChild(DESCRIBER_ENTRY, module, 2_000)).toMatchObject({ kind: 'client' });
+    expect(await describeAlone(module, {}, 2_000)).toMatchObject({ description: { kind: 'client' } });
   });
 
   it('processes that a type starts when it is imported end with its description', async () => {

@@ -9,8 +9,8 @@ import { PolarisError } from '../../../base/errors.ts';
 import { stopCompiler } from '../../../jobtype/code/compiler.ts';
 import { type JobTypeJson, jobTypeJson } from '../../../protocol/api/job-types.ts';
 import { loadProblem } from '../../../worker/jobhost/node/load-problem.ts';
-import { openType } from '../../../worker/jobhost/node/type-loader.ts';
-import { typeFolder } from '../../../worker/jobhost/node/type-modules.ts';
+import { typeFolder } from '../../../worker/jobhost/node/type-folder.ts';
+import { TypeOpener } from '../../../worker/jobhost/node/type-opener.ts';
 
 /** Null if the directory has no such type. @throws PolarisError UNKNOWN_JOB_TYPE if it cannot be loaded */
 export async function typeInFolder(directory: string, name: string): Promise<JobTypeJson | null> {
@@ -18,7 +18,7 @@ export async function typeInFolder(directory: string, name: string): Promise<Job
   if (folder === null) return null;
   const compiled = await mkdtemp(join(tmpdir(), 'polaris-type-'));
   try {
-    const { description } = await openType(folder, compiled);
+    const { description } = await new TypeOpener(folder, { compiledDir: compiled }).open();
     return jobTypeJson({ name, ...description });
   } catch (cause) {
     const problem = await loadProblem(folder.path, folder.entry, cause);

@@ -168,7 +168,7 @@ export class MasterThread {
   #spawn(): Worker {
     const kind = masterThreadKind(this.#setup);
     const spare = this.#spares?.take(kind);
-    const thread = spare?.worker ?? startWorker(kind.entry, this.#mark, kind.heapMb, this.#setup);
+    const thread = spare?.worker ?? startWorker(kind, this.#mark, this.#setup);
     spare?.worker.postMessage(this.#setup);
     this.#error = null;
     this.#hasExitHandlers = false;

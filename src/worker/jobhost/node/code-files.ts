@@ -8,7 +8,8 @@
 import { chmod, mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { badCode, type CodeFile } from '../../../jobtype/code/manifest.ts';
-import { digestOf, foldersOf, type ListedFile } from '../protocol/code-folder.ts';
+import { digestOf } from '../loader/installed-files.ts';
+import { foldersOf, type ListedFile } from '../protocol/code-folder.ts';
 
 /** @throws PolarisError BAD_CODE for names that this file system cannot have; errors of the disk */
 export async function unpack(files: readonly CodeFile[], folder: string, signal: AbortSignal): Promise<ListedFile[]> {

@@ -65,6 +65,7 @@ import { recordsDirOf } from '../protocol/process-records.ts';
 import { setUpMsOf } from '../protocol/set-up.ts';
 import { emptySpool } from '../protocol/spool-files.ts';
 import { CodeCache, type CodeCacheOptions } from './code-cache.ts';
+import { EditWarnings } from './edit-warnings.ts';
 import { type HostedJob, HostProcess } from './host-process.ts';
 import { type HostedType, hostedType, openModule } from './hosted-type.ts';
 import { JobLines, type JobLinesOptions } from './job-lines.ts';
@@ -148,6 +149,7 @@ export class NodeExecutor implements Executor {
   /** Each idle host has a timer. Hosts are in order of last use: the one that was idle longest comes first. */
   readonly #hosts = new Map<HostProcess, NodeJS.Timeout | undefined>();
   readonly #spare: SpareHost;
+  readonly #editWarnings: EditWarnings;
   /** The tenures of hosts after which a next job was expected. */
   readonly #followed = new WeakSet<object>();
   readonly #hostOf = new Map<Epoch, HostProcess>();
@@ -173,6 +175,7 @@ export class NodeExecutor implements Executor {
     this.#options = options;
     this.#loaded = new Map(options.types);
     this.#spare = new SpareHost(options.hostEntry);
+    this.#editWarnings = new EditWarnings(options);
     this.types = [...options.types.values()].map((type) => type.info);
     this.brokenTypes = options.brokenTypes ?? [];
     const { takesCode = true, localCwd, writtenDir } = options;
@@ -466,6 +469,7 @@ export class NodeExecutor implements Executor {
   #hostFor(order: HostedJob, type: HostedType): HostProcess {
     const own = this.#hostOfJob(order, type);
     if (own !== null) return own;
+    this.#editWarnings.check(order.job, type);
     for (const host of this.#hosts.keys()) {
       if (!host.canTake(order, type) || this.#hasMaster(host)) continue;
       host.take(order);

@@ -210,9 +210,9 @@ export class HostProcess {
 
   /** Whether an idle host can run this job instead of its last one. The folder of sent code belongs to one job. */
   canTake(job: HostedJob, type: HostedType): boolean {
-    // The threads of a job with broadcast tables still hold them in memory.
-    const isFree = this.isIdle && this.#isClean && this.#tableBytesMax === 0 && type.code === undefined;
-    return isFree && this.#serves(job, type);
+    // Only the threads of a bundled type outlive their job, and they would still hold its broadcast tables.
+    const holdsTables = this.#tableBytesMax > 0 && type.info.isBundled === true;
+    return this.isIdle && this.#isClean && !holdsTables && type.code === undefined && this.#serves(job, type);
   }
 
   /**

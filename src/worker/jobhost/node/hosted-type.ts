@@ -15,7 +15,7 @@ import { relativeTo } from '../protocol/source-lines.ts';
 import type { CodeCache } from './code-cache.ts';
 import type { LoadedType, LoadedTypes } from './type-loader.ts';
 
-export interface HostedType extends Pick<LoadedType, 'kind' | 'files'> {
+export interface HostedType extends Pick<LoadedType, 'kind' | 'snapshot' | 'files' | 'imported'> {
   readonly info: Pick<JobTypeInfo, 'name' | 'hash' | 'isBundled' | 'collects'>;
   /** Without a module, the host imports the entry of the sent code. */
   readonly module?: string;
@@ -56,7 +56,7 @@ export function isSameType(one: HostedType, other: HostedType): boolean {
 
 /** @param observe is called if the type has sent code. The leader repeats a fetch that fails, with another host. */
 export function openModule(
-  { module, files: installed, code }: HostedType,
+  { module, snapshot, files: installed, code }: HostedType,
   cache: CodeCache,
   observe: () => TransferObserver,
 ): HostModule {
@@ -69,14 +69,14 @@ export function openModule(
     );
   }
   return {
-    path: module,
     withoutFolder: (text) => text,
     whenReady(ready, failed) {
-      if (lease === undefined) return ready({ module: must(module, 'an installed type has a module'), installed });
+      if (lease === undefined)
+        return ready({ module: must(module, 'an installed type has a module'), snapshot, installed });
       lease.ready.then(
         (setup) => {
           this.withoutFolder = relativeTo(setup.directory);
-          ready({ module: module ?? join(setup.directory, setup.manifest.entry), installed, code: setup });
+          ready({ module: module ?? join(setup.directory, setup.manifest.entry), snapshot, installed, code: setup });
         },
         (thrown) => failed(failedSetUp(thrown)),
       );

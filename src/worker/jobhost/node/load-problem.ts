@@ -4,6 +4,8 @@
 import { readFile } from 'node:fs/promises';
 import { basename, sep } from 'node:path';
 import { errorText } from '../../../base/errors.ts';
+import { unexportedClass } from '../../../jobtype/export-mistakes.ts';
+import type { Described } from './type-describer.ts';
 
 const PLACED = /^[^\s:]+:\d+: /;
 
@@ -17,6 +19,17 @@ export async function loadProblem(folder: string, entry: string, thrown: unknown
   const file = basename(entry);
   const line = lineOf(reason, await readFile(entry, 'utf8').catch(() => ''));
   return `${file}${line === null ? '' : `:${line}`}: ${reason}`;
+}
+
+/** Returns a probable mistake in a user's job type with its file and line, or null. */
+export async function typeWarning(
+  folder: string,
+  entry: string,
+  { warning, overseen }: Described['description'],
+): Promise<string | null> {
+  // The bundler drops an unused class, so only the source has it.
+  const found = warning ?? (overseen ? null : unexportedClass(await readFile(entry, 'utf8')));
+  return found === null ? null : loadProblem(folder, entry, found);
 }
 
 /** The line of the static member or class that the reason names; null without one. */

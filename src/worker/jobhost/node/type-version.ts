@@ -1,62 +1,71 @@
 /**
  * The version of an installed job type, which its worker offers: SHA-256 in hex over the names and contents of all
- * files of its folder, in alphabetical order.
+ * files of its folder, in alphabetical order, and then of the user's files that it imports from elsewhere.
  *
  * A job type may write into its folder. So only files with code must stay as they were (protocol/job-module.ts).
  */
 import { createHash } from 'node:crypto';
 import { type Dirent, statSync } from 'node:fs';
-import { readdir, readFile } from 'node:fs/promises';
-import { basename, join, relative, sep } from 'node:path';
+import { readdir, realpath } from 'node:fs/promises';
+import { join, relative, sep } from 'node:path';
 import { MIB } from '../../../base/units.ts';
 import { isOfFinder } from '../../../jobtype/code/manifest.ts';
-import { digestOf, stampOf } from '../protocol/code-folder.ts';
-import type { InstalledFile } from '../protocol/host-messages.ts';
+import { type InstalledFile, readInstalled } from '../loader/installed-files.ts';
 
 /** Limits for the folder of a job type, which is read and hashed when the node starts. */
 export const JOB_TYPE_FILES_MAX = 10_000;
 export const JOB_TYPE_BYTES_MAX = 256 * MIB;
 
-/** Files that count as code. TypeScript files do not, since they were compiled when the node started. */
+/** Files that count as code, unless they were compiled when the node started. */
 const CODE_FILE = /\.(?:[cm]?js|node|wasm|py|sh)$/;
-const IMPORTED_JSON = /\b(?:from|import|require)\s*\(?\s*['"]\.[^'"\n]*?([^'"/\n]+\.json)['"]/g;
-/** Upper bound on the timestamp resolution of common file systems. The stamp of a younger file is not trusted. */
-const CLOCK_TICK_MS = 2_000;
+
+/** A file of the user that a job type imports. The path is the real one. */
+export interface ImportedFile extends InstalledFile {
+  /** Whether threads load it from the snapshot, and not from the disk. */
+  readonly isCompiled: boolean;
+  /** Whether only a computed path leads to it. Such JSON may be data, which the job type rewrites. */
+  readonly isComputed: boolean;
+}
 
 interface TypeVersion {
   readonly hash: string;
-  /** The files that contain code. */
+  /** The files of the folder that contain code, and that threads load from the disk. */
   readonly files: readonly InstalledFile[];
 }
 
-export async function readVersion(folder: string): Promise<TypeVersion> {
+export async function readVersion(folder: string, imported: readonly ImportedFile[] = []): Promise<TypeVersion> {
   const entries = await readdir(folder, { recursive: true, withFileTypes: true });
   const counted = entries.filter((entry) => isFile(entry, folder) && !isOfFinder(entry.name));
-  const paths = counted.map((entry) => join(entry.parentPath, entry.name));
-  if (paths.length > JOB_TYPE_FILES_MAX) {
-    throw new Error(`${paths.length} files; a job type may have ${JOB_TYPE_FILES_MAX}`);
+  if (counted.length > JOB_TYPE_FILES_MAX) {
+    throw new Error(`${counted.length} files; a job type may have ${JOB_TYPE_FILES_MAX}`);
   }
-  const named = paths.map((path) => ({ path, name: relative(folder, path).split(sep).join('/') }));
-  named.sort((left, right) => (left.name < right.name ? -1 : 1));
+  const inFolder = counted.map((entry) => ({ path: join(entry.parentPath, entry.name) }));
+  const importedAt = new Map(imported.map((file) => [file.path, file]));
+  const elsewhere = new Map(importedAt);
   const hash = createHash('sha256');
   const files: InstalledFile[] = [];
-  const imported = new Set<string | undefined>();
   let bytes = 0;
-  for (const { path, name } of named) {
-    const stats = statSync(path);
-    const content = await readFile(path);
+  for (const { path, name } of inOrderOfNames(folder, inFolder)) {
+    const { file, content } = await readInstalled(path);
     bytes += content.length;
     if (bytes > JOB_TYPE_BYTES_MAX) throw new Error(`more than ${JOB_TYPE_BYTES_MAX} bytes of files`);
     // Include the lengths, so that different folders never produce the same bytes.
     hash.update(`${Buffer.byteLength(name)} ${name} ${content.length}\n`).update(content);
-    if (!CODE_FILE.test(name) && !name.endsWith('.json')) continue;
-    const stamp = Date.now() - stats.ctimeMs > CLOCK_TICK_MS ? stampOf(stats) : null;
-    files.push({ path, stamp, digest: digestOf(content) });
-    if (!name.endsWith('js') || name.includes('node_modules/')) continue;
-    for (const [, json] of content.toString().matchAll(IMPORTED_JSON)) imported.add(json);
+    const real = await realpath(path);
+    const { isCompiled = false, isComputed = true } = importedAt.get(real) ?? {};
+    if (!isCompiled && (CODE_FILE.test(name) || !isComputed)) files.push(file);
+    elsewhere.delete(real);
   }
-  const isCode = ({ path }: InstalledFile): boolean => CODE_FILE.test(path) || imported.has(basename(path));
-  return { hash: hash.digest('hex'), files: files.filter(isCode) };
+  for (const { name, digest } of inOrderOfNames(await realpath(folder), [...elsewhere.values()])) {
+    hash.update(`${Buffer.byteLength(name)} ${name} ${digest}\n`);
+  }
+  return { hash: hash.digest('hex'), files };
+}
+
+/** The names are relative to the folder, so a project has the same version wherever it lies. */
+function inOrderOfNames<File extends { readonly path: string }>(folder: string, files: readonly File[]) {
+  const named = files.map((file) => ({ ...file, name: relative(folder, file.path).split(sep).join('/') }));
+  return named.sort((left, right) => (left.name < right.name ? -1 : 1));
 }
 
 /**

@@ -14,7 +14,7 @@ import { observedOnce } from '../../../data/blobs/blob-retry.ts';
 import type { TaskBlobs, TransferObserver } from '../../../protocol/interfaces/env.ts';
 import type { KeyedJob } from '../../../protocol/wire/partition-messages.ts';
 import type { TransferKind } from '../../../protocol/wire/worker-troubles.ts';
-import { codeEntry } from '../protocol/code-entries.ts';
+import { bundledEntry } from '../protocol/code-entries.ts';
 import type { JobLine } from '../protocol/host-messages.ts';
 import type { HostModule } from '../protocol/host-module.ts';
 import { captureOutput } from '../protocol/log-lines.ts';
@@ -74,7 +74,7 @@ export class PartitionHost {
     this.#blobs = blobs();
     this.#observeRead = (name) => observe('fetch keyed state', job.id, name);
     this.#heapMb = job.memoryMb ?? defaultHeapMb;
-    const child = forkDetached(codeEntry('partition', { module: module.path }), [], {
+    const child = forkDetached(bundledEntry('partition'), [], {
       execArgv: [`--max-old-space-size=${this.#heapMb}`],
       env: withoutSecrets(process.env),
     });

@@ -3,35 +3,66 @@
  * kills it after the last answer.
  */
 
+import { realpathSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { errorText } from '../../../base/errors.ts';
+import { errorCodeOf, errorText } from '../../../base/errors.ts';
+import { saveCodeCache } from '../../../base/system/compiled-code.ts';
 import { ignoreDebuggerSignal } from '../../../base/system/debugger-signal.ts';
 import { PACKAGE_DIR } from '../../../base/system/package.ts';
 import { describeExports, exportsWarning } from '../../../jobtype/exported-type.ts';
+import type { Reached } from '../loader/import-graph.ts';
+import { ModuleLoader } from '../loader/module-loader.ts';
+import type { DescribeOrder, LoadFailure } from '../protocol/describe-messages.ts';
 import { closeInheritedFiles } from '../protocol/inherited-files.ts';
-import { showSourceLines } from '../protocol/source-lines.ts';
 import { changedZoneWarning } from '../protocol/time-zone.ts';
 
-ignoreDebuggerSignal();
-closeInheritedFiles();
-for (const module of process.argv.slice(2)) {
-  showSourceLines(module);
-  try {
-    const exported = await import(pathToFileURL(module).href);
-    const ofZone = changedZoneWarning(false);
-    const description = describeExports(exported);
-    process.send?.({ ok: true, module, description, warning: exportsWarning(exported) ?? ofZone });
-  } catch (thrown) {
-    // The next module must not inherit the zone.
-    changedZoneWarning(false);
-    process.send?.({ ok: false, error: `${placeIn(thrown)}${errorText(thrown)}`, isUnlinked: isUnlinked(thrown) });
+async function main({ modules, snapshot }: DescribeOrder): Promise<void> {
+  ignoreDebuggerSignal();
+  closeInheritedFiles();
+  if (snapshot === undefined) process.setSourceMapsEnabled(true);
+  const loader = snapshot === undefined ? null : ModuleLoader.ofThread({ snapshot, isObserved: true });
+  for (const module of modules) {
+    const answer = await describe(module, loader);
+    saveCodeCache();
+    process.send?.(answer);
   }
 }
 
-/** Whether Node.js could not parse a module or find what it imports. */
-function isUnlinked(thrown: unknown): boolean {
-  const code = String((thrown as { readonly code?: unknown } | null)?.code);
-  return thrown instanceof SyntaxError || /MODULE_NOT_FOUND$|^ERR_(?:\w*IMPORT|UNKNOWN_FILE_EXTENSION)/.test(code);
+async function describe(module: string, loader: ModuleLoader | null): Promise<object> {
+  let isLoaded = false;
+  try {
+    const exported = await (loader === null ? import(pathToFileURL(module).href) : loader.import(module));
+    isLoaded = true;
+    const ofZone = changedZoneWarning(false);
+    const description = describeExports(exported);
+    const loaded = loader === null ? [] : loadedBy(realpathSync(module), loader);
+    return { ok: true, module, description, warning: exportsWarning(exported) ?? ofZone, loaded };
+  } catch (thrown) {
+    // The next module must not inherit the zone.
+    changedZoneWarning(false);
+    return { ok: false, error: placeIn(thrown) + errorText(thrown), failure: isLoaded ? 'exports' : failureOf(thrown) };
+  }
+}
+
+/** The files that a module has imported, directly or not. An earlier job type may have loaded them first. */
+function loadedBy(entry: string, { edges }: ModuleLoader): Reached[] {
+  const importsOf = new Map<string, string[]>();
+  for (const [importer, file] of edges) importsOf.set(importer, [...(importsOf.get(importer) ?? []), file]);
+  const { cache } = createRequire(entry);
+  const reached = new Map<string, Reached['kind']>([[entry, 'import']]);
+  for (const importer of reached.keys()) {
+    for (const file of importsOf.get(importer) ?? []) if (!reached.has(file)) reached.set(file, 'import');
+    for (const { filename } of cache[importer]?.children ?? []) if (filename) reached.set(filename, 'require');
+  }
+  return Array.from(reached, ([file, kind]) => ({ file, kind }));
+}
+
+function failureOf(thrown: unknown): LoadFailure {
+  const isOfNode = /MODULE_NOT_FOUND$|^ERR_(?:\w*IMPORT|REQUIRE|PACKAGE|UNKNOWN_FILE_EXTENSION)/;
+  const isOfCompiler = thrown instanceof Error && 'errors' in thrown && 'warnings' in thrown;
+  if (thrown instanceof SyntaxError || isOfCompiler || isOfNode.test(String(errorCodeOf(thrown)))) return 'link';
+  return thrown instanceof ReferenceError || thrown instanceof TypeError ? 'value' : 'thrown';
 }
 
 /**
@@ -47,3 +78,6 @@ function placeIn(thrown: unknown): string {
   }
   return '';
 }
+
+// A job type may be a script too, which must not take the order for its arguments.
+void main(JSON.parse(String(process.argv.pop())));

@@ -31,7 +31,7 @@ import { bytesOfTables } from '../../../state/model/broadcast-tables.ts';
 import { isFunction } from '../../../state/model/job-code.ts';
 import { traitsOf } from '../../../state/model/job-traits.ts';
 import { MasterThread } from '../masters/master-thread.ts';
-import { codeEntry, masterThreadKind, runsBundledCode, SPARE_THREADS_MAX } from '../protocol/code-entries.ts';
+import { masterThreadKind, SPARE_THREADS_MAX, taskEntry } from '../protocol/code-entries.ts';
 import { CodeFolder } from '../protocol/code-folder.ts';
 import { DeadlineTimer } from '../protocol/deadline-timer.ts';
 import type {
@@ -66,7 +66,6 @@ import { preparePipes } from './output-pipes.ts';
 import { PointPrograms } from './point-programs.ts';
 import { Program } from './program.ts';
 import { standingCommandOf } from './program-command.ts';
-import { hasSelfContainedType } from './self-contained.ts';
 import { StandingPrograms } from './standing-programs.ts';
 import { startWatchdog } from './watchdog.ts';
 
@@ -140,13 +139,12 @@ class Host {
       version: code.version,
       openedDir: code.openedDir,
     };
-    const isSelfContained = hasSelfContainedType(setup);
-    this.#threadSetup = { module, installed, code: unpacked, isSelfContained, worker, heapMb, secrets };
+    this.#threadSetup = { module, snapshot: setup.snapshot, installed, code: unpacked, worker, heapMb, secrets };
     this.#folder = code && new CodeFolder(code, logLine);
     withoutFolder = code ? relativeTo(code.directory) : null;
     this.#secrets = new HostSecrets(secrets, (value) => report({ type: 'secret', value }));
     this.#threads = new JobThreads({
-      entry: codeEntry('task', this.#threadSetup),
+      entry: taskEntry(this.#threadSetup),
       setup: {
         ...this.#threadSetup,
         codeHash,
@@ -303,10 +301,7 @@ class Host {
   #expectJob(): void {
     const forTasks = Array(Math.min(this.#threads.usedUpCount, SPARE_THREADS_MAX)).fill(this.#threads.kind);
     const needsMaster = this.#masterThread !== null && !this.#keepsMasterThread;
-    const kinds = [...forTasks, ...(needsMaster ? [masterThreadKind(this.#threadSetup)] : [])];
-    // An unbundled thread takes about 25 MB, as much as three others.
-    const isBundled = this.#threadSetup.isSelfContained || runsBundledCode(this.#setup);
-    spares.fill(isBundled ? kinds : kinds.slice(0, 1));
+    spares.fill([...forTasks, ...(needsMaster ? [masterThreadKind(this.#threadSetup)] : [])]);
   }
 
   /**

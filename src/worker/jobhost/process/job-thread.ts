@@ -212,7 +212,7 @@ export class JobThread {
     this.#events = events;
     this.#setup = setup;
     const data: JobThreadData = { ...setup, progress: this.#memory };
-    this.#worker = spare ?? startWorker(entry, mark, setup.heapMb, data);
+    this.#worker = spare ?? startWorker({ entry, heapMb: setup.heapMb }, mark, data);
     spare?.postMessage(data);
     this.#worker.on('message', (reports: readonly ThreadReport[]) => {
       for (const report of reports) this.#receive(report);

@@ -173,7 +173,8 @@ export class JobThreads {
 
   get kind(): ThreadKind {
     const { entry, setup } = this.#options;
-    return { entry, heapMb: this.#shared === null ? setup.heapMb : this.#sharedHeapMb };
+    const heapMb = this.#shared === null ? setup.heapMb : this.#sharedHeapMb;
+    return { entry, heapMb, hasLoader: setup.snapshot !== undefined };
   }
 
   /** The number of threads that no other job can use. */
@@ -364,7 +365,7 @@ export class JobThreads {
     const spare = spares?.take({ entry, heapMb });
     if (spare !== undefined) return spare;
     const mark = nextMark();
-    return { worker: startWorker(entry, mark, heapMb), mark };
+    return { worker: startWorker({ entry, heapMb }, mark), mark };
   }
 
   /**

@@ -7,7 +7,6 @@
  * Invariant: nothing that the job has written is deleted here.
  */
 
-import { createHash } from 'node:crypto';
 import {
   chmodSync,
   linkSync,
@@ -16,7 +15,6 @@ import {
   readFileSync,
   renameSync,
   rmSync,
-  type Stats,
   symlinkSync,
   utimesSync,
   writeFileSync,
@@ -25,6 +23,7 @@ import { dirname, join, resolve } from 'node:path';
 import { errorText } from '../../../base/errors.ts';
 import { orNull } from '../../../base/failures/or-null.ts';
 import { namedFolders } from '../../../jobtype/code/manifest.ts';
+import { digestOf, stampOf } from '../loader/installed-files.ts';
 import { SetUpError } from './set-up.ts';
 import { relativeTo } from './source-lines.ts';
 import type { UnpackedCode } from './unpacked-code.ts';
@@ -194,13 +193,4 @@ export function foldersOf(files: readonly { readonly path: string }[]): string[]
     for (let folder = dirname(path); folder !== '.'; folder = dirname(folder)) folders.add(folder);
   }
   return [...folders].sort();
-}
-
-export function digestOf(content: Uint8Array): string {
-  return createHash('sha256').update(content).digest('base64');
-}
-
-/** Changes when the file is written or replaced. */
-export function stampOf({ ino, size, mode, mtimeMs, ctimeMs }: Stats): string {
-  return `${ino} ${size} ${mode} ${mtimeMs} ${ctimeMs}`;
 }

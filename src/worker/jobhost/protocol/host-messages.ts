@@ -23,6 +23,7 @@ import type {
 } from '../../../protocol/interfaces/env.ts';
 import type { Admission, Demand, TaskOrder, WaitSample } from '../../../protocol/wire/messages.ts';
 import type { Doubt } from '../../../state/model/doubts.ts';
+import type { InstalledFile } from '../loader/installed-files.ts';
 import type { CodeSetup } from './code-folder.ts';
 import type { DataAnswer, DataRequest } from './data-messages.ts';
 import type { HostMemory } from './memory-limits.ts';
@@ -31,27 +32,15 @@ import type { RevealedSecret } from './revealed-secrets.ts';
 import type { FailedSetUp } from './set-up.ts';
 import type { UnpackedCode } from './unpacked-code.ts';
 
-/** A file with code of an installed job type, as the node found it. */
-export interface InstalledFile {
-  /** The absolute path. */
-  readonly path: string;
-  /**
-   * While this stamp matches, the file need not be read. Null if the file was so new that another write might not
-   * change its stamp.
-   */
-  readonly stamp: string | null;
-  readonly digest: string;
-}
-
 /** Where a thread or process finds its job type. */
 export interface ModuleSetup<Code extends UnpackedCode = CodeSetup> {
-  /** Absolute path of the `index.js` of the job type, or of the entry of sent code. */
+  /** Absolute path of the `index.js` or `index.ts` of the job type, or of the entry of sent code. */
   readonly module: string;
+  /** The path of the snapshot of an installed type that needs the loader. */
+  readonly snapshot?: string | undefined;
   /** These files of a user's installed type must be as the node found them. */
   readonly installed?: readonly InstalledFile[] | undefined;
   readonly code?: Code | undefined;
-  /** The job host sets this for a user's job type that can run on a bundled entry point (process/self-contained.ts). */
-  readonly isSelfContained?: boolean;
 }
 
 /** The task for which sent code is set up. */
@@ -148,6 +137,8 @@ export interface ExpectOrder {
 export interface ThreadKind {
   readonly entry: string;
   readonly heapMb: number;
+  /** A spare thread of this kind starts its import hooks ahead. */
+  readonly hasLoader?: boolean;
 }
 
 /** Makes a host that has no setup yet start these threads. This order has no answer. */

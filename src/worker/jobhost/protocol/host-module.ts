@@ -6,8 +6,6 @@ import type { ModuleSetup } from './host-messages.ts';
 import type { FailedSetUp } from './set-up.ts';
 
 export interface HostModule {
-  /** Path of the module of an installed job type. */
-  readonly path: string | undefined;
   /** Calls either `ready` or `failed`, once. For an installed type, the call is synchronous. */
   whenReady(ready: (setup: ModuleSetup) => void, failed: (failed: FailedSetUp) => void): void;
   /** Makes the paths of sent code in a text relative, once that code is ready. */

@@ -57,6 +57,10 @@ export function failedSetUp(thrown: unknown, directory?: string): FailedSetUp {
  * @param sent is undefined for other code
  */
 export function missingModuleAdvice(thrown: unknown, sent: unknown): string {
-  const isMissing = sent !== undefined && /^(?:ERR_)?MODULE_NOT_FOUND$/.test(String(errorCodeOf(thrown)));
-  return isMissing ? '. Sent code is a bundle without that module: install it as a job type, with --jobs DIR' : '';
+  const isMissing =
+    /^(?:ERR_)?MODULE_NOT_FOUND$/.test(String(errorCodeOf(thrown))) ||
+    errorText(thrown).startsWith('Module not found in bundle');
+  return isMissing && sent !== undefined
+    ? '. Sent code is a bundle without that module: install it as a job type, with --jobs DIR'
+    : '';
 }

@@ -7,17 +7,6 @@ import { pathToFileURL } from 'node:url';
 import { traceWithCauses } from '../../../base/secrets/error-causes.ts';
 import { PACKAGE_DIR } from '../../../base/system/package.ts';
 
-/** How the names of compiled modules end. */
-export const COMPILED_SUFFIX = '.ts.mjs';
-
-/**
- * Enables source maps for compiled or sent code. Call it before the import. They stay off for other job types, since
- * Node.js would read the source maps of all modules.
- */
-export function showSourceLines(module: string, isSent = false): void {
-  if (isSent || module.endsWith(COMPILED_SUFFIX)) process.setSourceMapsEnabled(true);
-}
-
 /** A function that makes the paths and URLs of files in a folder relative. */
 export function relativeTo(directory: string): (text: string) => string {
   const url = pathToFileURL(directory).href;

@@ -33,9 +33,9 @@ export class SpareThreads {
     this.#threads.unshift(...filled);
   }
 
-  #start({ entry, heapMb }: ThreadKind): SpareThread {
+  #start(kind: ThreadKind): SpareThread {
     const mark = this.#nextMark();
-    return { worker: startWorker(entry, mark, heapMb), mark };
+    return { worker: startWorker(kind, mark), mark };
   }
 
   /** @param thread a thread that waits for a new setup */

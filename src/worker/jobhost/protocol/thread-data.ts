@@ -10,13 +10,16 @@ import type { ThreadSetup } from './host-messages.ts';
 export const EMPTY_MODULE = builtPath('empty.mjs');
 
 export const threadData: { setup: ThreadSetup | null } = { setup: workerData?.setup ?? null };
+const hasLoader = workerData?.hasLoader === true;
 // Job code may read `workerData`, and must find the same in a spare thread as in a new one.
 delete workerData?.setup;
+delete workerData?.hasLoader;
 
 /**
  * Loads modules in a spare thread, along with Node's loader of ES modules. Errors are left to the code that needs the
  * modules.
  */
 export function preload(imports: readonly Promise<unknown>[]): void {
-  void Promise.allSettled([...imports, import(pathToFileURL(EMPTY_MODULE).href)]);
+  const hooks = hasLoader && import('../loader/module-loader.ts').then((loader) => loader.startHooksThread());
+  void Promise.allSettled([...imports, hooks, import(pathToFileURL(EMPTY_MODULE).href)]);
 }

@@ -4,13 +4,13 @@
 import { Worker } from 'node:worker_threads';
 import { JOB_LOG_LINES_PER_SECOND } from '../../../base/limits.ts';
 import { ownSecrets } from '../../../base/secrets/job-secrets.ts';
-import type { JobLine, ThreadSetup } from './host-messages.ts';
+import type { JobLine, ThreadKind, ThreadSetup } from './host-messages.ts';
 import { captureLines } from './log-lines.ts';
 import { MARK_VARIABLE } from './started-processes.ts';
 
-export function startWorker(entry: string, mark: string, heapMb: number, setup?: ThreadSetup): Worker {
+export function startWorker({ entry, heapMb, hasLoader }: ThreadKind, mark: string, setup?: ThreadSetup): Worker {
   return new Worker(entry, {
-    workerData: { setup },
+    workerData: { setup, hasLoader },
     env: { ...process.env, [MARK_VARIABLE]: mark },
     execArgv: [],
     resourceLimits: { maxOldGenerationSizeMb: heapMb },

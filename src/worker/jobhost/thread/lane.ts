@@ -39,7 +39,7 @@ import { openThreadSecrets } from '../protocol/revealed-secrets.ts';
 import { SendingMeter } from '../protocol/sending-meter.ts';
 import { failedSetUp, missingModuleAdvice, SetUpError } from '../protocol/set-up.ts';
 import { SharedProgress } from '../protocol/shared-progress.ts';
-import { placeIn, showSourceLines, taskTrace } from '../protocol/source-lines.ts';
+import { placeIn, taskTrace } from '../protocol/source-lines.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
 import { changedZoneWarning } from '../protocol/time-zone.ts';
 import { gaplessParts } from './gapless-parts.ts';
@@ -185,7 +185,7 @@ export class Lane {
       if (isFunction(code.manifest)) {
         const [{ functionType }] = await importsForFunctions();
         // Enable source maps only after the imports above, whose time they would double.
-        if (code.manifest.kind !== 'python') showSourceLines(this.#setup.module, true);
+        if (code.manifest.kind !== 'python') process.setSourceMapsEnabled(true);
         const type = await functionType(code, JSON.parse(metadata), job, this.#surroundings);
         this.#loaded = { type, partition: null, master: null };
       } else await this.#load();

@@ -1,12 +1,10 @@
 /**
- * The modules of job types: `index.js` as it is or linked, or `index.ts` compiled.
+ * The folder of a job type, which has an `index.js` or an `index.ts`.
  *
  * With both, `index.js` runs: it is what a build has left next to its source.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { compileInstalled } from './type-compiler.ts';
-import { linkInstalled } from './type-linker.ts';
 
 const SCRIPT = 'index.js';
 const SOURCE = 'index.ts';
@@ -26,12 +24,4 @@ export function typeFolder(name: string, path: string): TypeFolder | null {
   const [hasScript, hasSource] = [SCRIPT, SOURCE].map((file) => existsSync(join(path, file)));
   if (!hasScript && !hasSource) return null;
   return { name, path, entry: join(path, hasScript ? SCRIPT : SOURCE), hasUnusedSource: hasScript === hasSource };
-}
-
-/** Returns the absolute path of the module. @throws Error that names file and line */
-export async function typeModule(folder: TypeFolder, compiledDir: string): Promise<string> {
-  const { entry } = folder;
-  if (/\.[cm]?ts$/.test(entry)) return compileInstalled(folder, compiledDir, { withScripts: false });
-  const linked = await linkInstalled(entry, join(compiledDir, `${folder.name}.linked`));
-  return linked ?? entry;
 }

@@ -1,0 +1,110 @@
+/**
+ * Lets `require` load the sources of a snapshot and the provided packages. Node.js 20 has no public hooks for it, so its
+ * loader is patched as tsx and ts-node do.
+ */
+import Module, { createRequire, isBuiltin } from 'node:module';
+import { dirname } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { types } from 'node:util';
+import type { ModuleFinder } from './module-finder.ts';
+import { type CommonJsHelpers, HELPERS } from './source-compiler.ts';
+
+interface LoadingModule {
+  exports: unknown;
+  _compile(code: string, path: string, format: 'commonjs'): void;
+}
+
+type Load = (module: LoadingModule, path: string) => void;
+
+interface Internals {
+  _resolveFilename(specifier: string, parent: Module | null | undefined, isMain?: boolean, options?: object): string;
+  readonly _extensions: Record<string, Load | undefined>;
+}
+
+export function addRequireHooks(finder: ModuleFinder): void {
+  const loader = Module as unknown as Internals;
+  const resolveAsNode = loader._resolveFilename;
+  loader._resolveFilename = function (specifier, parent, isMain, options) {
+    const importer = parent?.filename;
+    const asNode = (): string => resolveAsNode.call(this, specifier, parent, isMain, options);
+    if (!importer || isBuiltin(specifier) || (options !== undefined && 'paths' in options)) return asNode();
+    const found = finder.find(specifier, importer, 'require');
+    try {
+      return found ?? asNode();
+    } catch (thrown) {
+      const missing = finder.findMissing(specifier, importer, 'require');
+      if (missing === null) throw thrown;
+      return missing;
+    }
+  };
+  if (!finder.hasSources) return;
+
+  const evaluate = evaluator(finder.snapshot.form === 'commonjs');
+  const loadScript = loader._extensions['.js'];
+  // Node.js gives files with any other extension to the loader of `.js`.
+  for (const extension of ['.js', '.json', '.ts', '.tsx']) {
+    const loadAsNode = loader._extensions[extension] ?? loadScript;
+    loader._extensions[extension] = (module, path) => {
+      const compiled = finder.moduleAt(path, 'require');
+      if (compiled === null) loadAsNode?.(module, path);
+      else if (compiled.format === 'json') module.exports = JSON.parse(compiled.code);
+      else evaluate(module, path, compiled.code);
+    };
+  }
+}
+
+/** @param isAsTsx a default import follows the mark `__esModule` of any module */
+function evaluator(isAsTsx: boolean): (module: LoadingModule, path: string, code: string) => void {
+  const loading = new Set<LoadingModule>();
+  const ofSources = new WeakSet<object>();
+  const isDefault = (exported: unknown): boolean => {
+    if (isAsTsx || !isObject(exported) || types.isModuleNamespaceObject(exported)) return false;
+    if (ofSources.has(exported) || [...loading].some((module) => module.exports === exported)) return false;
+    return !Reflect.get(exported, '__esModule') || !addNamesToDefault(exported);
+  };
+  return (module, path, code) => {
+    const helpers: CommonJsHelpers = { meta: metaOf(path), isDefault };
+    Object.defineProperty(module, Symbol.for(HELPERS), { value: helpers });
+    loading.add(module);
+    try {
+      module._compile(code, path, 'commonjs');
+    } finally {
+      loading.delete(module);
+    }
+    if (isObject(module.exports)) ofSources.add(module.exports);
+  };
+}
+
+/**
+ * Lets one value serve both readings of `import x from 'compiled-package'`: an ES module gets all exports and calls
+ * `x.default()`, whereas tsx gets the default export and calls `x()`. Returns false if no value can.
+ */
+function addNamesToDefault(exported: object): boolean {
+  const value: unknown = Reflect.get(exported, 'default');
+  if (!isObject(value) || !Object.isExtensible(value)) return false;
+  const names = Object.keys(exported).filter((name) => name !== '__esModule');
+  if (names.some((name) => name in value && Reflect.get(value, name) !== Reflect.get(exported, name))) return false;
+  for (const name of names.filter((one) => !(one in value))) {
+    Object.defineProperty(value, name, {
+      get: () => Reflect.get(exported, name),
+      set(this: object, given: unknown) {
+        Object.defineProperty(this, name, { value: given, writable: true, enumerable: true, configurable: true });
+      },
+      configurable: true,
+    });
+  }
+  return true;
+}
+
+function isObject(value: unknown): value is object {
+  return Object(value) === value;
+}
+
+function metaOf(filename: string): object {
+  const url = pathToFileURL(filename).href;
+  const resolve = (specifier: string): string =>
+    /^(?:\.|\/|\w+:)/.test(specifier)
+      ? new URL(specifier, url).href
+      : pathToFileURL(createRequire(url).resolve(specifier)).href;
+  return { url, filename, dirname: dirname(filename), resolve };
+}

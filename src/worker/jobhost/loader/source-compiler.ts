@@ -1,0 +1,103 @@
+/**
+ * Compiles each source on its own, with the nearest `tsconfig.json`. The caller runs esbuild, since a node must not wait
+ * for it, and `require` must.
+ */
+import { extname, join, resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import type { BuildOptions, Metafile, OutputFile } from 'esbuild';
+import { must } from '../../../base/assert.ts';
+import { inlineMap, unescaped } from '../../../jobtype/code/compiler.ts';
+import type { CompiledModule, Form } from './snapshot.ts';
+
+export type OutputFormat = 'esm' | 'cjs';
+
+/** The property of `module` through which compiled CommonJS gets its `CommonJsHelpers`. */
+export const HELPERS = 'polaris.helpers';
+
+export interface CommonJsHelpers {
+  readonly meta: object;
+  /** Whether a default import of a module gives all its exports, instead of their property `default`. */
+  readonly isDefault: (exported: unknown) => boolean;
+}
+
+export interface BuiltSources {
+  readonly outputFiles: readonly OutputFile[];
+  readonly metafile: Metafile;
+}
+
+/** Nothing is written there. */
+const OUTPUT_DIR = '/compiled';
+/** Reserves a line for the header. */
+const HEADER = '/* header */';
+const REQUIRE = '__polarisRequire';
+const SET_NAME = '((target, value) => Object.defineProperty(target, "name", { value, configurable: true }))(';
+
+/** Either module system gets the variables of the other. */
+const DEFINES = {
+  esm: { require: REQUIRE, __dirname: 'import.meta.dirname', __filename: 'import.meta.filename' },
+  cjs: { 'import.meta': '__polaris.meta' },
+};
+
+/** The options of a build whose metafile lists the imports of each file. */
+export function listingOptions(files: readonly string[], format: OutputFormat) {
+  return {
+    entryPoints: files.map((file, at) => ({ in: file, out: String(at) })),
+    absWorkingDir: '/',
+    outdir: OUTPUT_DIR,
+    format,
+    platform: 'node',
+    target: `node${process.versions.node}`,
+    write: false,
+    metafile: true,
+    logLevel: 'silent',
+  } as const satisfies BuildOptions;
+}
+
+export function compileOptions(files: readonly string[], format: OutputFormat) {
+  return {
+    ...listingOptions(files, format),
+    keepNames: true,
+    define: DEFINES[format],
+    banner: { js: HEADER },
+    sourcemap: 'external',
+    sourcesContent: false,
+  } as const satisfies BuildOptions;
+}
+
+/** @param at the index of the file among those of the build */
+export function outputOf({ outputFiles, metafile }: BuiltSources, at: number) {
+  const path = join(OUTPUT_DIR, `${at}.js`);
+  const { imports, entryPoint = '' } = must(metafile.outputs[path.slice(1)], 'each file has an output');
+  const textOf = (name: string): string => outputFiles.find((file) => file.path === name)?.text ?? '';
+  return { imports, syntax: metafile.inputs[entryPoint]?.format, code: textOf(path), map: textOf(`${path}.map`) };
+}
+
+export function compiledModule(built: BuiltSources, at: number, format: OutputFormat, form: Form): CompiledModule {
+  const { code, map, syntax } = outputOf(built, at);
+  const parsed: { readonly sources: readonly string[] } = JSON.parse(map);
+  const sources = parsed.sources.map((source) => pathToFileURL(resolve(OUTPUT_DIR, unescaped(source))).href);
+  // A function that is passed on as text, as to a browser, cannot call a helper of its module.
+  const named = code.includes('\nvar __name = (target') ? code.replaceAll(/(?<![\w$.#])__name\(/g, SET_NAME) : code;
+  const isConverted = syntax === 'esm';
+  const body = format === 'esm' ? asModule(named) : asCommonJs(named, isConverted && form !== 'commonjs');
+  const text = body + inlineMap({ ...parsed, sources });
+  return { format: format === 'esm' ? 'module' : isConverted ? 'converted' : 'commonjs', code: text };
+}
+
+export function isJson(path: string): boolean {
+  return extname(path) === '.json';
+}
+
+function asModule(code: string): string {
+  const header = `const ${REQUIRE} = process.getBuiltinModule('node:module').createRequire(import.meta.url);`;
+  return code.includes(REQUIRE) ? code.replace(HEADER, header) : code;
+}
+
+/** The code gets a scope of its own, since it may declare `__dirname`. */
+function asCommonJs(code: string, isStrict: boolean): string {
+  const interop = 'var __toESM = (all) => __polarisToESM(all, __polaris.isDefault(all)), __polarisToESM = (';
+  const body = code
+    .replace(HEADER, `((__polaris) => {${isStrict ? '"use strict";' : ''}`)
+    .replace('\nvar __toESM = (', `\n${interop}`);
+  return `${body}})(module[Symbol.for('${HELPERS}')]);\n`;
+}
