@@ -93,6 +93,8 @@ export class Bench {
   readonly dataDir = makeDataDir();
   readonly executor: Executor;
   readonly events: ExecutorEvent[] = [];
+  /** The texts of the executor's warnings. */
+  readonly warnings: unknown[] = [];
   readonly #orders = new Map<Epoch, TaskOrder>();
   #wakeUps: (() => void)[] = [];
   #epoch = 0;
@@ -105,7 +107,11 @@ export class Bench {
     blobs?: TaskBlobs,
     more: Partial<ExecutorOptions> = {},
   ) {
-    const log = { ...SILENT, info: (fields: object, event: string) => this.#log(fields, event) };
+    const log = {
+      ...SILENT,
+      info: (fields: object, event: string) => this.#log(fields, event),
+      warn: (fields: { warning?: string }) => void this.warnings.push(fields.warning),
+    };
     const { dataDir } = this;
     this.executor = createExecutor({
       types: loaded,

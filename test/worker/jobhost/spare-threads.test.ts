@@ -1,7 +1,7 @@
 // @module-tag process
 /** Threads and hosts that were started ahead: they serve the next job, which inherits nothing. */
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { tableFromArrays } from 'apache-arrow';
 import { expect, onTestFinished, test } from 'vitest';
 import { PACKAGE_DIR } from '../../../src/base/system/package.ts';
@@ -103,22 +103,38 @@ test.each([
 );
 
 test.each([
-  ['', 'index.js.mjs'],
-  ['import.meta.url;', 'index.js'],
-  ["import '../outside.js';", 'index.js'],
-  ["import './old.cjs';", 'index.js'],
-  ["import 'apache-arrow/type';", 'index.js'],
-])('a type with %j runs from its %s, and shares the classes of Arrow with its thread', async (line, module) => {
-  const index = `${line} import { Float } from 'apache-arrow';
+  ['index.js', "import { Float } from 'apache-arrow';"],
+  ['index.js', "import { Float } from 'apache-arrow/type';"],
+  ['index.js', "import { Float } from './old.cjs';"],
+  ['index.js', "import { Float } from 'wrapper';"],
+  ['index.ts', "const { Float } = await import('apache-' + 'arrow');"],
+])('an %s with %j shares the classes of Arrow with its thread', async (entry, line) => {
+  const index = `${line}
     export class A { async work(task) { 
-      for await (const { batch } of task.batches()) task.log("shared: " + (batch.schema.fields[0].type instanceof Float));
+      for await (const { batch } of task.batches()) task.log("shared: " + (batch.schema.fields[0].type.constructor.prototype instanceof Float || batch.schema.fields[0].type.constructor === Float));
     } }`;
-  const files = { 'jobs/t/index.js': index, 'jobs/outside.js': 'export {};', 'jobs/t/old.cjs': '' };
-  const { bench, types } = await benchWith(files, true);
-  expect(basename(types.get('t')?.module ?? '')).toBe(module);
+  const files = {
+    [`jobs/t/${entry}`]: index,
+    'jobs/t/old.cjs': "exports.Float = require('apache-arrow').Float;",
+    'node_modules/wrapper/package.json': '{"type":"module"}',
+    'node_modules/wrapper/index.js': "export * from 'apache-arrow';",
+  };
+  const { bench } = await benchWith(files, true);
   const input = await blobs.store(...tableFromArrays({ x: [1.5] }).batches);
   bench.run('t', { input, end: 1 });
   expect(await bench.line(/^shared/)).toBe('shared: true');
+});
+
+test('a host whose job had a broadcast table takes the next job', async () => {
+  const index = `export class A { static plainValues = true; async work(task) {
+    task.log('has ' + (await task.table('centres'))[0].x); for await (const _ of task.points()); } }`;
+  const { bench } = await benchWith({ 'jobs/t/index.js': index });
+  for (const x of [1, 2]) {
+    const tables = [{ name: 'centres', handle: await blobs.store(...tableFromArrays({ x: [x] }).batches) }];
+    expect(await bench.ending(bench.run('t', { job: `round-${x}`, tables }))).toMatchObject({ ending: 'complete' });
+    await bench.line(`has ${x}`);
+  }
+  expect(bench.hostStarts()).toHaveLength(1);
 });
 
 test('the second job with sent code gets a spare host, with a thread for its tasks', needs('/proc'), async () => {

@@ -170,9 +170,7 @@ describe('a directory of job types', () => {
     ['loops', 'for (;;);'],
   ])('a type that never finishes loading is given up: it %s', async (name, source) => {
     const path = write(name, source);
-    await expect(describeAlone(join(path, 'index.js'), {}, 1_000)).rejects.toThrow(
-      'was not loaded after',
-    );
+    await expect(describeAlone(join(path, 'index.js'), {}, 1_000)).rejects.toThrow('was not loaded after');
   });
 
   it('a type that timed out is loaded by a later attempt, and one with an error is not tried again', async () => {

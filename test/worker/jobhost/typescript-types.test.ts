@@ -1,14 +1,14 @@
 /**
  * Job types in TypeScript: compiled when they are loaded, with the packages and the lines of their sources.
  */
-import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { lineOf } from '../../../src/worker/jobhost/node/load-problem.ts';
 import { loadTypes } from '../../../src/worker/jobhost/node/type-loader.ts';
 import { readVersion } from '../../../src/worker/jobhost/node/type-version.ts';
+import { Bench } from './harness.ts';
 import { BUNDLED_DIR } from './paths.ts';
 
 let project: string;
@@ -29,13 +29,6 @@ function write(files: Readonly<Record<string, string>>): void {
 async function load() {
   const [userDir, compiledDir] = [join(project, 'jobs'), join(project, 'compiled')];
   return loadTypes({ bundledDir: BUNDLED_DIR, userDir, compiledDir });
-}
-
-/** What a program prints that imports the compiled module as a job host does. */
-function run(module: string, code: string): string {
-  const program = `process.setSourceMapsEnabled(true); const type = await import(${JSON.stringify(module)}); ${code}`;
-  const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', program], { encoding: 'utf8' });
-  return stdout + stderr;
 }
 
 const GREET = `import { type TaskContext, PolarisError } from 'polarisd';
@@ -70,9 +63,11 @@ test('finds packages above the folder, files beside it, and names the lines of t
     metadataSchema: { required: ['name'] },
     hash: (await readVersion(join(project, 'jobs/greet'))).hash,
   });
-  const printed = run(greet?.module ?? '', 'await new type.Greet().work().catch(({ stack }) => console.log(stack));');
-  expect(printed).toContain(`Error: Hello,PolarisError,${join(project, 'jobs/greet/lib/')}`);
-  expect(printed).toContain(`${join(project, 'jobs/greet/index.ts')}:11:11`);
+  const bench = new Bench(types, true, 1);
+  onTestFinished(() => bench.close());
+  const { error } = await bench.ending(bench.run('greet', {}));
+  expect(error).toContain(`Hello,PolarisError,${join(project, 'jobs/greet/lib/')}`);
+  expect(await bench.line(/at Greet.work/)).toContain(`${join(project, 'jobs/greet/index.ts')}:11:11`);
 });
 
 test('an index.js beside the source runs, and the source counts as unused', { tags: 'process' }, async () => {

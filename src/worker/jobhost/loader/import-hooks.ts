@@ -96,7 +96,8 @@ function facadeOf(path: string, compiled: CompiledModule, finder: ModuleFinder):
   const isConverted = compiled.format === 'converted';
   return [
     `const all = process.getBuiltinModule('node:module').createRequire(${quoted(path)})(${quoted(path)});`,
-    `export default ${compiled.format === 'json' ? 'all' : 'all?.__esModule ? all.default : all'};`,
+    `const main = ${compiled.format === 'json' ? 'all' : 'all?.__esModule ? all.default : all'};`,
+    'export { main as default };',
     ...names.map((name, at) => `const _${at} = all[${quoted(name)}]; export { _${at} as ${quoted(name)} };`),
     // The exports above are copies. `await import()` follows this one, and gets the variables themselves.
     isConverted && !names.includes('then') ? 'export const then = (resolve) => resolve(all);' : '',

@@ -18,6 +18,8 @@ import { closeInheritedFiles } from '../protocol/inherited-files.ts';
 import { changedZoneWarning } from '../protocol/time-zone.ts';
 
 async function main({ modules, snapshot }: DescribeOrder): Promise<void> {
+  // As in a script, this is the exit code if an import awaits something that never happens.
+  process.exitCode = 13;
   ignoreDebuggerSignal();
   closeInheritedFiles();
   if (snapshot === undefined) process.setSourceMapsEnabled(true);

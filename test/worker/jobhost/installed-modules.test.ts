@@ -1,0 +1,270 @@
+// @module-tag process
+/** How the modules of an installed job type load, what its version covers, and what a deploy does to a running node. */
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { PROGRAM } from '../../../chaos/cluster.ts';
+import { editedImports } from '../../../src/cli/node/dev-types.ts';
+import { archiveCode } from '../../../src/client/code/archive-code.ts';
+import { loadTypes } from '../../../src/worker/jobhost/node/type-loader.ts';
+import { readVersion } from '../../../src/worker/jobhost/node/type-version.ts';
+import { testDirectory } from '../../support/test-directory.ts';
+import { Bench } from './harness.ts';
+import { BUNDLED_DIR } from './paths.ts';
+
+type Files = Readonly<Record<string, string>>;
+
+const MODULES = { 'package.json': '{"type":"module"}' };
+const logging = (expression: string): string =>
+  `export class Client { async work(task) { for await (const _ of task.points()); task.log('got ' + (${expression})); } }`;
+
+class Project {
+  readonly root = testDirectory();
+  readonly compiledDir = join(this.root, '.compiled');
+  #jobs = 0;
+
+  constructor(files: Files) {
+    this.write(files);
+  }
+
+  write(files: Files): void {
+    for (const [path, text] of Object.entries(files)) {
+      mkdirSync(dirname(join(this.root, path)), { recursive: true });
+      writeFileSync(join(this.root, path), text);
+    }
+  }
+
+  async load() {
+    const { compiledDir } = this;
+    const { types, broken } = await loadTypes({
+      bundledDir: BUNDLED_DIR,
+      userDir: join(this.root, 'jobs'),
+      compiledDir,
+    });
+    expect(broken).toEqual([]);
+    return { types, info: types.get('t')!.info };
+  }
+
+  /** Returns a function that runs a job, and gives its logged value or its error. */
+  async start() {
+    const { types, info } = await this.load();
+    const bench = new Bench(types, true, 1);
+    onTestFinished(() => bench.close());
+    const run = async (): Promise<string> => {
+      const job = `job-${++this.#jobs}`;
+      const { ending, error, setUp } = await bench.ending(bench.run('t', { job }));
+      if (ending !== 'complete') return `${setUp ?? ending}: ${error.replaceAll(`${this.root}/`, '')}`;
+      return bench.when((event) =>
+        event.kind === 'line' && event.job === job && event.line.startsWith('got ') ? event.line.slice(4) : null,
+      );
+    };
+    return { run, info, bench };
+  }
+}
+
+const COMPILED_PACKAGE = {
+  'node_modules/compiled/index.js':
+    "Object.defineProperty(exports, '__esModule', { value: true }); exports.default = () => 'called'; exports.named = 7;",
+};
+const DUAL_PACKAGE = {
+  'node_modules/dual/package.json': '{"exports":{"import":"./es.mjs","require":"./old.cjs"}}',
+  'node_modules/dual/es.mjs': "export const build = 'es';",
+  'node_modules/dual/old.cjs': "exports.build = 'old';",
+};
+const TOOLBELT = { 'node_modules/toolbelt/index.js': 'module.exports = Object.fromEntries([["one", 1]]);' };
+
+test.each<[string, Files, string]>([
+  [
+    'an own file runs before a later package',
+    {
+      ...MODULES,
+      'jobs/t/index.ts': `import '../../setup.js'; import { vat } from 'tax'; ${logging('vat')}`,
+      'setup.ts': "import 'polarisd'; process.env.SHOP_VAT = '19';",
+      'node_modules/tax/index.js': 'exports.vat = process.env.SHOP_VAT;',
+    },
+    '19',
+  ],
+  [
+    'classes keep their names, and a function can run from its text',
+    {
+      'jobs/t/index.ts': `import { A as Other } from './a'; class A { static of = () => new A(); }
+        const outer = () => { const inner = () => 1; return inner.name; };
+        ${logging("[A.name, Other.name, new Function('return ' + outer)()()]")}`,
+      'jobs/t/a.ts': 'export class A {}',
+    },
+    'A,A,inner',
+  ],
+  [
+    'TypeScript that needs CommonJS runs as under tsx',
+    {
+      ...TOOLBELT,
+      ...DUAL_PACKAGE,
+      'tsconfig.json': '{"compilerOptions":{"paths":{"@/*":["./src/*"]}}}',
+      'jobs/t/index.ts': `import { one } from 'toolbelt'; import { build } from 'dual'; import { isMain } from '@/main';
+        ${logging('[one, build, isMain]')}`,
+      'src/main.ts': 'export const isMain = require.main === module;',
+    },
+    '1,old,false',
+  ],
+  [
+    'TypeScript that also loads as ES modules gets their packages, and both readings of a default import',
+    {
+      ...TOOLBELT,
+      ...DUAL_PACKAGE,
+      ...COMPILED_PACKAGE,
+      'jobs/t/index.ts': `import * as tools from 'toolbelt'; import { build } from 'dual'; import x from 'compiled';
+        ${logging('[tools.one, build, x(), x.default(), x.named]')}`,
+    },
+    '1,es,called,called,7',
+  ],
+  [
+    'top-level await works without a package type',
+    { 'jobs/t/index.ts': `const a = await __filename.endsWith('index.ts'); ${logging("[a, require('path').sep]")}` },
+    'true,/',
+  ],
+  [
+    'import() shares the instance and the variables of a required source',
+    {
+      'jobs/t/index.ts': `import { count } from './state'; const name = ['.', 'state'].join('/');
+        ${logging('await import(name).then((state) => [state.add(), state.count, count])')}`,
+      'jobs/t/state.ts': 'export let count = 0; export const add = () => ++count;',
+    },
+    '1,1,1',
+  ],
+  [
+    'a package loads a source by its path, and that source an alias',
+    {
+      ...MODULES,
+      'tsconfig.json': '{"compilerOptions":{"paths":{"~/*":["./src/*"]}}}',
+      'jobs/t/index.ts': `import load from 'orm'; import { Base } from '~/base';
+        ${logging("(await load(import.meta.dirname + '/../../src/user.ts')).user instanceof Base")}`,
+      'node_modules/orm/index.js': 'module.exports = (path) => import(path);',
+      'src/user.ts': "import { Base } from '~/base'; export const user: Base = new Base();",
+      'src/base.ts': 'export class Base {}',
+    },
+    'true',
+  ],
+  [
+    'a source is preferred to the stale script beside it, and JSON has named exports',
+    {
+      ...MODULES,
+      'jobs/t/index.ts': `import { a } from './a.js'; import all, { b } from './b.json'; ${logging('[a, b, all.b]')}`,
+      'jobs/t/a.ts': "export const a = 'new';",
+      'jobs/t/a.js': "export const a = 'stale';",
+      'jobs/t/b.json': '\ufeff{"b": 2}',
+    },
+    'new,2,2',
+  ],
+])('%s', async (_name, files, expected) => {
+  const { run, info } = await new Project(files).start();
+  expect([await run(), info.warning]).toEqual([expected, undefined]);
+});
+
+test('a cycle that reads a variable too early still loads, as a bundle with a warning', async () => {
+  const { run, info } = await new Project({
+    'jobs/t/index.ts': `import { a } from './a'; ${logging('a')}`,
+    'jobs/t/a.ts': "import { b } from './b'; export const a = 'a' + b.length;",
+    'jobs/t/b.ts': "import { a } from './a'; export const b = [a];",
+  }).start();
+  expect([await run(), info.warning]).toEqual(['a1', expect.stringContaining('runs as one bundle')]);
+});
+
+test('sent TypeScript may compute an import of its sources, and ask for the main module', async () => {
+  const { root } = new Project({
+    'index.ts': `const name = 'card'; const { fee } = await import(\`./handlers/\${name}.js\`);
+      export class Client { static commitEvery = fee; work() {} }`,
+    'handlers/card.ts': 'export const fee: number = require.main === module ? 1 : 7;',
+  });
+  expect((await archiveCode(root)).manifest.description).toMatchObject({ commitEvery: 7 });
+});
+
+describe('the version', () => {
+  const FILES = {
+    'jobs/t/index.js': `require('../../src/a'); require('lib'); require(['..', '..', 'src', 'computed'].join('/'));
+      exports.Client = class { work() { return import(\`../../plugins/\${this.name}.js\`); } };`,
+    'jobs/other/index.js': "require('../../src/a'); require('../../src/other'); exports.Client = class { work() {} };",
+    'src/a.js': "exports.later = () => require('./later.json');",
+    'src/later.json': '1',
+    'src/computed.js': '',
+    'src/other.js': '',
+    'plugins/card.js': '',
+    'node_modules/lib/index.js': '',
+  };
+
+  test('covers the own files that a type imports, wherever the project lies', async () => {
+    const project = new Project(FILES);
+    const { types, info } = await project.load();
+    const paths = types.get('t')?.imported?.map(({ path }) => path.slice(project.root.length + 1));
+    expect(paths?.sort()).toEqual([
+      'jobs/t/index.js',
+      'plugins/card.js',
+      'src/a.js',
+      'src/computed.js',
+      'src/later.json',
+    ]);
+    const moved = new Project({ ...FILES, 'src/other.js': '// edited', 'node_modules/lib/index.js': '// upgraded' });
+    expect((await moved.load()).info.hash).toBe(info.hash);
+    project.write({ 'src/later.json': '2' });
+    expect([...(await editedImports(project.compiledDir)).keys()].sort()).toEqual(['other', 't']);
+    expect((await project.load()).info.hash).not.toBe(info.hash);
+    expect((await editedImports(project.compiledDir)).size).toBe(0);
+  });
+
+  test('makes the stored result of a local run stale', () => {
+    const index = `import { price } from '../../price';
+      export class Client { async work(task) { for await (const _ of task.points()) await task.emit({ price }); } }`;
+    const project = new Project({ 'jobs/t/index.ts': index, 'price.ts': 'export const price = 100;' });
+    const command = [PROGRAM, 'run', 't', '--jobs', 'jobs', '--start', '0', '--end', '1', '-o', 'csv'];
+    const run = (...flags: string[]) =>
+      spawnSync(process.execPath, [...command, ...flags], { cwd: project.root, encoding: 'utf8', timeout: 120_000 });
+    expect(run()).toMatchObject({ status: 0, stdout: 'price\n100\n' });
+    project.write({ 'price.ts': 'export const price = 119;' });
+    expect(run()).toMatchObject({ status: 3, stderr: expect.stringMatching(/Not verified: .*price\.ts/) });
+    expect(run('--again')).toMatchObject({ status: 0, stdout: 'price\n119\n' });
+  });
+
+  test('of a type without such files is that of its folder', async () => {
+    const project = new Project({ 'jobs/t/index.ts': `import './a'; ${logging('1')}`, 'jobs/t/a.ts': '' });
+    expect((await project.load()).info.hash).toBe((await readVersion(join(project.root, 'jobs/t'))).hash);
+  });
+});
+
+describe('before a node restarts', () => {
+  const release = (version: number, price: number, cents: string): Files => ({
+    'node_modules/prices/package.json': `{"version":"${version}.0.0"}`,
+    'node_modules/prices/index.js': `exports.price = ${price};`,
+    'src/cents.ts': `import { price } from 'prices'; export const cents = ${cents};`,
+  });
+  const [OLD, NEW] = [release(1, 5, 'price * 100'), release(2, 500, 'price')];
+
+  test.each([MODULES, {}])('with %j, old sources never get the packages of their successor', async (manifest) => {
+    const index = `import { cents } from '../../src/cents.js'; ${logging('cents')}`;
+    const project = new Project({ ...manifest, ...OLD, 'jobs/t/index.ts': index });
+    const { run, bench } = await project.start();
+    rmSync(join(project.root, 'src/cents.ts'));
+    expect([await run(), await run()]).toEqual(['500', '500']);
+    expect(bench.warnings).toEqual([expect.stringMatching(/cents.ts has changed .*: its old code runs until/)]);
+    project.write(NEW);
+    expect(await run()).toMatch(/^transient: src\/cents.ts, together with node_modules\/prices.*restart the node/);
+    expect(await (await project.start()).run()).toBe('500');
+  });
+
+  test('a package alone may be upgraded, and a script elsewhere may be edited', async () => {
+    const index = `import { cents } from '../../src/cents'; import { fee } from '../../fee.cjs'; ${logging('cents + fee')}`;
+    const project = new Project({ ...OLD, 'jobs/t/index.ts': index, 'fee.cjs': 'exports.fee = 1;' });
+    const { run, bench } = await project.start();
+    project.write({ ...release(2, 6, 'price * 100'), 'fee.cjs': 'exports.fee = 2;' });
+    expect(await run()).toBe('602');
+    expect(bench.warnings).toEqual([expect.stringMatching(/fee.cjs has changed .*under the old version/)]);
+  });
+
+  test('a source with a computed path is refused if it is newer than the others', async () => {
+    const index = logging("(await import(['..', '..', 'late.js'].join('/'))).a");
+    const project = new Project({ 'jobs/t/index.ts': index, 'late.ts': 'export const a: number = 1;' });
+    const { run } = await project.start();
+    expect(await run()).toBe('1');
+    project.write({ 'late.ts': readFileSync(join(project.root, 'late.ts'), 'utf8').replace('1', '2') });
+    expect(await run()).toMatch(/late.ts has changed since the node started/);
+  });
+});
