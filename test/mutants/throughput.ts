@@ -19,7 +19,7 @@ export const THROUGHPUT: readonly Mutant[] = [
     row: 53,
     name: 'a host takes the next job while the last one is at work',
     why: 'A crash of one job costs attempts of the other.',
-    edits: [{ file: HOST, find: '= this.isIdle && this.#isClean', replace: '= this.#isClean' }],
+    edits: [{ file: HOST, find: 'return this.isIdle && this.#isClean', replace: 'return this.#isClean' }],
     catchers: [builtTest(REUSE_TESTS, 'while the last one is at work')],
   },
   {

@@ -12,7 +12,7 @@ const doubts = (title: string) => test('test/sim/doubts.test.ts', title);
 
 // biome-ignore format: one rule per line
 const RULES: readonly Rule[] = [
-  ['a row with missing keys is read from its columns', WRONG, 'src/data/rows/original-text.ts', 'hasAllKeys && checks', 'checks', test('test/data/original-rows.test.ts', 'any rows come back as they were, even after a merge with outputs that have other columns')],
+  ['a row with missing keys is read from its columns', WRONG, 'src/data/rows/original-text.ts', 'isKept = hasAllKeys;', 'isKept = true;', test('test/data/original-rows.test.ts', 'any rows come back as they were, even after a merge with outputs that have other columns')],
   ['a shared object comes back twice', WRONG, 'src/data/rows/tagged-json.ts', 'return shared[content];', 'return structuredClone(shared[content]);', test('test/data/original-rows.test.ts', 'the tags of stored rows keep their meaning')],
   ['an old worker gets a job with plain values', WRONG, 'src/http/jobs/job-submission.ts', 'type?.plainValues ? SINCE.plainValues : ', '', test('test/http/plain-values.test.ts', 'a job with plain values needs voters and workers that know them')],
   ['strings of digits are not compared with numbers', UNDOUBTED, 'src/worker/jobhost/thread/task-values.ts', 'isBigint || isDigits ||', 'isBigint ||', plain('strings of digits in a table and numbers in the input get a warning')],

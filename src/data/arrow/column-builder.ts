@@ -6,6 +6,7 @@
  * from all values of a batch at once, so its size is known before memory is allocated.
  */
 
+import { constants } from 'node:buffer';
 import {
   type Data,
   type DataType,
@@ -21,6 +22,8 @@ import { assert, InvariantError } from '../../base/assert.ts';
 import { bitmap, clearBit, setBit, setBits } from './bits.ts';
 import { bitsOf, elementOf, isLarge, kindOf, typeText } from './column-type.ts';
 import { type StructValue, type Value, valuesOf } from './column-values.ts';
+
+const ENCODER = new TextEncoder();
 
 type Values = readonly (Value | undefined)[];
 /** The argument of `makeData`, whose own type is a union that TypeScript cannot resolve here. */
@@ -109,7 +112,7 @@ export function dataOf(type: DataType, values: Values): Data {
       return makeColumn({ ...base, data: decimals(bitsOf(type) / 32, values) });
     case 'utf8':
     case 'binary':
-      return makeColumn({ ...base, ...(shortTexts(type, values) ?? byteStrings(type, values)) });
+      return makeColumn({ ...base, ...(asciiTexts(type, values) ?? byteStrings(type, values)) });
     case 'fixed-binary':
       return makeColumn({ ...base, data: fixedBytes((type as FixedSizeBinary).byteWidth, values) });
     case 'list':
@@ -136,7 +139,7 @@ export function nullColumn(type: DataType, length: number): Data {
 
 function validityOf(values: Values): { nullCount: number; nullBitmap?: Uint8Array } {
   let nullCount = 0;
-  for (const value of values) if (value === null || value === undefined) nullCount++;
+  for (let at = 0; at < values.length; at++) if ((values[at] ?? null) === null) nullCount++;
   if (nullCount === 0) return { nullCount };
   return { nullCount, nullBitmap: bitsWhere(values, (value) => value !== null && value !== undefined) };
 }
@@ -148,6 +151,8 @@ function bitsWhere(values: Values, isSet: (value: Value | undefined) => boolean)
 }
 
 function numbers(type: DataType, values: Values): ArrayBufferView {
+  // A null becomes 0, as below, but `undefined` would become NaN.
+  if (type.ArrayType === Float64Array && !values.includes(undefined)) return new Float64Array(values as number[]);
   const array: Record<number, unknown> & ArrayBufferView = new type.ArrayType(values.length);
   const half = kindOf(type) === 'float' && bitsOf(type) === 16;
   for (let at = 0; at < values.length; at++) {
@@ -179,29 +184,24 @@ export function setOffset(offsets: Int32Array | BigInt64Array, at: number, offse
   else offsets[at] = offset;
 }
 
-/** Average length up to which a loop over the characters is faster than two calls for each text. */
-const SHORT_TEXT_LENGTH = 24;
+/** Average length up to which joining the texts is faster than two calls for each. */
+const JOINED_LENGTH_MAX = 256;
 
-/** Fast path for short ASCII strings. Returns null for any other values. */
-function shortTexts(type: DataType, values: Values): Pick<Parts, 'data' | 'valueOffsets'> | null {
-  let bytes = 0;
-  for (const value of values) {
-    if (typeof value !== 'string') return null;
-    bytes += value.length;
-  }
-  if (isLarge(type) || bytes > values.length * SHORT_TEXT_LENGTH) return null;
-  const data = new Uint8Array(bytes);
+/** Encodes ASCII strings in one call. Returns null for any other values. */
+function asciiTexts(type: DataType, values: Values): Pick<Parts, 'data' | 'valueOffsets'> | null {
+  if (isLarge(type)) return null;
   const valueOffsets = new Int32Array(values.length + 1);
-  for (let row = 0, end = 0; row < values.length; row++) {
-    const text = values[row] as string;
-    for (let at = 0; at < text.length; at++) {
-      const unit = text.charCodeAt(at);
-      if (unit > 0x7f) return null;
-      data[end++] = unit;
-    }
-    valueOffsets[row + 1] = end;
+  let length = 0;
+  for (let row = 0; row < values.length; row++) {
+    const value = values[row];
+    if (typeof value === 'string') length += value.length;
+    else if (value !== null && value !== undefined) return null;
+    valueOffsets[row + 1] = length;
   }
-  return { data, valueOffsets };
+  if (length > Math.min(values.length * JOINED_LENGTH_MAX, constants.MAX_STRING_LENGTH)) return null;
+  // A null is joined as the empty string. Any other character than ASCII takes more bytes, and does not fit.
+  const data = new Uint8Array(length);
+  return ENCODER.encodeInto(values.join(''), data).read === length ? { data, valueOffsets } : null;
 }
 
 function byteStrings(type: DataType, values: Values): Pick<Parts, 'data' | 'valueOffsets'> {

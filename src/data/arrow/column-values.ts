@@ -28,33 +28,39 @@ const DECODED_BYTES_MAX = 16 * MIB;
 
 type ReadAt = (index: number) => Value;
 
+/** The method that `toString` calls after checking its arguments, which takes a third of its time. */
+interface Latin1Slices {
+  latin1Slice(start: number, end: number): string;
+}
+
 /** The values of each column. */
 export function batchValues(batch: RecordBatch): Value[][] {
   return batch.data.children.map(valuesOf);
 }
 
 export function valuesOf(data: Data): Value[] {
-  const read = shortTextReader(data) ?? reader(data);
+  const read = scanningReader(data);
   const values: Value[] = [];
   for (let index = 0; index < data.length; index++) values.push(read(index));
   return values;
 }
 
 /**
- * Fast path for short ASCII strings such as words and ids. Decodes the whole column in one call, since the overhead of
- * a call exceeds the cost of decoding one value. Returns null for other columns.
+ * As `reader`, for a caller that reads most values. A column of short ASCII strings, such as words and ids, is decoded in
+ * one call, since the overhead of a call exceeds the cost of decoding one value.
  */
-function shortTextReader(data: Data): ReadAt | null {
-  const bytes = data.nullCount > 0 ? null : asciiBytes(data, data.length * COPIED_LENGTH_MAX);
-  if (bytes === null) return null;
+export function scanningReader(data: Data): ReadAt {
+  const bytes = asciiBytes(data, DECODED_BYTES_MAX) as (Buffer & Latin1Slices) | null;
+  if (bytes === null) return reader(data);
   const offsets = data.valueOffsets;
   const first = offsets[0]!;
-  const all = bytes.toString('latin1');
-  return (index) => {
+  if (bytes.length === 0) return withNulls(data, () => '');
+  const all = bytes.length <= data.length * COPIED_LENGTH_MAX ? bytes.toString('latin1') : null;
+  return withNulls(data, (index) => {
     const start = offsets[index]! - first;
     const end = offsets[index + 1]! - first;
-    return end - start <= COPIED_LENGTH_MAX ? all.slice(start, end) : bytes.toString('latin1', start, end);
-  };
+    return all !== null && end - start <= COPIED_LENGTH_MAX ? all.slice(start, end) : bytes.latin1Slice(start, end);
+  });
 }
 
 /**
@@ -81,7 +87,7 @@ export function reader(data: Data): ReadAt {
   return withNulls(data, validReader(data));
 }
 
-function withNulls(data: Data, read: ReadAt): ReadAt {
+export function withNulls(data: Data, read: ReadAt): ReadAt {
   return data.nullCount > 0 ? (index) => (data.getValid(index) ? read(index) : null) : read;
 }
 

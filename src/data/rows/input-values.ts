@@ -10,11 +10,12 @@
 import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
 import { fitsDouble } from '../../base/text/json-numbers.ts';
 import { bitsOf, elementOf, fieldsOf, kindOf, unitOf } from '../arrow/column-type.ts';
-import { reader, type StructValue, type Value } from '../arrow/column-values.ts';
+import { type StructValue, scanningReader, type Value, withNulls } from '../arrow/column-values.ts';
 import { hasWrittenJson, hasWrittenNumbers, meaningOf } from '../text/as-written.ts';
 import { entriesOf, isJson, isObject, type Json, parseJson } from '../text/json-parser.ts';
 import { parseCell } from '../text/text-cells.ts';
 import { floor, shortestOf, textOf } from '../text/value-text.ts';
+import { type ReadRow, rowBuilder } from './row-builder.ts';
 import { spelledDate } from './tagged-json.ts';
 
 type Convert = (value: Value) => unknown;
@@ -26,8 +27,6 @@ interface Reading {
   /** Job code has emitted or saved the values, so a 64-bit integer was a bigint, and an instant was a `Date`. */
   readonly isSaved?: boolean;
 }
-
-type ReadRow = (index: number) => Record<string, unknown>;
 
 /** Gives each row as a new object. */
 export function rowReader(batch: RecordBatch, onRounded?: (column: string, text: string) => void): ReadRow {
@@ -42,22 +41,34 @@ export function savedRowReader(batch: RecordBatch): ReadRow {
 function objectReader({ schema, data }: RecordBatch, readingOf: (column: string) => Reading): ReadRow {
   const names = schema.fields.map(({ name }) => name);
   const readers = schema.fields.map((field, at) => plainReader(field, data.children[at]!, readingOf(field.name)));
-  // Predefine each column as an own property, so that assigning to `__proto__` does not set the prototype.
-  const empty: Record<string, unknown> = Object.fromEntries(names.map((name) => [name, null]));
-  return (index) => {
-    const row = { ...empty };
-    for (let at = 0; at < names.length; at++) row[names[at]!] = readers[at]!(index);
-    return row;
-  };
+  return rowBuilder(names, readers);
 }
 
 export function plainReader(field: Field, data: Data, reading: Reading = {}): (index: number) => unknown {
-  const read = reader(data);
   const convert = writtenConverter(field) ?? converter(field.type, reading);
+  const read = convert === exactInteger ? integerReader(data) : scanningReader(data);
+  if (convert === unchanged || convert === exactInteger) return read;
   return (index) => {
     const value = read(index);
     return value === null ? null : convert(value);
   };
+}
+
+/** Reads 64-bit integers as `exactInteger` gives them, without making a bigint of those that have 31 bits. */
+function integerReader(data: Data): (index: number) => Value {
+  const { values } = data;
+  const halves = new Int32Array(values.buffer, values.byteOffset, 2 * values.length);
+  // The upper half of a small negative number is all ones, which in an unsigned column is a large number.
+  const isSigned = values instanceof BigInt64Array;
+  return withNulls(data, (index) => {
+    const low = halves[2 * index]!;
+    const isSmall = halves[2 * index + 1] === low >> 31 && (low >= 0 || isSigned);
+    return isSmall ? low : exactInteger(values[index]);
+  });
+}
+
+function unchanged(value: Value): Value {
+  return value;
 }
 
 /** What the texts of a column stand for, if it is text only to keep their spelling. */
@@ -93,9 +104,9 @@ function converter(type: DataType, reading: Reading): Convert {
   switch (kindOf(type)) {
     case 'int':
     case 'duration':
-      return (value) => (typeof value === 'bigint' && !isSaved ? exactInteger(value) : value);
+      return isSaved || (kindOf(type) === 'int' && bitsOf(type) < 64) ? unchanged : exactInteger;
     case 'float':
-      return shortestOf(type) as Convert;
+      return bitsOf(type) === 64 ? unchanged : (shortestOf(type) as Convert);
     case 'decimal':
       return (value) => {
         const digits = text(value);
@@ -130,7 +141,7 @@ function converter(type: DataType, reading: Reading): Convert {
         Object.fromEntries(fields.map(([name, convert]) => [name, convert((value as StructValue)[name]!)]));
     }
     default:
-      return (value) => value;
+      return unchanged;
   }
 }
 
@@ -140,9 +151,9 @@ function childConverter(field: Field, reading: Reading): Convert {
   return (value) => (value === null ? null : convert(value));
 }
 
-function exactInteger(value: bigint): number | bigint {
+function exactInteger(value: Value): number | bigint {
   const number = Number(value);
-  return Number.isSafeInteger(number) ? number : value;
+  return Number.isSafeInteger(number) ? number : (value as bigint);
 }
 
 /** An integer with at most this many characters is always a safe integer. */

@@ -4,7 +4,7 @@
 import type { Field } from 'apache-arrow';
 import { elementOf, fieldsOf, kindOf } from '../arrow/column-type.ts';
 import { type Cell, ORIGINAL_COLUMN } from './plain-rows.ts';
-import { kindOfField } from './row-shape.ts';
+import { type Kind, kindOfField } from './row-shape.ts';
 import { taggedJson } from './tagged-json.ts';
 import { isNumberList } from './typed-lists.ts';
 
@@ -14,9 +14,13 @@ type IsKept = (cell: Cell) => boolean;
 /** Returns the text of the row whose cells begin at `first`. Its last cell is that of ORIGINAL_COLUMN. */
 type OriginalText = (keys: readonly string[], cells: readonly Cell[], first: number) => string;
 
+/** A column of these kinds gives all its values back unchanged. */
+const ALWAYS_KEPT: readonly Kind[] = ['whole', 'number', 'fraction', 'bool', 'date', 'bytes'];
+
 export function originalTextFor(columns: readonly Field[]): OriginalText {
   const fields = columns.filter(({ name }) => name !== ORIGINAL_COLUMN);
   const checks = fields.map(checkFor);
+  const checked = fields.flatMap((field, at) => (ALWAYS_KEPT.includes(kindOfField(field)) ? [] : at));
   // Neighbouring rows mostly share their keys, so these are compared once.
   let lastKeys: readonly string[] = [];
   let hasAllKeys = false;
@@ -26,7 +30,10 @@ export function originalTextFor(columns: readonly Field[]): OriginalText {
     if (known !== '') return known;
     if (keys !== lastKeys) hasAllKeys = count === fields.length && fields.every(({ name }, at) => name === keys[at]);
     lastKeys = keys;
-    if (hasAllKeys && checks.every((isKept, at) => isKept(cells[first + at] ?? null))) return '';
+    let isKept = hasAllKeys;
+    for (let nth = 0; isKept && nth < checked.length; nth++)
+      isKept = checks[checked[nth]!]!(cells[first + checked[nth]!] ?? null);
+    if (isKept) return '';
     return taggedJson(sourceOf(new Map(keys.slice(0, count).map((key, at) => [key, cells[first + at] ?? null]))));
   };
 }
@@ -37,14 +44,8 @@ function checkFor(field: Field): IsKept {
 }
 
 function nonNullCheckFor(field: Field): IsKept {
+  if (ALWAYS_KEPT.includes(kindOfField(field))) return () => true;
   switch (kindOfField(field)) {
-    case 'whole':
-    case 'number':
-    case 'fraction':
-    case 'bool':
-    case 'date':
-    case 'bytes':
-      return () => true;
     case 'text':
       return (cell) => typeof cell === 'string';
     case 'bigint':

@@ -84,6 +84,13 @@ export function cellOf(value: unknown): Cell {
   return new PlainRows({ value }, 'columns', false).cells[0] ?? null;
 }
 
+/** Returns the end of the rows from `start` on that share one list of keys. */
+export function endOfRun(keys: FlatRows['keys'], start: number): number {
+  let end = start + 1;
+  while (end < keys.length && keys[end] === keys[start]) end++;
+  return end;
+}
+
 /** Each row as a Map. */
 export function* unpacked({ keys, cells }: FlatRows): Generator<CopiedRow> {
   let at = 0;
@@ -93,8 +100,13 @@ export function* unpacked({ keys, cells }: FlatRows): Generator<CopiedRow> {
 /** The keys of the last copied row, which may belong to another `emit`. */
 let lastKeys: readonly string[] = [];
 
-function sharedKeys(keys: readonly string[]): readonly string[] {
-  if (keys.length !== lastKeys.length || keys.some((key, at) => key !== lastKeys[at])) lastKeys = keys;
+/** @param extra a further key after them */
+function sharedKeys(keys: readonly string[], extra: string | null): readonly string[] {
+  const { length } = keys;
+  let isSame =
+    extra === null ? lastKeys.length === length : lastKeys.length === length + 1 && lastKeys[length] === extra;
+  for (let at = 0; isSame && at < length; at++) isSame = keys[at] === lastKeys[at];
+  if (!isSame) lastKeys = extra === null ? keys : [...keys, extra];
   return lastKeys;
 }
 
@@ -116,11 +128,14 @@ export class PlainRows implements FlatRows {
   constructor(given: Rows, fidelity: Fidelity = 'columns', usesTypedLists = true) {
     this.#fidelity = fidelity;
     this.#usesTypedLists = usesTypedLists;
-    for (const row of Array.isArray(given) ? given : [given]) {
-      if (!isPlainRows(row)) throw notARow(row);
-      if (isRow(row)) this.#addRow(row, null, []);
-      else this.#addConverted(row);
-    }
+    if (!Array.isArray(given)) this.#addGiven(given);
+    else for (const row of given) this.#addGiven(row);
+  }
+
+  #addGiven(row: unknown): void {
+    if (!isPlainRows(row)) throw notARow(row);
+    if (isRow(row)) this.#addRow(row, null, NO_KEYS);
+    else this.#addConverted(row);
   }
 
   get count(): number {
@@ -154,32 +169,33 @@ export class PlainRows implements FlatRows {
 
   #addRow(row: object, point: number | null, inputColumns: readonly string[]): void {
     const before = this.#bytes;
-    if (hidesContent(row)) throw notARow(row);
+    const prototype: unknown = Object.getPrototypeOf(row);
+    if (prototype !== Object.prototype && hidesContent(row)) throw notARow(row);
     const { cells } = this;
     const first = cells.length;
-    let keys = Object.keys(row);
-    if (point !== null) {
-      if (keys.includes('point') && this.#copyField(row, 'point', 0) !== point) {
-        throw new PolarisError('BAD_DATA', 'column "point" has the point of each row; give the field another name');
-      }
-      keys = keys.filter((key) => key !== 'point');
-      cells.push(point);
-    }
+    const keys = point === null ? Object.keys(row) : this.#addPoint(row, point);
     this.#bytes += OBJECT_BYTES;
-    let hasNull = false;
-    for (const key of keys) {
-      const cell = this.#copyField(row, key, 0);
-      hasNull ||= cell === null;
-      cells.push(cell);
+    for (let at = point === null ? 0 : 1; at < keys.length; at++) cells.push(this.#copyField(row, keys[at]!, 0));
+    if (inputColumns.length > 0 && cells.includes(null, first)) this.#addCleared(keys, first, inputColumns);
+    this.#push(row, keys, before, prototype === null);
+  }
+
+  /** Returns the keys of the row, with that of the point first. */
+  #addPoint(row: object, point: number): string[] {
+    const keys = Object.keys(row);
+    if (keys.includes('point') && this.#copyField(row, 'point', 0) !== point) {
+      throw new PolarisError('BAD_DATA', 'column "point" has the point of each row; give the field another name');
     }
-    if (point !== null) keys.unshift('point');
-    const nulls = hasNull ? new Set(keys.filter((_, at) => cells[first + at] === null)) : null;
-    const cleared = nulls && inputColumns.filter((name) => nulls.has(name));
-    if (cleared !== null && cleared.length > 0) {
-      keys.push(CLEARED_COLUMN);
-      cells.push(this.#copy(cleared.map((name) => JSON.stringify(name)).join('\n'), 0));
-    }
-    this.#push(row, keys, before);
+    this.cells.push(point);
+    return ['point', ...keys.filter((key) => key !== 'point')];
+  }
+
+  #addCleared(keys: string[], first: number, inputColumns: readonly string[]): void {
+    const nulls = new Set(keys.filter((_, at) => this.cells[first + at] === null));
+    const cleared = inputColumns.filter((name) => nulls.has(name));
+    if (cleared.length === 0) return;
+    keys.push(CLEARED_COLUMN);
+    this.cells.push(this.#copy(cleared.map((name) => JSON.stringify(name)).join('\n'), 0));
   }
 
   /** Adds an object whose `toJSON` returns the row. */
@@ -188,15 +204,15 @@ export class PlainRows implements FlatRows {
     const copy = this.#copy(row, 0);
     if (!(copy instanceof Map)) throw notARow(row);
     for (const cell of copy.values()) this.cells.push(cell);
-    this.#push(row, [...copy.keys()], before);
+    this.#push(row, [...copy.keys()], before, Object.getPrototypeOf(row) === null);
   }
 
-  #push(row: object, keys: string[], bytesBefore: number): void {
-    if (this.#fidelity === 'originals') {
-      const text = this.#isAltered || Object.getPrototypeOf(row) === null ? taggedJson(row) : '';
+  #push(row: object, keys: string[], bytesBefore: number, lacksPrototype: boolean): void {
+    const hasOriginal = this.#fidelity === 'originals';
+    if (hasOriginal) {
+      const text = this.#isAltered || lacksPrototype ? taggedJson(row) : '';
       this.#isAltered = false;
       this.#bytes += text.length;
-      keys.push(ORIGINAL_COLUMN);
       this.cells.push(text);
     }
     const size = this.#bytes - bytesBefore;
@@ -206,18 +222,20 @@ export class PlainRows implements FlatRows {
         `a row has ${size} bytes; ${PLAIN_ROW_BYTES_MAX} are allowed. Write such a value to a file, and return its path`,
       );
     }
-    this.keys.push(sharedKeys(keys));
+    this.keys.push(sharedKeys(keys, hasOriginal ? ORIGINAL_COLUMN : null));
     this.sizes.push(size);
   }
 
   #copy(value: unknown, depth: number): Cell {
     this.#bytes += CELL_BYTES;
     switch (typeof value) {
-      case 'string':
-        this.#bytes += Buffer.byteLength(value);
+      case 'string': {
+        const bytes = Buffer.byteLength(value);
+        this.#bytes += bytes;
         // UTF-8 has no encoding for half of a surrogate pair.
-        if (this.#fidelity === 'originals' && !isWellFormed(value)) this.#isAltered = true;
+        if (bytes > value.length && this.#fidelity === 'originals' && !isWellFormed(value)) this.#isAltered = true;
         return value;
+      }
       case 'number':
       case 'boolean':
       case 'bigint':
@@ -281,8 +299,11 @@ export class PlainRows implements FlatRows {
   }
 
   #copyField(value: object, key: string, depth: number): Cell {
+    const field = (value as Record<string, unknown>)[key];
+    // Only an error needs the path, and these types have none.
+    if (typeof field === 'number' || typeof field === 'string') return this.#copy(field, depth + 1);
     this.#path.push(key);
-    const cell = this.#copy((value as Record<string, unknown>)[key], depth + 1);
+    const cell = this.#copy(field, depth + 1);
     this.#path.pop();
     return cell;
   }
@@ -306,8 +327,13 @@ export class ColumnNames {
   add({ keys }: FlatRows): void {
     let added: Set<string> | null = null;
     let last = this.#lastKeys;
-    for (const names of keys) {
-      const fresh = names === last ? NO_KEYS : names.filter((name) => !this.#names.has(name) && !added?.has(name));
+    for (let row = 0; row < keys.length; row++) {
+      const names = keys[row]!;
+      if (names === last) {
+        this.#growth.isEndlessWith(false);
+        continue;
+      }
+      const fresh = names.filter((name) => !this.#names.has(name) && !added?.has(name));
       last = names;
       for (const name of fresh) {
         added ??= new Set();
@@ -318,7 +344,7 @@ export class ColumnNames {
       if (this.#growth.isEndlessWith(fresh.length > 0))
         throw new PolarisError('SERVICE_UNAVAILABLE', pauseText(GROWING_KEYS));
     }
-    for (const name of added ?? NO_KEYS) this.#names.add(name);
+    if (added !== null) for (const name of added) this.#names.add(name);
     this.#lastKeys = last;
   }
 }

@@ -37,64 +37,116 @@ export function* batchesOfRows(groups: () => Iterable<FlatRows>, keepsKinds = tr
     shape.addRows(rows);
     rowsLeft += rows.keys.length;
   }
-  const addRow = batchBuilder(shape, rowsLeft, keepsKinds);
-  for (const { keys, cells, sizes } of groups()) {
-    for (let row = 0, first = 0; row < keys.length; first += keys[row++]!.length) {
-      const batch = addRow(keys[row]!, cells, first, sizes[row]!);
-      if (batch !== null) yield batch;
-    }
-  }
-}
-
-/** Adds the row whose cells begin at `first`. Returns the batch that it completes. */
-type AddRow = (keys: readonly string[], cells: readonly Cell[], first: number, size: number) => RecordBatch | null;
-
-/** @param rowCount the number of rows that will be added */
-function batchBuilder(shape: RowShape, rowCount: number, keepsKinds: boolean): AddRow {
-  const schema = shape.outputSchema(keepsKinds);
-  const columns = new Map<string, Column>(
-    schema.fields.map((field) => [field.name, { field, store: storerFor(field), values: [] }]),
-  );
-  const originals = columns.get(ORIGINAL_COLUMN);
-  const originalText = originals && originalTextFor(schema.fields);
-  const rowBytesMin = shape.count * NULL_BYTES;
-  let rowsLeft = rowCount;
-  // Row count and size of the current batch.
-  let count = 0;
-  let bytes = 0;
-  // Neighbouring rows mostly share their keys, so their columns are looked up once.
-  let lastKeys: readonly string[] = [];
-  let named: readonly Column[] = [];
-  return (keys, cells, first, size) => {
-    if (count === 0) {
-      const rowsMax = Math.min(rowsLeft, BATCH_ROWS, Math.ceil(BATCH_BYTES_TARGET / rowBytesMin));
-      for (const column of columns.values()) column.values = new Array<Value>(rowsMax).fill(null);
-    }
-    if (keys !== lastKeys) named = keys.map((name) => columns.get(name)!);
-    lastKeys = keys;
-    let at = first;
-    for (const { values, store } of named) values[count] = store(cells[at++] ?? null);
-    if (originals && originalText) {
-      const text = originalText(keys, cells, first);
-      originals.values[count] = text;
-      bytes += text.length;
-    }
-    count += 1;
-    rowsLeft -= 1;
-    bytes += Math.max(rowBytesMin, size);
-    if (rowsLeft > 0 && count < BATCH_ROWS && bytes < BATCH_BYTES_TARGET) return null;
-    const data = Array.from(columns.values(), ({ field, values }) => dataOf(field.type, values.slice(0, count)));
-    const batch = batchOf(schema, data, count);
-    count = 0;
-    bytes = 0;
-    return batch;
-  };
+  const builder = new BatchBuilder(shape, rowsLeft, keepsKinds);
+  for (const rows of groups()) yield* builder.add(rows);
 }
 
 interface Column {
   readonly field: Field;
   readonly store: (cell: Cell) => Value;
+  /** Cells of this type are stored as they are. */
+  readonly plainType: 'number' | 'string' | null;
   values: Value[];
+}
+
+/** Fills the columns of each batch, from runs of rows that share their keys. */
+class BatchBuilder {
+  readonly #schema: Schema;
+  readonly #columns: ReadonlyMap<string, Column>;
+  readonly #originalText: ReturnType<typeof originalTextFor> | null;
+  readonly #rowBytesMin: number;
+  #rowsLeft: number;
+  /** The row count and the size of the current batch. */
+  #count = 0;
+  #bytes = 0;
+
+  /** @param rowCount the number of rows that will be added */
+  constructor(shape: RowShape, rowCount: number, keepsKinds: boolean) {
+    this.#schema = shape.outputSchema(keepsKinds);
+    const { fields } = this.#schema;
+    this.#columns = new Map(
+      fields.map((field) => [
+        field.name,
+        { field, store: storerFor(field), plainType: plainTypeOf(field), values: [] },
+      ]),
+    );
+    this.#originalText = this.#columns.has(ORIGINAL_COLUMN) ? originalTextFor(fields) : null;
+    this.#rowBytesMin = shape.count * NULL_BYTES;
+    this.#rowsLeft = rowCount;
+  }
+
+  /** Yields the batches that these rows complete. */
+  *add(rows: FlatRows): Generator<RecordBatch> {
+    for (let row = 0, first = 0; row < rows.keys.length; ) {
+      if (this.#count === 0) this.#begin();
+      const names = rows.keys[row]!;
+      const count = this.#measure(rows, row, first);
+      for (const [at, name] of names.entries()) {
+        const column = this.#columns.get(name)!;
+        if (name !== ORIGINAL_COLUMN) copyCells(rows.cells, first + at, names.length, column, this.#count, count);
+      }
+      row += count;
+      first += count * names.length;
+      this.#count += count;
+      this.#rowsLeft -= count;
+      if (this.#rowsLeft === 0 || this.#count === BATCH_ROWS || this.#bytes >= BATCH_BYTES_TARGET) yield this.#end();
+    }
+  }
+
+  #begin(): void {
+    const rowsMax = Math.min(this.#rowsLeft, BATCH_ROWS, Math.ceil(BATCH_BYTES_TARGET / this.#rowBytesMin));
+    for (const column of this.#columns.values()) column.values = new Array<Value>(rowsMax).fill(null);
+  }
+
+  /** Counts the rows from `start` on that share their keys and fit into the batch, and stores their original texts. */
+  #measure({ keys, cells, sizes }: FlatRows, start: number, first: number): number {
+    const names = keys[start]!;
+    const end = Math.min(keys.length, start + BATCH_ROWS - this.#count);
+    const originals = this.#columns.get(ORIGINAL_COLUMN)?.values ?? [];
+    let row = start;
+    for (; row < end && keys[row] === names && this.#bytes < BATCH_BYTES_TARGET; row++) {
+      this.#bytes += Math.max(this.#rowBytesMin, sizes[row]!);
+      if (this.#originalText === null) continue;
+      const text = this.#originalText(names, cells, first + (row - start) * names.length);
+      originals[this.#count + row - start] = text;
+      this.#bytes += text.length;
+    }
+    return row - start;
+  }
+
+  #end(): RecordBatch {
+    const count = this.#count;
+    this.#count = 0;
+    this.#bytes = 0;
+    const data = Array.from(this.#columns.values(), ({ field, values }) => {
+      values.length = count;
+      return dataOf(field.type, values);
+    });
+    return batchOf(this.#schema, data, count);
+  }
+}
+
+/** Copies `count` cells, each `step` after the last, into a column from its row `to` on. */
+function copyCells(
+  cells: readonly Cell[],
+  from: number,
+  step: number,
+  column: Column,
+  to: number,
+  count: number,
+): void {
+  const { values, store, plainType } = column;
+  for (let at = 0; at < count; at++) {
+    const cell = cells[from + at * step] ?? null;
+    const isPlain =
+      typeof cell === 'number' ? plainType === 'number' : typeof cell === 'string' && plainType === 'string';
+    values[to + at] = isPlain ? (cell as Value) : store(cell);
+  }
+}
+
+function plainTypeOf(field: Field): Column['plainType'] {
+  if (kindOf(field.type) === 'float') return 'number';
+  return kindOf(field.type) === 'utf8' && kindOfField(field) !== 'mixed' ? 'string' : null;
 }
 
 export function isInferred({ metadata }: Schema): boolean {

@@ -34,7 +34,7 @@ import { INFERRED_KEY } from '../arrow/table-schema.ts';
 import { computedField, fieldOf, floatsField, jsonField, withMarks } from '../text/as-written.ts';
 import { isSpelled, type SpelledCell } from '../text/spelled-cell.ts';
 import { DECIMAL_DIGITS_MAX } from '../text/text-cells.ts';
-import { type Cell, type FlatRows, tooManyColumns } from './plain-rows.ts';
+import { type Cell, endOfRun, type FlatRows, tooManyColumns } from './plain-rows.ts';
 import { asItemType, hasFloats, ITEM_TYPE, type ItemType, isNumberList, type NumberListCell } from './typed-lists.ts';
 
 /** A nested object with more keys is treated as a map and stored as JSON, since as columns it would be mostly null. */
@@ -103,11 +103,25 @@ export class RowShape {
   readonly #children = new Map<string, RowShape>();
 
   addRows({ keys, cells }: FlatRows): void {
-    let at = 0;
-    let columns: RowShape[] = [];
-    for (let row = 0; row < keys.length; row++) {
-      if (row === 0 || keys[row] !== keys[row - 1]) columns = keys[row]!.map((name) => this.#child(name));
-      for (const column of columns) column.#add(cells[at++] ?? null);
+    for (let row = 0, first = 0; row < keys.length; ) {
+      const names = keys[row]!;
+      const end = endOfRun(keys, row);
+      const last = first + (end - row) * names.length;
+      for (const [at, name] of names.entries()) this.#child(name).#addColumn(cells, first + at, last, names.length);
+      [row, first] = [end, last];
+    }
+  }
+
+  /** Adds every `step`-th cell. Most have the kind of the ones before, and change nothing. */
+  #addColumn(cells: readonly Cell[], first: number, end: number, step: number): void {
+    for (let at = first; at < end; at += step) {
+      const cell = cells[at] ?? null;
+      const kind = this.#kind;
+      const isAlike =
+        typeof cell === 'string'
+          ? kind === 'text'
+          : typeof cell === 'number' && (kind === 'number' || kind === kindOfNumber(cell));
+      if (!isAlike) this.#add(cell);
     }
   }
 
@@ -286,8 +300,7 @@ function kindOfCell(value: NonNullable<Cell>): Kind {
     case 'string':
       return 'text';
     case 'number':
-      if (!Number.isInteger(value)) return 'fraction';
-      return Number.isSafeInteger(value) && !Object.is(value, -0) ? 'whole' : 'number';
+      return kindOfNumber(value);
     case 'bigint':
       return BigInt.asIntN(64, value) === value ? 'bigint' : 'text';
     case 'boolean':
@@ -298,6 +311,11 @@ function kindOfCell(value: NonNullable<Cell>): Kind {
       if (isSpelled(value)) return value.kind === 'json' ? 'mixed' : value.kind;
       return value instanceof Uint8Array ? 'bytes' : 'list';
   }
+}
+
+function kindOfNumber(value: number): Kind {
+  if (!Number.isInteger(value)) return 'fraction';
+  return Number.isSafeInteger(value) && !Object.is(value, -0) ? 'whole' : 'number';
 }
 
 /** The common kind of the items. */

@@ -47,7 +47,7 @@ export class RowFile {
     }
     this.#groups.add(rows);
     if (rows.offsets.length === 0) this.#origins.add(work.start, work.end, rows.count);
-    for (const offset of rows.offsets) this.#origins.add(work.start + offset, work.start + offset + 1, 1);
+    else for (const offset of rows.offsets) this.#origins.add(work.start + offset, work.start + offset + 1, 1);
   }
 
   /** Returns a position for `rewind`. Call it only between the rows of different points. */

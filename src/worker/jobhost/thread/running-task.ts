@@ -41,7 +41,7 @@ import type { EachLoop } from '../function/each-loop.ts';
 import type { FunctionTask } from '../function/function-loop.ts';
 import type { RefusedRowsError } from '../protocol/refused-rows.ts';
 import { CallTimers } from '../protocol/work-timer.ts';
-import { eachPiece, eachRow } from './input-rows.ts';
+import { type Advance, eachPiece, RowIterator } from './input-rows.ts';
 import type { LateEmitWatch } from './late-emits.ts';
 import { MistakeWatch, type MistakeWatchOptions } from './mistake-watch.ts';
 import { TaskCursor, type TaskCursorOptions } from './task-cursor.ts';
@@ -474,9 +474,9 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
   rows(): AsyncIterableIterator<PointRow> {
     this.#isPaired = true;
     this.#mistakes.loop = 'rows';
-    const points = this.points();
+    const advance = this.#advancer(1);
     const batches = this.#requireData().rows(this.#cursor.begun, this.end);
-    return eachRow(points, batches, this.#values, this.#signal, (how) => this.#mistakes.loopEnded(how));
+    return new RowIterator(advance, batches, this.#values, this.#signal, (how) => this.#mistakes.loopEnded(how));
   }
 
   batches(): AsyncIterableIterator<BatchPiece> {
@@ -504,15 +504,21 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
     return refused;
   }
 
-  async #emit(rows: Rows | RecordBatch | Table, work: Range): Promise<void> {
-    if (work.start === work.end || this.#isExhausted || this.#isCutOff) throw this.#mistakes.refuse(rows);
-    const emitting = emitInto(this.#requireData(), rows, work, this.#fidelity);
-    this.#mistakes.emitted(rows, work.end);
-    this.#cursor.hasOpenRows = true;
-    if (emitting === undefined) {
-      this.#emitFailure = null;
-      return;
+  #emit(rows: Rows | RecordBatch | Table, work: Range): Promise<void> {
+    try {
+      if (work.start === work.end || this.#isExhausted || this.#isCutOff) throw this.#mistakes.refuse(rows);
+      const emitting = emitInto(this.#requireData(), rows, work, this.#fidelity);
+      this.#mistakes.emitted(rows, work.end);
+      this.#cursor.hasOpenRows = true;
+      if (emitting !== undefined) return this.#awaitEmit(emitting);
+    } catch (thrown) {
+      return Promise.reject(thrown);
     }
+    this.#emitFailure = null;
+    return Promise.resolve();
+  }
+
+  async #awaitEmit(emitting: Promise<void>): Promise<void> {
     this.#emits.add(emitting);
     try {
       await emitting;
@@ -643,35 +649,14 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
   }
 
   #iterate<T>(size: number, shape: (range: Range) => T): AsyncIterableIterator<T> {
-    const cursor = this.#cursor;
-    const { progress } = this.#options;
-    let isPending = false;
-    cursor.takes(size);
-    const next = async (): Promise<IteratorResult<T>> => {
-      if (isPending) throw new PolarisError('BAD_OPTION', 'next() was called again before the last call resolved');
-      this.#refuseWithEach('a loop');
-      if (this.#emits.size > 0 || this.#emitFailure !== null) await this.#settleOwn();
-      this.#mistakes.mayStray = true;
-      this.#isCutOff = this.#isInterrupted;
-      if (this.#isCutOff) return DONE;
-      this.#isExhausted = cursor.nextPoint === null && cursor.pieceEnd(size, progress.endSeen) === cursor.begun;
-      if (this.#isExhausted) return DONE;
-      cursor.acknowledge();
-      cursor.skip();
-      let end = cursor.pieceEnd(size, progress.endSeen);
-      for (; !cursor.hasRoom(end); end = cursor.pieceEnd(size)) {
-        if (end === cursor.begun || this.#mustStop()) return DONE;
-        isPending = true;
-        const isFree = await this.#awaitRoom(size);
-        isPending = false;
-        if (!isFree) return DONE;
-        cursor.skip();
-      }
-      const piece = this.#mustStop() ? null : cursor.begin(end, size);
-      return piece === null ? DONE : { done: false, value: shape(piece) };
-    };
+    const advance = this.#advancer(size);
+    const resultOf = (piece: Range | null): IteratorResult<T> =>
+      piece === null ? DONE : { done: false, value: shape(piece) };
     return {
-      next,
+      next: async () => {
+        const piece = advance();
+        return resultOf(piece instanceof Promise ? await piece : piece);
+      },
       // A `break` and a throw both end the loop here, so the last point cannot be acknowledged.
       return: async () => {
         await this.#mistakes.loopEnded('left');
@@ -680,6 +665,43 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
       [Symbol.asyncIterator]() {
         return this;
       },
+    };
+  }
+
+  /** Returns the step of one loop, which acknowledges the current piece and begins the next. It waits only if it must. */
+  #advancer(size: number): Advance {
+    const cursor = this.#cursor;
+    const { progress } = this.#options;
+    let isPending = false;
+    cursor.takes(size);
+    const begin = (end: Point): Range | null => (this.#mustStop() ? null : cursor.begin(end, size));
+    const awaitRoom = async (first: Point): Promise<Range | null> => {
+      let end = first;
+      for (; !cursor.hasRoom(end); end = cursor.pieceEnd(size)) {
+        if (end === cursor.begun || this.#mustStop()) return null;
+        isPending = true;
+        const isFree = await this.#awaitRoom(size);
+        isPending = false;
+        if (!isFree) return null;
+        cursor.skip();
+      }
+      return begin(end);
+    };
+    const afterEmits: Advance = () => {
+      this.#mistakes.mayStray = true;
+      this.#isCutOff = this.#isInterrupted;
+      if (this.#isCutOff) return null;
+      this.#isExhausted = cursor.nextPoint === null && cursor.pieceEnd(size, progress.endSeen) === cursor.begun;
+      if (this.#isExhausted) return null;
+      cursor.acknowledge();
+      cursor.skip();
+      const end = cursor.pieceEnd(size, progress.endSeen);
+      return cursor.hasRoom(end) ? begin(end) : awaitRoom(end);
+    };
+    return () => {
+      if (isPending) throw new PolarisError('BAD_OPTION', 'next() was called again before the last call resolved');
+      this.#refuseWithEach('a loop');
+      return this.#emits.size > 0 || this.#emitFailure !== null ? this.#settleOwn().then(afterEmits) : afterEmits();
     };
   }
 
