@@ -101,8 +101,9 @@ test.each<[string, Files, string]>([
       ...TOOLBELT,
       ...DUAL_PACKAGE,
       'tsconfig.json': '{"compilerOptions":{"paths":{"@/*":["./src/*"]}}}',
-      'jobs/t/index.ts': `import { one } from 'toolbelt'; import { build } from 'dual'; import { isMain } from '@/main';
+      'jobs/t/index.ts': `import { one } from 'toolbelt'; import { build } from 'dual'; import { isMain } from './between.mjs';
         ${logging('[one, build, isMain]')}`,
+      'jobs/t/between.mjs': "export * from '@/main';",
       'src/main.ts': 'export const isMain = require.main === module;',
     },
     '1,old,false',

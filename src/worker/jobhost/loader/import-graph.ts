@@ -118,7 +118,7 @@ export class ImportGraph {
         const changed = new Set<string>();
         for (const { file, kind } of level.filter(({ file }) => !fixed.has(file))) {
           const format = this.#formatOf(file, kind, form);
-          if (formats.has(file) && (formats.get(file) !== 'esm' || format !== 'cjs')) continue;
+          if (formats.has(file) && (formats.get(file) === 'cjs' || format !== 'cjs')) continue;
           formats.set(file, format);
           changed.add(file);
         }
@@ -136,13 +136,20 @@ export class ImportGraph {
   }
 
   #formatOf(file: string, kind: ImportKind, form: Form): OutputFormat | null {
-    if (!hasSourceExtension(file) && extname(file) !== '.js') return null;
     const { syntax, imports = [] } = this.#listings.get(file) ?? {};
     const type = declaredType(file);
     if (!hasSourceExtension(file)) {
       // Node.js detects an ES module in a package without a type. There, tsx treats it like TypeScript.
       const isModule = syntax === 'esm' || imports.some(({ how }) => how === 'statement');
-      if (!isModule || type === 'module' || (type === null && !hasSourceExtension(this.#entry))) return null;
+      // Hooks do not see the imports of an ES module that Node.js 20 requires itself.
+      if (isModule && kind === 'require' && form === 'commonjs') return 'cjs';
+      if (
+        !isModule ||
+        extname(file) !== '.js' ||
+        type === 'module' ||
+        (type === null && !hasSourceExtension(this.#entry))
+      )
+        return null;
     }
     return kind === 'require' || syntax === 'cjs' || (form !== 'modules' && type !== 'module') ? 'cjs' : 'esm';
   }
