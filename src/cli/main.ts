@@ -4,7 +4,7 @@
  */
 
 import { InvariantError } from '../base/assert.ts';
-import { ERRORS, type ErrorCode, errorText, PolarisError } from '../base/errors.ts';
+import { ERRORS, errorText, PolarisError } from '../base/errors.ts';
 import { NEEDS_WSL, refuseWindows } from '../base/system/platform.ts';
 import { ForeignAnswerError } from '../client/transport/answers.ts';
 import { plainText } from '../protocol/api/message-text.ts';
@@ -101,7 +101,7 @@ async function report(io: CliIo, argv: readonly string[], thrown: unknown): Prom
     const { text, exit } = ERRORS[thrown.code];
     // The default text of the error table already includes its advice.
     const hasAdvice = text === thrown.detail || thrown.detail === NEEDS_WSL || thrown instanceof ForeignAnswerError;
-    const advice = hasAdvice ? null : await adviceFor(io, argv, thrown.code);
+    const advice = hasAdvice ? null : await adviceFor(io, argv, thrown);
     if (advice !== null) io.stderr.write(`  ${advice}\n`);
     return exit;
   }
@@ -114,7 +114,9 @@ async function report(io: CliIo, argv: readonly string[], thrown: unknown): Prom
   return ERRORS.INTERNAL.exit;
 }
 
-async function adviceFor(io: CliIo, argv: readonly string[], code: ErrorCode): Promise<string | null> {
+async function adviceFor(io: CliIo, argv: readonly string[], { code, detail }: PolarisError): Promise<string | null> {
+  // The name of a type that cannot be loaded is right, and the detail says what is wrong.
+  if (code === 'UNKNOWN_JOB_TYPE' && /cannot (?:load it|be loaded): /.test(detail)) return null;
   if (code === 'USAGE' || code === 'BAD_OPTION') {
     const { path } = findCommand((await import('./commands.ts')).COMMANDS, argv);
     const name = path.join(' ');

@@ -34,7 +34,7 @@ import type { TraceEvent } from '../raft/core/types.ts';
 import { DEFAULT_NAMESPACE } from '../state/namespaces/namespace.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import { createExecutor } from '../worker/jobhost/node/executor.ts';
-import { COMPILED_DIR } from '../worker/jobhost/node/import-lists.ts';
+import { COMPILED_DIR, readLateImports } from '../worker/jobhost/node/import-lists.ts';
 import { loadTypes } from '../worker/jobhost/node/type-loader.ts';
 import { retryTypes } from '../worker/jobhost/node/type-retries.ts';
 import { announcePriority } from '../worker/jobhost/protocol/priority.ts';
@@ -87,7 +87,7 @@ export interface StartedNode {
   readonly printed: OutputStore;
   readonly address: Address;
   readonly jobTypes: readonly string[];
-  /** The real paths of the user's files that an installed job type imports. */
+  /** The real paths of the user's files that an installed job type imports, or has loaded so far in a local run. */
   importsOf(jobType: string): readonly string[];
   /** Serves a connection of a worker that the owner has started. Requires `expectsWorkers`. */
   accept(socket: Socket): void;
@@ -110,7 +110,7 @@ export async function startNode(
   const { log, fatal, firstTokenHash, owner, expectedType, localCwd, writtenDir, earlierNode, importResult } =
     surroundings;
   const { id, slots, dataDir, takesCode } = config;
-  const { types, broken } = await openTypes(config, log);
+  const { types, broken } = await openTypes(config, log, localCwd !== undefined);
   const blobs = await openBlobStore(config, log);
   const tls = await openTls(config, log);
   const state = await openState(contents, log);
@@ -228,7 +228,12 @@ export async function startNode(
     app.server.emit('connection', socket);
   };
   const closeKept = () => executor.closeKept();
-  const importsOf = (name: string): string[] => types.get(name)?.imported?.map(({ path }) => path) ?? [];
+  const importsOf = (name: string): string[] => {
+    const imported = types.get(name)?.imported?.map(({ path }) => path);
+    return imported === undefined
+      ? []
+      : [...new Set([...imported, ...readLateImports(resolve(dataDir, COMPILED_DIR), name)])];
+  };
   return { node, data, printed, address, jobTypes: [...types.keys()], importsOf, accept, closeKept, stop };
 }
 
@@ -237,11 +242,16 @@ function addressesOf(api: NodeApi): readonly Address[] {
   return [...api.status().members, ...(api.workers() ?? [])].map(({ address }) => address);
 }
 
-async function openTypes({ jobsDir, dataDir }: NodeProcessConfig, log: Logger): ReturnType<typeof loadTypes> {
+async function openTypes(
+  { jobsDir, dataDir }: NodeProcessConfig,
+  log: Logger,
+  isLocal: boolean,
+): ReturnType<typeof loadTypes> {
   const loaded = await loadTypes({
     bundledDir: BUNDLED_JOBS,
     userDir: jobsDir,
     compiledDir: resolve(dataDir, COMPILED_DIR),
+    listsLateImports: isLocal,
   });
   for (const { name, path, reason } of loaded.broken) {
     log.error({ jobType: name, path, reason }, 'job type cannot be loaded');

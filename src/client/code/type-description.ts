@@ -13,6 +13,8 @@ import { describeAlone } from '../../worker/jobhost/node/type-describer.ts';
 import { linkWorkerPackages } from '../../worker/jobhost/node/worker-packages.ts';
 import { BUNDLE } from './bundle.ts';
 
+const NOT_SENT = 'Sent code runs in a copy without that file: install it as a job type, with --jobs DIR';
+
 /** @param entry its index.ts or index.js, for errors @throws PolarisError BAD_CODE with file and line */
 export async function describeFiles(
   files: readonly CodeFile[],
@@ -28,7 +30,8 @@ export async function describeFiles(
     const cwd = join(folder, fields.cwd ?? '');
     const { description: described } = await describeAlone(join(folder, BUNDLE), { cwd }).catch(
       async (thrown: unknown) => {
-        throw badCode(await loadProblem(folder, entry, thrown), thrown);
+        const problem = await loadProblem(folder, entry, thrown);
+        throw badCode(/\bENOENT\b/.test(problem) ? `${problem}. ${NOT_SENT}` : problem, thrown);
       },
     );
     const { warning: _, ...description } = described;

@@ -128,17 +128,21 @@ async function openEngine(
       : await (await import('../machines/run-machines.ts')).openRunOn(host, options, remote);
   watchOpenedFiles(id, work.codePaths, work.input?.label);
   if (work.adopted !== undefined) folder.write(id, 'amended.json', { key: work.adopted.ownKey });
+  let recordImports = (): void => {};
   return {
     ...run,
     cores: remote === undefined ? cores : null,
     threads: remote === undefined ? threads : undefined,
     async checkSources(start) {
-      const { checkSources } = await import('../versions/check-sources.ts');
-      return checkSources({ folder, id, started: run.started, work, now: () => host.now() }, start);
+      const { checkSources, recordLateImports } = await import('../versions/check-sources.ts');
+      const local = { folder, id, started: run.started, work, now: () => host.now() };
+      if (run.started.importsOf(start.job.name).length > 0) recordImports = () => recordLateImports(local, start.job);
+      return checkSources(local, start);
     },
     withPrevious: (previous, use) => (previous.run === id ? use(run.client) : run.withOther(previous.run!, use)),
     async finish(stopped) {
       await awaitNotices(host, run.client, stopped);
+      recordImports();
       const [job] = work.adopted === undefined ? [] : await run.client.list({ limit: 1 });
       // The clean-up leaves a tombstone only for the command that began the run. A backfill may yet run in another
       // database.
@@ -147,6 +151,7 @@ async function openEngine(
       await run.close();
     },
     async stop(job) {
+      recordImports();
       await run.close();
       return (await jobsOfRun(host, folder, id)).find((one) => one.id === job.id) ?? job;
     },

@@ -1,7 +1,7 @@
 /**
  * Checks the sources of a local job before its tasks start, and stores their record in its run.
  */
-import { relative, resolve } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import { must } from '../../base/assert.ts';
 import { orNull } from '../../base/failures/or-null.ts';
 import { ownOutputTest } from '../../base/system/file-version.ts';
@@ -100,12 +100,29 @@ function commandFiles(
 }
 
 /** Returns the user's files that an installed job type imports. Like a script, they may be edited to repair a job. */
-function typeFiles({ started }: LocalRun, { job, how }: Start): PresentFile[] {
-  return started.importsOf(job.name).flatMap((file) => {
-    const stats = fileStats(file);
-    const isDone = doneRowsOf(job) > 0;
-    return stats === null ? [] : { path: relative('.', file), stats, isDone, isLeft: how !== 'stored' };
+function typeFiles(run: LocalRun, { job, how }: Pick<Start, 'job' | 'how'>): PresentFile[] {
+  const imported = run.started.importsOf(job.name).map((file) => relative('.', file));
+  // The record also has those that an earlier command saw loaded while the rows ran.
+  const recorded = imported.length === 0 ? [] : (recordOf(run, job)?.scripts ?? []).map(({ path }) => path);
+  return [...new Set([...imported, ...recorded])].flatMap((path) => {
+    const stats = fileStats(path);
+    return stats === null ? [] : { path, stats, isDone: doneRowsOf(job) > 0, isLeft: how !== 'stored' };
   });
+}
+
+/** Adds the files that an installed job type has loaded while its rows ran to the record of its job. */
+export function recordLateImports(run: LocalRun, job: JobJson): void {
+  const record = run.folder.read(run.id, 'sources.json');
+  if (record?.jobId !== job.id) return;
+  const startedAtMs = fileStats(join(run.folder.dirOf(run.id), 'sources.json'))?.mtimeMs ?? 0;
+  const isWritten = (path: string): boolean => (fileStats(path)?.mtimeMs ?? 0) > startedAtMs;
+  // JSON that has changed while the job ran is its data, such as a cache.
+  const kept = record.scripts.filter(({ path }) => !path.endsWith('.json') || !isWritten(path));
+  const known = new Set(record.scripts.map(({ path }) => path));
+  const scripts = typeFiles(run, { job, how: 'continued' }).filter(({ path }) => !known.has(path) && !isWritten(path));
+  if (scripts.length === 0 && kept.length === record.scripts.length) return;
+  const { next } = compareSources(null, { scripts, files: [], doneRows: 0, isAmend: false, isRepair: false }, run.now);
+  run.folder.write(run.id, 'sources.json', { ...record, scripts: [...kept, ...next.scripts] });
 }
 
 /** Finds the files that rows name. Returns none with `--files`, whose files are already part of the rows. */

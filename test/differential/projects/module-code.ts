@@ -165,7 +165,7 @@ function addCompilerOptions(source: Source, prng: Prng): void {
   if (prng.chance(0.4)) return;
   source.body.push(
     'const decorated: string[] = [];',
-    "function mark(...args: any[]) { decorated.push(args[1]?.kind === undefined ? 'experimental' : 'standard'); }",
+    "function mark(...args: { kind?: string }[]) { decorated.push(args[1]?.kind === undefined ? 'experimental' : 'standard'); }",
     '@mark class Entity { @mark save() { return Entity; } }',
   );
   source.probe('tsconfig', 'decorators', 'decorated');

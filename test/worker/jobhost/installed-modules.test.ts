@@ -171,6 +171,12 @@ test('a cycle that reads a variable too early still loads, as a bundle with a wa
   expect([await run(), info.warning]).toEqual(['a1', expect.stringContaining('runs as one bundle')]);
 });
 
+test('a type that needs decorator metadata is told to use tsc', async () => {
+  const { root, compiledDir } = new Project({ 'jobs/t/index.ts': "throw new Error('turn emitDecoratorMetadata on');" });
+  const { broken } = await loadTypes({ bundledDir: BUNDLED_DIR, userDir: join(root, 'jobs'), compiledDir });
+  expect(broken[0]?.reason).toContain('build the type with tsc');
+});
+
 test('sent TypeScript may compute an import of its sources, and ask for the main module', async () => {
   const { root } = new Project({
     'index.ts': `const name = 'card'; const { fee } = await import(\`./handlers/\${name}.js\`);
@@ -212,18 +218,27 @@ describe('the version', () => {
     expect((await editedImports(project.compiledDir)).size).toBe(0);
   });
 
-  test('makes the stored result of a local run stale', () => {
-    const index = `import { price } from '../../price';
-      export class Client { async work(task) { for await (const _ of task.points()) await task.emit({ price }); } }`;
-    const project = new Project({ 'jobs/t/index.ts': index, 'price.ts': 'export const price = 100;' });
-    const command = [PROGRAM, 'run', 't', '--jobs', 'jobs', '--start', '0', '--end', '1', '-o', 'csv'];
-    const run = (...flags: string[]) =>
-      spawnSync(process.execPath, [...command, ...flags], { cwd: project.root, encoding: 'utf8', timeout: 120_000 });
-    expect(run()).toMatchObject({ status: 0, stdout: 'price\n100\n' });
-    project.write({ 'price.ts': 'export const price = 119;' });
-    expect(run()).toMatchObject({ status: 3, stderr: expect.stringMatching(/Not verified: .*price\.ts/) });
-    expect(run('--again')).toMatchObject({ status: 0, stdout: 'price\n119\n' });
-  });
+  test.each([
+    ['imports', 'ts', "import * as prices from '../../price';", 'prices'],
+    ['requires while it works', 'js', "const name = 'price';", "require('../../' + name)"],
+    ['imports while it works', 'mjs', "const name = 'price.mjs';", "(await import('../../' + name))"],
+  ])(
+    'makes the stored result of a local run stale after an edit of a file that the type %s',
+    (_how, kind, head, prices) => {
+      const exported = (name: string): string => (kind === 'js' ? `exports.${name} =` : `export const ${name} =`);
+      const index = `${head} ${exported('Client')} class {
+      async work(task) { for await (const _ of task.points()) await task.emit({ price: ${prices}.price }); } }`;
+      const price = (value: number): Files => ({ [`price.${kind}`]: `${exported('price')} ${value};` });
+      const project = new Project({ [`jobs/t/index.${kind === 'ts' ? 'ts' : 'js'}`]: index, ...price(100) });
+      const command = [PROGRAM, 'run', 't', '--jobs', 'jobs', '--start', '0', '--end', '1', '-o', 'csv'];
+      const run = (...flags: string[]) =>
+        spawnSync(process.execPath, [...command, ...flags], { cwd: project.root, encoding: 'utf8', timeout: 120_000 });
+      expect(run()).toMatchObject({ status: 0, stdout: 'price\n100\n' });
+      project.write(price(119));
+      expect(run()).toMatchObject({ status: 3, stderr: expect.stringMatching(/Not verified: .*price\./) });
+      expect(run('--again')).toMatchObject({ status: 0, stdout: 'price\n119\n' });
+    },
+  );
 
   test('of a type without such files is that of its folder', async () => {
     const project = new Project({ 'jobs/t/index.ts': `import './a'; ${logging('1')}`, 'jobs/t/a.ts': '' });

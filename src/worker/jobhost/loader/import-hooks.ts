@@ -56,6 +56,7 @@ export function importHooks(finderNow: () => ModuleFinder | null, observe: (edge
         const file = pathOf(result.url);
         if (file === null) return result;
         observe([importer, file]);
+        finder.noteImported(file);
         const isLenient = finder.hasSources || importer in finder.snapshot.imports;
         return isLenient && isJson(file) ? { ...result, importAttributes: { type: 'json' } } : result;
       };

@@ -5,7 +5,7 @@
  *
  * Invariant: the sources of the snapshot never load a dependency or a further source of a later release.
  */
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { appendFileSync, existsSync, readFileSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { orNull } from '../../../base/failures/or-null.ts';
@@ -29,12 +29,16 @@ import {
 /** An import takes longer than a check of the dependencies, if those are checked at most this often. */
 const CHECK_GAP_MS = 100;
 
+/** A type that loads more files while it works reads data, such as one JSON file per point. */
+const LATE_IMPORTS_MAX = 5_000;
+
 export class ModuleFinder {
   readonly snapshot: Snapshot;
   /** Without sources, Node.js resolves the imports of all files that the snapshot does not list. */
   readonly hasSources: boolean;
   /** The results of the compiler's resolver. The keys are bounded like those of the module cache. */
   readonly #resolved = new Map<string, string | null>();
+  readonly #late = new Set<string>();
   #checkedAtMs = Number.NEGATIVE_INFINITY;
 
   /** @param path of a snapshot, or null for the empty one */
@@ -89,6 +93,16 @@ export class ModuleFinder {
       outputOf(buildSync(listingOptions([path], 'esm')), 0).syntax === 'cjs';
     const format = isCommonJs ? 'cjs' : 'esm';
     return compiledModule(buildSync(compileOptions([path], format)), 0, format, form);
+  }
+
+  /** Records the file of an import, if it is the user's and the node does not know it. */
+  noteImported(path: string): void {
+    const { lateList, imports, modules } = this.snapshot;
+    if (lateList === undefined || path in imports || path in modules || !isOwnFile(path) || this.#late.has(path))
+      return;
+    if (this.#late.size >= LATE_IMPORTS_MAX) return;
+    this.#late.add(path);
+    appendFileSync(lateList, `${JSON.stringify(path)}\n`);
   }
 
   /** @throws MixedRelease if both a source and a dependency have changed. Either alone is a release that can run. */

@@ -37,14 +37,15 @@ export function addRequireHooks(finder: ModuleFinder): void {
       return missing;
     }
   };
-  if (!finder.hasSources) return;
+  if (!finder.hasSources && finder.snapshot.lateList === undefined) return;
 
   const evaluate = evaluator(finder.snapshot.form === 'commonjs');
   const loadScript = loader._extensions['.js'];
   // Node.js gives files with any other extension to the loader of `.js`.
-  for (const extension of ['.js', '.json', '.ts', '.tsx']) {
+  for (const extension of ['.js', '.json', ...(finder.hasSources ? ['.ts', '.tsx'] : [])]) {
     const loadAsNode = loader._extensions[extension] ?? loadScript;
     loader._extensions[extension] = (module, path) => {
+      finder.noteImported(path);
       const compiled = finder.moduleAt(path, 'require');
       if (compiled === null) loadAsNode?.(module, path);
       else if (compiled.format === 'json') module.exports = JSON.parse(compiled.code);

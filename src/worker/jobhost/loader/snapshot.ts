@@ -35,6 +35,8 @@ export interface Snapshot {
   readonly sources: readonly InstalledFile[];
   /** What the sources use, and a thread reads from the disk: other files of the user, and the manifests of packages. */
   readonly dependencies: readonly InstalledFile[];
+  /** If set, threads append to this file each further own file that they load, as a line of JSON. */
+  readonly lateList?: string | undefined;
 }
 
 /** With this snapshot, imports are resolved by Node.js alone, apart from the provided packages. */

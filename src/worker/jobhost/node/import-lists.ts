@@ -1,8 +1,11 @@
 /**
  * The user's files that each job type of a node imports. The node stores these lists beside its snapshots, and
  * `polaris dev` watches their files.
+ *
+ * A type may load further files while it works, as an ORM loads its entities. In a local run, its threads list those
+ * for the next command to compare.
  */
-import { statSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { orNull } from '../../../base/failures/or-null.ts';
@@ -25,6 +28,16 @@ export function readImportLists(compiledDir: string): Promise<ImportLists> {
   return readFile(join(compiledDir, FILE), 'utf8')
     .then((text) => JSON.parse(text))
     .catch(() => ({}));
+}
+
+export function lateListOf(compiledDir: string, jobType: string): string {
+  return join(compiledDir, `${jobType}.late.jsonl`);
+}
+
+/** A thread may have been killed within a line. */
+export function readLateImports(compiledDir: string, jobType: string): string[] {
+  const lines = orNull(() => readFileSync(lateListOf(compiledDir, jobType), 'utf8'))?.split('\n') ?? [];
+  return lines.flatMap((line) => orNull((): string => JSON.parse(line)) ?? []);
 }
 
 export function stampAt(path: string): string | null {

@@ -22,7 +22,7 @@ import { type ImportLists, writeImportLists } from './import-lists.ts';
 import { loadProblem, typeWarning } from './load-problem.ts';
 import { type Described, describeTogether, LoadTimeout } from './type-describer.ts';
 import { type TypeFolder, typeFolder } from './type-folder.ts';
-import { TypeOpener } from './type-opener.ts';
+import { type OpenOptions, TypeOpener } from './type-opener.ts';
 import { type ImportedFile, readVersion } from './type-version.ts';
 
 /** Number of folders that are loaded concurrently, so that the time-outs of a few stuck ones do not add up. */
@@ -63,14 +63,10 @@ interface LoadResult {
   readonly unused: readonly TypeFolder[];
 }
 
-interface LoadOptions {
+interface LoadOptions extends OpenOptions {
   readonly bundledDir: string;
   /** The directory given with `--jobs`, or null. */
   readonly userDir: string | null;
-  /** The directory of the snapshots. */
-  readonly compiledDir: string;
-  /** Overrides DESCRIBE_MS, for tests. */
-  readonly describeMs?: number;
 }
 
 const NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]*$/;

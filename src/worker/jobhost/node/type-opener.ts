@@ -13,16 +13,22 @@ import { PROVIDED_DIR } from '../loader/provided-packages.ts';
 import { EMPTY_SNAPSHOT, type Form, type Snapshot } from '../loader/snapshot.ts';
 import { declaredType, hasSourceExtension, isOwnFile } from '../loader/source-files.ts';
 import { bundleInstalled } from '../loader/type-bundle.ts';
-import { stampAt } from './import-lists.ts';
+import { lateListOf, stampAt } from './import-lists.ts';
 import { type Described, describeAlone, LoadError } from './type-describer.ts';
 import type { TypeFolder } from './type-folder.ts';
 import type { ImportedFile } from './type-version.ts';
 
 const PACKAGE_FOLDER = /^.*\/node_modules\/(?:@[^/]+\/)?[^/]+/;
 
-interface OpenOptions {
+const NEEDS_METADATA = /emitDecoratorMetadata|design:(?:param)?type/;
+const METADATA_ADVICE =
+  'like tsx, Polaris emits no decorator metadata, so build the type with tsc and install the output';
+
+export interface OpenOptions {
   /** The directory of the snapshots. */
   readonly compiledDir: string;
+  /** Whether threads list the own files that they load later (import-lists.ts). Defaults to false. */
+  readonly listsLateImports?: boolean;
   /** Overrides DESCRIBE_MS, for tests. */
   readonly describeMs?: number;
 }
@@ -78,7 +84,10 @@ export class TypeOpener {
       isComputed: !named.has(file.path),
     }));
     const usesProvided = graph.usesProvided || loaded.some(({ file }) => file.startsWith(PROVIDED_DIR));
-    if (!needsLoader && !usesProvided) return { module: this.folder.entry, snapshot: undefined, description, imported };
+    const { compiledDir, listsLateImports = false } = this.#options;
+    const lateList = listsLateImports ? lateListOf(compiledDir, this.folder.name) : undefined;
+    if (!needsLoader && !usesProvided && !listsLateImports)
+      return { module: this.folder.entry, snapshot: undefined, description, imported };
 
     const sources = imported.filter(({ isCompiled }) => isCompiled);
     const manifests = loaded.flatMap(
@@ -87,7 +96,10 @@ export class TypeOpener {
     const packages = sources.length === 0 ? [] : await readAll(new Set([...graph.packageFiles, ...manifests]));
     const dependencies = [...packages, ...imported.filter(({ isCompiled }) => !isCompiled)];
     const modules = bundle ?? (needsLoader ? graph.modules : {});
-    const snapshot = await this.#write({ ...graph, modules }, { takenAtMs: this.#takenAtMs, sources, dependencies });
+    // Hooks find what Node.js does not for the files with listed imports, so a type that needs no help has none.
+    const imports = needsLoader || usesProvided ? graph.imports : {};
+    const watched = { takenAtMs: this.#takenAtMs, sources, dependencies, lateList };
+    const snapshot = await this.#write({ ...graph, modules, imports }, watched);
     return { module: await this.#moduleOf({ modules }), snapshot, description, imported };
   }
 
@@ -96,6 +108,8 @@ export class TypeOpener {
     if (known !== undefined) return { ...known, graph, needsLoader: false };
     const loaded = await this.#inAnyForm(graph);
     if (!(loaded instanceof LoadError)) return loaded;
+    if (hasSources(graph) && NEEDS_METADATA.test(loaded.message))
+      throw new Error(`${METADATA_ADVICE}: ${loaded.message}`);
     if (loaded.failure === 'thrown' || (loaded.failure === 'value' && !hasSources(graph) && !graph.usesProvided))
       throw loaded;
     return this.#asBundle(graph, loaded);

@@ -12,8 +12,7 @@ export const EMPTY_MODULE = builtPath('empty.mjs');
 export const threadData: { setup: ThreadSetup | null } = { setup: workerData?.setup ?? null };
 const hasLoader = workerData?.hasLoader === true;
 // Job code may read `workerData`, and must find the same in a spare thread as in a new one.
-delete workerData?.setup;
-delete workerData?.hasLoader;
+for (const key of Object.keys(workerData ?? {})) delete workerData[key];
 
 /**
  * Loads modules in a spare thread, along with Node's loader of ES modules. Errors are left to the code that needs the
