@@ -52,9 +52,11 @@ function toInt64(numbers: Float64Array): BigInt64Array | null {
   const words = new Int32Array(2 * numbers.length);
   for (let at = 0; at < numbers.length; at++) {
     const number = numbers[at]!;
-    if (!Number.isSafeInteger(number)) return null;
-    words[2 * at] = number;
-    words[2 * at + 1] = Math.floor(number / WORD);
+    const low = number | 0;
+    if (low !== number && !Number.isSafeInteger(number)) return null;
+    words[2 * at] = low;
+    // Most values fit 32 bits, and need no division.
+    words[2 * at + 1] = low === number ? low >> 31 : Math.floor(number / WORD);
   }
   return new BigInt64Array(words.buffer);
 }

@@ -12,6 +12,7 @@ import { readArrowStream, writeArrowStream } from '../arrow/arrow-stream.ts';
 import { type BatchSource, type ByteSource, sourceOf } from '../arrow/sources.ts';
 import { formatOf } from '../formats.ts';
 import { takingTurns } from '../taking-turns.ts';
+import { inLargePieces } from '../text/text-writer.ts';
 import { Link } from './link.ts';
 import type { FromThread, Order, ReadTask, ToThread } from './messages.ts';
 import { convertAppend, convertUpload } from './read-body.ts';
@@ -68,8 +69,9 @@ async function write(link: NodeLink, mediaType: string): Promise<FromThread> {
   async function* batches(): BatchSource {
     for await (const stream of piecesOf(link)) yield* readArrowStream(sourceOf(stream));
   }
-  const writeAll = must(formatOf(mediaType).write, 'the format can be written');
-  for await (const whole of takingTurns(writeAll(batches()))) {
+  const format = formatOf(mediaType);
+  const pieces = takingTurns(must(format.write, 'the format can be written')(batches()));
+  for await (const whole of format.isText === true ? inLargePieces(pieces) : pieces) {
     for (let at = 0; at < whole.length; at += PIECE_BYTES)
       await link.send({ kind: 'piece', piece: whole.subarray(at, at + PIECE_BYTES) });
   }

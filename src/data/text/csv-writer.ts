@@ -12,43 +12,27 @@ import { isUtf8 } from 'node:buffer';
 import type { Data, Field, RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { kindOf } from '../arrow/column-type.ts';
-import { transientReader, type Value } from '../arrow/column-values.ts';
+import { reader, transientReader, type Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { hasWrittenNumbers, isComputed } from './as-written.ts';
+import { type CellAppender, CR, integerAppender, isBlankByte, LF, textAppender } from './csv-cells.ts';
 import type { CsvStyle } from './csv-style.ts';
 import { jsonParts, jsonWriter } from './json-writer.ts';
 import { floatText } from './spelled-cell.ts';
+import type { TextBuffer } from './text-buffer.ts';
 import { excerpt } from './text-cells.ts';
 import { cellBytes, inSlices, isLargeRow, type TextParts, textSource } from './text-writer.ts';
 import { shortestOf, textOf } from './value-text.ts';
 import { writtenDigits } from './written-numbers.ts';
-
-const [TAB, SPACE] = [0x09, 0x20];
 
 /** @throws PolarisError BAD_DATA for a cell that needs quotes in a style without them */
 export function writeCsv(batches: BatchSource, style: CsvStyle = {}, hasHeader = true): ByteSource {
   const { separator = ',', lineEnd = '\n', hasQuotes = true, hasByteOrderMark = false } = style;
   return textSource(
     batches,
-    (batch) => {
+    (batch, out) => {
       if (separator === ',' && hasQuotes && isLargeRow(batch)) return () => largeLine(batch, style);
-      const columns = batch.schema.fields.map((field, at) => ({
-        read: transientReader(batch.data.children[at]!),
-        write: styledWriter(field, style),
-      }));
-      const blank = separator.repeat(Math.max(0, columns.length - 1));
-      const nulls = hasQuotes ? nullRow(batch.schema.fields).join(separator) : blank;
-      return (row) => {
-        let line = '';
-        for (let at = 0; at < columns.length; at++) {
-          const { read, write } = columns[at]!;
-          line += at === 0 ? cellOf(read(row), write) : `${separator}${cellOf(read(row), write)}`;
-        }
-        if (line === blank) return `${nulls}${lineEnd}`;
-        // Readers skip a line of only tabs and spaces.
-        const isSkipped = separator === '\t' && hasQuotes && /^[ \t]+$/.test(line);
-        return `${isSkipped ? line.replace(/ +/g, inQuotes) : line}${lineEnd}`;
-      };
+      return lineAppender(batch, style, out);
     },
     ({ fields }) => {
       if (!hasHeader || fields.length === 0) return '';
@@ -56,6 +40,53 @@ export function writeCsv(batches: BatchSource, style: CsvStyle = {}, hasHeader =
       return `${hasByteOrderMark ? '\ufeff' : ''}${names.join(separator)}${lineEnd}`;
     },
   );
+}
+
+function lineAppender({ schema, data }: RecordBatch, style: CsvStyle, out: TextBuffer): (row: number) => null {
+  const { separator = ',', lineEnd = '\n', hasQuotes = true } = style;
+  const columns = schema.fields.map((field, at) => cellAppender(field, data.children[at]!, style, out));
+  const separatorByte = separator.charCodeAt(0);
+  const nulls = nullRow(schema.fields).join(separator);
+  return (row) => {
+    const start = out.length;
+    for (let at = 0; at < columns.length; at++) {
+      if (at > 0) out.addByte(separatorByte);
+      columns[at]!(row);
+    }
+    const hasOnlySeparators = out.length - start < columns.length;
+    if (hasQuotes && hasOnlySeparators) {
+      out.length = start;
+      out.addText(nulls);
+    } else if (hasQuotes && separator === '\t') quoteBlankLine(out, start);
+    if (lineEnd === '\r\n') out.addByte(CR);
+    out.addByte(LF);
+    return null;
+  };
+}
+
+/** Quotes the spaces in the line from `start` if it has only tabs and spaces, since readers would skip it. */
+function quoteBlankLine(out: TextBuffer, start: number): void {
+  const bytes = out.reserve(0);
+  for (let at = start; at < out.length; at++) if (!isBlankByte(bytes[at]!)) return;
+  const line = bytes.toString('latin1', start, out.length);
+  out.length = start;
+  out.addText(line.replace(/ +/g, inQuotes));
+}
+
+function cellAppender(field: Field, column: Data, style: CsvStyle, out: TextBuffer): CellAppender {
+  const write = styledWriter(field, style);
+  const appender = (read: (row: number) => Value) => (row: number) => out.addText(cellOf(read(row), write));
+  if (respelledDigits(field, style) !== null || getsComma(field, style)) return appender(transientReader(column));
+  const fromValue = appender(reader(column));
+  switch (kindOf(field.type)) {
+    case 'utf8':
+      return textAppender(column, style, out, fromValue);
+    case 'int':
+    case 'duration':
+      return integerAppender(column, out, fromValue);
+    default:
+      return fromValue;
+  }
 }
 
 function* largeLine({ schema, data }: RecordBatch, style: CsvStyle): TextParts {
@@ -68,10 +99,10 @@ function* largeLine({ schema, data }: RecordBatch, style: CsvStyle): TextParts {
 }
 
 /** Returns the only cell of a column in parts. Null if it is short, or must be written as a whole. */
-function longCell(field: Field, column: Data, { respells = false }: CsvStyle): TextParts | null {
+function longCell(field: Field, column: Data, style: CsvStyle): TextParts | null {
   const kind = kindOf(field.type);
   if ((kind !== 'utf8' && kind !== 'binary' && kind !== 'list') || column.nullCount > 0) return null;
-  if (isComputed(field) || (respells && writtenDigits(field) !== null)) return null;
+  if (isComputed(field) || respelledDigits(field, style) !== null) return null;
   const count = Number(column.valueOffsets[1]) - Number(column.valueOffsets[0]);
   // A list of two or more items always needs quotes, since its JSON has a comma.
   if (kind === 'list') return count < 2 ? null : partsInQuotes(jsonParts(field, column)(0));
@@ -79,7 +110,7 @@ function longCell(field: Field, column: Data, { respells = false }: CsvStyle): T
   if (kind === 'binary') return inSlices(bytes, (slice) => slice.toString('base64'));
   if (!isUtf8(bytes)) return null;
   const slices = inSlices(bytes, (slice) => slice);
-  const isBlank = bytes.every((byte) => byte === SPACE || byte === TAB);
+  const isBlank = bytes.every(isBlankByte);
   return isBlank || ['"', ',', '\r', '\n'].some((special) => bytes.includes(special)) ? partsInQuotes(slices) : slices;
 }
 
@@ -109,10 +140,10 @@ function cellOf(value: Value, write: (value: Value) => string): string {
 }
 
 function styledWriter(field: Field, style: CsvStyle): (value: Value) => string {
-  const { decimalMark = 'point', respells = false } = style;
+  const { decimalMark = 'point' } = style;
   const quote = quoterOf(field.name, style);
   const marked = (digits: string): string => quote(decimalMark === 'comma' ? digits.replace('.', ',') : digits);
-  const digitsOf = respells ? writtenDigits(field) : null;
+  const digitsOf = respelledDigits(field, style);
   if (digitsOf !== null) {
     return (value) => {
       const digits = digitsOf(value as string);
@@ -120,10 +151,16 @@ function styledWriter(field: Field, style: CsvStyle): (value: Value) => string {
     };
   }
   const write = cellWriter(field, quote);
+  return getsComma(field, style) ? (value) => marked(write(value)) : write;
+}
+
+function respelledDigits(field: Field, { respells = false }: CsvStyle): ReturnType<typeof writtenDigits> {
+  return respells ? writtenDigits(field) : null;
+}
+
+function getsComma(field: Field, { decimalMark = 'point', respells = false }: CsvStyle): boolean {
   const isFraction = kindOf(field.type) === 'float' || kindOf(field.type) === 'decimal';
-  const getsComma =
-    decimalMark === 'comma' && (isComputed(field) || (isFraction && (respells || !hasWrittenNumbers(field))));
-  return getsComma ? (value) => marked(write(value)) : write;
+  return decimalMark === 'comma' && (isComputed(field) || (isFraction && (respells || !hasWrittenNumbers(field))));
 }
 
 function quoterOf(column: string, { separator = ',', hasQuotes = true }: CsvStyle): (text: string) => string {

@@ -3,11 +3,12 @@
  */
 import type { Data, RecordBatch, Schema } from 'apache-arrow';
 import { ANSWER_PIECE_CHARACTERS } from '../../base/limits.ts';
-import { MIB } from '../../base/units.ts';
+import { KIB, MIB } from '../../base/units.ts';
 import { batchBytes } from '../arrow/batch-cutter.ts';
 import { plainBatch } from '../arrow/plain-columns.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { requireSameSchema } from '../arrow/table-schema.ts';
+import { TextBuffer } from './text-buffer.ts';
 
 /** The text of a row, whole or in parts, of which some are UTF-8 already. */
 type RowText = string | TextParts;
@@ -17,6 +18,8 @@ export type TextParts = Iterable<string | Uint8Array>;
 const LARGE_ROW_BYTES = 8 * MIB;
 /** This is a multiple of three, so that the base64 of a slice has no padding. */
 const SLICE_BYTES = 3 * 2 ** 14;
+/** A piece that a thread sends costs the node a message and a write to a socket, however small it is. */
+const LARGE_PIECE_BYTES = 512 * KIB;
 
 export function isLargeRow(batch: RecordBatch): boolean {
   return batch.numRows === 1 && batchBytes(batch) > LARGE_ROW_BYTES;
@@ -33,8 +36,11 @@ export function* inSlices(bytes: Buffer, convert: (slice: Buffer) => string | Ui
   for (let at = 0; at < bytes.length; at += SLICE_BYTES) yield convert(bytes.subarray(at, at + SLICE_BYTES));
 }
 
-/** Returns a function that converts a row of the batch, by its index, to text. */
-type RowWriter = (batch: RecordBatch) => (row: number) => RowText;
+/**
+ * Returns a function that converts a row of the batch, by its index, to text. That function may instead append the row
+ * to `out`, and return null.
+ */
+type RowWriter = (batch: RecordBatch, out: TextBuffer) => (row: number) => RowText | null;
 
 export async function* textSource(
   batches: BatchSource,
@@ -42,22 +48,24 @@ export async function* textSource(
   header?: (schema: Schema) => string,
 ): ByteSource {
   let schema: Schema | null = null;
-  const pending = new PendingText();
+  const pending = new TextBuffer();
   for await (const given of batches) {
     const batch = plainBatch(given);
-    if (schema === null) pending.add(header?.(batch.schema) ?? '');
+    if (schema === null) pending.addText(header?.(batch.schema) ?? '');
     // Without a header each row stands for itself, so a followed stream can get further columns.
     else if (header !== undefined) requireSameSchema(schema, batch.schema);
     schema = batch.schema;
     // An empty batch marks a pause in a followed result, so pending text is sent.
     if (batch.numRows === 0 && pending.length > 0) yield pending.take();
-    const [write, isLarge] = [rowWriter(batch), isLargeRow(batch)];
+    const write = rowWriter(batch, pending);
+    const isLarge = isLargeRow(batch);
     for (let row = 0; row < batch.numRows; row++) {
       const text = write(row);
-      if (typeof text === 'string') pending.add(text);
-      else {
+      if (typeof text === 'string') pending.addText(text);
+      else if (text !== null) {
         for (const part of text) {
-          pending.add(part);
+          if (typeof part === 'string') pending.addText(part);
+          else pending.addBytes(part);
           if (isLarge && pending.length >= ANSWER_PIECE_CHARACTERS) yield pending.take();
         }
       }
@@ -67,26 +75,17 @@ export async function* textSource(
   if (pending.length > 0) yield pending.take();
 }
 
-class PendingText {
-  /** The pending size: characters for strings, plus bytes for binary parts. */
-  length = 0;
-  #parts: Uint8Array[] = [];
-  /** Pending text that comes after all of `#parts`. */
-  #text = '';
-
-  add(part: string | Uint8Array): void {
-    this.length += part.length;
-    if (typeof part === 'string') this.#text += part;
-    else {
-      this.#parts.push(Buffer.from(this.#text), part);
-      this.#text = '';
-    }
+/** Joins the pieces of a text for a receiver in another thread. Pauses of the source are ignored. */
+export async function* inLargePieces(source: ByteSource): ByteSource {
+  let pieces: Uint8Array[] = [];
+  let bytes = 0;
+  for await (const piece of source) {
+    pieces.push(piece);
+    bytes += piece.length;
+    if (bytes < LARGE_PIECE_BYTES) continue;
+    yield pieces.length === 1 ? piece : Buffer.concat(pieces);
+    pieces = [];
+    bytes = 0;
   }
-
-  take(): Uint8Array {
-    const last = Buffer.from(this.#text);
-    const piece = this.#parts.length === 0 ? last : Buffer.concat([...this.#parts, last]);
-    [this.#parts, this.#text, this.length] = [[], '', 0];
-    return piece;
-  }
+  if (bytes > 0) yield Buffer.concat(pieces);
 }

@@ -1,0 +1,127 @@
+/**
+ * TextBuffer: collects UTF-8 for one piece of output, so that writers need no string per row or cell.
+ */
+import { KIB, MIB } from '../../base/units.ts';
+
+const FIRST_BYTES = 1 * KIB;
+/** A buffer that a long row has grown beyond this size is not reused. */
+const REUSED_BYTES_MAX = 1 * MIB;
+/** Up to this length, a loop copies ASCII faster than a call of `Buffer.write`. */
+const LOOPED_CHARACTERS_MAX = 24;
+/** Up to this length, a loop copies bytes faster than a call of `set`. */
+const LOOPED_BYTES_MAX = 96;
+/** Integers are split at this power of ten, so that their digits are computed with 32-bit arithmetic. */
+const GROUP = 1e9;
+const GROUP_DIGITS = 9;
+const MINUS = 0x2d;
+const ZERO = 0x30;
+const ASCII_MAX = 0x7f;
+
+export class TextBuffer {
+  /** The number of bytes written. A writer may lower it to discard the last ones. */
+  length = 0;
+  #bytes = Buffer.allocUnsafe(FIRST_BYTES);
+  #view = viewOf(this.#bytes);
+
+  /** Returns the storage, with room for `count` bytes after `length`. It is valid until the next call of any method. */
+  reserve(count: number): Buffer {
+    if (this.length + count > this.#bytes.length) this.#resize(Math.ceil(1.5 * (this.length + count)));
+    return this.#bytes;
+  }
+
+  addByte(byte: number): void {
+    this.reserve(1)[this.length++] = byte;
+  }
+
+  addBytes(bytes: Uint8Array): void {
+    this.reserve(bytes.length).set(bytes, this.length);
+    this.length += bytes.length;
+  }
+
+  /** Appends the bytes `[start, end)` of the source. */
+  addRange(source: DataView, start: number, end: number): void {
+    if (end - start > LOOPED_BYTES_MAX) {
+      this.addBytes(new Uint8Array(source.buffer, source.byteOffset + start, end - start));
+      return;
+    }
+    this.reserve(end - start);
+    const view = this.#view;
+    let from = start;
+    let to = this.length;
+    for (; from + 4 <= end; from += 4, to += 4) view.setInt32(to, source.getInt32(from, true), true);
+    for (; from < end; from++, to++) view.setUint8(to, source.getUint8(from));
+    this.length = to;
+  }
+
+  addText(text: string): void {
+    if (text.length <= LOOPED_CHARACTERS_MAX && this.#addAscii(text)) return;
+    // A UTF-16 unit takes at most three bytes. Only long text is worth measuring.
+    const bytesMax = text.length <= FIRST_BYTES ? 3 * text.length : Buffer.byteLength(text);
+    this.length += this.reserve(bytesMax).write(text, this.length);
+  }
+
+  /** Appends a safe integer in decimal. */
+  addInteger(value: number): void {
+    if (value < 0) this.addByte(MINUS);
+    const magnitude = Math.abs(value);
+    if (magnitude < GROUP) this.addDigits(magnitude | 0);
+    else {
+      const low = magnitude % GROUP;
+      this.addDigits(((magnitude - low) / GROUP) | 0);
+      this.addDigits(low | 0, GROUP_DIGITS);
+    }
+  }
+
+  /** Appends the last `count` decimal digits of an integer in `[0, 2^31)`. */
+  addDigits(value: number, count = digitCount(value)): void {
+    const bytes = this.reserve(count);
+    const start = this.length;
+    let rest = value;
+    for (let at = start + count - 1; at >= start; at--) {
+      const next = (rest / 10) | 0;
+      bytes[at] = ZERO + rest - 10 * next;
+      rest = next;
+    }
+    this.length = start + count;
+  }
+
+  /** Returns the bytes, which the caller may keep, and empties the buffer. */
+  take(): Uint8Array {
+    const written = this.#bytes.subarray(0, this.length);
+    this.length = 0;
+    if (this.#bytes.length <= REUSED_BYTES_MAX) return Buffer.from(written);
+    this.#resize(FIRST_BYTES);
+    return written;
+  }
+
+  /** Returns false, and appends nothing, if the text is not ASCII. */
+  #addAscii(text: string): boolean {
+    const bytes = this.reserve(text.length);
+    for (let at = 0; at < text.length; at++) {
+      const code = text.charCodeAt(at);
+      if (code > ASCII_MAX) return false;
+      bytes[this.length + at] = code;
+    }
+    this.length += text.length;
+    return true;
+  }
+
+  #resize(size: number): void {
+    const bytes = Buffer.allocUnsafe(size);
+    this.#bytes.copy(bytes, 0, 0, this.length);
+    this.#bytes = bytes;
+    this.#view = viewOf(bytes);
+  }
+}
+
+export function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
+  return new DataView(buffer, byteOffset, length);
+}
+
+function digitCount(value: number): number {
+  if (value < 1e2) return value < 10 ? 1 : 2;
+  if (value < 1e4) return value < 1e3 ? 3 : 4;
+  if (value < 1e6) return value < 1e5 ? 5 : 6;
+  if (value < 1e8) return value < 1e7 ? 7 : 8;
+  return value < 1e9 ? 9 : 10;
+}
