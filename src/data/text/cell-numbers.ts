@@ -15,6 +15,21 @@ const POWERS_OF_TEN = Float64Array.from({ length: DIGITS_MAX + 1 }, (_, exponent
 export const POINT = 0x2e;
 export const COMMA = 0x2c;
 
+/**
+ * Parses the most common integers, of at most nine digits and without a sign or leading zeros, in 32-bit arithmetic.
+ * Returns -1 for any other text, since NaN would make V8 compute with floats.
+ */
+export function smallInteger(bytes: Uint8Array, from: number, to: number): number {
+  if (to === from || to - from > 9 || (to - from > 1 && bytes[from] === ZERO)) return -1;
+  let value = 0;
+  for (let at = from; at < to; at++) {
+    const digit = bytes[at]! - ZERO;
+    if (digit < 0 || digit > 9) return -1;
+    value = value * 10 + digit;
+  }
+  return value;
+}
+
 /** Parses an integer without a plus sign or leading zeros, which is the form that type inference accepts. */
 export function shortInteger(bytes: Uint8Array, from: number, to: number): number {
   if (to - from > DIGITS_MAX || to === from) return Number.NaN;
@@ -34,8 +49,9 @@ export function shortInteger(bytes: Uint8Array, from: number, to: number): numbe
 /** A number with digits on both sides of its point, or without one. */
 export function shortDecimal(bytes: Uint8Array, from: number, to: number, point: number): number {
   if (to - from > DIGITS_MAX + 2) return Number.NaN;
-  const isNegative = bytes[from] === MINUS;
-  const start = isNegative ? from + 1 : from;
+  // The sign is handled without a branch, which would be mispredicted for half of the cells of some columns.
+  const signLength = Number(bytes[from] === MINUS);
+  const start = from + signLength;
   let value = 0;
   let pointAt = to;
   for (let at = start; at < to; at++) {
@@ -48,5 +64,5 @@ export function shortDecimal(bytes: Uint8Array, from: number, to: number, point:
   const hasLeadingZero = bytes[start] === ZERO && pointAt !== start + 1 && digits > 1;
   if (digits < 1 || digits > DIGITS_MAX || hasLeadingZero) return Number.NaN;
   const size = pointAt === to ? value : value / POWERS_OF_TEN[to - pointAt - 1]!;
-  return isNegative ? -size : size;
+  return (1 - 2 * signLength) * size;
 }

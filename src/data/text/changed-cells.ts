@@ -60,7 +60,8 @@ export class CodeFinder {
   /** Scans more rows. Returns the first suspicious cell once there is evidence for one, and otherwise null. */
   add({ bytes, bounds, width, count, lines }: CsvRows): ChangedCell | null {
     for (let row = 0, bound = 2 * this.#at; row < count; row++, bound += 2 * width) {
-      const [from, to] = [bounds[bound]!, bounds[bound + 1]!];
+      const from = bounds[bound]!;
+      const to = bounds[bound + 1]!;
       let last = to - 1;
       while (last >= from && bytes[last]! >= ZERO && bytes[last]! <= NINE) last--;
       if (last <= from) continue;

@@ -121,7 +121,8 @@ export class ColumnProfile {
     const { bytes, bounds, width, count, lines } = rows;
     const counts = this.#counts;
     for (let row = 0, bound = 2 * this.at; row < count; row++, bound += 2 * width) {
-      const [from, to] = [bounds[bound]!, bounds[bound + 1]!];
+      const from = bounds[bound]!;
+      const to = bounds[bound + 1]!;
       if (from === to) continue;
       if (this.numbers.skips(bytes, from, to)) counts.number++;
       else if (this.dates.skips(bytes, from, to)) counts.date++;

@@ -3,11 +3,14 @@
  *
  * Cells are read from their bytes. Only those that are no short number, boolean or text become strings, so a column of
  * long integers or of floats with many digits takes longer.
+ *
+ * The loops over cells are separate functions that only fill buffers. V8 discards compiled code that refers to
+ * short-lived kinds of objects, such as Arrow's types, at each full garbage collection.
  */
-import { Bool, type Data, Float64, Int64, Utf8 } from 'apache-arrow';
-import { setBit } from '../arrow/bits.ts';
+import { Bool, type Data, type DataType, Float64, Int64, Utf8 } from 'apache-arrow';
+import { bitmap, setBit } from '../arrow/bits.ts';
 import { makeColumn } from '../arrow/column-builder.ts';
-import { COMMA, shortDecimal, shortInteger, ZERO } from './cell-numbers.ts';
+import { COMMA, shortDecimal, shortInteger, smallInteger, ZERO } from './cell-numbers.ts';
 import type { ChangedCell } from './changed-cells.ts';
 import { type CsvRows, isEmptyText } from './csv-records.ts';
 import type { CellValue } from './spelled-values.ts';
@@ -23,86 +26,152 @@ export interface CellReader {
 }
 
 export function integerData(rows: CsvRows, at: number, reader: CellReader): Data {
-  const { bytes, bounds, width, count } = rows;
-  const data = new BigInt64Array(count);
-  // Writing two 32-bit halves is faster than creating a bigint.
-  const halves = new Int32Array(data.buffer);
-  const nulls = new Nulls(count);
-  for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
-    const [from, to] = [bounds[bound]!, bounds[bound + 1]!];
-    const value = shortInteger(bytes, from, to);
-    if (!Number.isNaN(value)) {
-      halves[2 * row] = value;
-      halves[2 * row + 1] = Math.floor(value / 2 ** 32);
-    } else {
-      const other = from === to ? null : reader.value(rows, row);
-      if (other === null) nulls.add(row);
-      else data[row] = other as bigint;
-    }
-  }
-  return makeColumn({ type: new Int64(), length: count, ...nulls.parts(), data });
+  const data = new BigInt64Array(rows.count);
+  const nulls = bitmap(rows.count);
+  const nullCount = fillIntegers(rows, at, reader, data, nulls);
+  return columnOf(new Int64(), rows.count, { nulls, nullCount, data });
 }
 
 export function floatData(rows: CsvRows, at: number, point: number, reader: CellReader): Data {
-  const { bytes, bounds, width, count } = rows;
-  const data = new Float64Array(count);
-  const nulls = new Nulls(count);
-  for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
-    const [from, to] = [bounds[bound]!, bounds[bound + 1]!];
-    const value = shortDecimal(bytes, from, to, point);
-    if (!Number.isNaN(value)) {
-      data[row] = value;
-      if (reader.changed === null && mayChange(value, bytes[to - 1]!, point)) reader.compare(rows, row, value);
-    } else {
-      const other = from === to ? null : reader.value(rows, row);
-      if (other === null) nulls.add(row);
-      else data[row] = other as number;
-    }
-  }
-  return makeColumn({ type: new Float64(), length: count, ...nulls.parts(), data });
+  const data = new Float64Array(rows.count);
+  const nulls = bitmap(rows.count);
+  const nullCount = fillFloats(rows, at, point, reader, data, nulls);
+  return columnOf(new Float64(), rows.count, { nulls, nullCount, data });
 }
 
 export function booleanData(rows: CsvRows, at: number, reader: CellReader): Data {
-  const { bytes, bounds, width, count } = rows;
-  const data = new Uint8Array((count + 7) >> 3);
-  const nulls = new Nulls(count);
-  for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
-    const [from, to] = [bounds[bound]!, bounds[bound + 1]!];
-    const word = isWord(bytes, from, to, TRUE) || (isWord(bytes, from, to, FALSE) ? false : null);
-    const value = word ?? (from === to ? null : reader.value(rows, row));
-    if (value === null) nulls.add(row);
-    else if (value === true) setBit(data, row);
-    if (word !== null && reader.changed === null && hasCapital(bytes, from, to)) reader.compare(rows, row, word);
-  }
-  return makeColumn({ type: new Bool(), length: count, ...nulls.parts(), data });
+  const data = bitmap(rows.count);
+  const nulls = bitmap(rows.count);
+  const nullCount = fillBooleans(rows, at, reader, data, nulls);
+  return columnOf(new Bool(), rows.count, { nulls, nullCount, data });
 }
 
 /** @param hasNulls whether an empty cell is null, unless quotes say that it is empty text. */
 export function textData(rows: CsvRows, at: number, hasNulls: boolean): Data {
-  const { bytes, bounds, width, count } = rows;
-  const nulls = new Nulls(count);
-  const valueOffsets = new Int32Array(count + 1);
-  let length = 0;
-  for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
-    length += bounds[bound + 1]! - bounds[bound]!;
-    valueOffsets[row + 1] = length;
-    if (hasNulls && length === valueOffsets[row] && !isEmptyText(rows, row * width + at)) nulls.add(row);
-  }
+  const valueOffsets = new Int32Array(rows.count + 1);
+  const nulls = bitmap(rows.count);
+  const nullCount = fillOffsets(rows, at, hasNulls, valueOffsets, nulls);
+  const length = valueOffsets[rows.count]!;
   // Add 3 spare bytes: cells are copied in 4-byte words, and the last word may extend beyond the cell.
   const data = new Uint8Array(length + 3);
-  const [source, target] = [new DataView(bytes.buffer, bytes.byteOffset), new DataView(data.buffer)];
+  copyTexts(rows, at, new DataView(rows.bytes.buffer, rows.bytes.byteOffset), new DataView(data.buffer));
+  return columnOf(new Utf8(), rows.count, { nulls, nullCount, valueOffsets, data: data.subarray(0, length) });
+}
+
+interface Buffers {
+  /** Has a bit set for each null, which is the inverse of Arrow's bitmap. */
+  readonly nulls: Uint8Array;
+  readonly nullCount: number;
+  readonly data: ArrayBufferView;
+  readonly valueOffsets?: Int32Array;
+}
+
+function columnOf(type: DataType, length: number, { nulls, ...parts }: Buffers): Data {
+  if (parts.nullCount === 0) return makeColumn({ type, length, ...parts });
+  const nullBitmap = nulls.map((byte) => ~byte);
+  const unused = 8 * nullBitmap.length - length;
+  nullBitmap[nullBitmap.length - 1]! &= 0xff >> unused;
+  return makeColumn({ type, length, nullBitmap, ...parts });
+}
+
+/** @returns the number of nulls, like each `fill` function */
+function fillIntegers(rows: CsvRows, at: number, reader: CellReader, data: BigInt64Array, nulls: Uint8Array): number {
+  const { bytes, bounds, width, count } = rows;
+  // Writing two 32-bit halves is faster than creating a bigint.
+  const halves = new Int32Array(data.buffer);
+  let nullCount = 0;
   for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
+    const from = bounds[bound]!;
     const to = bounds[bound + 1]!;
-    for (let from = bounds[bound]!, end = valueOffsets[row]!; from < to; from += 4, end += 4)
-      target.setInt32(end, source.getInt32(from, true), true);
+    const small = smallInteger(bytes, from, to);
+    if (small >= 0) {
+      halves[2 * row] = small;
+      continue;
+    }
+    const value = shortInteger(bytes, from, to);
+    if (!Number.isNaN(value)) {
+      halves[2 * row] = value;
+      halves[2 * row + 1] = Math.floor(value / 2 ** 32);
+      continue;
+    }
+    const other = from === to ? null : reader.value(rows, row);
+    if (other === null) {
+      setBit(nulls, row);
+      nullCount++;
+    } else data[row] = other as bigint;
   }
-  return makeColumn({
-    type: new Utf8(),
-    length: count,
-    ...nulls.parts(),
-    valueOffsets,
-    data: data.subarray(0, length),
-  });
+  return nullCount;
+}
+
+function fillFloats(
+  rows: CsvRows,
+  at: number,
+  point: number,
+  reader: CellReader,
+  data: Float64Array,
+  nulls: Uint8Array,
+): number {
+  const { bytes, bounds, width, count } = rows;
+  let nullCount = 0;
+  for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
+    const from = bounds[bound]!;
+    const to = bounds[bound + 1]!;
+    const value = shortDecimal(bytes, from, to, point);
+    if (!Number.isNaN(value)) {
+      data[row] = value;
+      if (reader.changed === null && mayChange(value, bytes[to - 1]!, point)) reader.compare(rows, row, value);
+      continue;
+    }
+    const other = from === to ? null : reader.value(rows, row);
+    if (other === null) {
+      setBit(nulls, row);
+      nullCount++;
+    } else data[row] = other as number;
+  }
+  return nullCount;
+}
+
+function fillBooleans(rows: CsvRows, at: number, reader: CellReader, data: Uint8Array, nulls: Uint8Array): number {
+  const { bytes, bounds, width, count } = rows;
+  let nullCount = 0;
+  for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
+    const from = bounds[bound]!;
+    const to = bounds[bound + 1]!;
+    const word = isWord(bytes, from, to, TRUE) || (isWord(bytes, from, to, FALSE) ? false : null);
+    const value = word ?? (from === to ? null : reader.value(rows, row));
+    if (value === null) {
+      setBit(nulls, row);
+      nullCount++;
+    } else if (value === true) setBit(data, row);
+    if (word !== null && reader.changed === null && hasCapital(bytes, from, to)) reader.compare(rows, row, word);
+  }
+  return nullCount;
+}
+
+function fillOffsets(rows: CsvRows, at: number, hasNulls: boolean, offsets: Int32Array, nulls: Uint8Array): number {
+  const { bounds, width, count } = rows;
+  let nullCount = 0;
+  let end = 0;
+  for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
+    const length = bounds[bound + 1]! - bounds[bound]!;
+    end += length;
+    offsets[row + 1] = end;
+    if (hasNulls && length === 0 && !isEmptyText(rows, row * width + at)) {
+      setBit(nulls, row);
+      nullCount++;
+    }
+  }
+  return nullCount;
+}
+
+function copyTexts({ bounds, width, count }: CsvRows, at: number, source: DataView, target: DataView): void {
+  let end = 0;
+  for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
+    const from = bounds[bound]!;
+    const length = bounds[bound + 1]! - from;
+    for (let done = 0; done < length; done += 4) target.setInt32(end + done, source.getInt32(from + done, true), true);
+    end += length;
+  }
 }
 
 /** JavaScript writes smaller numbers with an exponent. */
@@ -127,29 +196,4 @@ function isWord(bytes: Uint8Array, from: number, to: number, word: Uint8Array): 
   if (to - from !== word.length) return false;
   for (let at = 0; at < word.length; at++) if ((bytes[from + at]! | 0x20) !== word[at]) return false;
   return true;
-}
-
-/** The nulls of a column. Most columns have none. */
-class Nulls {
-  readonly #length: number;
-  #count = 0;
-  #bits: Uint8Array | null = null;
-
-  constructor(length: number) {
-    this.#length = length;
-  }
-
-  add(row: number): void {
-    this.#bits ??= new Uint8Array((this.#length + 7) >> 3);
-    setBit(this.#bits, row);
-    this.#count++;
-  }
-
-  parts(): { nullCount: number; nullBitmap?: Uint8Array } {
-    if (this.#bits === null) return { nullCount: 0 };
-    const nullBitmap = this.#bits.map((byte) => ~byte);
-    const unused = 8 * nullBitmap.length - this.#length;
-    nullBitmap[nullBitmap.length - 1]! &= 0xff >> unused;
-    return { nullCount: this.#count, nullBitmap };
-  }
 }

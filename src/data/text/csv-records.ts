@@ -121,9 +121,27 @@ const EACH_BYTE = 0x01010101;
 /**
  * Marks the bytes of a word that are zero by their highest bit. Bytes above the first zero may be marked wrongly, so
  * only the lowest mark counts.
+ *
+ * The masks are literals: in the bundle a named constant is a variable, and V8 would subtract it as a float.
  */
 function zeroBytes(word: number): number {
-  return (word - EACH_BYTE) & ~word & 0x80808080;
+  return (word - 0x01010101) & ~word & 0x80808080;
+}
+
+/** Returns the position of the next separator or line end. Each is given as a word that repeats its byte. */
+function cellEnd(view: DataView, from: number, separators: number, lineEnds: number): number {
+  for (let at = from; ; at += 4) {
+    const word = view.getInt32(at, true);
+    const marks = zeroBytes(word ^ separators) | zeroBytes(word ^ lineEnds);
+    if (marks !== 0) return at + ((32 - Math.clz32((marks - 1) & ~marks)) >> 3);
+  }
+}
+
+/** Returns the end of a row's last cell. Some programs on Windows convert line ends twice, to CR CR LF. */
+function beforeReturns(bytes: Buffer, from: number, lineEndAt: number): number {
+  let to = lineEndAt;
+  while (to > from && bytes[to - 1] === CR) to--;
+  return to;
 }
 
 function viewOf({ buffer, byteOffset, byteLength }: Buffer): DataView {
@@ -222,7 +240,8 @@ export class CsvRecords {
 
   /** Finds the next row and holds its cells; false if no complete row is left. */
   next(): boolean {
-    const [start, first] = [this.#at, this.cells];
+    const start = this.#at;
+    const first = this.cells;
     if (start === this.#filled || (this.#filled < this.#searchFrom && !this.#isWhole)) return false;
     this.#linesInRow = 0;
     this.#cellsEnd = first + this.#cellsMax;
@@ -236,8 +255,8 @@ export class CsvRecords {
       this.#searchFrom = Math.min(2 * this.#filled - start, start + ROW_BYTES_MAX + 1);
       return false;
     }
-    this.#requireLength(end - start);
-    for (const cell of this.#doubled) this.#removeDoubled(cell);
+    if (end - start > LONG_ROW_BYTES) this.#requireLength(end - start);
+    if (this.#doubled.length > 0) this.#removeDoubled();
     // An empty line has no cells. A quoted empty cell does not match here, since it begins after its quote.
     if (this.cells === first + 1 && this.bounds[2 * first] === start && this.bounds[2 * first + 1] === start)
       this.cells = first;
@@ -245,6 +264,53 @@ export class CsvRecords {
     this.#nextLine += 1 + this.#linesInRow;
     this.#at = Math.min(end + 1, this.#filled);
     return true;
+  }
+
+  /**
+   * Holds the next rows for as long as they are plain, which is several times faster than `next`. A plain row is one
+   * short line of `width` unquoted cells, and does not begin with a blank. It has nothing that a caller must check.
+   *
+   * @param heldBytesMax no further row is taken once `heldBytes` has reached this
+   * @returns the number of rows, which are on consecutive lines up to `line`
+   */
+  nextPlain(width: number, rowsMax: number, heldBytesMax: number): number {
+    if (this.#isSpaced || this.#filled < this.#searchFrom) return 0;
+    const { bytes, bounds } = this;
+    const view = this.#view;
+    const filled = this.#filled;
+    const separator = this.#separator;
+    const lineEnd = this.#lineEnd;
+    const quote = this.#quote;
+    const separators = Math.imul(separator, EACH_BYTE);
+    const lineEnds = Math.imul(lineEnd, EACH_BYTE);
+    const countMax = Math.min(rowsMax, Math.floor((bounds.length / 2 - this.cells) / width));
+    bytes[filled] = lineEnd;
+    let start = this.#at;
+    let bound = 2 * this.cells;
+    let count = 0;
+    for (; count < countMax && start < heldBytesMax; count++) {
+      if (bytes[start]! <= SPACE || bytes[start] === separator) break;
+      const lastBound = bound + 2 * (width - 1);
+      let from = start;
+      let to = cellEnd(view, from, separators, lineEnds);
+      while (bound < lastBound && bytes[to] === separator && bytes[from] !== quote) {
+        bounds[bound++] = from;
+        bounds[bound++] = to;
+        from = to + 1;
+        to = cellEnd(view, from, separators, lineEnds);
+      }
+      if (bound < lastBound || bytes[to] !== lineEnd || bytes[from] === quote) break;
+      if (to === filled || to - start > LONG_ROW_BYTES) break;
+      bounds[bound++] = from;
+      bounds[bound++] = beforeReturns(bytes, from, to);
+      start = to + 1;
+    }
+    if (count === 0) return 0;
+    this.#at = start;
+    this.cells += count * width;
+    this.#nextLine += count;
+    this.line = this.#nextLine - 1;
+    return count;
   }
 
   text(cell: number): string {
@@ -267,10 +333,14 @@ export class CsvRecords {
   /** Returns the end of the row, where its line end begins. */
   #findCells(start: number): number {
     const { bytes } = this;
-    const [separator, lineEnd, filled, isSpaced] = [this.#separator, this.#lineEnd, this.#filled, this.#isSpaced];
     const view = this.#view;
+    const filled = this.#filled;
+    const separator = this.#separator;
+    const lineEnd = this.#lineEnd;
     const quote = this.#quote;
-    const [separators, lineEnds] = [separator * EACH_BYTE, lineEnd * EACH_BYTE];
+    const isSpaced = this.#isSpaced;
+    const separators = Math.imul(separator, EACH_BYTE);
+    const lineEnds = Math.imul(lineEnd, EACH_BYTE);
     bytes[filled] = lineEnd;
     for (let at = start; ; at++) {
       while (isSpaced && at > start && bytes[at] === SPACE) at++;
@@ -279,18 +349,9 @@ export class CsvRecords {
         if (at === UNFINISHED) return UNFINISHED;
       } else {
         const from = at;
-        let ends = 0;
-        for (; ; at += 4) {
-          const word = view.getInt32(at, true);
-          ends = zeroBytes(word ^ separators) | zeroBytes(word ^ lineEnds);
-          if (ends !== 0) break;
-        }
-        at += (31 - Math.clz32(ends & -ends)) >> 3;
+        at = cellEnd(view, from, separators, lineEnds);
         if (at === filled && !this.#isWhole) return UNFINISHED;
-        let to = at;
-        // Some programs on Windows convert line ends twice, to CR CR LF.
-        if (bytes[at] === lineEnd) while (to > from && bytes[to - 1] === CR) to--;
-        this.hold(from, to);
+        this.hold(from, bytes[at] === lineEnd ? beforeReturns(bytes, from, at) : at);
       }
       if (at === filled || bytes[at] !== separator) return at;
     }
@@ -299,7 +360,8 @@ export class CsvRecords {
   /** Returns the position of the separator or line end after the cell. */
   #quotedCell(from: number): number {
     const { bytes } = this;
-    const [lineEnd, filled] = [this.#lineEnd, this.#filled];
+    const lineEnd = this.#lineEnd;
+    const filled = this.#filled;
     let isDoubled = false;
     let to = from;
     for (; to < filled; to++) {
@@ -345,14 +407,16 @@ export class CsvRecords {
   }
 
   /** Unescapes doubled quotes in place, which is safe because the row is not scanned again. */
-  #removeDoubled(cell: number): void {
+  #removeDoubled(): void {
     const { bytes, bounds } = this;
-    let end = bounds[2 * cell]!;
-    for (let at = end; at < bounds[2 * cell + 1]!; at++) {
-      bytes[end++] = bytes[at]!;
-      if (bytes[at] === QUOTE) at++;
+    for (const cell of this.#doubled) {
+      let end = bounds[2 * cell]!;
+      for (let at = end; at < bounds[2 * cell + 1]!; at++) {
+        bytes[end++] = bytes[at]!;
+        if (bytes[at] === QUOTE) at++;
+      }
+      bounds[2 * cell + 1] = end;
     }
-    bounds[2 * cell + 1] = end;
   }
 
   #requireLength(bytes: number): void {

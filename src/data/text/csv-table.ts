@@ -178,12 +178,30 @@ export class CsvTable {
     const width = this.#header?.cells.length ?? this.#readHeader(records);
     if (width === null) return false;
     const bytesMax = BATCH_BYTES_TARGET;
-    while (this.#count < this.#countMax && records.heldBytes < bytesMax) {
+    const hasRoom = (): boolean => this.#count < this.#countMax && records.heldBytes < bytesMax;
+    // After a failed attempt, the rest of these bytes is read row by row, since the file may have quotes in every row.
+    let mayBePlain = true;
+    while (hasRoom()) {
+      if (mayBePlain) mayBePlain = this.#holdPlain(records, width);
+      if (!hasRoom()) break;
       if (!records.next()) return false;
       if (records.spansLines) this.#noteLines(records, this.#count * width);
       if (this.#isRow(records, width)) this.#lines[this.#count++] = records.line;
       else records.cells = this.#count * width;
     }
+    return true;
+  }
+
+  /** Holds the next plain rows. @returns whether there were any. */
+  #holdPlain(records: CsvRecords, width: number): boolean {
+    const count = records.nextPlain(width, this.#countMax - this.#count, BATCH_BYTES_TARGET);
+    if (count === 0) return false;
+    const lines = this.#lines;
+    const firstRow = this.#count;
+    const firstLine = records.line - count + 1;
+    for (let row = 0; row < count; row++) lines[firstRow + row] = firstLine + row;
+    this.#count += count;
+    this.#emptyLines.noteRow();
     return true;
   }
 

@@ -49,7 +49,8 @@ export class StrayCells {
 
   add({ bytes, bounds, width, count, lines }: CsvRows): void {
     for (let row = 0, bound = 2 * this.#at; row < count && this.#lead > -TEXT_LEAD; row++, bound += 2 * width) {
-      const [from, to] = [bounds[bound]!, bounds[bound + 1]!];
+      const from = bounds[bound]!;
+      const to = bounds[bound + 1]!;
       if (from === to) continue;
       const mayBeThousands = this.#hasSemicolons && bytes[to - 4] === POINT;
       if (!mayBeThousands && shortDecimal(bytes, from, to, POINT) >= 0) this.#lead++;

@@ -7,6 +7,7 @@
  * so only decimal commas count there.
  */
 import { PolarisError } from '../../base/errors.ts';
+import { shortInteger } from './cell-numbers.ts';
 import type { CsvRows } from './csv-records.ts';
 import type { Fact, PlacedCell } from './spelled/conventions.ts';
 import { isMissing } from './spelled/words.ts';
@@ -14,6 +15,8 @@ import { excerpt, floatByName, typesHint } from './text-cells.ts';
 
 const GROUPED = /^-?[1-9]\d{0,2}\.\d{3}$/;
 const BELOW_THOUSAND = /^-?\d{1,3}$/;
+/** Any integer of at most this many characters matches BELOW_THOUSAND. */
+const SMALL_LENGTH = 3;
 
 /**
  * Returns true if the points of a column probably separate thousands.
@@ -51,7 +54,12 @@ export class ThousandsPoints {
   add({ bytes, bounds, width, count, lines }: CsvRows, at: number, hasPoints: boolean): void {
     for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
       if (this.#facts.has('ungrouped') && (this.#hasPoint || !hasPoints)) return;
-      this.#addCell(bytes.toString('utf8', bounds[bound], bounds[bound + 1]), lines[row]!);
+      const from = bounds[bound]!;
+      const to = bounds[bound + 1]!;
+      if (from === to) continue;
+      const isSmall = to - from <= SMALL_LENGTH && !Number.isNaN(shortInteger(bytes, from, to));
+      if (isSmall && this.#facts.has('small')) continue;
+      this.#addCell(bytes.toString('utf8', from, to), lines[row]!);
     }
   }
 

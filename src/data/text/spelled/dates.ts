@@ -94,14 +94,19 @@ function daysOf(yearText: string, month: number, day: number): number | undefine
 }
 
 const MONTH_DAYS = [31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-/** `Date.UTC` maps the years 0 to 99 to the 1900s, so years are shifted by an era, after which the calendar repeats. */
-const [ERA_YEARS, ERA_DAYS] = [400, 146_097];
+/** Days before the first of each month, in a year without a leap day. */
+const DAYS_BEFORE_MONTH = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334];
+/** Days from the start of the year 0 to the start of 1970. */
+const EPOCH_DAYS = 719_528;
 
 /** Undefined for a day that the calendar does not have. */
 function civilDays(year: number, month: number, day: number): number | undefined {
   const isLeapMonth = month === 2 && year % 4 === 0 && (year % 100 !== 0 || year % 400 === 0);
   if (!(year >= 0 && day >= 1 && day <= (isLeapMonth ? 29 : (MONTH_DAYS[month - 1] ?? 0)))) return undefined;
-  return Date.UTC(year + ERA_YEARS, month - 1, day) / DAY_MS - ERA_DAYS;
+  // `Date.UTC` would take as long as all other work on a cell. The leap days are those of the years below `end`.
+  const end = month > 2 ? year + 1 : year;
+  const leapDays = ((end + 3) >> 2) - (((end + 99) / 100) | 0) + (((end + 399) / 400) | 0);
+  return 365 * year + leapDays + DAYS_BEFORE_MONTH[month - 1]! + day - 1 - EPOCH_DAYS;
 }
 
 function microsOf(time: RegExpExecArray): number | undefined {
@@ -138,6 +143,7 @@ export function isoSeconds(bytes: Uint8Array, from: number, to: number): number 
 }
 
 function twoDigits(bytes: Uint8Array, at: number): number {
-  const [tens, ones] = [bytes[at]! - ZERO, bytes[at + 1]! - ZERO];
+  const tens = bytes[at]! - ZERO;
+  const ones = bytes[at + 1]! - ZERO;
   return tens >= 0 && tens <= 9 && ones >= 0 && ones <= 9 ? 10 * tens + ones : Number.NaN;
 }
