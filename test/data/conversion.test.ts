@@ -123,6 +123,26 @@ test('a long line moves an append to a thread, which stores the same rows once',
   }
 });
 
+test('a large upload moves to a thread before the main thread has converted much of it', async () => {
+  const rowsHere: number[] = [];
+  const onProgress = (rows: number): void => {
+    if (orders.mock.calls.length === 0) rowsHere.push(rows);
+  };
+  const body = inPieces(Buffer.from(`id,text\n${`1,${'x'.repeat(97)}\n`.repeat(90_000)}`), 60_000);
+  const upload = { ...UPLOAD, headers: { 'content-type': 'text/csv' } };
+  const table = await readUpload(upload, body, async (file) => void (await hashOf(file)), { onProgress });
+  expect([table.rows, Math.max(...rowsHere)]).toEqual([90_000, 1_000]);
+});
+
+test('an error in the first rows is reported while the body stalls', async () => {
+  async function* stalled(): ByteSource {
+    yield Buffer.from(`id,text\n1,a\n2\n${'3,c\n'.repeat(50_000)}`);
+    await new Promise(() => {});
+  }
+  const outcome = await outcomeOf(anywhere, stalled(), { ...UPLOAD, headers: { 'content-type': 'text/csv' } });
+  expect(outcome).toEqual({ error: expect.stringContaining('Line 3') });
+});
+
 test('a small table needs no thread', async () => {
   expect(await outcomeOf(anywhere, sourceOf(Buffer.from('{"id":1}')))).toMatchObject({ rows: 1 });
   expect(orders).not.toHaveBeenCalled();

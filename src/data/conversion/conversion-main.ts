@@ -45,7 +45,7 @@ async function read(link: NodeLink, task: ReadTask): Promise<FromThread> {
   const store = async (file: ByteSource): Promise<void> => {
     link.post({ kind: 'file-begun' });
     try {
-      for await (const piece of file) await link.send({ kind: 'piece', piece });
+      await link.sendJoined(file);
     } catch (thrown) {
       link.post({ kind: 'file-dropped' });
       throw thrown;

@@ -40,6 +40,13 @@ import { isSlowArrow } from './slow-arrow.ts';
 export const LARGE_CONVERSION_BYTES = 16 * MIB;
 /** Minimum size that a piece counts as. Retaining it for the restart takes this much memory, however short it is. */
 const PIECE_BYTES_MIN = 1 * KIB;
+/**
+ * Once this much of an upload is converted, the rest is measured before the conversion continues. Errors in the header
+ * and the first rows are thus reported without waiting for more of the body.
+ */
+const MEASURE_AFTER_BYTES = 128 * KIB;
+/** A body of this size makes a large conversion, since its table is about as large again. */
+const LARGE_BODY_BYTES = LARGE_CONVERSION_BYTES / 2;
 
 interface UploadWatch {
   readonly signal?: AbortSignal | undefined;
@@ -68,10 +75,39 @@ export async function readUpload(
   const isSlow = !isConverted(name) && (await isSlowArrow(kept.peek()));
   if (!isConverted(name) && !isSlow) kept.forget();
   const convert: Convert<ConvertedTable> = (onWork) =>
-    convertUpload(upload, kept.first(), store, (bytes, rows) =>
+    convertUpload(upload, isConverted(name) ? measured(kept, onWork) : kept.first(), store, (bytes, rows) =>
       onWork(isSlow ? Number.POSITIVE_INFINITY : bytes, rows),
     );
   return readAnywhere({ kind: 'read', upload }, kept, convert, store, watch);
+}
+
+/**
+ * Yields the body, and reports a large one early. Otherwise the main thread would convert megabytes, and V8 would
+ * compile the reader for it, only for a thread to repeat both.
+ */
+async function* measured(kept: KeptStart, onWork: OnWork): ByteSource {
+  let bytes = 0;
+  for await (const piece of kept.first()) {
+    yield piece;
+    if (bytes >= MEASURE_AFTER_BYTES) continue;
+    bytes += piece.byteLength;
+    if (bytes >= MEASURE_AFTER_BYTES && (await hasMore(kept, LARGE_BODY_BYTES - bytes)))
+      onWork(Number.POSITIVE_INFINITY, 0);
+  }
+}
+
+/** Reads ahead, and returns true if the rest of the body has more than this many bytes. */
+async function hasMore(kept: KeptStart, bytes: number): Promise<boolean> {
+  let left = bytes;
+  try {
+    for await (const piece of kept.peek()) {
+      left -= Math.max(piece.byteLength, PIECE_BYTES_MIN);
+      if (left < 0) return true;
+    }
+  } catch {
+    // The reader gets the same error after the pieces before it.
+  }
+  return false;
 }
 
 /** Like `convertAppend`, but `store` may be called up to three times. Its batches fail in each call but the last. */

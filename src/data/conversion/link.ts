@@ -5,11 +5,14 @@
  */
 import type { MessagePort } from 'node:worker_threads';
 import { KIB, MIB } from '../../base/units.ts';
+import type { ByteSource } from '../arrow/sources.ts';
 
 /** The flow-control window fits one batch, so one side can produce a batch while the other handles the previous one. */
 const WINDOW_BYTES = 6 * MIB;
 /** Overhead charged per message in addition to its piece, which bounds the number of small messages. */
 const MESSAGE_BYTES = 1 * KIB;
+/** Size of a joined piece. Several fit into the window, so both sides can work at once. */
+const JOINED_BYTES = 1 * MIB;
 
 /** A message, or a number that acknowledges that many consumed bytes. */
 type Posted<T> = T | number;
@@ -39,21 +42,42 @@ export class Link<Sent extends Message, Received extends Message> {
   /** Resolves when the window has room for the next message. @throws the reason of `close` */
   async send(message: Sent): Promise<void> {
     this.post(message);
-    await this.#until(() => this.#sentBytes <= WINDOW_BYTES);
+    await this.#untilRoom();
+  }
+
+  /**
+   * Sends a stream of bytes in pieces of JOINED_BYTES and a shorter last one, since a message costs as much as copying
+   * many kilobytes. The bytes before an error of the source are sent too.
+   *
+   * @throws the error of the source, or the reason of `close`
+   */
+  async sendJoined(source: ByteSource): Promise<void> {
+    let joined = Buffer.allocUnsafeSlow(JOINED_BYTES);
+    let filled = 0;
+    try {
+      for await (const part of source) {
+        for (let at = 0; at < part.length; ) {
+          const taken = Math.min(JOINED_BYTES - filled, part.length - at);
+          joined.set(part.subarray(at, at + taken), filled);
+          at += taken;
+          filled += taken;
+          if (filled < JOINED_BYTES) continue;
+          this.#transfer({ kind: 'piece', piece: joined });
+          joined = Buffer.allocUnsafeSlow(JOINED_BYTES);
+          filled = 0;
+          await this.#untilRoom();
+        }
+      }
+    } finally {
+      if (filled > 0) this.#transfer({ kind: 'piece', piece: copyOf(joined.subarray(0, filled)) });
+    }
   }
 
   /**
    * A piece is copied once and that copy is transferred, since most pieces are views of memory that is still in use.
    */
   post(message: Sent): void {
-    this.#sentBytes += bytesOf(message);
-    if (message.piece === undefined) {
-      this.#port.postMessage(message);
-      return;
-    }
-    const piece = Buffer.allocUnsafeSlow(message.piece.length);
-    piece.set(message.piece);
-    this.#port.postMessage({ ...message, piece }, [piece.buffer]);
+    this.#transfer(message.piece === undefined ? message : { ...message, piece: copyOf(message.piece) });
   }
 
   /** @throws the reason of `close` */
@@ -75,6 +99,16 @@ export class Link<Sent extends Message, Received extends Message> {
     this.#wake();
   }
 
+  /** Posts a message, and gives away the memory of its piece. */
+  #transfer(message: Message): void {
+    this.#sentBytes += bytesOf(message);
+    this.#port.postMessage(message, message.piece === undefined ? [] : [message.piece.buffer as ArrayBuffer]);
+  }
+
+  #untilRoom(): Promise<void> {
+    return this.#until(() => this.#sentBytes <= WINDOW_BYTES);
+  }
+
   async #until(isReady: () => boolean): Promise<void> {
     while (this.#failure === null && !isReady()) await new Promise<void>((wake) => this.#waiters.push(wake));
     if (this.#failure !== null) throw this.#failure.thrown;
@@ -83,6 +117,12 @@ export class Link<Sent extends Message, Received extends Message> {
   #wake(): void {
     for (const wake of this.#waiters.splice(0)) wake();
   }
+}
+
+function copyOf(piece: Uint8Array): Uint8Array {
+  const copy = Buffer.allocUnsafeSlow(piece.length);
+  copy.set(piece);
+  return copy;
 }
 
 function bytesOf({ piece }: Message): number {
