@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { PolarisError } from '../../base/errors.ts';
-import { stopCompiler } from '../../jobtype/code/compiler.ts';
+import { withCompiler } from '../../jobtype/code/compiler.ts';
 import type { Description } from '../../jobtype/exported-type.ts';
 import { loadProblem } from '../../worker/jobhost/node/load-problem.ts';
 import { type TypeFolder, typeFolder } from '../../worker/jobhost/node/type-folder.ts';
@@ -24,13 +24,11 @@ export async function openTested(jobType: string | URL): Promise<TestedModule> {
   const compiledDir = mkdtempSync(join(tmpdir(), 'polaris-tested-'));
   const remove = (): void => rmSync(compiledDir, { recursive: true, force: true });
   try {
-    const { module, snapshot, description } = await new TypeOpener(folder, { compiledDir }).open();
+    const { module, snapshot, description } = await withCompiler(() => new TypeOpener(folder, { compiledDir }).open());
     return { setup: { module, snapshot }, description, [Symbol.dispose]: remove };
   } catch (thrown) {
     remove();
     throw new PolarisError('BAD_OPTION', await loadProblem(folder.path, folder.entry, thrown), { cause: thrown });
-  } finally {
-    await stopCompiler();
   }
 }
 

@@ -47,6 +47,7 @@ export interface Built {
 export type Compiler = typeof import('esbuild');
 
 let compiler: Promise<Compiler> | null = null;
+let userCount = 0;
 let resolving: Promise<Pick<PluginBuild, 'resolve'>> | null = null;
 
 export function loadCompiler(): Promise<Compiler> {
@@ -65,8 +66,20 @@ export function resolver(): Promise<Pick<PluginBuild, 'resolve'>> {
   return resolving;
 }
 
-/** Stops the esbuild process, if one was started. */
+/** Keeps the esbuild process until this and all concurrent work has ended, and then stops it. */
+export async function withCompiler<T>(work: () => Promise<T>): Promise<T> {
+  userCount += 1;
+  try {
+    return await work();
+  } finally {
+    userCount -= 1;
+    await stopCompiler();
+  }
+}
+
+/** Stops the esbuild process, if one was started and `withCompiler` does not keep it. */
 export async function stopCompiler(): Promise<void> {
+  if (userCount > 0) return;
   const used = compiler;
   compiler = null;
   resolving = null;

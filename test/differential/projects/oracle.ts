@@ -33,8 +33,11 @@ export interface Mismatch {
 
 type Expectation = { readonly by: 'reference' | 'release'; readonly value: unknown } | 'any value' | 'nothing';
 
-/** The release evaluates packages before the project's modules, and renames declarations. */
-const RELEASE_FAULTS: readonly FieldKind[] = ['order', 'variable', 'name'];
+/**
+ * The release evaluates packages before the project's modules, renames declarations, and ignores `tsconfig.json` in a
+ * file that asks for its location.
+ */
+const RELEASE_FAULTS: readonly FieldKind[] = ['order', 'variable', 'name', 'tsconfig'];
 
 function kindOf(field: string): FieldKind {
   return field.split(' ', 1)[0] as FieldKind;
@@ -65,6 +68,10 @@ function valueIn(outcome: Outcome | null, field: string): unknown {
   return typeof value === 'string' && value.startsWith(THROWN) ? undefined : value;
 }
 
+function hasThrown(outcome: Outcome): boolean {
+  return outcome.kind === 'ran' && Object.keys(outcome.fields).some((field) => valueIn(outcome, field) === undefined);
+}
+
 function expectationOf(layout: Layout, { reference, release }: Outcomes, field: string): Expectation {
   const ofReference = valueIn(reference, field);
   const ofRelease = valueIn(release, field);
@@ -72,6 +79,8 @@ function expectationOf(layout: Layout, { reference, release }: Outcomes, field: 
     if (ofRelease === undefined) return 'nothing';
     return RELEASE_FAULTS.includes(kindOf(field)) ? 'any value' : { by: 'release', value: ofRelease };
   }
+  // A lazy import that only the reference refuses evaluates further modules.
+  if (field === 'order after work' && hasThrown(reference)) return 'any value';
   if (mayDifferByModuleSystem(layout, field)) {
     if (ofRelease !== undefined) return { by: 'release', value: ofRelease };
     // The docs allow the ES build of a package in any type that loads as ES modules.

@@ -120,6 +120,24 @@ test.each<[string, Files, string]>([
     '1,es,called,called,7',
   ],
   [
+    'a script and a source in one folder get their own builds of a package',
+    {
+      ...DUAL_PACKAGE,
+      'jobs/t/index.ts': `import { old } from './old.cjs'; import { build } from 'dual'; ${logging('[old, build]')}`,
+      'jobs/t/old.cjs': "exports.old = require('dual').build;",
+    },
+    'old,es',
+  ],
+  [
+    'a required ES module imports a package of the worker',
+    {
+      'jobs/t/index.js': `exports.Client = ${logging("require('./a.mjs').PolarisError.name").replace('export ', '')}`,
+      'jobs/t/a.mjs': "export * from './b.mjs';",
+      'jobs/t/b.mjs': "export { PolarisError } from 'polarisd';",
+    },
+    'PolarisError',
+  ],
+  [
     'top-level await works without a package type',
     { 'jobs/t/index.ts': `const a = await __filename.endsWith('index.ts'); ${logging("[a, require('path').sep]")}` },
     'true,/',
@@ -169,6 +187,16 @@ test('a cycle that reads a variable too early still loads, as a bundle with a wa
     'jobs/t/b.ts': "import { a } from './a'; export const b = [a];",
   }).start();
   expect([await run(), info.warning]).toEqual(['a1', expect.stringContaining('runs as one bundle')]);
+});
+
+test('a source that is imported and required stays one module, with live bindings', async () => {
+  const { run } = await new Project({
+    ...MODULES,
+    'jobs/t/index.ts': `import { count } from './a'; require('./a').add();
+      ${logging("[count, await import(['.', 'a.ts'].join('/')).catch((error) => /second time/.test(error))]")}`,
+    'jobs/t/a.ts': 'export let count = 0; export const add = () => ++count;',
+  }).start();
+  expect(await run()).toBe('1,true');
 });
 
 test('a type that needs decorator metadata is told to use tsc', async () => {

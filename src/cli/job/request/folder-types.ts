@@ -6,7 +6,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { PolarisError } from '../../../base/errors.ts';
-import { stopCompiler } from '../../../jobtype/code/compiler.ts';
+import { withCompiler } from '../../../jobtype/code/compiler.ts';
 import { type JobTypeJson, jobTypeJson } from '../../../protocol/api/job-types.ts';
 import { loadProblem } from '../../../worker/jobhost/node/load-problem.ts';
 import { typeFolder } from '../../../worker/jobhost/node/type-folder.ts';
@@ -18,13 +18,12 @@ export async function typeInFolder(directory: string, name: string): Promise<Job
   if (folder === null) return null;
   const compiled = await mkdtemp(join(tmpdir(), 'polaris-type-'));
   try {
-    const { description } = await new TypeOpener(folder, { compiledDir: compiled }).open();
+    const { description } = await withCompiler(() => new TypeOpener(folder, { compiledDir: compiled }).open());
     return jobTypeJson({ name, ...description });
   } catch (cause) {
     const problem = await loadProblem(folder.path, folder.entry, cause);
     throw new PolarisError('UNKNOWN_JOB_TYPE', `${folder.path} cannot be loaded: ${problem}`, { cause });
   } finally {
-    await stopCompiler();
     await rm(compiled, { recursive: true, force: true });
   }
 }

@@ -11,6 +11,7 @@ import { dirname, join } from 'node:path';
 import { orNull } from '../../../base/failures/or-null.ts';
 import { PACKAGE_DIR } from '../../../base/system/package.ts';
 import { type Compiler, RESOLVES_AS_NODE } from '../../../jobtype/code/compiler.ts';
+import { secondCopyError } from '../../../jobtype/code/in-place.ts';
 import { hasChanged, MixedRelease, restartAdvice } from './installed-files.ts';
 import { providedFile } from './provided-packages.ts';
 import { type CompiledModule, EMPTY_SNAPSHOT, type ImportKind, importKey, type Snapshot } from './snapshot.ts';
@@ -62,6 +63,8 @@ export class ModuleFinder {
     const isDecided = known !== undefined && (isOwnFile(known) || (kind === 'require' && form !== 'commonjs'));
     if (isDecided && existsSync(known)) return known;
     const found = path === null ? null : findFile(path, isOwnFile(path));
+    if (found !== null && kind === 'import' && specifier.startsWith('.') && this.#isBundled(found))
+      throw new Error(secondCopyError(found));
     return found ?? (path === null ? null : this.#deletedSource(path));
   }
 
@@ -85,6 +88,7 @@ export class ModuleFinder {
     const known = modules[path];
     if (known !== undefined && (kind === 'import' || known.format !== 'module')) return known;
     if (known === undefined && !(this.hasSources && hasSourceExtension(path))) return null;
+    if (this.#isBundled(path)) throw new Error(secondCopyError(path));
     if (statSync(path).ctimeMs > takenAtMs && takenAtMs > 0) throw new MixedRelease(restartAdvice(path));
     const { buildSync } = compiler();
     const isCommonJs =
@@ -113,6 +117,12 @@ export class ModuleFinder {
     if (source !== undefined)
       throw new MixedRelease(restartAdvice(`${source.path}, together with ${dependency?.path},`));
     this.#checkedAtMs = performance.now();
+  }
+
+  /** Whether the file is part of a type that runs as one bundle (type-bundle.ts). */
+  #isBundled(path: string): boolean {
+    const { modules, sources } = this.snapshot;
+    return !(path in modules) && sources.some((source) => source.path === path);
   }
 
   #deletedSource(path: string): string | null {

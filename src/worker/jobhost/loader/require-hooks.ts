@@ -18,6 +18,7 @@ type Load = (module: LoadingModule, path: string) => void;
 
 interface Internals {
   _resolveFilename(specifier: string, parent: Module | null | undefined, isMain?: boolean, options?: object): string;
+  _load(specifier: string, parent: Module | null | undefined, ...rest: unknown[]): unknown;
   readonly _extensions: Record<string, Load | undefined>;
 }
 
@@ -39,15 +40,23 @@ export function addRequireHooks(finder: ModuleFinder): void {
   };
   if (!finder.hasSources && finder.snapshot.lateList === undefined) return;
 
+  // Node.js caches what a specifier means in a folder, but it may mean another file to a source than to a script.
+  const loadAsNode = loader._load;
+  loader._load = function (specifier, parent, ...rest) {
+    const importer = parent?.filename;
+    const found = importer && !isBuiltin(specifier) ? finder.find(specifier, importer, 'require') : null;
+    return loadAsNode.call(this, found ?? specifier, parent, ...rest);
+  };
+
   const evaluate = evaluator(finder.snapshot.form === 'commonjs');
   const loadScript = loader._extensions['.js'];
   // Node.js gives files with any other extension to the loader of `.js`.
   for (const extension of ['.js', '.json', ...(finder.hasSources ? ['.ts', '.tsx'] : [])]) {
-    const loadAsNode = loader._extensions[extension] ?? loadScript;
+    const loadFile = loader._extensions[extension] ?? loadScript;
     loader._extensions[extension] = (module, path) => {
       finder.noteImported(path);
       const compiled = finder.moduleAt(path, 'require');
-      if (compiled === null) loadAsNode?.(module, path);
+      if (compiled === null) loadFile?.(module, path);
       else if (compiled.format === 'json') module.exports = JSON.parse(compiled.code);
       else evaluate(module, path, compiled.code);
     };

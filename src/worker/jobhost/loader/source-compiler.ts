@@ -1,12 +1,12 @@
 /**
- * Compiles each source on its own, with the nearest `tsconfig.json`. The caller runs esbuild, since a node must not wait
- * for it, and `require` must.
+ * Compiles each source on its own, with the nearest `tsconfig.json`. The options serve both a node, which builds in batches,
+ * and `require`, which must build synchronously.
  */
 import { extname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { BuildOptions, Metafile, OutputFile } from 'esbuild';
+import type { BuildFailure, BuildOptions, Metafile, OutputFile } from 'esbuild';
 import { must } from '../../../base/assert.ts';
-import { inlineMap, unescaped } from '../../../jobtype/code/compiler.ts';
+import { inlineMap, loadCompiler, unescaped } from '../../../jobtype/code/compiler.ts';
 import type { CompiledModule, Form } from './snapshot.ts';
 
 export type OutputFormat = 'esm' | 'cjs';
@@ -100,4 +100,30 @@ function asCommonJs(code: string, isStrict: boolean): string {
     .replace(HEADER, `((__polaris) => {${isStrict ? '"use strict";' : ''}`)
     .replace('\nvar __toESM = (', `\n${interop}`);
   return `${body}})(module[Symbol.for('${HELPERS}')]);\n`;
+}
+
+/** The files of one build. Each is looked up among its outputs. */
+const BATCH_FILES_MAX = 256;
+
+/** Builds the files in batches. A batch with an error is halved, until the files that have it are left out. */
+export async function buildEach(
+  files: readonly string[],
+  format: OutputFormat,
+  optionsOf: (files: readonly string[], format: OutputFormat) => BuildOptions & { write: false; metafile: true },
+  use: (file: string, built: BuiltSources, at: number) => void,
+): Promise<void> {
+  if (files.length === 0) return;
+  const { build } = await loadCompiler();
+  const built = files.length > BATCH_FILES_MAX ? null : await build(optionsOf(files, format)).catch(unlessOfCode);
+  if (built !== null) for (const [at, file] of files.entries()) use(file, built, at);
+  else if (files.length > 1) {
+    const half = files.length >> 1;
+    for (const part of [files.slice(0, half), files.slice(half)]) await buildEach(part, format, optionsOf, use);
+  }
+}
+
+/** Rethrows an error that is not about the compiled code, such as the end of the compiler's process. */
+function unlessOfCode(thrown: Partial<BuildFailure>): null {
+  if (!thrown.errors?.length) throw thrown;
+  return null;
 }

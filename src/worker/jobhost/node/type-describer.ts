@@ -9,7 +9,7 @@ import { tailOf } from '../../../base/text/cut-text.ts';
 import { DESCRIPTION } from '../../../jobtype/code/description-schema.ts';
 import type { Description } from '../../../jobtype/exported-type.ts';
 import type { JobTypeInfo } from '../../../state/model/job-type.ts';
-import type { Reached } from '../loader/import-graph.ts';
+import type { Reached } from '../loader/import-walk.ts';
 import { bundledEntry } from '../protocol/code-entries.ts';
 import type { DescribeOrder, LoadFailure } from '../protocol/describe-messages.ts';
 import { cpuMsOf, isRunnable } from '../protocol/processes.ts';

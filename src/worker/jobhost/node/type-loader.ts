@@ -14,7 +14,7 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join, relative, resolve } from 'node:path';
 import { errorText, PolarisError } from '../../../base/errors.ts';
 import { NAME_LENGTH_MAX, OFFERS_MAX } from '../../../base/limits.ts';
-import { stopCompiler } from '../../../jobtype/code/compiler.ts';
+import { withCompiler } from '../../../jobtype/code/compiler.ts';
 import { type Description, describeModule, type JobTypeKind } from '../../../jobtype/exported-type.ts';
 import type { BrokenType, JobTypeInfo } from '../../../state/model/job-type.ts';
 import type { InstalledFile } from '../loader/installed-files.ts';
@@ -72,7 +72,11 @@ interface LoadOptions extends OpenOptions {
 const NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]*$/;
 
 /** @throws PolarisError USAGE when a directory cannot be read or has too many job types. */
-export async function loadTypes(options: LoadOptions): Promise<LoadResult> {
+export function loadTypes(options: LoadOptions): Promise<LoadResult> {
+  return withCompiler(() => loadAll(options));
+}
+
+async function loadAll(options: LoadOptions): Promise<LoadResult> {
   const bundled = await bundledTypes(options.bundledDir);
   const user = options.userDir === null ? [] : await typeFolders(options.userDir);
   const count = bundled.length + user.length;
@@ -96,7 +100,6 @@ export async function loadTypes(options: LoadOptions): Promise<LoadResult> {
     }
   };
   await Promise.all(Array.from({ length: LOADS_AT_ONCE }, loadNext));
-  await stopCompiler();
   if (user.length > 0) await writeImportLists(options.compiledDir, lists);
   return {
     types: new Map([...types].sort(([left], [right]) => (left < right ? -1 : 1))),
@@ -149,7 +152,7 @@ async function load(opener: TypeOpener, options: LoadOptions, known?: Described)
     return { info, kind: description.kind, ...opened, files, imported };
   } catch (thrown) {
     // A retry compiles the type again, so that the hash matches the code that runs.
-    const retry = () => load(new TypeOpener(opener.folder, options), options).finally(stopCompiler);
+    const retry = () => withCompiler(() => load(new TypeOpener(opener.folder, options), options));
     return {
       name,
       path,

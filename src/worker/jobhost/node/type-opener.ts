@@ -7,7 +7,8 @@
  */
 import { mkdir, realpath, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ImportGraph, type Reached, type TypeGraph } from '../loader/import-graph.ts';
+import { ImportGraph, type TypeGraph } from '../loader/import-graph.ts';
+import type { Reached } from '../loader/import-walk.ts';
 import { type InstalledFile, readInstalled } from '../loader/installed-files.ts';
 import { PROVIDED_DIR } from '../loader/provided-packages.ts';
 import { EMPTY_SNAPSHOT, type Form, type Snapshot } from '../loader/snapshot.ts';
@@ -75,9 +76,9 @@ export class TypeOpener {
     const { description, loaded, bundle, needsLoader, graph: first } = await this.#load(known);
     const further = loaded.filter(({ file }) => isOwnFile(file) || hasSourceExtension(file));
     const graph = await this.#compile(first.form, further);
-    const compiled = (file: string): boolean => bundle !== undefined || file in graph.modules;
-    const own = await readAll(graph.files.filter(isOwnFile));
     const named = new Set(first.files);
+    const compiled = (file: string): boolean => (bundle === undefined ? file in graph.modules : named.has(file));
+    const own = await readAll(graph.files.filter(isOwnFile));
     const imported = own.map((file) => ({
       ...file,
       isCompiled: compiled(file.path),
@@ -107,7 +108,14 @@ export class TypeOpener {
     const graph = await this.#compile('modules');
     if (known !== undefined) return { ...known, graph, needsLoader: false };
     const loaded = await this.#inAnyForm(graph);
-    if (!(loaded instanceof LoadError)) return loaded;
+    if (!(loaded instanceof LoadError)) {
+      const { copied, form } = loaded.graph;
+      if (copied === undefined || form !== 'modules') return loaded;
+      // Only in a bundle do both importers see the later assignments to its variables.
+      return this.#asBundle(graph, new LoadError(`${copied} is both imported and required`, 'value')).catch(
+        () => loaded,
+      );
+    }
     if (hasSources(graph) && NEEDS_METADATA.test(loaded.message))
       throw new Error(`${METADATA_ADVICE}: ${loaded.message}`);
     if (loaded.failure === 'thrown' || (loaded.failure === 'value' && !hasSources(graph) && !graph.usesProvided))
@@ -130,7 +138,7 @@ export class TypeOpener {
     const modules = await this.#attempt(asModules);
     if (!(modules instanceof LoadError)) {
       const better = direct === null && bridged?.isComplete ? await this.#attempt(bridged) : modules;
-      return better instanceof LoadError ? modules : better;
+      return better instanceof LoadError || better.graph.copied !== undefined ? modules : better;
     }
     const asTsx = await this.#compile('commonjs');
     if (!asTsx.isComplete && !((await realpath(entry)) in asTsx.modules)) return modules;

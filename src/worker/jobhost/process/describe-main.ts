@@ -11,7 +11,7 @@ import { saveCodeCache } from '../../../base/system/compiled-code.ts';
 import { ignoreDebuggerSignal } from '../../../base/system/debugger-signal.ts';
 import { PACKAGE_DIR } from '../../../base/system/package.ts';
 import { describeExports, exportsWarning } from '../../../jobtype/exported-type.ts';
-import type { Reached } from '../loader/import-graph.ts';
+import type { Reached } from '../loader/import-walk.ts';
 import { ModuleLoader } from '../loader/module-loader.ts';
 import type { DescribeOrder, LoadFailure } from '../protocol/describe-messages.ts';
 import { closeInheritedFiles } from '../protocol/inherited-files.ts';

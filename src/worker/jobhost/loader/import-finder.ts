@@ -1,0 +1,108 @@
+/**
+ * ImportFinder: lists the imports of files with the compiler's parser, and resolves them. It reads each file once.
+ */
+import { readdirSync } from 'node:fs';
+import { isBuiltin } from 'node:module';
+import { dirname, extname, join } from 'node:path';
+import { parse } from 'es-module-lexer/js';
+import { orNull } from '../../../base/failures/or-null.ts';
+import { resolver } from '../../../jobtype/code/compiler.ts';
+import { providedFile } from './provided-packages.ts';
+import type { ImportKind } from './snapshot.ts';
+import { buildEach, listingOptions, outputOf } from './source-compiler.ts';
+import { findFile, hasSourceExtension, isOwnFile, pathIn, SCRIPT_EXTENSIONS } from './source-files.ts';
+
+export interface Listing {
+  readonly syntax: 'esm' | 'cjs' | undefined;
+  readonly imports: readonly { readonly specifier: string; readonly how: 'statement' | ImportKind }[];
+}
+
+const UNPARSED: Listing = { syntax: undefined, imports: [] };
+
+export class ImportFinder {
+  readonly #listings = new Map<string, Listing>();
+  readonly #resolved = new Map<string, Promise<string | null>>();
+
+  /** A file has no imports unless `list` has parsed it. */
+  listingOf(file: string): Listing {
+    return this.#listings.get(file) ?? UNPARSED;
+  }
+
+  async list(files: readonly string[]): Promise<void> {
+    // Sloppy CommonJS cannot be written as an ES module.
+    for (const format of ['esm', 'cjs'] as const) {
+      const unlisted = [...new Set(files)].filter((file) => isCode(file) && !this.#listings.has(file));
+      await buildEach(unlisted, format, listingOptions, (file, built, at) => {
+        const { imports, syntax, code } = outputOf(built, at);
+        const listed = imports.flatMap(({ path: specifier, kind }): Listing['imports'] => {
+          if (isBuiltin(specifier) || kind === 'require-resolve') return [];
+          return [{ specifier, how: kind === 'import-statement' ? 'statement' : kindOf(kind) }];
+        });
+        const computed = computedImports(file, code).map((specifier) => ({ specifier, how: 'import' as const }));
+        this.#listings.set(file, { syntax, imports: [...listed, ...computed] });
+      });
+    }
+  }
+
+  /** Returns a real path, or null. @param isSource whether the importer is one */
+  resolve(specifier: string, importer: string, kind: ImportKind, isSource: boolean): Promise<string | null> {
+    const resolve = async (): Promise<string | null> => {
+      const path = pathIn(specifier, importer, kind);
+      const found = path === null ? providedFile(specifier, importer, kind) : findFile(path, isSource);
+      if (found !== null) return found;
+      const how = kind === 'import' ? 'import-statement' : 'require-call';
+      const result = await (await resolver()).resolve(specifier, {
+        importer,
+        resolveDir: dirname(importer),
+        kind: how,
+      });
+      if (result.errors.length > 0 || result.namespace !== 'file') return null;
+      return isOwnFile(result.path) ? findFile(result.path, isSource) : result.path;
+    };
+    const key = JSON.stringify([dirname(importer), specifier, kind, isSource]);
+    const resolved = this.#resolved.get(key) ?? resolve();
+    this.#resolved.set(key, resolved);
+    return resolved;
+  }
+}
+
+function isCode(file: string): boolean {
+  return hasSourceExtension(file) || SCRIPT_EXTENSIONS.includes(extname(file));
+}
+
+function kindOf(kind: string): ImportKind {
+  return kind === 'require-call' ? 'require' : 'import';
+}
+
+/**
+ * Returns the specifiers that the templates in a file's `import()` may give, such as `./plugins/${name}.js`. An
+ * expression stands for a part of one name.
+ */
+function computedImports(file: string, code: string): string[] {
+  const [imports = []] = code.includes('import(`.') ? (orNull(() => parse(code)) ?? []) : [];
+  return imports.flatMap(({ n: literal, s: start, e: end }) => {
+    const template = code.slice(start, end);
+    if (literal !== undefined || !template.startsWith('`.') || !template.endsWith('`')) return [];
+    const names = template
+      .slice(1, -1)
+      .replaceAll(/\$\{[^}]*\}/g, '*')
+      .split('/');
+    const expand = (paths: string[], name: string): string[] =>
+      paths.flatMap((path) => matchesIn(join(dirname(file), path), name).map((match) => `${path}/${match}`));
+    return names.reduce(expand, ['.']).filter((path) => {
+      const found = findFile(join(dirname(file), path), true);
+      return found !== null && isCode(found);
+    });
+  });
+}
+
+/** The names in a folder that match a pattern with `*`. A source matches under the name of its output too. */
+function matchesIn(folder: string, pattern: string): string[] {
+  if (!pattern.includes('*')) return [pattern];
+  const [start = '', end = ''] = [pattern.split('*').at(0), pattern.split('*').at(-1)];
+  const matches = (name: string): boolean => name.startsWith(start) && name.endsWith(end);
+  return (orNull(() => readdirSync(folder)) ?? []).filter(
+    (name) =>
+      !name.startsWith('.') && name !== 'node_modules' && (matches(name) || matches(name.replace(/tsx?$/, 'js'))),
+  );
+}
