@@ -100,3 +100,11 @@ test('a line is passed on at once, and a text that only resembles the end mark i
   expect(['a line\n', 'polaris: e', 'rror\n', END_MARK].map(strip)).toEqual(['a line\n', '', 'polaris: error\n', '']);
   expect(stripper.missing()).toBeNull();
 });
+
+test('line ends are counted at any position, beside any byte, and not within quotes that span pieces', () => {
+  const others = Array.from({ length: 256 }, (_, byte) => byte).filter((byte) => byte !== 0x0a && byte !== 0x22);
+  const lines = Buffer.from(others.flatMap((byte) => [byte, byte, 0x0a]));
+  const check = new EndCheck(MEDIA_TYPES.csv, 1_000);
+  for (const piece of ['head\n"a\n', 'b\nc\nd\n', '"\n', lines]) check.add(Buffer.from(piece));
+  expect(check.missing()).toBe(`${others.length + 1} of 1000 rows arrived`);
+});

@@ -45,11 +45,10 @@ export class EndCheck {
       this.#tail = Buffer.concat([this.#tail, bytes.subarray(-MARK_BYTES_MAX)]).subarray(-MARK_BYTES_MAX);
     }
     if (!this.#isText) return;
-    for (const byte of bytes) {
-      // Only cells of CSV contain line ends. A doubled quote inside a cell closes and opens it again.
-      if (byte === QUOTE && this.#isCsv) this.#isQuoted = !this.#isQuoted;
-      else if (byte === LINE_FEED && !this.#isQuoted) this.#lines++;
-    }
+    // Only cells of CSV contain line ends.
+    if (this.#isCsv && Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes(QUOTE))
+      this.#addQuoted(bytes);
+    else if (!this.#isQuoted) this.#lines += lineFeedCount(bytes);
     if (bytes.length > 0) this.#isInLine = this.#isQuoted || bytes.at(-1) !== LINE_FEED;
   }
 
@@ -65,6 +64,31 @@ export class EndCheck {
     if (rows < this.#rows) return `${rows} of ${this.#rows} rows arrived`;
     return this.#isInLine ? 'its last line is incomplete' : null;
   }
+
+  #addQuoted(bytes: Uint8Array): void {
+    // An iterator would take several times as long as this index.
+    for (let at = 0; at < bytes.length; at++) {
+      // A doubled quote inside a cell closes and opens it again.
+      if (bytes[at] === QUOTE) this.#isQuoted = !this.#isQuoted;
+      else if (bytes[at] === LINE_FEED && !this.#isQuoted) this.#lines++;
+    }
+  }
+}
+
+/** Tests four bytes at a time, since this loop sees every byte of a download. */
+function lineFeedCount(bytes: Uint8Array): number {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  const { length } = bytes;
+  let count = 0;
+  let at = 0;
+  for (; at + 4 <= length; at += 4) {
+    // The XOR turns line feeds into zero bytes. `flags` has a 1 in each of those, and the product adds them up.
+    const word = view.getInt32(at, true) ^ 0x0a0a0a0a;
+    const flags = (~(((word & 0x7f7f7f7f) + 0x7f7f7f7f) | word) & 0x80808080) >>> 7;
+    count += Math.imul(flags, 0x01010101) >>> 24;
+  }
+  for (; at < length; at++) if (bytes[at] === LINE_FEED) count++;
+  return count;
 }
 
 /** Removes END_MARK from a response to which the node appends it. */
