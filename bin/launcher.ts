@@ -73,9 +73,7 @@ let isRenewing = false;
 
 /** V8 ties a cache to its flags, such as `--max-semi-space-size`. */
 function flagsTag(): string {
-  // A thread of job code has the flags of its host, but does not list them.
-  const hasOfHost = PROVIDES_PACKAGES && process.getBuiltinModule('node:worker_threads').workerData?.hasFlags === true;
-  const hasFlags = hasOfHost || process.execArgv.length > 0 || Boolean(process.env['NODE_OPTIONS']);
+  const hasFlags = process.execArgv.length > 0 || Boolean(process.env['NODE_OPTIONS']);
   return hasFlags ? `-${process.getBuiltinModule('node:v8').cachedDataVersionTag()}` : '';
 }
 

@@ -58,7 +58,7 @@ import { TaskTimer } from '../protocol/work-timer.ts';
 import { type HostVariables, hostVariables } from './host-environment.ts';
 import { HostedData } from './hosted-data.ts';
 import { HostedTask } from './hosted-task.ts';
-import { type HostedType, hostFlags, isSameType, keepsPriority } from './hosted-type.ts';
+import { type HostedType, isSameType, keepsPriority } from './hosted-type.ts';
 import type { JobLines } from './job-lines.ts';
 import { type ForkedHost, forkHost, inheritedVariables, keptHost } from './kept-host.ts';
 import type { TableCopies } from './table-copies.ts';
@@ -71,6 +71,12 @@ const WARM_UP_MS_MAX = 2_000;
  * Extra time for an abort without `/proc`, where the host runs `ps` a few times to find the descendants of programs.
  */
 const PS_SEARCH_MS = 3_000;
+
+/**
+ * Starting a program forks the host, which takes longer with each page of memory. A small young generation saves a
+ * quarter of that.
+ */
+const PROGRAM_HOST_FLAGS = ['--max-semi-space-size=1'];
 
 /** The job that a host runs. */
 export interface HostedJob extends Coded {
@@ -162,7 +168,7 @@ export class HostProcess {
     });
     this.#variables = hostVariables(process.env, options.job.namespace ?? null, options.type);
     const { entry, type, forked } = options;
-    const flags = hostFlags(type, options.settings.isLocal);
+    const flags = type.kind === 'program' ? PROGRAM_HOST_FLAGS : [];
     const { child, mark } = forked ?? forkHost(entry, keepsPriority(type) ? [KEEPS_PRIORITY] : [], flags);
     this.#mark = mark;
     this.#child = new SupervisedChild(child, {

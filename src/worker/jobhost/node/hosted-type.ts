@@ -45,24 +45,6 @@ export function keepsPriority(type: HostedType): boolean {
   return isBackfill(type) && type.code === undefined;
 }
 
-/**
- * Starting a program forks the host, which takes longer with each page of memory. A small young generation saves a
- * quarter of that.
- */
-const PROGRAM_HOST_FLAGS = ['--max-semi-space-size=1'];
-
-/**
- * Each job compiles its code anew. Node.js 20 has no middle tier, and its optimizer takes half of the CPU time of a job
- * with 20,000 rows. With eight times the default budget, it starts once that can pay off.
- */
-const NEW_THREADS_FLAGS = process.versions.node.startsWith('20.') ? ['--interrupt-budget=540672'] : [];
-
-/** The flags of V8 for a new host. Any flag delays its start, so the single job of a local run gets only needed ones. */
-export function hostFlags({ kind, code, info }: HostedType, isLocal: boolean): string[] {
-  if (kind === 'program') return PROGRAM_HOST_FLAGS;
-  return isLocal || code !== undefined || info.isBundled === true ? [] : NEW_THREADS_FLAGS;
-}
-
 function isBackfill({ info }: HostedType): boolean {
   return info.isBundled === true && traitsOfName(info.name).isBackfill;
 }

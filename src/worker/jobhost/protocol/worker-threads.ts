@@ -10,7 +10,7 @@ import { MARK_VARIABLE } from './started-processes.ts';
 
 export function startWorker({ entry, heapMb, hasLoader }: ThreadKind, mark: string, setup?: ThreadSetup): Worker {
   return new Worker(entry, {
-    workerData: { setup, hasLoader, hasFlags: process.execArgv.length > 0 },
+    workerData: { setup, hasLoader },
     env: { ...process.env, [MARK_VARIABLE]: mark },
     execArgv: [],
     resourceLimits: { maxOldGenerationSizeMb: heapMb },

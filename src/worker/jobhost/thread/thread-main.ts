@@ -54,6 +54,6 @@ function expectPython(order: ExpectOrder): void {
     .catch(() => {});
 }
 
-if (threadData.setup === null) preload(importsForBatches());
+if (threadData.setup === null) preload([...importsForBatches(), import('./table-cache.ts')]);
 else receive(threadData.setup as JobThreadData);
 port.on('message', receive);
