@@ -5,6 +5,7 @@
  * imported without a loader, and a spare thread starts its hooks ahead. Later versions run them in the thread itself.
  */
 import nodeModule, { createRequire } from 'node:module';
+import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { builtPath } from '../../../base/system/package.ts';
@@ -12,6 +13,7 @@ import type { Exports } from '../../../jobtype/export-mistakes.ts';
 import type { HooksSetup } from './hooks-main.ts';
 import { type ImportEdge, type ImportHooks, importHooks } from './import-hooks.ts';
 import { ModuleFinder } from './module-finder.ts';
+import { PROVIDED_DIR } from './provided-packages.ts';
 import { addRequireHooks } from './require-hooks.ts';
 
 export const HOOKS_ENTRY = 'src/worker/jobhost/loader/hooks-main';
@@ -20,8 +22,14 @@ const { registerHooks } = nodeModule as { registerHooks?: (hooks: ImportHooks) =
 
 let hooksPort: MessagePort | null = null;
 
-/** Starts the thread of the import hooks, if Node.js needs one. They change nothing until a loader is made. */
-export function startHooksThread(): void {
+/** Does in a spare thread what most types with a loader need. Nothing changes for job code until a loader is made. */
+export function prepareLoader(): void {
+  startHooksThread();
+  createRequire(PROVIDED_DIR)(join(PROVIDED_DIR, 'polarisd/index.cjs'));
+}
+
+/** Starts the thread of the import hooks, if Node.js needs one. */
+function startHooksThread(): void {
   if (registerHooks !== undefined || hooksPort !== null) return;
   const { port1, port2 } = new MessageChannel();
   hooksPort = port1;

@@ -19,6 +19,6 @@ for (const key of Object.keys(workerData ?? {})) delete workerData[key];
  * modules.
  */
 export function preload(imports: readonly Promise<unknown>[]): void {
-  const hooks = hasLoader && import('../loader/module-loader.ts').then((loader) => loader.startHooksThread());
+  const hooks = hasLoader && import('../loader/module-loader.ts').then((loader) => loader.prepareLoader());
   void Promise.allSettled([...imports, hooks, import(pathToFileURL(EMPTY_MODULE).href)]);
 }
