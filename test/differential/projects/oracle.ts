@@ -89,6 +89,11 @@ function expectationOf(layout: Layout, { reference, release }: Outcomes, field: 
   return { by: 'reference', value: ofReference };
 }
 
+/** Both tsx and the release evaluate some modules twice, which no right program relies on. */
+function isSingleInstance(field: string, value: unknown): boolean {
+  return kindOf(field) === 'instance' && value === (field.endsWith(' evaluations') ? 1 : true);
+}
+
 export function findMismatches(layout: Layout, outcomes: Outcomes): Mismatch[] {
   const { reference, release, build } = outcomes;
   const fields = new Set([reference, release].flatMap((one) => (one?.kind === 'ran' ? Object.keys(one.fields) : [])));
@@ -101,6 +106,7 @@ export function findMismatches(layout: Layout, outcomes: Outcomes): Mismatch[] {
     if (expected === 'nothing') return [];
     const value = valueIn(build, field);
     if (expected === 'any value' ? value !== undefined : isDeepStrictEqual(value, expected.value)) return [];
+    if (layout.isTypeScript && isSingleInstance(field, value)) return [];
     const wanted = expected === 'any value' ? expected : `${JSON.stringify(expected.value)} as in the ${expected.by}`;
     return [{ field, message: `expected ${wanted}, got ${JSON.stringify(build.fields[field])}` }];
   });

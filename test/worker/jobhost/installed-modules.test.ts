@@ -182,21 +182,23 @@ test.each<[string, Files, string]>([
 
 test('a cycle that reads a variable too early still loads, as a bundle with a warning', async () => {
   const { run, info } = await new Project({
-    'jobs/t/index.ts': `import { a } from './a'; ${logging('a')}`,
+    'jobs/t/index.ts': `import { a } from './a';
+      ${logging("[a, await import(['.', 'b.ts'].join('/')).catch((error) => /second time/.test(error))]")}`,
     'jobs/t/a.ts': "import { b } from './b'; export const a = 'a' + b.length;",
     'jobs/t/b.ts': "import { a } from './a'; export const b = [a];",
   }).start();
-  expect([await run(), info.warning]).toEqual(['a1', expect.stringContaining('runs as one bundle')]);
+  expect([await run(), info.warning]).toEqual(['a1,true', expect.stringContaining('runs as one bundle')]);
 });
 
 test('a source that is imported and required stays one module, with live bindings', async () => {
   const { run } = await new Project({
     ...MODULES,
     'jobs/t/index.ts': `import { count } from './a'; require('./a').add();
-      ${logging("[count, await import(['.', 'a.ts'].join('/')).catch((error) => /second time/.test(error))]")}`,
+      ${logging("[require(['.', 'b.mjs'].join('/')).add(), count]")}`,
+    'jobs/t/b.mjs': "export * from './a.ts';",
     'jobs/t/a.ts': 'export let count = 0; export const add = () => ++count;',
   }).start();
-  expect(await run()).toBe('1,true');
+  expect(await run()).toBe('2,2');
 });
 
 test('a type that needs decorator metadata is told to use tsc', async () => {

@@ -37,6 +37,10 @@ export class ImportGraph {
     await walk.add(observed);
     const { formats, imports, statements, packageFiles, missing, usesProvided, convertsImports } = walk;
     const modules = await this.#modulesOf(formats, form);
+    for (const file of walk.linked) {
+      const compiled = modules[file];
+      if (compiled?.format === 'module') modules[file] = { ...compiled, isLinked: true };
+    }
     const isComplete = [...formats].every(([file, format]) => format === null || file in modules);
     const copy = statements.find(
       ({ importer, file }) => formats.get(importer) !== 'cjs' && modules[file]?.format === 'converted',
@@ -47,7 +51,7 @@ export class ImportGraph {
 
   async #walk(form: Form, converted: ReadonlySet<string>): Promise<ImportWalk> {
     const walk = new ImportWalk(this.#finder, { entry: this.#entry, form, converted });
-    await walk.add([{ file: this.#entry, kind: 'import' }]);
+    await walk.addEntry();
     return walk;
   }
 

@@ -11,7 +11,7 @@ import type { ModuleFinder } from './module-finder.ts';
 import type { CompiledModule } from './snapshot.ts';
 import { isJson } from './source-compiler.ts';
 
-interface Context {
+export interface Context {
   readonly parentURL?: string | undefined;
   readonly conditions?: Iterable<string>;
   readonly importAttributes?: { readonly type?: string };
@@ -24,7 +24,7 @@ type Hook<Result> = (
   next: (name: string, context: Context) => Later<Result>,
 ) => Later<Result>;
 
-interface Resolved {
+export interface Resolved {
   readonly url: string;
   readonly shortCircuit?: boolean;
   readonly importAttributes?: { readonly type: string };

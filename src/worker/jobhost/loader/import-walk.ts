@@ -1,7 +1,9 @@
 /**
  * ImportWalk: follows the imports of a job type through the user's own files, and chooses the format of each.
  *
- * Each source gets one module system, so that it is evaluated once: it is CommonJS if anything requires it.
+ * Each source gets one module system, so that it is evaluated once. It is CommonJS if anything requires it, unless the
+ * entry's `import` statements reach it as an ES module. Node.js links those before any code runs, and can then require
+ * them too.
  */
 import { existsSync } from 'node:fs';
 import { extname, join } from 'node:path';
@@ -33,6 +35,11 @@ interface Statement {
   readonly needsHooks: boolean;
 }
 
+interface Followed extends Reached {
+  /** Whether it is the statement of an ES module. */
+  readonly isLinked: boolean;
+}
+
 interface WalkOptions {
   readonly entry: string;
   readonly form: Form;
@@ -48,6 +55,8 @@ export class ImportWalk {
   readonly packageFiles = new Set<string>();
   /** Paths at which a missing import would be found. */
   readonly missing = new Set<string>();
+  /** The files that Node.js links before it evaluates the entry. */
+  readonly linked = new Set<string>();
   /** Whether a file imports Polaris or Arrow of the worker. */
   usesProvided = false;
   /** Whether an `import` statement that became a `require` leads to a file that is no source. */
@@ -61,8 +70,23 @@ export class ImportWalk {
     this.#options = options;
   }
 
-  /** Adds these files and their imports. Earlier files keep their formats. @throws Error above IMPORTED_FILES_MAX */
-  async add(roots: readonly Reached[]): Promise<void> {
+  /** @throws Error above IMPORTED_FILES_MAX */
+  async addEntry(): Promise<void> {
+    const entry: Reached = { file: this.#options.entry, kind: 'import' };
+    if (this.#options.form !== 'modules') return this.add([entry]);
+    const others: Reached[] = [];
+    await this.add([entry], others);
+    for (const file of this.formats.keys()) this.linked.add(file);
+    await this.add(others);
+  }
+
+  /**
+   * Adds these files and their imports. Earlier files keep their formats.
+   *
+   * @param others if given, only the statements of ES modules are followed, and it receives all other imports
+   * @throws Error above IMPORTED_FILES_MAX
+   */
+  async add(roots: readonly Reached[], others?: Reached[]): Promise<void> {
     const { formats } = this;
     const fixed = new Set(formats.keys());
     for (let level = roots; level.length > 0; ) {
@@ -76,7 +100,9 @@ export class ImportWalk {
         changed.add(file);
       }
       if (formats.size > IMPORTED_FILES_MAX) throw new Error(`it imports more than ${IMPORTED_FILES_MAX} own files`);
-      level = (await Promise.all(Array.from(changed, (file) => this.#follow(file)))).flat();
+      const found = (await Promise.all(Array.from(changed, (file) => this.#follow(file)))).flat();
+      for (const one of found) if (!one.isLinked) others?.push(one);
+      level = others === undefined ? found : found.filter(({ isLinked }) => isLinked);
     }
   }
 
@@ -94,11 +120,11 @@ export class ImportWalk {
     return [...found].some((file) => this.#required.has(file)) ? found : new Set();
   }
 
-  async #follow(importer: string): Promise<Reached[]> {
+  async #follow(importer: string): Promise<Followed[]> {
     const format = this.formats.get(importer) ?? null;
     const table: Record<string, string> = {};
     this.imports[importer] = table;
-    const reached: Reached[] = [];
+    const reached: Followed[] = [];
     for (const { specifier, how } of this.#finder.listingOf(importer).imports) {
       const isConverted = how === 'statement' && format === 'cjs';
       const kind = how === 'require' || isConverted ? 'require' : 'import';
@@ -120,7 +146,7 @@ export class ImportWalk {
       const isSource = hasSourceExtension(file) || (isJson(file) && format !== null);
       this.convertsImports ||= isConverted && !isSource;
       if (isJson(file) && isSource) this.formats.set(file, 'json');
-      else if (isSource || isOwnFile(file)) reached.push({ file, kind });
+      else if (isSource || isOwnFile(file)) reached.push({ file, kind, isLinked: how === 'statement' && !isConverted });
       else this.packageFiles.add(file);
       if (folder !== undefined) this.packageFiles.add(join(folder, 'package.json'));
     }

@@ -84,10 +84,15 @@ export class ModuleFinder {
 
   /** Returns null for a file that Node.js loads itself. @throws MixedRelease, and the errors of the compiler */
   moduleAt(path: string, kind: ImportKind): CompiledModule | null {
-    const { modules, form, takenAtMs } = this.snapshot;
-    const known = modules[path];
-    if (known !== undefined && (kind === 'import' || known.format !== 'module')) return known;
+    const known = this.snapshot.modules[path];
+    if (known !== undefined && (kind === 'import' || known.format !== 'module' || known.isLinked)) return known;
     if (known === undefined && !(this.hasSources && hasSourceExtension(path))) return null;
+    return this.compile(path, kind);
+  }
+
+  /** Compiles a file that the snapshot lacks in this format. @throws as `moduleAt` */
+  compile(path: string, kind: ImportKind): CompiledModule {
+    const { form, takenAtMs } = this.snapshot;
     if (this.#isBundled(path)) throw new Error(secondCopyError(path));
     if (statSync(path).ctimeMs > takenAtMs && takenAtMs > 0) throw new MixedRelease(restartAdvice(path));
     const { buildSync } = compiler();
@@ -119,10 +124,9 @@ export class ModuleFinder {
     this.#checkedAtMs = performance.now();
   }
 
-  /** Whether the file is part of a type that runs as one bundle (type-bundle.ts). */
   #isBundled(path: string): boolean {
-    const { modules, sources } = this.snapshot;
-    return !(path in modules) && sources.some((source) => source.path === path);
+    const { modules, bundled = [] } = this.snapshot;
+    return !(path in modules) && bundled.includes(path);
   }
 
   #deletedSource(path: string): string | null {

@@ -6,12 +6,14 @@ import Module, { createRequire, isBuiltin } from 'node:module';
 import { dirname } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { types } from 'node:util';
+import { errorCodeOf } from '../../../base/errors.ts';
 import type { ModuleFinder } from './module-finder.ts';
 import { type CommonJsHelpers, HELPERS } from './source-compiler.ts';
+import { declaredType, isOwnFile } from './source-files.ts';
 
 interface LoadingModule {
   exports: unknown;
-  _compile(code: string, path: string, format: 'commonjs'): void;
+  _compile(code: string, path: string, format: 'commonjs' | 'module'): void;
 }
 
 type Load = (module: LoadingModule, path: string) => void;
@@ -21,6 +23,8 @@ interface Internals {
   _load(specifier: string, parent: Module | null | undefined, ...rest: unknown[]): unknown;
   readonly _extensions: Record<string, Load | undefined>;
 }
+
+const UNLINKED: readonly unknown[] = ['ERR_UNKNOWN_FILE_EXTENSION', 'ERR_MODULE_NOT_FOUND'];
 
 export function addRequireHooks(finder: ModuleFinder): void {
   const loader = Module as unknown as Internals;
@@ -56,9 +60,20 @@ export function addRequireHooks(finder: ModuleFinder): void {
     loader._extensions[extension] = (module, path) => {
       finder.noteImported(path);
       const compiled = finder.moduleAt(path, 'require');
-      if (compiled === null) loadFile?.(module, path);
-      else if (compiled.format === 'json') module.exports = JSON.parse(compiled.code);
-      else evaluate(module, path, compiled.code);
+      if (compiled?.format === 'json') module.exports = JSON.parse(compiled.code);
+      else if (compiled?.format === 'module') module._compile(compiled.code, path, 'module');
+      else if (compiled !== null) evaluate(module, path, compiled.code);
+      else {
+        try {
+          loadFile?.(module, path);
+        } catch (thrown) {
+          // Node.js 20 links a required ES module without the hooks. It fails before any of its code runs.
+          const needsHooks =
+            finder.hasSources && UNLINKED.includes(errorCodeOf(thrown)) && declaredType(path) === 'module';
+          if (!needsHooks || !isOwnFile(path)) throw thrown;
+          evaluate(module, path, finder.compile(path, 'require').code);
+        }
+      }
     };
   }
 }

@@ -22,6 +22,8 @@ export interface CompiledModule {
   /** `converted` is CommonJS that was written as an ES module. */
   readonly format: 'module' | 'commonjs' | 'converted' | 'json';
   readonly code: string;
+  /** Set for an ES module that Node.js links before it evaluates the entry, and can therefore require. */
+  readonly isLinked?: true;
 }
 
 export interface Snapshot {
@@ -35,6 +37,8 @@ export interface Snapshot {
   readonly sources: readonly InstalledFile[];
   /** What the sources use, and a thread reads from the disk: other files of the user, and the manifests of packages. */
   readonly dependencies: readonly InstalledFile[];
+  /** If the type runs as one bundle (type-bundle.ts), the files that are part of it. */
+  readonly bundled?: readonly string[] | undefined;
   /** If set, threads append to this file each further own file that they load, as a line of JSON. */
   readonly lateList?: string | undefined;
 }

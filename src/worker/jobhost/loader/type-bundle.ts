@@ -5,14 +5,14 @@
  * Packages stay where they are: the module imports them by the paths at which Node.js finds them from each source.
  */
 import { readFile } from 'node:fs/promises';
-import { dirname, isAbsolute } from 'node:path';
+import { dirname, isAbsolute, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { OnResolveArgs, OnResolveResult, Plugin } from 'esbuild';
 import { PolarisError } from '../../../base/errors.ts';
 import { shellWord } from '../../../base/text/shell.ts';
 import { compileType, linkedModule, packageNameIn } from '../../../jobtype/code/compiler.ts';
 import { providedFile } from './provided-packages.ts';
-import type { CompiledModule } from './snapshot.ts';
+import type { Snapshot } from './snapshot.ts';
 import { isJson } from './source-compiler.ts';
 import { hasSourceExtension } from './source-files.ts';
 
@@ -20,8 +20,15 @@ const SCRIPT_FILES = /\.[cm]?js$/;
 const IS_INNER = Symbol('resolves for a plugin');
 const PLACE = '__polarisPlace';
 
-/** @param entry real path @throws Error that names file and line */
-export async function bundleInstalled(entry: string): Promise<CompiledModule> {
+/**
+ * @param entry real path
+ * @param withScripts the user's JavaScript becomes part of the bundle too
+ * @throws Error that names file and line
+ */
+export async function bundleInstalled(
+  entry: string,
+  withScripts: boolean,
+): Promise<Pick<Snapshot, 'modules' | 'bundled'>> {
   const root = dirname(entry);
   const built = await compileType(entry, {
     absWorkingDir: root,
@@ -34,15 +41,17 @@ export async function bundleInstalled(entry: string): Promise<CompiledModule> {
       __dirname: `${PLACE}.dirname`,
       __filename: `${PLACE}.filename`,
     },
-    plugins: [PACKAGES_OUTSIDE, OWN_PLACES],
+    plugins: [packagesOutside(withScripts), OWN_PLACES],
   }).catch((cause: unknown) => {
     throw cause instanceof PolarisError ? new Error(cause.detail, { cause }) : cause;
   });
   const header = "const require = process.getBuiltinModule('node:module').createRequire(import.meta.url);";
-  return { format: 'module', code: linkedModule(header, built, root, (source) => pathToFileURL(source).href) };
+  const code = linkedModule(header, built, root, (source) => pathToFileURL(source).href);
+  const bundled = Object.keys(built.metafile.inputs).map((path) => resolve(root, path));
+  return { modules: { [entry]: { format: 'module', code } }, bundled };
 }
 
-const PACKAGES_OUTSIDE: Plugin = {
+const packagesOutside = (withScripts: boolean): Plugin => ({
   name: 'packages-outside',
   setup(build) {
     build.onResolve({ filter: /.*/ }, async (args): Promise<OnResolveResult | undefined> => {
@@ -57,11 +66,11 @@ const PACKAGES_OUTSIDE: Plugin = {
       if (found.errors.length > 0) return isOwn ? undefined : { errors: [{ text: missingPackage(args) }] };
       if (!isAbsolute(found.path) || found.namespace !== 'file') return { path: found.path, external: found.external };
       const isBundled =
-        (isOwn && SCRIPT_FILES.test(found.path)) || hasSourceExtension(found.path) || isJson(found.path);
+        (withScripts && isOwn && SCRIPT_FILES.test(found.path)) || hasSourceExtension(found.path) || isJson(found.path);
       return isBundled ? undefined : outside(found.path);
     });
   },
-};
+});
 
 /**
  * Returns the error for a missing package. It advises installing above the job type's folder, since all files inside

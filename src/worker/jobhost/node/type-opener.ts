@@ -47,7 +47,7 @@ interface Loaded extends Described {
   readonly graph: TypeGraph;
   readonly needsLoader: boolean;
   /** Replaces the modules of the graph. */
-  readonly bundle?: Snapshot['modules'];
+  readonly bundle?: Pick<Snapshot, 'modules' | 'bundled'>;
 }
 
 export class TypeOpener {
@@ -77,7 +77,7 @@ export class TypeOpener {
     const further = loaded.filter(({ file }) => isOwnFile(file) || hasSourceExtension(file));
     const graph = await this.#compile(first.form, further);
     const named = new Set(first.files);
-    const compiled = (file: string): boolean => (bundle === undefined ? file in graph.modules : named.has(file));
+    const compiled = (file: string): boolean => bundle?.bundled?.includes(file) ?? file in graph.modules;
     const own = await readAll(graph.files.filter(isOwnFile));
     const imported = own.map((file) => ({
       ...file,
@@ -96,11 +96,11 @@ export class TypeOpener {
     );
     const packages = sources.length === 0 ? [] : await readAll(new Set([...graph.packageFiles, ...manifests]));
     const dependencies = [...packages, ...imported.filter(({ isCompiled }) => !isCompiled)];
-    const modules = bundle ?? (needsLoader ? graph.modules : {});
+    const modules = bundle?.modules ?? (needsLoader ? graph.modules : {});
     // Hooks find what Node.js does not for the files with listed imports, so a type that needs no help has none.
     const imports = needsLoader || usesProvided ? graph.imports : {};
     const watched = { takenAtMs: this.#takenAtMs, sources, dependencies, lateList };
-    const snapshot = await this.#write({ ...graph, modules, imports }, watched);
+    const snapshot = await this.#write({ ...graph, ...bundle, modules, imports }, watched);
     return { module: await this.#moduleOf({ modules }), snapshot, description, imported };
   }
 
@@ -108,14 +108,7 @@ export class TypeOpener {
     const graph = await this.#compile('modules');
     if (known !== undefined) return { ...known, graph, needsLoader: false };
     const loaded = await this.#inAnyForm(graph);
-    if (!(loaded instanceof LoadError)) {
-      const { copied, form } = loaded.graph;
-      if (copied === undefined || form !== 'modules') return loaded;
-      // Only in a bundle do both importers see the later assignments to its variables.
-      return this.#asBundle(graph, new LoadError(`${copied} is both imported and required`, 'value')).catch(
-        () => loaded,
-      );
-    }
+    if (!(loaded instanceof LoadError)) return loaded;
     if (hasSources(graph) && NEEDS_METADATA.test(loaded.message))
       throw new Error(`${METADATA_ADVICE}: ${loaded.message}`);
     if (loaded.failure === 'thrown' || (loaded.failure === 'value' && !hasSources(graph) && !graph.usesProvided))
@@ -150,15 +143,17 @@ export class TypeOpener {
   /** The compiler also names the line of a syntax error or a missing import, which Node.js does not. */
   async #asBundle(graph: TypeGraph, cause: LoadError): Promise<Loaded> {
     const entry = await realpath(this.folder.entry);
-    const compiled = await bundleInstalled(entry).catch((thrown: unknown) => {
-      throw cause.failure === 'link' ? thrown : cause;
-    });
-    const bundle = { [entry]: compiled };
-    const loaded = await this.#attempt({ ...graph, modules: bundle });
-    if (loaded instanceof LoadError) throw cause;
-    const ofBundle = `${cause.message}; so the job type runs as one bundle, whose modules may run in another order`;
-    const { warning = ofBundle } = loaded.description;
-    return { ...loaded, graph, bundle, description: { ...loaded.description, warning } };
+    for (const withScripts of hasSourceExtension(entry) ? [false, true] : [true]) {
+      const bundle = await bundleInstalled(entry, withScripts).catch((thrown: unknown) => {
+        throw cause.failure === 'link' ? thrown : cause;
+      });
+      const loaded = await this.#attempt({ ...graph, ...bundle });
+      if (loaded instanceof LoadError) continue;
+      const ofBundle = `${cause.message}; so the job type runs as one bundle, whose modules may run in another order`;
+      const { warning = ofBundle } = loaded.description;
+      return { ...loaded, graph, bundle, description: { ...loaded.description, warning } };
+    }
+    throw cause;
   }
 
   /** @throws errors that no other form would avoid */
@@ -188,13 +183,16 @@ export class TypeOpener {
   }
 
   /** Returns the path of the snapshot. */
-  async #write({ form, modules, imports }: TypeGraph, watched?: Partial<Snapshot>): Promise<string> {
+  async #write(
+    { form, modules, imports, bundled }: TypeGraph & Pick<Snapshot, 'bundled'>,
+    watched?: Partial<Snapshot>,
+  ): Promise<string> {
     const { compiledDir } = this.#options;
     const path = join(compiledDir, `${this.folder.name}.snapshot.json`);
     await mkdir(compiledDir, { recursive: true, mode: 0o700 });
     // Replace the file atomically, since job hosts of another process may be reading it.
     const temporary = `${path}.${process.pid}`;
-    await writeFile(temporary, JSON.stringify({ ...EMPTY_SNAPSHOT, form, modules, imports, ...watched }));
+    await writeFile(temporary, JSON.stringify({ ...EMPTY_SNAPSHOT, form, modules, imports, bundled, ...watched }));
     await rename(temporary, path);
     return path;
   }
