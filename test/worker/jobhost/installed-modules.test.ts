@@ -201,6 +201,17 @@ test('a source that is imported and required stays one module, with live binding
   expect(await run()).toBe('2,2');
 });
 
+test('a module that is imported later sees the assignments in a required source', async () => {
+  const { run } = await new Project({
+    ...MODULES,
+    'jobs/t/index.ts': `require('./a').add(); ${logging("(await import('./b')).read()")}`,
+    'jobs/t/a.ts': 'export let count = 0; export const add = () => ++count; export default 7;',
+    'jobs/t/b.ts': `import seven, { add,\n count as n } from './a'; import * as a from './a';
+      export const read = () => [add(), n, a.count, seven];`,
+  }).start();
+  expect(await run()).toBe('2,2,2,7');
+});
+
 test('a type that needs decorator metadata is told to use tsc', async () => {
   const { root, compiledDir } = new Project({ 'jobs/t/index.ts': "throw new Error('turn emitDecoratorMetadata on');" });
   const { broken } = await loadTypes({ bundledDir: BUNDLED_DIR, userDir: join(root, 'jobs'), compiledDir });

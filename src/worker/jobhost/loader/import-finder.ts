@@ -38,7 +38,9 @@ export class ImportFinder {
           if (isBuiltin(specifier) || kind === 'require-resolve') return [];
           return [{ specifier, how: kind === 'import-statement' ? 'statement' : kindOf(kind) }];
         });
-        const computed = computedImports(file, code).map((specifier) => ({ specifier, how: 'import' as const }));
+        const computed = (['import', 'require'] as const).flatMap((how) =>
+          computedImports(file, code, how).map((specifier) => ({ specifier, how })),
+        );
         this.#listings.set(file, { syntax, imports: [...listed, ...computed] });
       });
     }
@@ -75,17 +77,20 @@ function kindOf(kind: string): ImportKind {
 }
 
 /**
- * Returns the specifiers that the templates in a file's `import()` may give, such as `./plugins/${name}.js`. An
+ * Returns the specifiers that the templates in a file's `import()` or `require()` may give, such as `./plugins/${name}.js`. An
  * expression stands for a part of one name.
  */
-function computedImports(file: string, code: string): string[] {
-  const [imports = []] = code.includes('import(`.') ? (orNull(() => parse(code)) ?? []) : [];
+function computedImports(file: string, compiled: string, kind: ImportKind): string[] {
+  if (!compiled.includes(`${kind}(\`.`)) return [];
+  // The lexer finds only `import()`.
+  const code = kind === 'import' ? compiled : compiled.replaceAll('import(', '(').replaceAll('require(`.', 'import(`.');
+  const [imports = []] = orNull(() => parse(code)) ?? [];
   return imports.flatMap(({ n: literal, s: start, e: end }) => {
     const template = code.slice(start, end);
     if (literal !== undefined || !template.startsWith('`.') || !template.endsWith('`')) return [];
     const names = template
       .slice(1, -1)
-      .replaceAll(/\$\{[^}]*\}/g, '*')
+      .replaceAll(/\$\{(?:[^{}]|\{[^{}]*\})*\}/g, '*')
       .split('/');
     const expand = (paths: string[], name: string): string[] =>
       paths.flatMap((path) => matchesIn(join(dirname(file), path), name).map((match) => `${path}/${match}`));

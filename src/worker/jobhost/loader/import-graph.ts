@@ -5,7 +5,8 @@
 import { readFileSync } from 'node:fs';
 import { ImportFinder } from './import-finder.ts';
 import { type Format, ImportWalk, type Reached } from './import-walk.ts';
-import type { CompiledModule, Form, Snapshot } from './snapshot.ts';
+import { withLiveImports } from './live-imports.ts';
+import { type CompiledModule, type Form, importKey, type Snapshot } from './snapshot.ts';
 import { buildEach, compiledModule, compileOptions } from './source-compiler.ts';
 
 type Found = Pick<ImportWalk, 'packageFiles' | 'missing' | 'usesProvided' | 'convertsImports'>;
@@ -13,7 +14,7 @@ type Found = Pick<ImportWalk, 'packageFiles' | 'missing' | 'usesProvided' | 'con
 export interface TypeGraph extends Found, Pick<Snapshot, 'form' | 'modules' | 'imports'> {
   /** The real paths of all files that were followed. */
   readonly files: readonly string[];
-  /** A source that is required, and of whose exports an ES module's `import` statement would get only copies. */
+  /** A source that runs as CommonJS, although the `import` statement of an ES module leads to it. */
   readonly copied: string | undefined;
   /** Whether all sources could be compiled. */
   readonly isComplete: boolean;
@@ -42,11 +43,18 @@ export class ImportGraph {
       if (compiled?.format === 'module') modules[file] = { ...compiled, isLinked: true };
     }
     const isComplete = [...formats].every(([file, format]) => format === null || file in modules);
-    const copy = statements.find(
+    const copies = statements.filter(
       ({ importer, file }) => formats.get(importer) !== 'cjs' && modules[file]?.format === 'converted',
     );
+    for (const importer of new Set(copies.map((copy) => copy.importer))) {
+      const compiled = modules[importer];
+      const isConverted = (specifier: string): boolean =>
+        modules[imports[importer]?.[importKey('import', specifier)] ?? '']?.format === 'converted';
+      if (compiled !== undefined)
+        modules[importer] = { ...compiled, code: await withLiveImports(compiled.code, isConverted) };
+    }
     const found = { packageFiles, missing, usesProvided, convertsImports };
-    return { form, modules, imports, ...found, files: [...formats.keys()], copied: copy?.file, isComplete };
+    return { form, modules, imports, ...found, files: [...formats.keys()], copied: copies[0]?.file, isComplete };
   }
 
   async #walk(form: Form, converted: ReadonlySet<string>): Promise<ImportWalk> {

@@ -8,7 +8,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { initSync, parse } from 'cjs-module-lexer';
 import { orNull } from '../../../base/failures/or-null.ts';
 import type { ModuleFinder } from './module-finder.ts';
-import type { CompiledModule } from './snapshot.ts';
+import { ALL_EXPORTS, type CompiledModule } from './snapshot.ts';
 import { isJson } from './source-compiler.ts';
 
 export interface Context {
@@ -98,7 +98,7 @@ function facadeOf(path: string, compiled: CompiledModule, finder: ModuleFinder):
   return [
     `const all = process.getBuiltinModule('node:module').createRequire(${quoted(path)})(${quoted(path)});`,
     `const main = ${compiled.format === 'json' ? 'all' : 'all?.__esModule ? all.default : all'};`,
-    'export { main as default };',
+    `export { main as default, all as ${ALL_EXPORTS} };`,
     ...names.map((name, at) => `const _${at} = all[${quoted(name)}]; export { _${at} as ${quoted(name)} };`),
     // The exports above are copies. `await import()` follows this one, and gets the variables themselves.
     isConverted && !names.includes('then') ? 'export const then = (resolve) => resolve(all);' : '',

@@ -53,6 +53,9 @@ export const EMPTY_SNAPSHOT: Snapshot = {
   dependencies: [],
 };
 
+/** The name under which the ES module around a CommonJS source exports the object with all its exports. */
+export const ALL_EXPORTS = '__polarisExports';
+
 export function importKey(kind: ImportKind, specifier: string): string {
   return `${kind} ${specifier}`;
 }
