@@ -106,13 +106,29 @@ export function hasRequire({ system, syntax, isTypeScript }: Module): boolean {
 
 /** Returns true if no CommonJS file loads the module synchronously, which would rule out top-level `await`. */
 export function mayAwait(module: Module, imports: readonly Import[]): boolean {
+  return [...importersOf(module, imports)].every(({ system }) => system === 'esm');
+}
+
+/**
+ * Returns true if a `require()` inside `work` may load the module. With top-level `await`, Node.js and tsx throw there.
+ * The bundle of 0.6.0 sometimes returns a module that has not finished, which no right program relies on.
+ */
+export function mayBeRequiredLater(module: Module, imports: readonly Import[]): boolean {
+  const importers = importersOf(module, imports);
+  return imports.some(
+    ({ from, to, kind }) => (kind === 'lazy' || kind === 'computed') && hasRequire(from) && importers.has(to),
+  );
+}
+
+/** Returns the module, and all whose evaluation waits for it. */
+function importersOf(module: Module, imports: readonly Import[]): Set<Module> {
   const importers = new Set([module]);
   for (const importer of importers) {
     for (const { from, to, kind } of imports) {
       if (to === importer && (kind === 'static' || kind === 'cyclic')) importers.add(from);
     }
   }
-  return [...importers].every(({ system }) => system === 'esm');
+  return importers;
 }
 
 /** Each module has an importer before it, so the entry reaches all of them. */

@@ -3,7 +3,7 @@
  */
 import { posix } from 'node:path';
 import type { Prng } from '../../../src/base/prng.ts';
-import { hasRequire, type Import, type Layout, type Module, mayAwait, pick } from './layout.ts';
+import { hasRequire, type Import, type Layout, type Module, mayAwait, mayBeRequiredLater, pick } from './layout.ts';
 import { type Package, VARIABLE } from './packages.ts';
 import { recordEvaluation, SEEN, Source } from './source.ts';
 
@@ -54,7 +54,8 @@ export function generateModule(module: Module, layout: Layout, dependencies: Dep
     source.body.push('let isMain = false;', 'if (require.main === module) isMain = true;');
     source.probe('main', 'require.main', 'isMain');
   }
-  if (module.syntax === 'esm' && prng.chance(mayAwait(module, layout.imports) ? 0.2 : 0.03)) {
+  const awaits = module.syntax === 'esm' && prng.chance(mayAwait(module, layout.imports) ? 0.2 : 0.03);
+  if (awaits && !mayBeRequiredLater(module, layout.imports)) {
     source.body.push(
       'await new Promise((resolve) => setImmediate(resolve));',
       recordEvaluation(`${module.id} resumed`),
