@@ -11,6 +11,7 @@ const PAGES = [
   'README.md',
   'CONTRIBUTING.md',
   'SECURITY.md',
+  'test/differential/README.md',
   ...inDocs.filter((name) => name.endsWith('.md')).map((name) => `docs/${name}`),
 ];
 const read = (page: string) => readFileSync(join(ROOT, page), 'utf8');
@@ -44,7 +45,11 @@ test('every link leads to a page and to one of its headings', () => {
 
 test('every page is linked from the index', () => {
   const links = [...read('docs/README.md').matchAll(/\]\(([^)\s]+)\)/g)].map(([, link = '']) => join('docs', link));
-  expect(PAGES.filter((page) => !links.includes(page))).toEqual(['README.md', 'docs/README.md']);
+  expect(PAGES.filter((page) => !links.includes(page))).toEqual([
+    'README.md',
+    'test/differential/README.md',
+    'docs/README.md',
+  ]);
 });
 
 test('every file and folder of the project that a page names exists', () => {
