@@ -149,6 +149,7 @@ spec:
       labels: { app: polaris-workers }
     spec:
       # POLARIS_DRAIN_MS, plus 30 s for the stop. The pod ends as soon as its rows have.
+      # The Cluster Autoscaler allows only 600 s, unless you raise its --max-graceful-termination-sec.
       terminationGracePeriodSeconds: 3600
       automountServiceAccountToken: false
       enableServiceLinks: false
