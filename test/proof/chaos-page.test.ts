@@ -84,7 +84,7 @@ describe('the page', () => {
   test('says on which machine the runs were made, and that none broke a guarantee', () => {
     expect(summaryOf([KEPT])).toBe('none of 1 runs broke a guarantee');
     expect(pageWith(EMPTY, [KEPT], PARTS)).toContain(
-      'None of 1 runs broke a guarantee. They ran on 2 cores (slow), Node v20, at commit abc1234.\n',
+      'None of 1 runs broke a guarantee. The figures are for 2 cores (slow), Node v20.\n',
     );
   });
 
@@ -96,11 +96,10 @@ describe('the page', () => {
 
   test('has one row for all seeds and lengths: the sums of the counts, and the worst share and times', () => {
     const rows = [rowWith({ length: 4_000, missing: 1, duplicates: 40, regrantMsP99: null })];
-    const page = pageWith(EMPTY, [KEPT, { ...BROKEN, commit: 'def5678', rows }], PARTS);
+    const page = pageWith(EMPTY, [KEPT, { ...BROKEN, rows }], PARTS);
     expect(page.match(/^\| `--compress.*$/gm)).toEqual([
       '| `--compress 10 --mode kill --sink redis` | 2 | 5,000 | 30 | 1 | 0 | 43 (0.86 %) | 1.00 % | 1.2 s | 0.6 s |',
     ]);
-    expect(page).toContain('abc1234 or def5678');
   });
 
   test('keeps the text around the measured part, and replaces that part', () => {

@@ -153,8 +153,7 @@ export function pageWith(page: string, recorded: readonly Measured[], parts: rea
 
 function originOf(recorded: readonly Measured[]): string {
   const machines = [...new Set(recorded.map(({ machine }) => machine))].join(' and ');
-  const commits = [...new Set(recorded.map(({ commit }) => commit))].join(' or ');
-  return `They ran on ${machines}, at commit ${commits}.`;
+  return `The figures are for ${machines}.`;
 }
 
 /** `2 of 64 runs broke a guarantee` */
