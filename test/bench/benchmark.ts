@@ -2,7 +2,7 @@
 
 /** One side of a comparison, started and ready to be measured. */
 export interface Session {
-  /** One figure in the unit of the benchmark. Both sides are asked in alternation. */
+  /** One figure in the unit of the benchmark. The sides take turns. */
   readonly sample: () => Promise<number>;
   readonly close: () => Promise<void>;
 }
@@ -30,6 +30,8 @@ export interface Benchmark {
   readonly samples?: number;
   readonly polaris: Contender;
   readonly peer: Contender | null;
+  /** A second peer, which takes its turn after the first. The ratio and the goal ignore it. */
+  readonly baseline?: Contender;
   /** What else the samples of Polaris have shown. */
   readonly remark?: () => string;
 }

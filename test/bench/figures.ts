@@ -5,13 +5,19 @@
 import { tableRow } from '../../chaos/report.ts';
 import type { Benchmark } from './benchmark.ts';
 
+export interface MeasuredPeer {
+  readonly name: string;
+  /** The median of its samples, or the reason why it did not run. */
+  readonly median: number | string;
+}
+
 export interface Measured extends Pick<Benchmark, 'title' | 'unit' | 'goal'> {
   readonly samples: number;
   /** The median of the samples. */
   readonly polaris: number;
   readonly remark: string | null;
-  /** With its median, or with the reason why it did not run. */
-  readonly peer: { readonly name: string; readonly median: number | string } | null;
+  readonly peer: MeasuredPeer | null;
+  readonly baseline: MeasuredPeer | null;
 }
 
 export interface Failed {
@@ -143,12 +149,15 @@ function cellsOf(
   outcome: Measured | Failed,
 ): [what: string, polaris: string, peer: string, ratio: string, samples: string] {
   if ('failure' in outcome) return [outcome.title, notMeasured(outcome.failure), '–', '–', '0'];
-  const { title, unit, samples, polaris, remark, peer } = outcome;
+  const { title, unit, samples, polaris, remark, peer, baseline } = outcome;
+  const peers = [peer, baseline]
+    .filter((one) => one !== null)
+    .map(({ name, median }) => `${name}: ${typeof median === 'number' ? figure(median, unit) : median}`);
   const ratio = ratioOf(outcome);
   return [
     title,
     `${figure(polaris, unit)}${remark === null ? '' : `; ${remark}`}`,
-    peer === null ? '–' : `${peer.name}: ${typeof peer.median === 'number' ? figure(peer.median, unit) : peer.median}`,
+    peers.length === 0 ? '–' : peers.join('; '),
     ratio === null ? '–' : String(Number(ratio.toPrecision(2))),
     String(samples),
   ];

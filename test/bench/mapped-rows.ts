@@ -42,7 +42,7 @@ async function openPolaris(dir: string, code: string, metadata: Readonly<Record<
   return { sample, close: () => cluster.stop() };
 }
 
-async function openPeer(name: 'pool' | 'ray' | 'dask', env: NodeJS.ProcessEnv): Promise<Session> {
+async function openPeer(name: 'pool' | 'ray', env: NodeJS.ProcessEnv): Promise<Session> {
   // -B: no `__pycache__` beside the script.
   const args = ['-B', sourceOf('peer.py'), name, String(ROWS)];
   const child = spawn(PYTHON, args, { env, stdio: ['pipe', 'pipe', 'inherit'] });
@@ -83,12 +83,6 @@ export const pool: Contender = {
   name: '`multiprocessing.Pool(2)`',
   missing: missingPython,
   open: () => openPeer('pool', process.env),
-};
-
-export const dask: Contender = {
-  name: '`map` of a Dask bag',
-  missing: async () => (condaVersion('distributed') === null ? 'Dask is not installed' : null),
-  open: (dir) => openPeer('dask', { PATH: process.env['PATH'], HOME: dir, TMPDIR: dir, PYTHONDONTWRITEBYTECODE: '1' }),
 };
 
 export const rayData: Contender = {

@@ -26,7 +26,10 @@ export const HEADLINES: readonly Headline[] = [
   { row: 'run-http', label: 'HTTP calls, beside a loop in Node.js', kind: 'rate' },
   { row: 'real-parquet', label: 'Vectors to Parquet, beside a pool', kind: 'quotient' },
   { row: 'run-echo', label: 'One echo, beside GNU parallel', kind: 'time' },
-  { row: 'function-dask', label: 'A cheap function, beside Dask', kind: 'rate' },
+  { row: 'files-weather', label: 'CSV into few groups, beside Dask', kind: 'time' },
+  { row: 'files-groups', label: 'CSV into many groups, beside Dask', kind: 'time' },
+  { row: 'files-join', label: 'A join of CSV files, beside Dask', kind: 'time' },
+  { row: 'files-etl', label: 'Cleaning a CSV file, beside Dask', kind: 'time' },
 ];
 
 /** These rows have a table with one column per system. */
@@ -46,8 +49,8 @@ export const FURTHER_ROWS = [
   'runner-progress',
   'runners-busy',
   'reuse-rows',
+  'function-python',
   'backfill-service',
-  'csv-import',
   'sql',
   'stream-rows',
   'stream-latency',

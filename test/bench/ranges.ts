@@ -7,14 +7,13 @@ import { Worker } from 'node:worker_threads';
 import { COMMIT_EVERY_MAX } from '../../src/base/limits.ts';
 import { always, type Benchmark, median, type Session } from './benchmark.ts';
 import { SCALE, startWithJobType } from './job-type-nodes.ts';
-import { rayProgram } from './ray.ts';
+import { DASK_PYTHON } from './versions.ts';
 
 /** The work of a sample, and the rounds of the hash that take about a microsecond. */
 const WORK_US = 10_000_000 * SCALE;
 const ROUNDS_PER_US = 500;
 /** With the default `commitEvery`, more points would take minutes. */
 const NARROW_POINTS_MAX = 1_000_000 * SCALE;
-const PYTHON = rayProgram('python') ?? process.env['PYTHON'] ?? 'python3';
 const DASK_MAIN = fileURLToPath(new URL('./ranges/dask_sum.py', import.meta.url));
 const run = promisify(execFile);
 
@@ -97,8 +96,8 @@ parentPort.postMessage(sumOf(...workerData));`;
 /** Starts a cluster for each sample, since an idle one would take CPU from the others. Null without Dask. */
 async function inDask({ pointUs }: Workload, points: number, dir: string): Promise<Outcome | null> {
   const env = { PATH: process.env['PATH'], HOME: dir, TMPDIR: dir, PYTHONDONTWRITEBYTECODE: '1' };
-  if ((await run(PYTHON, ['-c', 'import distributed, numpy'], { env }).catch(() => null)) === null) return null;
-  const { stdout } = await run(PYTHON, [DASK_MAIN, String(points), String(pointUs * ROUNDS_PER_US)], { env });
+  if ((await run(DASK_PYTHON, ['-c', 'import distributed, numpy'], { env }).catch(() => null)) === null) return null;
+  const { stdout } = await run(DASK_PYTHON, [DASK_MAIN, String(points), String(pointUs * ROUNDS_PER_US)], { env });
   return JSON.parse(stdout);
 }
 

@@ -5,12 +5,18 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorText } from '../../src/base/errors.ts';
 import { type Benchmark, type Contender, median, type Session } from './benchmark.ts';
-import type { Measured, Outcome } from './figures.ts';
+import type { Measured, MeasuredPeer, Outcome } from './figures.ts';
 import { profiled } from './profiles.ts';
 import type { Comparison } from './systems/comparison.ts';
 
+interface OpenPeer {
+  /** Does nothing if the peer is missing. */
+  takeSample(): Promise<void>;
+  measured(): MeasuredPeer;
+}
+
 async function measure(benchmark: Benchmark, samples: number, dir: string): Promise<Measured> {
-  const { title, unit, goal, polaris, peer, remark } = benchmark;
+  const { title, unit, goal, polaris, peer, baseline, remark } = benchmark;
   const lacking = await polaris.missing();
   if (lacking !== null) throw new Error(lacking);
   const sessions: Session[] = [];
@@ -21,17 +27,29 @@ async function measure(benchmark: Benchmark, samples: number, dir: string): Prom
     sessions.push(session);
     return session;
   };
+  const openPeer = async (contender: Contender, name: string): Promise<OpenPeer> => {
+    const missing = await contender.missing();
+    const session = missing === null ? await open(contender, name) : null;
+    const figures: number[] = [];
+    return {
+      async takeSample() {
+        if (session !== null) figures.push(await session.sample());
+      },
+      measured: () => ({ name: contender.name, median: missing ?? median(figures) }),
+    };
+  };
   try {
-    const missing = peer === null ? null : await peer.missing();
     const ours = await open(polaris, 'polaris');
-    const theirs = peer === null || missing !== null ? null : await open(peer, 'peer');
-    const figures: { readonly ours: number[]; readonly theirs: number[] } = { ours: [], theirs: [] };
+    const first = peer === null ? null : await openPeer(peer, 'peer');
+    const second = baseline === undefined ? null : await openPeer(baseline, 'baseline');
+    const figures: number[] = [];
     for (let sample = 0; sample < samples; sample++) {
-      figures.ours.push(await (sample < samples - 1 ? ours.sample() : profiled(() => ours.sample())));
-      if (theirs !== null) figures.theirs.push(await theirs.sample());
+      figures.push(await (sample < samples - 1 ? ours.sample() : profiled(() => ours.sample())));
+      await first?.takeSample();
+      await second?.takeSample();
     }
-    const other = peer === null ? null : { name: peer.name, median: missing ?? median(figures.theirs) };
-    return { title, unit, goal, samples, polaris: median(figures.ours), remark: remark?.() ?? null, peer: other };
+    const peers = { peer: first?.measured() ?? null, baseline: second?.measured() ?? null };
+    return { title, unit, goal, samples, polaris: median(figures), remark: remark?.() ?? null, ...peers };
   } finally {
     for (const session of sessions.reverse()) await session.close();
   }

@@ -32,6 +32,14 @@ export const ROWS: readonly string[] = [
   'range-wide-10us',
   'range-wide-chunks',
   'readme-squares',
+  // From a CSV file to a CSV file. A sample of Polaris starts one node with default options, runs `dataset put`,
+  // `job submit`, `job wait` and `job result`, and stops the node. The job types set `plainValues` and a large
+  // `commitEvery`. Dask's script starts and stops a local cluster of the default size, and the loop has one thread.
+  // Neither keeps anything for a crash. The inputs are in the page cache.
+  'files-weather',
+  'files-groups',
+  'files-join',
+  'files-etl',
   // Plain values. The peer is the same job type without `plainValues`, on three nodes of its own. The time runs from the
   // submit to the result, so it includes the Clients that emit. The job host of the Master may also run one Client.
   'plain-master',
@@ -120,13 +128,12 @@ export const ROWS: readonly string[] = [
   // need.
   'sent-code',
   // Rows. The time of a function runs from the submit until the job is done, with the start of its job hosts. Its input
-  // is stored before, and its answers are on two disks. Polaris, Ray and Dask have three workers with one slot each,
-  // and have run the function before. The peers have their rows in memory; the pool returns its answers, and Ray and
-  // Dask keep them on their workers.
+  // is stored before, and its answers are on two disks. Polaris and Ray have three workers with one slot each, and have
+  // run the function before. The peers have their rows in memory; the pool returns its answers, and Ray keeps them on
+  // its workers.
   'function-js',
   'function-python',
   'function-ray',
-  'function-dask',
   // Backfills. Each sample changes a new table of a PostgreSQL server that syncs its commits. The time of a job
   // includes its start, a second or two in which the script already calls its service, so a smaller table gives a lower
   // ratio.
@@ -136,8 +143,7 @@ export const ROWS: readonly string[] = [
   'backfill-service',
   'transform-python',
   'transform-js',
-  // Datasets. A node parses CSV in one thread, hashes the result and stores it, while Polars parses on all cores.
-  'csv-import',
+  // Datasets.
   'sql',
   'small-blobs',
   // Streams. Polaris answers when two nodes have a row on disk, and Redis when one has.

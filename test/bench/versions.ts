@@ -6,7 +6,10 @@ import { postgresBinDir, redisServerPath } from '../../chaos/servers.ts';
 import { PACKAGE_DIR } from '../../src/base/system/package.ts';
 import { chromiumPath, PANDAS_PYTHON } from '../support/needs.ts';
 import { PEERS_CONDA_DIR, PEERS_DIR } from './peers-folder.ts';
-import { condaVersion } from './ray.ts';
+import { condaVersion, rayProgram } from './ray.ts';
+
+/** The Python that runs Dask in the rows `range-*` and `files-*`. */
+export const DASK_PYTHON = rayProgram('python') ?? PANDAS_PYTHON;
 
 /** Returns the name and version of each installed peer, such as `Redis 7.0.15`. */
 export function peerVersions(): string[] {
@@ -14,11 +17,10 @@ export function peerVersions(): string[] {
   return namesWithVersions({
     BullMQ: packageVersion(PEERS_DIR, 'bullmq'),
     Chromium: programVersion(chromiumPath()),
-    Dask: condaVersion('distributed'),
+    Dask: moduleVersion(DASK_PYTHON, 'dask'),
     DuckDB: packageVersion(PACKAGE_DIR, '@duckdb/node-api'),
     'GNU parallel': programVersion('parallel'),
     joblib: joblibVersion(),
-    'nodejs-polars': packageVersion(PACKAGE_DIR, 'nodejs-polars'),
     'p-map': packageVersion(PEERS_DIR, 'p-map'),
     PostgreSQL: programVersion(postgres === null ? null : join(postgres, 'postgres')),
     Ray: condaVersion('ray-core'),
@@ -49,7 +51,11 @@ export function programVersion(program: string | null): string | null {
 }
 
 export function joblibVersion(): string | null {
-  const { status, stdout } = spawnSync(PANDAS_PYTHON, ['-c', 'import joblib; print(joblib.__version__)']);
+  return moduleVersion(PANDAS_PYTHON, 'joblib');
+}
+
+function moduleVersion(python: string, name: string): string | null {
+  const { status, stdout } = spawnSync(python, ['-c', `import ${name}; print(${name}.__version__)`]);
   return status === 0 ? String(stdout).trim() : null;
 }
 

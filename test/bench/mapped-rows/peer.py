@@ -1,4 +1,4 @@
-"""`peer.py pool|ray|dask ROWS`: maps all rows for each line of stdin, and prints the seconds that it took."""
+"""`peer.py pool|ray ROWS`: maps all rows for each line of stdin, and prints the seconds that it took."""
 
 import sys
 import time
@@ -13,12 +13,6 @@ Run = Callable[[], int]
 """Returns the number of answers."""
 
 WORKERS = 3
-
-if "dask" in sys.argv:
-    from distributed.comm import inproc
-
-    # Otherwise each process may look for its own address by connecting a socket to a public one.
-    inproc.global_manager._ip = "127.0.0.1"
 
 
 @contextmanager
@@ -44,24 +38,10 @@ def ray_data(rows: Rows) -> Iterator[Run]:
     yield lambda: table.map(score).materialize().count()
 
 
-@contextmanager
-def dask_bag(rows: Rows) -> Iterator[Run]:
-    import dask.bag
-    from distributed import Client, LocalCluster, wait
-
-    # Also without a dashboard, the scheduler serves HTTP.
-    scheduler = {"dashboard": False, "dashboard_address": "127.0.0.1:0"}
-    nodes = LocalCluster(n_workers=WORKERS, threads_per_worker=1, host="127.0.0.1", dashboard_address=None, scheduler_kwargs=scheduler)
-    with nodes, Client(nodes):
-        bag = dask.bag.from_sequence(rows, npartitions=WORKERS).persist()
-        wait(bag)
-        yield lambda: bag.map(score).persist().count().compute()
-
-
 if __name__ == "__main__":
     count = int(sys.argv[2])
     given = [{"id": at, "name": f"customer {at}", "amount": at % 1000 + 0.25} for at in range(count)]
-    with {"pool": pool, "ray": ray_data, "dask": dask_bag}[sys.argv[1]](given) as run_once:
+    with {"pool": pool, "ray": ray_data}[sys.argv[1]](given) as run_once:
         for _ in sys.stdin:
             began = time.perf_counter()
             answers = run_once()

@@ -54,11 +54,15 @@ function timeoutOf(what: string): Error {
   return new Error(`waited ${WAIT_MS_MAX / 1_000} s for ${what}`);
 }
 
-/** Copies a file of `programs/` into a folder. TypeScript is compiled, so that no system pays for a loader. */
+/** Installs a file of `programs/`. */
 export function installProgram(file: string, folder: string, name = file.replace(/\.ts$/, '.js')): void {
-  const source = new URL(`./programs/${file}`, import.meta.url);
+  installFile(new URL(`./programs/${file}`, import.meta.url), folder, name);
+}
+
+/** Copies a file into a folder. TypeScript is compiled, so that no system pays for a loader. */
+export function installFile(source: URL, folder: string, name: string): void {
   mkdirSync(folder, { recursive: true });
-  if (!file.endsWith('.ts')) return copyFileSync(source, join(folder, name));
+  if (!source.pathname.endsWith('.ts')) return copyFileSync(source, join(folder, name));
   const { code } = transformSync(readFileSync(source, 'utf8'), { loader: 'ts' });
   writeFileSync(join(folder, name), code.replaceAll(/(from "\.\/[\w-]+)\.ts"/g, '$1.js"'));
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');

@@ -1,0 +1,30 @@
+/** One cleaned row per order, so the result is about as large as the input. */
+import type { PlainTaskContext } from '../../../../src/index.ts';
+
+interface Order {
+  readonly id: number;
+  readonly customer: number;
+  readonly email: string;
+  readonly day: string;
+  readonly quantity: number;
+  readonly cents: number;
+}
+
+export class Client {
+  static plainValues = true;
+  static commitEvery = 100_000;
+
+  async work(task: PlainTaskContext<unknown, Order>): Promise<void> {
+    for await (const { row } of task.rows()) {
+      const { id, customer, email, day, quantity, cents } = row;
+      await task.emit({
+        id,
+        customer,
+        email: email.toLowerCase(),
+        month: day.slice(0, 7),
+        quantity,
+        total: quantity * cents,
+      });
+    }
+  }
+}
