@@ -8,7 +8,7 @@ import type { RecordBatch, Table } from 'apache-arrow';
 import type { Point, Range } from '../../base/types.ts';
 import type { Rows } from '../../data/rows/plain-rows.ts';
 import type { ThreadWindow } from '../../jobtype/calls/task-window.ts';
-import type { BatchPiece } from '../../jobtype/client.ts';
+import type { BatchPiece, PointRow } from '../../jobtype/client.ts';
 import type { CheckpointStore } from '../../jobtype/pipeline.ts';
 import { RunningTask, type RunningTaskOptions } from '../../worker/jobhost/thread/running-task.ts';
 
@@ -41,6 +41,10 @@ export class SteppedTask extends RunningTask {
 
   override chunks(size: number): AsyncIterableIterator<Range> {
     return this.#stepped(super.chunks(size));
+  }
+
+  override rows(): AsyncIterableIterator<PointRow> {
+    return this.#stepped(super.rows());
   }
 
   override batches(): AsyncIterableIterator<BatchPiece> {
@@ -127,7 +131,7 @@ export class SteppedTask extends RunningTask {
     this.#step({ call, isDone: true, points });
   }
 
-  #stepped<T extends Point | Range>(iterator: AsyncIterableIterator<T>): AsyncIterableIterator<T> {
+  #stepped<T extends Point | PointRow | Range>(iterator: AsyncIterableIterator<T>): AsyncIterableIterator<T> {
     return {
       next: async () => {
         this.#before('next');
@@ -146,6 +150,7 @@ export class SteppedTask extends RunningTask {
   }
 }
 
-function rangeOf(given: Point | Range): Range {
+function rangeOf(given: Point | PointRow | Range): Range {
+  if (typeof given === 'object' && 'point' in given) return rangeOf(given.point);
   return typeof given === 'number' ? { start: given, end: given + 1 } : given;
 }

@@ -50,6 +50,12 @@ test('an effect that is not awaited is lost, and the report names its place', as
   expect(report.lost).toMatch(/^point 0 is lost if the process ends after the code asked for the next point: await /);
 });
 
+test('a loop over rows is interrupted at each row', async () => {
+  const work = 'for await (const { point } of task.rows()) void appendFile(file, point + END);';
+  const report = await check(work, { input: [{ id: 1 }, { id: 2 }] });
+  expect(report.lost).toMatch(/^point 0 is lost if the process ends after the code asked for the next point: await /);
+});
+
 test('effects that are collected in memory are lost', nightly(), async () => {
   const report = await check(`const all = [];
     for await (const point of task.points()) all.push(point);
