@@ -94,7 +94,8 @@ export class ModuleFinder {
   compile(path: string, kind: ImportKind): CompiledModule {
     const { form, takenAtMs } = this.snapshot;
     if (this.#isBundled(path)) throw new Error(secondCopyError(path));
-    if (statSync(path).ctimeMs > takenAtMs && takenAtMs > 0) throw new MixedRelease(restartAdvice(path));
+    // A file's time has a fraction of a millisecond, which `takenAtMs` lacks.
+    if (Math.floor(statSync(path).ctimeMs) > takenAtMs && takenAtMs > 0) throw new MixedRelease(restartAdvice(path));
     const { buildSync } = compiler();
     const isCommonJs =
       kind === 'require' ||
