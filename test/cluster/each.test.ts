@@ -12,9 +12,12 @@ import { namespacePerTest } from './namespaces.ts';
 
 const namespace = namespacePerTest();
 
-const PRELUDE = `import { appendFileSync } from 'node:fs';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+const PRELUDE = `import { appendFileSync, existsSync } from 'node:fs';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 const note = (task, line) => appendFileSync(task.metadata.notes, line + '\\n');
+async function untilPause(task) {
+  while (!existsSync(task.metadata.notes + '.paused')) await sleep(20);
+}
 async function send(task, point) {
   await nextTurn();
   if (point === 37) throw new Error('550 no such user');
@@ -34,8 +37,10 @@ async function run(source: string, request: Pick<SubmitRequest, 'input' | 'optio
   const options = { backoffMs: 10, ...request.options };
   const { id } = await client.submit({ code: join(dir, 'type'), metadata: { notes }, ...range, ...request, options });
   const job = await untilStill(id);
-  return { job, client, lines: readFileSync(notes, 'utf8').split('\n').slice(0, -1) };
+  return { job, client, notes, lines: linesOf(notes) };
 }
+
+const linesOf = (file: string): string[] => readFileSync(file, 'utf8').split('\n').slice(0, -1);
 
 async function untilStill(id: string) {
   const { client } = namespace();
@@ -109,14 +114,31 @@ describe('task.each', () => {
     expect(job).toMatchObject({ options: { commitEvery: 20 }, progress: { done: 99, uncertain: 1 } });
   });
 
+  /** Runs until the budget has paused the job, and its last calls have ended. */
+  async function spend(call: string) {
+    const { job, client, notes } = await run(eachClient(call), { options: { budget: { requests: 30 } } });
+    writeFileSync(`${notes}.paused`, '');
+    await expect.poll(async () => (await client.map(job.id)).taskCount, { timeout: 60_000 }).toBe(0);
+    const { state, progress, spent } = await client.show(job.id);
+    return { state, done: progress.done, requests: spent?.['requests'] ?? 0, calls: linesOf(notes).length };
+  }
+
+  // The pause may overtake the last admissions, so a job can spend a little less than its budget.
   test.each([
-    ['one request per call', '', 30],
-    ['what the code takes', 'await task.take({ requests: 3 });', 10],
-  ])('counts %s against a budget', async (_what, take, count) => {
-    const call = `async ({ point }) => { ${take} note(task, point); }`;
-    const { job, client, lines } = await run(eachClient(call), { options: { budget: { requests: 30 } } });
-    expect([job.state, lines.length]).toEqual(['paused', count]);
-    await expect.poll(async () => (await client.show(job.id)).progress.done).toBe(count);
+    ['one request per call', '', 1],
+    ['what the code takes', 'await task.take({ requests: 3 });', 3],
+    ['the calls that end after the pause', 'await task.take(); if (point % 10 === 5) await untilPause(task);', 1],
+  ])('counts %s against a budget', async (_what, take, cost) => {
+    const { state, done, requests, calls } = await spend(`async ({ point }) => { ${take} note(task, point); }`);
+    expect([state, done, requests]).toEqual(['paused', calls, cost * calls]);
+    expect(requests).toBeGreaterThan(0);
+    expect(requests).toBeLessThanOrEqual(30);
+  });
+
+  test('does not count a call that has caught the rejection of its take', async () => {
+    const { state, done, calls } = await spend('({ point }) => task.take().then(() => note(task, point), () => {})');
+    expect(state).toBe('paused');
+    expect(done).toBeLessThanOrEqual(calls);
   });
 
   test.each([

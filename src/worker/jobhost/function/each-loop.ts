@@ -1,10 +1,12 @@
 /**
  * EachLoop: runs `task.each` of a Client in the loop of functions, so that both treat their calls alike.
  *
- * Unlike a function, a call uses the signal and the `take` of its task, which cannot tell the calls apart. So once the
- * code has used either, no call that ends after a stop counts, and a `take` that waits pauses all time limits.
+ * Unlike a function, a call uses the signal and the `take` of its task, which cannot tell the calls apart. So a `take`
+ * that waits pauses all time limits. And no call that ends after a stop counts if the code has used that signal, or may
+ * have caught the rejection of a `take`.
  */
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { must } from '../../../base/assert.ts';
 import { isThenable } from '../../../base/async/thenable.ts';
 import type { Units } from '../../../base/services/spending.ts';
@@ -52,6 +54,8 @@ export class EachLoop implements FunctionCallee {
   /** The series whose implicit turns a `take` of the code can still replace. */
   readonly #untaken = new Set<Series>();
   readonly #timers = new Set<CallTimer>();
+  /** The rejections of `take` that no call has thrown yet. */
+  readonly #rejections = new Set<unknown>();
   #waitingCount = 0;
   #copyTable: CopyTable | null = null;
 
@@ -88,6 +92,12 @@ export class EachLoop implements FunctionCallee {
     this.#countWaiting(1);
     try {
       return await take(estimate);
+    } catch (thrown) {
+      if (!(thrown instanceof DOMException)) throw thrown;
+      // All rejections of a stop are the same object, and only a copy shows which of them a call has thrown.
+      const rejection = new DOMException(thrown.message, thrown.name);
+      this.#rejections.add(rejection);
+      throw rejection;
     } finally {
       this.#countWaiting(-1);
     }
@@ -115,7 +125,7 @@ export class EachLoop implements FunctionCallee {
 
   async #callAll(series: Series): Promise<void> {
     const { start, end, signal } = series;
-    const { task, isWatching, misuse } = this.#options;
+    const { misuse } = this.#options;
     const called = this.#call;
     const nextRow = series.batches === null ? null : await this.#rowsOf(series.batches);
     // Use the wall clock, so that a machine that wakes from sleep checks its lease before the next call.
@@ -126,16 +136,25 @@ export class EachLoop implements FunctionCallee {
         const returned = called(call);
         const value = isThenable(returned) ? await returned : returned;
         if (isTable(value)) this.#copyTable ??= await this.#options.loadCopyTable();
+        // Other calls may be about to throw their rejections.
+        if (this.#rejections.size > 0) await nextTurn();
         if (!this.#open.has(series)) return;
         if (misuse() !== null) throw misuse();
-        if (signal.aborted && (Call.isWatching(call) || (task.signal.aborted && isWatching()))) throw signal.reason;
+        if (signal.aborted && (Call.isWatching(call) || this.#mayHaveSeenStop())) throw signal.reason;
         series.returned(value);
       } catch (thrown) {
+        this.#rejections.delete(thrown);
         if (this.#open.has(series)) series.threw(misuse() ?? thrown);
         return;
       }
       if (Math.abs(Date.now() - begunAt) > series.budgetMs) return;
     }
+  }
+
+  /** Whether any call may have returned early, because it has noticed the stop of the task. */
+  #mayHaveSeenStop(): boolean {
+    const { task, isWatching } = this.#options;
+    return task.signal.aborted && (isWatching() || this.#rejections.size > 0);
   }
 
   /** Copies the rows or the table that a call returned. Any other value is stored in the column `result`. */

@@ -192,11 +192,7 @@ export class RunningTask implements BatchTask, BundledTask<Readonly<Record<strin
 
   take(estimate: Units = ONE_REQUEST): Promise<Taken> {
     const loop = this.#each?.isOver === false ? this.#each.loop : null;
-    if (loop === null) return this.#take(estimate, true);
-    return loop.take(estimate).catch((thrown) => {
-      this.#isWatching = true;
-      throw thrown;
-    });
+    return loop === null ? this.#take(estimate, true) : loop.take(estimate);
   }
 
   /** @param isOfCode false if the code does not see the result */
