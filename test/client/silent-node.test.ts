@@ -1,7 +1,8 @@
 /** A client leaves a node whose machine is silent, and waits for one that is only busy or behind a slow link. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type ErrorCode, PolarisError } from '../../src/base/errors.ts';
@@ -24,12 +25,19 @@ async function serve(listener: RequestListener): Promise<{ readonly server: Serv
 const answer = (response: ServerResponse): void => void response.writeHead(200, HEADERS).end(LINE);
 const query = async (client: PolarisClient): Promise<string> => text((await client.queries.get('SELECT 1')).body);
 
-/** Resolves with the milliseconds of fake time after which the second node gets the call. */
+/**
+ * Resolves with the milliseconds of fake time after which the client dials the second node. The arrival there is no
+ * measure, since fake time runs on while the kernel delivers the request.
+ */
 async function failoverMs(first: string, call: (client: PolarisClient) => Promise<unknown>, before?: typeof call) {
   let waitedMs = 0;
-  let reachedMs = Number.NaN;
+  let dialledMs = Number.NaN;
+  const dials: { readonly socket: Socket; readonly atMs: number }[] = [];
+  const onDial = (message: unknown): void => void dials.push({ ...(message as { socket: Socket }), atMs: waitedMs });
+  subscribe('net.client.socket', onDial);
+  onTestFinished(() => void unsubscribe('net.client.socket', onDial));
   const { url } = await serve((request, response) => {
-    reachedMs = waitedMs;
+    dialledMs = dials.findLast(({ socket }) => socket.localPort === request.socket.remotePort)?.atMs ?? Number.NaN;
     request.resume().once('end', () => answer(response));
   });
   const client = new PolarisClient({ urls: [first, url] });
@@ -42,7 +50,7 @@ async function failoverMs(first: string, call: (client: PolarisClient) => Promis
     setTimeout(count, 100);
     return call(client);
   });
-  return reachedMs;
+  return dialledMs;
 }
 
 test.each<[string, (client: PolarisClient) => Promise<unknown>, string]>([

@@ -76,7 +76,8 @@ test.each([
   expect(reports).toBeGreaterThanOrEqual(3);
 });
 
-test('the SDK tells how many rows the node has read', async () => {
+// The upload lasts until the first report, so it may become large enough for a conversion thread.
+test('the SDK tells how many rows the node has read', { tags: 'process' }, async () => {
   const client = new PolarisClient({ urls: [`http://${cluster.node(0).address}`] });
   let readRows = 0;
   async function* lines(): AsyncGenerator<Uint8Array> {
