@@ -22,7 +22,7 @@ export interface StructValue {
 }
 
 /** V8 copies substrings up to this length. A longer substring would keep its whole parent string in memory. */
-const COPIED_LENGTH_MAX = 12;
+export const COPIED_LENGTH_MAX = 12;
 /** Largest text column that is decoded in one call. A larger one has long values, so a call per value is cheap. */
 const DECODED_BYTES_MAX = 16 * MIB;
 

@@ -91,8 +91,21 @@ function takeFlat(type: DataType, source: Data, rows: readonly number[]): Data |
   }
   if (kind === 'null' || kind === 'struct' || source.children.length > 0 || source.stride !== 1) return null;
   const data = new type.ArrayType(length);
-  for (let at = 0; at < length; at++) data[at] = values[rows[at]!];
+  if (data.BYTES_PER_ELEMENT === 8) takePairs(wordsOf(values), rows, wordsOf(data));
+  else for (let at = 0; at < length; at++) data[at] = values[rows[at]!];
   return makeColumn({ type, length, nullCount: 0, data });
+}
+
+/** Copies 64-bit values as two words each, which makes no bigint. */
+function takePairs(words: Int32Array, rows: readonly number[], copy: Int32Array): void {
+  for (let at = 0; at < rows.length; at++) {
+    copy[2 * at] = words[2 * rows[at]!]!;
+    copy[2 * at + 1] = words[2 * rows[at]! + 1]!;
+  }
+}
+
+function wordsOf({ buffer, byteOffset, byteLength }: ArrayBufferView): Int32Array {
+  return new Int32Array(buffer, byteOffset, byteLength / Int32Array.BYTES_PER_ELEMENT);
 }
 
 function takeBytes(type: DataType, source: Data, rows: readonly number[]): Data {

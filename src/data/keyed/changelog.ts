@@ -32,7 +32,7 @@ export function* changelogBatches(changes: readonly Change[]): Generator<RecordB
       length += (changes[end]!.key?.length ?? 0) + changes[end]!.value.length;
     }
     const rows = changes.slice(start, end);
-    const columns = CHANGELOG_SCHEMA.fields.map(({ name }) => rows.map((row) => row[name as keyof Change]));
+    const columns = [rows.map(({ key }) => key), rows.map(({ value }) => value), rows.map(({ position }) => position)];
     yield batchOfValues(CHANGELOG_SCHEMA, columns);
   }
 }

@@ -9,7 +9,7 @@ import { kindOf, typeText } from '../arrow/column-type.ts';
 import { valuesOf } from '../arrow/column-values.ts';
 import { takeRows } from '../arrow/row-copies.ts';
 import { hasJsonText } from '../rows/json-objects.ts';
-import { type PlainRows, unpacked } from '../rows/plain-rows.ts';
+import type { FlatRows } from '../rows/plain-rows.ts';
 import { markedBatch } from '../rows/shown-columns.ts';
 import { columnNamed } from './named-columns.ts';
 
@@ -55,9 +55,10 @@ export function withPartitionLast({ fields, metadata }: Schema): Schema {
  * Validates the keys of plain rows early. By the time they become a batch, their point can no longer fail.
  * @throws Error as `withPartitions` would
  */
-export function checkKeys(rows: PlainRows, { key, partitionOf }: Routing): void {
-  for (const row of unpacked(rows)) {
-    const value = row.get(key) ?? null;
+export function checkKeys({ keys, cells }: FlatRows, { key, partitionOf }: Routing): void {
+  for (let row = 0, first = 0; row < keys.length; first += keys[row++]!.length) {
+    const at = keys[row]!.indexOf(key);
+    const value = at < 0 ? null : (cells[first + at] ?? null);
     if (value === null) throw new Error(`a row has no value for the key "${key}"`);
     if (typeof value === 'object') throw new Error(`the key "${key}" must be text or a number`);
     partitionOf(String(value));

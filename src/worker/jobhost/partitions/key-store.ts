@@ -8,9 +8,11 @@
  */
 import type { Json, Point } from '../../../base/types.ts';
 import { KIB, MIB } from '../../../base/units.ts';
+import { COPIED_LENGTH_MAX } from '../../../data/arrow/column-values.ts';
 import { type Change, DELETED } from '../../../data/keyed/changelog.ts';
 import type { KeyedState } from '../../../jobtype/partition.ts';
 import { movedKeyError, shownKey } from '../../../jobtype/partition-type.ts';
+import { isWellFormed } from '../../../state/model/text.ts';
 
 /** Maximum characters of a key, and of a value as JSON. It matches the limit on a row of a file. */
 export const VALUE_LENGTH_MAX = 8 * MIB;
@@ -23,6 +25,12 @@ const NUMBER_BYTES = 8;
 type Key = Change['key'];
 type Stored = string | number;
 type GivenKey = Parameters<KeyedState['get']>[0];
+
+/** The value of a key before its first change since a savepoint, and after its last. */
+interface Edit {
+  readonly former: Stored | undefined;
+  value: Stored | undefined;
+}
 
 interface Compaction {
   /** The keys that remain to be rewritten. */
@@ -37,8 +45,8 @@ export class KeyStore implements KeyedState {
   readonly #values = new Map<Key, Stored>();
   /** Restored keys that the current code assigns to another partition. */
   readonly #foreign = new Set<string>();
-  /** The undo log: for each savepoint, the previous values of the keys that changed before the next savepoint. */
-  #journal: Map<Key, Stored | undefined>[] = [];
+  /** The undo log: for each savepoint, the keys that changed before the next savepoint. */
+  #journal: Map<Key, Edit>[] = [];
   /** Estimated sizes of the live keys as rows, of the changelog, and of its rows since the last call of `compact`. */
   #liveBytes = 0;
   #logBytes = 0;
@@ -95,8 +103,8 @@ export class KeyStore implements KeyedState {
   }
 
   rollBack(savepoint: number): void {
-    for (const formers of this.#journal.splice(savepoint).reverse()) {
-      for (const [key, former] of formers) this.#put(key, this.#values.get(key), former);
+    for (const edits of this.#journal.splice(savepoint).reverse()) {
+      for (const [key, { former, value }] of edits) this.#put(key, value, former);
     }
   }
 
@@ -139,9 +147,12 @@ export class KeyStore implements KeyedState {
 
   /** Rows of the changelog for the keys that changed since a savepoint. */
   changesSince(savepoint: number, position: Point): Change[] {
-    const keys = new Set<Key>();
-    for (const formers of this.#journal.slice(savepoint)) for (const key of formers.keys()) keys.add(key);
-    return Array.from(keys, (key) => this.#logged(key, position));
+    // The values come from the journal, since each lookup among millions of keys misses the processor's cache.
+    const last = new Map<Key, Edit>();
+    for (const edits of this.#journal.slice(savepoint)) edits.forEach((edit, key) => void last.set(key, edit));
+    const changes: Change[] = [];
+    last.forEach(({ value }, key) => void changes.push(this.#logged(key, value ?? DELETED, position)));
+    return changes;
   }
 
   /**
@@ -158,7 +169,8 @@ export class KeyStore implements KeyedState {
     for (const limit = 2 * this.#newBytes; this.#newBytes < limit; ) {
       const key = compaction?.keys.pop();
       if (key === undefined) break;
-      if (this.#values.has(key)) changes.push(this.#logged(key, position));
+      const value = this.#values.get(key);
+      if (value !== undefined) changes.push(this.#logged(key, value, position));
     }
     this.#newBytes = 0;
     if (compaction === null || compaction.keys.length > 0) return { changes, from: null };
@@ -167,8 +179,7 @@ export class KeyStore implements KeyedState {
     return { changes, from: compaction.from };
   }
 
-  #logged(key: Key, position: Point): Change {
-    const value = this.#values.get(key) ?? DELETED;
+  #logged(key: Key, value: Stored, position: Point): Change {
     this.#logBytes += bytesOf(key, value);
     this.#newBytes += bytesOf(key, value);
     return { key, value: String(value), position };
@@ -177,17 +188,19 @@ export class KeyStore implements KeyedState {
   /** Validates a new key and returns a copy, since a substring would keep its whole parent string in memory. */
   #admitted(key: string): string {
     if (key.length > VALUE_LENGTH_MAX) throw new Error(`a key may have ${VALUE_LENGTH_MAX} characters`);
-    const copy = Buffer.from(key).toString();
-    if (copy !== key) throw new Error(`the key ${shownKey(key)} is not well-formed Unicode`);
+    const copy = key.length <= COPIED_LENGTH_MAX ? key : Buffer.from(key).toString();
+    if (!isWellFormed(key)) throw new Error(`the key ${shownKey(key)} is not well-formed Unicode`);
     if (!this.#isOwn(copy)) throw new Error(`the key ${shownKey(key)} belongs to another partition`);
     return copy;
   }
 
   #change(key: Key, former: Stored | undefined, value: Stored | undefined): void {
-    const formers = this.#journal.at(-1);
-    if (formers === undefined) throw new Error('the state can be changed only within apply()');
+    const edits = this.#journal.at(-1);
+    if (edits === undefined) throw new Error('the state can be changed only within apply()');
     if (value === former) return;
-    if (!formers.has(key)) formers.set(key, former);
+    const edit = edits.get(key);
+    if (edit === undefined) edits.set(key, { former, value });
+    else edit.value = value;
     this.#put(key, former, value);
   }
 
@@ -211,11 +224,23 @@ function parsed(value: Stored | undefined): Json | undefined {
 function stored(value: unknown): Stored {
   // -0 becomes 0, as in JSON.
   if (typeof value === 'number' && Number.isFinite(value)) return value + 0;
-  const text: string | undefined = JSON.stringify(value, requireJson);
+  const text: string | undefined = isFlatJson(value) ? JSON.stringify(value) : JSON.stringify(value, requireJson);
   if (text === undefined) throw new Error('a value of the state must be JSON; delete() removes a key');
   if (text.length > VALUE_LENGTH_MAX)
     throw new Error(`a value of the state may have ${VALUE_LENGTH_MAX} characters as JSON`);
   return text;
+}
+
+/** Whether a value is a scalar, or a list or plain object of scalars. A replacer would triple the time to encode it. */
+function isFlatJson(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return isJsonScalar(value);
+  if ('toJSON' in value) return false;
+  if (Array.isArray(value)) return value.every(isJsonScalar);
+  return Object.getPrototypeOf(value) === Object.prototype && Object.values(value).every(isJsonScalar);
+}
+
+function isJsonScalar(value: unknown): boolean {
+  return typeof value === 'string' || typeof value === 'boolean' || value === null || Number.isFinite(value);
 }
 
 /** A replacer that rejects values which JSON.stringify cannot encode, or would turn into null or an empty object. */

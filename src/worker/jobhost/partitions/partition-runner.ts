@@ -4,6 +4,7 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { RecordBatch } from 'apache-arrow';
+import { appendAll } from '../../../base/collections/lists.ts';
 import type { Handle } from '../../../base/tables/handle.ts';
 import type { Json } from '../../../base/types.ts';
 import type { ArrowFile } from '../../../data/arrow/arrow-file.ts';
@@ -100,9 +101,11 @@ export class PartitionRunner {
     }
     if (isLast) for (const step of steps.values()) await step.finish();
     const ends = Array.from(steps.values(), (step) => step.end(to));
+    const changes: Change[] = [];
+    for (const end of ends) appendAll(changes, end.changes);
     return {
       outcomes: ends.map(({ outcome }) => outcome),
-      changes: [...changelogBatches(([] as Change[]).concat(...ends.map(({ changes }) => changes)))],
+      changes: [...changelogBatches(changes)],
       results: withCommonColumns([...steps.values()].flatMap(({ results }) => results)),
     };
   }

@@ -8,6 +8,7 @@
  */
 
 import type { RecordBatch } from 'apache-arrow';
+import { appendAll } from '../../../base/collections/lists.ts';
 import { textWithCauses } from '../../../base/secrets/error-causes.ts';
 import { type KnownColumn, NO_POINTS } from '../../../base/tables/column-types.ts';
 import type { SchemaHash } from '../../../base/tables/handle.ts';
@@ -68,7 +69,7 @@ export interface PartitionStepOptions {
 
 export class PartitionStep {
   readonly results: RecordBatch[] = [];
-  readonly #changes: Change[][] = [];
+  readonly #changes: Change[] = [];
   readonly #options: PartitionStepOptions;
   #instance: Partition | null = null;
   /** The state before the current output, for a rollback. Null until that output has a row of this partition. */
@@ -117,7 +118,7 @@ export class PartitionStep {
     const before = this.#before;
     if (before === null) return;
     this.#before = null;
-    if (this.#failure === null) return void this.#changes.push(store.changesSince(before.savepoint, end));
+    if (this.#failure === null) return appendAll(this.#changes, store.changesSince(before.savepoint, end));
     store.rollBack(before.savepoint);
     this.results.length = before.results;
   }
@@ -133,11 +134,10 @@ export class PartitionStep {
   /** Ends the step, and returns its rows for the changelog. */
   end(to: Point): { readonly outcome: PartitionOutcome; readonly changes: readonly Change[] } {
     const { store, context, part } = this.#options;
-    // concat() is much faster than flat().
-    const changed = ([] as Change[]).concat(...this.#changes);
+    const changes = this.#changes;
     const position = this.#failure?.start ?? to;
-    const compacted = changed.length === 0 ? null : store.compact(part.changes.end + changed.length, position);
-    const changes = changed.concat(compacted?.changes ?? []);
+    const compacted = changes.length === 0 ? null : store.compact(part.changes.end + changes.length, position);
+    appendAll(changes, compacted?.changes ?? []);
     const outcome = {
       partition: context.partition,
       changes: changes.length,
