@@ -330,7 +330,7 @@ export class ColumnNames {
     for (let row = 0; row < keys.length; row++) {
       const names = keys[row]!;
       if (names === last) {
-        this.#growth.isEndlessWith(false);
+        this.addKnown();
         continue;
       }
       const fresh = names.filter((name) => !this.#names.has(name) && !added?.has(name));
@@ -346,6 +346,11 @@ export class ColumnNames {
     }
     if (added !== null) for (const name of added) this.#names.add(name);
     this.#lastKeys = last;
+  }
+
+  /** Counts a row whose keys were all added before. */
+  addKnown(): void {
+    this.#growth.isEndlessWith(false);
   }
 }
 

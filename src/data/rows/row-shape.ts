@@ -313,7 +313,7 @@ function kindOfCell(value: NonNullable<Cell>): Kind {
   }
 }
 
-function kindOfNumber(value: number): Kind {
+export function kindOfNumber(value: number): Kind {
   if (!Number.isInteger(value)) return 'fraction';
   return Number.isSafeInteger(value) && !Object.is(value, -0) ? 'whole' : 'number';
 }

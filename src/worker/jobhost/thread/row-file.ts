@@ -1,15 +1,19 @@
 /**
  * RowFile: the plain rows of one segment. Their columns are known only with the last row, so the Arrow file is written
  * at the end, in a few large batches.
+ *
+ * The rows go straight into columns while they are uniform. With the first other row, all of them move into groups.
  */
+import type { RecordBatch } from 'apache-arrow';
 import { assert } from '../../../base/assert.ts';
 import type { Point, Range } from '../../../base/types.ts';
 import { MIB } from '../../../base/units.ts';
 import { type Routing, withPartitions } from '../../../data/keyed/routing.ts';
-import type { PlainRows } from '../../../data/rows/plain-rows.ts';
+import type { Fidelity, PlainRows } from '../../../data/rows/plain-rows.ts';
 import { batchesOfRows } from '../../../data/rows/row-batches.ts';
+import { UniformRows } from '../../../data/rows/uniform-rows.ts';
 import { OriginList } from './origin-list.ts';
-import { RowGroups } from './row-groups.ts';
+import { HELD_BYTES_MAX, RowGroups } from './row-groups.ts';
 import { awaitSpoolRoom, SpoolFile } from './spool-file.ts';
 
 /** Free disk space is checked for the first row, and then once per this many bytes. */
@@ -21,6 +25,8 @@ export class RowFile {
   readonly #heldBytesMax: number;
   readonly #keepsKinds: boolean;
   readonly #groups: RowGroups;
+  /** Null if the rows are in the groups. */
+  #uniform: UniformRows | null = null;
   readonly #origins = new OriginList();
   #roomBytes = 0;
 
@@ -35,7 +41,7 @@ export class RowFile {
 
   /** Estimated size of the rows. */
   get bytes(): number {
-    return this.#groups.bytes;
+    return (this.#uniform ?? this.#groups).bytes;
   }
 
   /** If it throws, nothing was added. @throws PolarisError BLOB_STORE_FULL; errors of the disk */
@@ -45,9 +51,18 @@ export class RowFile {
       awaitSpoolRoom(this.#path, bytes);
       this.#roomBytes = bytes + ROOM_STEP_BYTES;
     }
-    this.#groups.add(rows);
+    this.#store(rows);
     if (rows.offsets.length === 0) this.#origins.add(work.start, work.end, rows.count);
     else for (const offset of rows.offsets) this.#origins.add(work.start + offset, work.start + offset + 1, 1);
+  }
+
+  /** Adds an object of job code if that needs no check. Returns its size, or null if `add` must take a copy of it. */
+  addUniform(row: unknown, fidelity: Fidelity, work: Range, bytesMax: number): number | null {
+    const uniform = this.#uniform;
+    if (uniform === null) return null;
+    const size = uniform.addRow(row, fidelity === 'originals', Math.min(bytesMax, this.#roomBytes - uniform.bytes));
+    if (size !== null) this.#origins.add(work.start, work.end, 1);
+    return size;
   }
 
   /** Returns a position for `rewind`. Call it only between the rows of different points. */
@@ -56,7 +71,7 @@ export class RowFile {
   }
 
   rewind(mark: number): void {
-    this.#groups.dropLast(this.#origins.rows - mark);
+    (this.#uniform ?? this.#groups).dropLast(this.#origins.rows - mark);
     this.#origins.truncate(mark);
   }
 
@@ -66,7 +81,7 @@ export class RowFile {
   end(start?: Point): Uint8Array<ArrayBuffer> | null {
     let file: SpoolFile | null = null;
     try {
-      for (const plain of batchesOfRows(() => this.#groups.read(), this.#keepsKinds)) {
+      for (const plain of this.#batches()) {
         const batch = this.#routing === undefined ? plain : withPartitions(plain, this.#routing);
         file ??= new SpoolFile(this.#path, batch.schema, { hasRoom: true, heldBytesMax: this.#heldBytesMax });
         file.add(batch);
@@ -83,5 +98,20 @@ export class RowFile {
 
   discard(): void {
     this.#groups.discard();
+  }
+
+  #store(rows: PlainRows): void {
+    const [keys] = rows.keys;
+    if (this.bytes === 0 && keys !== undefined) this.#uniform = new UniformRows(keys);
+    if (this.#uniform !== null) {
+      if (this.bytes + rows.bytes <= HELD_BYTES_MAX && this.#uniform.addRows(rows)) return;
+      this.#groups.add(this.#uniform.flat());
+      this.#uniform = null;
+    }
+    this.#groups.add(rows);
+  }
+
+  #batches(): Iterable<RecordBatch> {
+    return this.#uniform?.batches() ?? batchesOfRows(() => this.#groups.read(), this.#keepsKinds);
   }
 }

@@ -10,7 +10,7 @@ import type { FlatRows } from '../../../data/rows/plain-rows.ts';
 import { createSpooled, writeAt } from './spool-file.ts';
 
 /** An ordinary output is sealed before it has this size, so it is never spilled. */
-const HELD_BYTES_MAX = 2 * OUTPUT_SEAL_BYTES;
+export const HELD_BYTES_MAX = 2 * OUTPUT_SEAL_BYTES;
 
 /** Consecutive rows, in memory or spilled. */
 interface Group {

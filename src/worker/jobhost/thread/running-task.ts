@@ -745,6 +745,7 @@ function stopReason(): DOMException {
  */
 function emitInto(data: TaskData, given: unknown, work: Range, fidelity: Fidelity): Promise<void> | undefined {
   try {
+    if (data.emitUniform?.(given, fidelity, work)) return undefined;
     const isCopied = !isPlainRows(given) || given instanceof PlainRows;
     return data.emit(isCopied ? given : new PlainRows(given, fidelity), work);
   } catch (thrown) {

@@ -23,7 +23,7 @@ import { batchBytes } from '../../../data/arrow/batch-cutter.ts';
 import { TableShape } from '../../../data/arrow/table-shape.ts';
 import { recordingValued } from '../../../data/arrow/valued-columns.ts';
 import { checkKeys, type Routing, withPartitionLast, withPartitions } from '../../../data/keyed/routing.ts';
-import { ColumnNames, mixedWithArrow, PlainRows } from '../../../data/rows/plain-rows.ts';
+import { ColumnNames, type Fidelity, mixedWithArrow, PlainRows } from '../../../data/rows/plain-rows.ts';
 import type { SealedSegment } from '../protocol/data-messages.ts';
 import type { SharedProgress } from '../protocol/shared-progress.ts';
 import { HELD_SEGMENT_BYTES_MAX, segmentFile } from '../protocol/spool-files.ts';
@@ -128,6 +128,19 @@ export class SegmentWriter {
       throw thrown;
     }
     this.#segment.unacknowledgedBytes = bytes;
+  }
+
+  /** Writes an object of job code that is like the rows before it. Returns false if `write` must take a copy of it. */
+  writeUniform(row: unknown, fidelity: Fidelity, work: Range): boolean {
+    const segment = this.#segment;
+    const { routing, bytesMax = OUTPUT_BYTES_MAX } = this.#options;
+    if (this.#isClosed || routing !== undefined || !(segment?.file instanceof RowFile)) return false;
+    const size = segment.file.addUniform(row, fidelity, work, bytesMax - segment.unacknowledgedBytes);
+    if (size === null) return false;
+    this.#columns?.addKnown();
+    segment.hasUnacknowledged = true;
+    segment.unacknowledgedBytes += size;
+    return true;
   }
 
   /** Points below the cursor are acknowledged, and so are their outputs. */

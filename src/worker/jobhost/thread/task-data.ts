@@ -7,6 +7,7 @@ import type { RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../../base/errors.ts';
 import type { Point, Range } from '../../../base/types.ts';
 import type { Routing } from '../../../data/keyed/routing.ts';
+import type { Fidelity } from '../../../data/rows/plain-rows.ts';
 import type { FoundCheckpoint } from '../../../jobtype/checkpoint-plan.ts';
 import type { CheckpointStore } from '../../../jobtype/pipeline.ts';
 import type { BypassedRange } from '../../../state/model/bypassed.ts';
@@ -30,6 +31,8 @@ export interface TaskData {
    * the next one must wait.
    */
   emit(batch: unknown, work: Range): Promise<void> | undefined;
+  /** Adds one row without `PlainRows` if it is like the rows before it, and need not wait. Otherwise returns false. */
+  emitUniform?(row: unknown, fidelity: Fidelity, work: Range): boolean;
   /** Points below the cursor are acknowledged, and so are their outputs. */
   acknowledged(cursor: Point): void;
   /**
@@ -100,6 +103,11 @@ export class ThreadData implements TaskData {
     if (writer === null) return this.#emitFirst(batch, work);
     writer.write(batch, work);
     return writer.isFull ? this.#awaitSpace(writer) : undefined;
+  }
+
+  emitUniform(row: unknown, fidelity: Fidelity, work: Range): boolean {
+    const writer = this.#segmentWriter;
+    return writer !== null && !writer.isFull && writer.writeUniform(row, fidelity, work);
   }
 
   acknowledged(cursor: Point): void {
