@@ -37,7 +37,7 @@ test.each([
   const failed = await polaris(`run ./digits ${points} log=${log}`);
   expect(failed).toMatchObject({ exit: 3, stdout: '' });
   const id = /polaris job skip (\S+)/.exec(failed.stderr)?.[1];
-  expect(await polaris(`job skip ${id}`)).toMatchObject({ exit: 0 });
+  expect(await polaris(`job skip ${id}`)).toMatchObject({ exit: 0, stdout: `${id} skipped point 4\n` });
 
   const ended = await polaris(`run ./digits ${points} log=${log}`);
   expect(ended).toMatchObject({ exit: 3, stdout: `seen\n#${after}\n` });

@@ -2,6 +2,9 @@
  * polaris job pause|resume|cancel|delete|retry ID… and polaris job approve|acknowledge|skip ID.
  */
 
+import { abridgedList } from '../../base/text/cut-text.ts';
+import { countedName } from '../../protocol/api/point-names.ts';
+import { hasCause } from '../../state/model/reasons.ts';
 import {
   ANSWER_OPTIONS,
   answerCommand,
@@ -19,6 +22,9 @@ import {
 import { OPTIONAL_JOB_ID, retriedJobId } from './implied-job.ts';
 import { CHANGE_OPTION, codeChangeOf } from './job-code.ts';
 import { actOnMany, JOB_IDS, JOB_OPERANDS, jobLine, LABEL_SELECTOR } from './many-jobs.ts';
+
+/** `job verify` lists all of them. */
+const SKIPS_SHOWN = 10;
 
 export const controlVerbs: readonly CliCommand[] = [
   control('pause', 'Pause jobs; each task saves its progress and stops'),
@@ -62,8 +68,13 @@ export const controlVerbs: readonly CliCommand[] = [
     },
     async run(io, args) {
       const range = rangeOptionOf(args);
-      const job = await (await clientOf(io, args)).skip(positionalOf(args, 'id'), range);
-      return printAnswer(io, args, job, jobLine);
+      const client = await clientOf(io, args);
+      const job = await client.skip(positionalOf(args, 'id'), range);
+      // A local job does not run until its command is repeated, so its state would mislead.
+      if (!hasCause(job.reason, 'noRun')) return printAnswer(io, args, job, jobLine);
+      const { skipped = [] } = await client.verify(job.id);
+      const names = skipped.map(({ start, end }) => countedName(job, start, end));
+      return printAnswer(io, args, job, ({ id }) => `${id} skipped ${abridgedList(names, SKIPS_SHOWN)}\n`);
     },
   },
 ];

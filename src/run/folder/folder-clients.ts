@@ -21,7 +21,7 @@ import type { RunClient, RunHost } from '../model/host.ts';
 import { withIdleGuard, withMethods } from './idle-guard.ts';
 import { FOLDER } from './local-runs.ts';
 import { RunFolder } from './run-folder.ts';
-import { isListed, type LocalJob, RunJobs, UNIQUE_ID_LENGTH } from './run-jobs.ts';
+import { asStopped, isListed, type LocalJob, RunJobs, UNIQUE_ID_LENGTH } from './run-jobs.ts';
 import { Visit } from './visit-run.ts';
 
 /** Timeout of the probe for a cluster. Loopback accepts or refuses at once, unless a filter drops the packet. */
@@ -89,7 +89,12 @@ export class FolderClients {
       const left = this.#folder.storedJobs(run).find(({ id }) => id === job.id);
       if (left !== undefined && needsWork(left)) this.#notifyOnce(`job ${job.id} is not running: ${REASONS.noRun}`);
     });
-    return client;
+    return withMethods(client, {
+      skip: async (...args) => {
+        const skipped = await client.skip(...args);
+        return this.#folder.isLive(run) ? skipped : asStopped(skipped);
+      },
+    });
   }
 
   /**

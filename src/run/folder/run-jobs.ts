@@ -85,7 +85,7 @@ export class RunJobs {
   }
 }
 
-function asStopped(job: JobJson): JobJson {
+export function asStopped(job: JobJson): JobJson {
   if (!needsWork(job)) return job;
   const speed = { ratePerSecond: null, etaSeconds: null, etaLowSeconds: null, etaHighSeconds: null };
   return { ...job, reason: REASONS.noRun, progress: { ...job.progress, ...speed } };
