@@ -15,13 +15,12 @@ function scratch(named: readonly string[] = [], staged: Record<string, string> =
     environment,
     write: (name: string, text = 'data') => writeFileSync(join(folder, name), text),
     remove: (name: string) => rmSync(join(folder, name)),
-    search: (ended: number, begun = ended + 1, more = {}) =>
-      files.search({ begun, ended, doneCount: Math.min(ended, begun), isRough: false, ...more }),
+    search: (ended: number, begun = ended + 1, more = {}) => files.search({ begun, ended, isRough: false, ...more }),
   };
 }
 
 test('the files of done rows are data, and are lost if they are missing or empty', () => {
-  const { environment, write, remove, search } = scratch();
+  const { environment, write, remove, search } = scratch(['TMPDIR']);
   for (const row of [1, 2, 3]) {
     write(`part-${row}`);
     search(row);
@@ -56,16 +55,29 @@ test('the temporary file of a slow row and the logs are not recorded', () => {
   for (const name of ['slow', 'fast', 'run.log', 'slurm-7.out', 'logs/7.txt']) write(name);
   search(0, 2);
   remove('fast');
-  for (const begun of [3, 30, 300]) expect(search(0, begun, { doneCount: begun - 2 })).toEqual({});
+  for (const begun of [3, 30, 300]) expect(search(0, begun)).toEqual({});
 });
 
-test('a few files are data only if the code names the folder', () => {
+test('files are data only if the code names the folder, however many they are', () => {
   for (const named of [[], ['TMPDIR']]) {
     const { write, search } = scratch(named);
-    write('cache');
-    search(1);
-    expect(search(Infinity, 100)['TMPDIR']?.isData).toBe(named.length > 0);
+    for (const row of [1, 2, 3]) write(`tmp.${row}`);
+    search(3);
+    expect(search(Infinity, 3)['TMPDIR']?.isData).toBe(named.length > 0);
   }
+});
+
+test.each([
+  ['parts/1', true],
+  ['parts', true],
+  ['.', false],
+  ['other', false],
+])('a recorded write of %s makes the file parts/1 data: %s', (path, isData) => {
+  const { folder, write, search } = scratch();
+  mkdirSync(join(folder, 'parts'));
+  write('parts/1');
+  search(1);
+  expect(search(Infinity, 1, { written: new Set([join(folder, path)]) })['TMPDIR']?.isData).toBe(isData);
 });
 
 test('files that vanish after a kill stay in the record', () => {

@@ -1,10 +1,12 @@
 /**
  * Keeps the record of scratch files (scratch-files.ts) for the jobs of a local run, in its `scratch.json`.
  */
+import { join, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { orNull } from '../../base/failures/or-null.ts';
 import type { Environment } from '../../base/system/assigned-variables.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
+import { OpenedRecord, openedDirOf } from '../../worker/jobhost/function/opened-record.ts';
 import type { RunFolder } from '../folder/run-folder.ts';
 import type { JobScratch } from '../model/scratch.ts';
 import { lostScratchFolders, ScratchFiles } from './scratch-files.ts';
@@ -79,7 +81,11 @@ export function watchScratch(
     searchedCount = doneCount;
     const isEnded = finishedAt !== null;
     const ended = progress.done + progress.failed;
-    const rows = { begun: ended + progress.leased, ended: isEnded ? Infinity : ended, doneCount };
+    const rows = {
+      begun: ended + progress.leased,
+      ended: isEnded ? Infinity : ended,
+      written: writtenPaths(place, job.id),
+    };
     store(files.search({ ...rows, isRough: !isEnded, isKilled: isLast && !isEnded }));
   };
   const timer = setInterval(() => files.isDue && search(jobs(), false), SEARCH_MS).unref();
@@ -87,6 +93,12 @@ export function watchScratch(
     clearInterval(timer);
     search(last, true);
   };
+}
+
+/** Returns what the record of opened files has of the writes of the job's function. */
+function writtenPaths({ folder, runId }: Place, jobId: string): Set<string> {
+  const opened = orNull(() => new OpenedRecord(join(openedDirOf(folder.dataDirOf(runId)), jobId)));
+  return new Set(Array.from(opened?.written ?? [], (path) => resolve(path)));
 }
 
 /** A job that has reused rows starts with the record of the job that had them. */

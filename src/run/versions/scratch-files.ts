@@ -4,11 +4,11 @@
  *
  * Polaris does not see who writes a file. A file is *settled* once it has outlived all rows that had begun when it
  * appeared, so a temporary file of a row in progress never is. A folder holds the *data* of the rows if it has settled
- * files, and these either grow in number with the rows, or the code names the folder and no other job shares it. Other
- * files may be a cache, so their loss is only reported.
+ * files, and either the code names the folder and no other job shares it, or the function is known to have written one
+ * of them. Other files may be a cache or litter, so their loss is only reported.
  */
 import type { Stats } from 'node:fs';
-import { join, relative, resolve, sep } from 'node:path';
+import { dirname, join, relative, resolve, sep } from 'node:path';
 import { assignedVariables, type Environment, SCRATCH_FOLDERS } from '../../base/system/assigned-variables.ts';
 import { ownOutputTest, statsAt } from '../../base/system/file-version.ts';
 import { FOLDER } from '../folder/local-runs.ts';
@@ -30,8 +30,8 @@ export interface RowProgress {
   readonly begun: number;
   /** All rows below this number have ended. It is infinite if no row is in progress any more. */
   readonly ended: number;
-  /** The rows that this invocation has done. */
-  readonly doneCount: number;
+  /** The absolute paths of files and folders that the function has written, as far as they are recorded. */
+  readonly written?: ReadonlySet<string>;
   /** The first two numbers only count rows, so a slow row may be older than they suggest. */
   readonly isRough: boolean;
   /** The process of the rows has died, so the scheduler may be emptying the folder already. */
@@ -144,7 +144,7 @@ class WatchedFolder {
     return Object.fromEntries(unchanged.map(([path, content]) => [keyOf(this.#path, path), content]));
   }
 
-  search({ begun, ended, doneCount, isRough, isKilled = false }: RowProgress): ScratchSample {
+  search({ begun, ended, written: recorded, isRough, isKilled = false }: RowProgress): ScratchSample {
     // The node outlives its script, and the next job may have made the folder anew meanwhile.
     const stats = statsAt(this.#path);
     this.#stats ??= stats;
@@ -162,13 +162,19 @@ class WatchedFolder {
       // A file that was there before the rows is no temporary one.
       if (file !== null) this.#files.set(path, { file, settledAt: this.#originals.has(path) ? 0 : null });
     }
-    const all = [...this.#files.values()];
+    const all = Array.from(this.#files, ([path, written]) => ({ ...written, path }));
     const settled = all.filter(({ settledAt }) => (settledAt ?? Number.MAX_VALUE) <= ended);
     const sure = isRough && this.#hasTemporaryFiles ? settled.filter(({ settledAt }) => settledAt === 0) : settled;
-    const kept = this.#hasTemporaryFiles ? settled : all;
-    const grows = 2 * kept.length >= Math.min(doneCount, SEARCHED_ENTRIES_MAX);
-    const files = (sure.length > 0 ? sure : kept).slice(0, SAMPLED_MAX).map(({ file }) => file);
-    return { files, isData: sure.length > 0 && (this.#isForRows || grows) };
+    const data = this.#isForRows ? sure : sure.filter(({ path }) => this.#isAmong(path, recorded));
+    const sample = [data, sure].find(({ length }) => length > 0) ?? (this.#hasTemporaryFiles ? settled : all);
+    return { files: sample.slice(0, SAMPLED_MAX).map(({ file }) => file), isData: data.length > 0 };
+  }
+
+  /** Whether the paths have this file, or a folder of it below the scratch folder. */
+  #isAmong(file: string, paths: ReadonlySet<string> | undefined): boolean {
+    const top = resolve(this.#path);
+    for (let path = resolve(file); path.length > top.length; path = dirname(path)) if (paths?.has(path)) return true;
+    return false;
   }
 
   /** Returns null if the file is gone. */
