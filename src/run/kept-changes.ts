@@ -17,6 +17,8 @@ import { listValue } from './start/run-labels.ts';
 
 /** More paths would not fit into a label. */
 const FILES_SHOWN = 3;
+/** Precedes the id of a job with newer answers. Labels of earlier releases have this text too. */
+const NEWER = 'their answers in job ';
 
 /** Returns the names, and records those that the next command could not find again. */
 export async function keptChanges(invocation: Invocation, start: Start, sources?: SourceChanges): Promise<string[]> {
@@ -44,7 +46,12 @@ export async function keptChanges(invocation: Invocation, start: Start, sources?
 /** @param changedFiles further files, which the end of the job has found changed */
 export function keptChangesNote(names: readonly string[], changedFiles: readonly string[]): string[] {
   const all = unique([...names, ...fileNames(changedFiles)]);
-  return all.length === 0 ? [] : [`done rows may predate a change of ${all.join(', ')}`];
+  const newer = all.flatMap((name) => (name.startsWith(NEWER) ? name.slice(NEWER.length) : []));
+  const changed = all.filter((name) => !name.startsWith(NEWER));
+  return [
+    ...(changed.length === 0 ? [] : [`done rows may predate a change of ${changed.join(', ')}`]),
+    ...(newer.length === 0 ? [] : [`the reused rows have older answers, from before job ${newer.join(' and ')}`]),
+  ];
 }
 
 /** Whether the job accepts the change for good. Otherwise each command compares again, and undoing it clears it. */
@@ -82,7 +89,7 @@ function namesOfChange({ work }: Invocation, { how }: Start, { kind, names = [] 
     case 'file-digests':
       return ['the files of --files'];
     case 'newer-answers':
-      return names.map((id) => `their answers in job ${id}`);
+      return names.slice(0, 1).map((id) => NEWER + id);
     case 'delivery':
     case 'fixed-fields':
     case 'mixed-versions':

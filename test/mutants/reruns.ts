@@ -99,7 +99,7 @@ const RULES: readonly Rule[] = [
   ['uncertain rows count as not sent', REPEATS, 'Math.min(uncertain, comparison.begun)', '0'],
   ['a job goes on without regard to a spot check', MISLEADS, 'continued === undefined', 'true'],
   ['a row that always fails blocks a growing list', BLOCKS, '!mayBeCorrected(job)'],
-  ['reuse goes back to older answers', STALE, "job.isAside || job.hasEffects ? 'refuse' : 'start-over'", "'keep'"],
+  ['reuse goes back to older answers', STALE, "rerunRowsOf(job) === undefined ? 'refuse' : 'keep'", "'keep'"],
   ['again joins a job that has no row left', STALE, 'own.isEnding'],
 ];
 

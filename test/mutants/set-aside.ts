@@ -85,7 +85,7 @@ const RULES: readonly Omit<Mutant, 'row'>[] = [
     name: 'reuse takes other answers for equal ones',
     why: STALE,
     edits: [
-      { file: 'src/client/rerun/newer-answers.ts', find: 'newer !== (await digest(reused, rows))', replace: 'false' },
+      { file: 'src/client/rerun/newer-answers.ts', find: 'newer === (await digest(reused, rows))', replace: 'true' },
     ],
     catchers: [CHAIN],
   },
@@ -96,9 +96,15 @@ const RULES: readonly Omit<Mutant, 'row'>[] = [
     catchers: [CHAIN],
   },
   {
-    name: 'reuse is refused although the answers are equal',
+    name: 'reuse runs rows again although their answers are equal',
     why: REPEATS,
-    edits: [{ file: 'src/client/rerun/newer-answers.ts', find: 'newer === undefined', replace: 'true' }],
+    edits: [{ file: 'src/client/rerun/newer-answers.ts', find: 'newer !== undefined', replace: 'false' }],
+    catchers: [CHAIN],
+  },
+  {
+    name: 'a submit takes the older answers of the rows that should run again',
+    why: STALE,
+    edits: [{ file: 'src/data/reuse/comparison.ts', find: 'forgetDone(matched, rerunAt);', replace: '' }],
     catchers: [CHAIN],
   },
 ];

@@ -1,9 +1,11 @@
 /**
  * Formats the planner's decisions as notices and errors for a caller of `map`.
  */
+
 import type { PolarisError } from '../../base/errors.ts';
 import { nothingRan } from '../rerun/driver.ts';
 import type { Change, Refusal, Repetition, StartOver } from '../rerun/facts.ts';
+import { rerunRowsOf } from '../rerun/planner.ts';
 import type { KnownJob } from '../rerun/previous-job.ts';
 import type { MapNotice } from './map-call.ts';
 
@@ -28,7 +30,8 @@ function repetitionText({ job, rows }: Repetition<KnownJob>): string {
 export function amendedNotice(job: KnownJob): MapNotice | null {
   if (job.changes.length === 0 || job.done + (job.absentRows ?? 0) === 0) return null;
   const changes = job.changes.map((change) => changeText(job, change)).join(' and ');
-  return { kind: 'amended', job: job.id, text: `keeping the answers, although ${changes}` };
+  const rest = rerunRowsOf(job) === undefined ? '' : '. Those run again, and the rest have older answers';
+  return { kind: 'amended', job: job.id, text: `keeping the answers, although ${changes}${rest}` };
 }
 
 /**
@@ -112,9 +115,8 @@ function changeText({ id, json }: KnownJob, { kind, names = [] }: Change): strin
   }
 }
 
-function remedyOf({ kind, names = [] }: Change): string {
-  if (kind === 'newer-answers')
-    return `If job ${names[0]} was interrupted, repeat its call to continue it. Pass amend: true to keep the older answers`;
+function remedyOf({ kind }: Change): string {
+  if (kind === 'newer-answers') return 'Pass amend: true to keep the older answers';
   if (kind === 'delivery') return 'Pass that delivery to keep its answers';
   return kind === 'fixed-fields' ? 'Pass another runName' : 'Pass amend: true to keep its answers';
 }

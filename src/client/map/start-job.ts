@@ -25,6 +25,7 @@ import { drive } from '../rerun/driver.ts';
 import { withKeptOptions } from '../rerun/kept-options.ts';
 import { underName, withNewestJob } from '../rerun/named-run.ts';
 import { CANNOT_DIGEST } from '../rerun/newer-answers.ts';
+import { rerunRowsOf } from '../rerun/planner.ts';
 import { hasOtherCode, jobAfter, type KnownJob } from '../rerun/previous-job.ts';
 import { applySettings, isAccepted } from '../rerun/settings.ts';
 import type { SubmitOptions } from '../submit/submit-options.ts';
@@ -119,7 +120,8 @@ function act(client: MapClient, call: MapCall, facts: MapFacts, digest: string, 
     signal?.throwIfAborted();
     const labels = { ...fingerprintLabel(code), ...(previous !== undefined && { [PREVIOUS_LABEL]: previous }) };
     const options = reused === null ? jobOptions(call) : withKeptOptions(reused.json, jobOptions(call), metadata);
-    const request = { code, metadata, input, labels, options };
+    const rerunAt = reused && rerunRowsOf(reused);
+    const request = { code, metadata, input, labels, options, ...(rerunAt && { rerunAt }) };
     const job = await submit({ ...request, ...(title && { title }), ...(reused && { reuse: reused.id }) });
     const notice = reused && amendedNotice(reused);
     if (notice !== null) call.notify(notice);

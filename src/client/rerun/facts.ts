@@ -2,6 +2,7 @@
  * The input and the output of the planner. All are plain JSON, so that one table of cases checks it and its Python
  * port.
  */
+import type { RangeJson } from '../../protocol/api/jobs.ts';
 import type { ComparisonJson } from '../../protocol/api/reuse.ts';
 
 export interface Facts<Job extends PreviousJob = PreviousJob> {
@@ -76,6 +77,8 @@ export interface Change {
   readonly kind: ChangeKind;
   /** Names of the changed fields or files, for messages. Values are never included. */
   readonly names?: readonly string[];
+  /** The rows that run again if the job is reused despite `newer-answers`. Absent if they cannot. */
+  readonly rerunAt?: readonly RangeJson[];
 }
 
 export type ChangeKind =
@@ -107,7 +110,7 @@ export type ChangeKind =
   | 'file-digests'
   /** The job has rows from two versions of its code or its fields. */
   | 'mixed-versions'
-  /** A later job, whose id is the only name, has done rows of this one again, with other answers (newer-answers.ts). */
+  /** Later jobs, whose ids are the names, have done rows of this one again, with other answers (newer-answers.ts). */
   | 'newer-answers'
   /** An earlier release ran a script for bash with dash. */
   | 'shell'

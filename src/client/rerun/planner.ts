@@ -314,9 +314,10 @@ function effectOf(facts: Facts, job: PreviousJob, { kind }: Change): Effect {
       return isDisposable ? 'start-over' : 'keep';
     case 'mixed-versions':
       return isDisposable && facts.reuse ? 'start-over' : 'keep';
-    // The other rows of this job would run again, which a user who has interrupted just that must decide.
+    // Giving up a job that was set aside would repeat all its rows, and the user has interrupted just that.
     case 'newer-answers':
-      return job.isAside || job.hasEffects ? 'refuse' : 'start-over';
+      if (!job.isAside && !job.hasEffects) return 'start-over';
+      return rerunRowsOf(job) === undefined ? 'refuse' : 'keep';
     case 'shell':
     case 'objects':
       return 'refuse';
@@ -379,13 +380,19 @@ function mostRepeated<Job extends Compared<PreviousJob>>(
     const { begun, begunRanges = [] } = job.comparison;
     const left = begun - sharedPoints(begunRanges, reused.comparison.doneRanges ?? []);
     const uncertain = Math.max(0, uncertainRows(job) - (reused.isHandedOver ? uncertainRows(reused) : 0));
-    return doneOnlyBy(job, reused) + (job.createdAt > reused.createdAt ? Math.min(uncertain, left) : 0);
+    const rerun = sharedPoints(job.comparison.doneRanges ?? [], rerunRowsOf(reused) ?? []);
+    return doneOnlyBy(job, reused) + rerun + (job.createdAt > reused.createdAt ? Math.min(uncertain, left) : 0);
   };
   return jobs
     .filter((job) => job !== reused)
     .map((job) => ({ job, rows: rowsOf(job) }))
     .filter(({ rows }) => rows > 0)
     .toSorted((one, other) => other.rows - one.rows)[0];
+}
+
+/** Returns the done rows of a reused job that run again, if any. Rows with effects never do. */
+export function rerunRowsOf({ changes, hasEffects }: PreviousJob): Change['rerunAt'] {
+  return hasEffects ? undefined : changes.find(({ kind }) => kind === 'newer-answers')?.rerunAt;
 }
 
 /** Whether the command asks for the rows of this job, whatever a comparison says. */

@@ -1,5 +1,5 @@
 /**
- * The rows that two comparisons have in common.
+ * Combines the rows that comparisons list.
  */
 import type { RangeJson } from '../../protocol/api/jobs.ts';
 
@@ -14,6 +14,17 @@ export function commonRanges(left: readonly RangeJson[], right: readonly RangeJs
     else r++;
   }
   return common;
+}
+
+/** Unites two lists of ranges into an ascending one. */
+export function joinedRanges(left: readonly RangeJson[], right: readonly RangeJson[]): RangeJson[] {
+  const joined: [number, number][] = [];
+  for (const [start, end] of [...left, ...right].sort(([one], [other]) => one - other)) {
+    const last = joined.at(-1);
+    if (last !== undefined && start <= last[1]) last[1] = Math.max(last[1], end);
+    else joined.push([start, end]);
+  }
+  return joined;
 }
 
 export function sharedPoints(left: readonly RangeJson[], right: readonly RangeJson[]): number {

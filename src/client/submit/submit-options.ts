@@ -69,6 +69,8 @@ export interface SubmitRequest extends Omit<JobRequest, 'start' | 'end'> {
    * has.
    */
   readonly loose?: boolean;
+  /** With `reuse`, ascending ranges `[start, end]` of the input's rows that run although that job has done them. */
+  readonly rerunAt?: readonly (readonly [start: number, end: number])[];
   /** Makes the job the newest one of a named run. */
   readonly named?: NamedRequest;
 }

@@ -7,6 +7,7 @@
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { partOf } from '../../protocol/api/job-fields.ts';
+import type { RangeJson } from '../../protocol/api/jobs.ts';
 import { type CompareRequest, type ComparisonJson, hasEffects } from '../../protocol/api/reuse.ts';
 import { maySpanHoles } from '../../state/model/done-gaps.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
@@ -20,7 +21,7 @@ import { digesterFor, matchTables, type NewRows, type Readable, runSteps, type S
 import { type Calls, differenceOf, type Matched } from './reuse-plan.ts';
 import { type Reused, reuseRows } from './reused-outputs.ts';
 import type { RowDigester } from './row-digests.ts';
-import { rowStates } from './row-states.ts';
+import { DONE, rowStates } from './row-states.ts';
 
 /** A job as it was at one moment, and where its blobs are. */
 export interface EarlierJob {
@@ -61,8 +62,11 @@ export async function compareRows(
   return { rows: rows.input.rows, done, ...optional, begun, isRepair };
 }
 
-/** @throws as `compareRows`; PolarisError WRONG_STATE, BAD_SCHEMA, TOO_FEW_COPIES */
-export async function takeRows(earlier: EarlierJob, rows: NewRows): Promise<Taken> {
+/**
+ * @param rerunAt the new rows whose answers are not taken
+ * @throws as `compareRows`; PolarisError WRONG_STATE, BAD_SCHEMA, TOO_FEW_COPIES
+ */
+export async function takeRows(earlier: EarlierJob, rows: NewRows, rerunAt: readonly RangeJson[] = []): Promise<Taken> {
   const { job } = earlier;
   const { id } = job.spec;
   const { pointColumns } = traitsOf(job.spec);
@@ -81,11 +85,20 @@ export async function takeRows(earlier: EarlierJob, rows: NewRows): Promise<Take
       `only one of this input and that of job ${id} has ${listed(unpaired)}, so no row is equal, and all would take effect again. Nothing ran`,
     );
   }
+  forgetDone(matched, rerunAt);
   const { spec, uncertain, returned, outputs } = job;
   const answers = { spec, uncertain, returned, outputs, pointColumns, blobStore: earlier.blobStore };
   const plan = await reuseRows(matched, answers, callsOf(spec), rows, maySpanHoles(spec));
   const isStale = change !== null && plan.done.length > 0;
   return { ...plan, warnings: isStale ? [`${change} since job ${id}, whose rows keep their answers`] : [] };
+}
+
+/** Makes the done rows at these positions count as new ones. Any other row keeps its state and its key. */
+function forgetDone({ states, sources }: Matched, positions: readonly RangeJson[]): void {
+  for (const [start, end] of positions) {
+    for (let point = start; point < Math.min(end, sources.length); point++)
+      if (states[sources[point]!] === DONE) sources[point] = NO_ROW;
+  }
 }
 
 export function callingOf({ name, metadata, options }: JobSpec): Parameters<typeof hasEffects>[0] {

@@ -57,8 +57,8 @@ const IDEMPOTENCY_KEY_LENGTH_MAX = 255;
 export function readSubmission(context: HttpContext, body: unknown, idempotencyKey: unknown): CheckedSubmission {
   const submission = parseSubmission(body);
   const id = chooseId(context, submission.id, idempotencyKey);
-  const { points, reuse, files, loose, named } = submission;
-  const reusing = withoutNulls({ reuse, files, loose, named });
+  const { points, reuse, files, loose, rerunAt, named } = submission;
+  const reusing = withoutNulls({ reuse, files, loose, rerunAt, named });
   if (named !== undefined) checkFeature(context.api, 'a named run', SINCE.namedRuns);
   if (namesReuse(reusing)) requireProtocol(context.api, SINCE.reuse);
   const sent = { id, ...requestBody(submission), ...reusing, ...(points && { points: points.text }) };

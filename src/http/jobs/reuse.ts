@@ -37,7 +37,7 @@ import { findJob, JOB_ERRORS, pathId } from '../request/find-job.ts';
 import { onLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { change, readTable } from '../request/node-calls.ts';
-import { datasetName, type ReuseFields } from '../request/request-schema.ts';
+import { datasetName, positionsSchema, type ReuseFields } from '../request/request-schema.ts';
 import { requesterOf, tokenOf } from '../request/requester.ts';
 import { jsonBody } from '../route/body.ts';
 import { perNamespace } from '../route/per-namespace.ts';
@@ -45,13 +45,6 @@ import { checkedRoute, type Route, withoutMetadata } from '../route/route.ts';
 
 /** Limit on concurrent comparisons per namespace. Each takes a core of the leader, and memory for its rows. */
 export const COMPARISONS_MAX = 2;
-
-const position = z.int().nonnegative();
-const positions = z
-  .array(z.tuple([position, position]))
-  .refine((ranges) => ranges.every(([start, end], at) => start < end && start >= (ranges[at - 1]?.[1] ?? 0)), {
-    message: 'must be ascending ranges that do not overlap',
-  });
 
 const comparisonsOf = perNamespace(() => ({ count: 0 }));
 
@@ -66,7 +59,7 @@ export const REUSE_ROUTES: readonly Route<HttpContext>[] = [
         input: datasetName,
         files: datasetName.exactOptional(),
         loose: z.boolean().exactOptional(),
-        answersAt: positions.exactOptional(),
+        answersAt: positionsSchema.exactOptional(),
       }),
     ),
     answer: 'ComparisonJson',
@@ -108,7 +101,7 @@ export async function withReuse(
   context: HttpContext,
   request: FastifyRequest,
   given: JobSpec,
-  { reuse, files: filesName, loose, named, signal }: ReuseFields & { readonly signal: AbortSignal },
+  { reuse, files: filesName, loose, rerunAt, named, signal }: ReuseFields & { readonly signal: AbortSignal },
 ): Promise<Reusing> {
   const { input } = given;
   if (input === null || !mayReuse(given)) throw new PolarisError('BAD_REQUEST', `reuse and files ${NEED_ROWS}`);
@@ -120,7 +113,7 @@ export async function withReuse(
     const { id } = job.spec;
     const isContinued = hasRowsLeft(job);
     checkTakeOver(request, spec, earlier, named?.amend === true);
-    const { done, uncertain, keys, outputs, warnings, absent, ...taken } = await take(earlier, rows, named);
+    const { done, uncertain, keys, outputs, warnings, absent, ...taken } = await take(earlier, rows, named, rerunAt);
     const doneRanges = rangeList(done);
     const coverage = uncertain.reduce(joined, doneRanges);
     const before = isContinued ? job.reexecutedPoints + (job.spec.reuses?.reexecuted ?? 0) : 0;
@@ -151,8 +144,13 @@ export async function withReuse(
   });
 }
 
-async function take(earlier: EarlierJob, rows: NewRows, named: ReuseFields['named']): Promise<Taken> {
-  if (named === undefined) return (await import('../../data/reuse/comparison.ts')).takeRows(earlier, rows);
+async function take(
+  earlier: EarlierJob,
+  rows: NewRows,
+  named: ReuseFields['named'],
+  rerunAt: ReuseFields['rerunAt'],
+): Promise<Taken> {
+  if (named === undefined) return (await import('../../data/reuse/comparison.ts')).takeRows(earlier, rows, rerunAt);
   return (await import('../../data/reuse/named-rows.ts')).takeNamedRows(earlier, rows, named.amend === true);
 }
 

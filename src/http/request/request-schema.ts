@@ -15,6 +15,7 @@ import { ADDRESS_LENGTH_MAX, DATASET_NAME_LENGTH_MAX, NAME_LENGTH_MAX } from '..
 import { abridged } from '../../base/text/cut-text.ts';
 import type { JobId, Json, LogIndex, NodeId, Point, Range } from '../../base/types.ts';
 import { CODE_VERSION, type CodeReferenceJson } from '../../protocol/api/code.ts';
+import type { RangeJson } from '../../protocol/api/jobs.ts';
 import { JOBS_PER_REQUEST_MAX, type NamedRequest } from '../../protocol/api/jobs.ts';
 import { isRunName, RUN_NAME_RULE } from '../../protocol/api/named-run.ts';
 import { type PointList, readPointList } from '../../protocol/api/point-list.ts';
@@ -62,6 +63,8 @@ export interface ReuseFields {
   /** Name of the dataset that stands for the files of each row. */
   readonly files?: string;
   readonly loose?: boolean;
+  /** The rows of the input that run although the earlier job has done them. */
+  readonly rerunAt?: readonly RangeJson[];
   readonly named?: NamedRequest;
 }
 
@@ -110,6 +113,12 @@ export interface CheckedSubmission extends ReuseFields {
 
 export const booleanSchema = z.boolean('must be true or false');
 export const naturalSchema = z.number('must be a number').int().min(0).max(Number.MAX_SAFE_INTEGER);
+/** Ranges of rows of a dataset. */
+export const positionsSchema = z
+  .array(z.tuple([naturalSchema, naturalSchema]))
+  .refine((ranges) => ranges.every(([start, end], at) => start < end && start >= (ranges[at - 1]?.[1] ?? 0)), {
+    message: 'must be ascending ranges that do not overlap',
+  });
 export const SAFE_RULE = 'must be an integer within ±(2^53-1)';
 const POINT = z.number().refine(Number.isSafeInteger, SAFE_RULE);
 
@@ -196,6 +205,7 @@ export const submissionSchema = jobSchema.extend({
   reuse: z.string('must be the id of a job').optional(),
   files: datasetName.optional(),
   loose: booleanSchema.optional(),
+  rerunAt: positionsSchema.optional(),
   named: namedSchema.optional(),
   from: z
     .union([z.literal(['first', 'end']), POINT.refine((row) => row >= 0)], 'must be first, end or the number of a row')
@@ -216,12 +226,14 @@ const CODE_OF_FIELD: { readonly [field: string]: ErrorCode } = {
 export function parseSubmission(body: unknown): Submission {
   if (body === undefined) throw new PolarisError('BAD_JSON', 'the body is empty; send a JSON object');
   const fields = parse(submissionSchema, body, 'the body');
-  const { id, input = null, from = null, planned = null, points, reuse, files, loose, named } = fields;
+  const { id, input = null, from = null, planned = null, points, reuse, files, loose, rerunAt, named } = fields;
   const given = rangeIn(fields);
   const list = points === undefined ? null : readPointList(points);
   if (list !== null) checkPoints(list, given, input);
   if (from !== null && input === null) throw new PolarisError('BAD_REQUEST', 'from needs a stream as input');
   if (loose === true && reuse === undefined) throw new PolarisError('BAD_REQUEST', 'loose needs reuse');
+  if (rerunAt !== undefined && (reuse === undefined || named !== undefined))
+    throw new PolarisError('BAD_REQUEST', 'rerunAt needs reuse, and a job without a run name');
   if (named !== undefined && reuse !== undefined && (reuse !== named.previous || loose === true)) {
     throw new PolarisError('BAD_REQUEST', 'a job of a named run can only reuse named.previous, and without loose');
   }
@@ -236,6 +248,7 @@ export function parseSubmission(body: unknown): Submission {
     ...(reuse !== undefined && { reuse: parseJobId(reuse) }),
     ...(files !== undefined && { files }),
     ...(loose === true && { loose }),
+    ...(rerunAt !== undefined && { rerunAt }),
     ...(named && { named: { ...named, previous: named.previous === null ? null : parseJobId(named.previous) } }),
   };
 }

@@ -229,7 +229,7 @@ function conflictText({ job: { json }, change }: Changed<RunJob>, request: Submi
 
 function conflictAdvice({ job, change: { kind, names = [] } }: Changed<RunJob>): string {
   if (kind === 'newer-answers')
-    return `Only one job can be reused. If job ${names[0]} was interrupted, repeat its command to continue it. --again runs all rows, and --amend keeps the older answers`;
+    return `Add --amend to keep the older answers, since only one job can be reused. Or repeat the command of job ${names[0]} to continue it, or run all rows with --again`;
   if (kind === 'tables') {
     const again = 'The tables of a job are fixed. Use --again to run all rows with the new ones';
     return changesCodeAndTables(job) ? again : `${again}, or --amend to keep the job with the old ones`;

@@ -11,7 +11,7 @@ import { nothingRan } from '../../client/rerun/driver.ts';
 import type { Comparison, Reuse } from '../../client/rerun/facts.ts';
 import { withKeptOptions } from '../../client/rerun/kept-options.ts';
 import { CANNOT_DIGEST } from '../../client/rerun/newer-answers.ts';
-import { sharesRows } from '../../client/rerun/planner.ts';
+import { rerunRowsOf, sharesRows } from '../../client/rerun/planner.ts';
 import { needsWork } from '../../client/rerun/previous-job.ts';
 import { defaultOptions } from '../../protocol/api/default-options.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
@@ -140,11 +140,13 @@ export function submitReusing(
     const inherits = isUnfinished(stopped) || work.runName !== undefined;
     const retyped = await withFormerTypes(invocation, job, request);
     await passOnOpenedFiles(invocation, job, must(request.id, 'the id is chosen first'));
+    const rerunAt = rerunRowsOf(job);
     const reusing = {
       ...request,
       ...(inherits && { options: inheritedOptions(invocation, stopped) }),
       ...(isUnfinished(stopped) && { metadata: withKeptFields(request, stopped) }),
       ...(job.comparison?.isLoose && request.named === undefined && { loose: true }),
+      ...(rerunAt && { rerunAt }),
       reuse: job.id,
     };
     if (retyped === null) return submit(reusing);

@@ -39,6 +39,7 @@ const shares = (start: number, end: number, more: Partial<Comparison> = {}): Par
 });
 const code = changed('code');
 const newer = changed('newer-answers');
+const newerAt: Part = { changes: [{ kind: 'newer-answers', rerunAt: [[0, 4]] }] };
 const repaired = shares(0, 5, { isRepair: true });
 const respelled = shares(0, 5, { isRepair: true, isLoose: true });
 
@@ -183,7 +184,9 @@ const TABLE: readonly Row[] = [
   ['the list after a spot check that has taken its job over', { amend, ...aside([atMostOnce, { isReadOnly: true }, shares(0, 5, { begun: 1, isRepair: true })]) }, 'refuse unfinished'],
   ['a finished job behind a spot check', { reuse, ...aside([finished, atMostOnce, { isReadOnly: true }, shares(0, 6)]) }, 'reuse requested b, repeats 6'],
   ['reuse after an interruption', { reuse, ...own(later, paused), ...aside([finished, shares(0, 6)], paused, shares(0, 4)) }, 'reuse requested'],
-  ['reuse after an interruption with newer answers', { reuse, ...aside([finished, newer, shares(0, 6)], paused, shares(0, 4)) }, 'refuse changed'],
+  ['reuse after an interruption with newer answers', { reuse, ...aside([finished, newerAt, shares(0, 6)], paused, shares(0, 4)) }, 'reuse requested, repeats 4'],
+  ['reuse after an interruption with newer answers, effects', { reuse, ...aside([finished, atMostOnce, newerAt, shares(0, 6)], paused, atMostOnce, shares(0, 4)) }, 'refuse changed'],
+  ['reuse after an interruption with newer answers at unknown rows', { reuse, ...aside([finished, newer, shares(0, 6)], paused, shares(0, 4)) }, 'refuse changed'],
   ['reuse after an interruption with newer answers, amend', { reuse, amend, ...aside([finished, newer, shares(0, 6)], paused, shares(0, 4)) }, 'reuse requested'],
   ['reuse after a late interruption', { reuse, ...own(later, paused), ...aside([finished, shares(0, 6)], paused, shares(0, 7)) }, 'continue same-rows b'],
   ['reuse after an interruption, changed code', { reuse, ...aside([finished, code, shares(0, 6)], paused, shares(0, 4)) }, 'reuse requested b, repeats 2'],

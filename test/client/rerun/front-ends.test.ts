@@ -235,8 +235,10 @@ describe.each(PLAYERS)('$name', needs('python3'), ({ frontEnd, invoke, playsInGa
 
     await ask('abcdef', '@2', { pauseAfter: 2 });
     await ask('abcdefg', '@1', { pauseAfter: 1 });
-    const refusal = expect.stringMatching(/has newer answers.*nothing ran.*repeat its.*again/);
-    expect(await ask('abcdefg', '@2', { reuse: true })).toEqual({ called: '', output: refusal });
+    const { called, output } = await ask('abcdefg', '@2', { reuse: true });
+    expect([...called].sort().join('')).toBe('abfg');
+    expect(output.match(/\b[a-g]@\d/g)).toEqual(['a@2', 'b@2', 'c@1', 'd@1', 'e@1', 'f@2', 'g@2']);
+    expect(output).toMatch(/have older answers/);
   });
 
   async function play({ steps, delivery, mapKeepsComment }: Story): Promise<void> {

@@ -104,6 +104,7 @@ class PolarisClient:
         labels: Optional[Mapping[str, str]] = None,
         id: Optional[str] = None,
         reuse: Optional[str] = None,
+        rerun_at: Optional[Sequence[Sequence[int]]] = None,
     ) -> Job:
         """Submits a job of the type `name` over the points from `start` to before `end`.
 
@@ -117,7 +118,7 @@ class PolarisClient:
 
         A function is sent with the Python files around it, or with all files of `folder`.
         The same submit with the same `id`, a UUIDv4, returns the same job. Without a range, points and an input, the job type plans it.
-        With `reuse`, the id of an earlier job, the rows of the input that it has done start as done.
+        With `reuse`, the id of an earlier job, the rows of the input that it has done start as done, except the ranges `rerun_at`.
         """
         guard.refuse_at_import()
         transform = _transform_of(name, metadata)
@@ -137,6 +138,7 @@ class PolarisClient:
             "title": title,
             "labels": labels,
             "reuse": reuse,
+            "rerunAt": rerun_at,
         }
         body = {"name": name or (archive and archive.name), "id": id or str(uuid.uuid4()), **{k: v for k, v in given.items() if v is not None}}
         is_planned = start is None and points is None and input is None

@@ -47,6 +47,7 @@ class Cluster(Backend):
     has_changed_files = False
     """`stop` sets this if the next call will find a change."""
     _has_other_credential = False
+    _has_older_answers = False
     _kept: Mapping[str, Any] | None = None
     """The job whose answers the call keeps."""
 
@@ -110,6 +111,7 @@ class Cluster(Backend):
         self._kept = None if kept is None else kept.json
         if kept is not None:
             self._overlooked = self._other_differences(kept.json)
+            self._has_older_answers = any(change.kind == "newer-answers" for change in kept.changes)
         if job is None:
             return
         if decision.action == "reuse":
@@ -128,11 +130,13 @@ class Cluster(Backend):
 
     def say_last_line(self) -> None:
         values = [] if self._kept is None else differences.differing_values(self._kept, self.call.code.values)
-        if names := list(dict.fromkeys([*["credential"] * self._has_other_credential, *values, *self._overlooked])):
-            lost = [name[len(LOST) :] for name in names if name.startswith(LOST)]
-            others = [name for name in names if not name.startswith(LOST)]
-            parts = [f"what earlier rows wrote to {_listed(lost)} is gone"] if lost else []
-            parts += [f"earlier answers had another {_listed(others, OVERLOOKED_SHOWN)}"] if others else []
+        names = list(dict.fromkeys([*["credential"] * self._has_other_credential, *values, *self._overlooked]))
+        lost = [name[len(LOST) :] for name in names if name.startswith(LOST)]
+        others = [name for name in names if not name.startswith(LOST)]
+        parts = [f"what earlier rows wrote to {_listed(lost)} is gone"] if lost else []
+        parts += [f"earlier answers had another {_listed(others, OVERLOOKED_SHOWN)}"] if others else []
+        parts += ["the reused rows have older answers, from before the interrupted call"] * self._has_older_answers
+        if parts:
             self.say("; ".join(parts))
 
     def _on_found(self, job: Mapping[str, Any]) -> None:

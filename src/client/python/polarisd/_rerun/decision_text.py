@@ -12,7 +12,7 @@ AGAIN = "again=True to run all rows"
 REMEDIES = {
     "delivery": "Pass that delivery to keep its answers",
     "fixed-fields": "Pass another run_name",
-    "newer-answers": "If the newer job was interrupted, repeat its call to continue it. Pass amend=True to keep the older answers",
+    "newer-answers": "Pass amend=True to keep the older answers",
 }
 """Advice for the changes that need more than a mention of `amend`."""
 OLD_ANSWERS_HOURS = 1
@@ -41,7 +41,8 @@ def stored(job: PreviousJob) -> str:
 
 def reused(job: PreviousJob) -> str:
     changes = " and ".join(change.text for change in job.changes)
-    return f"the rows that job {job.id} has done keep their answers" + (changes and f", although {changes}")
+    rest = "" if job.rerun_at is None else ". Those run again, and the rest have older answers"
+    return f"the rows that job {job.id} has done keep their answers" + (changes and f", although {changes}") + rest
 
 
 def is_unrelated(job: PreviousJob, facts: Facts) -> bool:

@@ -21,7 +21,7 @@ from ..errors import PolarisError, _ignoring
 from . import decision_text
 from .backend import Backend
 from .call import CALL_LABEL, MAP_IDS_MAX, NAME_LABEL, PREVIOUS_LABEL, ROWS_LABEL, WORK_LABEL, derived_id
-from .facts import Change, Comparison, Facts, PreviousJob
+from .facts import Comparison, Decision, Facts, PreviousJob
 from .kept_options import kept_options
 from .newer_answers import find_newer_answers
 from .planner import plan
@@ -53,6 +53,7 @@ class Driver:
         self._kept_options: Mapping[str, Any] = {}
         self._previous: PreviousJob | None = None
         """The job that a new one follows with other rows."""
+        self._rerun_at: Sequence[Sequence[int]] | None = None
 
     def start(self) -> str:
         """Returns the id of the job that has or will have the answers. @raises PolarisError WRONG_STATE if the planner refuses"""
@@ -80,7 +81,7 @@ class Driver:
             for one in decision.jobs:
                 one.is_compared, one.comparison = True, self._compare(one.json)
         if decision.action == "reuse" and (older := decision.job) and (newer := find_newer_answers(facts, older, self._digest_answers)):
-            older.changes = [*older.changes, Change("newer-answers", f"job {newer.id} has newer answers for some rows")]
+            older.changes = [*older.changes, newer]
             decision = plan(facts)
         if decision.action == "refuse":
             raise decision_text.refusal(decision)
@@ -102,12 +103,22 @@ class Driver:
             return self._submit(submit, None)
         if decision.action == "reuse":
             self._drain(job)
-            return self._submit(submit, job.json)
+            return self._submit_reusing(submit, job)
         if (age := decision_text.answer_age(job, time.time())) is not None:
             self._backend.say(age)
         if decision.action == "continue":
             self._continue(job.json)
         return job.id
+
+    def _submit_reusing(self, submit: Callable[[str | None, str | None], str], job: PreviousJob) -> str:
+        self._rerun_at = job.rerun_at
+        try:
+            return self._submit(submit, job.json)
+        except PolarisError as error:
+            # The node of an earlier release does not know the field.
+            if error.code not in ("BAD_REQUEST", "NOT_UNDERSTOOD") or "rerunAt" not in error.detail:
+                raise
+            raise decision_text.refusal(Decision("refuse", "changed", job, job.changes[-1])) from None
 
     def _submit(self, submit: Callable[[str | None, str | None], str], reused: Mapping[str, Any] | None) -> str:
         """Submits the job. Rows compare equal only in the same encoding, so it uses the encoding of the job whose answers it reuses."""
@@ -203,7 +214,7 @@ class Driver:
         for _ in range(MAP_IDS_MAX):
             id = derived_id(f"{fields['input']} {id}")
             try:
-                job = self._client.submit(code=call.archive, id=id, reuse=reused, **fields)
+                job = self._client.submit(code=call.archive, id=id, reuse=reused, rerun_at=self._rerun_at, **fields)
                 if not job.get("deleted") and call.has_code_of(job):
                     return id
             except PolarisError as error:

@@ -10,6 +10,7 @@ class Change(NamedTuple):
     kind: str
     text: str = ""
     """Messages name the change with this clause."""
+    rerun_at: Sequence[Sequence[int]] | None = None
 
 
 class Comparison(NamedTuple):
@@ -42,6 +43,13 @@ class PreviousJob:
     """This is None until the rows were compared, and if they cannot be."""
     json: Mapping[str, Any] = field(default_factory=dict)
     """The front end acts on the whole job. The planner does not read it."""
+
+    @property
+    def rerun_at(self) -> Sequence[Sequence[int]] | None:
+        """The done rows that run again if the job is reused. Rows with effects never do."""
+        if self.has_effects:
+            return None
+        return next((change.rerun_at for change in self.changes if change.kind == "newer-answers"), None)
 
     @property
     def shared(self) -> Comparison:

@@ -143,7 +143,8 @@ def most_repeated(reused: PreviousJob | None, jobs: Sequence[PreviousJob]) -> Re
             return shared_rows(job)
         uncertain = max(0, uncertain_rows(job) - (uncertain_rows(reused) if reused.is_handed_over else 0))
         left = job.shared.begun - shared_points(job.shared.begun_ranges, reused.shared.done_ranges or ())
-        return done_only_by(job, reused) + (min(uncertain, left) if job.created_at > reused.created_at else 0)
+        rerun = shared_points(job.shared.done_ranges or (), reused.rerun_at or ())
+        return done_only_by(job, reused) + rerun + (min(uncertain, left) if job.created_at > reused.created_at else 0)
 
     repetitions = [Repetition(job, rows) for job in jobs if job is not reused and (rows := rows_of(job)) > 0]
     return max(repetitions, key=lambda repetition: repetition.rows, default=None)
@@ -190,7 +191,9 @@ def effect_of(facts: Facts, job: PreviousJob, kind: str) -> str:
         return "start-over" if may_restart(facts, job) else "refuse"
     if kind == "mixed-versions":
         return "start-over" if facts.reuse and not is_unfinished(job) and not job.has_effects else "keep"
-    assert kind in ("objects", "newer-answers"), kind
+    if kind == "newer-answers":
+        return "refuse" if job.rerun_at is None else "keep"
+    assert kind == "objects", kind
     return "refuse"
 
 
