@@ -38,7 +38,11 @@ const TOKEN_LENGTH_MIN = 16;
 const WORD = /^(?!0x|[<[]|\.*\/|\w+:\/\/)\S+$/;
 const SCHEME = /^(?:Bearer|Basic|Token) /i;
 /** Payment and mail services put the mode into the prefix of a key, as in `sk_test_…` and `live_…`. */
-const MODE = /(?<![A-Za-z\d])(test|live)[_-][A-Za-z\d]{12}/g;
+const MODE = /(?<![A-Za-z\d])([Tt][Ee][Ss][Tt]|live)[_-][A-Za-z\d]{12}/g;
+/** Stands for `test` in another letter case. Earlier releases did not record it, so its appearance is no change. */
+const CAPITAL_TEST = 'TEST';
+/** The mode of a credential that has none in its prefix. */
+export const NO_MODE = 'none';
 
 /** @param name the variable, field, header or parameter that holds the value */
 export function isCredential(name: string, value: string, place: Place): boolean {
@@ -63,12 +67,24 @@ export function isRandom(text: string): boolean {
   return WORD.test(text) && /\d/.test(text) && /[A-Za-z]/.test(text);
 }
 
-/**
- * Returns `test`, `live`, both, or '' for a text without such a key. A key of another mode is no renewal, since its
- * effects land in another account.
- */
+/** Returns the modes of the keys in a text, such as `live test`, or '' for a text without such a key. */
 export function keyModeOf(text: string): string {
-  return [...new Set(Array.from(text.matchAll(MODE), ([, mode]) => mode))].sort().join(' ');
+  const modes = Array.from(text.matchAll(MODE), ([, mode]) =>
+    mode === 'test' || mode === 'live' ? mode : CAPITAL_TEST,
+  );
+  return [...new Set(modes)].sort().join(' ');
+}
+
+/**
+ * Whether a key has changed its mode. That is no renewal, since its effects land in another account.
+ * @param former a result of `keyModeOf`, or NO_MODE, like `present`
+ */
+export function isOtherMode(former: string, present: string): boolean {
+  const [wasTest, isTest] = [former, present].map((modes) => /test/i.test(modes));
+  if (wasTest && !isTest) return true;
+  if (isTest && former.includes('live') && !present.includes('live')) return true;
+  const [before, now] = [former, present].map((modes) => modes.match(/live|test/g)?.join() ?? '');
+  return before !== '' && now !== '' && before !== now;
 }
 
 /** Returns the source of a pattern that matches the ends of the names of credentials. */

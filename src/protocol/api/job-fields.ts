@@ -6,7 +6,7 @@
  * Invariant: in case of doubt a field is `work`, which never changes without the user's consent.
  */
 import { orNull } from '../../base/failures/or-null.ts';
-import { hasCredentialName, keyModeOf } from '../../base/text/credentials.ts';
+import { hasCredentialName, isOtherMode, keyModeOf, NO_MODE } from '../../base/text/credentials.ts';
 import { withoutPasswordFields } from '../../base/text/passwords.ts';
 import type { Json, JsonFields } from '../../base/types.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
@@ -90,10 +90,10 @@ export function resizesChunks({ path, before, after }: FieldDifference): boolean
   return path.join('.') === 'chunk' && before !== undefined && after !== undefined;
 }
 
-/** Whether a test key replaces a live key, or the reverse. */
+/** Whether a test key replaces a live key, or any other key a test key. */
 export function changesKeyMode({ before, after }: FieldDifference): boolean {
-  const [former, present] = [before, after].map((value) => keyModeOf(decodedBasic(textOf(value))));
-  return former !== '' && present !== '' && former !== present;
+  const [former = '', present = ''] = [before, after].map((value) => keyModeOf(decodedBasic(textOf(value))));
+  return isOtherMode(former, present || NO_MODE);
 }
 
 /** Some services take their key as the user of basic authentication, which is sent as Base64. */

@@ -5,7 +5,7 @@
  * Invariant: a name is that of a variable, a field or a file, and never a value.
  */
 import { hash } from 'node:crypto';
-import { keyModeOf } from '../../base/text/credentials.ts';
+import { isOtherMode, keyModeOf, NO_MODE } from '../../base/text/credentials.ts';
 import type { CallIdentity, OpenCall } from '../../client/loop/protocol.ts';
 import { differingSettings, SECRET_DIGITS, type SettingDigests } from './settings.ts';
 
@@ -19,7 +19,7 @@ export interface Described extends CallIdentity {
   readonly settings?: SettingDigests;
   /** As in `OpenCall`, with shortened digests. */
   readonly fields?: Texts | undefined;
-  /** The results of `keyModeOf`, by the place of the key. */
+  /** The results of `keyModeOf`, or NO_MODE for another credential, by the place of the key. */
   readonly keyModes?: Texts | undefined;
   /** Some answers were kept although these values had changed. */
   readonly overlooked?: readonly string[] | undefined;
@@ -27,8 +27,11 @@ export interface Described extends CallIdentity {
 
 export function describe(call: OpenCall): Pick<Described, 'fields' | 'keyModes'> {
   const { fields, settings, normalized } = call;
-  const texts = { ...settings, [ANY_KEY]: normalized?.credentials ?? [] };
-  const modes = Object.entries(texts).map(([name, value]) => [name, keyModeOf(JSON.stringify(value))]);
+  const credentials = normalized?.credentials ?? [];
+  const modeOf = (text = ''): string =>
+    keyModeOf(text) || (credentials.some((one) => text.includes(one)) ? NO_MODE : '');
+  const texts = { ...settings, [ANY_KEY]: credentials };
+  const modes = Object.entries(texts).map(([name, value]) => [name, modeOf(JSON.stringify(value))]);
   // A longer digest would help to guess a password.
   const shortened = (digest: string): string => hash('sha256', digest).slice(0, SECRET_DIGITS + 2);
   return {
@@ -39,7 +42,9 @@ export function describe(call: OpenCall): Pick<Described, 'fields' | 'keyModes'>
 
 /** Returns the places whose key has another mode now. */
 export function switchedKeys({ keyModes = {} }: Described, fresh: Described): string[] {
-  const names = Object.keys(keyModes).filter((name) => (fresh.keyModes?.[name] ?? keyModes[name]) !== keyModes[name]);
+  const names = Object.entries(keyModes).flatMap(([name, former]) =>
+    isOtherMode(former, fresh.keyModes?.[name] ?? former) ? name : [],
+  );
   return names.length > 1 ? names.filter((name) => name !== ANY_KEY) : names;
 }
 

@@ -7,14 +7,14 @@
  * few to identify a secret.
  *
  * A value that a scheduler assigns to each start is no difference, unless the rows use it. Of any other variable, only
- * the mode of a key is recorded, since a key that goes from `test` to `live` sends the further rows to another account.
+ * the mode of a key is recorded, since a key that stops being a test key sends the further rows to another account.
  */
 
 import { hash } from 'node:crypto';
 import { resolve } from 'node:path';
 import { PolarisError } from '../../base/errors.ts';
 import { assignedVariables, SCRATCH_FOLDERS } from '../../base/system/assigned-variables.ts';
-import { keyModeOf } from '../../base/text/credentials.ts';
+import { hasCredentialName, keyModeOf, NO_MODE } from '../../base/text/credentials.ts';
 import { MIB } from '../../base/units.ts';
 import { partOf } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
@@ -50,7 +50,7 @@ export function variablesLabel(
   const changed = before?.progress.done === 0 ? [] : differing;
   const needed = [...namedVariables(command.work), ...differing];
   let value = '';
-  for (const [name, digest] of digestsOf(command)) {
+  for (const [name, digest] of digestsOf(command, before)) {
     if (!needed.includes(name) && !command.host.environment[name]) continue;
     const mark = filled.includes(name) ? HAS_FILES : '';
     const longer = `${value} ${name}=${changed.includes(name) ? SEVERAL : digest}${mark}`.trim();
@@ -60,10 +60,16 @@ export function variablesLabel(
 }
 
 /** Returns the variables that had another value for some rows of the job than they have now. */
-export function changedVariables(command: Command, { labels }: JobJson): readonly string[] {
-  const present = digestsOf(command);
-  const recorded = (labels[VARIABLES_LABEL] ?? '').split(' ').map((pair) => pair.split('='));
-  return recorded.flatMap(([name = '', digest]) => (present.has(name) && present.get(name) !== digest ? [name] : []));
+export function changedVariables(command: Command, job: JobJson): readonly string[] {
+  const present = digestsOf(command, job);
+  return [...recordedDigests(job)].flatMap(([name, digest]) =>
+    present.has(name) && present.get(name) !== digest ? name : [],
+  );
+}
+
+function recordedDigests(job: JobJson | null): ReadonlyMap<string, string> {
+  const pairs = (job?.labels[VARIABLES_LABEL] ?? '').split(' ').map((pair) => pair.split('='));
+  return new Map(pairs.map(([name = '', digest = '']) => [name, digest]));
 }
 
 /**
@@ -76,7 +82,7 @@ export async function notableVariables(invocation: Invocation, start: Start, job
   const filled = hasRun ? await recordFilledFolders(invocation, job, changed) : filledFolders(job);
   const assigned = assignedVariables(invocation.host.environment).filter(([name]) => changed.includes(name));
   const uses = hasRun && assigned.length > 0 ? await usesOf(invocation, job, assigned) : null;
-  const named = [...namedVariables(invocation.work), ...keyModesOf(invocation.host).keys()];
+  const named = [...namedVariables(invocation.work), ...keyModesOf(invocation.host, job).keys()];
   return changed.filter((name) => filled.includes(name) || (uses?.get(name) ?? named.includes(name)));
 }
 
@@ -146,7 +152,7 @@ export function namedVariables(work: Command['work']): string[] {
 }
 
 /** Returns the digests of the command's variables. Empty on a cluster, whose workers have their own variables. */
-function digestsOf({ host, backend, work }: Command): ReadonlyMap<string, string> {
+function digestsOf({ host, backend, work }: Command, job: JobJson | null): ReadonlyMap<string, string> {
   const { request } = work;
   if (backend.scope !== null) return new Map();
   const runsCode = request.name === 'exec' || work.codePaths !== null;
@@ -154,12 +160,16 @@ function digestsOf({ host, backend, work }: Command): ReadonlyMap<string, string
   const values = new Map<string, string | null>(names.map((name) => [name, host.environment[name] ?? null]));
   // A request gets a variable only as a secret.
   if (runsCode || JSON.stringify(request.metadata).includes('{secret.'))
-    for (const [name, mode] of keyModesOf(host)) if (!values.has(name)) values.set(name, mode);
+    for (const [name, mode] of keyModesOf(host, job)) if (!values.has(name)) values.set(name, mode);
   const own = [...values].filter(([name]) => partOf(request.metadata, ['env', name]) === undefined);
   return new Map(own.map((pair) => [pair[0], hash('sha256', JSON.stringify(pair)).slice(0, DIGEST_DIGITS)]));
 }
 
-function keyModesOf({ environment }: Command['host']): Map<string, string> {
-  const modes = Object.entries(environment).map(([name, value = '']) => [name, keyModeOf(value)] as const);
+/** A credential without a mode is included only if the job has recorded its variable, since a label has little room. */
+function keyModesOf({ environment }: Command['host'], job: JobJson | null): Map<string, string> {
+  const recorded = recordedDigests(job);
+  const hadMode = (name: string): boolean => recorded.has(name) && hasCredentialName(name, 'setting');
+  const modeOf = (name: string, value: string): string => keyModeOf(value) || (value && hadMode(name) ? NO_MODE : '');
+  const modes = Object.entries(environment).map(([name, value = '']) => [name, modeOf(name, value)] as const);
   return new Map(modes.filter(([name, mode]) => mode !== '' && /^\w+$/.test(name)));
 }

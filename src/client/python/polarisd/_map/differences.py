@@ -10,7 +10,8 @@ import base64
 import hashlib
 from typing import Any, Mapping, Sequence
 
-from ..code._named_values import NamedValues
+from ..code._credentials import MODES, is_other_mode
+from ..code._named_values import MODE_OF, NamedValues
 
 VALUES_LABEL = "map-values"
 """Begins with `f` for fields or `v` for variables. It has a digest of each name and value with which all answers of the job were made."""
@@ -36,7 +37,14 @@ def overlooked_names(job: Mapping[str, Any]) -> list[str]:
 def changed_places(job: Mapping[str, Any], values: NamedValues) -> list[str]:
     parts = _split(job["labels"].get(PLACES_LABEL, ""))
     former = dict(zip(parts[::2], parts[1::2]))
-    return [name for name, value in values.places.items() if former.get(_digest(name), _digest(name, value)) != _digest(name, value)]
+    return [name for name, value in values.places.items() if _has_changed(name, former.get(_digest(name)), value)]
+
+
+def _has_changed(name: str, former: str | None, value: str | None) -> bool:
+    """@param former the digest of the place in a label"""
+    if former is None or former == _digest(name, value):
+        return False
+    return not name.startswith(MODE_OF) or any(former == _digest(name, mode) and is_other_mode(mode, str(value)) for mode in MODES)
 
 
 def labels_of(values: NamedValues, kept: Mapping[str, Any] | None, overlooked: Sequence[str]) -> dict[str, str]:

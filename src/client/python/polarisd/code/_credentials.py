@@ -22,8 +22,13 @@ _CURSOR = re.compile(r"(page|next|continuation|sync|resume)[_-]?token$", re.I)
 _WORD = re.compile(r"(?!0x|[<[]|\.*/|\w+://)\S+")
 """Matches one word that is no address, no path, and no special token of a model, such as `<|end_of_text|>`."""
 _SCHEME = re.compile(r"^(?:Bearer|Basic|Token) ", re.I)
-_MODE = re.compile(r"(?<![A-Za-z0-9])(test|live)[_-][A-Za-z0-9]{12}")
+_MODE = re.compile(r"(?<![A-Za-z0-9])((?i:test)|live)[_-][A-Za-z0-9]{12}")
 """Payment and mail services put the mode into the prefix of a key, as in `sk_test_…` and `live_…`."""
+_CAPITAL_TEST = "TEST"
+"""Stands for `test` in another letter case. Earlier releases did not record it, so its appearance is no change."""
+NO_MODE = "none"
+"""The mode of a credential that has none in its prefix."""
+MODES = (NO_MODE, "TEST", "live", "test", "TEST live", "TEST test", "live test", "TEST live test")
 
 
 def is_credential(name: str, value: str, place: Place) -> bool:
@@ -52,5 +57,14 @@ def is_random(text: str) -> bool:
 
 
 def key_mode_of(text: str) -> str:
-    """Returns `test`, `live`, both, or an empty text. A key of another mode is no renewal, since its effects land in another account."""
-    return " ".join(sorted(set(_MODE.findall(text))))
+    """Returns the modes of the keys in a text, such as `live test`, or an empty text."""
+    return " ".join(sorted({mode if mode.islower() else _CAPITAL_TEST for mode in _MODE.findall(text)}))
+
+
+def is_other_mode(former: str, present: str) -> bool:
+    """Whether a key has changed from one of MODES to another. That is no renewal, since its effects land in another account."""
+    was_test, is_test = ("test" in modes.lower() for modes in (former, present))
+    if (was_test and not is_test) or (is_test and "live" in former and "live" not in present):
+        return True
+    before, now = (re.findall("live|test", modes) for modes in (former, present))
+    return bool(before and now and before != now)

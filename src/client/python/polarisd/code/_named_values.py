@@ -6,7 +6,6 @@ import os
 from typing import Any, Iterable, Mapping, NamedTuple
 
 from ._computed_names import variable_families
-from ._credentials import key_mode_of
 from ._fields import field_digests, text_digests, variable_digests
 from ._logs import is_log
 from ._places import hidden_keys, key_modes, omitted_variables, output_path, token_settings
@@ -14,6 +13,8 @@ from ._reach import Cache, Reach
 
 CODE = "version of the code"
 """This name stands for the source, beside those of the values."""
+MODE_OF = "the mode (test or live) of "
+"""Begins the name of a place that has the mode of a key."""
 
 
 class NamedValues(NamedTuple):
@@ -35,10 +36,11 @@ def named_values(reach: Reach, cache: Cache, source: str, credentials: Iterable[
     described = {name: field_digests({name: value}, cache, is_pickled=is_pickled, describe=_path_of) for name, value in values.items()}
     fields = {name: digest for digests in described.values() for name, digest in digests.items()}
     variables = {name: ascii(digests) for name, digests in described.items() if digests}
-    modes = {**key_modes(keys), "a key": key_mode_of(" ".join(one for one in credentials if one not in keys.values()))}
+    unplaced = " ".join(one for one in credentials if one not in keys.values())
+    modes = key_modes({**keys, "a key": unplaced} if unplaced else keys)
     places = {f"${name}": value for name, value in token_settings(omitted).items()}
     places.update({} if texts is None else variable_families(reach.texts))
-    places.update({f"the mode (test or live) of {name}": mode for name, mode in modes.items() if mode})
+    places.update({MODE_OF + name: mode for name, mode in modes.items()})
     return NamedValues({**others, **fields}, {**others, **variables}, places)
 
 

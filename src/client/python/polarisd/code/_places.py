@@ -12,7 +12,7 @@ from types import ModuleType
 from typing import Any, Iterable, Mapping
 
 from ._account import script_literals
-from ._credentials import Place, has_credential_name, is_credential, key_mode_of
+from ._credentials import NO_MODE, Place, has_credential_name, is_credential, key_mode_of
 from ._reach import Reach
 
 KEY_CHARACTERS_MAX = 1_000
@@ -41,7 +41,7 @@ def hidden_keys(reach: Reach, names: Iterable[str], *, has_environment: bool = T
 
 
 def key_modes(keys: Mapping[str, str]) -> dict[str, str]:
-    return {name: mode for name, key in keys.items() if (mode := key_mode_of(key))}
+    return {name: key_mode_of(key) or NO_MODE for name, key in keys.items()}
 
 
 def output_path(value: Any) -> str | None:
