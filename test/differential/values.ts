@@ -66,7 +66,7 @@ export const VALUE_RULES = {
     // answers.
     if (last.command.isSpotCheck || last.state === 'removed' || (isAtMostOnce(last) && last.seen.exit === 'killed'))
       return null;
-    if (has(start, 'amend') && /\banswers in job\b|\bnewer answers\b/.test(start.seen.stderr)) return null;
+    if (has(start, 'amend') && /\banswers in job\b|\b(newer|older) answers\b/.test(start.seen.stderr)) return null;
     const older = answersOf(start).filter(
       (answer) => hasAnswered(last, answer.row) && originsOf(answer, [last, start]).length === 0,
     );
@@ -78,10 +78,10 @@ export const VALUE_RULES = {
     const isRemoved = ({ command }: Start) =>
       command.steps.some((step) => step === 'clean up' || step === 'remove all');
     const isUnedited = earlier.at(-1)?.command.code === start.command.code;
-    if (start.frontEnd === 'backfill' && isUnedited && [...earlier, start].some(isRemoved)) return null;
+    const mayLackCode = start.frontEnd === 'backfill' && isUnedited && [...earlier, start].some(isRemoved);
     const answers = answersOf(start);
     for (const difference of Object.keys(NAMES) as readonly Difference[]) {
-      if (isMentioned(start, difference)) continue;
+      if (isMentioned(start, difference) || (difference === 'code' && mayLackCode)) continue;
       const wrong = answers.filter((answer) =>
         partsThatDiffer(answer, start).some((part) =>
           differencesOf(part, start, originsOf(answer, earlier)).includes(difference),

@@ -5,7 +5,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import { orNull } from '../../base/failures/or-null.ts';
-import { hasCredentialName, isCredential, keyModeOf } from '../../base/text/credentials.ts';
+import { hasCredentialName, isCredential, keyModeOf, NO_MODE } from '../../base/text/credentials.ts';
 import { pathOfScript, sourceOf } from './closure.ts';
 import { classNameOf, Digester, digestOf, fieldsOf, isPlainObject } from './digests.ts';
 import { normalize } from './normalized.ts';
@@ -37,7 +37,7 @@ export type Identity = Pick<
   OpenCall,
   'title' | 'text' | 'file' | 'values' | 'code' | 'objects' | 'variables' | 'paths' | 'settings'
 > &
-  Required<Pick<OpenCall, 'normalized' | 'fields' | 'keyModes'>>;
+  Required<Pick<OpenCall, 'normalized' | 'fields' | 'keyModes' | 'unreadPaths'>>;
 
 /** Returns the place from which this function was called. */
 export function callerOf(called: (...args: never[]) => unknown): CallSite | null {
@@ -77,6 +77,8 @@ export function identityOf(
   const direct = [...reach.objects].every(isCompared) ? readsOf(mapper, [...clients, ...firstRows]) : new Map();
   const reads = direct.size === 0 ? direct : withSetup(direct, findSetup());
   const keys = keysNamedBy(source ?? '');
+  const paths = pathsOf(reach);
+  const read = new Set(pathsIn(reach.textsIn(({ owner, name }) => reads.get(owner)?.named.has(name) ?? true)));
   return {
     title: mapper.name || basename(caller ?? 'map'),
     text: digestOf(text),
@@ -88,10 +90,11 @@ export function identityOf(
     objects: [...reach.objects].map(numberOf).join(),
     variables: Object.fromEntries(digests),
     settings,
-    paths: pathsOf(reach),
+    paths,
+    unreadPaths: paths.filter((path) => !read.has(path)),
     normalized: normalize(mapper, reach, reads, [source ?? '', text], settings),
     fields: { ...reach.fieldDigests(), ...Object.fromEntries(keys.map(([name, key]) => [name, digestOf(key)])) },
-    keyModes: Object.fromEntries(keys.map(([name, key]) => [name, keyModeOf(key)]).filter(([, mode]) => mode !== '')),
+    keyModes: Object.fromEntries(keys.map(([name, key]) => [name, keyModeOf(key) || NO_MODE])),
   };
 }
 
@@ -104,8 +107,12 @@ function keysNamedBy(source: string): (readonly [name: string, key: string])[] {
 }
 
 function pathsOf({ texts }: Reach): string[] {
-  const paths = [...texts].filter((text) => PATH.test(text)).map((text) => resolve(text));
+  const paths = pathsIn([...texts]);
   return paths.length <= PATHS_MAX ? paths : [...new Set([...paths.filter(existsSync), ...paths])].slice(0, PATHS_MAX);
+}
+
+function pathsIn(texts: readonly string[]): string[] {
+  return texts.filter((text) => PATH.test(text)).map((text) => resolve(text));
 }
 
 /**

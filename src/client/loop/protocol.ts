@@ -79,6 +79,8 @@ export interface OpenCall extends CallIdentity {
   readonly objects: string;
   /** The strings in the function that may name files, as absolute paths. */
   readonly paths: readonly string[];
+  /** The `paths` that are only in fields which the function never reads. Absent before release 0.7.0. */
+  readonly unreadPaths?: readonly string[];
   readonly rowFiles: readonly RowFile[];
   /** The rows that contain any of the `words` of the node's `ask` message. */
   readonly mentions?: readonly Mention[];

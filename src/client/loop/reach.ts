@@ -21,6 +21,11 @@ export function withoutComments(source: string): string {
   return source.replace(TEXT_OR_COMMENT, (_, kept?: string) => kept ?? ' ').trim();
 }
 
+interface Field {
+  readonly owner: object;
+  readonly name: string;
+}
+
 export class Reach {
   /** The variables of the function itself. */
   readonly bound: ReadonlyMap<string, unknown>;
@@ -33,6 +38,8 @@ export class Reach {
   /** The identifiers and other words in these functions. */
   readonly words = new Set<string>();
   readonly #pending: ReadonlyMap<string, unknown>[] = [];
+  /** Each of the `texts` with the field that has it, or with null for a literal or a variable. */
+  readonly #origins: (readonly [text: string, field: Field | null])[] = [];
   readonly #entered = new Set<object>();
   /** What stands for each function and instance, so that a further digest needs no inspection. */
   readonly #parts = new Map<object, unknown>();
@@ -60,6 +67,11 @@ export class Reach {
     }
     this.objects = digester.opaque;
     if (!isOwn || wordsOf(mapper).has('this')) this.objects.add(mapper);
+  }
+
+  /** Returns the `texts` that are literals, variables, or in a field that passes the test. */
+  textsIn(isRead: (field: Field) => boolean): string[] {
+    return this.#origins.flatMap(([text, field]) => (field === null || isRead(field) ? text : []));
   }
 
   /** Returns the digests of the variables as the view shows them. */
@@ -136,18 +148,25 @@ export class Reach {
     for (const word of wordsOf(target)) this.words.add(word);
     for (const [, text] of sourceOf(target).matchAll(TEXT_OR_COMMENT)) {
       // Cut a template literal back to the folder before its first placeholder.
-      if (text !== undefined) this.texts.add(text.slice(1, -1).replace(/[^/]*\$\{[\s\S]*/, ''));
+      const literal = text?.slice(1, -1).replace(/[^/]*\$\{[\s\S]*/, '');
+      if (literal !== undefined) this.#addText(literal, null);
     }
     return true;
   }
 
   /** Collects a string, or an object's string fields that the functions name, since settings are often kept there. */
   #addTexts(value: unknown): void {
-    const isObject = typeof value === 'object' && value !== null;
-    const fields = isObject
-      ? Array.from(this.words, (word) => Object.getOwnPropertyDescriptor(value, word)?.value)
-      : [];
-    for (const text of [value, ...fields]) if (typeof text === 'string') this.texts.add(text);
+    if (typeof value === 'string') this.#addText(value, null);
+    if (typeof value !== 'object' || value === null) return;
+    for (const name of this.words) {
+      const text: unknown = Object.getOwnPropertyDescriptor(value, name)?.value;
+      if (typeof text === 'string') this.#addText(text, { owner: value, name });
+    }
+  }
+
+  #addText(text: string, field: Field | null): void {
+    this.texts.add(text);
+    this.#origins.push([text, field]);
   }
 
   #partsOf(value: object): unknown {

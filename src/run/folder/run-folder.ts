@@ -120,7 +120,11 @@ interface RunFiles {
     readonly asideAt?: number;
   };
   /** For each call of a script, the last time at which the script is known to have run, in epoch ms. */
-  'seen.json': { readonly calls: Record<string, number> };
+  'seen.json': {
+    readonly calls: Record<string, number>;
+    /** The calls of an invocation that has not been seen to end, and the time in which their rows ran. */
+    readonly active?: { readonly calls: readonly string[]; readonly time: readonly [from: number, until: number] };
+  };
   /** A script of version 9 may have begun so many rows of a function before any lease had them. */
   'unleased.json': { readonly title: string; readonly rows: number };
 }

@@ -1,9 +1,11 @@
 /**
  * Compares a call with the earlier call that it would resume, and decides whether the user must be prompted first.
  */
+
 import { type OpenCall, RARE_CHANGE } from '../../client/loop/protocol.ts';
 import type { CallRecord, Found } from './call-store.ts';
 import { differingValues, switchedKeys } from './differences.ts';
+import { mayBeOfLastRows } from './file-history.ts';
 import { Overlap, rowLinesOf } from './journal/overlap.ts';
 import { rootFolder } from './local-paths.ts';
 import { adviceFor, changeOf, rowsText } from './loop-notices.ts';
@@ -57,7 +59,7 @@ export async function acceptRecord(start: CallStart, fresh: CallRecord, candidat
   const lost = isCompared ? lostEffects(recorded, call, files) : NOTHING_LOST;
   const settings = [...differingSettings(recorded, fresh), ...rewoundGenerators(recorded, call)];
   const differing = isCompared ? [...new Set([...settings, ...lost.places])] : [];
-  const edited = isCompared ? await editedFiles(start, candidate) : { asked: [], mixed: [] };
+  const edited = isCompared ? await editedFiles(start, candidate) : { asked: [], mixed: [], named: [] };
   const ofEffects = isCompared ? changesOfEffects(recorded, fresh, lost) : [];
   const changes = journal.hasOutcomes ? changesOf(start, candidate, differing, edited.asked, ofEffects) : [];
   const [change, ...further] = changes;
@@ -77,7 +79,7 @@ export async function acceptRecord(start: CallStart, fresh: CallRecord, candidat
   ];
   const amended = call.rerun === 'amend' ? [...amendedValues(changes, recorded, fresh), ...mixed] : [];
   const overlooked = isCompared
-    ? [...differingValues(recorded, fresh), ...amended, ...lost.doubts]
+    ? [...differingValues(recorded, fresh), ...amended, ...lost.doubts, ...edited.named]
     : recorded.overlooked;
 
   // Empty `rows` mark a journal that lazy calls share. Adding or removing `buffersize` must not change that.
@@ -158,21 +160,29 @@ function changesOf(
   ];
 }
 
+/** The edited files that cause a question, that make the call mixed, and that the last line only names. */
+type EditedFiles = Record<'asked' | 'mixed' | 'named', readonly string[]>;
+
 /** Finds the edited files. The edit of a file that only unfinished rows name is a repair, and is left out. */
 async function editedFiles(
   { run, call, digests, files }: CallStart,
   { recorded, journal, runId }: Candidate,
-): Promise<{ readonly asked: readonly string[]; readonly mixed: readonly string[] }> {
+): Promise<EditedFiles> {
   const history = run.historyOf(runId);
-  const past = run.pastOf(recorded);
-  const ofFunction = await files.edited(recorded, history, past);
-  const newer = new Set(await history.changed(new Set(call.rowFiles.map(([, path]) => path)), past));
-  if ((newer.size === 0 && call.mentions === undefined) || call.total === null) return { asked: ofFunction, mixed: [] };
+  const past = run.pastOf(recorded, runId);
+  const { read, unread } = await files.edited(recorded, history, past);
+  const ofRows = await history.changed(new Set(call.rowFiles.map(([, path]) => path)), past);
+  const last = new Set([...read, ...ofRows].filter((path) => mayBeOfLastRows(path, past)));
+  const ofFunction = read.filter((path) => !last.has(path));
+  const newer = new Set(ofRows.filter((path) => !last.has(path)));
+  const named = [...unread.slice(0, 1), ...[...last].slice(0, 1)];
+  if ((newer.size === 0 && call.mentions === undefined) || call.total === null)
+    return { asked: ofFunction, mixed: [], named };
   const { done } = new Overlap(journal, rowLinesOf(digests));
   const repaired = call.mentions && filesOfUnfinishedRows(files.listings, call.mentions, done);
   const ofDoneRows = call.rowFiles.filter(([row, path]) => done[row] && newer.has(path));
-  const named = new Set(ofFunction);
-  const asked = ofDoneRows.flatMap(([, path, isNested]) => (!isNested || call.canAsk || named.has(path) ? path : []));
+  const known = new Set(ofFunction);
+  const asked = ofDoneRows.flatMap(([, path, isNested]) => (!isNested || call.canAsk || known.has(path) ? path : []));
   const others = ofFunction.filter((path) => !(newer.has(path) || repaired?.has(path)) || call.paths.includes(path));
-  return { asked: [...new Set([...others, ...asked])], mixed: ofDoneRows.slice(0, 1).map(([, path]) => path) };
+  return { asked: [...new Set([...others, ...asked])], mixed: ofDoneRows.slice(0, 1).map(([, path]) => path), named };
 }

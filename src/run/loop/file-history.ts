@@ -43,6 +43,25 @@ export interface Past {
   readonly seenAt: number;
   /** The folder that contained `.polaris/` then. */
   readonly root: string | undefined;
+  /** Set if its node was killed, which then could not store `seenAt`. A change in this time is the script's own too. */
+  readonly active?: Activity | undefined;
+}
+
+/** When the rows of a call began, and when they were last known to run, in epoch ms. */
+export type Activity = readonly [from: number, until: number];
+
+/** A call stores its activity at this interval. */
+export const ACTIVITY_MS = 500;
+/** The rows of a killed node may have run for this long after their last stored activity. */
+const UNSTORED_ACTIVITY_MS = 3 * ACTIVITY_MS;
+
+/** Whether a file has changed so soon after the last stored activity that the last rows may have written it. */
+export function mayBeOfLastRows(path: string, { active }: Past): boolean {
+  return active !== undefined && isChangedIn(statsAt(path), [active[1], active[1] + UNSTORED_ACTIVITY_MS]);
+}
+
+function isChangedIn(stats: Stats | null, [from, until]: Activity): boolean {
+  return stats !== null && stats.ctimeMs > from && stats.ctimeMs <= until;
 }
 
 export interface Watched {
@@ -78,7 +97,7 @@ export class FileHistory {
     for (const path of paths) {
       if (++count % ENTRIES_PER_TURN === 0) await nextTurn();
       const stats = statsAt(path);
-      if (stats?.isFile() !== true) continue;
+      if (stats?.isFile() !== true || (past.active && isChangedIn(stats, past.active))) continue;
       const isSame =
         folder === undefined || wasListed
           ? await this.#isSame(path, stats, past, wasListed)

@@ -21,6 +21,7 @@ import { ScratchFiles } from '../versions/scratch-files.ts';
 import type { VolatileUse } from '../versions/volatile-use.ts';
 import { type CallStart, NeedsChoice } from './accept-record.ts';
 import type { CallRecord } from './call-store.ts';
+import { ACTIVITY_MS, type Activity, mayBeOfLastRows } from './file-history.ts';
 import { AnswerCommitter } from './journal/answer-committer.ts';
 import type { Journal } from './journal/journal.ts';
 import { blocksOf, linesOf } from './journal/slot-matcher.ts';
@@ -85,6 +86,8 @@ export class LoopCall {
   readonly #ranBeforeCount: number;
   readonly #context: CallContext;
   readonly #found: CallRecord;
+  /** The activity of the call's last invocation, which this one overwrites. */
+  readonly #formerActivity: Activity | undefined;
   readonly #journal: Journal;
   readonly #ledger: RowLedger;
   readonly #volatileUse: VolatileUse | null;
@@ -104,6 +107,7 @@ export class LoopCall {
     const { delivery, rate, total } = context.call;
     this.#context = context;
     this.#found = record;
+    this.#formerActivity = context.run.pastOf(record).active;
     this.#guard = guard;
     this.#ranBeforeCount = ranBeforeCount + (guard?.omittedCount ?? 0);
     this.#journal = journal;
@@ -126,6 +130,8 @@ export class LoopCall {
   async serve(): Promise<boolean> {
     const { run, call, files, closed } = this.#context;
     const ledger = this.#ledger;
+    // The other programs end each call with `noteSeen`.
+    if (call.program === 'script') run.beginActivity(this.#found.id);
     const settled = deferred<void>();
     const job = { id: this.#job, former: this.#found.job, call, ledger, closed: settled.promise };
     // A lazy call notes the files of its rows after it has compared them.
@@ -142,6 +148,7 @@ export class LoopCall {
       setInterval(() => this.#syncSoon(), TICK_MS),
       setInterval(() => this.#obeyJob(), TICK_MS),
       setInterval(() => this.#showProgress(), PROGRESS_MS),
+      setInterval(() => run.storeActivity(this.#found.id), ACTIVITY_MS),
     ];
     const ending = await closed;
     for (const timer of timers) clearInterval(timer);
@@ -227,12 +234,11 @@ export class LoopCall {
     const ledger = this.#ledger;
     const { run, files } = this.#context;
     const paths = rowFiles.map(([, path]) => path);
-    const past = { seenAt: this.#found.checkedAt, root: this.#found.checkedRoot };
+    const past = { seenAt: this.#found.checkedAt, root: this.#found.checkedRoot, active: this.#formerActivity };
     const newer = new Set(this.#journal.matcher.left === 0 ? [] : await run.historyOf().changed(paths, past));
     // The source itself may write its files again, with other content.
-    const own = new Set(
-      [...newer].filter((path) => (statsAt(path)?.ctimeMs ?? 0) > performance.timeOrigin + this.#startedAt),
-    );
+    const isRewritten = (path: string) => (statsAt(path)?.ctimeMs ?? 0) > performance.timeOrigin + this.#startedAt;
+    const own = new Set([...newer].filter((path) => isRewritten(path) || mayBeOfLastRows(path, past)));
     files.addRowFiles(rowFiles);
     if (paths.length > 0) void run.historyOf().note({ ofFunction: [], ofRows: paths }, Date.now() + 1, false);
     // Nothing is awaited from here on, since a permit must not overtake the replay.
@@ -322,7 +328,7 @@ export class LoopCall {
     const open = ledger.firstOpenRow(last?.ending?.unstarted ?? []);
     // Until the script has closed the call, further rows may begin.
     const ended = last === null || isKilled ? Math.min(open, ledger.announced) : open;
-    const progress = { begun: ledger.announced, ended, doneCount: ledger.answered.points, isRough: false, isKilled };
+    const progress = { begun: ledger.announced, ended, isRough: false, isKilled };
     this.#update({ scratch: this.#scratch.search(progress) });
   }
 

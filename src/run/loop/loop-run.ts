@@ -66,6 +66,12 @@ function scriptKeysOf(call: OpenCall): Required<ScriptKeys> {
   return { key, file: fileOf(words), localKey, localFile: fileOf(local) };
 }
 
+/** The calls that have run since the last `noteSeen`, and when the first of them began. */
+interface ActiveCalls {
+  readonly ids: Set<string>;
+  readonly since: number;
+}
+
 export class LoopRun {
   readonly id: string;
   /** No earlier process has used the run. */
@@ -98,6 +104,7 @@ export class LoopRun {
   #starting: Promise<void> | undefined;
   #timer: NodeJS.Timeout | undefined;
   readonly #histories = new Map<string, FileHistory>();
+  #active: ActiveCalls | null = null;
   readonly #waitingJobs: CallJob[] = [];
   #followed: Promise<unknown> = Promise.resolve();
 
@@ -145,8 +152,10 @@ export class LoopRun {
 
   /** Returns the invocation that has last compared the files of a call. */
   pastOf({ id, checkedAt, checkedRoot, root }: CallRecord, runId = this.id): Past {
-    const seenAt = this.#folder.read(runId, 'seen.json')?.calls[id] ?? 0;
-    return seenAt > checkedAt ? { seenAt, root } : { seenAt: checkedAt, root: checkedRoot ?? root };
+    const seen = this.#folder.read(runId, 'seen.json');
+    const seenAt = seen?.calls[id] ?? 0;
+    const active = seen?.active?.calls.includes(id) ? seen.active.time : undefined;
+    return seenAt > checkedAt ? { seenAt, root, active } : { seenAt: checkedAt, root: checkedRoot ?? root, active };
   }
 
   historyOf(runId = this.id): FileHistory {
@@ -165,8 +174,26 @@ export class LoopRun {
     await this.historyOf().note(files, now, true);
     const calls = this.#folder.read(this.id, 'seen.json')?.calls ?? {};
     for (const id of ids) calls[id] = now;
+    this.#active = null;
     // Without the file, the next run only asks more often.
     orNull(() => this.#folder.write(this.id, 'seen.json', { calls }));
+  }
+
+  /** Adds a call to those whose activity is stored. */
+  beginActivity(id: string): ActiveCalls {
+    this.#active ??= { ids: new Set(), since: Date.now() };
+    this.#active.ids.add(id);
+    return this.#active;
+  }
+
+  /** Stores that rows have run until now, since the node may be killed before `noteSeen`. */
+  storeActivity(id: string): void {
+    const { ids, since } = this.beginActivity(id);
+    const active = { calls: [...ids], time: [since, Date.now() + 1] } as const;
+    orNull(() => {
+      const calls = this.#folder.read(this.id, 'seen.json')?.calls ?? {};
+      this.#folder.write(this.id, 'seen.json', { calls, active });
+    });
   }
 
   /** Like `OtherRuns.visit`, but accepts this run too. */

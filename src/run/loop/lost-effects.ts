@@ -18,7 +18,10 @@ export interface LostEffects {
   readonly renamed: readonly string[];
   /** Names these, the outputs that were emptied, and the scratch folders that have lost such data. */
   readonly places: readonly string[];
-  /** Names the scratch folders that have lost other files, such as a cache, or have other files that it may not read. */
+  /**
+   * Names the emptied files that do not count, and the scratch folders that have lost other files, such as a cache, or
+   * have other files that the function may not read.
+   */
   readonly doubts: readonly string[];
   /** Names the scratch folders that the function names, and that have other input files. */
   readonly restaged: readonly string[];
@@ -28,6 +31,7 @@ export interface LostEffects {
 
 export function lostEffects(recorded: CallRecord, call: OpenCall, files: NamedFiles): LostEffects {
   const { renamed, emptied } = files.lostOutputs(recorded);
+  const { logs, unread } = files.emptiedOthers(recorded);
   const lost = lostScratchFolders(recorded.scratch, environmentOf(call));
   const namesOf = (isData: boolean): string[] =>
     lost.filter((name) => recorded.scratch![name]!.isData === isData).map((name) => `${LOST}$${name}`);
@@ -41,7 +45,7 @@ export function lostEffects(recorded: CallRecord, call: OpenCall, files: NamedFi
   return {
     renamed,
     places: [...outputs, ...namesOf(true)],
-    doubts: [...namesOf(false), ...inputsOf(false)],
+    doubts: [...logs.map((path) => LOST + path), ...unread, ...namesOf(false), ...inputsOf(false)],
     restaged: inputsOf(true),
     keptScratch: Object.fromEntries(Object.entries(recorded.scratch ?? {}).filter(([name]) => !lost.includes(name))),
   };

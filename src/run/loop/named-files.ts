@@ -9,6 +9,9 @@
  * A script often empties its output before its loop, and the rows that are replayed would then be missing there. So the
  * record has the size that each growing output had before the call. One that is no larger at the next run has lost what
  * the rows wrote.
+ *
+ * Two kinds of file never count, and a difference there is only named: a log that was emptied, and a file that only an
+ * unread field names.
  */
 
 import { hash } from 'node:crypto';
@@ -47,6 +50,12 @@ export interface FileRecord {
   readonly root?: string;
 }
 
+/** Changed files, by whether the function reads a path of them. */
+interface EditedFiles {
+  readonly read: readonly string[];
+  readonly unread: readonly string[];
+}
+
 export class NamedFiles {
   /** The content of each file before the call, by the key of its path. */
   readonly digests: FileRecord['files'];
@@ -56,20 +65,30 @@ export class NamedFiles {
   readonly uncompared = new Set<string>();
   readonly #before: ReadonlyMap<string, FileState>;
   readonly #paths: readonly string[];
+  /** The `#paths` that neither the function nor its rows use. */
+  readonly #unread: ReadonlySet<string>;
   readonly #outputs: readonly string[];
+  /** The logs among the paths and the open files. */
+  readonly #logs: ReadonlySet<string>;
   /** The folders that rows name, which are watched only for growth. */
   readonly #folders: readonly string[];
   readonly #ofRows = new Set<string>();
   #readAt = 0;
 
-  constructor({ name, paths, rowFiles, outputs = [] }: Pick<OpenCall, 'name' | 'paths' | 'rowFiles' | 'outputs'>) {
+  constructor(call: Pick<OpenCall, 'name' | 'paths' | 'unreadPaths' | 'rowFiles' | 'outputs'>) {
+    const { name, paths, unreadPaths = [], rowFiles, outputs = [] } = call;
     // Rows may name their outputs, so the folders of the first rows are watched for growth. Named runs are exempt,
     // since their outputs may be collected between runs.
     const folders = rowFiles.slice(0, name === null ? WATCHED_ROW_FILES : 0).map(([, path]) => dirname(path));
     this.#paths = paths;
     this.#folders = folders.filter((folder) => !hasRuns(folder));
     this.#outputs = [...new Set(outputs.flatMap(([variable, path]) => (isLog(path, variable) ? [] : path)))];
-    this.#before = new Map([...paths, ...this.#folders, ...this.#outputs].map((path) => [path, stateOf(path)]));
+    const opened = outputs.map(([, path]) => path);
+    const used = new Set([...opened, ...this.#folders]);
+    this.#unread = new Set(unreadPaths.filter((path) => !used.has(path)));
+    const openLogs = opened.filter((path) => !this.#outputs.includes(path));
+    this.#logs = new Set([...paths.filter((path) => isLog(path)), ...openLogs]);
+    this.#before = new Map([...paths, ...this.#folders, ...opened].map((path) => [path, stateOf(path)]));
     const files = [...this.#before].filter(([path, { stats }]) => stats?.isFile() && paths.includes(path));
     this.digests = Object.fromEntries(files.map(([path, { stats }]) => [pathKey(path), digestOf(path, stats!)]));
     this.addRowFiles(rowFiles);
@@ -91,7 +110,16 @@ export class NamedFiles {
 
   /** Returns the outputs that the function or its rows name, and that were emptied before the call. */
   emptied(record: FileRecord): string[] {
-    return [...new Set([...this.#paths, ...this.#folders])].filter((path) => this.#isEmptied(record, path));
+    const counts = (path: string): boolean => !this.#unread.has(path) && !this.#logs.has(path);
+    return [...new Set([...this.#paths, ...this.#folders])].filter(
+      (path) => counts(path) && this.#isEmptied(record, path),
+    );
+  }
+
+  /** Returns the emptied files that do not count. */
+  emptiedOthers(record: FileRecord): { readonly logs: string[]; readonly unread: string[] } {
+    const emptiedAmong = (paths: Iterable<string>) => [...paths].filter((path) => this.#isEmptied(record, path));
+    return { logs: emptiedAmong(this.#logs), unread: emptiedAmong(this.#unread).filter((one) => !this.#logs.has(one)) };
   }
 
   /** Returns the open files that were emptied, and those that have replaced a file with the data of done rows. */
@@ -107,13 +135,14 @@ export class NamedFiles {
   }
 
   /** Returns the inputs that the function names, or that are in a folder which it names, and that have changed. */
-  async edited({ files, written }: FileRecord, history: FileHistory, past: Past): Promise<string[]> {
-    const edited: string[] = [];
+  async edited({ files, written }: FileRecord, history: FileHistory, past: Past): Promise<EditedFiles> {
+    const [read, unread]: [string[], string[]] = [[], []];
     if (this.#paths.filter((path) => this.#before.get(path)?.stats).length >= PATHS_MAX)
       this.uncompared.add(`the function's files beyond the first ${PATHS_MAX}`);
     if (history.isFull) this.uncompared.add(`older versions of the files beyond the first ${countOf(NOTED_FILES_MAX)}`);
     for (const path of new Set(this.#paths)) {
       const { stats } = this.#before.get(path)!;
+      const edited = this.#unread.has(path) ? unread : read;
       const keys = keysOf(path, past.root);
       const [recorded] = keys.flatMap((key) => files[key] ?? []);
       if (keys.some((key) => written.includes(key))) continue;
@@ -125,10 +154,10 @@ export class NamedFiles {
         if (!isWhole) this.uncompared.add(`the entries of ${path} beyond the first ${countOf(LISTED_ENTRIES_MAX)}`);
         const inner = await history.changed(found, past, path);
         if (inner.length > 0) this.listings.set(path, found);
-        for (const file of inner) if (!this.#before.has(file)) edited.push(file);
+        for (const file of inner) if (!this.#before.has(file) || this.#unread.has(file)) edited.push(file);
       }
     }
-    return edited;
+    return { read, unread };
   }
 
   /**

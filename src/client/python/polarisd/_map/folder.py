@@ -116,7 +116,7 @@ class Folder(Cluster):
         lost = self._child.ask("scratch", {**self._of_run(id), "reused": job.get("reused")}) if self._opened.get("watchesScratch") else []
         self._changed[id] += [f"{LOST}${one['variable']}" for one in lost]
         outputs = row_files.lost_outputs(self._record(id), self._child.cwd)
-        self._changed[id] += [LOST + path for path in list(outputs)[:1]]
+        self._changed[id] += [LOST + path for path in (*list(outputs)[:1], *row_files.emptied_logs(self._record(id), self._child.cwd))]
         # A file that is gone may have been collected, and an emptied one may only show progress. So neither causes a refusal.
         may_repeat = call.run_name is None and call.delivery in (None, "at-least-once")
         emptied = [path for path, is_emptied in outputs.items() if is_emptied and may_repeat]
@@ -136,8 +136,9 @@ class Folder(Cluster):
         return row_files.named_paths([*self.call.items, *map(json.dumps, self.call.code.texts)], self._child.cwd)
 
     def _has_same_answers(self, job: Mapping[str, Any]) -> bool:
-        # A script that has cleared its outputs and differs in any way begins new work.
-        return super()._has_same_answers(job) and not row_files.lost_outputs(self._record(job["id"]), self._child.cwd)
+        # A script that has cleared its outputs and differs in any way begins new work, unless its run name says otherwise.
+        is_cleared = self.call.run_name is None and row_files.lost_outputs(self._record(job["id"]), self._child.cwd)
+        return super()._has_same_answers(job) and not is_cleared
 
     def _stored_mark(self, job: Mapping[str, Any]) -> str | None:
         return next(row_files._lines(self._record(job["id"]) + delivered.SUFFIX), None)

@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import Any, Dict, Iterable, Iterator, Optional, Sequence
 
 from ..callee._data_files import SUFFIX, Hasher, hash_of, line_of, stamp_of
-from ..callee._left_files import LEFT_SUFFIX
+from ..callee._left_files import LEFT_SUFFIX, LOGS_SUFFIX
 
 OPENED_FILES_MAX = 256
 """The limit of src/worker/jobhost/function/opened-record.ts."""
@@ -32,12 +32,17 @@ def lost_outputs(opened: str, cwd: str) -> dict[str, bool]:
     return {path: present >= 0 for (path, size), present in sorted(sizes.items()) if present < size}
 
 
+def emptied_logs(opened: str, cwd: str) -> list[str]:
+    """Returns the sampled logs that are smaller than after done rows had appended to them."""
+    return sorted({path for path, size in _lines(opened + LOGS_SUFFIX) if 0 <= _size_of(os.path.join(cwd, path)) < size})
+
+
 def inherit_outputs(source: str, opened: str, cwd: str) -> None:
-    """Copies the sample to a job that keeps the answers, without the files whose loss is accepted with that."""
-    lost = lost_outputs(source, cwd)
-    if kept := [line for line in _lines(source + LEFT_SUFFIX) if line[0] not in lost]:
-        with open(opened + LEFT_SUFFIX, "w") as file:
-            file.writelines(f"\n{json.dumps(line)}" for line in kept)
+    """Copies the samples to a job that keeps the answers, without the files whose loss is accepted with that."""
+    for suffix, lost in (LEFT_SUFFIX, list(lost_outputs(source, cwd))), (LOGS_SUFFIX, emptied_logs(source, cwd)):
+        if kept := [line for line in _lines(source + suffix) if line[0] not in lost]:
+            with open(opened + suffix, "w") as file:
+                file.writelines(f"\n{json.dumps(line)}" for line in kept)
 
 
 def _size_of(path: str) -> int:

@@ -73,6 +73,7 @@ class Identity:
         indirect, omitted = indirect_settings([reach, initializer], variables.values(), texts)
         environment = {**{f"${name}": value for name, value in environment_of(texts).items()}, **indirect}
         clients = _named_clients([*reach.objects, *(value for _, value in rows.clients.values())], variables)
+        paths = _paths_of(reach, variables)
         self.fields = {
             "title": self.title,
             "text": _digest(getattr(inner, "__qualname__", type(inner).__qualname__), code and _text_of(code)),
@@ -80,7 +81,7 @@ class Identity:
             "values": Reach([[name, value] for name, value in bound if _is_plain(value, 0)], is_pickled=True).digest,
             "code": _digest(reach.digest, [one.digest for one in described]),
             "settings": {**environment, **_settings_of(clients), **class_digests(rows.classes), "initializer": initializer.digest},
-            "paths": _paths_of(reach, variables),
+            "paths": paths,
             "objects": _digest([one.number for one in described]),
             "variables": {name: _digest(digest, getattr(_objects.get(id(variables[name])), "digest", "")) for name, digest in digests.items()},
         }
@@ -92,6 +93,7 @@ class Identity:
             self.fields["fields"] = {**{name: digest for name, digest in fields.items() if digest}, **variable_digests(omitted), **text_digests(keys)}
         with suppress(Exception):
             found = normalize(self._functions, self.reads, cache, _is_compared, is_pickled=True, folder=os.getcwd())
+            self.fields["unreadPaths"] = sorted(set(paths).difference(_all_paths(reach, variables, found.reads)))
             own_clients = {name: one for name, one in clients.items() if id(one) not in rows.clients}
             normalized = _normalized(found, environment, own_clients)
             if normalized["assigned"]:
@@ -144,15 +146,20 @@ def class_digests(classes: set[type]) -> dict[str, str]:
 
 
 def _paths_of(reach: Reach, variables: dict[str, Any]) -> list[str]:
+    paths = _all_paths(reach, variables, Reads())
+    return paths if len(paths) <= PATHS_MAX else sorted(paths, key=os.path.exists, reverse=True)[:PATHS_MAX]
+
+
+def _all_paths(reach: Reach, variables: dict[str, Any], reads: Reads) -> list[str]:
     """Returns the paths that the function may name. Settings are often the attributes of an object, as with argparse, or the items of a dictionary."""
     values = [*reach.texts, *variables.values()]
-    values += [part for one in variables.values() if type(one).__name__ == "Namespace" for part in vars(one).values()]
-    values += [one[key] for one in variables.values() if type(one) is dict for key in reach.texts if key in one]
+    fields = [(one, key, part) for one in variables.values() if type(one).__name__ == "Namespace" for key, part in vars(one).items()]
+    fields += [(one, key, one[key]) for one in variables.values() if type(one) is dict for key in reach.texts if key in one]
+    values += [part for one, key, part in fields if not reads.is_unread(one, key)]
     texts = sorted({os.fsdecode(one) for one in values if isinstance(one, (str, PurePath))})
     # The text before a variable of an f-string names a folder.
     texts += [text.rpartition("/")[0] for text in texts if "/" in text and not os.path.lexists(text) and "." not in text.rpartition("/")[2]]
-    paths = [os.path.abspath(text) for text in texts if PATH.fullmatch(text)]
-    return paths if len(paths) <= PATHS_MAX else sorted(paths, key=os.path.exists, reverse=True)[:PATHS_MAX]
+    return [os.path.abspath(text) for text in texts if PATH.fullmatch(text)]
 
 
 def _named_clients(objects: list[Any], variables: dict[str, Any]) -> dict[str, Any]:
