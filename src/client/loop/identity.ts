@@ -11,7 +11,7 @@ import { classNameOf, Digester, digestOf, fieldsOf, isPlainObject } from './dige
 import { normalize } from './normalized.ts';
 import type { OpenCall } from './protocol.ts';
 import { type Reach, withoutComments } from './reach.ts';
-import { readsOf } from './reads.ts';
+import { type Reads, readsOf } from './reads.ts';
 import { type CallSite, type Setup, withSetup } from './setup.ts';
 
 /** The number of paths is limited, because the node polls the size of each. */
@@ -74,11 +74,11 @@ export function identityOf(
   const settings = { ...settingsOf(reach, clients), ...computedVariables(reach) };
   // An object that cannot be compared may be made from an unread field, as a database from its path.
   const isCompared = (one: object): boolean => 'write' in one || textsOf(one, SETTING_DEPTH).length > 0;
-  const direct = [...reach.objects].every(isCompared) ? readsOf(mapper, [...clients, ...firstRows]) : new Map();
+  const direct: Reads = [...reach.objects].every(isCompared) ? readsOf(mapper, [...clients, ...firstRows]) : new Map();
   const reads = direct.size === 0 ? direct : withSetup(direct, findSetup());
   const keys = keysNamedBy(source ?? '');
   const paths = pathsOf(reach);
-  const read = new Set(pathsIn(reach.textsIn(({ owner, name }) => reads.get(owner)?.named.has(name) ?? true)));
+  const read = new Set(pathsIn(reach.textsIn(({ owner, name }) => direct.get(owner)?.named.has(name) ?? true)));
   return {
     title: mapper.name || basename(caller ?? 'map'),
     text: digestOf(text),

@@ -228,6 +228,19 @@ test('a mapper that fills an array is not skipped unasked', async () => {
   });
 });
 
+test('an emptied file that only an unread field names is named, and does not count', nightly(), async () => {
+  const { run } = project(`
+    import fs from 'node:fs';
+    const config = { model: 'small', out: 'out.csv' };
+    const rows = [1, 2, 3].map((out) => ({ out }));
+    const ask = (row) => (called(row.out), config.model + row.out);
+    fs.writeFileSync(config.out, '');
+    for await (const answer of mapIterable(rows, ask, { concurrency: 1 })) fs.appendFileSync(config.out, answer);
+    process.exitCode = Number(process.env.CODE ?? 0);`);
+  await run({ CODE: '1' });
+  expect(await run()).toMatchObject({ code: 0, calls: [], stderr: expect.stringMatching(/Verified.*out\.csv/) });
+});
+
 test('rows whose output the script has emptied are not skipped unasked', nightly(), async () => {
   const { run } = project(`
     import fs from 'node:fs';

@@ -57,8 +57,26 @@ export const KEY_MODES: readonly (readonly [text: string, mode: string])[] = [
   [`Bearer sk_test_${SECRET}`, 'test'],
   [`live_${SECRET}`, 'live'],
   [`rk_test_${SECRET} rk_live_${SECRET}`, 'live test'],
+  [`PAYSECK_TEST-${SECRET}`, 'TEST'],
+  [`Test_${SECRET}`, 'TEST'],
   [`contest_${SECRET}`, ''],
   ['test_rows.csv', ''],
+];
+
+/** An earlier release has recorded no mode for `TEST`. */
+export const MODE_CHANGES: readonly (readonly [former: string, present: string, isOther: boolean])[] = [
+  ['test', 'live', true],
+  ['live', 'test', true],
+  ['live', 'TEST', true],
+  ['test', 'none', true],
+  ['TEST', 'none', true],
+  ['live test', 'live', true],
+  ['TEST', 'TEST', false],
+  ['test', 'TEST', false],
+  ['', 'TEST', false],
+  ['live', 'TEST live', false],
+  ['live', 'none', false],
+  ['none', 'live', false],
 ];
 
 export const LOGS: readonly (readonly [path: string, variable: string, isLog: boolean])[] = [

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { JOB_IDS, SCRATCH_FOLDERS } from '../../../src/base/system/assigned-variables.ts';
 import { PACKAGE_DIR } from '../../../src/base/system/package.ts';
-import { isCredential, keyModeOf } from '../../../src/base/text/credentials.ts';
+import { isCredential, isOtherMode, keyModeOf } from '../../../src/base/text/credentials.ts';
 import { identityOf } from '../../../src/client/loop/identity.ts';
 import { Masker } from '../../../src/client/loop/masker.ts';
 import { Mutations } from '../../../src/client/loop/mutations.ts';
@@ -14,7 +14,7 @@ import { Reach } from '../../../src/client/loop/reach.ts';
 import { setupOf } from '../../../src/client/loop/setup.ts';
 import { isLog } from '../../../src/run/versions/folder-search.ts';
 import { testDirectory } from '../../support/test-directory.ts';
-import { ENVIRONMENT, KEY_MODES, LOGS, MASKED_TEXTS, VARIABLES } from './masked-texts.ts';
+import { ENVIRONMENT, KEY_MODES, LOGS, MASKED_TEXTS, MODE_CHANGES, VARIABLES } from './masked-texts.ts';
 
 type Mapper = () => unknown;
 type Make = (config: { readonly lang: string; readonly size: number }) => Mapper;
@@ -70,6 +70,7 @@ test('only credentials and assigned values are masked', () => {
 test('credentials, the modes of keys and logs are recognized as in Python', () => {
   for (const [name, value, expected] of VARIABLES) expect(isCredential(name, value, 'setting'), value).toBe(expected);
   for (const [text, mode] of KEY_MODES) expect(keyModeOf(text), text).toBe(mode);
+  for (const [from, to, isOther] of MODE_CHANGES) expect(isOtherMode(from, to), `${from} to ${to}`).toBe(isOther);
   for (const [path, variable, expected] of LOGS) expect(isLog(path, variable), path).toBe(expected);
 });
 

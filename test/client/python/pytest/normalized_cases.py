@@ -20,7 +20,7 @@ from polarisd._resumable.digests import Digester
 from polarisd._resumable.identity import Identity
 from polarisd._resumable.mutations import Mutations
 from polarisd.code import _normalized, _setup
-from polarisd.code._credentials import is_credential, key_mode_of
+from polarisd.code._credentials import is_credential, is_other_mode, key_mode_of
 from polarisd.code._logs import is_log
 from polarisd.code._masker import Masker
 
@@ -225,13 +225,15 @@ def check_mutations():
     assert changed_by(lambda row: client.pool.append(row)) == ["client"]
 
 
-def check_shared_cases(texts, variables, modes, logs):
+def check_shared_cases(texts, variables, modes, mode_changes, logs):
     for name, text, *masked in texts:
         assert [Masker().mask(text, name)] == (masked or [text]), text
     for name, value, expected in variables:
         assert is_credential(name, value, "environment") == expected, value
     for text, mode in modes:
         assert key_mode_of(text) == mode, text
+    for former, present, expected in mode_changes:
+        assert is_other_mode(former, present) == expected, (former, present)
     for path, variable, expected in logs:
         assert is_log(path, variable) == expected, path
 
