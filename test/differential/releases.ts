@@ -93,6 +93,13 @@ const FAULTS_OF_VERSION_11: readonly KnownFault[] = [
 ];
 
 /** docs/reference/releases.md lists these changes. */
+const SINCE_VERSION_12: readonly Change[] = [
+  {
+    name: 'reuse runs the rows with newer answers again',
+    explains: ({ command, present }) => command.flags.includes('reuse') && /have older answers/.test(present.stderr),
+  },
+];
+
 const SINCE_VERSION_11: readonly Change[] = [
   {
     name: 'reuse keeps the answers of an interrupted job, or is refused',
@@ -206,20 +213,23 @@ const SINCE_VERSION_8: readonly Change[] = [
 ];
 
 export const RELEASES: Readonly<Record<string, Release>> = {
-  c9c8a9aa: { canPlay: () => true, changes: [BREAKS_RULE] },
+  c9c8a9aa: { canPlay: () => true, changes: [BREAKS_RULE, ...SINCE_VERSION_12] },
   '3bb0646e': {
     canPlay: () => true,
-    changes: [{ ...BREAKS_RULE, seed: 2_380 }, ...SINCE_VERSION_11],
+    changes: [{ ...BREAKS_RULE, seed: 2_380 }, ...SINCE_VERSION_11, ...SINCE_VERSION_12],
     faults: FAULTS_OF_VERSION_11,
   },
-  df2a3bde: { canPlay: ({ seed }) => !isReplaySeed(seed), changes: [...SINCE_VERSION_10, ...SINCE_VERSION_11] },
+  df2a3bde: {
+    canPlay: ({ seed }) => !isReplaySeed(seed),
+    changes: [...SINCE_VERSION_10, ...SINCE_VERSION_11, ...SINCE_VERSION_12],
+  },
   dd1764ae: {
     canPlay: ({ seed }) => !isReplaySeed(seed),
-    changes: [...SINCE_VERSION_9, ...SINCE_VERSION_10, ...SINCE_VERSION_11],
+    changes: [...SINCE_VERSION_9, ...SINCE_VERSION_10, ...SINCE_VERSION_11, ...SINCE_VERSION_12],
   },
   '54b2acac': {
     canPlay: ({ seed, frontEnd, commands }) =>
       seed < FIRST_PLOT_SEED && !isLoop(frontEnd) && commands.every(({ flags }) => !flags.includes('run-name')),
-    changes: [...SINCE_VERSION_8, ...SINCE_VERSION_10, ...SINCE_VERSION_11],
+    changes: [...SINCE_VERSION_8, ...SINCE_VERSION_10, ...SINCE_VERSION_11, ...SINCE_VERSION_12],
   },
 };
