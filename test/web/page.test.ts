@@ -217,6 +217,11 @@ describe('the web page', needs('chromium'), () => {
     await page().getByRole('link', { name: 'Home' }).click();
     await click('Acknowledge');
     await page().getByRole('button', { name: 'Acknowledge' }).waitFor({ state: 'detached' });
+    await page().getByRole('heading', { name: 'Latest jobs' }).waitFor();
+    await page()
+      .getByRole('link', { name: /echo \{row.name\}.* failed/ })
+      .waitFor();
+    expect(await violationsOn(page(), 'latest jobs')).toEqual([]);
     await page().goto(jobPlace);
     await page().getByRole('link', { name: 'Run again with changes' }).click();
     await command.fill('echo {row.zip}');

@@ -1,5 +1,5 @@
 /**
- * The home page: the cluster in one sentence, then only what needs an operator.
+ * The home page: the cluster in one sentence, then what runs or has run last, and what needs an operator.
  */
 
 import type { JSX } from 'preact';
@@ -11,16 +11,19 @@ import type { OverviewJson } from '../../protocol/api/overview.ts';
 import { reasonText } from '../../state/model/reasons.ts';
 import { useMay } from '../data/access.ts';
 import { type Action, drainAction, jobAction, originOptions, retryAction } from '../data/actions.ts';
-import { useFeed } from '../data/feeds.ts';
+import { type Page, useFeed } from '../data/feeds.ts';
 import { linkTo } from '../data/place.ts';
 import { Act, CopiedCommand, useOrigin } from '../parts/act.tsx';
+import { Ago } from '../parts/ago.tsx';
 import { Empty, Loaded } from '../parts/notes.tsx';
 import { Progress } from '../parts/progress.tsx';
+import { JobMark } from '../parts/state-mark.tsx';
 import { jobName, nodesSentence, outlook, workSentence } from '../text/sentences.ts';
 
 const EVERY_MS = 2_000;
-/** Only a few running jobs are shown, since the list of jobs has a page of its own. */
+/** Only a few jobs are shown, since the list of jobs has a page of its own. */
 const RUNNING_SHOWN = 3;
+const LATEST_SHOWN = 8;
 /** Only this many findings show the first error of their job, since each takes a request. */
 const ERRORS_SHOWN = 10;
 
@@ -38,13 +41,18 @@ export function Home(): JSX.Element {
               </h1>
               {jobs.running > 0 ? <Running count={jobs.running} /> : null}
               {findings.length > 0 ? <Findings findings={findings} /> : null}
-              {findings.length === 0 && Object.values(jobs).every((count) => count === 0) ? <FirstJob /> : null}
+              {jobs.running === 0 && hasAny(jobs) ? <Latest /> : null}
+              {findings.length === 0 && !hasAny(jobs) ? <FirstJob /> : null}
             </>
           )}
         </Loaded>
       )}
     </Loaded>
   );
+}
+
+function hasAny(jobs: OverviewJson['jobs']): boolean {
+  return Object.values(jobs).some((count) => count > 0);
 }
 
 /** Lists the first of the running jobs that the headline counts. */
@@ -70,6 +78,34 @@ function Running({ count }: { readonly count: number }): JSX.Element {
         </li>
       ) : null}
     </ul>
+  );
+}
+
+/** Lists the newest jobs of an idle cluster. */
+function Latest(): JSX.Element {
+  const { data } = useFeed<Page<'jobs', JobJson>>(`v1/jobs?limit=${LATEST_SHOWN}`, EVERY_MS);
+  return (
+    <section>
+      <h2>Latest jobs</h2>
+      <ul class="now">
+        {(data?.jobs ?? []).map((job) => (
+          <li key={job.id}>
+            <a class="latest" href={linkTo(['jobs', job.id])} data-row>
+              <span class="name">{jobName(job)}</span>
+              <JobMark job={job} />
+              <span class="quiet">
+                <Ago at={job.finishedAt ?? job.createdAt} />
+              </span>
+            </a>
+          </li>
+        ))}
+        {data?.next ? (
+          <li>
+            <a href={linkTo(['jobs'])}>all jobs</a>
+          </li>
+        ) : null}
+      </ul>
+    </section>
   );
 }
 
