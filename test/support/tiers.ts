@@ -60,6 +60,7 @@ export const CORE_FILES: readonly string[] = [
   'test/http/jobs.test.ts',
   'test/http/verify.test.ts',
   // These start real clusters of three nodes, and kill the leader or a worker.
+  'test/cluster/client-and-master.test.ts',
   'test/cluster/lost-leader.test.ts',
   'test/cluster/lost-worker.test.ts',
   // These call `polaris run`.
