@@ -35,7 +35,6 @@ if (!names.every((name) => name in SCENES)) throw new Error(`the scenes are: ${O
 const bin =
   process.env['KUBERNETES_BIN'] ??
   execFileSync(join(PACKAGE_DIR, '.ci/install-kubernetes'), { encoding: 'utf8' }).trim();
-if (bin === '') throw new Error('KUBERNETES_BIN must name a folder with etcd and Kubernetes');
 const release = installRelease(LAST_RELEASE);
 
 for (const scene of names) {

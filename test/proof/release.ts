@@ -17,9 +17,7 @@ export function extractRelease(commit: string, dir: string): void {
 
 /** Returns the path of its built checkout, which is cached outside the project. */
 export function installRelease(commit: string): string {
-  const tree = execFileSync(join(PACKAGE_DIR, '.ci/install-release'), [commit], { encoding: 'utf8' }).trim();
-  if (tree === '') throw new Error(`the release ${commit} needs a clone with the whole history`);
-  return tree;
+  return execFileSync(join(PACKAGE_DIR, '.ci/install-release'), [commit], { encoding: 'utf8' }).trim();
 }
 
 export function programOf(tree: string): string {

@@ -1,6 +1,6 @@
 /**
  * The one way to skip a test: `test('…', needs('redis-server'), …)`, or the same for a `describe`. The run ends with a
- * list of what was missing (skip-list.ts).
+ * list of what was missing, and in CI fails unless only the machine lacks it (skip-list.ts).
  */
 import { spawnSync } from 'node:child_process';
 import { accessSync, constants, existsSync } from 'node:fs';
@@ -119,7 +119,7 @@ const REQUIREMENTS = {
   Linux: { isMet: () => process.platform === 'linux', startsNoProcess: true },
   pythons: {
     isMet: () => process.env['PYTHONS'] !== undefined,
-    hint: 'PYTHONS names the folder that .ci/install-pythons fills',
+    hint: 'PYTHONS names the folder that .ci/install-all fills',
   },
   release: {
     isMet: () => process.env['RELEASE'] !== undefined,
@@ -131,13 +131,27 @@ const REQUIREMENTS = {
     isFurtherKind: true,
   },
   'S3 server': {
-    isMet: () => process.env['POLARIS_TEST_S3'] !== undefined,
-    hint: 'POLARIS_TEST_S3=http://KEY:SECRET@127.0.0.1:PORT/BUCKET',
-    startsNoProcess: true,
+    isMet: () => (process.env['POLARIS_TEST_S3'] ?? process.env['MINIO']) !== undefined,
+    hint: 'MINIO names the program, or POLARIS_TEST_S3=http://KEY:SECRET@127.0.0.1:PORT/BUCKET',
+    isFurtherKind: true,
   },
 } as const satisfies Record<string, Requirement>;
 
 export type Need = keyof typeof REQUIREMENTS;
+
+/** No installation provides these: they are privileges, or properties of the kernel, the hardware or Node.js. */
+const OF_MACHINE: readonly Need[] = [
+  ...(['strace', 'strace -p', 'mount', 'loop device', 'unshare', 'namespaces', 'cgroup v1', 'hidden /proc'] as const),
+  ...(['Linux', '/proc', 'process list', 'ps', 'autogroups', 'I/O accounting', 'counted writes', '::1'] as const),
+  ...(['two cores', 'portable Node.js'] as const),
+];
+
+export const isNeed = (name: string): name is Need => Object.hasOwn(REQUIREMENTS, name);
+
+/** Whether .ci/install-all provides it for this tier, which is `gate` or `all`. */
+export function isInstalledFor(tier: string, need: Need): boolean {
+  return !OF_MACHINE.includes(need) && (tier === 'all' || !requirementOf(need).isFurtherKind);
+}
 
 const requirementOf = (need: Need): Requirement => REQUIREMENTS[need];
 const probed = new Map<Need, boolean>();

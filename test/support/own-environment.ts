@@ -20,9 +20,10 @@ const KEPT = [
   // Programs are found and loaded through these. own-folder.ts replaces HOME after the build.
   ...['PATH', 'HOME', 'TMPDIR', 'LD_LIBRARY_PATH', 'DYLD_LIBRARY_PATH'],
   // These name the programs that some tests need.
-  ...['CHROMIUM', 'MYSQLD', 'PG_BIN', 'POLARIS_TEST_S3', 'PYTHON', 'PYTHONS', 'RELEASE', 'RELEASE_9'],
+  ...['CHROMIUM', 'MINIO', 'MYSQLD', 'PG_BIN', 'POLARIS_TEST_S3', 'PYTHON', 'PYTHONS', 'RELEASE', 'RELEASE_9'],
   // These choose what the tests do.
-  ...['DIST_IS_BUILT', 'DIST_IS_FRESH', 'FC_RUNS', 'FC_SEED', 'REWRITE', 'SEED', 'SEEDS', 'TEST', 'TEST_TIER'],
+  ...['DIST_IS_BUILT', 'DIST_IS_FRESH', 'INSTALLED_TIER'],
+  ...['FC_RUNS', 'FC_SEED', 'REWRITE', 'SEED', 'SEEDS', 'TEST', 'TEST_TIER'],
 ];
 
 const FIXED = {

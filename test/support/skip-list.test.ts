@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { skipList } from './skip-list.ts';
+import { skipList, uninstalledNeeds } from './skip-list.ts';
 
 test('skipped tests are counted by what they miss, and by file', () => {
   const list = skipList([
@@ -18,4 +18,11 @@ test('skipped tests are counted by what they miss, and by file', () => {
 
 test('tests that a filter left out are not listed', () => {
   expect(skipList([{ file: 'a.test.ts', missing: [] }])).toBe('');
+});
+
+test('only a program that was to be installed fails the run', () => {
+  const skipped = [{ file: 'a.test.ts', missing: ['postgres', 'mount', 'mariadbd'] as const }];
+  expect(uninstalledNeeds(skipped, undefined)).toEqual([]);
+  expect(uninstalledNeeds(skipped, 'gate')).toEqual(['postgres']);
+  expect(uninstalledNeeds(skipped, 'all')).toEqual(['mariadbd', 'postgres']);
 });

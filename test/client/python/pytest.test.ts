@@ -7,7 +7,7 @@ import { delimiter, join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { PROGRAM } from '../../../chaos/cluster.ts';
 import { PACKAGE_DIR } from '../../../src/base/system/package.ts';
-import { needs, PANDAS_PYTHON } from '../../support/needs.ts';
+import { isNeed, needs, PANDAS_PYTHON } from '../../support/needs.ts';
 import { testDirectory } from '../../support/test-directory.ts';
 import { casesOfTier, IS_NIGHTLY } from '../../support/tiers.ts';
 
@@ -31,8 +31,8 @@ function compiledPackage(python: string): string {
   return packageCopy;
 }
 
-/** Resolves with the output of a Python that fails, or with null. */
-function failureOf(python: string, argsIn: (cwd: string) => readonly string[]): Promise<string | null> {
+/** Resolves with the output of a Python that succeeds. */
+function outputOf(python: string, argsIn: (cwd: string) => readonly string[]): Promise<string> {
   const cwd = testDirectory();
   writeFileSync(join(cwd, 'polaris'), `#!/bin/sh\nexec "${process.execPath}" "${PROGRAM}" "$@"\n`, { mode: 0o755 });
   const env = {
@@ -40,16 +40,22 @@ function failureOf(python: string, argsIn: (cwd: string) => readonly string[]): 
     PATH: `${cwd}${delimiter}${process.env['PATH']}`,
     PYTHONPATH: compiledPackage(python),
   };
-  return new Promise((resolve) => {
-    execFile(python, argsIn(cwd), { cwd, env }, (error, stdout, stderr) => resolve(error && stdout + stderr));
+  return new Promise((resolve, reject) => {
+    execFile(python, argsIn(cwd), { cwd, env }, (error, stdout, stderr) =>
+      error === null ? resolve(stdout) : reject(new Error(stdout + stderr)),
+    );
   });
 }
 
 for (const file of readdirSync(FOLDER).filter((name) => /^test_.*\.py$/.test(name))) {
-  test(file, needs('pytest'), async () => {
-    const args = ['-m', 'pytest', '-q', '-p', 'no:cacheprovider', join(FOLDER, file)];
+  test(file, needs('pytest'), async ({ task }) => {
+    const args = ['-m', 'pytest', '-q', '-rfEs', '-p', 'no:cacheprovider', join(FOLDER, file)];
     if (!IS_NIGHTLY) args.push('-m', 'not nightly');
-    expect(await failureOf(PANDAS_PYTHON, (cwd) => [...args, `--basetemp=${cwd}/tmp`])).toBeNull();
+    const output = await outputOf(PANDAS_PYTHON, (cwd) => [...args, `--basetemp=${cwd}/tmp`]);
+    // The reason of a skip must be the name of a need, which the end of the run then lists.
+    const reasons = Array.from(output.matchAll(/^SKIPPED \[\d+\] \S+: (.*)$/gm), ([, reason = '']) => reason);
+    task.meta.missing = reasons.filter(isNeed);
+    expect(reasons).toEqual(task.meta.missing);
   });
 }
 
@@ -60,7 +66,7 @@ for (const version of casesOfTier(['oldest', 'newest'])) {
     async () => {
       const python = join(process.env['PYTHONS']!, version, 'bin/python');
       const args = [join(FOLDER, 'loop_programs.py'), '0', IS_NIGHTLY ? '1000' : '15'];
-      expect(await failureOf(python, () => args)).toBeNull();
+      await expect(outputOf(python, () => args)).resolves.toBeTypeOf('string');
     },
   );
 }

@@ -83,7 +83,7 @@ class Project:
 
     def nodes(self):
         if not os.path.exists(f"/proc/{os.getppid()}"):
-            pytest.skip("needs a /proc that shows other processes")
+            pytest.skip("/proc")
         found = []
         for pid in filter(str.isdigit, os.listdir("/proc")):
             with suppress(OSError):

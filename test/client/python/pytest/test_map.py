@@ -32,7 +32,7 @@ def script(tmp_path: Path) -> Script:
 
 def processes_in(folder: Path) -> list[str]:
     if not os.path.exists(f"/proc/{os.getppid()}"):
-        pytest.skip("needs a /proc that shows other processes")
+        pytest.skip("/proc")
 
     def is_there(pid: str) -> bool:
         try:

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-pytestmark = pytest.mark.skipif("RELEASE" not in os.environ, reason="RELEASE names the checkout that .ci/install-release builds")
+pytestmark = pytest.mark.skipif("RELEASE" not in os.environ, reason="release")
 
 SCRIPT = """
 def make(row):
