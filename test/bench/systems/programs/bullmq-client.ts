@@ -4,7 +4,8 @@ import { FlowProducer, Queue, QueueEvents } from 'bullmq';
 import { batchesOf } from './job.ts';
 import { logError, serveJobs } from './serve-jobs.ts';
 
-const POLL_MS = 20;
+/** The clients of the other systems are told of the end at once. */
+const POLL_MS = 5;
 
 const connection = { host: '127.0.0.1', port: Number(process.argv[2]), maxRetriesPerRequest: null };
 const queue = new Queue('batches', { connection }).on('error', logError);
