@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import { onTestFinished, vi } from 'vitest';
 
@@ -42,9 +42,12 @@ export async function silentNode(): Promise<SilentNode> {
   return { address: `127.0.0.1:${port}`, silence };
 }
 
-/** Runs a call with a fake `setTimeout`, and polls the sockets between its steps. Fails after `limitMs` of fake time. */
+/**
+ * Runs a call with a fake `setTimeout`, and polls the sockets between its steps. Fails after `limitMs` of fake time.
+ * The timers of `node:timers/promises` stay real. Each step waits for the shortest one, so that it lasts only one step.
+ */
 export async function inFakeTime<T>(limitMs: number, call: () => Promise<T>): Promise<T> {
-  const stepMs = 10;
+  const stepMs = 50;
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   try {
     let isSettled = false;
@@ -54,7 +57,7 @@ export async function inFakeTime<T>(limitMs: number, call: () => Promise<T>): Pr
     result.catch(() => {});
     for (let elapsedMs = 0; !isSettled; elapsedMs += stepMs) {
       if (elapsedMs > limitMs) throw new Error(`the call still waits after ${limitMs} ms`);
-      await nextTurn();
+      await sleep(0);
       vi.advanceTimersByTime(stepMs);
     }
     return await result;

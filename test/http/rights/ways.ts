@@ -294,6 +294,7 @@ export const FIELD_WAYS: Readonly<Record<string, FieldWay>> = {
   input: refers(() => ({ name: MAIL, input: NAMES.dataset })),
   reuse: refers(({ endedJob }) => ({ name: MAIL, input: NAMES.dataset, reuse: endedJob })),
   loose: refers(({ endedJob }) => ({ name: MAIL, input: NAMES.dataset, reuse: endedJob, loose: true })),
+  rerunAt: refers(({ endedJob }) => ({ name: MAIL, input: NAMES.dataset, reuse: endedJob, rerunAt: [[0, 1]] })),
   files: refers(() => ({ name: MAIL, input: NAMES.dataset, files: NAMES.dataset })),
   from: refers(() => ({ name: MAIL, input: NAMES.stream, from: 'first' })),
   planned: refers(({ version }) => ({
