@@ -5,10 +5,8 @@ import { Int32, Int64, LargeUtf8, type RecordBatch, Uint32, Uint64, Utf8 } from 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { KIB } from '../../src/base/units.ts';
-import { sourceOf } from '../../src/data/arrow/sources.ts';
 import type { CsvStyle } from '../../src/data/text/csv-style.ts';
 import { writeCsv } from '../../src/data/text/csv-writer.ts';
-import { inLargePieces } from '../../src/data/text/text-writer.ts';
 import { batchesOf, bytesOfAll, collect, tableOf } from './arbitrary.ts';
 
 async function written(batch: RecordBatch, style: CsvStyle = {}): Promise<Buffer> {
@@ -50,10 +48,9 @@ test('a character that is split between two cells is replaced in both', async ()
   expect(await written(batch)).toEqual(Buffer.from('a\ufffd\n\ufffdb\n'));
 });
 
-test('pieces stay valid after later ones are written, and may be joined', async () => {
+test('pieces stay valid after later ones are written', async () => {
   const values = Array.from({ length: 2_000 }, (_, row) => String(row).padEnd(KIB, 'x'));
   const pieces = await collect(writeCsv(batchesOf(tableOf({ text: { type: new Utf8(), values } }).batch), {}, false));
-  const joined = await collect(inLargePieces(sourceOf(...pieces)));
-  expect(joined.length).toBeLessThan(pieces.length / 4);
-  expect(String(Buffer.concat(joined))).toBe(`${values.join('\n')}\n`);
+  expect(pieces.length).toBeGreaterThan(1);
+  expect(String(Buffer.concat(pieces))).toBe(`${values.join('\n')}\n`);
 });

@@ -7,7 +7,7 @@
  * Invariant: a reader gets all batches that were written, or a prefix followed by an error. A stream without its end
  * marker is an error, because a broken connection looks the same.
  */
-import type { Schema } from 'apache-arrow';
+import type { RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { BATCH_BYTES_MAX, BLOB_BYTES_MAX, WHOLE_BATCH_BYTES_MAX } from '../../base/limits.ts';
 import { MIB } from '../../base/units.ts';
@@ -195,6 +195,15 @@ export async function* writeArrowStream(
   }
   if (encoder === null) throw new PolarisError('BAD_SCHEMA', 'There is no batch, so the columns are unknown.');
   yield Buffer.concat((encoder as ArrowEncoder).end());
+}
+
+/** Returns a whole stream of one batch. Most parts are views of the batch's buffers. */
+export function streamParts(given: RecordBatch): Uint8Array[] {
+  const batch = plainBatch(given);
+  const encoder = ArrowEncoder.stream(batch.schema);
+  const parts = encoder.start();
+  for (const part of batch.numRows === 0 ? [] : cutBatch(batch)) parts.push(...encoder.batch(part));
+  return [...parts, ...encoder.end()];
 }
 
 function* lendJoined(chunks: readonly Uint8Array[]): Generator<Uint8Array> {

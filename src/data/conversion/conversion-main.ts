@@ -7,20 +7,16 @@ import { parentPort } from 'node:worker_threads';
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { saveCodeCache } from '../../base/system/compiled-code.ts';
-import { MIB } from '../../base/units.ts';
 import { readArrowStream, writeArrowStream } from '../arrow/arrow-stream.ts';
 import { type BatchSource, type ByteSource, sourceOf } from '../arrow/sources.ts';
 import { formatOf } from '../formats.ts';
 import { takingTurns } from '../taking-turns.ts';
-import { inLargePieces } from '../text/text-writer.ts';
 import { Link } from './link.ts';
-import type { FromThread, Order, ReadTask, ToThread } from './messages.ts';
+import type { FromThread, Order, Piece, ReadTask, ToThread } from './messages.ts';
 import { convertAppend, convertUpload } from './read-body.ts';
 
 /** The time between two reports of progress. A client is notified less often. */
 const PROGRESS_MS = 100;
-/** The link copies what it sends, so the page of a large value is sent in pieces. */
-const PIECE_BYTES = 4 * MIB;
 
 type NodeLink = Link<FromThread, ToThread>;
 
@@ -41,7 +37,7 @@ async function work({ task, port }: Order): Promise<void> {
   saveCodeCache();
 }
 
-async function read(link: NodeLink, task: ReadTask): Promise<FromThread> {
+async function read(link: NodeLink, task: ReadTask): Promise<Exclude<FromThread, Piece>> {
   const store = async (file: ByteSource): Promise<void> => {
     link.post({ kind: 'file-begun' });
     try {
@@ -65,16 +61,11 @@ async function read(link: NodeLink, task: ReadTask): Promise<FromThread> {
   return { kind: 'read', table };
 }
 
-async function write(link: NodeLink, mediaType: string): Promise<FromThread> {
+async function write(link: NodeLink, mediaType: string): Promise<Exclude<FromThread, Piece>> {
   async function* batches(): BatchSource {
     for await (const stream of piecesOf(link)) yield* readArrowStream(sourceOf(stream));
   }
-  const format = formatOf(mediaType);
-  const pieces = takingTurns(must(format.write, 'the format can be written')(batches()));
-  for await (const whole of format.isText === true ? inLargePieces(pieces) : pieces) {
-    for (let at = 0; at < whole.length; at += PIECE_BYTES)
-      await link.send({ kind: 'piece', piece: whole.subarray(at, at + PIECE_BYTES) });
-  }
+  await link.sendJoined(takingTurns(must(formatOf(mediaType).write, 'the format can be written')(batches())));
   return { kind: 'written' };
 }
 

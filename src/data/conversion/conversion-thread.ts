@@ -12,7 +12,6 @@
 import { MessageChannel, Worker } from 'node:worker_threads';
 import { errorCodeOf, errorText, PolarisError } from '../../base/errors.ts';
 import { builtPath } from '../../base/system/package.ts';
-import type { ByteSource } from '../arrow/sources.ts';
 import { Link } from './link.ts';
 import type { FromThread, Order, Task, ToThread } from './messages.ts';
 
@@ -45,10 +44,14 @@ export class ConversionThread {
     busy.set(this.#worker, (busy.get(this.#worker) ?? 0) + 1);
   }
 
-  /** Sends the input of the task as fast as the thread takes it. An error of the source fails the task. */
-  feed(source: ByteSource): void {
+  /**
+   * Sends the input of the task as fast as the thread takes it. An error of the source fails the task.
+   *
+   * @param source yields each piece whole or in parts
+   */
+  feed(source: AsyncIterable<Uint8Array | readonly Uint8Array[]>): void {
     const sendAll = async (): Promise<void> => {
-      for await (const piece of source) await this.#link.send({ kind: 'piece', piece });
+      for await (const piece of source) await this.#link.send(piece instanceof Uint8Array ? [piece] : piece);
       this.#link.post({ kind: 'end' });
     };
     this.#feeding = sendAll().catch((thrown: unknown) => this.fail(thrown));

@@ -14,9 +14,9 @@ import { join } from 'node:path';
 import type { RecordBatch } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
 import { KIB, MIB } from '../../base/units.ts';
-import { readArrowStream, writeArrowStream } from '../arrow/arrow-stream.ts';
+import { readArrowStream, streamParts } from '../arrow/arrow-stream.ts';
 import { batchBytes } from '../arrow/batch-cutter.ts';
-import { type BatchSource, type ByteSource, bytesOf, resumed, sourceOf } from '../arrow/sources.ts';
+import { type BatchSource, type ByteSource, resumed } from '../arrow/sources.ts';
 import { type Format, type FormatName, formatOf } from '../formats.ts';
 import { PARQUET_GROUP_ROWS } from '../parquet/parquet-writer.ts';
 import { takingTurns } from '../taking-turns.ts';
@@ -300,8 +300,8 @@ export async function* writeTable(
       : { bytes: storedBytes, batches: source };
   if (!isLarge(bytes)) return yield* takingTurns(must(write, 'the format can be written')(batches));
   const thread = new ConversionThread({ kind: 'write', mediaType: mediaTypes[0]! });
-  async function* streams(): ByteSource {
-    for await (const batch of batches) yield await bytesOf(writeArrowStream(sourceOf(batch)));
+  async function* streams(): AsyncGenerator<Uint8Array[]> {
+    for await (const batch of batches) yield streamParts(batch);
   }
   try {
     thread.feed(streams());

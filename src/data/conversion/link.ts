@@ -5,7 +5,7 @@
  */
 import type { MessagePort } from 'node:worker_threads';
 import { KIB, MIB } from '../../base/units.ts';
-import type { ByteSource } from '../arrow/sources.ts';
+import { type ByteSource, joinInto, sizeOf } from '../arrow/sources.ts';
 
 /** The flow-control window fits one batch, so one side can produce a batch while the other handles the previous one. */
 const WINDOW_BYTES = 6 * MIB;
@@ -39,9 +39,14 @@ export class Link<Sent extends Message, Received extends Message> {
     });
   }
 
-  /** Resolves when the window has room for the next message. @throws the reason of `close` */
-  async send(message: Sent): Promise<void> {
-    this.post(message);
+  /**
+   * Sends the parts as one piece, and resolves when the window has room for the next. They are copied once and that
+   * copy is transferred, since most are views of memory that is still in use.
+   *
+   * @throws the reason of `close`
+   */
+  async send(parts: readonly Uint8Array[]): Promise<void> {
+    this.#transfer({ kind: 'piece', piece: copyOf(parts) });
     await this.#untilRoom();
   }
 
@@ -69,15 +74,12 @@ export class Link<Sent extends Message, Received extends Message> {
         }
       }
     } finally {
-      if (filled > 0) this.#transfer({ kind: 'piece', piece: copyOf(joined.subarray(0, filled)) });
+      if (filled > 0) this.#transfer({ kind: 'piece', piece: copyOf([joined.subarray(0, filled)]) });
     }
   }
 
-  /**
-   * A piece is copied once and that copy is transferred, since most pieces are views of memory that is still in use.
-   */
-  post(message: Sent): void {
-    this.#transfer(message.piece === undefined ? message : { ...message, piece: copyOf(message.piece) });
+  post(message: Exclude<Sent, { readonly kind: 'piece' }>): void {
+    this.#transfer(message);
   }
 
   /** @throws the reason of `close` */
@@ -119,10 +121,8 @@ export class Link<Sent extends Message, Received extends Message> {
   }
 }
 
-function copyOf(piece: Uint8Array): Uint8Array {
-  const copy = Buffer.allocUnsafeSlow(piece.length);
-  copy.set(piece);
-  return copy;
+function copyOf(parts: readonly Uint8Array[]): Uint8Array {
+  return joinInto(Buffer.allocUnsafeSlow(sizeOf(parts)), parts);
 }
 
 function bytesOf({ piece }: Message): number {

@@ -3,7 +3,7 @@
  */
 import type { Data, RecordBatch, Schema } from 'apache-arrow';
 import { ANSWER_PIECE_CHARACTERS } from '../../base/limits.ts';
-import { KIB, MIB } from '../../base/units.ts';
+import { MIB } from '../../base/units.ts';
 import { batchBytes } from '../arrow/batch-cutter.ts';
 import { plainBatch } from '../arrow/plain-columns.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
@@ -18,8 +18,6 @@ export type TextParts = Iterable<string | Uint8Array>;
 const LARGE_ROW_BYTES = 8 * MIB;
 /** This is a multiple of three, so that the base64 of a slice has no padding. */
 const SLICE_BYTES = 3 * 2 ** 14;
-/** A piece that a thread sends costs the node a message and a write to a socket, however small it is. */
-const LARGE_PIECE_BYTES = 512 * KIB;
 
 export function isLargeRow(batch: RecordBatch): boolean {
   return batch.numRows === 1 && batchBytes(batch) > LARGE_ROW_BYTES;
@@ -73,19 +71,4 @@ export async function* textSource(
     }
   }
   if (pending.length > 0) yield pending.take();
-}
-
-/** Joins the pieces of a text for a receiver in another thread. Pauses of the source are ignored. */
-export async function* inLargePieces(source: ByteSource): ByteSource {
-  let pieces: Uint8Array[] = [];
-  let bytes = 0;
-  for await (const piece of source) {
-    pieces.push(piece);
-    bytes += piece.length;
-    if (bytes < LARGE_PIECE_BYTES) continue;
-    yield pieces.length === 1 ? piece : Buffer.concat(pieces);
-    pieces = [];
-    bytes = 0;
-  }
-  if (bytes > 0) yield Buffer.concat(pieces);
 }
