@@ -172,7 +172,10 @@ async function editedFiles(
   const past = run.pastOf(recorded, runId);
   const { read, unread } = await files.edited(recorded, history, past);
   const ofRows = await history.changed(new Set(call.rowFiles.map(([, path]) => path)), past);
-  const last = new Set([...read, ...ofRows].filter((path) => mayBeOfLastRows(path, past)));
+  // The record says whether rows have written a file that the function itself names.
+  const last = new Set(
+    [...read, ...ofRows].filter((path) => !call.paths.includes(path) && mayBeOfLastRows(path, past)),
+  );
   const ofFunction = read.filter((path) => !last.has(path));
   const newer = new Set(ofRows.filter((path) => !last.has(path)));
   const named = [...unread.slice(0, 1), ...[...last].slice(0, 1)];

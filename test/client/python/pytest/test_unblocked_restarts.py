@@ -52,6 +52,23 @@ list(polarisd.resumable(ThreadPoolExecutor(1), parallel=1).map(clean, range(4)))
 
 
 @pytest.mark.nightly
+def test_an_input_that_is_edited_right_after_such_a_kill_still_counts(project):
+    call = LOOP.replace("work,", "slow,")
+    top = """
+def slow(row):
+    while row == 2 and not glob.glob(".polaris/runs/*/seen.json"):
+        time.sleep(0.02)
+    return work(row)
+"""
+    project.write(SCRIPT.format(call=call, top=top, answer='open("rates.txt").read()'))
+    (project.folder / "rates.txt").write_text("old")
+    project.run(crash="2 leased node")
+    (project.folder / "rates.txt").write_text("newer")
+    second = project.run()
+    assert (second.code, second.calls) == (1, []) and "rates.txt has changed" in second.stderr, second
+
+
+@pytest.mark.nightly
 def test_the_temporary_files_of_a_tool_do_not_restart_a_requeued_map(project, tmp_path_factory):
     project.write(SCRIPT.format(call=MAP, top="", answer='os.system("mktemp > /dev/null")'))
     for id, calls in ("700101", 3), ("700102", 0):
