@@ -265,6 +265,20 @@ describe('the values', () => {
     expect(ruleFor(start('1 2 3 4 5', '', { variable: 2, flags: ['reuse'], exit: 1 }))).toBeUndefined();
   });
 
+  test('that two jobs have given differently may be made again, and no others', () => {
+    const again = { variable: 2, flags: ['reuse'] as const, ...naming('$MODEL') };
+    const ruleAfter = (variable: number, calls: string) =>
+      brokenRule(
+        'program',
+        runAll({ variable }),
+        start('1 2 3 4', '1 2?', { variable: 2 }),
+        start('1 2 3 4 5', calls, again),
+      );
+    expect(ruleAfter(1, '1 4 5')).toBeUndefined();
+    expect(ruleAfter(1, '1 2 4 5')).toMatch('reuse sees the job before');
+    expect(ruleAfter(2, '1 4 5')).toMatch('reuse sees the job before');
+  });
+
   test('are not excused by a last line that names what has not changed, or that shows a key', () => {
     expect(ruleAfterKill('loop', naming('$MODEL'))).toMatch('only what has changed');
     expect(ruleAfterKill('loop', { key: 2, ...naming(`$API_TOKEN ${keyOf(KILLED)}`) })).toBe('no message has a key');

@@ -43,9 +43,10 @@ const CALL_RULES: Readonly<Record<string, Rule>> = {
     if (entry === undefined) return null;
     const isRestart = isUnchanged(start, entry) && (entry === ledger.at(-1) || isAtMostOnce(start) || isNamed(start));
     if (!isRestart && !has(start, 'amend')) return null;
-    if (isRefused(start.seen) && (mayGoBack(start, entry, ledger) || hasLostSuccessor(entry, ledger))) return null;
-    if (isRefused(start.seen) && haveSameRows(start, entry)) return 'the command was refused';
-    return repeatsOf(start, entry.done);
+    const contested = contestedRows(start, entry, ledger);
+    const mayRefuse = (contested.length > 0 && isAtMostOnce(start)) || hasLostSuccessor(entry, ledger);
+    if (isRefused(start.seen) && haveSameRows(start, entry) && !mayRefuse) return 'the command was refused';
+    return repeatsOf(start, entry.done, contested);
   },
 
   'a script that has failed keeps its finished map'(start, ledger) {
@@ -89,10 +90,8 @@ const CALL_RULES: Readonly<Record<string, Rule>> = {
     const [before, last] = [ledger.at(-2), ledger.at(-1)];
     if (before?.state !== 'finished' || last?.state !== 'unfinished' || last.seen.exit !== 'killed') return null;
     if (!canReuse(start) || !has(start, 'reuse') || !isUnchanged(start, before)) return null;
-    return repeatsOf(
-      start,
-      before.done.filter((row) => last.effects.has(row)),
-    );
+    const begun = before.done.filter((row) => last.effects.has(row));
+    return repeatsOf(start, begun, contestedRows(start, last, ledger));
   },
 
   'at-most-once is refused if the latest record was removed'(start, ledger) {
@@ -172,12 +171,13 @@ function isUnchanged(start: Start, entry: Entry): boolean {
   return !(['code', 'data', 'comment', 'account'] as const).some(differs);
 }
 
-/** Whether `reuse` could take an older job that has given other answers than this entry. */
-function mayGoBack(start: Start, entry: Entry, ledger: Ledger): boolean {
-  const hasOtherAnswers = ({ command, done }: Entry) =>
-    done.some((row) => entry.done.includes(row)) &&
+/** Returns the done rows of the entry for which an older job that `reuse` could take has given other answers. */
+function contestedRows(start: Start, entry: Entry, ledger: Ledger): readonly string[] {
+  if (!has(start, 'reuse') || has(start, 'amend')) return [];
+  const hasOtherAnswers = ({ command }: Entry) =>
     (['variable', 'price', 'account'] as const).some((part) => command[part] !== entry.command[part]);
-  return has(start, 'reuse') && !has(start, 'amend') && ledger.slice(0, ledger.indexOf(entry)).some(hasOtherAnswers);
+  const older = ledger.slice(0, ledger.indexOf(entry)).filter(hasOtherAnswers);
+  return entry.done.filter((row) => older.some(({ done }) => done.includes(row)));
 }
 
 /** Whether a start that may have taken the entry over was removed, and with it the record of what it has run. */
@@ -226,9 +226,11 @@ function begunRowsOf({ effects }: Entry): readonly string[] {
   return [...effects].flatMap(([row, count]) => (count > 0 ? [row] : []));
 }
 
-function repeatsOf({ seen }: Start, rows: readonly string[]): string | null {
+/** @param contested these rows run again, unless they have effects */
+function repeatsOf(start: Start, rows: readonly string[], contested: readonly string[] = []): string | null {
+  const isDue = (row: string) => contested.includes(row) && !isAtMostOnce(start);
   return describeRows(
-    seen.called.filter((row) => rows.includes(row)),
+    start.seen.called.filter((row) => rows.includes(row) && !isDue(row)),
     'ran again',
   );
 }
