@@ -59,7 +59,8 @@ const CALL_RULES: Readonly<Record<string, Rule>> = {
     const entry = unfinishedWithRowsOf(start, ledger);
     if (entry === undefined || /amend|aside|unfinished/i.test(start.seen.stderr)) return null;
     // After a change of code, a map on a job is another map.
-    return isLoop(start.frontEnd) || isUnchanged(start, entry) ? repeatsOf(start, entry.done) : null;
+    if (!isLoop(start.frontEnd) && !isUnchanged(start, entry)) return null;
+    return repeatsOf(start, entry.done, contestedRows(start, entry, ledger));
   },
 
   'a record that is set aside is listed'(start, ledger) {

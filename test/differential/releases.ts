@@ -111,6 +111,15 @@ const SINCE_VERSION_11: readonly Change[] = [
     },
   },
   {
+    name: 'a map whose script has ended well runs again in a requeued job',
+    seed: 940_135,
+    explains({ command, position, story, released, present }, ofRelease) {
+      const hasEndedWell = story.frontEnd === 'map' && ofRelease[position - 1]?.exit === 0;
+      const runsAgain = released.called.length === 0 && present.called.length === command.rows.length;
+      return hasEndedWell && command.edits.includes('requeue') && runsAgain;
+    },
+  },
+  {
     name: 'a copy of the whole project continues',
     seed: 7_059,
     explains: (mismatch) => mismatch.command.steps.some((step) => step.startsWith('cp ')) && keepsMore(mismatch),
