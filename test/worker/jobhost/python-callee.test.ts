@@ -4,6 +4,7 @@ import {
   ftruncateSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   realpathSync,
   rmSync,
@@ -486,6 +487,25 @@ async def f(point, unit, scale=1):
     await expect.poll(() => printed.stdout).toBe('hangs');
     timeout.abort(new Error('timed out'));
     callee.abandon();
+    expect(shown(await answers)).toEqual([1, 'threw timed out']);
+  });
+
+  test('the last answers arrive even if the process exits before the host continues', needs('/proc'), async () => {
+    const { callee, evaluate, printed } = await open({ 'f.py': EVALUATES }, 'f.py:f');
+    const timeout = new AbortController();
+    const answers = evaluate(['1', 'print(os.getpid()) or threading.Event().wait()'], { signal: timeout.signal });
+    await expect.poll(() => printed.stdout).toMatch(/\n/);
+    const kill = process.kill.bind(process);
+    const hasThreads = (pid: number) => isRunning(pid) || readdirSync(`/proc/${pid}/task`).length > 1;
+    const signalling = vi.spyOn(process, 'kill').mockImplementation((pid, signal) => {
+      kill(pid, signal);
+      while (signal === 'SIGTERM' && hasThreads(Number(printed.stdout)));
+      return true;
+    });
+    timeout.abort(new Error('timed out'));
+    callee.abandon();
+    expect(signalling).toHaveBeenCalledWith(expect.anything(), 'SIGTERM');
+    signalling.mockRestore();
     expect(shown(await answers)).toEqual([1, 'threw timed out']);
   });
 

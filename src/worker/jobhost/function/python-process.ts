@@ -169,7 +169,11 @@ export class PythonProcess {
     if (isBusy) this.#seen = terminateTree(pid);
     const { graceMs } = nodeStop;
     // Send a message too, since the function may have replaced the signal handler.
-    this.send(JSON.stringify({ type: 'end', graceMs }));
+    const sendEnd = (): void => this.send(JSON.stringify({ type: 'end', graceMs }));
+    // Python may have answered the signal and exited already. The write would then fail, and close the channel with the
+    // answers unread. So it waits for two turns of the event loop, between which the channel is polled.
+    if (isBusy) setImmediate(() => setImmediate(sendEnd));
+    else sendEnd();
     this.#graceTimer = setTimeout(() => {
       const cause = `Python did not exit within the ${graceMs} ms of --stop-grace-ms, and was killed`;
       if (runningPid(this.#child) !== null)
