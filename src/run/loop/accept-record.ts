@@ -5,7 +5,7 @@
 import { type OpenCall, RARE_CHANGE } from '../../client/loop/protocol.ts';
 import type { CallRecord, Found } from './call-store.ts';
 import { differingValues, switchedKeys } from './differences.ts';
-import { mayBeOfLastRows } from './file-history.ts';
+import { filesOfLastRows } from './file-history.ts';
 import { Overlap, rowLinesOf } from './journal/overlap.ts';
 import { rootFolder } from './local-paths.ts';
 import { adviceFor, changeOf, rowsText } from './loop-notices.ts';
@@ -173,9 +173,9 @@ async function editedFiles(
   const { read, unread } = await files.edited(recorded, history, past);
   const ofRows = await history.changed(new Set(call.rowFiles.map(([, path]) => path)), past);
   // The record says whether rows have written a file that the function itself names.
-  const last = new Set(
-    [...read, ...ofRows].filter((path) => !call.paths.includes(path) && mayBeOfLastRows(path, past)),
-  );
+  const unnamed = [...read, ...ofRows].filter((path) => !call.paths.includes(path));
+  const seen = [...[...files.listings.values()].flat(), ...call.rowFiles.map(([, path]) => path)];
+  const last = filesOfLastRows(unnamed, seen, past);
   const ofFunction = read.filter((path) => !last.has(path));
   const newer = new Set(ofRows.filter((path) => !last.has(path)));
   const named = [...unread.slice(0, 1), ...[...last].slice(0, 1)];

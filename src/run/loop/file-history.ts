@@ -9,7 +9,9 @@
  * Versions are noted in the background, and are not synced. For a file without one, as in the run of an earlier release,
  * only a change after that time counts.
  */
+
 import { appendFileSync, readFileSync, renameSync, type Stats, writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { orNull } from '../../base/failures/or-null.ts';
 import { hashFile, statsAt } from '../../base/system/file-version.ts';
@@ -58,6 +60,22 @@ const UNSTORED_ACTIVITY_MS = 3 * ACTIVITY_MS;
 /** Whether a file has changed so soon after the last stored activity that the last rows may have written it. */
 export function mayBeOfLastRows(path: string, { active }: Past): boolean {
   return active !== undefined && isChangedIn(statsAt(path), [active[1], active[1] + UNSTORED_ACTIVITY_MS]);
+}
+
+/**
+ * Returns the changed files that the last rows may have written, in folders to which earlier rows have written too.
+ *
+ * @param known the files in which these earlier writes are looked for
+ */
+export function filesOfLastRows(changed: readonly string[], known: readonly string[], past: Past): Set<string> {
+  const { active } = past;
+  const late = changed.filter((path) => mayBeOfLastRows(path, past));
+  const unwritten = new Set(late.map((path) => dirname(path)));
+  for (const path of known) {
+    const folder = dirname(path);
+    if (active !== undefined && unwritten.has(folder) && isChangedIn(statsAt(path), active)) unwritten.delete(folder);
+  }
+  return new Set(late.filter((path) => !unwritten.has(dirname(path))));
 }
 
 function isChangedIn(stats: Stats | null, [from, until]: Activity): boolean {

@@ -52,7 +52,8 @@ list(polarisd.resumable(ThreadPoolExecutor(1), parallel=1).map(clean, range(4)))
 
 
 @pytest.mark.nightly
-def test_an_input_that_is_edited_right_after_such_a_kill_still_counts(project):
+@pytest.mark.parametrize("path", ['"data/rates.txt"', 'os.path.join("data", "rates.txt")'])
+def test_an_input_that_is_edited_right_after_such_a_kill_still_counts(project, path):
     call = LOOP.replace("work,", "slow,")
     top = """
 def slow(row):
@@ -60,10 +61,11 @@ def slow(row):
         time.sleep(0.02)
     return work(row)
 """
-    project.write(SCRIPT.format(call=call, top=top, answer='open("rates.txt").read()'))
-    (project.folder / "rates.txt").write_text("old")
+    project.write(SCRIPT.format(call=call, top=top, answer=f"open({path}).read()"))
+    (project.folder / "data").mkdir()
+    (project.folder / "data/rates.txt").write_text("old")
     project.run(crash="2 leased node")
-    (project.folder / "rates.txt").write_text("newer")
+    (project.folder / "data/rates.txt").write_text("newer")
     second = project.run()
     assert (second.code, second.calls) == (1, []) and "rates.txt has changed" in second.stderr, second
 
