@@ -43,6 +43,8 @@ export const arrowFiles: Plugin = {
   setup({ onResolve, onLoad }) {
     onResolve({ filter: /^arrow-files$/ }, ({ path }) => ({ path, namespace: ARROW_FILES }));
     onLoad({ filter: /.*/, namespace: ARROW_FILES }, async () => {
+      // The files import each other in cycles, which work only if the main module is evaluated first.
+      await import(ARROW);
       const lines = (await bundledArrowFiles()).map(async (file, at) => {
         const names = await namesOf(`${ARROW}/${file}`);
         return `import { ${names.map((name) => `${name} as _${at}${name}`)} } from '${ARROW}/${file}';
