@@ -5,6 +5,7 @@
  * changed · a linearizable read shows everything that was committed before it began, so reads never go backwards · only
  * submitted jobs exist.
  */
+import { isDeepStrictEqual } from 'node:util';
 import type { JobId, LogIndex } from '../../src/base/types.ts';
 import type { JobSpec } from '../../src/state/model/job-types.ts';
 import { admitted } from './admission.ts';
@@ -41,6 +42,11 @@ interface ControlApplied {
   readonly at: number;
   readonly id: JobId;
   readonly action: Action;
+}
+
+/** Leaves out the fields that are undefined, as the log does. */
+function fieldsOf(spec: JobSpec): unknown {
+  return JSON.parse(JSON.stringify(spec));
 }
 
 export class Oracle {
@@ -95,7 +101,7 @@ export class Oracle {
       const expected = admitted(attempt.spec);
       const { traceparent: _, ...untraced } = expected;
       const sent = committed?.traceparent === undefined ? untraced : expected;
-      const kept = JSON.stringify(committed) === JSON.stringify(sent);
+      const kept = committed !== undefined && isDeepStrictEqual(fieldsOf(committed), fieldsOf(sent));
       expectThat(kept, () => `job ${id} was acknowledged and its committed specification differs`);
     }
     if (ending === 'refused') this.#mayExist(id);
