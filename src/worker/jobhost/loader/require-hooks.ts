@@ -18,8 +18,13 @@ interface LoadingModule {
 
 type Load = (module: LoadingModule, path: string) => void;
 
+/** `paths` is set by `require.resolve()`. While there are import hooks, Node.js 24 passes it as undefined. */
+interface Lookup {
+  readonly paths?: readonly string[] | undefined;
+}
+
 interface Internals {
-  _resolveFilename(specifier: string, parent: Module | null | undefined, isMain?: boolean, options?: object): string;
+  _resolveFilename(specifier: string, parent: Module | null | undefined, isMain?: boolean, options?: Lookup): string;
   _load(specifier: string, parent: Module | null | undefined, ...rest: unknown[]): unknown;
   readonly _extensions: Record<string, Load | undefined>;
 }
@@ -32,7 +37,7 @@ export function addRequireHooks(finder: ModuleFinder): void {
   loader._resolveFilename = function (specifier, parent, isMain, options) {
     const importer = parent?.filename;
     const asNode = (): string => resolveAsNode.call(this, specifier, parent, isMain, options);
-    if (!importer || isBuiltin(specifier) || (options !== undefined && 'paths' in options)) return asNode();
+    if (!importer || isBuiltin(specifier) || options?.paths !== undefined) return asNode();
     const found = finder.find(specifier, importer, 'require');
     try {
       return found ?? asNode();
