@@ -94,6 +94,11 @@ function isSingleInstance(field: string, value: unknown): boolean {
   return kindOf(field) === 'instance' && value === (field.endsWith(' evaluations') ? 1 : true);
 }
 
+/** The release keeps such a binding live too, but it has no value if an unrelated import throws. */
+function isLiveBinding(layout: Layout, field: string, value: unknown): boolean {
+  return kindOf(field) === 'binding' && value === true && mayDifferByModuleSystem(layout, field);
+}
+
 export function findMismatches(layout: Layout, outcomes: Outcomes): Mismatch[] {
   const { reference, release, build } = outcomes;
   const fields = new Set([reference, release].flatMap((one) => (one?.kind === 'ran' ? Object.keys(one.fields) : [])));
@@ -107,6 +112,7 @@ export function findMismatches(layout: Layout, outcomes: Outcomes): Mismatch[] {
     const value = valueIn(build, field);
     if (expected === 'any value' ? value !== undefined : isDeepStrictEqual(value, expected.value)) return [];
     if (layout.isTypeScript && isSingleInstance(field, value)) return [];
+    if (isLiveBinding(layout, field, value)) return [];
     const wanted = expected === 'any value' ? expected : `${JSON.stringify(expected.value)} as in the ${expected.by}`;
     return [{ field, message: `expected ${wanted}, got ${JSON.stringify(build.fields[field])}` }];
   });

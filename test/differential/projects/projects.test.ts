@@ -45,6 +45,8 @@ test('the reference decides, except where TypeScript differs from the release by
     expect([accepts(JAVASCRIPT, field, [1, 2, 1]), accepts(JAVASCRIPT, field, [1, 2, 2])]).toEqual([true, false]);
   }
   expect(accepts(MIXED, 'instance m1', [1, FAILED, 2])).toBe(false);
+  expect(accepts(MIXED, 'binding m1', [false, FAILED, true])).toBe(true);
+  expect(accepts(MIXED, 'binding m1', [true, FAILED, false])).toBe(false);
 });
 
 test('what works only in the release must give its value, except for its known faults', () => {

@@ -138,6 +138,22 @@ test.each<[string, Files, string]>([
     'PolarisError',
   ],
   [
+    'a default import works both ways in the files that tsx runs as CommonJS, if the entry is an ES module',
+    {
+      ...MODULES,
+      ...COMPILED_PACKAGE,
+      ...TOOLBELT,
+      'jobs/t/index.ts': `import x from 'compiled'; import { a } from './a.cjs'; import { b } from '../../lib/b.js';
+        ${logging('[typeof x, a, b]')}`,
+      'jobs/t/a.cts': "import x, { named } from 'compiled'; export const a = [x(), x.default(), x.named, named];",
+      'lib/package.json': '{}',
+      'lib/b.ts': `import { default as x } from 'compiled'; import belt from 'toolbelt'; import two from 'untyped';
+        export const b = [x(), belt.one, two];`,
+      'node_modules/untyped/index.js': 'export default 2;',
+    },
+    'object,called,called,7,7,called,1,2',
+  ],
+  [
     'top-level await works without a package type',
     { 'jobs/t/index.ts': `const a = await __filename.endsWith('index.ts'); ${logging("[a, require('path').sep]")}` },
     'true,/',

@@ -7,6 +7,7 @@ import { createRequire, isBuiltin } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { initSync, parse } from 'cjs-module-lexer';
 import { orNull } from '../../../base/failures/or-null.ts';
+import { moduleWithBothDefaults, WITH_BOTH_DEFAULTS } from './default-imports.ts';
 import type { ModuleFinder } from './module-finder.ts';
 import { ALL_EXPORTS, type CompiledModule } from './snapshot.ts';
 import { isJson } from './source-compiler.ts';
@@ -57,6 +58,8 @@ export function importHooks(finderNow: () => ModuleFinder | null, observe: (edge
         if (file === null) return result;
         observe([importer, file]);
         finder.noteImported(file);
+        if (suffix === '' && finder.defaultImports.needsBoth(specifier, importer, file))
+          return { ...result, url: result.url + WITH_BOTH_DEFAULTS };
         const isLenient = finder.hasSources || importer in finder.snapshot.imports;
         return isLenient && isJson(file) ? { ...result, importAttributes: { type: 'json' } } : result;
       };
@@ -75,6 +78,8 @@ export function importHooks(finderNow: () => ModuleFinder | null, observe: (edge
       }
     },
     load(url, context, next) {
+      if (url.endsWith(WITH_BOTH_DEFAULTS))
+        return { format: 'module', source: moduleWithBothDefaults(url), shortCircuit: true };
       const [finder, path] = [finderFor(context), pathOf(url)];
       const compiled = path === null ? null : finder?.moduleAt(path, 'import');
       if (finder === null || path === null || !compiled) return next(url, context);

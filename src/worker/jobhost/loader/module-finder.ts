@@ -12,6 +12,7 @@ import { orNull } from '../../../base/failures/or-null.ts';
 import { PACKAGE_DIR } from '../../../base/system/package.ts';
 import { type Compiler, RESOLVES_AS_NODE } from '../../../jobtype/code/compiler.ts';
 import { secondCopyError } from '../../../jobtype/code/in-place.ts';
+import { DefaultImports } from './default-imports.ts';
 import { hasChanged, MixedRelease, restartAdvice } from './installed-files.ts';
 import { providedFile } from './provided-packages.ts';
 import { type CompiledModule, EMPTY_SNAPSHOT, type ImportKind, importKey, type Snapshot } from './snapshot.ts';
@@ -37,6 +38,7 @@ export class ModuleFinder {
   readonly snapshot: Snapshot;
   /** Without sources, Node.js resolves the imports of all files that the snapshot does not list. */
   readonly hasSources: boolean;
+  readonly defaultImports: DefaultImports;
   /** The results of the compiler's resolver. The keys are bounded like those of the module cache. */
   readonly #resolved = new Map<string, string | null>();
   readonly #late = new Set<string>();
@@ -46,6 +48,7 @@ export class ModuleFinder {
   constructor(path: string | null) {
     this.snapshot = path === null ? EMPTY_SNAPSHOT : JSON.parse(readFileSync(path, 'utf8'));
     this.hasSources = Object.keys(this.snapshot.modules).length > 0;
+    this.defaultImports = new DefaultImports(this.snapshot);
   }
 
   /** Returns the file for an import, or null to ask Node.js. @throws MixedRelease */

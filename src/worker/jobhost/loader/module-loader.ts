@@ -10,6 +10,7 @@ import { pathToFileURL } from 'node:url';
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { builtPath } from '../../../base/system/package.ts';
 import type { Exports } from '../../../jobtype/export-mistakes.ts';
+import { provideBothDefaults } from './default-imports.ts';
 import type { HooksSetup } from './hooks-main.ts';
 import { type ImportEdge, type ImportHooks, importHooks } from './import-hooks.ts';
 import { ModuleFinder } from './module-finder.ts';
@@ -57,6 +58,7 @@ export class ModuleLoader {
     const observe = (edge: ImportEdge): void => void (setup.isObserved && this.#edges.push(edge));
     registerHooks?.(importHooks(() => finder, observe));
     addRequireHooks(finder);
+    provideBothDefaults();
   }
 
   /** @throws MixedRelease, and what the module throws */

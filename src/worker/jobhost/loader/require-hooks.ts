@@ -7,6 +7,7 @@ import { dirname } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { types } from 'node:util';
 import { errorCodeOf } from '../../../base/errors.ts';
+import { addNamesToDefault, isObject } from './default-imports.ts';
 import type { ModuleFinder } from './module-finder.ts';
 import { type CommonJsHelpers, HELPERS } from './source-compiler.ts';
 import { declaredType, isOwnFile } from './source-files.ts';
@@ -90,7 +91,7 @@ function evaluator(isAsTsx: boolean): (module: LoadingModule, path: string, code
   const isDefault = (exported: unknown): boolean => {
     if (isAsTsx || !isObject(exported) || types.isModuleNamespaceObject(exported)) return false;
     if (ofSources.has(exported) || [...loading].some((module) => module.exports === exported)) return false;
-    return !Reflect.get(exported, '__esModule') || !addNamesToDefault(exported);
+    return !addNamesToDefault(exported);
   };
   return (module, path, code) => {
     const helpers: CommonJsHelpers = { meta: metaOf(path), isDefault };
@@ -103,31 +104,6 @@ function evaluator(isAsTsx: boolean): (module: LoadingModule, path: string, code
     }
     if (isObject(module.exports)) ofSources.add(module.exports);
   };
-}
-
-/**
- * Lets one value serve both readings of `import x from 'compiled-package'`: an ES module gets all exports and calls
- * `x.default()`, whereas tsx gets the default export and calls `x()`. Returns false if no value can.
- */
-function addNamesToDefault(exported: object): boolean {
-  const value: unknown = Reflect.get(exported, 'default');
-  if (!isObject(value) || !Object.isExtensible(value)) return false;
-  const names = Object.keys(exported).filter((name) => name !== '__esModule');
-  if (names.some((name) => name in value && Reflect.get(value, name) !== Reflect.get(exported, name))) return false;
-  for (const name of names.filter((one) => !(one in value))) {
-    Object.defineProperty(value, name, {
-      get: () => Reflect.get(exported, name),
-      set(this: object, given: unknown) {
-        Object.defineProperty(this, name, { value: given, writable: true, enumerable: true, configurable: true });
-      },
-      configurable: true,
-    });
-  }
-  return true;
-}
-
-function isObject(value: unknown): value is object {
-  return Object(value) === value;
 }
 
 function metaOf(filename: string): object {
