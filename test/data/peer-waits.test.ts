@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { Agent, createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
 import { type AddressInfo, Socket } from 'node:net';
+import { setImmediate } from 'node:timers/promises';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { CONNECT_MS } from '../../src/base/limits.ts';
 import { BLOB_SOCKETS_MAX, createBlobPeers } from '../../src/data/blobs/blob-peers.ts';
@@ -34,11 +35,17 @@ test('a connection that is not accepted fails in time, with the requests that ar
   const unanswered = new Agent({ maxSockets: 1 });
   unanswered.createConnection = () => Object.assign(new Socket(), { connecting: true });
   const sender = { agent: withConnectLimit(unanswered), clusterId: null, tls: null };
-  const failures = [1, 2, 3].map(() =>
-    sendToPeer(sender, '127.0.0.1:1', { method: 'GET', path: '/' }, () => {}).catch((error: Error) => error.message),
+  const failures: string[] = [];
+  const requests = [1, 2, 3].map(() =>
+    sendToPeer(sender, '127.0.0.1:1', { method: 'GET', path: '/' }, () => {}).catch((error: Error) =>
+      failures.push(error.message),
+    ),
   );
   vi.advanceTimersByTime(CONNECT_MS);
-  for (const failure of await Promise.all(failures)) expect(failure).toContain('127.0.0.1:1: connect ETIMEDOUT');
+  // The limit ends the socket in the next turn of the event loop, and its requests fail before the turn after that.
+  await setImmediate();
+  await setImmediate();
+  expect(failures).toEqual(requests.map(() => expect.stringContaining('127.0.0.1:1: connect ETIMEDOUT')));
 });
 
 test('requests end once their silent peer is disconnected, whether they are sent or queued', async () => {

@@ -329,6 +329,22 @@ describe('the result', () => {
     expect(bench.proposed.every(({ leader }) => leader !== bench.leader)).toBe(true);
   });
 
+  test('has the outputs of all orders since the last save once', () => {
+    const bench = new CollectorBench(30, 'as-committed');
+    bench.saveMs = 2_000;
+    let deferred = 0;
+    for (let point = 0; point < 29; point++) {
+      bench.cover(point);
+      bench.tick(2_000);
+      if (bench.orders[0]?.order.defersSave) deferred++;
+      if (bench.orders.length > 0) bench.answer();
+      if (bench.proposed.length > 0) bench.commit();
+    }
+    bench.settle();
+    expect(deferred).toBeGreaterThan(1);
+    expect(bench.collected()).toEqual(emitted(30));
+  });
+
   test('always contains every output once', () => {
     const deed = fc.oneof(
       { weight: 4, arbitrary: fc.record({ kind: fc.constant('cover' as const), point: fc.nat(29) }) },
@@ -344,9 +360,10 @@ describe('the result', () => {
         }),
       },
     );
+    const deedLists = fc.array(deed, { maxLength: 120, size: 'max' });
     const collecting = fc.constantFrom('in-order' as const, 'as-committed' as const);
     fc.assert(
-      fc.property(collecting, fc.constantFrom(0, 2_000), fc.array(deed, { maxLength: 120 }), (how, saveMs, deeds) => {
+      fc.property(collecting, fc.constantFrom(0, 2_000), deedLists, (how, saveMs, deeds) => {
         const bench = new CollectorBench(30, how);
         bench.saveMs = saveMs;
         for (const each of deeds) {

@@ -11,6 +11,8 @@ import { chunksOf, content, gather, hashOf } from '../store/content.ts';
 import { DataCluster } from './cluster.ts';
 
 const LARGE = content(1, BLOB_PIECE_BYTES / 2);
+/** A report needs a few turns of the event loop, and each check takes at least one. */
+const SILENT_CHECKS_MAX = 20_000;
 const SINCE = '2026-01-01T00:00:00.000Z';
 
 afterEach(() => vi.useRealTimers());
@@ -81,7 +83,8 @@ function beginUpload(cluster: DataCluster, method: string, path: string) {
   const reported = async (eachCheck: () => unknown): Promise<void> => {
     let isReported = false;
     upload.once('information', () => (isReported = true));
-    while (!isReported) {
+    for (let checks = 0; !isReported; checks++) {
+      expect(checks, 'checks without a report').toBeLessThan(SILENT_CHECKS_MAX);
       eachCheck();
       await vi.advanceTimersByTimeAsync(PROGRESS_CHECK_MS);
     }
