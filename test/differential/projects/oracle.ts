@@ -82,7 +82,9 @@ function expectationOf(layout: Layout, { reference, release }: Outcomes, field: 
   // A lazy import that only the reference refuses evaluates further modules.
   if (field === 'order after work' && hasThrown(reference)) return 'any value';
   if (mayDifferByModuleSystem(layout, field)) {
-    if (ofRelease !== undefined) return { by: 'release', value: ofRelease };
+    // The release counts fewer evaluations if it refuses a lazy import.
+    const isComplete = release === null || !field.endsWith(' evaluations') || !hasThrown(release);
+    if (ofRelease !== undefined && isComplete) return { by: 'release', value: ofRelease };
     // The docs allow the ES build of a package in any type that loads as ES modules.
     if (release === null || kindOf(field) === 'dual') return 'any value';
   }
