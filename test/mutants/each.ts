@@ -16,7 +16,7 @@ const RULES: readonly Rule[] = [
   ['the return of an iterator explains any error', LOST, WATCH, 'await nextTurn();', ';', builtTest(CLUSTER, 'gives a doubt with %s')],
   ['an error in the loop is a doubt', 'A right job has a doubt.', WATCH, '    this.mayStray = false;', '', builtTest(CLUSTER, 'gives no doubt if it belongs to %s')],
   ['an unhandled rejection is no doubt', LOST, 'src/worker/jobhost/thread/lane.ts', "origin === 'unhandledRejection'", 'false', builtTest(CLUSTER, 'gives a doubt with %s')],
-  ['an old voter gets the doubt about an error', 'It cannot read its log.', 'src/state/model/doubts.ts', "kind === 'error' ? SINCE.strayErrors : ", '', test('test/sim/doubts.test.ts', 'a job lacks the doubt about an error while a voter is too old for that kind')],
+  ['an old voter gets the doubt about an error', 'It cannot read its log.', 'src/state/model/doubts.ts', "kind === 'error' ? SINCE.strayErrors : ", '', test('test/leader/doubt-recorder.test.ts', 'the doubt about an error is proposed only once all voters know that kind')],
 ];
 
 export const EACH: readonly Mutant[] = mutantsOf(1_000, RULES);
