@@ -55,7 +55,12 @@ function isCommonJs(file: string): boolean {
 /** @param url ends with WITH_BOTH_DEFAULTS */
 export function moduleWithBothDefaults(url: string): string {
   const real = JSON.stringify(url.slice(0, -WITH_BOTH_DEFAULTS.length));
-  return `import all from ${real}; export * from ${real}; export default globalThis[Symbol.for('${HELPER}')](all);`;
+  return [
+    `import all from ${real};`,
+    `const main = globalThis[Symbol.for('${HELPER}')](all);`,
+    'export { main as default };',
+    `export * from ${real};`,
+  ].join('\n');
 }
 
 export function provideBothDefaults(): void {
