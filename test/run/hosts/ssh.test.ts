@@ -51,9 +51,9 @@ async function twoHosts(): Promise<readonly [SshHost, SshHost]> {
   return [must(hosts[0], 'a host'), must(hosts[1], 'a host')];
 }
 
-function project(): string {
+function project(rows = ROWS): string {
   const dir = testDirectory();
-  writeFileSync(join(dir, 'rows.csv'), `id\n${Array.from({ length: ROWS }, (_, id) => `${id}\n`).join('')}`);
+  writeFileSync(join(dir, 'rows.csv'), `id\n${Array.from({ length: rows }, (_, id) => `${id}\n`).join('')}`);
   writeFileSync(join(dir, 'square.mjs'), FUNCTION);
   mkdirSync(join(dir, 'tools'));
   writeFileSync(join(dir, 'tools/square'), SCRIPT, { mode: 0o755 });
@@ -122,15 +122,17 @@ describe('over ssh', needs('namespaces', 'sshd'), () => {
     const hosts = await twoHosts();
     const service = await HeldService.start(hosts);
     const refused = `${hosts[0].prefix} -l stranger -o BatchMode=yes`;
-    const call = run(project(), [...hosts.map(withOneSlot), refused], ['-j', '2', ...WORK['HTTP calls'](service.port)]);
+    // A larger task would hold the whole burst while its calls are held, and leave the other host no row.
+    const work = [...WORK['HTTP calls'](service.port), '--option', 'taskSize=5'];
+    const call = run(project(80), [...hosts.map(withOneSlot), refused], ['-j', '2', ...work]);
     await call.until(() => hosts.every((host) => service.heldOf(host).length > 0));
     service.pass(() => true);
     const { exit, stderr } = await call.ended;
     expect([exit, lastLine(stderr)]).toEqual([0, expect.stringContaining('none ran twice')]);
     expect(stderr).toMatch(/-l stranger.*Permission denied/);
-    // At 20 per second the rows take two seconds. With that rate on each host they would take one.
+    // After a burst of 20 rows, the rest takes three seconds. With that rate on each host, all would take two.
     const times = service.calls.map(({ atMs }) => atMs);
-    expect(Math.max(...times) - Math.min(...times)).toBeGreaterThan(1_400);
+    expect(Math.max(...times) - Math.min(...times)).toBeGreaterThan(2_400);
   });
 
   test('a run without a usable host ends, and names each prefix with its cause', nightly(), async () => {
