@@ -154,6 +154,11 @@ test.each<[string, Files, string]>([
     'object,called,called,7,7,called,1,2',
   ],
   [
+    'an ES module that does not call a default import can list its exports',
+    { ...COMPILED_PACKAGE, 'jobs/t/index.ts': `import x from 'compiled'; await 0; ${logging('Object.keys(x)')}` },
+    'default,named',
+  ],
+  [
     'top-level await works without a package type',
     { 'jobs/t/index.ts': `const a = await __filename.endsWith('index.ts'); ${logging("[a, require('path').sep]")}` },
     'true,/',
@@ -301,6 +306,17 @@ describe('the version', () => {
     const project = new Project({ 'jobs/t/index.ts': `import './a'; ${logging('1')}`, 'jobs/t/a.ts': '' });
     expect((await project.load()).info.hash).toBe((await readVersion(join(project.root, 'jobs/t'))).hash);
   });
+});
+
+test('an edit of an own script whose default import is called changes the version and the answer', async () => {
+  const script = (answer: number) => ({ 'own.cjs': `exports.__esModule = true; exports.default = () => ${answer};` });
+  const index = `import x from '../../own.cjs'; await 0; ${logging('x()')}`;
+  const project = new Project({ ...script(1), 'jobs/t/index.ts': index });
+  const before = await project.start();
+  expect(await before.run()).toBe('1');
+  project.write(script(2));
+  const after = await project.start();
+  expect([await after.run(), after.info.hash === before.info.hash]).toEqual(['2', false]);
 });
 
 describe('before a node restarts', () => {

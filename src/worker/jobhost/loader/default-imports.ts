@@ -12,13 +12,16 @@ import { declaredType } from './source-files.ts';
 /** Marks the URL of an ES module that exports a CommonJS file with such a value as its default. */
 export const WITH_BOTH_DEFAULTS = '?polaris-default';
 
-/** That module gets the value through a global function. The import hooks may run in another thread. */
+/** The key of the global function that makes the value. It is global, since the import hooks may run in another thread. */
 const HELPER = 'polaris.bothDefaults';
 
-/** As the compiler prints it. */
-const DEFAULT_IMPORT = /^import (?:[^{*"]|\{[^}]*\bdefault as )[^"]*"([^"]+)";/gm;
+/** A default import as the compiler prints it, with its local name and its specifier. */
+const DEFAULT_IMPORT = /^import (?:\{[^}]*\bdefault as )?([\w$]+)[^"]*"([^"]+)";/gm;
 
-/** Finds these imports in the sources that run as ES modules. */
+/**
+ * Finds the default imports that a source calls or extends, if it runs as an ES module. Any other keeps the object with
+ * all exports, whose keys a program may list.
+ */
 export class DefaultImports {
   readonly #modules: Snapshot['modules'];
   readonly #specifiers = new Map<string, readonly string[]>();
@@ -37,12 +40,19 @@ export class DefaultImports {
     if (compiled?.format !== 'module') return [];
     let specifiers = this.#specifiers.get(importer);
     if (specifiers === undefined) {
-      const found = Array.from(compiled.code.matchAll(DEFAULT_IMPORT), ([, specifier = '']) => specifier);
+      const { code } = compiled;
+      const called = [...code.matchAll(DEFAULT_IMPORT)].filter(([, name = '']) => isCalled(name, code));
+      const found = called.map(([, , specifier = '']) => specifier);
       specifiers = found.length === 0 || declaredType(importer) === 'module' ? [] : found;
       this.#specifiers.set(importer, specifiers);
     }
     return specifiers;
   }
+}
+
+function isCalled(name: string, code: string): boolean {
+  const escaped = name.replaceAll('$', '\\$');
+  return new RegExp(`(?<![\\w$.])${escaped}\\(| extends ${escaped} `).test(code);
 }
 
 /** The lexer throws at the syntax of an ES module, which Node.js detects in a package without a type. */
@@ -65,7 +75,7 @@ export function moduleWithBothDefaults(url: string): string {
 
 export function provideBothDefaults(): void {
   const value = (all: unknown): unknown =>
-    isObject(all) && addNamesToDefault(all) ? Reflect.get(all, 'default') : all;
+    typeof all === 'object' && all !== null && addNamesToDefault(all) ? Reflect.get(all, 'default') : all;
   Object.defineProperty(globalThis, Symbol.for(HELPER), { value });
 }
 
