@@ -5,6 +5,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { basename } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { orNull } from '../../src/base/failures/or-null.ts';
 
@@ -38,9 +39,9 @@ export async function processEnd(pid: number): Promise<void> {
   while (isRunning(pid)) await sleep(POLL_MS);
 }
 
-/** Resolves when the process has started another one. The test needs the 'process list'. */
-export async function processStart(parent: number): Promise<void> {
-  while (childrenOf(parent).length === 0) await sleep(POLL_MS);
+/** Resolves when the process has started that program. The test needs the 'process list'. */
+export async function processStart(parent: number, program: string): Promise<void> {
+  while (!programsOf(parent).includes(program)) await sleep(POLL_MS);
 }
 
 /** Resolves when the process is stopped. The test needs the 'process list'. */
@@ -48,10 +49,15 @@ export async function processStop(pid: number): Promise<void> {
   while (stateOf(pid) !== 'T') await sleep(POLL_MS);
 }
 
-function childrenOf(parent: number): readonly string[] {
-  if (!procShowsOthers()) return ps('-A', '-o', 'ppid=').filter((pid) => Number(pid) === parent);
+/** The names of the children of a process. */
+function programsOf(parent: number): readonly string[] {
+  if (!procShowsOthers()) {
+    const rows = ps('-A', '-o', 'ppid=', '-o', 'comm=').map((row) => row.split(/\s+/));
+    return rows.filter(([pid]) => Number(pid) === parent).map(([, program = '']) => basename(program));
+  }
   const threads = `/proc/${parent}/task`;
-  return readdirSync(threads).flatMap((thread) => read(`${threads}/${thread}/children`).match(/\d+/g) ?? []);
+  const children = readdirSync(threads).flatMap((thread) => read(`${threads}/${thread}/children`).match(/\d+/g) ?? []);
+  return children.map((pid) => read(`/proc/${pid}/comm`).trim());
 }
 
 /** Returns one letter, or none if the process cannot be seen. */
@@ -62,7 +68,7 @@ function stateOf(pid: number): string {
 }
 
 function ps(...args: readonly string[]): readonly string[] {
-  return spawnSync('ps', args, { encoding: 'utf8' }).stdout?.match(/\S+/g) ?? [];
+  return spawnSync('ps', args, { encoding: 'utf8' }).stdout?.match(/\S.*/g) ?? [];
 }
 
 function read(path: string): string {

@@ -216,7 +216,7 @@ describe('job code that does not stop', () => {
     const bench = await openBench({ commit: true });
     const epoch = bench.run('misbehave', { metadata: { at: 4, how: 'system-call' } });
     await bench.progressed(epoch, 4);
-    await processStart(bench.hostStarts()[0] ?? 0);
+    await processStart(bench.hostStarts()[0] ?? 0, 'sleep');
     bench.executor.abort(epoch);
     expect(await bench.ending(epoch)).toMatchObject({ cursor: 4, ending: 'release' });
     // Usually the host notices first; on a busy machine the node can be faster.
