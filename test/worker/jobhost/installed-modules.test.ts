@@ -201,6 +201,32 @@ test.each<[string, Files, string]>([
   expect([await run(), info.warning]).toEqual([expected, undefined]);
 });
 
+describe('the keys of a default import of a compiled package', () => {
+  const THEMES = {
+    'node_modules/theme/index.js': "exports.__esModule = true; exports.default = { ink: 'red' };",
+    'node_modules/themes/index.js': "exports.__esModule = true; exports.default = { ink: 'red' }; exports.dark = 1;",
+  };
+  const AMBIGUOUS = expect.stringMatching(/index.ts lists the keys of its default import of "\w+".*\.default/);
+
+  test.each([
+    ['compiled', 'Object.keys(x)', 'default,named', AMBIGUOUS],
+    ['compiled', '({ ...x }).named', '7', AMBIGUOUS],
+    ['themes', 'Object.assign({}, x).dark', '1', AMBIGUOUS],
+    ['themes', "(() => { for (const key in x) if (key === 'dark') return key; })()", 'dark', AMBIGUOUS],
+    ['themes', 'JSON.stringify(x)', '{"__esModule":true,"default":{"ink":"red"},"dark":1}', AMBIGUOUS],
+    ['themes', 'Object.keys(x.default)', 'ink', undefined],
+    ['themes', '[...x.ink]', 'r,e,d', undefined],
+    ['theme', 'Object.keys(x)', 'ink', undefined],
+    ['compiled', '[x(), Object.keys(x).length]', 'called,0', undefined],
+    ['toolbelt', 'Object.keys(x)', 'one', undefined],
+  ])('%s: %s', async (name, expression, expected, warning) => {
+    const index = `import x from '${name}'; ${logging(expression)}`;
+    const project = new Project({ ...COMPILED_PACKAGE, ...THEMES, ...TOOLBELT, 'jobs/t/index.ts': index });
+    const { run, info } = await project.start();
+    expect([await run(), info.warning]).toEqual([expected, warning]);
+  });
+});
+
 test('a cycle that reads a variable too early still loads, as a bundle with a warning', async () => {
   const { run, info } = await new Project({
     'jobs/t/index.ts': `import { a } from './a';

@@ -41,6 +41,7 @@ export class ModuleLoader {
   static #ofThread: ModuleLoader | null = null;
   readonly #finder: ModuleFinder;
   readonly #edges: ImportEdge[] = [];
+  #warning: string | null = null;
 
   /** A thread has one job type, and so one loader. */
   static ofThread(setup: HooksSetup): ModuleLoader {
@@ -57,7 +58,9 @@ export class ModuleLoader {
     hooksPort?.postMessage(setup);
     const observe = (edge: ImportEdge): void => void (setup.isObserved && this.#edges.push(edge));
     registerHooks?.(importHooks(() => finder, observe));
-    addRequireHooks(finder);
+    addRequireHooks(finder, (warning) => {
+      this.#warning ??= warning;
+    });
     provideBothDefaults();
   }
 
@@ -73,6 +76,11 @@ export class ModuleLoader {
       // The files may have been replaced during the import.
       this.#finder.requireOneRelease();
     }
+  }
+
+  /** The first warning about the imports so far. */
+  get warning(): string | null {
+    return this.#warning;
   }
 
   /** The imports so far, if they are observed. Those of `require` are not among them. */

@@ -8,6 +8,7 @@ import { pathToFileURL } from 'node:url';
 import { types } from 'node:util';
 import { errorCodeOf } from '../../../base/errors.ts';
 import { addNamesToDefault, isObject } from './default-imports.ts';
+import { hasDefaultAndNames, listingWarning } from './listed-imports.ts';
 import type { ModuleFinder } from './module-finder.ts';
 import { type CommonJsHelpers, HELPERS } from './source-compiler.ts';
 import { declaredType, isOwnFile } from './source-files.ts';
@@ -32,7 +33,9 @@ interface Internals {
 
 const UNLINKED: readonly unknown[] = ['ERR_UNKNOWN_FILE_EXTENSION', 'ERR_MODULE_NOT_FOUND'];
 
-export function addRequireHooks(finder: ModuleFinder): void {
+type Warn = (warning: string) => void;
+
+export function addRequireHooks(finder: ModuleFinder, warn: Warn): void {
   const loader = Module as unknown as Internals;
   const resolveAsNode = loader._resolveFilename;
   loader._resolveFilename = function (specifier, parent, isMain, options) {
@@ -58,7 +61,7 @@ export function addRequireHooks(finder: ModuleFinder): void {
     return loadAsNode.call(this, found ?? specifier, parent, ...rest);
   };
 
-  const evaluate = evaluator(finder.snapshot.form === 'commonjs');
+  const evaluate = evaluator(finder.snapshot.form === 'commonjs', warn);
   const loadScript = loader._extensions['.js'];
   // Node.js gives files with any other extension to the loader of `.js`.
   for (const extension of ['.js', '.json', ...(finder.hasSources ? ['.ts', '.tsx'] : [])]) {
@@ -85,16 +88,21 @@ export function addRequireHooks(finder: ModuleFinder): void {
 }
 
 /** @param isAsTsx a default import follows the mark `__esModule` of any module */
-function evaluator(isAsTsx: boolean): (module: LoadingModule, path: string, code: string) => void {
+function evaluator(isAsTsx: boolean, warn: Warn): (module: LoadingModule, path: string, code: string) => void {
   const loading = new Set<LoadingModule>();
   const ofSources = new WeakSet<object>();
-  const isDefault = (exported: unknown): boolean => {
+  const isDefaultIn = (importer: string, exported: unknown, listed: string | undefined): boolean => {
     if (isAsTsx || !isObject(exported) || types.isModuleNamespaceObject(exported)) return false;
     if (ofSources.has(exported) || [...loading].some((module) => module.exports === exported)) return false;
-    return !addNamesToDefault(exported);
+    if (listed === undefined || !hasDefaultAndNames(exported)) return !addNamesToDefault(exported);
+    warn(listingWarning(importer, listed));
+    return true;
   };
   return (module, path, code) => {
-    const helpers: CommonJsHelpers = { meta: metaOf(path), isDefault };
+    const helpers: CommonJsHelpers = {
+      meta: metaOf(path),
+      isDefault: (exported, listed) => isDefaultIn(path, exported, listed),
+    };
     Object.defineProperty(module, Symbol.for(HELPERS), { value: helpers });
     loading.add(module);
     try {

@@ -7,6 +7,7 @@ import { pathToFileURL } from 'node:url';
 import type { BuildFailure, BuildOptions, Metafile, OutputFile } from 'esbuild';
 import { must } from '../../../base/assert.ts';
 import { inlineMap, loadCompiler, unescaped } from '../../../jobtype/code/compiler.ts';
+import { markListedImports } from './listed-imports.ts';
 import type { CompiledModule, Form } from './snapshot.ts';
 
 export type OutputFormat = 'esm' | 'cjs';
@@ -16,8 +17,11 @@ export const HELPERS = 'polaris.helpers';
 
 export interface CommonJsHelpers {
   readonly meta: object;
-  /** Whether a default import of a module gives all its exports, instead of their property `default`. */
-  readonly isDefault: (exported: unknown) => boolean;
+  /**
+   * Whether a default import of a module gives all its exports, instead of their property `default`.
+   * @param listed the specifier, if the source lists the keys of the import
+   */
+  readonly isDefault: (exported: unknown, listed?: string) => boolean;
 }
 
 export interface BuiltSources {
@@ -95,8 +99,12 @@ function asModule(code: string): string {
 
 /** The code gets a scope of its own, since it may declare `__dirname`. */
 function asCommonJs(code: string, isStrict: boolean): string {
-  const interop = 'var __toESM = (all) => __polarisToESM(all, __polaris.isDefault(all)), __polarisToESM = (';
-  const body = code
+  const interop = [
+    'var __toESM = (all) => __polarisToESM(all, __polaris.isDefault(all))',
+    '__toListed = (specifier, all) => __polarisToESM(all, __polaris.isDefault(all, specifier))',
+    '__polarisToESM = (',
+  ].join(', ');
+  const body = markListedImports(code, '__toListed')
     .replace(HEADER, `((__polaris) => {${isStrict ? '"use strict";' : ''}`)
     .replace('\nvar __toESM = (', `\n${interop}`);
   return `${body}})(module[Symbol.for('${HELPERS}')]);\n`;

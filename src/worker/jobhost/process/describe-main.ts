@@ -39,7 +39,7 @@ async function describe(module: string, loader: ModuleLoader | null): Promise<ob
     const ofZone = changedZoneWarning(false);
     const description = describeExports(exported);
     const loaded = loader === null ? [] : loadedBy(realpathSync(module), loader);
-    return { ok: true, module, description, warning: exportsWarning(exported) ?? ofZone, loaded };
+    return { ok: true, module, description, warning: exportsWarning(exported) ?? ofZone ?? loader?.warning, loaded };
   } catch (thrown) {
     // The next module must not inherit the zone.
     changedZoneWarning(false);
