@@ -237,6 +237,16 @@ test('a cycle that reads a variable too early still loads, as a bundle with a wa
   expect([await run(), info.warning]).toEqual(['a1,true', expect.stringContaining('runs as one bundle')]);
 });
 
+test('so does such a cycle in JavaScript, if Node.js rejects one of its imports', async () => {
+  const { run, info } = await new Project({
+    ...MODULES,
+    'jobs/t/index.js': `import { a } from './a'; ${logging('a')}`,
+    'jobs/t/a.js': "import { b } from './b.js'; export const a = 'a' + b.length;",
+    'jobs/t/b.js': "import { a } from './a.js'; export const b = [a];",
+  }).start();
+  expect([await run(), info.warning]).toEqual(['a1', expect.stringContaining('runs as one bundle')]);
+});
+
 test('a source that is imported and required stays one module, with live bindings', async () => {
   const { run } = await new Project({
     ...MODULES,

@@ -111,17 +111,22 @@ export class TypeOpener {
     if (!(loaded instanceof LoadError)) return loaded;
     if (hasSources(graph) && NEEDS_METADATA.test(loaded.message))
       throw new Error(`${METADATA_ADVICE}: ${loaded.message}`);
-    if (loaded.failure === 'thrown' || (loaded.failure === 'value' && !hasSources(graph) && !graph.usesProvided))
-      throw loaded;
+    if (loaded.failure === 'thrown') throw loaded;
     return this.#asBundle(graph, loaded);
   }
 
-  /** Returns the error that the user would see under Node.js or tsx, if no form loads. */
+  /**
+   * Returns the error that the user would see under Node.js or tsx, if no form loads.
+   * @throws the error of JavaScript that Node.js links without help, which never runs as a bundle
+   */
   async #inAnyForm(asModules: TypeGraph): Promise<Loaded | LoadError> {
     const { entry } = this.folder;
     if (!hasSources(asModules)) {
       const native = await this.#attempt(asModules, false);
-      return native instanceof LoadError && native.failure === 'link' ? this.#attempt(asModules) : native;
+      if (!(native instanceof LoadError)) return native;
+      if (native.failure === 'link') return this.#attempt(asModules);
+      if (!asModules.usesProvided) throw native;
+      return native;
     }
     const isCommonJs = hasSourceExtension(entry) && declaredType(await realpath(entry)) !== 'module';
     const bridged = isCommonJs ? await this.#compile('bridged') : null;
