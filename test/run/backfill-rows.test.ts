@@ -82,6 +82,18 @@ describe('a backfill', needs('postgres'), () => {
     },
   );
 
+  test('names the amended statement of an earlier round in the last line of --catch-up', async () => {
+    await db.query('CREATE TABLE a (id int PRIMARY KEY, n int); INSERT INTO a VALUES (1, 0), (2, 0), (3, 0)');
+    const dir = testDirectory();
+    expect((await backfill(dir, 'a', '--option', 'pauseAfter=1')).exit).toBe(7);
+    await db.query('INSERT INTO a VALUES (4, 0)');
+    const line = ['run', 'sql', `url=${db.url}`, 'table=a', `statement=UPDATE a SET n = n + 2 ${RANGE}`, '--catch-up'];
+    const note = /^Verified: 1 of 1 row.*; in an earlier round, changed on the way: statement from .* to /;
+    expect(lastLine((await polarisIn(dir, [...line, '--amend'])).stderr)).toMatch(note);
+    expect(lastLine((await polarisIn(dir, line)).stderr)).toMatch(note);
+    expect(await db.query('SELECT n FROM a ORDER BY id')).toEqual(['1', '2', '2', '2'].map((n) => ({ n })));
+  });
+
   test('repeats the warning about a key that may move in its last line, and does not catch up by it', async () => {
     await db.query(
       'CREATE TABLE m (id int PRIMARY KEY, place int NOT NULL UNIQUE, n int); INSERT INTO m VALUES (1, 1, 0)',

@@ -26,7 +26,7 @@ import { exitAfter } from '../terminal/stops.ts';
 import { afterStopText, cutOffText, explainFailures, uncertainAdvice } from './advice.ts';
 import type { CliInvocation } from './cli-host.ts';
 import type { Followed } from './follow-job.ts';
-import { endClauses, proofLine, resultProblem, stoppedText } from './proof.ts';
+import { endClauses, lastingNotes, proofLine, resultProblem, stoppedText } from './proof.ts';
 import type { RepeatFilter } from './repeat-filter.ts';
 
 const STOP_COUNT_MS = 2_000;
@@ -34,14 +34,26 @@ const TRUNCATE_UNCHECKED =
   'NOT CHECKED: whether the table was emptied with TRUNCATE since the job began. The server shows that only to a user who has ' +
   'the privilege PROCESS, then and now. If it was, its rows lack the change, and --again runs over all of them.';
 
+export interface Conclusion {
+  readonly exit: number;
+  /** The notes of the last line that still hold after further rounds of `--catch-up`. */
+  readonly lasting: readonly string[];
+}
+
+interface Notes extends ReviewedRows {
+  readonly notes: readonly string[];
+  /** The lasting notes of earlier rounds. */
+  readonly earlier: readonly string[];
+}
+
 /** Ends an invocation whose job has ended or paused itself. */
 export async function conclude(
   invocation: CliInvocation,
   followed: Followed,
   start: Start,
   filter: RepeatFilter,
-  { staleFiles, keptChanges, notes }: ReviewedRows & { readonly notes: readonly string[] },
-): Promise<number> {
+  { staleFiles, keptChanges, notes, earlier }: Notes,
+): Promise<Conclusion> {
   const [{ isWritten }, { how }] = [followed, start];
   // The database of a backfill may know an earlier end than the job that has taken it over.
   const job = how === 'stored' ? { ...followed.job, finishedAt: start.job.finishedAt } : followed.job;
@@ -75,22 +87,15 @@ export async function conclude(
   if (start.hidesTruncate === true) say(TRUNCATE_UNCHECKED);
   const lost = await lostFilesNote(invocation, job);
   const canReuse = isReusable(invocation.work.request, invocation.work.source !== null);
-  if (objection === null)
-    say(
-      proofLine(
-        job,
-        verified,
-        how === 'stored',
-        answers,
-        [...filter.warnings, ...lost, ...differencesOf(invocation, start, job, variables), ...kept, ...notes],
-        canReuse,
-      ),
-    );
+  const own = [...filter.warnings, ...lost, ...differencesOf(invocation, start, job, variables), ...kept, ...notes];
+  const lasting = invocation.work.catchUp === undefined ? [] : [...lastingNotes(job, verified), ...own];
+  const carried = earlier.filter((note) => !lasting.includes(note)).map((note) => `in an earlier round, ${note}`);
+  if (objection === null) say(proofLine(job, verified, how === 'stored', answers, [...own, ...carried], canReuse));
   else
     say(
       `Not verified: ${[objection, ...lost, ...kept.map(plainText)].join('; ')}${endClauses(verified)} (job ${job.id})`,
     );
-  return exitOf(job) || (isProven(verified) && objection === null ? 0 : ERRORS.FAILED_RANGES.exit);
+  return { exit: exitOf(job) || (isProven(verified) && objection === null ? 0 : ERRORS.FAILED_RANGES.exit), lasting };
 }
 
 /** Returns notes on differences that may surprise the user, although they cause no row to run again. */

@@ -49,7 +49,7 @@ export function proofLine(
     ...differingFileNote(job),
     ...otherFieldsNote(job),
     ...(job.labels[PROGRAM_LABEL] === SEVERAL_PROGRAMS ? ['; the program was edited on the way'] : []),
-    ...(verified.fieldChanges === undefined ? [] : [`; changed on the way: ${plainText(fieldChangesText(verified))}`]),
+    ...fieldChangeNote(verified).map((note) => `; ${plainText(note)}`),
     ...(!isStored && job.reused?.points === total ? ['; nothing ran now, all rows are from that job'] : []),
     ...(isStored ? [`; nothing ran now, the result is from ${job.finishedAt?.replace(/\.\d+Z$/, 'Z')}`] : []),
     ...[...differences, ...missed].map((note) => `; ${plainText(note)}`),
@@ -74,6 +74,20 @@ export function proofLine(
   const parts = [`${doneText(job)} done`, ...answers, ...reuseParts(job), ...lackingParts(job), ...ofSink];
   if (job.restored?.points && job.options.delivery !== 'exactly-once') parts.push(restoredText(job.restored.points));
   return `Incomplete: ${parts.join(', ')}${notes} (job ${job.id})`;
+}
+
+/** Returns the notes of the proof that a later round of `--catch-up` does not outdate. */
+export function lastingNotes(job: JobJson, verified: VerifyJson): readonly string[] {
+  return [...fieldChangeNote(verified), ...warningNote(job, verified)];
+}
+
+function fieldChangeNote(verified: VerifyJson): readonly string[] {
+  return verified.fieldChanges === undefined ? [] : [`changed on the way: ${fieldChangesText(verified)}`];
+}
+
+function warningNote(job: JobJson, { sink }: VerifyJson): readonly string[] {
+  const warning = sink?.details?.warning ?? plannedOf(job).warning;
+  return warning === undefined ? [] : [`WARNING: ${warning}`];
 }
 
 /** Returns the notes on the end of a job, each behind a semicolon. */
@@ -103,10 +117,10 @@ export function stoppedText(job: JobJson, answers: readonly string[], cutOff: nu
 }
 
 /** Says which rows a backfill may have missed. */
-function backfillNotes(job: JobJson, { sink }: VerifyJson): readonly string[] {
+function backfillNotes(job: JobJson, verified: VerifyJson): readonly string[] {
   if (!traitsOfName(job.name).isBackfill) return [];
-  const planned = plannedOf(job);
-  const { beyond, gained, warning = planned.warning } = sink?.details ?? {};
+  const [planned, { sink }] = [plannedOf(job), verified];
+  const { beyond, gained } = sink?.details ?? {};
   const isUnfenced = job.options.delivery === 'at-least-once' && partOf(job.metadata, ['statement']) !== undefined;
   const mayHaveGained = beyond !== undefined && gained === undefined && hasRoom(job);
   return [
@@ -115,7 +129,7 @@ function backfillNotes(job: JobJson, { sink }: VerifyJson): readonly string[] {
     job.rows?.total && isUnfenced ? 'rows inserted meanwhile were not counted, and may lack the change' : null,
     job.rows?.total && sink?.confirmedAt && beyond === undefined ? 'rows beyond the plan were not counted' : null,
     beyond?.rows && planned.warning === undefined ? '--catch-up goes on with them' : null,
-    warning === undefined ? null : `WARNING: ${warning}`,
+    ...warningNote(job, verified),
   ].filter((note) => note !== null);
 }
 

@@ -26,7 +26,7 @@ import { type CliArguments, durationOf, settingsOf } from '../terminal/command.t
 import type { CliIo } from '../terminal/io.ts';
 import { causeOf, exitAfter } from '../terminal/stops.ts';
 import { type CliInvocation, hostOf } from './cli-host.ts';
-import { conclude, stop } from './ending.ts';
+import { type Conclusion, conclude, stop } from './ending.ts';
 import { type Followed, type FollowOptions, followJob } from './follow-job.ts';
 import { startLine } from './proof.ts';
 import { formerMetadataOf, workOf } from './read-work.ts';
@@ -44,12 +44,14 @@ const STOPPING: { readonly [cause in StopCause]: string } = {
 interface Outcome {
   readonly exit: number;
   /** This is absent if the command was stopped. */
-  readonly ended?: Round;
+  readonly ended?: Round & Pick<Conclusion, 'lasting'>;
 }
 
 interface WorkOptions extends FollowOptions {
   readonly warned: Set<string>;
   readonly isLikeInput: boolean;
+  /** What the earlier rounds of `--catch-up` add to the last line. */
+  readonly earlierNotes?: readonly string[];
 }
 
 /** Returns the exit code. */
@@ -103,9 +105,11 @@ export async function runWork(io: CliIo, args: CliArguments): Promise<number> {
 async function doRounds(io: CliIo, backend: Backend, work: Work, options: WorkOptions): Promise<number> {
   const endsAt = options.timeoutMs === null ? null : io.now() + options.timeoutMs;
   let incompleteExit: number = ERRORS.FAILED_RANGES.exit;
+  const notes = new Set<string>();
   const hasCaughtUp = await catchUp(hostOf(io), backend, work, async (round) => {
     const timeoutMs = endsAt && Math.max(1, endsAt - io.now());
-    const { exit, ended } = await findAndDo(io, backend, round, { ...options, timeoutMs });
+    const { exit, ended } = await findAndDo(io, backend, round, { ...options, timeoutMs, earlierNotes: [...notes] });
+    for (const note of ended?.lasting ?? []) notes.add(note);
     if (exit === 0 && ended !== undefined) return ended;
     incompleteExit = exit;
     return null;
@@ -187,8 +191,7 @@ async function runJob(invocation: CliInvocation, screen: RunScreen, asked: WorkO
     await finishOutput?.(engine.drain === undefined ? signal : new AbortController().signal);
   }
   if (typeof followed === 'string') return { exit: await stop(invocation, start, followed, cutOff) };
-  return {
-    exit: await conclude(invocation, followed, start, filter, { ...reviewed, notes }),
-    ended: { job: followed.job, isStored: start.how === 'stored' },
-  };
+  const earlier = options.earlierNotes ?? [];
+  const { exit, lasting } = await conclude(invocation, followed, start, filter, { ...reviewed, notes, earlier });
+  return { exit, ended: { job: followed.job, isStored: start.how === 'stored', lasting } };
 }
