@@ -205,16 +205,25 @@ describe('the keys of a default import of a compiled package', () => {
   const THEMES = {
     'node_modules/theme/index.js': "exports.__esModule = true; exports.default = { ink: 'red' };",
     'node_modules/themes/index.js': "exports.__esModule = true; exports.default = { ink: 'red' }; exports.dark = 1;",
+    'node_modules/statics/index.js':
+      'exports.__esModule = true; exports.default = class { static size = 2; }; exports.named = 1;',
   };
-  const AMBIGUOUS = expect.stringMatching(/index.ts lists the keys of its default import of "\w+".*\.default/);
+  const AMBIGUOUS = expect.stringMatching(/index.ts passes on its default import of "\w+".*\.default/);
 
   test.each([
-    ['compiled', 'Object.keys(x)', 'default,named', AMBIGUOUS],
-    ['compiled', '({ ...x }).named', '7', AMBIGUOUS],
+    ['compiled', 'Object.keys(x)', 'default,named', undefined],
+    ['compiled', '({ ...x }).named', '7', undefined],
+    ['compiled', '[[x].map(Object.keys), [1].map(x)]', 'default,named,called', undefined],
+    ['statics', '[x].map(Object.keys)', '__esModule,default,named', AMBIGUOUS],
+    ['themes', '[[x].map(Object.keys), x.dark]', '__esModule,default,dark,1', AMBIGUOUS],
+    ['themes', '[[x].map(Object.keys), x.ink]', 'ink,red', undefined],
+    ['themes', '(() => { const { ink, dark: d } = x; return [ink, d]; })()', 'red,1', undefined],
+    ['themes', '(() => { const { dark, ...rest } = x; return Object.keys(rest); })()', '__esModule,default', AMBIGUOUS],
     ['themes', 'Object.assign({}, x).dark', '1', AMBIGUOUS],
     ['themes', "(() => { for (const key in x) if (key === 'dark') return key; })()", 'dark', AMBIGUOUS],
     ['themes', 'JSON.stringify(x)', '{"__esModule":true,"default":{"ink":"red"},"dark":1}', AMBIGUOUS],
     ['themes', 'Object.keys(x.default)', 'ink', undefined],
+    ['themes', '(x.default ?? x).ink', 'red', undefined],
     ['themes', '[...x.ink]', 'r,e,d', undefined],
     ['theme', 'Object.keys(x)', 'ink', undefined],
     ['compiled', '[x(), Object.keys(x).length]', 'called,0', undefined],

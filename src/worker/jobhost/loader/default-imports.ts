@@ -84,7 +84,7 @@ export function addNamesToDefault(exported: object): boolean {
   if (!Reflect.get(exported, '__esModule')) return false;
   const value: unknown = Reflect.get(exported, 'default');
   if (!isObject(value) || !Object.isExtensible(value)) return false;
-  const names = Object.keys(exported).filter((name) => name !== '__esModule');
+  const names = exportedNames(exported);
   if (names.some((name) => name in value && Reflect.get(value, name) !== Reflect.get(exported, name))) return false;
   for (const name of names.filter((one) => !(one in value))) {
     Object.defineProperty(value, name, {
@@ -96,6 +96,10 @@ export function addNamesToDefault(exported: object): boolean {
     });
   }
   return true;
+}
+
+export function exportedNames(exported: object): string[] {
+  return Object.keys(exported).filter((name) => name !== '__esModule');
 }
 
 export function isObject(value: unknown): value is object {

@@ -8,8 +8,8 @@ import { pathToFileURL } from 'node:url';
 import { types } from 'node:util';
 import { errorCodeOf } from '../../../base/errors.ts';
 import { addNamesToDefault, isObject } from './default-imports.ts';
-import { hasDefaultAndNames, listingWarning } from './listed-imports.ts';
 import type { ModuleFinder } from './module-finder.ts';
+import { listNamesOnDefault, mayMeanAllExports, type PassedImport, passingWarning } from './passed-imports.ts';
 import { type CommonJsHelpers, HELPERS } from './source-compiler.ts';
 import { declaredType, isOwnFile } from './source-files.ts';
 
@@ -91,17 +91,19 @@ export function addRequireHooks(finder: ModuleFinder, warn: Warn): void {
 function evaluator(isAsTsx: boolean, warn: Warn): (module: LoadingModule, path: string, code: string) => void {
   const loading = new Set<LoadingModule>();
   const ofSources = new WeakSet<object>();
-  const isDefaultIn = (importer: string, exported: unknown, listed: string | undefined): boolean => {
+  const isDefaultIn = (importer: string, exported: unknown, passed: PassedImport | undefined): boolean => {
     if (isAsTsx || !isObject(exported) || types.isModuleNamespaceObject(exported)) return false;
     if (ofSources.has(exported) || [...loading].some((module) => module.exports === exported)) return false;
-    if (listed === undefined || !hasDefaultAndNames(exported)) return !addNamesToDefault(exported);
-    warn(listingWarning(importer, listed));
+    if (passed === undefined || !mayMeanAllExports(exported, passed)) return !addNamesToDefault(exported);
+    if (listNamesOnDefault(exported)) return false;
+    // A source that reads `x.default` expects all exports.
+    if (!passed.names.includes('default')) warn(passingWarning(importer, passed));
     return true;
   };
   return (module, path, code) => {
     const helpers: CommonJsHelpers = {
       meta: metaOf(path),
-      isDefault: (exported, listed) => isDefaultIn(path, exported, listed),
+      isDefault: (exported, passed) => isDefaultIn(path, exported, passed),
     };
     Object.defineProperty(module, Symbol.for(HELPERS), { value: helpers });
     loading.add(module);

@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url';
 import type { BuildFailure, BuildOptions, Metafile, OutputFile } from 'esbuild';
 import { must } from '../../../base/assert.ts';
 import { inlineMap, loadCompiler, unescaped } from '../../../jobtype/code/compiler.ts';
-import { markListedImports } from './listed-imports.ts';
+import { markPassedImports, type PassedImport } from './passed-imports.ts';
 import type { CompiledModule, Form } from './snapshot.ts';
 
 export type OutputFormat = 'esm' | 'cjs';
@@ -19,9 +19,9 @@ export interface CommonJsHelpers {
   readonly meta: object;
   /**
    * Whether a default import of a module gives all its exports, instead of their property `default`.
-   * @param listed the specifier, if the source lists the keys of the import
+   * @param passed is given if the source passes the import on as a whole
    */
-  readonly isDefault: (exported: unknown, listed?: string) => boolean;
+  readonly isDefault: (exported: unknown, passed?: PassedImport) => boolean;
 }
 
 export interface BuiltSources {
@@ -101,10 +101,10 @@ function asModule(code: string): string {
 function asCommonJs(code: string, isStrict: boolean): string {
   const interop = [
     'var __toESM = (all) => __polarisToESM(all, __polaris.isDefault(all))',
-    '__toListed = (specifier, all) => __polarisToESM(all, __polaris.isDefault(all, specifier))',
+    '__toPassed = (passed, all) => __polarisToESM(all, __polaris.isDefault(all, passed))',
     '__polarisToESM = (',
   ].join(', ');
-  const body = markListedImports(code, '__toListed')
+  const body = markPassedImports(code, '__toPassed')
     .replace(HEADER, `((__polaris) => {${isStrict ? '"use strict";' : ''}`)
     .replace('\nvar __toESM = (', `\n${interop}`);
   return `${body}})(module[Symbol.for('${HELPERS}')]);\n`;
