@@ -101,7 +101,7 @@ export class Joined {
 }
 import { tableFromArrays } from 'apache-arrow';`,
     flags: ['--input', 'events'],
-    isReady: (job) => (job.partitions?.changes.chunks.length ?? 0) > 0,
+    isReady: (job) => job.partitions?.list[0]?.position === 2 && job.partitions.changes.chunks.length > 0,
     lines: ['a before', 'ab before', 'abc after', 'abcd after'],
   },
 };
