@@ -217,6 +217,7 @@ describe('the keys of a default import of a compiled package', () => {
     ['statics', '[x].map(Object.keys)', '__esModule,default,named', AMBIGUOUS],
     ['themes', '[[x].map(Object.keys), x.dark]', '__esModule,default,dark,1', AMBIGUOUS],
     ['themes', '[[x].map(Object.keys), x.ink]', 'ink,red', undefined],
+    ['themes', "[[x].map(Object.keys), x.optional ?? 'none']", '__esModule,default,dark,none', AMBIGUOUS],
     ['themes', '(() => { const { ink, dark: d } = x; return [ink, d]; })()', 'red,1', undefined],
     ['themes', '(() => { const { dark, ...rest } = x; return Object.keys(rest); })()', '__esModule,default', AMBIGUOUS],
     ['themes', 'Object.assign({}, x).dark', '1', AMBIGUOUS],
@@ -226,7 +227,15 @@ describe('the keys of a default import of a compiled package', () => {
     ['themes', '(x.default ?? x).ink', 'red', undefined],
     ['themes', '[...x.ink]', 'r,e,d', undefined],
     ['theme', 'Object.keys(x)', 'ink', undefined],
+    ['theme', '[Object.keys(x), x.default.ink]', '__esModule,default,red', undefined],
     ['compiled', '[x(), Object.keys(x).length]', 'called,0', undefined],
+    ['compiled', "[typeof x === 'function' ? x() : x.default(), Object.keys(x)]", 'called,default,named', undefined],
+    [
+      'statics',
+      "[(typeof x === 'function' ? new x() : new x.default()) instanceof x.default, x.named]",
+      'true,1',
+      undefined,
+    ],
     ['toolbelt', 'Object.keys(x)', 'one', undefined],
   ])('%s: %s', async (name, expression, expected, warning) => {
     const index = `import x from '${name}'; ${logging(expression)}`;

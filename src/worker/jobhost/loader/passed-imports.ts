@@ -15,14 +15,18 @@ export interface PassedImport {
 /** An import as the compiler prints it, with its variable and its quoted specifier. */
 const CONVERTED_IMPORT = /^(var ([\w$]+) = )__toESM\((?=require\(("[^"]+")\))/gm;
 
-/** Replaces `__toESM(exports)` of each such import with `marker(passedImport, exports)`, unless the source calls it. */
+/**
+ * Replaces `__toESM(exports)` of each such import with `marker(passedImport, exports)`, unless the source calls it and
+ * never reads `x.default`. A source that does both tests which value it has.
+ */
 export function markPassedImports(code: string, marker: string): string {
   return code.replaceAll(CONVERTED_IMPORT, (statement, head: string, variable: string, specifier: string) => {
     const uses = [...code.matchAll(usesOf(variable))].map(({ groups = {} }) => groups);
     const isWhole = ({ pattern, property }: Record<string, string>): boolean =>
       property === undefined && (pattern?.includes('...') ?? true);
-    if (uses.some(({ call }) => call !== undefined) || !uses.some(isWhole)) return statement;
     const names = uses.flatMap(({ pattern, name }) => name ?? pattern?.match(/(?<=(?:^|,)\s*)[\w$]+/g) ?? []);
+    const needsFunction = uses.some(({ call }) => call !== undefined) && !names.includes('default');
+    if (needsFunction || !uses.some(isWhole)) return statement;
     return `${head}${marker}({ specifier: ${specifier}, names: ${JSON.stringify([...new Set(names)])} }, `;
   });
 }
@@ -35,11 +39,16 @@ function usesOf(variable: string): RegExp {
   return new RegExp(`${call}|(?:\\{(?<pattern>[^{}]*)\\} = )?${value}${property}?`, 'g');
 }
 
-/** Whether the module has named exports beside its default, and among them each property that the source reads. */
+/**
+ * Whether the module has named exports or the source reads `x.default`, and the source reads no property that only the
+ * default export has.
+ */
 export function mayMeanAllExports(exported: object, { names }: PassedImport): boolean {
   const keys = exportedNames(exported);
   const isCompiled = Boolean(Reflect.get(exported, '__esModule')) && keys.includes('default');
-  return isCompiled && keys.length > 1 && names.every((name) => name in exported);
+  if (!isCompiled || (keys.length === 1 && !names.includes('default'))) return false;
+  const value: object = Object(Reflect.get(exported, 'default'));
+  return names.every((name) => name in exported || !(name in value));
 }
 
 /** A function without keys of its own can list all exports, and stay callable. Returns false for any other default. */
