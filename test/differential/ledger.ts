@@ -6,7 +6,7 @@
  * for all of them, so that an ambiguity never becomes a fault.
  */
 import type { Observation } from './player.ts';
-import { type Command, type Flag, type FrontEndName, isLoop, rowName, type Step } from './story.ts';
+import { type Command, type Flag, type FrontEndName, isLoop, type Row, rowName, type Step } from './story.ts';
 
 export interface Start {
   readonly frontEnd: FrontEndName;
@@ -18,6 +18,8 @@ export interface Start {
 export interface Entry extends Start {
   readonly state: 'unfinished' | 'finished' | 'cancelled' | 'removed';
   readonly done: readonly string[];
+  /** The rows whose call has failed. A start without calls inherits them, even if it has edited them. */
+  readonly failed: readonly Row[];
   /** For each row of the input, the number of calls that may have had an effect. */
   readonly effects: ReadonlyMap<string, number>;
 }
@@ -42,6 +44,11 @@ export function describeRows(rows: readonly string[], what: string): string | nu
 /** Returns true if a call of this start has succeeded for the row. */
 export function hasAnswered({ seen }: Start, row: string): boolean {
   return seen.calls.some((call) => call.row === row && call.outcome === 'done');
+}
+
+/** The exit code is not enough: a script also exits with 1 after it has printed answers beside an uncertain row. */
+export function isRefused({ calls, exit, stdout }: Observation): boolean {
+  return calls.length === 0 && stdout === '' && (exit === 1 || exit === 2);
 }
 
 export function rowsOf({ command }: Start): readonly string[] {
@@ -90,13 +97,12 @@ export function afterStep(ledger: Ledger, step: Step, previous: Observation | un
 }
 
 export function afterStart(ledger: Ledger, start: Start): Ledger {
-  const { calls, exit } = start.seen;
-  if (calls.length === 0 && (exit === 1 || exit === 2)) return ledger;
+  if (isRefused(start.seen)) return ledger;
   const visible = visibleTo(start, ledger);
   const sources = sourcesOf(start, visible);
   const isReplaced = (old: Entry) => haveSameRows(start, old) || (sources.includes(old) && hasRows(start, old.done));
   const entry = entryOf(start, visible);
-  const isDeleted = exit === 0 && isLoop(start.frontEnd) && !isNamed(start);
+  const isDeleted = start.seen.exit === 0 && isLoop(start.frontEnd) && !isNamed(start);
   return [
     ...ledger.filter((old) => isNamed(old) !== isNamed(start) || (visible.includes(old) && !isReplaced(old))),
     isDeleted ? { ...entry, state: 'removed' } : entry,
@@ -114,9 +120,14 @@ export function entryOf(start: Start, visible: Ledger): Entry {
     (sources.length === 0 ? 0 : Math.min(...sources.map(({ effects }) => effects.get(row) ?? 0)));
   const rows = rowsOf(start);
   const done = rows.filter((row) => (called.includes(row) ? hasAnswered(start, row) : isInherited(row)));
+  const hasFailed = (row: Row): boolean =>
+    calls.length === 0
+      ? sources.length > 0 && sources.every(({ failed }) => failed.some(({ id }) => id === row.id))
+      : calls.some((call) => call.outcome === 'failed' && call.row === rowName(row));
+  const failed = start.command.rows.filter(hasFailed);
   // A stale result is finished, although its exit code is not 0.
   const state = exit === 0 || done.length === rows.length ? 'finished' : 'unfinished';
-  return { ...start, state, done, effects: new Map(rows.map((row) => [row, effectsOf(row)])) };
+  return { ...start, state, done, failed, effects: new Map(rows.map((row) => [row, effectsOf(row)])) };
 }
 
 /** Returns the entries that have done the most of the rows that the start has skipped. */

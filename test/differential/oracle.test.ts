@@ -121,6 +121,16 @@ describe('at-most-once', () => {
     expect(ruleFor('', { exit: 1, stderr: 'add --again' })).toMatch('the refusal');
   });
 
+  test.each([
+    ['map', 1],
+    ['function', 3],
+  ] as const)('compares an input with the last one that a %s has accepted', (frontEnd, exit) => {
+    const accepted = (rows: string) => start(rows, '', { exit, stdout: '\n' });
+    const longer = start('1 2 3+ 4', '1 2 3+ 4');
+    expect(brokenAtMostOnce(frontEnd, FAILED, accepted('1 2 3+'), longer)).toBeUndefined();
+    expect(brokenAtMostOnce(frontEnd, FAILED, accepted('1 2 3'), longer)).toMatch('is not repeated');
+  });
+
   test('may repeat a rejected request, but no uncertain row', () => {
     expect(brokenAtMostOnce('http', FAILED, start('1 2 3', '3'))).toBeUndefined();
     expect(brokenAtMostOnce('program', FAILED, start('1 2 3', '3'))).toMatch('is not repeated');

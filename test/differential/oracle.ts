@@ -18,6 +18,7 @@ import {
   haveSameRows,
   isAtMostOnce,
   isNamed,
+  isRefused,
   type Ledger,
   type Rule,
   rowsOf,
@@ -25,7 +26,7 @@ import {
   visibleTo,
 } from './ledger.ts';
 import type { Observation } from './player.ts';
-import { type Files, isLoop, isScript, rowName, type Story } from './story.ts';
+import { type Files, isLoop, isScript, type Story } from './story.ts';
 import { VALUE_RULES } from './values.ts';
 
 export interface Fault {
@@ -147,10 +148,6 @@ export function findFaults({ frontEnd, commands }: Story, observations: readonly
   return faults;
 }
 
-export function isRefused({ calls, exit, stdout }: Observation): boolean {
-  return calls.length === 0 && stdout === '' && (exit === 1 || exit === 2);
-}
-
 /**
  * The folder's path, the input's name, the scheduler's id and an unread field are no changes. Only scripts compare
  * variables.
@@ -214,11 +211,8 @@ function unfinishedWithRowsOf(start: Start, ledger: Ledger): Entry | undefined {
 
 /** Returns an unfinished entry of which the start has all done rows, and a failed row with another text. */
 function correctedBy(start: Start, ledger: Ledger): Entry | undefined {
-  return ledger.findLast(({ state, command, seen, done }) => {
+  return ledger.findLast(({ state, done, failed }) => {
     if (state !== 'unfinished' || done.length === 0 || !hasRows(start, done)) return false;
-    const failed = command.rows.filter((one) =>
-      seen.calls.some(({ row, outcome }) => outcome === 'failed' && row === rowName(one)),
-    );
     return failed.some((old) => start.command.rows.some(({ id, text }) => id === old.id && text !== old.text));
   });
 }

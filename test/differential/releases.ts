@@ -2,7 +2,8 @@
  * The releases that stories are played against, and the changes by which the present build may differ from each.
  */
 import { differingFields, type Mismatch } from './comparison.ts';
-import { findFaults, isRefused } from './oracle.ts';
+import { isRefused } from './ledger.ts';
+import { findFaults } from './oracle.ts';
 import type { Observation } from './player.ts';
 import { FIRST_PLOT_SEED, isReplaySeed } from './plots.ts';
 import { type Edit, isLoop, type Story } from './story.ts';
