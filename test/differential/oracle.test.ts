@@ -167,6 +167,19 @@ test('reuse must see the job before an interrupted one', () => {
   expect(ruleFor('2 3 4')).toMatch('reuse sees');
 });
 
+test('a requeued script need not reuse a map whose answers it has used', () => {
+  const ruleFor = (frontEnd: FrontEndName, schedulerId: number) =>
+    brokenRule(
+      frontEnd,
+      runAll({ schedulerId: 1 }),
+      start('1 2 3 4', '1 2?', { schedulerId }),
+      start('1 2 3 4', '2 3 4', { schedulerId, flags: ['reuse'] }),
+    );
+  expect(ruleFor('map', 2)).toBeUndefined();
+  expect(ruleFor('map', 1)).toMatch('reuse sees');
+  expect(ruleFor('function', 2)).toMatch('reuse sees');
+});
+
 test('a build does not pass by leaving rows out', () => {
   expect(brokenRule('program', FAILED, start('1 2 3', ''))).toBe('no row is left out');
   expect(brokenRule('program', start('1', '', { exit: 2 }))).toBe('no row is left out');

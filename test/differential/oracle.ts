@@ -92,6 +92,9 @@ const CALL_RULES: Readonly<Record<string, Rule>> = {
     const [before, last] = [ledger.at(-2), ledger.at(-1)];
     if (before?.state !== 'finished' || last?.state !== 'unfinished' || last.seen.exit !== 'killed') return null;
     if (!canReuse(start) || !has(start, 'reuse') || !isUnchanged(start, before)) return null;
+    // Once a script has used the answers, even the scheduler's id counts.
+    const isUsed = start.frontEnd === 'map' && before.seen.exit === 0 && !isAtMostOnce(before);
+    if (isUsed && before.command.schedulerId !== start.command.schedulerId) return null;
     const begun = before.done.filter((row) => last.effects.has(row));
     return repeatsOf(start, begun, contestedRows(start, last, ledger));
   },
