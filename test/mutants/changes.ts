@@ -24,7 +24,7 @@ const NAMED = test(OF_STARTS, 'names an unread field that differs, for as long a
 const AMENDED = test(OF_STARTS, 'names what amend accepts, and not its value');
 const TOKENS = test(OF_STARTS, 'names a renewed token, and is mixed after a change of a token that is no credential');
 const OUTPUT = test(OF_STARTS, 'an output that is named by an unread field may not change, but a log may');
-const WRITTEN = test(OF_STARTS, 'is no change if the script has written it, or the run has no versions');
+const WRITTEN = test(OF_STARTS, 'is a change if an older file replaces the one that the script has written');
 
 const LOOP = 'src/client/loop';
 const CODE = 'src/client/python/polarisd/code';
@@ -54,5 +54,5 @@ export const CHANGES: readonly Mutant[] = mutantsOf(1_200, [
   ['amend accepts a change silently', STALE, ACCEPT, '...amended, ', '', AMENDED],
   ['a token of a model counts as a credential', STALE, 'src/run/loop/settings.ts', 'hidden.length === 0', 'true', TOKENS],
   ['an output may get another name', STALE, ACCEPT, 'recorded.isAligned === true', 'false', OUTPUT],
-  ['a file that the script has written counts as edited', REFUSED, 'src/run/loop/loop-run.ts', 'await this.historyOf().note(files, now, true);', '', WRITTEN],
+  ['the version that a script has written is not noted', STALE, 'src/run/loop/loop-run.ts', 'await this.historyOf().note(files, now, true);', '', WRITTEN],
 ]);

@@ -597,6 +597,15 @@ describe('another file at the same path', () => {
     expect(await start('ab', { rowFiles })).toEqual(ran('', 'part has changed'));
   });
 
+  test('is a change if an older file replaces the one that the script has written', async () => {
+    write({ 'data/a': '2', 'older/a': '2' });
+    const rowFiles = [[0, resolve('data/a')]] as const;
+    await start('abc', { bad: 'b', rowFiles, effect: () => appendFileSync('data/a', ' converted') });
+    renameSync('data', 'newer');
+    renameSync('older', 'data');
+    expect(await start('abc', { rowFiles })).toEqual(ran('', 'data/a has changed'));
+  });
+
   test('is no change if the script has written it, or the run has no versions', async () => {
     write({ 'data/a': '2', 'older/a': '3' });
     const rowFiles = [[0, resolve('data/a')]] as const;
