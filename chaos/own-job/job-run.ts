@@ -140,5 +140,5 @@ async function readResult({ results }: PolarisClient, id: string): Promise<Value
     const limit = `${counted(RESULT_ROWS_MAX)} rows and ${RESULT_BYTES_MAX / MIB} MiB`;
     throw new PolarisError('BAD_RANGE', `results can be compared up to ${limit}: test fewer points`);
   }
-  return rows === 0 ? [] : comparableRows(await arrayOf(results.loadStream(id)));
+  return rows === 0 ? [] : comparableRows(await arrayOf(results.loadStream(id, { partial: true })));
 }

@@ -945,10 +945,10 @@ export class PolarisClient {
   }
 
   /**
-   * Polls a job until it is done, failed or cancelled, and returns it. Check its `doubts` before you use its result.
+   * Polls a job until it is done, failed or cancelled, and returns it. Its field `succeeded` says whether all is well.
    *
    * ```ts
-   * const { state } = await client.wait(id, { timeoutMs: 60_000 });
+   * const { succeeded } = await client.wait(id, { timeoutMs: 60_000 });
    * ```
    *
    * @throws PolarisError TIMED_OUT after `timeoutMs`; with `row`, BAD_RANGE if the job will never have it, and

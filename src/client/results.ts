@@ -2,8 +2,7 @@
  * Results of jobs, as streams of bytes or as Arrow tables. apache-arrow is loaded by the first call that returns
  * tables.
  *
- * A result can be read while its job runs. It is then incomplete: `get` says so in `complete`, and `load` rejects
- * unless `partial` is set, so that no program takes part of a result for all of it.
+ * An incomplete result is an error unless `partial` is set, so that no program takes part of a result for all of it.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
@@ -11,9 +10,11 @@ import type { RecordBatch, Schema, Table } from 'apache-arrow';
 import { PolarisError } from '../base/errors.ts';
 import { hasCode } from '../base/failures/expected-errors.ts';
 import { CLIENT_LOAD_TRIES_MAX } from '../base/limits.ts';
+import { flawTexts } from '../protocol/api/end-texts.ts';
 import type { JobJson, RangeJson, ResultInfoJson } from '../protocol/api/jobs.ts';
 import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
 import type { JobState } from '../state/model/job-types.ts';
+import { isUnverified } from '../state/model/success.ts';
 import type { ReadOptions } from './datasets.ts';
 import { arrowFor, type FollowEnd, followPages, type ResultFollowOptions } from './result-pages.ts';
 import { queryText } from './transport/answers.ts';
@@ -39,6 +40,8 @@ export interface ResultGetOptions extends ResultOptions {
   readonly withInput?: boolean;
   /** For a job with partitions, the first row to read from each; by default the oldest retained row. */
   readonly from?: readonly number[];
+  /** Accept an incomplete result; false by default. */
+  readonly partial?: boolean;
   /**
    * Stream rows in range order as they are committed, until the job ends. If the stream ends without an error, it is
    * complete.
@@ -49,8 +52,6 @@ export interface ResultGetOptions extends ResultOptions {
 export interface ResultLoadOptions extends Omit<ResultGetOptions, 'accept'> {
   /** Wait for the rest of the result until the job ends; false by default. */
   readonly follow?: boolean;
-  /** Accept an incomplete result; false by default. */
-  readonly partial?: boolean;
   /** With `follow`: also yield the empty batches that the server sends while no rows arrive; false by default. */
   readonly beats?: boolean;
 }
@@ -83,10 +84,16 @@ export class Results {
    * const { body } = await client.results.get(id, { accept: 'text/csv' });
    * ```
    *
-   * @throws PolarisError JOB_NOT_FOUND, NO_RESULT, NOT_ACCEPTABLE, ROWS_DROPPED
+   * @throws PolarisError JOB_NOT_FOUND, NO_RESULT, NOT_ACCEPTABLE, ROWS_DROPPED; WRONG_STATE if the result is
+   * incomplete, and no part is asked for
    */
   get(id: string, options: ResultGetOptions = {}): Promise<ResultContent> {
-    return options.follow === true ? this.#encoded(id, options) : this.#open(id, options);
+    if (options.follow === true) return this.#encoded(id, options);
+    // Ask for the whole result first, since a node of protocol 13 refuses the parameter `partial`.
+    return this.#open(id, { ...options, partial: false }).catch((thrown) => {
+      if (options.partial !== true || !hasCode(thrown, 'WRONG_STATE')) throw thrown;
+      return this.#open(id, options);
+    });
   }
 
   /**
@@ -171,7 +178,7 @@ export class Results {
   }
 
   async *#present(id: string, { partial = false, beats: _, ...rest }: ResultLoadOptions): AsyncGenerator<RecordBatch> {
-    const content = await this.get(id, { ...rest, accept: MEDIA_TYPES.arrow });
+    const content = await this.get(id, { ...rest, partial, accept: MEDIA_TYPES.arrow });
     const subject = `the result of job ${content.job}`;
     if (content.complete === false && !partial) {
       await content.cancel();
@@ -258,6 +265,7 @@ export class Results {
       consistency,
       range: range?.join(':'),
       follow: follow || undefined,
+      partial: (options.partial && !follow) || undefined,
       numbered: numbered || undefined,
       input: options.withInput || undefined,
     });
@@ -295,6 +303,9 @@ export class Results {
       const subject = `the result of job ${job} is incomplete`;
       if (found?.state === 'failed') {
         throw new PolarisError('FAILED_RANGES', `${subject}: some of its ranges failed`, { cause });
+      }
+      if (found !== null && isUnverified(found)) {
+        throw new PolarisError('FAILED_RANGES', `${subject}: ${flawTexts(found).join('; ')}`, { cause });
       }
       if (found?.state === 'cancelled')
         throw new PolarisError('WRONG_STATE', `${subject}: it was cancelled`, { cause });

@@ -76,7 +76,7 @@ async function textsOfAnswers({ engine }: Invocation, { id }: JobJson): Promise<
   const texts = new Set<string>();
   let rowsLeft = SEARCHED_ANSWERS_MAX;
   try {
-    const { body } = await engine.client.results.get(id);
+    const { body } = await engine.client.results.get(id, { partial: true });
     for await (const batch of readArrowStream(body)) {
       // The output of a program is binary.
       const fields = batch.schema.fields.filter(({ type }) => DataType.isUtf8(type) || DataType.isBinary(type));

@@ -5,6 +5,7 @@
 import { relative } from 'node:path';
 import type { JobJson, VerifyJson } from '../protocol/api/jobs.ts';
 import { plainText } from '../protocol/api/message-text.ts';
+import { isProven } from '../protocol/api/proven.ts';
 import { hasEffects } from '../protocol/api/reuse.ts';
 import { RunOfOtherDatabase } from './backfill/backfill-start.ts';
 import { keptChanges } from './kept-changes.ts';
@@ -126,10 +127,4 @@ export async function finishWork(
   await work.files?.settle(host);
   await engine.finish(signal);
   return { mixedFiles, changedFiles };
-}
-
-/** Uncertain points count as covered, but their rows are not in the result. */
-export function isProven({ covered, failed, uncertain, skipped = [], endedEarly }: VerifyJson): boolean {
-  if (endedEarly !== undefined) return uncertain.length === 0;
-  return covered && failed.length === 0 && uncertain.length === 0 && skipped.length === 0;
 }

@@ -46,7 +46,7 @@ describe('a result', () => {
 
   test('is available as bytes in any format, with its metadata', async () => {
     await job.emit(0, 3);
-    const content = await client.results.get(job.id.slice(0, 20), { accept: 'text/csv' });
+    const content = await client.results.get(job.id.slice(0, 20), { accept: 'text/csv', partial: true });
     expect(content).toMatchObject({ contentType: 'text/csv', job: job.id, state: 'running', complete: false, rows: 3 });
     let text = '';
     for await (const chunk of content.body) text += Buffer.from(chunk).toString();

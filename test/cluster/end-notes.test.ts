@@ -23,7 +23,7 @@ export class Client {
   async work(task) { const rows = []; for await (const point of task.points()) rows.push({ point }); return rows; }
 }
 export class Master {
-  onComplete({ metadata, doubts, warnings }) { if (metadata.file) writeFileSync(metadata.file, JSON.stringify({ doubts, warnings })); }
+  onComplete({ metadata, succeeded, doubts, warnings }) { if (metadata.file) writeFileSync(metadata.file, JSON.stringify({ succeeded, doubts, warnings })); }
 }`;
 
 /** Returns a job type that indexes its table as the guide advises. */
@@ -77,9 +77,10 @@ test('job wait, job result, the webhook and onComplete name a doubt', async () =
   const second = await client.submit(job);
 
   const named = async (...words: readonly string[]): Promise<number> => {
-    const { stdout, stderr } = await polarisIn(dir, ['job', ...words, '--url', url]);
+    const { code, stdout, stderr } = await polarisIn(dir, ['job', ...words, '--url', url]);
+    expect(code).not.toBe(0);
     expect(stdout).not.toContain(DOUBT);
-    return stderr.split(`WARNING: ${DOUBT}`).length - 1;
+    return stderr.split(`Not verified: ${DOUBT}`).length - 1;
   };
   expect(await named('wait', first.id, second.id)).toBe(2);
   expect(await named('wait', '--label', 'batch=1')).toBe(2);
@@ -91,7 +92,7 @@ test('job wait, job result, the webhook and onComplete name a doubt', async () =
   const notice = await json(request);
   response.end();
   const text = expect.stringContaining(DOUBT);
-  const notes = { doubts: [{ kind: 'emit', text }], warnings: [text] };
+  const notes = { succeeded: false, doubts: [{ kind: 'emit', text }], warnings: [text] };
   expect(notice).toMatchObject({ ...notes, text });
   // The webhook is sent after onComplete.
   expect(JSON.parse(readFileSync(file, 'utf8'))).toEqual(notes);

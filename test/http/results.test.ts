@@ -56,18 +56,19 @@ describe('the result of a job', () => {
 
   test('can be requested with a shortened id and in another format', async () => {
     await job.emit(0, 3);
-    const csv = await ask(1, '', { accept: 'text/csv' }, job.id.slice(0, 10));
+    const csv = await ask(1, '?partial', { accept: 'text/csv' }, job.id.slice(0, 10));
     expect([csv.headers.get('content-type'), await csv.text()]).toEqual(['text/csv', 'n\n0\n1\n2\n']);
-    const lines = await ask(2, '', { accept: 'application/x-ndjson' });
+    const lines = await ask(2, '?partial', { accept: 'application/x-ndjson' });
     expect(await lines.text()).toBe('{"n":0}\n{"n":1}\n{"n":2}\n');
-    expect(await refusalOf(ask(1, '', { accept: 'image/png' }))).toEqual([406, 'NOT_ACCEPTABLE']);
+    expect(await refusalOf(ask(1, '?partial', { accept: 'image/png' }))).toEqual([406, 'NOT_ACCEPTABLE']);
   });
 
-  test('that still runs has the committed rows and lists their points', async () => {
+  test('that still runs is refused, and on request has the committed rows and lists their points', async () => {
     await job.emit(40, 50);
     await job.emit(0, 10);
     job.cover(10, 20);
-    const answer = await ask(1);
+    expect(await refusalOf(ask(1))).toEqual([409, 'WRONG_STATE']);
+    const answer = await ask(1, '?partial');
     expect(['complete', 'rows', 'ranges'].map((name) => answer.headers.get(`polaris-${name}`))).toEqual([
       'false',
       '20',
@@ -164,7 +165,7 @@ test('blobs are retained while they are sent, even if the job is removed', async
     }
     return open(hash);
   };
-  expect(await rowsOf(await ask(1))).toEqual(numbers(0, 90));
+  expect(await rowsOf(await ask(1, '?partial'))).toEqual(numbers(0, 90));
   expect(opened).toBe(3);
   await expect.poll(() => blobStore.isInUse(handles[0]?.hash ?? '')).toBe(false);
   await reconciler.round();

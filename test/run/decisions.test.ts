@@ -9,9 +9,9 @@ import type { SubmitRequest } from '../../src/client/polaris-client.ts';
 import { type Archive, writeArchive } from '../../src/jobtype/code/archive.ts';
 import { defaultOptions } from '../../src/protocol/api/default-options.ts';
 import type { JobJson, VerifyJson } from '../../src/protocol/api/jobs.ts';
+import { isProven } from '../../src/protocol/api/proven.ts';
 import { mayBeUnchanged, refuseUnfinished, tableOf } from '../../src/run/backfill/backfills.ts';
 import { keyOf, tuningOf } from '../../src/run/model/identity.ts';
-import { isProven } from '../../src/run/run-steps.ts';
 import { adjustmentsOf } from '../../src/run/start/adjustments.ts';
 import { ID, jobOf } from '../cli/fake-io.ts';
 

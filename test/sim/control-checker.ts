@@ -18,6 +18,7 @@ import type { StateEvent } from '../../src/state/model/events.ts';
 import type { JobState } from '../../src/state/model/job-types.ts';
 import { REASONS } from '../../src/state/model/reasons.ts';
 import type { JobView, StateView } from '../../src/state/model/views.ts';
+import { supports } from '../../src/state/upgrade/replay-rules.ts';
 import type { AppliedCommand, Auditor } from './auditor.ts';
 import type { HookServices, Notice } from './hook-services.ts';
 import type { Trace } from './trace.ts';
@@ -163,7 +164,7 @@ export class ControlChecker {
       case 'job-finished':
         this.#finishedRuns.set(event.job, event.run);
         for (const follower of this.#followers.get(event.job) ?? [])
-          this.#followed(follower, event.job, event.state === 'done');
+          this.#followed(follower, event.job, event.state === 'done' && !this.#isUnverified(event.job));
         return;
       default:
     }
@@ -174,7 +175,15 @@ export class ControlChecker {
     if (after === null) return;
     this.#followers.set(after, [...(this.#followers.get(after) ?? []), id]);
     const before = this.#table.job(after);
-    if (before !== undefined && isFinished(before.state)) this.#followed(id, after, before.state === 'done');
+    if (before !== undefined && isFinished(before.state))
+      this.#followed(id, after, before.state === 'done' && !this.#isUnverified(after));
+  }
+
+  #isUnverified(id: JobId): boolean {
+    const job = this.#table.job(id);
+    if (job === undefined || !supports(this.#table.protocol, 'unverifiedEnds')) return false;
+    const hasDoubt = job.doubts.some(({ kind }) => kind !== 'join');
+    return job.uncertainPoints > 0 || hasDoubt || (job.partitions?.skipped.length ?? 0) > 0;
   }
 
   /** The predecessor of this job is finished. */

@@ -73,7 +73,7 @@ describe('sentences', () => {
 
   test('an end, which may be that of a dry run, does not say that work is done', () => {
     const end = { event: 'job-finished', job: 'a', name: 'exec', index: 1, at: '', run: 1 } as const;
-    expect(eventText({ ...end, state: 'done' })).toBe('ended without a failure');
+    expect(eventText({ ...end, state: 'done' })).toBe('ended without failed points');
     expect(eventText({ ...end, state: 'failed' })).toBe('ended: failed');
   });
 

@@ -71,7 +71,7 @@ export const SUBMIT_OPTIONS: OptionTable = {
   tag: { type: 'boolean', describe: 'Prefix each output line of a program with its input value and a tab' },
   from: valueOption('Where to start in a stream: a row number, "first", or "end" for new rows only', 'first'),
   id: valueOption('Choose the id of the job (a UUIDv4). Submitting the same id again creates no second job'),
-  after: valueOption('On a cluster, start once the job with this id is done'),
+  after: valueOption('On a cluster, start once the job with this id has succeeded'),
   at: valueOption('Start at 2026-01-31T09:00Z, or in +10m'),
 };
 

@@ -146,6 +146,7 @@ async function writeResult(
   // Raw bytes have no end marker, so they are transferred as an Arrow table.
   const content = await client.results.get(job, {
     accept: format === 'raw' ? MEDIA_TYPES.arrow : acceptOf(target),
+    partial: true,
     ...options,
   });
   if (format !== 'raw') await write(content.rows, inForm(target, content.body, form));
@@ -161,7 +162,10 @@ async function* followed(
   yield* follower.bytes(form);
   const subject = `the result of job ${job} is incomplete`;
   if (follower.end?.state === 'cancelled') throw new PolarisError('WRONG_STATE', `${subject}: it was cancelled`);
-  if (follower.end?.complete !== true) throw new PolarisError('FAILED_RANGES', `${subject}: some of its ranges failed`);
+  if (follower.end?.complete !== true) {
+    const why = follower.end?.state === 'done' ? 'it has ended unverified' : 'some of its ranges failed';
+    throw new PolarisError('FAILED_RANGES', `${subject}: ${why}`);
+  }
   if (!follower.hasBatch && !mayBeEmpty)
     throw new PolarisError('NO_RESULT', `the requested points of job ${job} have no output`);
 }
@@ -169,7 +173,8 @@ async function* followed(
 /** An incomplete result is not a success: a script would continue with it. */
 function exitOf(io: CliIo, { complete, job, state }: Pick<ResultContent, 'complete' | 'job' | 'state'>): number {
   if (complete !== false) return 0;
-  io.stderr.write(`The job is ${state}, so its result is incomplete. ${hint(io, nextStep(job, state))}\n`);
+  const standing = state === 'done' ? 'has ended unverified' : `is ${state}`;
+  io.stderr.write(`The job ${standing}, so its result is incomplete. ${hint(io, nextStep(job, state))}\n`);
   return ERRORS.FAILED_RANGES.exit;
 }
 

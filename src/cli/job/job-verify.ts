@@ -10,6 +10,7 @@ import { droppedText } from '../../protocol/api/dropped-text.ts';
 import { fieldChangesText, LISTED_RANGES_MAX, type ReexecutedJson, type VerifyJson } from '../../protocol/api/jobs.ts';
 import { plainText, shortList } from '../../protocol/api/message-text.ts';
 import { skippedText } from '../../protocol/api/partitions.ts';
+import { isProven } from '../../protocol/api/proven.ts';
 import { changedText, newRowsTexts, proofText, sinkName } from '../../protocol/api/sink-text.ts';
 import {
   CLIENT_OPTIONS,
@@ -46,7 +47,7 @@ export const jobVerify: CliCommand = {
     ...CLIENT_OPTIONS,
   },
   epilogue:
-    'The line "claim" says how often points may have run. A sink is a target system that can confirm its writes. Exit codes: 0 every point is acknowledged, 3 points are missing, failed, uncertain, skipped or not confirmed yet, or the job is a dry run.',
+    'The line "claim" says how often points may have run. A sink is a target system that can confirm its writes. Exit codes: 0 every point is acknowledged, 3 points are missing, failed, uncertain, skipped or not confirmed yet, the result is in doubt, or the job is a dry run.',
   async run(io, args) {
     const client = await clientOf(io, args);
     const id = positionalOf(args, 'id');
@@ -71,9 +72,7 @@ export const jobVerify: CliCommand = {
           `The ${sinkName(verified)} has lost points. To run the failed ones again: polaris job retry ${shellWord(id)}\n`,
         ),
       );
-    const isComplete = verified.endedEarly !== undefined || (verified.covered && verified.failed.length === 0);
-    const sound = isComplete && verified.uncertain.length === 0;
-    return sound ? 0 : ERRORS.FAILED_RANGES.exit;
+    return isProven(verified) ? 0 : ERRORS.FAILED_RANGES.exit;
   },
 };
 

@@ -116,7 +116,12 @@ export async function followResult(
     await waited;
     if (!output.canRepeat) throw thrown;
     const table = { ...choice, format };
-    const whole = await client.results.get(job.id, { accept: acceptOf(table), withInput, signal: ending });
+    const whole = await client.results.get(job.id, {
+      accept: acceptOf(table),
+      withInput,
+      partial: true,
+      signal: ending,
+    });
     await untilAborted(ending, output.repeat(inForm(table, whole.body, form)));
     return { complete: whole.complete === true };
   } finally {

@@ -68,7 +68,7 @@ async function outputOf(client: CliClient, { id, options }: JobJson): Promise<Ro
 }
 
 async function resultOf(client: CliClient, id: string): Promise<Rows> {
-  const { body } = await client.results.get(id, { accept: MEDIA_TYPES.jsonl });
+  const { body } = await client.results.get(id, { accept: MEDIA_TYPES.jsonl, partial: true });
   return firstRows(body, RESULT_ROWS);
 }
 

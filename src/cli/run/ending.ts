@@ -6,13 +6,14 @@ import { ERRORS } from '../../base/errors.ts';
 import { avoidedWorkerText } from '../../protocol/api/avoided-workers.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
+import { isProven } from '../../protocol/api/proven.ts';
 import { lostFilesText } from '../../run/durability/lost-files.ts';
 import { keptChangesNote } from '../../run/kept-changes.ts';
 import type { CutOff, Interruption, Start } from '../../run/model/backend.ts';
 import { AMEND_OR_AGAIN, changedFilesText, sameCommand } from '../../run/model/change-text.ts';
 import { TEXT_COLUMNS_LABEL } from '../../run/model/previous.ts';
 import { isReusable } from '../../run/model/reusable.ts';
-import { finishWork, isProven, type ReviewedRows } from '../../run/run-steps.ts';
+import { finishWork, type ReviewedRows } from '../../run/run-steps.ts';
 import { staleFilesText } from '../../run/versions/source-text.ts';
 import { notableVariables } from '../../run/versions/variables.ts';
 import { hasRefusedRows } from '../../state/model/reasons.ts';
@@ -55,15 +56,20 @@ export async function conclude(
   { staleFiles, keptChanges, notes, earlier }: Notes,
 ): Promise<Conclusion> {
   const [{ isWritten }, { how }] = [followed, start];
-  // The database of a backfill may know an earlier end than the job that has taken it over.
-  const job = how === 'stored' ? { ...followed.job, finishedAt: start.job.finishedAt } : followed.job;
   const { io, engine, signal } = invocation;
   const say = (line: string): unknown => io.stderr.write(`${hint(io, line)}\n`);
   const [verified, answers, variables] = await Promise.all([
-    engine.client.verify(job.id),
-    answerParts(engine.client, job, signal),
-    notableVariables(invocation, start, job),
+    engine.client.verify(followed.job.id),
+    answerParts(engine.client, followed.job, signal),
+    notableVariables(invocation, start, followed.job),
   ]);
+  const job = {
+    ...followed.job,
+    // A doubt may have been recorded after the job's end.
+    ...(verified.doubts && { doubts: verified.doubts }),
+    // The database of a backfill may know an earlier end than the job that has taken it over.
+    ...(how === 'stored' && { finishedAt: start.job.finishedAt }),
+  };
   await explainFailures(invocation, job, filter);
   // The tasks that have warned may have run for an earlier command.
   if (!filter.hasWarnedOfJoin) for (const text of await joinWarnings(engine.client, job)) say(`warning: ${text}`);
@@ -92,9 +98,7 @@ export async function conclude(
   const carried = earlier.filter((note) => !lasting.includes(note)).map((note) => `in an earlier round, ${note}`);
   if (objection === null) say(proofLine(job, verified, how === 'stored', answers, [...own, ...carried], canReuse));
   else
-    say(
-      `Not verified: ${[objection, ...lost, ...kept.map(plainText)].join('; ')}${endClauses(verified)} (job ${job.id})`,
-    );
+    say(`Not verified: ${[objection, ...lost, ...kept.map(plainText)].join('; ')}${endClauses(job)} (job ${job.id})`);
   return { exit: exitOf(job) || (isProven(verified) && objection === null ? 0 : ERRORS.FAILED_RANGES.exit), lasting };
 }
 
@@ -158,7 +162,7 @@ export async function stop(
   }
   if (cause === 'timeout') return ERRORS.TIMED_OUT.exit;
   // As for every command, it is no error that `head` has seen enough of a complete result.
-  const isComplete = job !== null && exitOf(job) === 0 && job.progress.uncertain === 0;
+  const isComplete = job !== null && exitOf(job) === 0;
   return cause === 'SIGPIPE' && isComplete ? 0 : exitAfter(cause);
 }
 

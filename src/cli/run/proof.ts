@@ -4,12 +4,13 @@
 
 import { plannedOf } from '../../protocol/api/backfill-run.ts';
 import { codeChangeText, shortVersion } from '../../protocol/api/code.ts';
-import { endNotes } from '../../protocol/api/end-notes.ts';
+import { endNotes, uncountedFlawTexts } from '../../protocol/api/end-texts.ts';
 import { partOf } from '../../protocol/api/job-fields.ts';
 import { fieldChangesText, type JobJson, type ReusedJson, type VerifyJson } from '../../protocol/api/jobs.ts';
 import { splitMemoryCommands } from '../../protocol/api/memory-advice.ts';
 import { doneText, plainText } from '../../protocol/api/message-text.ts';
 import { aboutOf, countOf, inputNameOf, pointUnitOf, shownProgress, unitOf } from '../../protocol/api/point-names.ts';
+import { isProven } from '../../protocol/api/proven.ts';
 import { restoredText } from '../../protocol/api/restored-jobs.ts';
 import { changedText, newRowsTexts, sinkName } from '../../protocol/api/sink-text.ts';
 import type { Invocation, Start } from '../../run/model/backend.ts';
@@ -22,7 +23,6 @@ import {
   REPEATED_BEFORE_LABEL,
   SEVERAL_PROGRAMS,
 } from '../../run/model/previous.ts';
-import { isProven } from '../../run/run-steps.ts';
 import { traitsOf, traitsOfName } from '../../state/model/job-traits.ts';
 import { hasRefusedRows, isPausedFor } from '../../state/model/reasons.ts';
 import { shortId } from '../terminal/render.ts';
@@ -44,7 +44,7 @@ export function proofLine(
   const missed = backfillNotes(job, verified);
   const notes = [
     ...emptyNote(job),
-    endClauses(verified),
+    endClauses(job),
     ...doneBeforeNote(job, canReuse),
     ...differingFileNote(job),
     ...otherFieldsNote(job),
@@ -90,11 +90,9 @@ function warningNote(job: JobJson, { sink }: VerifyJson): readonly string[] {
   return warning === undefined ? [] : [`WARNING: ${warning}`];
 }
 
-/** Returns the notes on the end of a job, each behind a semicolon. */
-export function endClauses(verified: VerifyJson): string {
-  return endNotes(verified)
-    .map(({ isWarning, text }) => `; ${isWarning ? 'but ' : ''}${text}`)
-    .join('');
+/** Returns the flaws of a job and the notes on its end, each behind a semicolon. */
+export function endClauses(job: JobJson): string {
+  return [...uncountedFlawTexts(job), ...endNotes(job)].map((text) => `; ${text}`).join('');
 }
 
 /** Says why a job lacks its result where the counts of its points do not explain that. Returns null otherwise. */
@@ -102,6 +100,8 @@ export function resultProblem(job: JobJson, verified: VerifyJson): string | null
   if (hasRefusedRows(job)) {
     return 'the result lacks rows that emit() has refused. Emit before the points are acknowledged, and start over with --again';
   }
+  const isCounted = lackingParts(job).length > 0 && job.endedEarly === undefined;
+  if (!isCounted && uncountedFlawTexts(job).length > 0) return `${doneText(job)} done`;
   if (!isProven(verified) || job.state !== 'paused') return null;
   const reason = plainText(splitMemoryCommands(job.reason ?? '').reason);
   return `${doneText(job)} done, but ${isPausedFor(job, 'master') ? reason : `the job is paused: ${reason}`}`;

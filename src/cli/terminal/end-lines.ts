@@ -2,7 +2,7 @@
  * The lines on stderr that qualify the end of a job: its notes, and the warnings of its tasks about joins.
  */
 import { joinWarningIn } from '../../jobtype/join-warning.ts';
-import { endNotes } from '../../protocol/api/end-notes.ts';
+import { endNotes, uncountedFlawTexts } from '../../protocol/api/end-texts.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import type { CliClient, CliIo } from './io.ts';
@@ -16,7 +16,10 @@ type LogReader = Pick<CliClient, 'logs'>;
 
 /** @param heading is printed first, unless the job has neither notes nor warnings */
 export async function printEndLines(io: CliIo, client: LogReader, job: JobJson, heading = ''): Promise<void> {
-  const notes = endNotes(job).map(({ isWarning, text }) => `${isWarning ? 'WARNING' : 'Note'}: ${text}\n`);
+  const notes = [
+    ...endNotes(job).map((text) => `Note: ${text}\n`),
+    ...uncountedFlawTexts(job).map((text) => `Not verified: ${text}\n`),
+  ];
   const warnings = (await joinWarnings(client, job)).map((text) => `warning: ${text}\n`);
   const lines = [...warnings, ...notes];
   if (lines.length > 0) io.stderr.write(heading + lines.join(''));

@@ -5,9 +5,11 @@
 import { ERRORS, PolarisError } from '../../base/errors.ts';
 import { hasCode } from '../../base/failures/expected-errors.ts';
 import { isRowDone } from '../../client/row-wait.ts';
+import { uncountedFlawTexts } from '../../protocol/api/end-texts.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import type { CodePaths } from '../../run/model/submission.ts';
+import { flawsOf, hasSucceeded } from '../../state/model/success.ts';
 import { printEndLines } from './end-lines.ts';
 import { CLEAR_LINE } from './escape-codes.ts';
 import { type CliClient, type CliIo, hint, withHintedReason } from './io.ts';
@@ -25,13 +27,12 @@ const EXIT_PAUSED = 7;
 const TIMER_SLACK_MS = 100;
 
 /**
- * 0 done, 3 finished with failed ranges or skipped rows, 1 cancelled, 7 paused, or pending because the job before it
- * is.
+ * 0 succeeded, 3 failed or done without success, 1 cancelled, 7 paused, or pending because the job before it is.
  */
 export function exitOf(job: JobJson): number {
-  if (job.state === 'done') return hasSkipped(job) ? ERRORS.FAILED_RANGES.exit : 0;
+  if (hasSucceeded(job)) return 0;
   if (job.state === 'paused' || job.state === 'pending') return EXIT_PAUSED;
-  return job.state === 'failed' ? ERRORS.FAILED_RANGES.exit : EXIT_CANCELLED;
+  return job.state === 'failed' || job.state === 'done' ? ERRORS.FAILED_RANGES.exit : EXIT_CANCELLED;
 }
 
 /**
@@ -107,17 +108,14 @@ function isEndOfWait(io: CliIo, thrown: unknown, until: number | null): boolean 
   return isOver && hasCode(thrown, 'TIMED_OUT');
 }
 
-/** 0 if the row is done, whatever became of others; 3 if it is uncertain, or in a range with skipped rows. */
+/** 0 if the row is done, whatever became of others; 3 if it is uncertain, skipped, or a flaw may concern it. */
 async function exitAtRow(client: CliClient, job: JobJson, row: number): Promise<number> {
   if (!(await isRowDone(client, job, row))) return exitOf(job);
-  if (!hasSkipped(job) && job.progress.uncertain === 0) return 0;
+  if (flawsOf(job).length === 0) return 0;
+  if (uncountedFlawTexts(job).length > 0) return ERRORS.FAILED_RANGES.exit;
   const { skipped = [], uncertain } = await client.verify(job.id);
   const ranges = [...uncertain, ...skipped.map(({ start, end }) => [start, end] as const)];
   return ranges.some(([start, end]) => start <= row && row < end) ? ERRORS.FAILED_RANGES.exit : 0;
-}
-
-function hasSkipped({ partitions }: JobJson): boolean {
-  return partitions !== undefined && partitions.skipped > 0;
 }
 
 /** Precedence of the exit codes of several jobs. States that need the user's action come first. */

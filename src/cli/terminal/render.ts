@@ -15,6 +15,7 @@ import type { JobJson, RangeJson } from '../../protocol/api/jobs.ts';
 import { plainText, shortList } from '../../protocol/api/message-text.ts';
 import { countText, shownProgress } from '../../protocol/api/point-names.ts';
 import type { JobState } from '../../state/model/job-types.ts';
+import { type EndFacts, isUnverified } from '../../state/model/success.ts';
 import { type Style, styled } from './escape-codes.ts';
 import { renderBytes } from './transfer-progress.ts';
 
@@ -142,13 +143,15 @@ const STATE_STYLE: { readonly [state in JobState]: Style } = {
 };
 
 /** Returns the state as one word. A dry run is marked, since it has processed nothing even when it is `done`. */
-export function stateText({ state, options }: Pick<JobJson, 'state' | 'options'>): string {
-  if (!options.dryRun) return state;
+export function stateText(job: EndFacts & Pick<JobJson, 'options'>): string {
+  const { state, options } = job;
+  if (!options.dryRun) return isUnverified(job) ? 'unverified' : state;
   return state === 'done' ? 'dry-run' : `dry-run-${state}`;
 }
 
-export function renderState(job: Pick<JobJson, 'state' | 'options'>, coloured: boolean): string {
-  const style = job.options.dryRun && job.state === 'done' ? 'gray' : STATE_STYLE[job.state];
+export function renderState(job: EndFacts & Pick<JobJson, 'options'>, coloured: boolean): string {
+  const style =
+    job.options.dryRun && job.state === 'done' ? 'gray' : STATE_STYLE[isUnverified(job) ? 'failed' : job.state];
   return coloured ? styled(style, stateText(job)) : stateText(job);
 }
 

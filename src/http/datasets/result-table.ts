@@ -7,8 +7,10 @@
 
 import { PolarisError } from '../../base/errors.ts';
 import type { ResultTableJson } from '../../protocol/api/datasets.ts';
+import { flawTexts } from '../../protocol/api/end-texts.ts';
 import { jobOfResultName } from '../../protocol/api/job-tables.ts';
 import { isRaw } from '../../protocol/api/program-result.ts';
+import { endFactsOf } from '../../state/model/success.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { findJob } from '../request/find-job.ts';
 
@@ -33,6 +35,11 @@ export function findResult(table: StateView, name: string): ResultTableJson | nu
       'WRONG_STATE',
       `"${name}" needs a job that is done, and job ${spec.id} is ${state}; ${advice}`,
     );
+  }
+  const [flaw] = flawTexts(endFactsOf(job));
+  if (flaw !== undefined) {
+    const advice = 'to use its rows anyway, write them to a file with job result';
+    throw new PolarisError('WRONG_STATE', `"${name}" needs a job that has succeeded, but ${flaw}; ${advice}`);
   }
   const handles = (spec.collects ? [job.result] : job.outputs.map(({ handle }) => handle)).filter(
     (one) => one !== null,

@@ -11,6 +11,7 @@ import { FAILED_RANGES_MAX } from '../../base/limits.ts';
 import { isoTime } from '../../base/text/iso-time.ts';
 import type { JobId, Range } from '../../base/types.ts';
 import { earlyEndText } from '../../protocol/api/early-end-text.ts';
+import { flawTexts } from '../../protocol/api/end-texts.ts';
 import type {
   BacklogJson,
   BottleneckJson,
@@ -41,6 +42,7 @@ import { EVERYWHERE, firstOf, gapsOf } from '../../state/model/range-list.ts';
 import { hasRefusedRows } from '../../state/model/reasons.ts';
 import { countPoints, pointsOf, selectionOf } from '../../state/model/selection.ts';
 import type { SinkView } from '../../state/model/sink-types.ts';
+import { endFactsOf, hasSucceeded, isUnverified } from '../../state/model/success.ts';
 import { shownClipped } from '../../state/model/text.ts';
 import type { FailedRange, JobView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
@@ -117,12 +119,19 @@ export function jobJson(job: JobView, context: JobContext): JobJson {
     ...(named && {
       named: { name: named.name, rows: named.rows, isNewest: named.isNewest, absentRows: absentRowCount(named) },
     }),
+    ...successOf(job),
     run: job.run,
     createdAt: isoTime(job.createdAt),
     startedAt: job.startedAt === null ? null : isoTime(job.startedAt),
     finishedAt: job.finishedAt === null ? null : isoTime(job.finishedAt),
     ...(namespace === DEFAULT_NAMESPACE ? {} : { namespace }),
   };
+}
+
+function successOf(job: JobView): Pick<JobJson, 'succeeded' | 'flaws'> {
+  if (job.finishedAt === null) return {};
+  const facts = endFactsOf(job);
+  return { succeeded: hasSucceeded(facts), ...(isUnverified(facts) && { flaws: flawTexts(facts) }) };
 }
 
 /** A job of which only the id and the end state are left. */
@@ -141,6 +150,7 @@ export function evictedJson(id: JobId, state: JobState): JobJson {
     traceparent: null,
     controls: controlsOf(options),
     state,
+    succeeded: state === 'done',
     reason: 'its record was deleted; only the id and the end state are known',
     progress: {
       total: 0,

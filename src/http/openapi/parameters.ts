@@ -27,6 +27,7 @@ const MEANINGS: { readonly [name: string]: string } = {
   label: '`key=value`; may be given several times.',
   limit: 'Maximum number of items on the page.',
   name: 'Exact name.',
+  partial: 'Returns the rows that exist, even if the result is incomplete.',
   numbered: 'With partitions: adds the columns `partition` and `row`.',
   object: 'What was changed, as the audit log names it.',
   of: '`checkpoint`: the rows of the last checkpoint of a pipeline, from 0, in place of the input.',

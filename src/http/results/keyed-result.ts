@@ -26,7 +26,7 @@ import { partitionsOf } from '../request/find-job.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { sendBytes, sendFollowed } from '../request/send-bytes.ts';
 import { enterFollower } from './result-follow.ts';
-import { noResult } from './result-state.ts';
+import { flawIn, noResult } from './result-state.ts';
 import { neverComplete, noRowsYet, ResultWatch } from './result-watch.ts';
 
 interface KeyedRequest extends RouteCall<DatasetContext> {
@@ -75,15 +75,15 @@ export async function followKeyed({
   const next = firstRows(first.log, from);
   const reader = readerOf(context, id, first.log, gone);
   const pause = await reader.columns();
-  async function* rows({ log, state, isOver }: News): AsyncGenerator<LogBatch> {
+  async function* rows({ log, state, isOver, flaw }: News): AsyncGenerator<LogBatch> {
     for (;;) {
       yield* reader.unread(next);
       // The empty batch is a heartbeat, and makes a buffering format flush its rows.
       yield pause;
-      if (state === 'done') return;
-      if (isOver) throw neverComplete(id, `the job is ${state}`);
+      if (state === 'done' && flaw === null) return;
+      if (isOver) throw neverComplete(id, flaw ?? `the job is ${state}`);
       const news = await watch.until((job) => newsOf(job, log.nextId));
-      if (news !== null) ({ log, state, isOver } = news);
+      if (news !== null) ({ log, state, isOver, flaw } = news);
       reader.use(log);
     }
   }
@@ -95,13 +95,14 @@ interface News {
   readonly log: PartitionLogView;
   readonly state: JobState;
   readonly isOver: boolean;
+  readonly flaw: string | null;
 }
 
 /** Null while the job is open and has no chunk from this id on. */
 function newsOf(job: JobView, nextId: number): News | null {
   const log = partitionsOf(job).results;
   const isOver = job.finishedAt !== null;
-  return isOver || log.nextId > nextId ? { log, state: job.state, isOver } : null;
+  return isOver || log.nextId > nextId ? { log, state: job.state, isOver, flaw: flawIn(job, null) } : null;
 }
 
 function readerOf(context: DatasetContext, id: JobId, log: PartitionLogView, gone: AbortSignal): LogReader {

@@ -15,7 +15,16 @@ import type { Output } from '../../state/model/job-types.ts';
 import { contains, gapsOf, joined } from '../../state/model/range-list.ts';
 import { countIn, pointsOf } from '../../state/model/selection.ts';
 import type { FailedRange, JobView, StateView } from '../../state/model/views.ts';
-import { firstParts, firstUnsettled, outputAcross, partOf, resultState, wholeOf, within } from './result-state.ts';
+import {
+  firstParts,
+  firstUnsettled,
+  flawIn,
+  outputAcross,
+  partOf,
+  resultState,
+  wholeOf,
+  within,
+} from './result-state.ts';
 
 interface PageWish {
   /** Selects the outputs that begin in this range; null for all. */
@@ -79,14 +88,20 @@ export function nextPage(
   const ready = spanning === undefined ? next : [spanning, ...next];
   const [first] = ready;
   if (first === undefined) {
-    return reached < end ? null : { outputs: [], points: null, lacks: lacks(job, { start, end }), isLast: true };
+    return reached < end ? null : { outputs: [], points: null, lacks: lacksAtEnd(job, { start, end }), isLast: true };
   }
   const mayChange = isBroken(job, first, ready[1]);
   const outputs = mayChange ? ready.filter((output) => output.start < first.end) : unbroken(job, ready);
   const points = { start: Math.max(start, first.start), end: (mayChange ? first : outputs.at(-1)!).end };
   const isLast = reached >= end && outputs.length === ready.length;
   const passed = { start, end: isLast ? end : Math.min(end, mayChange ? points.end : points.start) };
-  return { outputs, points, lacks: lacks(job, passed), isLast, ...(mayChange && { mayChange }) };
+  return {
+    outputs,
+    points,
+    lacks: (isLast ? lacksAtEnd : lacks)(job, passed),
+    isLast,
+    ...(mayChange && { mayChange }),
+  };
 }
 
 /**
@@ -136,6 +151,11 @@ function unbroken(job: JobView, ready: readonly Output[]): readonly Output[] {
   );
   const outputs = beyond < 0 ? ready : ready.slice(0, beyond);
   return outputs.slice(0, firstParts(outputs.map(partOf)).length);
+}
+
+/** The last page also answers for the flaws that have no known place. */
+function lacksAtEnd(job: JobView, passed: Range): boolean {
+  return lacks(job, passed) || flawIn(job, passed) !== null;
 }
 
 /** Whether some of these points are not done, or uncertain. */

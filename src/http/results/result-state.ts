@@ -16,6 +16,7 @@ import type { Handle } from '../../base/tables/handle.ts';
 import { rangeText } from '../../base/text/range-text.ts';
 import type { JobId, Point, Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
+import { flawTexts } from '../../protocol/api/end-texts.ts';
 import { LISTED_RANGES_MAX, type RangeJson, type ResultInfoJson } from '../../protocol/api/jobs.ts';
 import { isRaw } from '../../protocol/api/program-result.ts';
 import { blocksMaster, passedEnd } from '../../state/job/skipped-rows.ts';
@@ -23,7 +24,10 @@ import { isEndedByMaster } from '../../state/model/early-end.ts';
 import type { JobState, Output } from '../../state/model/job-types.ts';
 import type { PartitionLogView } from '../../state/model/partition-types.ts';
 import { contains, firstOf } from '../../state/model/range-list.ts';
+import { hasRefusedRows } from '../../state/model/reasons.ts';
+import { countOf, pointsOf } from '../../state/model/selection.ts';
 import { OPEN_END } from '../../state/model/stream-types.ts';
+import { endFactsOf } from '../../state/model/success.ts';
 import type { JobView } from '../../state/model/views.ts';
 import { bytesOfLog } from '../../state/partitions/partition-log.ts';
 import { smallestPosition } from '../../state/partitions/positions.ts';
@@ -70,8 +74,10 @@ export interface ResultState {
   readonly blocksMaster?: boolean;
   /** Whether it is the stdout of programs, as bytes. */
   readonly isRaw: boolean;
-  /** Whether all requested points are done. */
+  /** Whether all requested points are done, and have no flaw. */
   readonly isComplete: boolean;
+  /** What is known to be wrong with the requested points that are done, or null. */
+  readonly flaw: string | null;
   /** The first `count` ranges of done points whose rows are in `outputs`: ascending and disjoint. */
   readonly ranges: (count: number) => readonly Range[];
   readonly outputs: readonly Output[];
@@ -85,20 +91,23 @@ export interface ResultState {
 export function resultState(job: JobView, range: Range | null): ResultState {
   const { id, collects } = job.spec;
   const { start, end } = wholeOf(job);
-  const base = { id, state: job.state, isCollected: collects, isRaw: isRaw(job.spec), log: null };
+  const flaw = flawIn(job, range);
+  const base = { id, flaw, state: job.state, isCollected: collects, isRaw: isRaw(job.spec), log: null };
   const { partitions, coverage } = job;
   if (partitions !== null) {
     if (range !== null) {
       throw new PolarisError('BAD_REQUEST', `the result of job ${id} is ordered by partition; leave out the range`);
     }
     const applied = clipped([{ start, end: smallestPosition(partitions) }], { start, end });
-    return { ...base, isComplete: job.state === 'done', ranges: () => applied, outputs: [], log: partitions.results };
+    const isComplete = job.state === 'done' && flaw === null;
+    return { ...base, isComplete, ranges: () => applied, outputs: [], log: partitions.results };
   }
   if (!collects) {
     const requested = range ?? { start, end };
     const ranges = (count: number) => firstOf(coverage.spans(requested), count);
     const wanted = clip({ start, end }, requested);
-    const isComplete = job.spec.awaits !== 'plan' && (wanted.start >= wanted.end || contains(coverage, wanted));
+    const isCovered = job.spec.awaits !== 'plan' && (wanted.start >= wanted.end || contains(coverage, wanted));
+    const isComplete = isCovered && flaw === null;
     const earlier = outputAcross(job.outputs, requested.start);
     return { ...base, isComplete, ranges, outputs: within(job, requested), earlier };
   }
@@ -108,7 +117,7 @@ export function resultState(job: JobView, range: Range | null): ResultState {
       `the Master of job ${id} makes one result of all points; leave out the range`,
     );
   }
-  const isComplete = job.state === 'done';
+  const isComplete = job.state === 'done' && flaw === null;
   const { result, failedPoints } = job;
   const outputs = result === null ? [] : [{ start, end, handle: result }];
   return {
@@ -119,6 +128,22 @@ export function resultState(job: JobView, range: Range | null): ResultState {
       result === null ? [] : failedPoints > 0 || isEndedByMaster(job) ? firstOf(coverage, count) : [{ start, end }],
     outputs,
   };
+}
+
+/** Describes the first flaw that concerns these points. Of all flaws, only uncertain points have a known place. */
+export function flawIn(job: JobView, range: Range | null): string | null {
+  if (hasRefusedRows(job)) return 'emit() has refused rows of done points';
+  const uncertain = range === null ? job.uncertainPoints : countOf(clipped(job.uncertain, range), pointsOf(job.spec));
+  return flawTexts({ ...endFactsOf(job), progress: { uncertain } })[0] ?? null;
+}
+
+/** Returns the refusal of a request for a whole result that is not complete. */
+export function incompleteResult({ id, state, flaw }: ResultState): PolarisError {
+  const why = flaw ?? `the job is ${state}`;
+  return new PolarisError(
+    'WRONG_STATE',
+    `the result of job ${id} is incomplete: ${why}; "partial" asks for the rows that it has`,
+  );
 }
 
 /** Where a follower is, and the outputs as they were when it got there. */
@@ -145,12 +170,13 @@ export function followState(job: JobView, range: Range | null, from: FollowPosit
   const over = state === 'failed' || state === 'cancelled' ? `the job is ${state}` : null;
   if (spec.awaits === 'plan') return { position: null, parts: [], isOver: false, broken: over };
   if (spec.collects) {
-    const { outputs, isComplete } = resultState(job, range);
+    const { outputs, isComplete, flaw } = resultState(job, range);
+    const lacks = state === 'done' ? flaw : outputs.length > 0 ? 'rows were skipped' : null;
     return {
       position: null,
       parts: outputs.map(partOf),
       isOver: isComplete,
-      broken: outputs.length > 0 && !isComplete ? 'rows were skipped' : over,
+      broken: lacks ?? over,
     };
   }
   const whole = wholeOf(job);
@@ -162,7 +188,8 @@ export function followState(job: JobView, range: Range | null, from: FollowPosit
     return { parts: [], position: from, isOver: false, broken: over };
   const reached = Math.min(unsettled?.start ?? passed, Math.max(begin, end));
   // Skipped rows are passed, but the result lacks them.
-  const lacks = reached >= end && job.failures.extentIn({ start, end }).count > 0 ? 'rows were skipped' : null;
+  const hasSkipped = job.failures.extentIn({ start, end }).count > 0;
+  const lacks = reached < end ? null : hasSkipped ? 'rows were skipped' : flawIn(job, range);
   const isOver = reached >= end && lacks === null;
   const rest =
     from === null || begin === start ? partsAcross(job, { start, end: reached }) : restOfMerged(job, from, start);

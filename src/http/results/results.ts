@@ -2,7 +2,7 @@
  * /v1/jobs/:id/result: the rows of a job as one table in any dataset format, while it runs and afterwards.
  *
  * Any node responds. It waits until its replica is as new as the leader's, reads the list of blobs once, and sends them
- * from wherever they are stored. The headers say whether the result is complete. With `follow`, rows are sent in range
+ * from wherever they are stored. A result that is not complete is an error, unless the request asks for a part. With `follow`, rows are sent in range
  * order as they are committed; if the result can no longer become complete, the connection is closed before the end of
  * the response.
  *
@@ -25,7 +25,15 @@ import { followOutputs } from './result-follow.ts';
 import { onReplica } from './result-relay.ts';
 import { shapeOf } from './result-shape.ts';
 import { earlierOutput, resultParts } from './result-slices.ts';
-import { noResult, type OutputPart, type ResultState, resultInfo, resultState, rowsOfParts } from './result-state.ts';
+import {
+  incompleteResult,
+  noResult,
+  type OutputPart,
+  type ResultState,
+  resultInfo,
+  resultState,
+  rowsOfParts,
+} from './result-state.ts';
 
 /** Ranges in the `polaris-ranges` header, some 2 KB; `/result/info` has all of them. */
 const RESULT_RANGES_SHOWN = 64;
@@ -33,6 +41,7 @@ const RESULT_RANGES_SHOWN = 64;
 const infoSchema = readSchema.extend({ range: rangeSchema });
 const resultSchema = infoSchema.extend({
   follow: flagSchema,
+  partial: flagSchema,
   numbered: flagSchema,
   input: flagSchema,
 });
@@ -46,7 +55,7 @@ export const RESULT_ROUTES: readonly Route<DatasetContext>[] = [
     query: resultSchema,
     headers: ['polaris-start'],
     answer: { 200: { ...TABLE, [RAW_TYPE]: BINARY } },
-    errors: [...JOB_ERRORS, 'NO_RESULT', 'NOT_ACCEPTABLE', 'ROWS_DROPPED'],
+    errors: [...JOB_ERRORS, 'NO_RESULT', 'WRONG_STATE', 'NOT_ACCEPTABLE', 'ROWS_DROPPED'],
     handle: (call) => onReplica(call, () => read(call)),
   }),
   checkedRoute('GET /v1/jobs/:id/result/info', {
@@ -78,16 +87,20 @@ async function read(call: QueryCall<DatasetContext, typeof resultSchema>): Promi
   const range = rangeOf(query.range);
   const from = parseStart(request.headers['polaris-start']);
   const id = await caughtUp(context, request, consistency);
-  const { result, shape } = await readJob(context, id, (job) => ({
+  const { result, shape, isOpenEnded } = await readJob(context, id, (job) => ({
     result: resultState(job, range),
     shape: shapeOf(job.spec, input),
+    isOpenEnded: job.isOpenEnded,
   }));
+  // A job over an open stream has no whole result, so each request is for a part.
+  const isRefused = !result.isComplete && !query.partial && range === null && !isOpenEnded;
   const follows = follow && request.method !== 'HEAD';
   if (result.log !== null) {
     const { followKeyed, sendKeyed } = await import('./keyed-result.ts');
     const keyed = { ...call, id, numbered, from };
     if (follows) return followKeyed(keyed);
     if (result.log.schema === null) throw noResult(result);
+    if (isRefused) throw incompleteResult(result);
     reply.headers(headersOf(result, []));
     return sendKeyed(keyed, result.log);
   }
@@ -99,12 +112,11 @@ async function read(call: QueryCall<DatasetContext, typeof resultSchema>): Promi
   const parts = await resultParts(context.data.blobStore, result, range);
   const [first, ...rest] = parts;
   reply.header('vary', 'accept');
-  if (first === undefined) {
-    // Programs may print nothing.
-    if (!wantsRaw(shape, request.headers.accept))
-      throw noResult({ ...result, earlier: await earlierOutput(context.data.blobStore, result, range) });
-    return reply.type(RAW_TYPE).headers(headersOf(result, parts)).send(Buffer.alloc(0));
-  }
+  // Programs may print nothing.
+  if (first === undefined && !wantsRaw(shape, request.headers.accept))
+    throw noResult({ ...result, earlier: await earlierOutput(context.data.blobStore, result, range) });
+  if (isRefused) throw incompleteResult(result);
+  if (first === undefined) return reply.type(RAW_TYPE).headers(headersOf(result, parts)).send(Buffer.alloc(0));
   const table = giveResult(context, shape, { first, rest }, request.headers.accept);
   reply.headers(headersOf(result, parts));
   // Each answer is repeated for the rows of its chunk.

@@ -3,12 +3,13 @@
  */
 
 import { withoutPasswords } from '../../base/text/passwords.ts';
-import { endNotes } from '../../protocol/api/end-notes.ts';
+import { uncountedFlawTexts } from '../../protocol/api/end-texts.ts';
 import type { MasterCall } from '../../protocol/interfaces/env.ts';
 import { skippedPoints } from '../../state/job/skipped-rows.ts';
 import { earlyEndOf } from '../../state/job/unrun-points.ts';
 import type { JobReport } from '../../state/model/job-type.ts';
 import { countPoints } from '../../state/model/selection.ts';
+import { endFactsOf, hasSucceeded } from '../../state/model/success.ts';
 import type { JobView } from '../../state/model/views.ts';
 import { masterJob } from './master-type.ts';
 
@@ -28,7 +29,8 @@ export function reportOf(job: JobView, { run, state }: Pick<JobView, 'run' | 'st
   };
   // The report leaves the cluster, and a doubt may quote an error with a password.
   const doubts = job.doubts.map(({ kind, text }) => ({ kind, text: withoutPasswords(text) }));
-  const warnings = endNotes({ dropped: job.master?.dropped, doubts }).map(({ text }) => text);
+  const facts = { ...endFactsOf(job), state };
+  const warnings = uncountedFlawTexts(facts);
   return {
     job: id,
     name,
@@ -36,6 +38,8 @@ export function reportOf(job: JobView, { run, state }: Pick<JobView, 'run' | 'st
     end,
     run,
     state,
+    // Only a run without success can be followed by another one.
+    succeeded: run === job.run && hasSucceeded(facts),
     progress,
     ...(run === job.run && earlyEndOf(job)),
     ...(doubts.length > 0 && { doubts }),

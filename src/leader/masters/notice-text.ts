@@ -11,7 +11,7 @@ import { abridged } from '../../base/text/cut-text.ts';
 import { secondsText } from '../../base/text/duration-text.ts';
 import { withoutPasswords } from '../../base/text/passwords.ts';
 import { pointsText } from '../../base/text/range-text.ts';
-import { endNotes } from '../../protocol/api/end-notes.ts';
+import { earlyEndText } from '../../protocol/api/early-end-text.ts';
 import type { JobReport } from '../../state/model/job-type.ts';
 import { firstOf } from '../../state/model/range-list.ts';
 import type { JobView } from '../../state/model/views.ts';
@@ -50,12 +50,12 @@ export function noticeBody(job: JobView, report: JobReport): NoticeBody {
 }
 
 /** Returns the notice as a sentence, such as `Welcome mail (mail) is done after 1h 2m: all 1,000 points are done.` */
-export function noticeText(job: JobView, { state, run, progress, endedEarly, warnings = [] }: JobReport): string {
+export function noticeText(job: JobView, report: JobReport): string {
+  const { state, run, progress, endedEarly, warnings = [] } = report;
   const { id, name } = job.spec;
   const { title } = job.annotations;
   const { total, done, failed, uncertain } = progress;
   const subject = title === null ? `${name} ${id.slice(0, 8)}` : `${title} (${name})`;
-  const tense = state === 'cancelled' ? 'was cancelled' : state === 'done' ? 'is done' : 'has failed';
   const again = run === 1 ? '' : ` in run ${run}`;
   const counts =
     done === total ? `all ${grouped(total)} points are done` : `${grouped(done)} of ${grouped(total)} points are done`;
@@ -63,14 +63,19 @@ export function noticeText(job: JobView, { state, run, progress, endedEarly, war
     counts,
     ...(failed > 0 ? [`${grouped(failed)} failed: ${rangesText(job.failures)}`] : []),
     ...(uncertain > 0 ? [`${grouped(uncertain)} of them ran once or not at all`] : []),
-    ...endNotes({ endedEarly }).map(({ text }) => text),
+    ...(endedEarly === undefined ? [] : [earlyEndText(endedEarly)]),
   ];
   if (state === 'paused') {
     return `${subject} is paused${again}: ${notes.join(', ')}. Reason: ${reasonOf(job)}. See: polaris job show ${id}`;
   }
   const more = failed > 0 ? ` List them with: polaris job failures ${id}` : '';
   const but = abridged(warnings.map((text) => `; but ${text}`).join(''), REASON_LENGTH_MAX);
-  return `${subject} ${tense}${again}${durationText(job)}: ${notes.join(', ')}${but}.${more}`;
+  return `${subject} ${endText(report)}${again}${durationText(job)}: ${notes.join(', ')}${but}.${more}`;
+}
+
+function endText({ state, succeeded }: JobReport): string {
+  if (state === 'done') return succeeded ? 'is done' : 'has ended unverified';
+  return state === 'cancelled' ? 'was cancelled' : 'has failed';
 }
 
 function reasonOf({ reason }: JobView): string {

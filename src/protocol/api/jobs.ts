@@ -169,6 +169,10 @@ export interface JobJson {
   readonly doubts?: readonly Doubt[];
   /** Present if the job is done because its Master has ended it. The result has the rows collected until then. */
   readonly endedEarly?: EarlyEnd;
+  /** Present once the job has ended. True if it is done, and nothing is known to be missing, rejected or in doubt. */
+  readonly succeeded?: boolean;
+  /** Why a job that is done has not succeeded. */
+  readonly flaws?: readonly string[];
   /** 1, plus the number of retries after the job had ended. */
   readonly run: number;
   /** ISO 8601, as are the next two. */
@@ -466,7 +470,7 @@ export interface ResultInfoJson {
   /** Id of the job. */
   readonly job: string;
   readonly state: JobState;
-  /** Whether all requested points are done. */
+  /** Whether all requested points are done, and nothing is known to be wrong with their rows. */
   readonly complete: boolean;
   readonly rows: number;
   readonly bytes: number;

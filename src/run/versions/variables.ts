@@ -132,7 +132,7 @@ async function resultBytes(client: RunClient, id: string, signal: AbortSignal): 
   const pieces: Uint8Array[] = [];
   let bytes = 0;
   try {
-    for await (const piece of (await client.results.get(id, { signal })).body) {
+    for await (const piece of (await client.results.get(id, { partial: true, signal })).body) {
       pieces.push(piece);
       bytes += piece.length;
       if (bytes > SEARCHED_BYTES_MAX) return null;

@@ -7,12 +7,11 @@ import type { JobId } from '../../base/types.ts';
 import type { JOB_COMMANDS } from '../commands/jobs.ts';
 import type { CommandOf } from '../commands/table.ts';
 import { Job } from '../job/job.ts';
-import { dependencyReason, isFinished } from '../job/job-lifecycle.ts';
+import { type AwaitedState, dependencyReason, isFinished } from '../job/job-lifecycle.ts';
 import { blocksMaster } from '../job/skipped-rows.ts';
 import { NO_ANNOTATIONS } from '../model/annotations.ts';
 import { isSentType } from '../model/job-code.ts';
 import { sameSpec } from '../model/job-spec.ts';
-import type { JobState } from '../model/job-types.ts';
 import { NOTHING, OK, type Outcome, type Refusal, refused } from '../model/outcomes.ts';
 import type { State } from '../registries/state.ts';
 import { droppedRefusal } from '../streams/stream-registry.ts';
@@ -171,10 +170,14 @@ function approvalOf(state: State, { spec, needsApproval }: CommandOf<'submit-job
   return state.types.needsApproval(spec.name) ? 'needed' : 'none';
 }
 
-function runAfter(state: State, job: Job, id: JobId, before: JobState, at: number): void {
+function runAfter(state: State, job: Job, id: JobId, before: AwaitedState, at: number): void {
   job.waitFor(id);
-  if (isFinished(before)) dependencyEnded(job, dependencyReason(id, before, state.protocol), at);
+  if (hasEnded(before)) dependencyEnded(job, dependencyReason(id, before, state.protocol), at);
   state.addWaiting(job.spec.id, id);
+}
+
+function hasEnded(state: AwaitedState): boolean {
+  return state === 'unverified' || isFinished(state);
 }
 
 function act(state: State, job: Job, action: CommandOf<'control-job'>['action'], at: number): boolean {
@@ -206,7 +209,7 @@ function resume(state: State, job: Job, at: number): boolean {
 function checkDependency(state: State, job: Job, at: number): void {
   const { waitsFor } = job;
   const before = waitsFor === null ? null : state.stateOf(waitsFor, job.spec.namespace);
-  if (waitsFor === null || before === null || !isFinished(before)) return;
+  if (waitsFor === null || before === null || !hasEnded(before)) return;
   dependencyEnded(job, dependencyReason(waitsFor, before, state.protocol), at);
 }
 

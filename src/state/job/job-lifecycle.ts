@@ -102,7 +102,7 @@ export abstract class JobLifecycle implements JobLifecycleImage {
     if (this.state !== 'running') this.#enter('running', null);
   }
 
-  /** The job may start only when the given one is done. Null removes the condition. */
+  /** The job may start only when the given one has succeeded. Null removes the condition. */
   waitFor(job: JobId | null): void {
     assert(job === null || this.startedAt === null, 'only a job that has not begun waits for another');
     this.waitsFor = job;
@@ -200,11 +200,14 @@ export abstract class JobLifecycle implements JobLifecycleImage {
   }
 }
 
+/** The state of a job as those see it that wait for it. `unverified` stands for done without success. */
+export type AwaitedState = JobState | 'unverified';
+
 /**
- * Returns the reason with which a job pauses after its dependency has ended, or null if the dependency is done.
+ * Returns the reason with which a job pauses after its dependency has ended, or null if the dependency has succeeded.
  * @param protocol the version in effect. The text is replicated state, so it must be the same on all replicas.
  */
-export function dependencyReason(id: JobId, how: JobState, protocol: number): string | null {
+export function dependencyReason(id: JobId, how: AwaitedState, protocol: number): string | null {
   if (how === 'done') return null;
   const ended = reasonFor('dependency', id, how);
   if (!supports(protocol, 'dependencyRetries')) return ended;

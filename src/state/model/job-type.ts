@@ -135,7 +135,9 @@ export interface JobReport {
   readonly endedEarly?: EarlyEnd;
   /** The signs that a mistake in the code has changed the result. Absent without any. */
   readonly doubts?: readonly Doubt[];
-  /** Why the result may be wrong, as `job wait` prints it: the doubts, and the rows that windows have dropped. */
+  /** True if the job is done, and nothing is known to be missing, rejected or in doubt. */
+  readonly succeeded: boolean;
+  /** What is wrong with the result apart from the counts in `progress`, as `job wait` prints it. */
   readonly warnings?: readonly string[];
 }
 

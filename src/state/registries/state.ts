@@ -16,15 +16,16 @@ import type { Epoch, JobId, LogIndex } from '../../base/types.ts';
 import { AuditLog } from '../audit/audit-log.ts';
 import type { Command } from '../commands/table.ts';
 import { Job, type JobContext } from '../job/job.ts';
-import { dependencyReason, isFinished } from '../job/job-lifecycle.ts';
+import { type AwaitedState, dependencyReason, isFinished } from '../job/job-lifecycle.ts';
 import { BlobReferences } from '../model/blob-references.ts';
 import { type Dataset, DatasetRegistry } from '../model/dataset-registry.ts';
 import { epochMaxAt } from '../model/epochs.ts';
 import type { EventOf, StateEvent } from '../model/events.ts';
-import type { JobSpec, JobState } from '../model/job-types.ts';
+import type { JobSpec } from '../model/job-types.ts';
 import { type Outcome, refused } from '../model/outcomes.ts';
 import { hasPausedItself, isPausedFor } from '../model/reasons.ts';
-import type { ClockView, Task } from '../model/views.ts';
+import { endFactsOf, isUnverified } from '../model/success.ts';
+import type { ClockView, JobView, Task } from '../model/views.ts';
 import { accountOf, partsOf, qualified } from '../namespaces/namespace.ts';
 import { NamespaceRegistry } from '../namespaces/namespace-registry.ts';
 import { KeyedJobs } from '../partitions/keyed-jobs.ts';
@@ -102,10 +103,14 @@ export class State implements JobContext {
   }
 
   /** Returns the state of a job, even an evicted one, or null if the namespace has no such job. */
-  stateOf(id: JobId, namespace: string): JobState | null {
+  stateOf(id: JobId, namespace: string): AwaitedState | null {
     const job = this.jobs.get(id);
     if (job === undefined || job.spec.namespace !== namespace) return this.endedJobs.stateOf(id, namespace);
-    return job.state;
+    return this.#awaitedState(job);
+  }
+
+  #awaitedState(job: JobView): AwaitedState {
+    return supports(this.protocol, 'unverifiedEnds') && isUnverified(endFactsOf(job)) ? 'unverified' : job.state;
   }
 
   /** Returns the stream that the job processes, or null if it has none or the stream was removed. */
@@ -309,12 +314,15 @@ export class State implements JobContext {
   #onEvicted(event: EventOf<'job-evicted'>): void {
     // Keep the entry while a job still waits: before the replay rule `endedJobs`, the evicted id can be submitted again.
     if (this.waitingFor(event.job).next().done === true) this.#waiting.delete(event.job);
-    const { spec } = this.jobs.registered(event.job);
+    const job = this.jobs.registered(event.job);
+    const { spec } = job;
     const { namespace } = spec;
+    // The flaws go with the record, so the end state alone must tell that the job has not succeeded.
+    const end = this.#awaitedState(job) === 'unverified' ? 'failed' : event.state;
     this.code.evicted(spec);
     const account = accountOf(namespace, this.protocol);
-    if (supports(this.protocol, 'endedJobs')) this.endedJobs.add(event.job, event.state, namespace, account);
-    if (spec.named?.isNewest) this.endedJobs.add(spec.named.key, event.state, namespace, account);
+    if (supports(this.protocol, 'endedJobs')) this.endedJobs.add(event.job, end, namespace, account);
+    if (spec.named?.isNewest) this.endedJobs.add(spec.named.key, end, namespace, account);
   }
 
   /**
@@ -326,15 +334,14 @@ export class State implements JobContext {
     if (this.#ended.length > 1) return;
     for (const id of this.#ended) {
       if (!this.#waiting.has(id)) continue;
-      const { state, finishedAt } = this.jobs.registered(id);
-      const at = must(finishedAt, 'a finished job has a time');
-      const reason = dependencyReason(id, state, this.protocol);
+      const awaited = this.jobs.registered(id);
+      const at = must(awaited.finishedAt, 'a finished job has a time');
+      const reason = dependencyReason(id, this.#awaitedState(awaited), this.protocol);
       for (const job of this.waitingFor(id)) {
         if (reason === null || !this.isHeldByRestore(job)) dependencyEnded(job, reason, at);
       }
-      // Keep the links to a job that failed or was cancelled. Its dependents are paused, and a retry may still complete
-      // it.
-      if (state === 'done') this.#waiting.delete(id);
+      // Keep the links to a job that has not succeeded. Its dependents are paused, and a retry may still complete it.
+      if (reason === null) this.#waiting.delete(id);
     }
     this.#ended.length = 0;
   }

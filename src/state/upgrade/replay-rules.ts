@@ -81,6 +81,8 @@ export const REPLAY_RULES = {
 
   /** A schedule of an installed job type gives its jobs an edition, even if it was stored without one. */
   scheduledEditions: 14,
+  /** A job that is done without success starts no waiting job, and is remembered as failed after its eviction. */
+  unverifiedEnds: 14,
 } as const;
 
 export type ReplayRule = keyof typeof REPLAY_RULES;

@@ -1,9 +1,11 @@
 /**
  * The state of a job as a shape, a colour and a word.
  */
+
 import type { JSX } from 'preact';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { JobState } from '../../state/model/job-types.ts';
+import { type EndFacts, isUnverified } from '../../state/model/success.ts';
 
 /** SVG paths for a 16 × 16 view box. */
 const SHAPES: { readonly [state in JobState | 'dry-run']: string } = {
@@ -17,12 +19,10 @@ const SHAPES: { readonly [state in JobState | 'dry-run']: string } = {
 };
 
 /** A finished dry run is not shown as done, since it has done no work. */
-export function JobMark({
-  job: { state, options },
-}: {
-  readonly job: Pick<JobJson, 'state' | 'options'>;
-}): JSX.Element {
-  if (!options.dryRun) return <StateMark state={state} />;
+export function JobMark({ job }: { readonly job: EndFacts & Pick<JobJson, 'options'> }): JSX.Element {
+  const { state, options } = job;
+  if (!options.dryRun)
+    return isUnverified(job) ? <StateMark state="failed" text="unverified" /> : <StateMark state={state} />;
   return state === 'done' ? (
     <StateMark state="dry-run" text="dry run" />
   ) : (

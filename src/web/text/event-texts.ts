@@ -16,8 +16,8 @@ export function eventText(event: LiveEvent): string {
     case 'job-state':
       return `is ${event.state}${event.reason === null ? '' : `: ${reasonText(event.reason)}`}`;
     case 'job-finished':
-      // The event does not tell a dry run, which has done nothing, from a job that is done.
-      return event.state === 'done' ? 'ended without a failure' : `ended: ${event.state}`;
+      // The event does not tell a dry run or an unverified job from one that has succeeded.
+      return event.state === 'done' ? 'ended without failed points' : `ended: ${event.state}`;
     case 'job-set':
       return 'has other controls';
     case 'job-annotated':

@@ -32,7 +32,7 @@ export function Result({ job }: { readonly job: JobJson }): JSX.Element | null {
   );
   const [table, setTable] = useState<Rows | { readonly stdout: string } | string | null>(null);
   const [isOpen, setOpen] = useState(REPORT !== null);
-  const path = `v1/jobs/${job.id}/result`;
+  const path = resultPath(job, { partial: REPORT === null && info?.complete === false });
   useEffect(() => {
     if (!isOpen) return;
     const reading =
@@ -76,6 +76,11 @@ export function Result({ job }: { readonly job: JobJson }): JSX.Element | null {
   );
 }
 
+function resultPath({ id }: JobJson, flags: { readonly partial: boolean; readonly input?: boolean }): string {
+  const query = Object.entries(flags).flatMap(([name, isSet]) => (isSet ? [`${name}=true`] : []));
+  return `v1/jobs/${id}/result${query.length === 0 ? '' : '?'}${query.join('&')}`;
+}
+
 const FORMATS = [
   ['csv', 'CSV'],
   ['jsonl', 'JSON lines'],
@@ -95,16 +100,18 @@ function Downloads({ job, info }: { readonly job: JobJson; readonly info: Result
       </span>
     );
   }
-  const path = `v1/jobs/${job.id}/result`;
+  const partial = !info.complete;
   const name = `${job.name.replace(/^\.\//, '').replace(/[^\w.-]/g, '_')}-${job.id.slice(0, 8)}${info.complete ? '' : '-partial'}`;
   return (
     <>
       <span class="quiet downloads">Download</span>
-      {info.raw === true ? <Download path={path} accept={RAW_TYPE} file={`${name}.out`} label="stdout" /> : null}
+      {info.raw === true ? (
+        <Download path={resultPath(job, { partial })} accept={RAW_TYPE} file={`${name}.out`} label="stdout" />
+      ) : null}
       {FORMATS.map(([format, label]) => (
         <Download
           key={format}
-          path={withInput ? `${path}?input=true` : path}
+          path={resultPath(job, { partial, input: withInput })}
           accept={MEDIA_TYPES[format]}
           file={`${name}.${format}`}
           label={label}

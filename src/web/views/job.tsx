@@ -6,7 +6,7 @@ import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { avoidedWorkerText } from '../../protocol/api/avoided-workers.ts';
 import { backlogText } from '../../protocol/api/backlog-text.ts';
-import { droppedText } from '../../protocol/api/dropped-text.ts';
+import { endNotes, uncountedFlawTexts } from '../../protocol/api/end-texts.ts';
 import { failuresToRetry } from '../../protocol/api/job-actions.ts';
 import type { JobMapJson } from '../../protocol/api/job-map.ts';
 import { summaryOf } from '../../protocol/api/job-summary.ts';
@@ -275,10 +275,12 @@ function Spending({ job }: { readonly job: JobJson }): JSX.Element {
         </p>
       )}
       {spent === null || job.trial !== undefined ? null : <p>Spent: {spent}.</p>}
-      {job.dropped === undefined ? null : <p class="reason">{capitalised(droppedText(job.dropped))}</p>}
-      {job.doubts?.map(({ kind, text }) => (
-        <p key={kind} class="reason">
-          The result is in doubt: {text}
+      {[
+        ...uncountedFlawTexts(job).map((text) => `Not verified: ${text}`),
+        ...endNotes({ ...job, endedEarly: undefined }),
+      ].map((text) => (
+        <p key={text} class="reason">
+          {capitalised(text)}
         </p>
       ))}
       {job.limitWarning === undefined ? null : <p class="reason">{capitalised(job.limitWarning)}</p>}

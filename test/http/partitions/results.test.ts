@@ -30,7 +30,7 @@ afterAll(() => cluster.close());
 const disconnect = () => cluster.node(1).app?.server.closeAllConnections();
 const rowsOf = (batch: RecordBatch) => valuesNamed(batch, 'row').join(' ');
 const csv = async (id: string, options = {}) =>
-  text((await client.results.get(id, { accept: 'text/csv', ...options })).body);
+  text((await client.results.get(id, { accept: 'text/csv', partial: true, ...options })).body);
 
 async function twoSteps(options = {}): Promise<KeyedJob> {
   const job = new KeyedJob(cluster, { options });
@@ -64,7 +64,7 @@ test('equal rows are equal bytes in each format, whichever steps committed them'
   await other.step(5, { 1: { rows: rows.slice(0, 77) } });
   await other.step(10, [{ rows }, { rows: rows.slice(77) }]);
   for (const accept of [MEDIA_TYPES.arrow, MEDIA_TYPES['arrow-file'], MEDIA_TYPES.parquet]) {
-    const bytesOf = async ({ id }: KeyedJob) => buffer((await client.results.get(id, { accept })).body);
+    const bytesOf = async ({ id }: KeyedJob) => buffer((await client.results.get(id, { accept, partial: true })).body);
     expect((await bytesOf(one)).equals(await bytesOf(other))).toBe(true);
   }
   await one.finish();

@@ -123,7 +123,7 @@ test('a notice has the doubts of its job, without passwords and within the size 
   pen.complete(pen.grant(2_000));
   const { body } = noticeBody(pen.job(), reportOf(pen.job()));
   const { doubts, warnings, text } = JSON.parse(body);
-  expect([doubts?.length, warnings?.length, body.includes('hunter2')]).toEqual([5, 5, false]);
+  expect([doubts?.length, warnings?.length, body.includes('hunter2')]).toEqual([5, 4, false]);
   expect(text).toMatch(/all 2,000 points are done; but postgres:.* is gone; but .*…\.$/);
   expect(text.length).toBeLessThan(1_000);
 });

@@ -147,7 +147,7 @@ export class CollectBench {
     const result = await new Promise<RecollectResult>((resolve) => this.executor.recollect(order, resolve));
     if (result.kind === 'failed') return result;
     const progress = { total: 0, done: 0, failed: 0, uncertain: 0, reexecuted: 0 };
-    const report = { ...job, start: 0, end: 0, state: 'done', progress } as const;
+    const report = { ...job, start: 0, end: 0, state: 'done', succeeded: true, progress } as const;
     const call = { ...job, kind: 'complete', report, instance: result.instance } as const;
     return new Promise((resolve) => this.executor.oversee(call, resolve));
   }

@@ -113,6 +113,7 @@ describe('a Master that collects', () => {
       end: 10,
       run: 1,
       state: 'running',
+      succeeded: false,
       progress,
     } as const;
     const call: MasterCall = { kind: 'progress', name: 'collecting', metadata: '{}', memoryMb: null, report: job };

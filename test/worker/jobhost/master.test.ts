@@ -16,6 +16,7 @@ function call(kind: MasterCall['kind'], metadata: object = {}): MasterCall {
     end: 10,
     run: 2,
     state: 'failed',
+    succeeded: false,
     progress,
   } as const;
   return { kind, name: 'overseen', metadata: JSON.stringify(metadata), memoryMb: null, report };

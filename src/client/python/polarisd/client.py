@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import logging
 import math
@@ -21,7 +22,7 @@ from .code.archive import Archive, Path, Source, pack
 from .code.sending import with_code
 from .errors import PolarisError, _ignoring, error_in, range_text
 from .events import follow
-from .results import follow_result
+from .results import follow_result, whole_or_part
 from .tagged import pack_params
 from .transport import SILENCE_SECONDS, TIMEOUT, TRY_TIMEOUT, Answer, Nodes
 from .types import Job
@@ -272,8 +273,8 @@ class PolarisClient:
     def wait(self, id: str, timeout: Optional[float] = None, *, row: Optional[int] = None) -> Job:
         """Returns the job when it has ended. After `timeout` seconds it raises TIMED_OUT, and the job continues.
 
-        >>> polaris.wait(id)["state"]
-        'done'
+        >>> polaris.wait(id)["succeeded"]
+        True
 
         With `row`, it returns as soon as that row is done; with partitions, when all have applied it. It raises BAD_RANGE if the job
         will never have the row, and FAILED_RANGES if it has failed, or a partition has failed before it.
@@ -505,12 +506,14 @@ class PolarisClient:
     ) -> Any:
         """Returns the rows that a job has made, in the same forms as `load`.
 
-        Raises WRONG_STATE while points are missing, unless `partial` is true. With partitions, `numbered` adds the columns
+        Raises WRONG_STATE if the result is incomplete, unless `partial` is true. With partitions, `numbered` adds the columns
         `partition` and `row`. `with_input` begins each row with the columns of its input row.
         """
-        answer, table = self._table(f"{_job(id)}/result", None, form, numbered=numbered or None, input=with_input or None)
-        if not partial:
-            _require_complete(answer, id)
+        read = functools.partial(self._table, f"{_job(id)}/result", None, form, numbered=numbered or None, input=with_input or None)
+        if partial:
+            return whole_or_part(read)[1]
+        answer, table = read()
+        _require_complete(answer, id)
         return table
 
     def load_stream(self, name: str, form: Optional[str] = None, *, rows: int = _STREAM_ROWS) -> Iterator[Any]:
@@ -528,8 +531,12 @@ class PolarisClient:
         self, id: str, form: Optional[str] = None, *, rows: int = _STREAM_ROWS, partial: bool = False, numbered: bool = False, with_input: bool = False
     ) -> Iterator[Any]:
         """Yields the table of `result` in batches, as `load_stream` does."""
-        fetch = self._fetcher(f"{_job(id)}/result", numbered=numbered or None, input=with_input or None)
-        return _batches.read(fetch if partial else lambda kind: _require_complete(fetch(kind), id), form, rows)
+        fetcher = functools.partial(self._fetcher, f"{_job(id)}/result", numbered=numbered or None, input=with_input or None)
+
+        def fetch(kind: str) -> Answer:
+            return whole_or_part(lambda **part: fetcher(**part)(kind)) if partial else _require_complete(fetcher()(kind), id)
+
+        return _batches.read(fetch, form, rows)
 
     def follow(self, id: str, *, numbered: bool = False, with_input: bool = False) -> Iterator[dict[str, Any]]:
         """Yields the rows of a result as they are committed, each once, until the job ends.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from typing import Any, Iterator
+from typing import Any, Callable, Iterator, TypeVar
 
 from .errors import PolarisError
 from .tables import LINES, RowDecoder, fetch_types
@@ -15,6 +15,18 @@ RETRY_SECONDS = 0.25
 SKIPPED_BYTES_PER_SECOND = 1_000_000
 """Assumed speed of skipping known rows. The reader reconnects to a silent node, which may be frozen, but waits longer the more it must then skip."""
 
+T = TypeVar("T")
+
+
+def whole_or_part(read: Callable[..., T]) -> T:
+    """Reads a result that may be incomplete. It asks for the whole first, since a node of protocol 13 refuses the parameter `partial`."""
+    try:
+        return read()
+    except PolarisError as error:
+        if error.code != "WRONG_STATE":
+            raise
+    return read(partial=True)
+
 
 def follow_result(nodes: Nodes, path: str, numbered: bool, with_input: bool = False) -> Iterator[dict[str, Any]]:
     """Yields each row of the result of the job at `path` once. It continues at another node when one is lost.
@@ -25,7 +37,7 @@ def follow_result(nodes: Nodes, path: str, numbered: bool, with_input: bool = Fa
     query = {"follow": True, "numbered": is_keyed or numbered or None, "input": with_input or None}
     starts: list[int] = []
     known = known_bytes = tries = 0
-    decoder = RowDecoder(lambda: fetch_types(nodes, f"{path}/result", {**query, "follow": None}))
+    decoder = RowDecoder(lambda: whole_or_part(lambda **part: fetch_types(nodes, f"{path}/result", {**query, "follow": None, **part})))
     while True:
         headers = {"Accept": LINES, **({"polaris-start": ",".join(map(str, starts))} if starts else {})}
         silence = SILENCE_SECONDS + (0 if is_keyed else known_bytes / SKIPPED_BYTES_PER_SECOND)
@@ -48,7 +60,10 @@ def follow_result(nodes: Nodes, path: str, numbered: bool, with_input: bool = Fa
         except PolarisError as error:
             if error.code not in ("TIMED_OUT", "TRANSFER_BROKEN"):
                 raise
-            state = nodes.call("GET", path).json()["state"]
+            job = nodes.call("GET", path).json()
+            state = job["state"]
+            if "flaws" in job:
+                raise PolarisError("FAILED_RANGES", f"the result is incomplete: {'; '.join(job['flaws'])}") from error
             if state in ("failed", "cancelled"):
                 code = "FAILED_RANGES" if state == "failed" else "WRONG_STATE"
                 raise PolarisError(code, f"the result is incomplete: the job is {state}") from error

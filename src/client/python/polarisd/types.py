@@ -24,7 +24,7 @@ class Progress(TypedDict):
 class Job(TypedDict):
     """A job. `state` is pending, running, paused, done, failed or cancelled; `reason` says why it is paused or failed.
 
-    A job whose result may be wrong also has `doubts`, each with a `kind` and a `text`.
+    A job that has ended also has `succeeded`. If it is done without success, `flaws` lists why.
     """
 
     id: str

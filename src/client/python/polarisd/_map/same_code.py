@@ -13,6 +13,7 @@ from typing import Any, Callable, Mapping
 
 from ..code._prepared import NormalizedCode
 from ..errors import _ignoring
+from ..results import whole_or_part
 from ..tables import ARROW
 from ..transport import SILENCE_SECONDS, Nodes, _pieces
 from .row_files import _lines
@@ -80,7 +81,7 @@ def uses_assigned(nodes: Nodes, id: str, record: str, cwd: str, code: Normalized
     forms += [struct.pack(kind, int(value)) for value in values if value.isdecimal() and len(value) < 10 for kind in "qd"]
     with _ignoring("NO_RESULT"):
         window = b""
-        for piece in _pieces(nodes.call("GET", f"/v1/jobs/{id}/result", headers={"Accept": ARROW}, stream=SILENCE_SECONDS, long=True)):
+        for piece in _pieces(whole_or_part(lambda **part: nodes.call("GET", f"/v1/jobs/{id}/result", query=part, headers={"Accept": ARROW}, stream=SILENCE_SECONDS, long=True))):
             window = window[-OVERLAP_BYTES:] + piece
             if any(form in window for form in forms):
                 return True
