@@ -8,7 +8,7 @@
  * Every node loads this file when it starts; the code that needs Arrow is imported with the first batch.
  */
 import type { RecordBatch } from 'apache-arrow';
-import { DROPPED_ROWS, type DroppedRows } from '../base/tables/dropped-rows.ts';
+import { DROPPED_ROWS, type DroppedRows, READS_STREAM } from '../base/tables/dropped-rows.ts';
 import type { CollectedWindows } from '../data/windows/collected-windows.ts';
 import type { WindowsSpec } from '../data/windows/window-spec.ts';
 import { Master, TAKES_BATCHES } from './master.ts';
@@ -28,8 +28,8 @@ export interface WindowsMaster {
 /** What `windows` returns: the Master, and the function that its tasks may aggregate with. */
 export interface WindowedJob {
   /**
-   * Aggregates rows within a task, so that the task emits a few partial windows instead of all rows. Only with
-   * `late: 'drop'`, because a partial window does not say which of its rows was late.
+   * Aggregates rows within a task, so that the task emits a few partial windows instead of all rows. Not with
+   * `late: 'side'` or `'fire'`, because a partial window does not say which of its rows was late.
    *
    * @throws PolarisError BAD_WINDOWS when the columns do not match the specification.
    */
@@ -66,9 +66,10 @@ const importCollectedWindows = () => import('../data/windows/collected-windows.t
  * ```
  *
  * The result has the columns `window_start` and `window_end`, the keys, the aggregates, and `late`, which is true if
- * some rows arrived after the end of the window, but within `allowedLatenessMs`. Rows that arrive even later are
- * dropped by default. With `late: 'fire'` each of them is a window of its own, marked in the column `alone`; with
- * `late: 'side'` they follow the windows unchanged, marked in the column `aside`.
+ * some rows arrived after the end of the window. A late row joins its window, unless `late` is given or the job reads a
+ * stream. Then a row that is later than `allowedLatenessMs` is dropped. With `late: 'fire'` it is a window of its own
+ * instead, marked in the column `alone`; with `late: 'side'` it follows the windows unchanged, marked in the column
+ * `aside`.
  *
  * An invalid specification fails with BAD_WINDOWS: at the first batch, or some thousand rows later if it names a
  * column that has had no value.
@@ -79,6 +80,7 @@ export function windows(spec: WindowsSpec): WindowedJob {
     Master: class WindowsMaster extends Master {
       static readonly [TAKES_BATCHES] = true;
       override readonly ordered = true;
+      [READS_STREAM] = false;
       #windows: CollectedWindows | null = null;
 
       override async collect(batch: RecordBatch): Promise<void> {
@@ -102,7 +104,7 @@ export function windows(spec: WindowsSpec): WindowedJob {
       }
 
       async #load(): Promise<CollectedWindows> {
-        this.#windows ??= new (await importCollectedWindows()).CollectedWindows(spec);
+        this.#windows ??= new (await importCollectedWindows()).CollectedWindows(spec, this[READS_STREAM]);
         return this.#windows;
       }
     },

@@ -15,6 +15,19 @@ export interface DroppedRows {
 /** The key of a Master's counts. It is a registered symbol, since job code may bundle its own copy of this module. */
 export const DROPPED_ROWS = Symbol.for('polaris.droppedRows');
 
+/** The key of a Master's flag that its job reads a stream. */
+export const READS_STREAM = Symbol.for('polaris.readsStream');
+
+/** Tells a new Master of `windows()` that its job reads a stream. Any other Master stays unchanged. */
+export function markStreamReader(master: object): void {
+  if (READS_STREAM in master) master[READS_STREAM] = true;
+}
+
+/** Whether the result lacks rows that nobody has asked to drop. `late` or a stream asks to drop the late ones. */
+export function hasLostRows(dropped: DroppedRows | undefined): boolean {
+  return dropped !== undefined && dropped.untimed > 0;
+}
+
 /** Returns undefined if the Master has dropped no row. */
 export function droppedRowsOf(master: object): DroppedRows | undefined {
   const dropped = (master as { readonly [DROPPED_ROWS]?: DroppedRows })[DROPPED_ROWS];

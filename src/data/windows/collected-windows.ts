@@ -7,6 +7,8 @@
  *
  * A window that is emitted again with late rows replaces its earlier result. Rows that are too late are never replaced:
  * with the policy `fire` each is a window of its own, and with `side` they follow the windows in the result.
+ *
+ * Invariant: over a fixed input, the result lacks only the late rows that the user's `late: 'drop'` has asked to drop.
  */
 
 import {
@@ -18,6 +20,7 @@ import {
   Schema,
   Utf8,
 } from 'apache-arrow';
+import { PolarisError } from '../../base/errors.ts';
 import type { DroppedRows } from '../../base/tables/dropped-rows.ts';
 import { cutBatch } from '../arrow/batch-cutter.ts';
 import { emptyBatch } from '../arrow/column-builder.ts';
@@ -27,6 +30,7 @@ import { hasValue } from '../arrow/valued-columns.ts';
 import { typedBatch } from '../rows/shown-columns.ts';
 import { concatenate, lateRowsSchema, withLateRows } from './late-rows.ts';
 import { buildBatch, type Cell, check, rowsOf } from './window-columns.ts';
+import type { EngineSpec } from './window-plan.ts';
 import type { WindowsSpec } from './window-spec.ts';
 import { createPartialWindows, createWindows, restoreWindows, type Windows } from './windows.ts';
 
@@ -35,23 +39,35 @@ const BYTES = 'polaris_bytes';
 const PARTS_SCHEMA = new Schema([new Field(PART, new Utf8(), true), new Field(BYTES, new Binary(), true)]);
 
 /** Names in saved states; they cannot change. */
-type Part = 'columns' | 'partial' | 'open' | 'told' | 'aside' | 'untyped';
+type Part = 'columns' | 'partial' | 'whole' | 'open' | 'told' | 'aside' | 'untyped';
 
 /** Maximum rows buffered while a column has had only nulls. Each new batch copies the buffer. */
 const UNTYPED_ROWS_MAX = 4_096;
 
-/** Encodes the partial windows of some rows. They are merged when the rows in front of them are known. */
+/**
+ * Encodes the partial windows of some rows. They are merged when the rows in front of them are known.
+ *
+ * A task does not know whether its job drops late rows. So a partial that has dropped some follows a `whole` one, which
+ * has all rows.
+ */
 export function encodePartial(spec: WindowsSpec, rows: RecordBatch): RecordBatch {
-  const partial = createPartialWindows(spec, rows.schema);
-  partial.add(rows);
+  const partialOf = (keepsOpen: boolean): Windows => {
+    const windows = createPartialWindows({ ...spec, keepsOpen }, rows.schema);
+    windows.add(rows);
+    return windows;
+  };
+  const partial = partialOf(false);
+  const needsWhole = spec.late === undefined && partial.counts.late > 0;
   return encodeParts([
     ['columns', emptyBatch(rows.schema)],
+    ...(needsWhole ? [['whole', partialOf(true).save()] as const] : []),
     ['partial', partial.save()],
   ]);
 }
 
 export class CollectedWindows {
-  readonly #spec: WindowsSpec;
+  readonly #spec: EngineSpec;
+  readonly #readsStream: boolean;
   /** Null before the first batch, because the columns are unknown. */
   #open: { readonly schema: Schema; readonly windows: Windows } | null = null;
   #emitted: RecordBatch[] = [];
@@ -60,8 +76,9 @@ export class CollectedWindows {
   /** The first rows, while the type of a column is unknown because it has had only nulls. */
   #untyped: RecordBatch | null = null;
 
-  constructor(spec: WindowsSpec) {
-    this.#spec = spec;
+  constructor(spec: WindowsSpec, readsStream = false) {
+    this.#spec = { ...spec, keepsOpen: !readsStream && spec.late === undefined };
+    this.#readsStream = readsStream;
   }
 
   /** Adds the next rows or encoded partial. @throws PolarisError as `Windows.add` and `Windows.merge`. */
@@ -84,9 +101,33 @@ export class CollectedWindows {
     const parts = decodeParts(batch);
     const windows = this.#windowsFor((parts === null ? batch : partOf(parts, 'columns')).schema);
     if (parts === null) windows.add(batch);
-    else for (const partial of piecesOf(parts, 'partial')) windows.merge(partial);
+    else for (const partial of this.#partialsIn(parts)) windows.merge(partial);
+    this.#requireAllRows();
     this.#collectEmitted(windows.advance());
     this.#lateRows.push(...windows.late());
+  }
+
+  #partialsIn(parts: readonly [Part, RecordBatch][]): RecordBatch[] {
+    return parts.flatMap(([part, piece], at) => {
+      if (part !== 'partial') return [];
+      const before = parts[at - 1];
+      return [this.#spec.keepsOpen && before?.[0] === 'whole' ? before[1] : piece];
+    });
+  }
+
+  /** A job over a stream only counts its losses, since it could never get past a row that it refuses. */
+  #requireAllRows(): void {
+    if (this.#readsStream) return;
+    const { late, untimed } = this.dropped;
+    check(
+      untimed === 0,
+      `a row has no valid time in the column "${this.#spec.time}", so it belongs to no window; do not emit such rows, or keep them with late: 'side'`,
+    );
+    if (late === 0 || !this.#spec.keepsOpen) return;
+    throw new PolarisError(
+      'TOO_MANY_WINDOWS',
+      "a row came after its window had to close, since only so many can stay open; sort the rows by time, use fewer keys, or set late to 'side' or 'drop'",
+    );
   }
 
   /** The rows that the result lacks. The policy `side` keeps all rows, and `fire` keeps the late ones. */
@@ -137,6 +178,7 @@ export class CollectedWindows {
   finish(): RecordBatch[] {
     if (this.#untyped !== null) this.#add(this.#untyped);
     if (this.#open === null) return [];
+    this.#requireAllRows();
     const { schema, windows } = this.#open;
     this.#collectEmitted(windows.close());
     const [latest] = this.#latestWindows(windows.schema);

@@ -96,6 +96,19 @@ export class OpenWindows {
     return this.#count;
   }
 
+  /** The earliest rank in the due queue. */
+  get nextDue(): number {
+    return this.#dueQueue.first?.queuedFor ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Whether the window of these keys that begins at `start` is new, and would exceed a limit. */
+  lacksRoom(text: string, start: number): boolean {
+    const isFull = this.#count >= this.#plan.openMax;
+    if (!isFull && this.#keyCharacters + text.length <= WINDOW_KEY_CHARACTERS_MAX) return false;
+    const windows = this.#groups.get(text)?.windows;
+    return windows === undefined || (isFull && windows[firstFrom(windows, start)]?.start !== start);
+  }
+
   /** All windows, in no particular order. */
   *all(): Generator<OpenWindow> {
     for (const { windows } of this.#groups.values()) yield* windows;

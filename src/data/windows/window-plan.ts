@@ -25,6 +25,11 @@ const WINDOW_COLUMNS_MAX = 64;
 /** 100 years, the maximum for sizes, gaps and lateness. Added to the latest valid date it is still a safe integer. */
 export const WINDOW_MS_MAX = 100 * 366 * 24 * 3_600_000;
 
+export interface EngineSpec extends WindowsSpec {
+  /** Whether windows stay open after the watermark has passed them, until their room is needed. */
+  readonly keepsOpen?: boolean;
+}
+
 interface PlannedAggregate {
   readonly fn: AggregateFunction;
   readonly column: string | null;
@@ -40,6 +45,7 @@ export interface WindowsPlan {
   readonly aggregates: readonly PlannedAggregate[];
   readonly latenessMs: number;
   readonly late: LatePolicy;
+  readonly keepsOpen: boolean;
   readonly openMax: number;
   /** The columns that every batch must have, with their types. */
   readonly types: ReadonlyMap<string, DataType>;
@@ -50,9 +56,10 @@ export interface WindowsPlan {
 }
 
 /** @throws PolarisError BAD_WINDOWS with the first problem. */
-export function planWindows(spec: WindowsSpec, schema: Schema): WindowsPlan {
+export function planWindows(spec: EngineSpec, schema: Schema): WindowsPlan {
   const { time, timeUnit, keys = [], window: shape, allowedLatenessMs: latenessMs = 0, late = 'drop' } = spec;
   const openMax = spec.openMax ?? WINDOWS_OPEN_MAX;
+  const keepsOpen = spec.keepsOpen === true;
   checkShape(shape);
   check([undefined, 's', 'ms'].includes(timeUnit), `timeUnit must be s or ms, not "${timeUnit}"`);
   checkRange('allowedLatenessMs', latenessMs, 0, WINDOW_MS_MAX);
@@ -100,7 +107,21 @@ export function planWindows(spec: WindowsSpec, schema: Schema): WindowsPlan {
     texts,
     ...(timeUnit === 's' ? [timeUnit] : []),
   ]);
-  return { time, timeUnit, keys, shape, aggregates, latenessMs, late, openMax, types, keyFields, output, identity };
+  return {
+    time,
+    timeUnit,
+    keys,
+    shape,
+    aggregates,
+    latenessMs,
+    late,
+    keepsOpen,
+    openMax,
+    types,
+    keyFields,
+    output,
+    identity,
+  };
 }
 
 function checkShape(shape: WindowShape): void {

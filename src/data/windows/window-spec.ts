@@ -73,8 +73,8 @@ export type LatePolicy = (typeof LATE_POLICIES)[number];
  */
 export interface WindowsSpec {
   /**
-   * Column of event times: a timestamp, a date, or a number since 1970. Rows without a valid time
-   * belong to no window.
+   * Column of event times: a timestamp, a date, or a number since 1970. A row without a valid time belongs to no
+   * window. Unless `late` is `side`, it fails the job with BAD_WINDOWS, or keeps a job over a stream from succeeding.
    */
   readonly time: string;
   /**
@@ -90,12 +90,13 @@ export interface WindowsSpec {
   readonly window: WindowShape;
   /** 1 to 64 aggregates. */
   readonly aggregates: readonly Aggregate[];
-  /** How long a window accepts rows after its end, in milliseconds of event time. Default: 0. */
+  /** How long after the end of its window a row becomes too late, in milliseconds of event time. Default: 0. */
   readonly allowedLatenessMs?: number;
-  /** Default: `drop`. */
+  /** By default, a job over a stream drops late rows. In any other job, a late row joins its window. */
   readonly late?: LatePolicy;
   /**
-   * Maximum number of open windows, keys included; one more fails with TOO_MANY_WINDOWS. Default and maximum: 250,000.
+   * Maximum number of open windows, keys included. For one more, the oldest window closes if it has ended; otherwise
+   * the job fails with TOO_MANY_WINDOWS. Default and maximum: 250,000.
    */
   readonly openMax?: number;
 }

@@ -32,6 +32,8 @@ export interface StateHeader {
   readonly partial: boolean;
   /** -Infinity before the first row. */
   readonly watermark: number;
+  /** Absent if windows close by the watermark. */
+  readonly horizon?: number | undefined;
   readonly counts: Counts;
 }
 
@@ -110,23 +112,25 @@ function schemaText(schema: Schema): string {
   return JSON.stringify(schema.fields.map(({ name, type }) => [name, String(type)]));
 }
 
-function headerText(plan: WindowsPlan, { partial, watermark, counts }: StateHeader): string {
+function headerText(plan: WindowsPlan, { partial, watermark, horizon, counts }: StateHeader): string {
   const { rows, late, untimed, outside } = counts;
   const savedWatermark = Number.isFinite(watermark) ? watermark + 0 : null;
-  return JSON.stringify([VERSION, plan.identity, partial, savedWatermark, rows, late, untimed, outside]);
+  const numbers = [rows, late, untimed, outside, ...(horizon === undefined ? [] : [horizon])];
+  return JSON.stringify([VERSION, plan.identity, partial, savedWatermark, ...numbers]);
 }
 
 function decodeHeader(plan: WindowsPlan, text: Cell): StateHeader {
   const header: unknown = orNull(() => JSON.parse(String(text)));
   if (!Array.isArray(header)) throw invalidState();
-  const [version, identity, partial, watermark, ...counts]: unknown[] = header;
+  const [version, identity, partial, watermark, ...numbers]: unknown[] = header;
   check(version === VERSION, 'the state was saved by another version of Polaris');
   check(identity === plan.identity, 'the state was saved with another specification of windows');
-  const [rows = 0, late = 0, untimed = 0, outside] = counts.map(integerOf);
+  const [rows = 0, late = 0, untimed = 0, outside, horizon] = numbers.map(integerOf);
   if (typeof partial !== 'boolean' || outside === undefined) throw invalidState();
   return {
     partial,
     watermark: watermark === null ? Number.NEGATIVE_INFINITY : integerOf(watermark),
+    horizon,
     counts: { rows, late, untimed, outside },
   };
 }

@@ -16,6 +16,9 @@
  * session of this row alone, `[time, time + gap)`, would not be too late, so it can still extend a session or join two
  * that have ended; one gap later this is no longer possible.
  *
+ * With `keepsOpen`, windows close by the **horizon** instead of the watermark. The horizon follows the watermark only as
+ * far as the limits for open windows require, so a late row joins its window for as long as memory allows.
+ *
  * A **partial** processes a part of the rows before the rows in front of it are known. It emits nothing; its saved
  * state is merged into the windows of the rows in front of it. Only then is the watermark at its start known, and which
  * of its rows were late or too late. Until then sessions are kept in pieces, one per key and millisecond. Rows that are
@@ -34,17 +37,17 @@ import { PolarisError } from '../../base/errors.ts';
 import { EmittedWindows } from './emitted-windows.ts';
 import { combine, emptyLayer, keyText, type Layer, type OpenWindow, OpenWindows } from './open-windows.ts';
 import { type Cell, cellReader, check, columnOf, presenceReader, type ReadCell, timeReader } from './window-columns.ts';
-import { planWindows, type WindowsPlan } from './window-plan.ts';
-import type { FixedShape, WindowsSpec } from './window-spec.ts';
+import { type EngineSpec, planWindows, type WindowsPlan } from './window-plan.ts';
+import type { FixedShape } from './window-spec.ts';
 import { type Counts, decodeState, encodeState, type SavedWindow, type StateHeader } from './window-state.ts';
 
 /** Windows over rows of this schema. @throws PolarisError BAD_WINDOWS when the specification does not fit it. */
-export function createWindows(spec: WindowsSpec, schema: Schema): Windows {
+export function createWindows(spec: EngineSpec, schema: Schema): Windows {
   return new Windows(planWindows(spec, schema), false);
 }
 
 /** Windows over a part of the rows, whose state will be merged into the windows of the rows in front of it. */
-export function createPartialWindows(spec: WindowsSpec, schema: Schema): Windows {
+export function createPartialWindows(spec: EngineSpec, schema: Schema): Windows {
   const plan = planWindows(spec, schema);
   check(plan.late === 'drop', `partial windows support late "drop" only, not "${plan.late}"`);
   return new Windows(plan, true);
@@ -54,7 +57,7 @@ export function createPartialWindows(spec: WindowsSpec, schema: Schema): Windows
  * Windows from a saved state, in one or several batches. @throws PolarisError BAD_WINDOWS when it is of another
  * specification.
  */
-export function restoreWindows(spec: WindowsSpec, schema: Schema, ...state: readonly RecordBatch[]): Windows {
+export function restoreWindows(spec: EngineSpec, schema: Schema, ...state: readonly RecordBatch[]): Windows {
   const plan = planWindows(spec, schema);
   const { header, windows } = decodeState(plan, ...state);
   const restored = new Windows(plan, header.partial);
@@ -81,6 +84,8 @@ export class Windows {
   readonly #emitted: EmittedWindows;
   #lateRows: RecordBatch[] = [];
   #watermark = Number.NEGATIVE_INFINITY;
+  /** Used only with `keepsOpen`. It is an integer, since the saved state has it as one. */
+  #horizon = Number.MIN_SAFE_INTEGER;
   #counts = { rows: 0, late: 0, untimed: 0, outside: 0 };
   /** Why the object can no longer be used; null while it can. */
   #unusableReason: string | null = null;
@@ -152,6 +157,7 @@ export class Windows {
   close(): RecordBatch {
     this.#requireComplete();
     const emitted = this.#attempt(() => {
+      this.#horizon = Number.POSITIVE_INFINITY;
       this.#advanceWatermark(Number.POSITIVE_INFINITY);
       return this.#emitted.take();
     });
@@ -172,15 +178,17 @@ export class Windows {
       'emitted windows and late rows are not saved; call advance() and late() first',
     );
     return this.#attempt(() => {
-      const header = { partial: this.#partial, watermark: this.#watermark, counts: this.#counts };
+      const horizon = this.#plan.keepsOpen ? this.#horizon : undefined;
+      const header = { partial: this.#partial, watermark: this.#watermark, horizon, counts: this.#counts };
       return encodeState(this.#plan, header, [...this.#open.all()]);
     });
   }
 
   /** Called by `restoreWindows`. */
-  restore({ counts, watermark }: StateHeader, windows: readonly SavedWindow[]): void {
+  restore({ counts, watermark, horizon }: StateHeader, windows: readonly SavedWindow[]): void {
     this.#counts = { ...counts };
     this.#watermark = watermark;
+    this.#horizon = horizon ?? Math.max(watermark, this.#horizon);
     for (const { keys, start, end, emitted, main, late } of windows) {
       const window = this.#open.getOrCreate(keys, keyText(keys), start, end);
       window.emitted = emitted;
@@ -233,12 +241,13 @@ export class Windows {
   }
 
   #addToWindow(row: Row, start: number, end: number): RowOutcome {
+    this.#makeRoom(row.text, start);
     if (this.#isTooLate(end)) {
       this.#countLate(row, start, end);
       return 'late';
     }
     const window = this.#windowFor(row.keys, row.text, start, end);
-    addToLayer(this.#open.layer(window, this.#layerFor(end)), row);
+    addToLayer(this.#layer(window, this.#layerFor(end)), row);
     this.#enqueue(window);
     return 'added';
   }
@@ -254,8 +263,27 @@ export class Windows {
     return this.#plan.shape.type !== 'session' && end <= this.#watermark ? 'late' : 'main';
   }
 
+  #layer(window: OpenWindow, name: 'main' | 'late'): Layer {
+    // Without lateness a window has only one result, which must be the one with its late rows.
+    if (name === 'late' && this.#plan.latenessMs === 0) window.emitted = true;
+    return this.#open.layer(window, name);
+  }
+
+  /** The event time up to which windows are emitted and closed. */
+  get #closedUntil(): number {
+    return this.#plan.keepsOpen ? this.#horizon : this.#watermark;
+  }
+
   #isTooLate(end: number): boolean {
-    return end + this.#plan.latenessMs <= this.#watermark;
+    return end + this.#plan.latenessMs <= this.#closedUntil;
+  }
+
+  /** Closes the oldest windows that the watermark has passed, until this one fits. */
+  #makeRoom(text: string, start: number): void {
+    while (this.#plan.keepsOpen && this.#open.lacksRoom(text, start) && this.#open.nextDue <= this.#watermark) {
+      this.#horizon = Math.max(this.#horizon, this.#open.nextDue);
+      this.#emitDue();
+    }
   }
 
   #countLate(row: Row, start: number, end: number): void {
@@ -267,14 +295,16 @@ export class Windows {
   }
 
   #mergeWindow({ keys, start, end, main, late }: SavedWindow): void {
+    const text = keyText(keys);
+    this.#makeRoom(text, start);
     if (this.#isTooLate(end)) {
       this.#counts.late += (main?.count ?? 0) + (late?.count ?? 0);
       return;
     }
-    const window = this.#windowFor(keys, keyText(keys), start, end);
+    const window = this.#windowFor(keys, text, start, end);
     // If the window had closed before the rows of the partial, all of them are late.
-    if (main !== null) combine(this.#open.layer(window, this.#layerFor(end)), main);
-    if (late !== null) combine(this.#open.layer(window, 'late'), late);
+    if (main !== null) combine(this.#layer(window, this.#layerFor(end)), main);
+    if (late !== null) combine(this.#layer(window, 'late'), late);
     this.#enqueue(window);
   }
 
@@ -291,12 +321,13 @@ export class Windows {
   /** Raises the watermark and emits the windows that are due. */
   #advanceWatermark(watermark: number): void {
     this.#watermark = Math.max(this.#watermark, watermark);
-    for (
-      let window = this.#open.dequeue(this.#watermark);
-      window !== null;
-      window = this.#open.dequeue(this.#watermark)
-    ) {
-      if (this.#dueAt(window) <= this.#watermark) this.#emit(window);
+    this.#emitDue();
+  }
+
+  #emitDue(): void {
+    const until = this.#closedUntil;
+    for (let window = this.#open.dequeue(until); window !== null; window = this.#open.dequeue(until)) {
+      if (this.#dueAt(window) <= until) this.#emit(window);
       else this.#enqueue(window);
     }
     this.#emitted.endStep();

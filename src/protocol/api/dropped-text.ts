@@ -10,6 +10,5 @@ export function droppedText({ late, untimed, isPerWindow }: DroppedRows): string
     ...(late > 0 ? [`${countOf(late)} late ${rows(late)}${isPerWindow ? ', counted once per window' : ''}`] : []),
     ...(untimed > 0 ? [`${countOf(untimed)} ${rows(untimed)} without a time`] : []),
   ];
-  const advice = late > 0 ? ': sort the rows by time, or raise allowedLatenessMs' : '';
-  return `the windows dropped ${parts.join(isPerWindow ? ', and ' : ' and ')}${advice}`;
+  return `the windows dropped ${parts.join(isPerWindow ? ', and ' : ' and ')}`;
 }

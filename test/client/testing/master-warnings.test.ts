@@ -12,13 +12,13 @@ class Client {
   }
 }
 
-const input = [{ at: 100 }, { at: 5 }, { at: 6 }, { at: null }];
-const ADVICE = ': sort the rows by time, or raise allowedLatenessMs';
+const input = [{ at: 100 }, { at: 5 }, { at: 6 }];
 
 test.each<[Partial<WindowsSpec>, string | null]>([
-  [{}, `2 late rows and 1 row without a time${ADVICE}`],
-  [{ window: sliding(10, 5) }, `4 late rows, counted once per window, and 1 row without a time${ADVICE}`],
-  [{ late: 'fire' }, '1 row without a time'],
+  [{}, null],
+  [{ late: 'drop' }, '2 late rows'],
+  [{ late: 'drop', window: sliding(10, 5) }, '4 late rows, counted once per window'],
+  [{ late: 'fire' }, null],
   [{ late: 'side' }, null],
 ])('windows with %j count the rows that their result lacks', async (spec, text) => {
   const { Master } = windows({ time: 'at', window: tumbling(10), aggregates: [{ fn: 'count', as: 'n' }], ...spec });

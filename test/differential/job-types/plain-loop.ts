@@ -71,21 +71,13 @@ function merge(rows: readonly Row[], keyCount: number): Row[] {
   });
 }
 
-function tumble(rows: readonly Row[], { sizeMs, latenessMs }: Extract<Reduction, { kind: 'windows' }>): Expected {
+function tumble(rows: readonly Row[], { sizeMs }: Extract<Reduction, { kind: 'windows' }>): Expected {
   const windows = new Map<string, Row>();
-  const dropped = { late: 0, untimed: 0 };
   let watermark = Number.NEGATIVE_INFINITY;
   for (const { at, shop = null, point } of rows) {
-    if (typeof at !== 'number') {
-      dropped.untimed++;
-      continue;
-    }
+    if (typeof at !== 'number') throw new Error('a row of windows has no time');
     const start = at - (at % sizeMs);
     const end = start + sizeMs;
-    if (end + latenessMs <= watermark) {
-      dropped.late++;
-      continue;
-    }
     const key = `${start} ${shop}`;
     const { count = 0, sum = 0 } = windows.get(key) ?? {};
     windows.set(key, {
@@ -98,5 +90,5 @@ function tumble(rows: readonly Row[], { sizeMs, latenessMs }: Extract<Reduction,
     });
     watermark = Math.max(watermark, at);
   }
-  return { result: [...windows.values()], isOrdered: false, dropped };
+  return { result: [...windows.values()], isOrdered: false, dropped: NONE_DROPPED };
 }

@@ -250,7 +250,9 @@ function generateData(
   const generateRow = (point: number): Row => ({
     point,
     shop: pick(prng, ['north', 'south']),
-    ...Object.fromEntries(nullable.map((name) => [name, prng.chance(nullShare) ? null : generators[name]!(point)])),
+    ...Object.fromEntries(
+      nullable.map((name) => [name, prng.chance(nullShare) && !isNeeded(name) ? null : generators[name]!(point)]),
+    ),
   });
   const rowsByPoint = Array.from({ length: prng.integer(3 * STAGE_POINTS, POINTS_MAX + 1) }, (_, point) => {
     const isEmpty = prng.chance(emptyShare) && (point + 1) % STAGE_POINTS !== 0;
