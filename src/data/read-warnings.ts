@@ -3,7 +3,6 @@
  */
 import type { FormatOptions } from './formats.ts';
 import { type ChangedCell, changeWarning } from './text/changed-cells.ts';
-import { type GivenTypes, givenType } from './text/text-cells.ts';
 
 export interface ReadWarnings {
   readonly listeners: Required<Pick<FormatOptions, 'onChanged' | 'onWarnings'>>;
@@ -11,14 +10,13 @@ export interface ReadWarnings {
   all(): readonly string[];
 }
 
-/** @param asked the types that the user specified. A spelling change that such a type causes gets no warning. */
-export function readWarnings(asked: GivenTypes, hasStreamTypes = false): ReadWarnings {
+export function readWarnings(hasStreamTypes = false): ReadWarnings {
   let changed: readonly ChangedCell[] = [];
   let noted: readonly string[] = [];
   return {
     listeners: {
       onChanged(cells) {
-        changed = cells.filter(({ column, type }) => givenType(asked, column) !== type);
+        changed = cells;
       },
       onWarnings(warnings) {
         noted = warnings;

@@ -81,13 +81,13 @@ describe('dataset put', () => {
     }
   });
 
-  test('warns of cells that lose their spelling, until their types are given', async () => {
+  test('warns of numbers that may be codes, until their types are given', async () => {
     const path = file('items.csv', Buffer.from('sku,price,zip\n12E3,10.50,007\n'));
     expect((await dataset(`put a ${path}`)).stderr).toBe(
-      'polaris: warning: CSV is read with other spellings: "12E3" as 12000 (line 2, column "sku"), "10.50" as 10.5 (line 2, column "price"). ' +
-        'Keep the text with --types "sku:utf8,price:utf8", or confirm the values with --types "sku:float64,price:float64" (types in HTTP and the SDK).\n',
+      'polaris: warning: CSV is read with other spellings: "12E3" as 12000 (line 2, column "sku"). ' +
+        'Keep the text with --types "sku:utf8", or confirm the values with --types "sku:float64" (types in HTTP and the SDK).\n',
     );
-    expect(await dataset(`put a ${path} --types sku:utf8,price:float64`)).toMatchObject({ exit: 0, stderr: '' });
+    expect(await dataset(`put a ${path} --types sku:utf8`)).toMatchObject({ exit: 0, stderr: '' });
     expect((await dataset('get a - -o jsonl')).stdout).toBe('{"sku":"12E3","price":10.5,"zip":"007"}\n');
   });
 

@@ -56,11 +56,11 @@ test('--skip-rows counts from the start of a pipe, and --no-quotes holds no rows
   expect(await appended).toMatchObject({ exit: 0, stdout: '2 rows appended\n', stderr: '' });
 });
 
-test('stream append warns of cells that lose their spelling, also to the types of the stream', async () => {
-  const append = async (cells: string, options = '') =>
-    (await stream(`append items - --type csv${options}`, { stdin: pipe(`zip,price\n${cells}\n`) })).stderr;
-  expect(await append('10115,1.10')).toMatch(/"1\.10" as 1\.1 .* Keep the text with --types "price:utf8"/);
-  expect(await append('01067,1.10', ' --types price:float64')).toMatch(/"01067" as 1067 .* with --types "zip:int64"/);
+test('stream append warns of a code that the type of the stream makes a number, but not of a trailing zero', async () => {
+  const append = async (cells: string) =>
+    (await stream('append items - --type csv', { stdin: pipe(`zip,price\n${cells}\n`) })).stderr;
+  expect(await append('10115,1.10')).toBe('');
+  expect(await append('01067,1.10')).toMatch(/"01067" as 1067 .* with --types "zip:int64"/);
 });
 
 test('stream append says how many rows of a pipe are stored, also if the others are refused', async () => {

@@ -44,7 +44,7 @@ with warnings.catch_warnings(record=True) as said:
 assert "'id' is no column" in str(said[0].message)
 assert stored(sales.set_index("shop", drop=False)) == stored(sales)
 assert stored(sales[sales.x > 1]) == [{"shop": "a", "day": 1, "x": 2}]
-for frame, kind in (sales.rename_axis("x"), ValueError), (sales.describe(), UserWarning):
+for frame, kind in (sales.rename_axis("x"), ValueError), (sales.describe(), ValueError):
     try:
         stored(frame)
     except kind as error:

@@ -73,7 +73,11 @@ test.each(
         () => bodyOf('{"id":'),
         { error: expect.stringContaining('PolarisError BAD_DATA: Line 4001') },
       ],
-      ['a late type with a warning', () => bodyOf('{"id":"5"}'), { warnings: [expect.stringContaining('"id"')] }],
+      [
+        'a late type with a warning',
+        () => bodyOf('\n{"id":"x"}'),
+        { warnings: [expect.stringContaining('empty line')] },
+      ],
       ['a small compressed body', () => sourceOf<Uint8Array>(gzipSync(LINES, { level: 1 })), { rows: 4_000 }],
     ],
     2,

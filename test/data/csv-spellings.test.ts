@@ -97,18 +97,18 @@ describe('the first row', () => {
   });
 
   test.each([
-    ['Report\n\nemail\nann@example.com\nbob@example.org\n', 'Line 3 ("email")'],
     ['Shop,,Sales\ncity,day,sum\nRome,2026-01-02,1\nOslo,2026-01-03,2\n', 'Line 2 ("city,day,sum")'],
     [
       `Konto;DE12;\n${'Saldo;12,50;\n'.repeat(25)};;\nTag;Text;Betrag\n02.01.2026;a;-3\n03.01.2026;b;1\n`,
       'Line 28 ("Tag,Text,Betrag")',
     ],
-  ])('of %j is reported as a title', async (text, line) => {
-    expect((await read(text)).warnings).toEqual([expect.stringContaining(`${line} looks like the header`)]);
+  ])('of %j is refused as a title, unless --header confirms it', async (text, line) => {
+    await expect(read(text)).rejects.toThrow(`${line} looks like the header`);
     expect((await read(text, { header: true })).warnings).toEqual([]);
   });
 
   test.each([
+    ['Report\n\nemail\nann@example.com\nbob@example.org\n', 'Line 3 ("email") looks like the header'],
     ['X1,5\n12,41\n13,3\n', 'although it has the number "5"; add --no-header'],
     ['Ann,DE\nBob,DE\n', 'although its "DE" is also a value below; add --no-header'],
     ['Name,News,Offers\nAnn,News,\nBob,,Offers\n', 'although its "News" is also a value below'],

@@ -50,19 +50,11 @@ const writeTable = async ({ batch }: Table) => Buffer.from(await bytesOfAll(writ
 describe('reading CSV', () => {
   test.each([
     ['12E3', '12000'],
-    ['1.10', '1.1'],
-    ['2.0', '2'],
-    ['.5', '0.5'],
-    ['0.0000001', '1e-7'],
-    ['0.12345678901234567891', '0.12345678901234568'],
-    ['inf', 'Infinity'],
-    ['1,5', '1.5'],
-    ['tRUE', 'true'],
-    ...['007', '+1', '10', '1.01', '-0', '0.1234567890123456', '1234567890123456789', 'false'].map((cell) => [
+    ...['1.10', '2.0', '.5', '0.0000001', 'inf', '1,5', 'tRUE', '007', '+1', '10', '-0', '1e+3'].map((cell) => [
       cell,
-      cell,
+      null,
     ]),
-  ])('the cell %s is read as %s, and reported if that differs', async (cell, read) => {
+  ])('the cell %s is reported as a code that is read as %s', async (cell, read) => {
     let changed: readonly unknown[] | null = null;
     const source = inPieces(Buffer.from(`n;a\n1;\n2;${cell}\n3;${cell}\n`), 5);
     await collect(
@@ -70,7 +62,7 @@ describe('reading CSV', () => {
         changed = cells;
       }),
     );
-    expect(changed).toMatchObject(cell === read ? [] : [{ column: 'a', line: 3, cell, read }]);
+    expect(changed).toMatchObject(read === null ? [] : [{ column: 'a', line: 3, cell, read }]);
   });
 
   test('column types are inferred from the cells', async () => {
@@ -468,7 +460,9 @@ describe('writing CSV', () => {
       fc.asyncProperty(table, async ([names, rows]) => {
         const columns = names.map((name, at) => [name, { type: new Utf8(), values: rows.map((row) => row[at]!) }]);
         const { batch, values } = tableOf(Object.fromEntries(columns));
-        const batches = await collect(readCsv(inPieces(await bytesOfAll(writeCsv(batchesOf(batch))))));
+        const source = inPieces(await bytesOfAll(writeCsv(batchesOf(batch))));
+        // The lines of a cell may look like rows.
+        const batches = await collect(readCsv(source, {}, undefined, undefined, { quotes: true }));
         expect(batches[0]!.schema.fields.map((field) => field.name)).toEqual(names);
         expect(await valuesOfAll(batchesOf(...batches))).toEqual(values);
       }),

@@ -59,7 +59,7 @@ type Row = Record<string, unknown>;
 const RUNS = Number(process.env['FC_RUNS'] ?? 12);
 
 async function read(format: FormatName, file: Uint8Array | string, types: GivenTypes = {}) {
-  const { listeners, all } = readWarnings(types);
+  const { listeners, all } = readWarnings();
   const options = { ...listeners, types, asWritten: true, spoolPath: join(tmpdir(), randomUUID()), spoolBytesMax: 1e7 };
   const batches = await storeTable(formatNamed(format)!, inPieces(Buffer.from(file), 4_096), options, collect);
   return { input: await stored(batches), warnings: all() };
@@ -482,16 +482,22 @@ test('a function gets each value of a JSON key that has several types, and may c
 
 test.each<[FormatName, string, string | null, GivenTypes?]>([
   ['csv', 'v 4711 12E3', '"12E3" as 12000 (line 3, column "v")'],
-  ['csv', 'v 1.10 1.9', '"1.10" as 1.1 (line 2, column "v")'],
-  ['csv', 'v 1.10 1.9', null, { v: 'utf8' }],
-  ['csv', 'v 1.5 1234.123456789012345678', 'as 1234.1234567890124 (line 3, column "v")'],
+  ['csv', 'v 4711 12E3', null, { v: 'utf8' }],
+  ['csv', 'v 1.10 1.9', null],
+  ['csv', 'v 1.5 1234.123456789012345678', null],
   ['csv', 'v 1.5 -0.00012345678901234567', null],
   ['csv', 'v 1.50 2.25 3', null],
   ['csv', 'v 2.0 2.25 1e-07', null],
-  ['jsonl', '{"v":"6"} {"v":5}', '5 as "5" (line 2, column "v")'],
+  ['jsonl', '{"v":"n/a"} {"v":5}', null],
   ['jsonl', '{"v":"6"} {"v":5}', null, { v: 'utf8' }],
 ])('the %s lines %s give the warning: %s', async (format, lines, warning, types) => {
   const { warnings } = await read(format, lines.replaceAll(' ', '\n'), types);
   expect(warnings).toEqual(warning === null ? [] : [expect.stringContaining(warning)]);
   for (const text of warnings) expect(text).toContain('--types "v:utf8"');
+});
+
+test('a number of JSON that would become a string is refused with its place', async () => {
+  await expect(read('jsonl', '{"v":"6"}\n{"v":5}')).rejects.toThrow(
+    /5 as "5" \(line 2, column "v"\).*--types "v:utf8"/,
+  );
 });

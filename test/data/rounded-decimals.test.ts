@@ -1,4 +1,4 @@
-/** A decimal that loses digits as a float gets a warning, and a printed float gets none. */
+/** A decimal that loses digits as a float is refused where the table would store the float. */
 
 import { expect, test } from 'vitest';
 import { arrayOf, sourceOf } from '../../src/data/arrow/sources.ts';
@@ -15,18 +15,40 @@ async function warningOf(name: string, text: string, asWritten: boolean, types: 
   return warnings.join();
 }
 
-test.each(['1.000000000000000001', '0.123456789012345678', '-99999999999999.99'])('%s gets a warning', async (text) => {
-  const example = `"${text}" as ${Number(text)}`;
-  for (const asWritten of [true, false]) {
-    expect(await warningOf('csv', `d\n${text}\n`, asWritten)).toContain(example);
-    expect(await warningOf('jsonl', `{"d": ${text}}\n`, asWritten)).toContain(example);
-    expect(await warningOf('jsonl', `{"d":{"e":[${text}]}}\n`, asWritten)).toContain(example);
-  }
+const tablesOf = (text: string): [string, string][] => [
+  ['csv', `d\n${text}\n`],
+  ['jsonl', `{"d": ${text}}\n`],
+  ['jsonl', `{"d":{"e":[${text}]}}\n`],
+];
+
+test.each(['1.000000000000000001', '0.123456789012345678', '-99999999999999.99'])(
+  '%s is refused, unless it is kept as written or rounded on request',
+  async (text) => {
+    for (const [format, table] of tablesOf(text)) {
+      await expect(warningOf(format, table, false)).rejects.toThrow(`"${text}" as ${Number(text)} (line`);
+      expect(await warningOf(format, table, true)).toBe('');
+    }
+    for (const [format, table] of tablesOf(text).slice(0, 2))
+      for (const d of ['float64', 'decimal(38,18)'] as const)
+        expect(await warningOf(format, table, false, { d })).toBe('');
+  },
+);
+
+test.each([
+  '0.30000000000000004',
+  '0.10000000000000001',
+  '1.50000000000000000000',
+  '1.000000000000000056e-01',
+  '0.10000000000000000555',
+  '123456789012345.12',
+  '1234567890123456.2',
+])('the printed float %s is stored', async (text) => {
+  for (const [format, table] of tablesOf(text)) expect(await warningOf(format, table, false)).toBe('');
 });
 
-test.each(['0.30000000000000004', '0.10000000000000001', '1.50000000000000000000'])('%s gets none', async (text) => {
-  expect(await warningOf('csv', `d\n${text}\n`, true)).toBe('');
-  expect(await warningOf('jsonl', `{"d":${text},"note":"a: 1.000000000000000001"}\n`, true)).toBe('');
+test('digits in a text are no loss, even if the text begins after many rows', async () => {
+  expect(await warningOf('jsonl', '{"note":"a: 1.000000000000000001"}\n', false)).toBe('');
+  expect(await warningOf('csv', `d\n${'1.000000000000000001\n'.repeat(70_000)}none\n`, false)).toBe('');
 });
 
 test.each([true, false])('the advised type keeps the digits, with asWritten %s', async (asWritten) => {

@@ -24,6 +24,7 @@ import { describe, expect, test } from 'vitest';
 import { MIB } from '../../src/base/units.ts';
 import type { Value } from '../../src/data/arrow/column-values.ts';
 import { sourceOf } from '../../src/data/arrow/sources.ts';
+import { rowReader } from '../../src/data/rows/input-values.ts';
 import type { Reading } from '../../src/data/text/as-written.ts';
 import { readCsv } from '../../src/data/text/csv-reader.ts';
 import { type CsvStyle, styleOf } from '../../src/data/text/csv-style.ts';
@@ -73,16 +74,20 @@ describe('a stray quote', () => {
     ['semicolons and CRLF', ITEMS.replaceAll('\t', ';').replaceAll('\n', '\r\n')],
     ['one column', 'title\n"Classic lamp\nchair\nmonitor 27"\n'],
     ['tabs and a real cell of two lines', `${ITEMS}4\t"two\nlines"\t1\n`],
-  ])('is a warning with %s', async (_, file) => {
-    expect((await read(file)).warnings).toEqual([expect.stringContaining('one row of lines 2 to 4')]);
+  ])('is refused with %s', async (_, file) => {
+    await expect(read(file)).rejects.toThrow(/one row of lines 2 to 4.*--no-quotes/);
+    expect((await read(file, { quotes: true })).warnings).toEqual([]);
   });
 
-  test.each(['id\tnote\n1\t"two\nlines\twith\ttabs"\n', 'id,address\n1,"Main St\nSpringfield, IL"\n'])(
-    'is not seen in the cell of several lines of %j',
-    async (file) => {
-      expect(await read(file)).toMatchObject({ rows: { length: 1 }, warnings: [] });
-    },
-  );
+  test.each([
+    'id\tnote\n1\t"two\nlines\twith\ttabs"\n',
+    'id,address\n1,"Main St\nSpringfield, IL"\n',
+    'id,name,note\n1,Ann,"call\n"\n',
+    'id,name,address\n1,Ann,"Via Appia 1\nRome, Lazio, Italy"\n',
+    'id,name,note\n1,Ann,"one\ntwo, three"\n',
+  ])('is not seen in the cell of several lines of %j', async (file) => {
+    expect(await read(file)).toMatchObject({ rows: { length: 1 }, warnings: [] });
+  });
 
   test.each(['a\tb\n1\t"x\n2\ty\n', 'a\tb\n1\t"x" y\n', 'a\tb\tc\n1\t"x\t2\n3\t4\t5"\n'])(
     'that breaks %j names the flag',
@@ -114,9 +119,7 @@ describe('each variant of a sample gives its values', () => {
   });
 
   test('a header of two rows without the option names it', async () => {
-    expect((await read(`Details,,Values,\n${joined(',')}`)).warnings).toEqual([
-      expect.stringContaining('--skip-rows 1'),
-    ]);
+    await expect(read(`Details,,Values,\n${joined(',')}`)).rejects.toThrow('--skip-rows 1');
   });
 });
 
@@ -254,15 +257,13 @@ describe('a workbook that is written', () => {
     expect(Buffer.from(book).toString('hex', 10, 14)).toBe('00002100');
   });
 
-  test('has the numbers of a sheet again that one text has made text for the job', async () => {
+  test('has the numbers of a sheet again that stand beside a text, as job code has', async () => {
     const book = workbookOf({ sheets: { A: rowsOf(['amount', 'sku'], [1.5, 100], ['n/a', '200'], [2, 300]) } });
     const { batches, rows, warnings } = await read(book, { asWritten: true });
-    expect(rows[0]).toEqual(['1.5', '100']);
-    expect(warnings).toEqual([
-      expect.stringMatching(/"amount" has the text "n\/a" in row 3.*--types "amount:utf8,sku:utf8"/),
-    ]);
-    const again = await read(await xlsxOf(...batches), { asWritten: true });
-    expect(again.warnings).toEqual([expect.stringContaining('--types "amount:utf8"')]);
+    expect([0, 1, 2].map(rowReader(batches[0]!))).toMatchObject([{ amount: 1.5 }, { amount: 'n/a' }, { amount: 2 }]);
+    expect(rows[0]).toEqual([1.5, '100']);
+    expect(warnings).toEqual([expect.stringMatching(/"sku" has the text "200" in row 3.*--types "sku:utf8"/)]);
+    expect(await read(await xlsxOf(...batches), { asWritten: true })).toMatchObject({ rows, warnings: [] });
   });
 
   test('has the times and durations of a sheet again, and texts that look like them as texts', async () => {

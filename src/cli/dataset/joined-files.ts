@@ -103,7 +103,7 @@ export async function joinFiles(
 
 async function openPart(file: TableFile, options: Options, spellings: TableSpellings): Promise<Opened> {
   try {
-    const warnings = readWarnings(options.types);
+    const warnings = readWarnings();
     const batches = await readerOf(file, { ...options, ...warnings.listeners, spellings: spellings.part(file.path) });
     // A workbook records its spellings before its first batch. Its text cells have spellings only with these options.
     const hasSpellings = options.detect !== undefined || Object.keys(options.types).length > 0;

@@ -47,7 +47,7 @@ export async function readBody<T extends object>(
   const source = decodeBody(body, headers['content-encoding'], limits.bytes);
   const spoolPath = join(spoolDir, spoolName);
   const charset = charsetOf(headers['content-type']);
-  const { listeners, all } = readWarnings(asked, asked !== types);
+  const { listeners, all } = readWarnings(asked !== types);
   const options = { ...reading, ...listeners, types, asked, charset, spoolPath, spoolBytesMax: limits.bytes };
   const stored = await storeTable(format, source, options, store);
   const warnings = all();

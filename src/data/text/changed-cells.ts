@@ -1,10 +1,12 @@
 /**
- * Finds cells whose spelling is lost when they get a type. `1.10` and `12E3` may be numbers, or a version and a product
- * code. As numbers, they reach a URL or a program's stdin as `1.1` and `12000`. Only the user knows which is meant, so
- * the first such cell of each column is reported.
+ * Finds cells that lose more than their spelling when they become numbers.
+ *
+ * A decimal whose float lacks some of its digits is refused. `12E3` and `007` may be numbers or product codes, which
+ * only the user knows, so the first such cell of each column is reported.
  */
 
-import { fitsDouble } from '../../base/text/json-numbers.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { significantDigits } from '../../base/text/json-numbers.ts';
 import type { CsvRows } from './csv-records.ts';
 import { type CellType, excerpt } from './text-cells.ts';
 
@@ -19,79 +21,68 @@ export interface ChangedCell {
   readonly isKept?: true;
 }
 
-/** Describes a cell whose value is formatted differently from its source text. Returns null if they are the same. */
-export function changedCell(
-  { bytes, bounds, width, lines }: CsvRows,
-  row: number,
-  at: number,
-  { name: column, type }: { readonly name: string; readonly type: CellType },
-  value: unknown,
-): ChangedCell | null {
-  const bound = 2 * (row * width + at);
-  const [cell, read] = [bytes.toString('utf8', bounds[bound], bounds[bound + 1]), String(value)];
-  const isSame = cell === read || (cell === '-0' && Object.is(value, -0));
-  return isSame ? null : { column, type, line: lines[row]!, cell, read };
-}
-
-const [POINT, ZERO, NINE] = [0x2e, 0x30, 0x39];
-/** Matches a likely code such as `12E3`. Programs write real exponents with a sign, or after a decimal point. */
-const CODE = /^\d+[eE]\d+$/;
+/** Matches `007`, `+49` and `12E3`. Programs write real exponents with a sign, or after a decimal point. */
+const CODE = /^(0\d+|\+\d+|\d+[eE]\d+)$/;
 /** A float keeps any number with this many digits. */
 const FLOAT_DIGITS = 15;
+/** The maximum of `toPrecision`. */
+const PRECISION_MAX = 100;
 
-/**
- * Finds a number that may be a code, in a column that is kept as written. Amounts such as `1.50` are far more common
- * than codes, so only two signs count: a cell such as `12E3`, and a final zero as in `1.10` beside a shorter fraction,
- * which no fixed format explains. It also finds a decimal that a float would round.
- */
-export class CodeFinder {
-  readonly #column: string;
-  readonly #at: number;
-  #shortestFraction = Number.POSITIVE_INFINITY;
-  /** The first cell with the longest zero-terminated fraction. One digit does not count, since programs write `2.0`. */
-  #padded: ChangedCell | null = null;
-  #paddedFraction = 1;
+/** Returns true if the float of a written number, rounded or cut to as many digits, is another number. */
+export function losesDigits(cell: string, value: number): boolean {
+  if (cell.length <= FLOAT_DIGITS || cell === String(value)) return false;
+  const digits = significantDigits(cell.replace(/e[+-]?\d+/i, '').replace(/\D/g, '')).slice(0, PRECISION_MAX);
+  if (digits.length <= FLOAT_DIGITS) return false;
+  const forms = [String(value), value.toPrecision(digits.length)];
+  // `printf` rounds a tie to the even digit, and `toPrecision` rounds it up.
+  const isCut = significantDigits(value.toPrecision(PRECISION_MAX)).startsWith(digits);
+  return !isCut && !forms.some((form) => significantDigits(form) === digits);
+}
 
-  constructor(column: string, at: number) {
-    this.#column = column;
-    this.#at = at;
+/** Watches the numbers of one column that are too long or too unusual to be parsed from their bytes. */
+export class ChangedNumbers {
+  /** The first cell that may be a code. */
+  code: ChangedCell | null = null;
+  /** The first cell that has lost digits. */
+  rounded: ChangedCell | null = null;
+  readonly #column: { readonly column: string; readonly type: CellType };
+
+  constructor(column: string, type: CellType) {
+    this.#column = { column, type };
   }
 
-  /** Scans more rows. Returns the first suspicious cell once there is evidence for one, and otherwise null. */
-  add({ bytes, bounds, width, count, lines }: CsvRows): ChangedCell | null {
-    for (let row = 0, bound = 2 * this.#at; row < count; row++, bound += 2 * width) {
-      const from = bounds[bound]!;
-      const to = bounds[bound + 1]!;
-      let last = to - 1;
-      while (last >= from && bytes[last]! >= ZERO && bytes[last]! <= NINE) last--;
-      if (last <= from) continue;
-      if (bytes[last] !== POINT) {
-        const cell = bytes.toString('latin1', from, to);
-        if (CODE.test(cell)) return this.#changed(cell, lines[row]!);
-        continue;
-      }
-      if (to - from > FLOAT_DIGITS + 1) {
-        const cell = bytes.toString('latin1', from, to);
-        if (!fitsDouble(cell)) return this.#changed(cell, lines[row]!);
-      }
-      const fraction = to - last - 1;
-      this.#shortestFraction = Math.min(this.#shortestFraction, fraction);
-      if (bytes[to - 1] === ZERO && fraction > this.#paddedFraction)
-        [this.#padded, this.#paddedFraction] = [
-          this.#changed(bytes.toString('latin1', from, to), lines[row]!),
-          fraction,
-        ];
-      if (this.#shortestFraction < this.#paddedFraction && this.#padded !== null) return this.#padded;
-    }
-    return null;
-  }
-
-  #changed(cell: string, line: number): ChangedCell {
-    return { column: this.#column, type: 'float64', line, cell, read: String(Number(cell)), isKept: true };
+  add(cell: string, line: number, value: unknown): void {
+    const { type } = this.#column;
+    if (type !== 'int64' && type !== 'float64') return;
+    if (this.code === null && CODE.test(cell)) this.code = { ...this.#column, line, cell, read: String(value) };
+    if (this.rounded === null && typeof value === 'number' && losesDigits(cell, value))
+      this.rounded = { ...this.#column, line, cell, read: String(value) };
   }
 }
 
-/** Keeps a warning to a few lines, whatever the number of columns. */
+const [ZERO, NINE] = [0x30, 0x39];
+const LETTER_E = 0x65;
+
+/** Finds a number that may be a code, in a column of floats that is kept as written. */
+export function keptCode(
+  { bytes, bounds, width, count, lines }: CsvRows,
+  at: number,
+  column: string,
+): ChangedCell | null {
+  for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
+    const from = bounds[bound]!;
+    const to = bounds[bound + 1]!;
+    let last = to - 1;
+    while (last >= from && bytes[last]! >= ZERO && bytes[last]! <= NINE) last--;
+    if (last <= from || (bytes[last]! | 0x20) !== LETTER_E) continue;
+    const cell = bytes.toString('latin1', from, to);
+    if (CODE.test(cell))
+      return { column, type: 'float64', line: lines[row]!, cell, read: String(Number(cell)), isKept: true };
+  }
+  return null;
+}
+
+/** Keeps a message to a few lines, whatever the number of columns. */
 const CELLS_SHOWN = 5;
 
 /** @param isTyped whether the table had its column types before, as a stream has after its first append. */
@@ -103,16 +94,29 @@ export function changeWarning(cells: readonly ChangedCell[], isTyped: boolean): 
   return `CSV is read with other spellings${reader}: ${examplesOf(cells)}. ${advice} (types in HTTP and the SDK).`;
 }
 
-/** Returns the warning for JSON numbers and booleans that share a column with strings such as `"5"`. */
-export function blurredWarning(cells: readonly ChangedCell[]): string {
+/** Returns the error for JSON numbers and booleans that share a column with strings such as `"5"`. */
+export function blurredError(cells: readonly ChangedCell[]): PolarisError {
   const advice = `Confirm the text with --types "${typesOf(cells)}", or give another type there`;
-  return `JSON is read with other types, since some strings look like numbers or booleans: ${examplesOf(cells, String)}. ${advice} (types in HTTP and the SDK).`;
+  return new PolarisError(
+    'BAD_DATA',
+    `Values would become strings, since strings of their column look like numbers or booleans: ${examplesOf(cells, String)}. ${advice} (types in HTTP and the SDK).`,
+  );
 }
 
-/** Returns the warning for JSON numbers that have more digits than a float. */
-export function roundedWarning(cells: readonly ChangedCell[], isKept: boolean): string {
-  const advice = `Keep the text with --types "${typesOf(cells, 'utf8')}" (types in HTTP and the SDK)`;
-  return `JSON is read with fewer digits${isKept ? ' for functions' : ''}: ${examplesOf(cells)}. ${advice}.`;
+/**
+ * @param cells have the type `utf8` if they lie in a list or an object, for which no other type can be given
+ * @param isTyped whether the columns are those of a stream, which cannot get another type
+ */
+export function roundedError(cells: readonly ChangedCell[], isTyped: boolean): PolarisError {
+  const keep = `keep them with --types "${typesOf(cells, 'utf8')}"`;
+  const accept = `accept the rounding with --types "${typesOf(cells)}"`;
+  const isNested = cells.some(({ type }) => type === 'utf8');
+  const ofStream = isNested ? 'round them before the append' : accept;
+  const ofTable = isNested ? keep : `${keep} or a type such as decimal(38,18), or ${accept}`;
+  return new PolarisError(
+    'BAD_DATA',
+    `A float would lose digits: ${examplesOf(cells)}; ${isTyped ? ofStream : ofTable}.`,
+  );
 }
 
 function examplesOf(cells: readonly ChangedCell[], shown: (cell: string) => string = excerpt): string {

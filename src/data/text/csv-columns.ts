@@ -6,7 +6,7 @@ import { assert } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { asMeaning, type Meaning } from './as-written.ts';
 import { COMMA, POINT, shortDecimal, shortInteger } from './cell-numbers.ts';
-import { type ChangedCell, CodeFinder, changedCell } from './changed-cells.ts';
+import { ChangedNumbers, keptCode } from './changed-cells.ts';
 import { booleanData, type CellReader, floatData, integerData, textData } from './csv-data.ts';
 import type { CsvRows } from './csv-records.ts';
 import { LateTypeError } from './late-type.ts';
@@ -102,14 +102,13 @@ export class CsvColumn implements CellReader {
   readonly hasWrittenNumbers: boolean;
   /** What the cells mean, if the column is text only to keep their spelling. */
   readonly meaning: Meaning | null;
-  changed: ChangedCell | null = null;
+  readonly changes: ChangedNumbers;
   readonly #at: number;
   readonly #asWritten: boolean;
   readonly #separator: string;
   readonly #hasCommas: boolean;
   readonly #hasNullTexts: boolean;
   readonly #strays: StrayCells | null;
-  readonly #codes: CodeFinder | null;
   #kind: CellKind;
   #meant: CellKind;
   /** The first cell whose comma could be either a decimal mark or a thousands separator. */
@@ -126,7 +125,7 @@ export class CsvColumn implements CellReader {
     this.meaning = asMeaning(this.#meant);
     this.#strays =
       asWritten && this.type === 'utf8' && this.meaning === null ? new StrayCells(name, at, hasSemicolons) : null;
-    this.#codes = this.meaning === 'float' ? new CodeFinder(name, at) : null;
+    this.changes = new ChangedNumbers(name, this.type);
     this.#separator = separator;
     this.#kind = kind;
     this.#hasCommas = hasCommas;
@@ -160,7 +159,7 @@ export class CsvColumn implements CellReader {
       case 'utf8':
         this.#requireText(rows);
         this.#strays?.add(rows);
-        this.changed ??= this.#codes?.add(rows) ?? null;
+        if (this.meaning === 'float') this.changes.code ??= keptCode(rows, this.#at, this.name);
         return textData(rows, this.#at, this.#hasNullTexts);
     }
   }
@@ -179,10 +178,6 @@ export class CsvColumn implements CellReader {
     for (let row = 0; row < rows.count && this.#kind !== 'text'; row++) this.value(rows, row);
   }
 
-  compare(rows: CsvRows, row: number, value: CellValue): void {
-    this.changed = changedCell(rows, row, this.#at, this, value);
-  }
-
   value(rows: CsvRows, row: number): CellValue {
     const { bytes, bounds, width, lines } = rows;
     const { name: column, type } = this;
@@ -194,7 +189,7 @@ export class CsvColumn implements CellReader {
     const isComma = this.#kind === 'comma-float' && /[.,]/.test(cell);
     const value = isComma ? parseCommaFloat(cell) : parseCell(type, cell);
     assert(value !== undefined, 'a cell of the right kind can be parsed');
-    if (this.changed === null && type !== 'utf8') this.compare(rows, row, value);
+    this.changes.add(cell, lines[row]!, value);
     return value;
   }
 }

@@ -10,19 +10,14 @@
 import { Bool, type Data, type DataType, Float64, Int64, Utf8 } from 'apache-arrow';
 import { bitmap, setBit } from '../arrow/bits.ts';
 import { makeColumn } from '../arrow/column-builder.ts';
-import { COMMA, shortDecimal, shortInteger, smallInteger, ZERO } from './cell-numbers.ts';
-import type { ChangedCell } from './changed-cells.ts';
+import { shortDecimal, shortInteger, smallInteger } from './cell-numbers.ts';
 import { type CsvRows, isEmptyText } from './csv-records.ts';
 import type { CellValue } from './spelled-values.ts';
 
 /** The slow path for the cells of one column that cannot be parsed directly from bytes. */
 export interface CellReader {
-  /** The first cell so far whose spelling changes when it is parsed. */
-  readonly changed: ChangedCell | null;
   /** @throws PolarisError if the cell is not of the type of the column */
   value(rows: CsvRows, row: number): CellValue;
-  /** Records the cell in `changed` if its spelling differs from that of `value`. */
-  compare(rows: CsvRows, row: number, value: CellValue): void;
 }
 
 export function integerData(rows: CsvRows, at: number, reader: CellReader): Data {
@@ -119,7 +114,6 @@ function fillFloats(
     const value = shortDecimal(bytes, from, to, point);
     if (!Number.isNaN(value)) {
       data[row] = value;
-      if (reader.changed === null && mayChange(value, bytes[to - 1]!, point)) reader.compare(rows, row, value);
       continue;
     }
     const other = from === to ? null : reader.value(rows, row);
@@ -143,7 +137,6 @@ function fillBooleans(rows: CsvRows, at: number, reader: CellReader, data: Uint8
       setBit(nulls, row);
       nullCount++;
     } else if (value === true) setBit(data, row);
-    if (word !== null && reader.changed === null && hasCapital(bytes, from, to)) reader.compare(rows, row, word);
   }
   return nullCount;
 }
@@ -172,20 +165,6 @@ function copyTexts({ bounds, width, count }: CsvRows, at: number, source: DataVi
     for (let done = 0; done < length; done += 4) target.setInt32(end + done, source.getInt32(from + done, true), true);
     end += length;
   }
-}
-
-/** JavaScript writes smaller numbers with an exponent. */
-const PLAIN_FLOAT_MIN = 1e-6;
-
-/** A cheap test of whether a short decimal may change its spelling, which avoids creating a string for most cells. */
-function mayChange(value: number, lastByte: number, point: number): boolean {
-  return lastByte === ZERO || point === COMMA || Math.abs(value) < PLAIN_FLOAT_MIN;
-}
-
-/** Returns true if the range, which must contain only ASCII letters, has an upper-case one. */
-function hasCapital(bytes: Uint8Array, from: number, to: number): boolean {
-  for (let at = from; at < to; at++) if ((bytes[at]! & 0x20) === 0) return true;
-  return false;
 }
 
 const TRUE = Buffer.from('true');

@@ -72,13 +72,17 @@ function votesOf(first: Cells, rows: readonly Cells[]): readonly Vote[] {
 /**
  * Returns a warning if the row taken as the header may not be one, and otherwise null.
  * @param lines the line number of each row
+ * @throws PolarisError BAD_DATA if it lacks names, and a row below it has them all
  */
 export function headerWarning(first: Cells, line: number, rows: readonly Cells[], lines: Int32Array): string | null {
   const confirm = `confirm line ${line} as the header with --header.`;
   const lower = lowerHeaderIn(first, rows);
   if (lower >= 0) {
-    const found = `Line ${lines[lower]} (${excerpt(rows[lower]!.join(','))}) looks like the header, but is read as a row`;
-    return `${found}; pass over the lines above it with --skip-rows ${lines[lower]! - 1}, or ${confirm}`;
+    const found = `Line ${lines[lower]} (${excerpt(rows[lower]!.join(','))}) looks like the header`;
+    const advice = `pass over the lines above it with --skip-rows ${lines[lower]! - 1}, or ${confirm}`;
+    // In a single column, a word above numbers may just as well be a value.
+    if (first.length === 1) return `${found}, but is read as a row; ${advice}`;
+    throw new PolarisError('BAD_DATA', `${found}, and line ${line} lacks names; ${advice}`);
   }
   const separator = first.length === 1 ? separatorIn(rows) : undefined;
   if (separator !== undefined) {

@@ -10,7 +10,7 @@ import { batchOf, emptyBatch } from '../arrow/column-builder.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { checkSchema } from '../arrow/table-schema.ts';
 import { fieldOf, meaningField, type Reading } from './as-written.ts';
-import type { ChangedCell } from './changed-cells.ts';
+import { type ChangedCell, roundedError } from './changed-cells.ts';
 import { ColumnProfile } from './column-profile.ts';
 import type { ColumnSpelling } from './column-spelling.ts';
 import { CsvColumn, kindOfCells, losesSpelling, meantByCells } from './csv-columns.ts';
@@ -68,7 +68,7 @@ export async function* readCsv(
   reader.requireMeaning();
   reading.spellings?.accept(reader.spellings, table.separator);
   reading.onWarnings?.(reader.warnings);
-  onChanged?.(reader.columns.flatMap(({ changed }) => changed ?? []));
+  onChanged?.(reader.columns.flatMap(({ changes }) => changes.code ?? []));
 }
 
 export async function inferCsv(source: ByteSource, types: GivenTypes = {}, reading: Reading = {}): Promise<CsvKinds> {
@@ -217,7 +217,7 @@ class BatchReader {
 
   /**
    * Must be called after the last row.
-   * @throws PolarisError BAD_DATA if a cell is ambiguous
+   * @throws PolarisError BAD_DATA if a cell is ambiguous, or has lost digits
    */
   requireMeaning(): void {
     const inferred = this.columns.filter((column) => column instanceof CsvColumn);
@@ -231,6 +231,8 @@ class BatchReader {
       if (column instanceof CsvColumn) column.requireMeaning();
     }
     for (const { profile } of this.kinds) profile?.requireMeaning({ separator, marks, detects: detect !== undefined });
+    const rounded = this.columns.flatMap(({ changes }) => changes.rounded ?? []);
+    if (rounded.length > 0) throw roundedError(rounded, this.#reading.isAppend === true);
   }
 }
 

@@ -59,11 +59,7 @@ export class CsvTable {
    * A warning about lines that gave no row, since only the user knows whether they were rows; null if there are none.
    */
   get skipped(): string | null {
-    return (
-      [this.#skippedTitles, this.#skippedValues, this.#joined?.warning]
-        .filter((warning) => warning != null)
-        .join(' ') || null
-    );
+    return [this.#skippedTitles, this.#skippedValues].filter((warning) => warning != null).join(' ') || null;
   }
 
   get #skippedValues(): string | null {

@@ -1,5 +1,5 @@
 /**
- * JoinedLines: notices quoted cells that may have swallowed rows.
+ * JoinedLines: refuses quoted cells that have swallowed rows.
  *
  * Many programs write TSV without quoting. A cell that begins with `"` and a later `27"` then read as one cell with all
  * lines between them. The symptom is that each of these lines has as many cells as the header. Real multi-line cells
@@ -27,12 +27,6 @@ export class JoinedLines {
     return this.#hasLongCells && (this.#doubtful !== null || !this.#isTsv);
   }
 
-  get warning(): string | null {
-    if (this.#doubtful === null || (this.#hasLongCells && !this.#isTsv)) return null;
-    const { first, last } = this.#doubtful;
-    return `A quote in line ${first} makes one row of lines ${first} to ${last}, although each looks like a row. ${ADVICE}`;
-  }
-
   get #isTsv(): boolean {
     return this.#dialect.separator === '\t';
   }
@@ -41,21 +35,31 @@ export class JoinedLines {
   add(cells: Cells, line: number): void {
     const { separator, lineEnd } = this.#dialect;
     const lines = cells.join(separator).split(lineEnd);
-    const areRows = lines.every((text) => text.trim() === '' || text.split(separator).length === cells.length);
+    const filled = lines.filter((text) => text.trim() !== '');
+    // A cell that only begins or ends with a line break has swallowed nothing, and says nothing about the others.
+    if (filled.length < 2) return;
+    const areRows = filled.every((text) => text.split(separator).length === cells.length);
     // With one or two columns, require an inch mark such as `27"`: any text fits one column, and addresses often fit
     // two.
     const isTelling =
       this.#isTsv || cells.length > 2 || cells.some((cell) => cell.includes(lineEnd) && /\d$/.test(cell));
-    if (areRows && isTelling) this.#doubtful ??= { first: line, last: line + lines.length - 1 };
+    // The further lines of an address may have as many commas as a row, but they lack its id.
+    const lacksIds = !this.#isTsv && /^\d+$/.test(cells[0]!) && !filled.slice(1).some((text) => /^\d/.test(text));
+    if (areRows && isTelling && !lacksIds) this.#doubtful ??= { first: line, last: line + lines.length - 1 };
     else this.#hasLongCells = true;
   }
 
   /**
-   * Must be called after the last row. Only TSV fails; other separators are common in text, so they get a warning.
+   * Must be called after the last row. Other separators than tabs are common in text, so with those a real cell of
+   * several lines explains the others.
    * @throws PolarisError BAD_DATA
    */
   requireRows(): void {
-    const { warning } = this;
-    if (warning !== null && this.#isTsv && !this.#hasLongCells) throw new PolarisError('BAD_DATA', warning);
+    if (this.#doubtful === null || (this.#hasLongCells && !this.#isTsv)) return;
+    const { first, last } = this.#doubtful;
+    throw new PolarisError(
+      'BAD_DATA',
+      `A quote in line ${first} makes one row of lines ${first} to ${last}, although each looks like a row. ${ADVICE}`,
+    );
   }
 }

@@ -18,7 +18,7 @@ import type { Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { checkSchema } from '../arrow/table-schema.ts';
 import { fieldOf, jsonField, type Reading } from './as-written.ts';
-import { blurredWarning, type ChangedCell, roundedWarning } from './changed-cells.ts';
+import { blurredError, type ChangedCell, roundedError } from './changed-cells.ts';
 import { peekLines, readElements } from './json-elements.ts';
 import { type IsNested, requireOutline, tooManyColumns } from './json-outline.ts';
 import {
@@ -98,7 +98,7 @@ export async function* readJsonLines(
   inferred?: JsonShapes,
   reading: Reading = {},
 ): BatchSource {
-  const { asWritten = false } = reading;
+  const { asWritten = false, isAppend = false, asked = types } = reading;
   let columns: Columns | null = null;
   const changed = new Map<string, ChangedCell>();
   let rounded: readonly ChangedCell[] = [];
@@ -109,21 +109,20 @@ export async function* readJsonLines(
   for await (const chunk of chunksOf(readRows(source, types, reading, takesText, emptyLines))) {
     columns ??= columnsOf(types, inferred ?? new Inference(types).add(chunk).shapes, asWritten);
     if (asWritten) noteBlurred(changed, columns.shapes, chunk);
-    if (rounded.length === 0 && reading.onWarnings !== undefined) rounded = roundedCells(chunk, types);
+    else if (rounded.length === 0) rounded = roundedCells(chunk, types, asked);
     const rowsMax = Math.floor(BATCH_CELLS_MAX / Math.max(1, columns.count));
     for (let at = 0; at < chunk.length; at += rowsMax) yield batch(columns, chunk.slice(at, at + rowsMax), reading);
     keys?.add(chunk);
   }
   if (keys !== null) reading.onMissingKeys?.(keys.missing());
   if (columns === null) yield emptyBatch(columnsOf(types, new Map(), asWritten).schema);
-  const blurred = changed.size === 0 ? null : blurredWarning([...changed.values()]);
-  const rounding = rounded.length === 0 ? null : roundedWarning(rounded, asWritten);
-  reading.onWarnings?.(
-    [blurred, rounding, asWritten ? emptyLines.warning : null].filter((warning) => warning !== null),
-  );
+  // These wait for the last row, since a later one may give the column a shape that keeps its values.
+  if (changed.size > 0) throw blurredError([...changed.values()]);
+  if (rounded.length > 0) throw roundedError(rounded, isAppend);
+  reading.onWarnings?.(asWritten && emptyLines.warning !== null ? [emptyLines.warning] : []);
 }
 
-/** Records the first number or boolean of each `blurred` column, whose values all reach job code as strings. */
+/** Records the first number or boolean of each `blurred` column, which would reach job code as a string. */
 function noteBlurred(changed: Map<string, ChangedCell>, shapes: JsonShapes, rows: readonly JsonRow[]): void {
   for (const [column, { kind }] of shapes) {
     if (kind !== 'blurred' || changed.has(column)) continue;

@@ -2,7 +2,7 @@
  * Finds decimals in JSON that lose digits when they are read as floats.
  */
 import { fitsDouble, numbersIn } from '../../base/text/json-numbers.ts';
-import type { ChangedCell } from './changed-cells.ts';
+import { type ChangedCell, losesDigits } from './changed-cells.ts';
 import { type GivenTypes, givenType } from './text-cells.ts';
 
 /**
@@ -11,19 +11,23 @@ import { type GivenTypes, givenType } from './text-cells.ts';
  */
 const SUSPECT = /[:,[]\s*-?(?=\d+\.)((?:[1-9][\d.]{18}|0\.0*[1-9]\d{17}|\d{12})[\d.]*)/g;
 
-/** Returns one rounded number per column, from the first row that has any. Columns with a given type do not count. */
+/**
+ * Returns one rounded number per column, from the first row that has any.
+ * @param asked those of `types` that the user has given, who thereby accepts the rounding
+ */
 export function roundedCells(
   rows: readonly { readonly text: string; readonly line: number }[],
   types: GivenTypes,
+  asked: GivenTypes,
 ): readonly ChangedCell[] {
   for (const { text, line } of rows) {
     if (!mayBeRounded(text)) continue;
     const cells = new Map<string, ChangedCell>();
     for (const { path, text: cell } of numbersIn(text)) {
       const column = String(path[0]);
-      if (cells.has(column) || givenType(types, column) !== undefined || !cell.includes('.') || fitsDouble(cell))
-        continue;
-      cells.set(column, { column, type: 'float64', line, cell, read: String(Number(cell)) });
+      const isFloat = (givenType(types, column) ?? 'float64') === 'float64' && givenType(asked, column) === undefined;
+      if (cells.has(column) || !isFloat || !cell.includes('.') || !losesDigits(cell, Number(cell))) continue;
+      cells.set(column, { column, type: path.length > 1 ? 'utf8' : 'float64', line, cell, read: String(Number(cell)) });
     }
     if (cells.size > 0) return [...cells.values()];
   }

@@ -5,20 +5,19 @@ import type { Data } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { dataOf } from '../arrow/column-builder.ts';
 import { COMMA, POINT } from './cell-numbers.ts';
-import { type ChangedCell, changedCell } from './changed-cells.ts';
+import { ChangedNumbers } from './changed-cells.ts';
 import type { ColumnProfile } from './column-profile.ts';
 import { booleanData, type CellReader, floatData, integerData, textData } from './csv-data.ts';
 import { type CsvRows, sheetFloat } from './csv-records.ts';
 import { LateTypeError } from './late-type.ts';
 import { DAY_SECONDS, isoSeconds } from './spelled/dates.ts';
 import { type CellValue, spelledValue } from './spelled-values.ts';
-import { type CellType, cellDataType, cellError, cellKind, excerpt, isRounded } from './text-cells.ts';
+import { type CellType, cellDataType, cellError, excerpt, isRounded } from './text-cells.ts';
 
 export class SpelledColumn implements CellReader {
   readonly name: string;
   readonly type: CellType;
-  /** The first cell so far whose spelling changes when it is parsed. */
-  changed: ChangedCell | null = null;
+  readonly changes: ChangedNumbers;
   readonly #profile: ColumnProfile;
   readonly #isExact: boolean;
   readonly #hasNullTexts: boolean;
@@ -28,6 +27,7 @@ export class SpelledColumn implements CellReader {
   constructor(profile: ColumnProfile, isExact: boolean, hasNullTexts: boolean) {
     this.name = profile.name;
     this.type = profile.type;
+    this.changes = new ChangedNumbers(this.name, this.type);
     this.#profile = profile;
     this.#isExact = isExact;
     this.#hasNullTexts = hasNullTexts;
@@ -73,15 +73,8 @@ export class SpelledColumn implements CellReader {
     const value = isLossy ? undefined : spelledValue(cell, type, isSheetFloat ? 'point' : numbers.mark, dates.order);
     if (value === undefined)
       throw cellError({ line: rows.lines[row]!, column, cell, type, hasDecimalPoint: isSheetFloat });
-    // Detection is expected to convert `1,200.50`, so that is not reported. `1.10` is, since it may be a version.
-    const isPlain = !isSheetFloat && (type === 'int64' || type === 'float64' || type === 'bool');
-    if (this.changed === null && isPlain && cell !== '' && (this.#isExact || cellKind(cell, true) !== 'text'))
-      this.compare(rows, row, value);
+    if (!isSheetFloat && !this.#profile.isAsked) this.changes.add(cell, rows.lines[row]!, value);
     return value;
-  }
-
-  compare(rows: CsvRows, row: number, value: CellValue): void {
-    this.changed = changedCell(rows, row, this.#profile.at, this, value);
   }
 
   #isoValue({ bytes, bounds, width }: CsvRows, row: number): CellValue | undefined {

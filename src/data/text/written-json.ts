@@ -22,7 +22,7 @@ import { isInt64 } from './text-cells.ts';
  * A `Shape`, or one of four kinds that are stored as text:
  * - `spelled`: numbers, at least one of which has a spelling that no type preserves.
  * - `mixed`: scalars of different types. Strings are unquoted, since programs and URLs get them as they are.
- * - `blurred`: a mixed column that also has a string such as `"5"`, so all its values become strings.
+ * - `blurred`: a mixed column that also has a string such as `"5"`, which it cannot tell from 5. It is refused.
  * - `json`: lists or objects that no type preserves.
  */
 export type ColumnShape = Shape | { readonly kind: 'spelled' | 'mixed' | 'blurred' | 'json' };

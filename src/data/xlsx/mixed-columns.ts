@@ -2,15 +2,17 @@
  * Sheet columns that mix text with numbers, dates or booleans, such as `n/a` or `Total` among amounts, and columns of
  * times.
  *
- * In a job's input, such a column is text. A warning names the stray text, and a mark in the metadata lets the xlsx
- * writer restore the values.
+ * In a job's input, such a column is stored as text. Marks in the metadata let job code get its numbers and booleans
+ * back, as from a mixed column of JSON, and let the xlsx writer restore all values. Where code gets text instead, a
+ * warning names the stray cell.
  *
- * Invariant: a column has the mark only if none of its texts looks like a value, so a text never comes back as a
- * number.
+ * Invariant: a column has a mark only if none of its texts looks like a value, so a text never comes back as a number.
  */
 
-import { Field, type RecordBatch, Schema } from 'apache-arrow';
+import { type Field, type RecordBatch, Schema } from 'apache-arrow';
 import { batchOf } from '../arrow/column-builder.ts';
+import { jsonField, withMarks as withFieldMarks } from '../text/as-written.ts';
+import { isJson } from '../text/json-parser.ts';
 import { excerpt } from '../text/text-cells.ts';
 import type { SheetCell } from './sheet-rows.ts';
 
@@ -25,22 +27,31 @@ export class ColumnMix {
   #values = 0;
   #texts = 0;
   #times = 0;
+  #hasDates = false;
   #hasLookalike = false;
+  #hasJsonText = false;
   #first: { readonly row: number; readonly text: string } | null = null;
 
   add({ kind, text, isTime }: SheetCell, row: number): void {
+    this.#hasDates ||= kind === 'date' || kind === 'timestamp';
     if (kind !== 'text') this.#values++;
     else {
       this.#texts++;
       if (isTime === true) this.#times++;
       else this.#hasLookalike ||= VALUE_FORM.test(text);
+      this.#hasJsonText ||= isJson(text);
       if (this.#first === null || row < this.#first.row) this.#first = { row, text };
     }
   }
 
-  /** The first text, unless most cells are texts. */
+  /** The first text, unless most cells are texts, or code gets each cell as it is. */
   get stray(): { readonly row: number; readonly text: string } | null {
-    return this.#values >= this.#texts ? this.#first : null;
+    return this.#values >= this.#texts && !this.isPlainJson ? this.#first : null;
+  }
+
+  /** Whether the cells that read as JSON are exactly the column's values other than text. */
+  get isPlainJson(): boolean {
+    return this.#values > 0 && !this.#hasDates && !this.#hasJsonText;
   }
 
   get canBeRestored(): boolean {
@@ -67,10 +78,11 @@ export function mixWarnings(names: readonly string[], mixes: Mixes): string[] {
 
 export function withMarks(batch: RecordBatch, mixes: Mixes): RecordBatch {
   const { schema, data, numRows } = batch;
-  if (!mixes.some((mix) => mix?.canBeRestored)) return batch;
-  const fields = schema.fields.map((field, at) =>
-    mixes[at]?.canBeRestored ? new Field(field.name, field.type, true, new Map([[MARK, 'true']])) : field,
-  );
+  if (!mixes.some((mix) => mix?.canBeRestored || mix?.isPlainJson)) return batch;
+  const fields = schema.fields.map((field, at) => {
+    const read = mixes[at]?.isPlainJson ? jsonField(field.name, 'plain') : field;
+    return mixes[at]?.canBeRestored ? withFieldMarks(read, [MARK, 'true']) : read;
+  });
   return batchOf(new Schema(fields), data.children, numRows);
 }
 

@@ -78,8 +78,8 @@ export function sheetCellOf(field: Field): (value: Value) => WrittenCell {
 /** Converts the cells of a text column. An input number such as `1.50` gets a format that preserves its spelling. */
 function textCellOf(field: Field): (text: string) => WrittenCell {
   if (meaningOf(field) === 'bool') return (text) => (parseCell('bool', text) as boolean | null | undefined) ?? text;
-  if (hasWrittenJson(field)) return jsonCell;
   if (hasSheetValues(field)) return (text) => dateCell(text) ?? timeCell(text) ?? jsonCell(text);
+  if (hasWrittenJson(field)) return jsonCell;
   const digitsOf = writtenDigits(field);
   if (digitsOf === null) return (text) => text;
   return (text) => writtenCell(digitsOf(text) ?? '') ?? text;

@@ -29,6 +29,8 @@ export interface SheetRow {
   readonly number: number;
   /** Cells with an error or an uncalculated formula have empty text. A row never consists only of white space. */
   readonly cells: readonly SheetCell[];
+  /** The reference of the first formula that has no stored result. */
+  readonly uncalculated?: string | undefined;
 }
 
 /** Cells that are read as empty although they are not. */
@@ -50,7 +52,7 @@ export class SheetRows implements XmlHandler {
   #stored: string | null = null;
   #hasFormula = false;
   #errors: Lost | null = null;
-  #uncalculated: Lost | null = null;
+  #uncalculated: string | undefined;
 
   constructor(workbook: Workbook, onRow: (row: SheetRow) => void) {
     this.#workbook = workbook;
@@ -58,13 +60,10 @@ export class SheetRows implements XmlHandler {
   }
 
   get warnings(): string[] {
-    const cells = ({ first, count }: Lost): string =>
-      count === 1 ? `${first} is` : `${first} and ${count - 1} more are`;
-    const advice = 'open the workbook in a spreadsheet and save it, which calculates them';
-    return [
-      this.#errors && `Cells with an error have no value: ${cells(this.#errors)} read as null.`,
-      this.#uncalculated && `Formulas have no stored result: ${cells(this.#uncalculated)} read as null; ${advice}.`,
-    ].filter((warning) => warning !== null);
+    if (this.#errors === null) return [];
+    const { first, count } = this.#errors;
+    const cells = count === 1 ? `${first} is` : `${first} and ${count - 1} more are`;
+    return [`Cells with an error have no value: ${cells} read as null.`];
   }
 
   open(name: string, attributes: () => Attributes, parent: string | undefined): void {
@@ -83,7 +82,7 @@ export class SheetRows implements XmlHandler {
     if (name === 'c') this.#closeCell();
     else if (name === 'sheetData') this.isDone = true;
     else if (name === 'row' && this.#cells.some(({ text }) => text === '' || text.trim() !== '')) {
-      this.#onRow({ number: this.#number, cells: this.#cells });
+      this.#onRow({ number: this.#number, cells: this.#cells, uncalculated: this.#uncalculated });
       this.#cells = [];
     }
   }
@@ -94,6 +93,7 @@ export class SheetRows implements XmlHandler {
     if (!Number.isInteger(number) || number <= this.#number || number > SHEET_ROWS_MAX)
       throw damaged(`row ${excerpt(reference ?? String(number))} follows row ${this.#number}`);
     [this.#number, this.#column, this.#rowLength, this.#cells] = [number, -1, 0, []];
+    this.#uncalculated = undefined;
   }
 
   #openCell(attributes: Attributes): void {
@@ -130,8 +130,7 @@ export class SheetRows implements XmlHandler {
     if (stored === null || (isUncalculated && this.#hasFormula && type === 'n' && stored === '0')) {
       // The result of a formula may be the empty text.
       if (!this.#hasFormula || type === 'str') return null;
-      this.#uncalculated ??= { first: this.#reference, count: 0 };
-      this.#uncalculated.count++;
+      this.#uncalculated ??= this.#reference;
       return NO_VALUE;
     }
     switch (type) {

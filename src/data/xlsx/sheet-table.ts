@@ -32,12 +32,14 @@ export class TableFinder {
   readonly #kinds: Kinds = [];
   readonly #mixes: (ColumnMix | undefined)[] = [];
 
+  /** @throws PolarisError BAD_DATA */
   add(row: SheetRow): void {
     if (this.#head.length <= TITLE_ROWS_MAX + 1) this.#head.push(withShortTexts(row));
     else this.#addData(row);
   }
 
-  #addData({ number, cells }: SheetRow): void {
+  #addData({ number, cells, uncalculated }: SheetRow): void {
+    requireResult(uncalculated);
     for (const cell of cells) {
       const { column, kind, text } = cell;
       this.#kinds[column] ??= new Set();
@@ -58,6 +60,7 @@ export class TableFinder {
     const start = hasHeader ? startOf(this.#head, header === true) : 0;
     const [first, ...others] = this.#head.slice(start);
     if (first === undefined) return null;
+    requireResult(first.uncalculated);
     const kinds = this.#kinds;
     for (const row of hasHeader ? others : [first, ...others]) this.#addData(row);
     for (const { column } of first.cells) kinds[column] ??= new Set();
@@ -73,11 +76,18 @@ export class TableFinder {
   }
 }
 
+/** Only the rows of the table need results. A title may have a formula such as `=TODAY()`. */
+function requireResult(uncalculated: string | undefined): void {
+  if (uncalculated === undefined) return;
+  const advice = 'open the workbook in a spreadsheet and save it, which calculates its formulas';
+  throw new PolarisError('BAD_DATA', `The formula in cell ${uncalculated} has no stored result; ${advice}.`);
+}
+
 /** The texts of the first rows are truncated to this length, which is enough for a message. */
 const HELD_TEXT_LENGTH = 100;
 
-function withShortTexts({ number, cells }: SheetRow): SheetRow {
-  return { number, cells: cells.map((cell) => ({ ...cell, text: cell.text.slice(0, HELD_TEXT_LENGTH) })) };
+function withShortTexts(row: SheetRow): SheetRow {
+  return { ...row, cells: row.cells.map((cell) => ({ ...cell, text: cell.text.slice(0, HELD_TEXT_LENGTH) })) };
 }
 
 /**

@@ -135,28 +135,41 @@ describe('cells', () => {
     expect(rows.map(({ name }) => name)).toEqual(['Bob Müller', 'a, "b"\nc\r &lt; 😀 _x0041_', 'Bob Müller', '<b>']);
   });
 
-  test('have the stored result of a formula; errors and missing results are null, with a warning', async () => {
+  test('have the stored result of a formula; errors are null, with a warning', async () => {
     const cells = [
       '<c><f>1+1</f><v>2</v></c>',
       '<c t="e"><f>1/0</f><v>#DIV/0!</v></c>',
       '<c t="e"><v>#N/A</v></c>',
-      '<c><f>A2</f><v></v></c>',
       '<c t="str"><f>""</f><v></v></c>',
     ];
     const { rows, warnings } = await read(sheet([['id', 'n'], ...cells.map((cell, at) => [at, cell])]));
-    expect(rows.map(({ n }) => n)).toEqual([2, null, null, null, null]);
-    expect(warnings).toEqual([
-      'Cells with an error have no value: B3 ("#DIV/0!") and 1 more are read as null.',
-      expect.stringContaining('Formulas have no stored result: B5 is read as null'),
-    ]);
+    expect(rows.map(({ n }) => n)).toEqual([2, null, null, null]);
+    expect(warnings).toEqual(['Cells with an error have no value: B3 ("#DIV/0!") and 1 more are read as null.']);
   });
 
-  test('with an error or without a result are a row, even alone', async () => {
+  test('with a formula that has no result are refused, unless they stand above the table', async () => {
+    const formula = '<c><f>A2</f><v></v></c>';
+    const rows = Array.from({ length: 20 }, (_, id) => [id, 1]);
+    await expect(
+      read(
+        sheet([
+          ['id', 'n'],
+          [1, formula],
+        ]),
+      ),
+    ).rejects.toThrow(/cell B2 has no stored result.*save it/);
+    await expect(read(sheet([['id', 'n'], ...rows, [1, formula]]))).rejects.toThrow('cell B22 has no stored result');
+    await expect(read(sheet([['id', formula], ...rows]))).rejects.toThrow('cell B1 has no stored result');
+    expect((await read(sheet([[formula], [], ['id', 'n'], ...rows]))).rows).toHaveLength(20);
+    expect((await read(sheet([['Sum', formula], ['id', 'n'], ...rows]), { skipRows: 1 })).rows).toHaveLength(20);
+  });
+
+  test('with an error are a row, even alone', async () => {
     const error = '<c t="e"><v>#N/A</v></c>';
     expect((await read(sheet([['a'], ['x'], [error], ['y']]))).rows).toEqual([{ a: 'x' }, { a: null }, { a: 'y' }]);
     const { rows } = await read(
       sheet([
-        [error, '<c><f>A1</f></c>'],
+        [error, error],
         [1, 2],
       ]),
       { header: false },
@@ -173,10 +186,7 @@ describe('cells', () => {
     });
     expect(await read(zipOf(parts))).toMatchObject({ rows: [{ a: 0, b: 0, c: 2 }], warnings: [] });
     const main = parts['xl/workbook.xml']!.replace('</workbook>', '<calcPr fullCalcOnLoad="1"/>$&');
-    expect(await read(zipOf({ ...parts, 'xl/workbook.xml': main }))).toMatchObject({
-      rows: [{ a: 0, b: null, c: 2 }],
-      warnings: [expect.stringContaining('no stored result: B2')],
-    });
+    await expect(read(zipOf({ ...parts, 'xl/workbook.xml': main }))).rejects.toThrow('B2 has no stored result');
   });
 
   test.each<Partial<XlsxOptions>>([{ detect: 'all' }, { types: { kg: 'float64' } }, { decimalMark: 'comma' }])(
@@ -260,7 +270,7 @@ describe('the table of a sheet', () => {
     expect((await read(sheet([['Customers'], [], ...table]), { header: true })).rows).toEqual(expected);
   });
 
-  test('below the details of an account is reported', async () => {
+  test('below the details of an account is named in a refusal', async () => {
     const file = sheet([
       ['Account', 'DE12'],
       ['Balance', 12.5],
@@ -268,9 +278,8 @@ describe('the table of a sheet', () => {
       ['Mon', 'a', -3],
       ['Tue', 'b', 1],
     ]);
-    expect((await read(file)).warnings).toContainEqual(
-      expect.stringContaining('Line 3 ("Day,Text,Sum") looks like the header'),
-    );
+    await expect(read(file)).rejects.toThrow('Line 3 ("Day,Text,Sum") looks like the header');
+    expect((await read(file, { skipRows: 2 })).rows).toHaveLength(2);
   });
 
   test('has number cells for which no decimal mark is advised', async () => {

@@ -48,7 +48,7 @@ def encode(table: Any, types: Mapping[str, str] | None = None) -> tuple[str, byt
         table = table.to_frame(table.name or "value")
     classes = classes_of(table)
     if "pandas.DataFrame" in classes:
-        table = with_index(table, only_warns=True).reset_index(drop=True)
+        table = with_index(table).reset_index(drop=True)
     if classes.isdisjoint(_ARROW_TABLES) or not has("pyarrow"):
         texts = [name for name, kind in (types or {}).items() if kind == "utf8"]
         return LINES, with_finite_texts(_lines(_plain_rows(table)), texts)
@@ -138,7 +138,7 @@ def _with_labels(columns: dict[Any, list[Any]], index: Any) -> dict[Any, list[An
     """The named levels of the index become the first columns, as those of a DataFrame."""
     import pandas
 
-    labels = {name: _column(name, values) for name, values in with_index(pandas.DataFrame(index=index), only_warns=True).items()}
+    labels = {name: _column(name, values) for name, values in with_index(pandas.DataFrame(index=index)).items()}
     for name in labels.keys() & columns.keys():
         if plain(labels[name]) != plain(columns[name]):
             raise Unstorable(f"the index and a column are both called {name!r}: rename one, or use reset_index(drop=True)")

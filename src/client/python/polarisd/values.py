@@ -11,7 +11,6 @@ import io
 import json
 import os
 import re
-import warnings
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set, ValuesView
 from typing import Any
 
@@ -225,7 +224,7 @@ def rows_of(table: Any) -> list[Any] | None:
     """Returns the rows of a table or a column of pandas, polars or pyarrow; None for other values."""
     classes = classes_of(table)
     if "pandas.DataFrame" in classes:
-        table = with_index(table, only_warns=False)
+        table = with_index(table)
         return [dict(zip(table.columns, row)) for row in with_nulls(table).itertuples(index=False, name=None)]
     if not classes.isdisjoint(("polars.DataFrame", "polars.Series")):
         is_frame = "polars.DataFrame" in classes
@@ -287,22 +286,16 @@ def with_nulls(data: Any) -> Any:
     return data.astype(object).where(data.notna(), None)
 
 
-def with_index(frame: Any, *, only_warns: bool) -> Any:
-    """The named levels of the index, such as the keys of `groupby`, become the first columns.
-
-    @param only_warns of labels that have no name, instead of refusing them
-    """
+def with_index(frame: Any) -> Any:
+    """The named levels of the index, such as the keys of `groupby`, become the first columns. Labels without a name are refused."""
     _require_unique(frame.columns)
     for level, name in reversed(list(enumerate(frame.index.names))):
         values = frame.index.get_level_values(level)
         if name is None:
             if _only_counts(values) and not _is_tally(list(frame.columns), values):
                 continue
-            problem = "an index without a name is not stored: name it, or use reset_index()"
-            if not only_warns:
-                raise Unstorable(problem)
-            warnings.warn(problem, stacklevel=4)
-        elif name not in frame.columns:
+            raise Unstorable("an index without a name is not stored: name it, or use reset_index()")
+        if name not in frame.columns:
             frame = frame.copy(deep=False)
             frame.insert(0, name, values)
         elif not values.equals(frame.set_index(name).index):

@@ -64,9 +64,7 @@ export class TaskValues {
     inputValues ??= await import('../../../../data/rows/input-values.ts');
     const { rowReader } = inputValues;
     this.#sampleInput(() => rowReader(batch.slice(0, SAMPLED_ROWS)), batch.numRows);
-    return rowReader(batch, (column) =>
-      this.#options.warn(`decimals of the column "${column}" lose digits as numbers. To keep them, store it as text`),
-    );
+    return rowReader(batch);
   }
 
   /** Each call of `work` gets its own copy of a table. */
