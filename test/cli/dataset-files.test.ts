@@ -191,9 +191,9 @@ describe('many files are one table', () => {
   });
 
   test('and what is missing or left out is named', async () => {
-    const { csv, stderr } = await stored('@', { 'a.csv': 'n\n1\n', 'b.csv': 'n,x\n2,1.10\n', 'README.md': 'x' });
-    expect(csv).toBe('n,x\n1,\n2,1.1\n');
-    expect(stderr).toMatch(/@\/README.md is left out.*\n.*@\/a.csv has no column "x".*\n.*@\/b.csv: .*"1.10" as 1.1/);
+    const { csv, stderr } = await stored('@', { 'a.csv': 'n\n1\n', 'b.csv': 'n,x\n2,12E3\n', 'README.md': 'x' });
+    expect(csv).toBe('n,x\n1,\n2,12000.0\n');
+    expect(stderr).toMatch(/@\/README.md is left out.*\n.*@\/a.csv has no column "x".*\n.*@\/b.csv: .*"12E3" as 12000/);
   });
 
   test.each<[string, string, () => Promise<Files> | Files, string]>([
