@@ -1,5 +1,5 @@
 // @module-tag process
-/** The number in a pair stays a number from one step to the next, and a decimal is not rounded without a warning. */
+/** The number in a pair stays a number from one step to the next. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -53,8 +53,9 @@ test('a test of a job type gets the pairs as they were emitted', async () => {
   expect(await emittedRows([...batchesOfRows(() => [new PlainRows(rows)])])).toEqual(rows);
 });
 
-test('a JavaScript function that gets a rounded value of a decimal column logs a warning', async () => {
+test('a JavaScript function gets the nearest number for a decimal, without a warning', async () => {
   const words = ['./f.mjs', '--input', 'in.csv', '--types', 'd:decimal(38,18)'];
-  const { stderr } = await run('f.mjs', 'export default ({ d }) => ({ seen: d });', words);
-  expect(stderr).toContain('the function gets 1.000000000000000001 in the column "d" as 1.');
+  const { row, stderr } = await run('f.mjs', 'export default ({ d }) => ({ seen: d });', words);
+  expect(row.seen).toBe(1);
+  expect(stderr).not.toContain('warning');
 });

@@ -8,7 +8,6 @@
  */
 
 import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
-import { fitsDouble } from '../../base/text/json-numbers.ts';
 import { bitsOf, elementOf, fieldsOf, kindOf, unitOf } from '../arrow/column-type.ts';
 import { type StructValue, scanningReader, type Value, withNulls } from '../arrow/column-values.ts';
 import { hasWrittenJson, hasWrittenNumbers, meaningOf } from '../text/as-written.ts';
@@ -19,28 +18,25 @@ import { type ReadRow, rowBuilder } from './row-builder.ts';
 import { spelledDate } from './tagged-json.ts';
 
 type Convert = (value: Value) => unknown;
-/** Is called with a decimal that loses digits as a number. */
-type OnRounded = (text: string) => void;
 
 interface Reading {
-  readonly onRounded?: OnRounded | undefined;
   /** Job code has emitted or saved the values, so a 64-bit integer was a bigint, and an instant was a `Date`. */
   readonly isSaved?: boolean;
 }
 
 /** Gives each row as a new object. */
-export function rowReader(batch: RecordBatch, onRounded?: (column: string, text: string) => void): ReadRow {
-  return objectReader(batch, (name) => ({ onRounded: onRounded && ((text) => onRounded(name, text)) }));
+export function rowReader(batch: RecordBatch): ReadRow {
+  return objectReader(batch, {});
 }
 
 /** Like `rowReader`, for rows that job code has emitted or saved. */
 export function savedRowReader(batch: RecordBatch): ReadRow {
-  return objectReader(batch, () => ({ isSaved: true }));
+  return objectReader(batch, { isSaved: true });
 }
 
-function objectReader({ schema, data }: RecordBatch, readingOf: (column: string) => Reading): ReadRow {
+function objectReader({ schema, data }: RecordBatch, reading: Reading): ReadRow {
   const names = schema.fields.map(({ name }) => name);
-  const readers = schema.fields.map((field, at) => plainReader(field, data.children[at]!, readingOf(field.name)));
+  const readers = schema.fields.map((field, at) => plainReader(field, data.children[at]!, reading));
   return rowBuilder(names, readers);
 }
 
@@ -98,7 +94,7 @@ function writtenConverter(field: Field): Convert | null {
 }
 
 function converter(type: DataType, reading: Reading): Convert {
-  const { onRounded, isSaved = false } = reading;
+  const { isSaved = false } = reading;
   const child = (field: Field): Convert => childConverter(field, reading);
   const text = textOf(type) ?? String;
   switch (kindOf(type)) {
@@ -110,10 +106,7 @@ function converter(type: DataType, reading: Reading): Convert {
     case 'decimal':
       return (value) => {
         const digits = text(value);
-        const number = numberOf(digits);
-        if (onRounded && typeof number === 'number' && digits.length > SAFE_LENGTH && !fitsDouble(digits))
-          onRounded(digits);
-        return number ?? digits;
+        return numberOf(digits) ?? digits;
       };
     case 'time':
       return text;

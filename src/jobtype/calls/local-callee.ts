@@ -8,9 +8,6 @@ import { isList, isReordered, REORDERED } from './answers.ts';
 import { type CallingTask, type FunctionCallee, idempotencyKey, pointsIn, type Series } from './function-callee.ts';
 import type { FunctionContext, JobFunction } from './function-context.ts';
 
-/** The last job of this thread whose log has the warning about a rounded decimal. */
-let roundingJob: string | null = null;
-
 export class LocalCallee implements FunctionCallee {
   readonly #function: JobFunction<unknown>;
   /** The series in progress, each with the function that resolves it. */
@@ -39,7 +36,7 @@ export class LocalCallee implements FunctionCallee {
   async #callAll(series: Series): Promise<void> {
     const { start, end, signal, task } = series;
     const called = this.#function;
-    const next = argumentsOf(series, (column, text) => warnOfRounding(task, column, text));
+    const next = argumentsOf(series);
     const isChunk = task.metadata.chunk !== undefined;
     const members = membersOf(task);
     const chunkEnd = isChunk ? pointsIn(series, series).end : null;
@@ -67,14 +64,16 @@ export class LocalCallee implements FunctionCallee {
 }
 
 /** Returns a function that gives the next argument each time: a row, or a point if there is no input. */
-export function argumentsOf(
-  { start, points, batches, given }: Pick<Series, 'start' | 'points' | 'batches' | 'given'>,
-  onRounded?: (column: string, text: string) => void,
-): () => unknown {
+export function argumentsOf({
+  start,
+  points,
+  batches,
+  given,
+}: Pick<Series, 'start' | 'points' | 'batches' | 'given'>): () => unknown {
   let at = 0;
   if (given !== undefined) return () => given.row(at++);
   if (batches === null) return () => (points === undefined ? start + at++ : points[at++]);
-  const readers = batches.map((batch) => ({ read: rowReader(batch, onRounded), count: batch.numRows }));
+  const readers = batches.map((batch) => ({ read: rowReader(batch), count: batch.numRows }));
   return () => {
     while (at === readers[0]!.count) {
       readers.shift();
@@ -82,13 +81,6 @@ export function argumentsOf(
     }
     return readers[0]!.read(at++);
   };
-}
-
-function warnOfRounding(task: CallingTask, column: string, text: string): void {
-  if (roundingJob === task.job) return;
-  roundingJob = task.job;
-  const example = `the function gets ${text} in the column ${JSON.stringify(column)} as ${Number(text)}`;
-  task.log(`warning: a decimal loses digits: ${example}. To keep them, store the column as text`);
 }
 
 type Members = Omit<FunctionContext, 'point' | 'idempotencyKey' | 'signal' | 'take'>;

@@ -299,6 +299,7 @@ export class Collector {
       state: master?.state ?? null,
       checksRestore,
       ...(endRefusal !== null && { endRefusal }),
+      ...(spec.stream !== undefined && { readsStream: true }),
       ...(isEndedByMaster({ master }) && { isEnded: true }),
     };
   }

@@ -364,6 +364,8 @@ export interface CollectOrder extends MasterJob {
   readonly checksRestore?: boolean;
   /** If set, `endJob` throws an error with this text. */
   readonly endRefusal?: string;
+  /** The job reads a stream, so a Master of windows drops late rows by default. */
+  readonly readsStream?: boolean;
   /** The log has recorded that the Master ended the job, so `endJob` only stops the collection. */
   readonly isEnded?: boolean;
 }

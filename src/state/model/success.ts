@@ -6,7 +6,7 @@
  *
  * The state machine applies this rule, so a change of it needs a row in upgrade/replay-rules.ts.
  */
-import type { DroppedRows } from '../../base/tables/dropped-rows.ts';
+import { type DroppedRows, hasLostRows } from '../../base/tables/dropped-rows.ts';
 import type { Doubt } from './doubts.ts';
 import type { JobState } from './job-types.ts';
 import type { JobView } from './views.ts';
@@ -35,7 +35,7 @@ export function flawsOf({ progress, partitions, dropped, doubts = [] }: CoveredF
   const flaws: Flaw[] = [];
   if (progress.uncertain > 0) flaws.push({ kind: 'uncertain', points: progress.uncertain });
   if (partitions !== undefined && partitions.skipped > 0) flaws.push({ kind: 'skipped' });
-  if (dropped !== undefined && dropped.untimed > 0) flaws.push({ kind: 'dropped', dropped });
+  if (dropped !== undefined && hasLostRows(dropped)) flaws.push({ kind: 'dropped', dropped });
   // A doubt about a join was a guess from the types of two columns.
   for (const { kind, text } of doubts) if (kind !== 'join') flaws.push({ kind: 'doubt', text });
   return flaws;

@@ -172,9 +172,9 @@ export class CollectStep {
   }
 
   async #create(number: number): Promise<MasterInstance> {
-    const { job, metadata, epoch, state, kept, checksRestore, edition } = this.#options.order;
+    const { job, metadata, epoch, state, kept, checksRestore, edition, readsStream } = this.#options.order;
     const path = state === null ? null : await this.#download(state);
-    const create = { kind: 'create', instance: number, job, metadata, edition, state: path } as const;
+    const create = { kind: 'create', instance: number, job, metadata, edition, readsStream, state: path } as const;
     const { value: loss } = await this.#run(create).finally(() => discard(path));
     if (loss !== null && checksRestore) {
       throw new CollectError(

@@ -13,7 +13,7 @@ import { ERROR_TEXT_MAX, JOB_LOG_LINES_PER_SECOND, WARNINGS_MAX } from '../../..
 import { causesAfter, traceWithCauses } from '../../../base/secrets/error-causes.ts';
 import type { JobSecrets } from '../../../base/secrets/job-secrets.ts';
 import { saveCodeCache } from '../../../base/system/compiled-code.ts';
-import { droppedRowsOf } from '../../../base/tables/dropped-rows.ts';
+import { droppedRowsOf, markStreamReader } from '../../../base/tables/dropped-rows.ts';
 import { headOf } from '../../../base/text/cut-text.ts';
 import { exportedType } from '../../../jobtype/exported-type.ts';
 import { declaredTimeout, masterTimeoutMs } from '../../../jobtype/master-timeout.ts';
@@ -265,6 +265,7 @@ async function create(order: Order<'create'>): Promise<string | null> {
   collecting = null;
   const exported = await load();
   const created = newMaster(exported, order);
+  if (order.readsStream) markStreamReader(created.master);
   master = Promise.resolve({ declared: exported.declared, master: created.master });
   const difference = order.state === null ? null : await restore(created, order.state);
   const text = difference && mask.hide(difference.text);

@@ -347,6 +347,7 @@ export type MasterOrder =
       readonly job: JobId;
       readonly metadata: string;
       readonly edition?: number | undefined;
+      readonly readsStream?: boolean | undefined;
       /** Path of an Arrow file to restore; null when nothing has been collected yet. */
       readonly state: string | null;
     }
