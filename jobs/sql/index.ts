@@ -163,6 +163,8 @@ export class SqlPlan extends Master<SqlMetadata> {
   override async preflight(job: StartingJob<SqlMetadata>): Promise<void> {
     const { metadata, range } = job;
     if (metadata.planned?.ask !== undefined) {
+      const { accepts } = metadata.planned.ask;
+      if (accepts !== undefined) await (await import('./fence/accepted-tables.ts')).acceptTables(metadata, accepts);
       const { answerQuestion } = await import('./fence/answer.ts');
       throw new Error(answerText(await answerQuestion(metadata, metadata.planned.ask)));
     }

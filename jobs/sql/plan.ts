@@ -17,7 +17,7 @@ import { type Bounds, valueAfter } from './keys/keys.ts';
 import { beyondEdge, COUNTED_ROWS, censusOf, edgeText } from './keys/plan-edge.ts';
 import { type PlannedPoints, planScale, scaleOf } from './keys/points.ts';
 import { findTable, type Table } from './keys/table.ts';
-import { movingKeyWarning } from './preflight/moving-key.ts';
+import { movingKeyText } from './preflight/moving-key.ts';
 import { checkNoOwnRows } from './preflight/own-rows.ts';
 import { tableToPlan } from './preflight/range-key.ts';
 import { queriesOf, readSettings, type Settings, type SqlMetadata } from './settings.ts';
@@ -65,7 +65,7 @@ export async function planRange(
     if (metadata.batchRows !== undefined || rows > settings.rowsMax) await checkCrowds(session, table, settings);
     const key = table.columns.map(({ name, order }) => ({ name, order }));
     const { kinds } = table;
-    const warning = movingKeyWarning(table, metadata);
+    const warning = movingKeyText(table, metadata);
     const census =
       rows > CENSUS_ROWS ? undefined : await nullOn(['slow', 'locked'], takeCensus(session, table, bounds));
     const carrying = (points: PlannedPoints | undefined, range?: Range) => {

@@ -157,7 +157,7 @@ export interface SinkContents {
   readonly changed?: number | null;
   /** The number of rows that the job has read but not written, for example because they changed in the meantime. */
   readonly unwritten?: number | null;
-  /** Keys and further counts of a backfill, which are used only for display. */
+  /** Keys, further counts and findings of a backfill. */
   readonly details?: SinkDetails;
 }
 

@@ -20,7 +20,7 @@ import type { Watch } from '../worker/jobhost/function/opened-record.ts';
 import { keptHost } from '../worker/jobhost/node/kept-host.ts';
 import { ANY_FUNCTION } from '../worker/jobhost/protocol/code-entries.ts';
 import { preload } from './backends/folder-backend.ts';
-import { lostFilesText } from './durability/lost-files.ts';
+import { lostFilesAdvice, lostFilesText } from './durability/lost-files.ts';
 import type { OpenRun } from './folder/open-run.ts';
 import { RunFolder } from './folder/run-folder.ts';
 import { jobsOfRun } from './folder/visit-run.ts';
@@ -69,6 +69,7 @@ type MapRequest =
   | ({ readonly type: 'changed' } & JobOfRun)
   | { readonly type: 'inherit'; readonly from: JobOfRun; readonly to: JobOfRun; readonly accepted: readonly string[] }
   | ({ readonly type: 'scratch'; readonly reused?: JobJson['reused'] | null } & JobOfRun)
+  | { readonly type: 'lost-files'; readonly jobId: string; readonly isAccepted: boolean }
   | { readonly type: 'work' }
   | { readonly type: 'close' }
   | { readonly type: 'machines'; readonly jobId: string }
@@ -91,6 +92,8 @@ export class MapNode {
   #run: (OpenRun & { readonly machines?: Machines }) | null = null;
   /** The script has not fetched these lines about its machines yet. Null until they are started. */
   #said: string[] | null = null;
+  /** A script that leaves its map early does not ask for lost files, and gets a warning instead. */
+  #hasAskedOfFiles = false;
   #closeEarlier = async (): Promise<void> => {};
 
   constructor(host: RunHost, signal: AbortSignal, settingsOf: SettingsReader) {
@@ -120,6 +123,9 @@ export class MapNode {
       case 'work':
         await this.#closeEarlier();
         return run.startWork();
+      case 'lost-files':
+        this.#hasAskedOfFiles = true;
+        return lostFilesOf(run, request.jobId, request.isAccepted);
       case 'machines':
         return this.#useMachines(must(run.machines, 'the run has prefixes'), request.jobId);
       case 'drain':
@@ -149,8 +155,8 @@ export class MapNode {
       await run.close();
     }
     const [job] = run.jobs();
-    const lost = job === undefined ? null : await run.lostFiles(job.id);
-    if (lost !== null) this.#host.warn(lostFilesText(lost, 'again=True'));
+    const lost = job === undefined || this.#hasAskedOfFiles ? null : await lostFilesOf(run, job.id, false);
+    if (lost !== null) this.#host.warn(lost);
   }
 
   /** Starts the machines on the first call, and returns the new lines about them. @throws PolarisError NO_WORKER */
@@ -174,6 +180,7 @@ export class MapNode {
     const id = name === null ? request.id : runNameKey(name);
     const [host, folder] = [this.#host, this.#folder];
     this.#id = id;
+    this.#hasAskedOfFiles = false;
     Object.assign(process.env, { _POLARIS_MAP: folder.dirOf(id), PYTHONPATH: request.pythonPath });
     const { openRun } = await import('./folder/open-run.ts');
     const settings = this.#settingsOf(request.slots ?? undefined);
@@ -258,4 +265,9 @@ export class MapNode {
       const used = run.withOther(runId, hold).catch(failed);
     });
   }
+}
+
+async function lostFilesOf(run: OpenRun, job: string, isAccepted: boolean): Promise<string | null> {
+  const lost = await run.lostFiles(job, isAccepted);
+  return lost && lostFilesText(lost, lostFilesAdvice('again=True', 'amend=True'));
 }

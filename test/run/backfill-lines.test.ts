@@ -1,4 +1,4 @@
-/** What a backfill prints about the rows that it may have missed, and how often it prints a warning. */
+/** What a backfill prints about the rows that were added after its start, and how often it prints a warning. */
 import { expect, test } from 'vitest';
 import { ROWS_DONE } from '../../src/base/services/spending.ts';
 import { hostOf } from '../../src/cli/run/cli-host.ts';
@@ -14,21 +14,24 @@ import { Pen } from '../state/fixtures.ts';
 const ROWS = 9_000_000;
 
 /** A finished backfill of a table that is too large for a census. */
-function largeJob(points: number, delivery = 'exactly-once', fields = {}): JobJson {
+function largeJob(points: number, delivery = 'exactly-once'): JobJson {
   const planned = { key: [{ name: 'id', order: 'number' }], rows: { isExact: false, isUnique: true, points } };
-  const job = jobOf({ name: 'sql', metadata: { statement: 'DELETE FROM t', planned, ...fields } });
+  const job = jobOf({ name: 'sql', metadata: { statement: 'DELETE FROM t', planned } });
   const rows = { total: ROWS, done: ROWS, isTotalExact: false };
   return { ...job, rows, options: { ...job.options, delivery } } as JobJson;
 }
 
 test.each([
-  [largeJob(ROWS), /^Verified: all of about 9,000,000 rows done[^;]*$/],
-  [largeJob(ROWS, 'exactly-once', { check: 'SELECT 1' }), /^Verified: about 9,000,000 rows done[^;]*$/],
-  [largeJob(ROWS + 1), /^Verified: about .*; rows inserted between the planned keys could not be counted/],
-  [largeJob(ROWS, 'at-least-once'), /^Verified: about .*; rows inserted meanwhile were not counted/],
-])('the last line says "all" only if no row can have arrived (%#)', (job, line) => {
-  const sink = job.options.delivery === 'exactly-once' ? { details: { beyond: { rows: 0 } } } : undefined;
-  const verified = { covered: true, failed: [], uncertain: [], sink } as object as VerifyJson;
+  [largeJob(ROWS), { beyond: { rows: 0 } }, /^Verified: all of about 9,000,000 rows done[^;]*$/],
+  [largeJob(ROWS + 1), { beyond: { rows: 0 } }, /^Verified: all of about 9,000,000 rows done[^;]*$/],
+  [largeJob(ROWS, 'at-least-once'), undefined, /^Verified: all of about 9,000,000 rows done[^;]*$/],
+  [
+    largeJob(ROWS + 1),
+    { gained: 2 },
+    /^Verified: [^;]*; at least 2 rows inserted between the planned keys after the start \(/,
+  ],
+])('the last line names new rows only if they were counted (%#)', (job, details, line) => {
+  const verified = { covered: true, failed: [], uncertain: [], sink: details && { details } } as object as VerifyJson;
   expect(proofLine(job, verified)).toMatch(line);
 });
 

@@ -94,7 +94,7 @@ describe('a backfill', needs('postgres'), () => {
     expect(await db.query('SELECT n FROM a ORDER BY id')).toEqual(['1', '2', '2', '2'].map((n) => ({ n })));
   });
 
-  test('repeats the warning about a key that may move in its last line, and does not catch up by it', async () => {
+  test('is verified with a key that may move, and does not catch up by it', async () => {
     await db.query(
       'CREATE TABLE m (id int PRIMARY KEY, place int NOT NULL UNIQUE, n int); INSERT INTO m VALUES (1, 1, 0)',
     );
@@ -105,15 +105,13 @@ describe('a backfill', needs('postgres'), () => {
       `statement=UPDATE m SET n = n + 1 ${RANGE.replaceAll('id', 'place')}`,
     ];
     const [dir, line] = [testDirectory(), ['run', 'sql', ...fields]];
-    const { stderr } = await polarisIn(dir, line);
-    expect(lastLine(stderr)).toMatch(/^Verified.*WARNING: a row whose place/);
-    expect(stderr.split('a row whose place'), stderr).toHaveLength(2);
+    expect((await polarisIn(dir, line)).stderr).toMatch(/^Started.*\n(running.*\n)*Verified[^;]*$/);
     await db.query('UPDATE m SET place = 2');
     expect((await polarisIn(dir, [...line, '--catch-up'])).stderr).toContain('would be changed twice');
     expect(await db.query('SELECT n FROM m')).toEqual([{ n: '1' }]);
   });
 
-  test('that has changed no row lets its corrected command run, and says what it cannot count', nightly(), async () => {
+  test('that has changed no row lets its corrected command run', nightly(), async () => {
     await db.query('CREATE TABLE c (id int PRIMARY KEY, n int); INSERT INTO c VALUES (1, 0), (3, 0), (5, 0)');
     const dir = testDirectory();
     const run = (statement: string, ...more: readonly string[]) => {
@@ -127,7 +125,7 @@ describe('a backfill', needs('postgres'), () => {
     expect((await run(`n = n + 2 ${RANGE}`)).stderr).toMatch(/unfinished backfill of c.*n \+ 1.*Add --amend/);
     await db.query('DELETE FROM c WHERE id = 5; INSERT INTO c VALUES (0, 0)');
     const { stderr } = await run(`n = n + 1 ${RANGE}`);
-    expect(lastLine(stderr)).toMatch(/^Verified: .*between the planned keys could not be counted/);
+    expect(lastLine(stderr)).toMatch(/^Verified: [^;]*$/);
     expect(await db.query('SELECT n FROM c ORDER BY id')).toEqual([{ n: '0' }, { n: '1' }, { n: '1' }]);
   });
 

@@ -37,15 +37,14 @@ test('a command gives up after ten jobs, of which only the first starts anew', a
 });
 
 test.each([
-  [{ sink: { details: { beyond: { rows: 1 }, gained: 2 } } }, false, /^Incomplete: .*at least 2 may lack the change/],
-  [{ metadata: { planned: { key: [], rows: { edge: '', isExact: false } } } }, true, /too large to count/],
-  [{}, true, /deleted rows would hide them/],
-])('the last line names the rows between the keys of an earlier round with %j', async (first, expected, text) => {
+  [{ sink: { details: { beyond: { rows: 1 }, gained: 2 } } }, false, [/^Incomplete: .*at least 2 may lack the change/]],
+  [{}, true, []],
+])('only counted rows between the keys of an earlier round fail the command (%j)', async (first, expected, texts) => {
   const { hasCaughtUp, lines } = await rounds({ request: REQUEST }, [
     first,
     { sink: { details: { beyond: { rows: 0 } } } },
   ]);
-  expect([hasCaughtUp, lines]).toEqual([expected, [expect.stringMatching(text)]]);
+  expect([hasCaughtUp, lines]).toEqual([expected, texts.map((text) => expect.stringMatching(text))]);
 });
 
 test.each([{ name: 'http' }, { start: 0, end: 9 }, { options: { delivery: 'at-least-once' } }])(

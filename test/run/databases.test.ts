@@ -25,6 +25,10 @@ function idIn({ stderr }: Ended): string {
   return /\(job (\S+)\)$/.exec(lastLine(stderr))?.[1] ?? '';
 }
 
+function endOf({ exit, stderr }: { readonly exit: number | null; readonly stderr: string }): string {
+  return `${exit} ${lastLine(stderr)}`;
+}
+
 describe('a backfill whose url names no database', needs('postgres'), () => {
   let server: Database;
   beforeAll(async () => {
@@ -99,7 +103,24 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     expect([(await backfill(dir, 'restored')).exit, await counts('restored')]).toEqual([0, ['100 x 1']]);
   });
 
-  test('warns if the target of its copy was emptied', async () => {
+  test('fails while its check selects a row that was inserted behind it', async () => {
+    const dir = testDirectory();
+    await create('checked');
+    await query('checked', 'DELETE FROM t WHERE id = 7');
+    await backfill(dir, 'checked', 1, ...TRIAL);
+    await query('checked', 'INSERT INTO t VALUES (7, 0)');
+    for (const flags of [[], ['--amend']])
+      expect(endOf(await backfill(dir, 'checked', 1, ...flags))).toMatch(
+        /^3 Not verified: the check now selects 1 row/,
+      );
+    // The check cannot run without its column.
+    await query('checked', 'ALTER TABLE t RENAME n TO m');
+    expect(endOf(await backfill(dir, 'checked'))).toMatch(/^3 Not verified: the check now selects 1 row/);
+    await query('checked', 'ALTER TABLE t RENAME m TO n; UPDATE t SET n = 1 WHERE id = 7');
+    expect(endOf(await backfill(dir, 'checked'))).toMatch(/^0 Verified[^;]*; nothing ran now[^;]*$/);
+  });
+
+  test('fails if the target of its copy was emptied, until that is accepted', async () => {
     const dir = testDirectory();
     await create('copied');
     const copy = (target: string, ...flags: readonly string[]) =>
@@ -117,40 +138,38 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     await query('copied', 'CREATE TABLE copy (id int PRIMARY KEY, n int)');
     await copy(insert, ...TRIAL);
     await query('copied', 'DROP TABLE copy; CREATE TABLE copy (id int PRIMARY KEY, n int)');
-    expect(lastLine((await copy(insert)).stderr)).toMatch(/WARNING: copy has only \d+ of the 100/);
+    expect(endOf(await copy(insert))).toMatch(/^3 Not verified: copy has only \d+ of the 100/);
     await query('copied', 'TRUNCATE copy');
     await copy(insert, '--again', ...TRIAL);
     await query('copied', 'ALTER TABLE copy ALTER n TYPE bigint');
-    expect(await copy(insert)).toMatchObject({ exit: 0, stderr: expect.not.stringContaining('WARNING') });
+    expect(endOf(await copy(insert))).toMatch(/^0 Verified/);
 
     await query('copied', 'TRUNCATE copy; INSERT INTO t VALUES (101, 0)');
-    const stored = await copy(insert);
-    expect([stored.exit, stored.stderr]).toEqual([
-      0,
-      expect.stringMatching(/1 row inserted beyond.*WARNING: copy has only 0 of the 100/),
-    ]);
+    expect(endOf(await copy(insert))).toMatch(/^3 Not verified: copy has only 0 of the 100/);
 
     await copy(insert, '--again', ...TRIAL);
     await query('copied', 'DELETE FROM copy');
-    expect(lastLine((await copy(insert)).stderr)).toMatch(/^Verified.*WARNING: copy has only \d+ of the 101/);
+    expect(endOf(await copy(insert))).toMatch(/^3 Not verified: copy has only \d+ of the 101.*--amend accepts/);
+    expect(endOf(await copy(insert, '--amend'))).toMatch(/^0 Verified/);
+    expect(endOf(await copy(insert))).toMatch(/^0 Verified/);
 
     await query('copied', 'DELETE FROM copy; INSERT INTO copy SELECT * FROM t');
     await copy(update, ...TRIAL);
     await query('copied', 'TRUNCATE copy; INSERT INTO copy SELECT * FROM t');
-    expect((await copy(update)).stderr).toContain('WARNING: copy was emptied, created anew or rewritten');
+    expect(endOf(await copy(update))).toMatch(/^3 Not verified: copy was emptied, created anew or rewritten/);
   });
 
   test(
-    'warns if its rows were reloaded with DELETE and INSERT, or the target of its upsert was emptied',
+    'fails if its rows were reloaded with DELETE and INSERT, or the target of its upsert was emptied',
     nightly(),
     async () => {
       const dir = testDirectory();
       await create('undone');
       await backfill(dir, 'undone', 1, ...TRIAL);
       await query('undone', 'DELETE FROM t; INSERT INTO t SELECT generate_series(1, 100), 0');
-      const advice = '; --again runs it over all rows';
+      const advice = '; --again runs all rows';
       expect(lastLine((await backfill(dir, 'undone')).stderr)).toContain(`as they were before the job${advice}`);
-      expect((await backfill(dir, 'undone', 1, '--again')).stderr).not.toContain('WARNING');
+      expect((await backfill(dir, 'undone', 1, '--again')).exit).toBe(0);
 
       await query('undone', 'CREATE TABLE copy (id int PRIMARY KEY, n int)');
       const statement = `statement=INSERT INTO copy SELECT * FROM t ${RANGE} ON CONFLICT (id) DO UPDATE SET n = excluded.n`;
@@ -159,7 +178,7 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
       await upsert(...TRIAL);
       await query('undone', 'DELETE FROM copy');
       expect(lastLine((await upsert()).stderr)).toContain(`copy was emptied after the job had written to it${advice}`);
-      expect((await upsert('--again')).stderr).not.toContain('WARNING');
+      expect((await upsert('--again')).exit).toBe(0);
       expect(await query('undone', 'SELECT count(*) FROM copy')).toEqual([{ count: '100' }]);
     },
   );
@@ -253,7 +272,7 @@ describe.each(SERVERS)('$name', (kind) => {
     const fill = 'INSERT INTO t VALUES (1, 0), (2, 0)';
     expect(await call([fill])).toContain('2 rows changed');
     if (!isPostgres) {
-      expect(await call(['REVOKE PROCESS ON *.* FROM polaris'])).toMatch(/NOT CHECKED.*TRUNCATE.*--again.*\nVerified/);
+      expect(await call(['REVOKE PROCESS ON *.* FROM polaris'])).toMatch(/NOTHING RAN.*\nVerified/);
       await server.query('GRANT PROCESS ON *.* TO polaris');
     }
     expect(await call(['CREATE INDEX of_n ON t (n)'])).toMatch(/NOTHING RAN.*\nVerified/);

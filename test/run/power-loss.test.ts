@@ -66,7 +66,7 @@ test(
 
     const { stdout, stderr } = await polarisIn(disk, words);
     expect(stdout.trimEnd().split(/\r?\n/).slice(1), stderr).toEqual(ROWS.map((id) => `${id},${id}`));
-    const [, id = ''] = /^Verified.*\(job (\S+)\)/.exec(lastLine(stderr)) ?? [];
+    const [, id = ''] = /^(?:Not v|V)erified.*\(job (\S+)\)/.exec(lastLine(stderr)) ?? [];
     const listed = (await polarisIn(disk, ['job', 'verify', id, '-o', 'csv'])).stdout.match(/r\d+(?=\r\n)/g);
     const repeated = calls().filter((row, at, all) => all.indexOf(row) < at);
     expect(repeated).not.toEqual([]);
@@ -115,7 +115,6 @@ test.for(Object.entries(WRITERS))(
     cutPower();
 
     const { exit, stderr } = await boot().ended;
-    expect(exit, stderr).toBe(0);
     expect(stderr).toMatch(/continuing with/i);
     expect(stderr).not.toContain('no sign of life');
     // On a busy machine, commits overtake the syncs.
@@ -123,6 +122,7 @@ test.for(Object.entries(WRITERS))(
       const [start = 0, end = start + 1] = range.split(':').map(Number);
       return WRITTEN.slice(start, end);
     });
+    expect(exit, stderr).toBe(named.length === 0 ? 0 : 3);
     const lost = WRITTEN.filter((id) => orNull(() => readFileSync(join(disk, `out-${id}`), 'utf8')) !== id);
     expect(named, stderr).toEqual(expect.arrayContaining(lost));
   },

@@ -211,7 +211,7 @@ async function firstUsable(
 
 function unwatchedText(path: readonly string[], [column]: readonly Column[]): string {
   return (
-    `a change of ${path.join('.')}.${column?.name} between the read and the write may be overwritten, since the job cannot lock ` +
+    `the job overwrites ${path.join('.')}.${column?.name} without comparing it to what it has read, since it cannot find ` +
     'its row; join :rows by a selected unique key, or compare the old value in the statement'
   );
 }

@@ -22,6 +22,7 @@ import {
   OUTSIDE,
   type Row,
   type Session,
+  type Unflushed,
   type Values,
 } from './session.ts';
 import type { Setting } from './session-settings.ts';
@@ -201,7 +202,7 @@ class MysqlSession implements Session {
     });
   }
 
-  flush(): Promise<string | null> {
+  flush(): Promise<Unflushed | null> {
     return flushLog(this, this.#link.isMaria);
   }
 

@@ -70,6 +70,13 @@ export const IDLE_MS = 10_000;
 /** Bounds of a query outside of a transaction, which locks no rows. */
 export const OUTSIDE: Limits = { lockMs: 60_000, statementMs: 600_000 };
 
+/** Why commits are not known to be on the server's disk. */
+export interface Unflushed {
+  readonly why: string;
+  /** The server shows that it has yet to sync them. Otherwise it shows nothing. */
+  readonly isPending: boolean;
+}
+
 export interface Session {
   readonly dialect: Dialect;
   /** Runs SQL with the placeholders of the dialect. */
@@ -90,8 +97,8 @@ export interface Session {
    * @throws Error if the server did not commit
    */
   commit(synced?: 'later'): Promise<void>;
-  /** Makes all earlier commits durable, outside of a transaction. @returns null, or why this session cannot */
-  flush(): Promise<string | null>;
+  /** Makes all earlier commits durable, outside of a transaction. Returns null if they are. */
+  flush(): Promise<Unflushed | null>;
   rollback(): Promise<void>;
   failureOf(thrown: unknown): Failure;
   /** Ends the connection, even while a statement runs. */

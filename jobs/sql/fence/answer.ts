@@ -22,7 +22,7 @@ import { hiddenFence } from './hidden-fence.ts';
 import { LIMITS, withSession } from './master-session.ts';
 import { Fence } from './range-fence.ts';
 import { databaseMark, type RunRecord, RunRecords, tableHash } from './run-records.ts';
-import { isTableReplaced, type Storage, showsTruncate, storageOf } from './storage-marks.ts';
+import { isTableReplaced, type Storage, storageOf } from './storage-marks.ts';
 import { transaction } from './task-progress.ts';
 
 interface PlacedRecord extends RunRecord {
@@ -136,7 +136,6 @@ async function recorded(
     own: own?.found ?? null,
     twin: twin?.found ?? null,
     outdated: ofCommand.filter(({ storage, storageNow }) => isTableReplaced(storage, storageNow)).map(({ job }) => job),
-    ...(ofCommand[0] && !showsTruncate(ofCommand[0].storage, ofCommand[0].storageNow) && { hidesTruncate: true }),
     other: isInTheWay ? newest.found : null,
     ownerMax: Math.max(0, ...records.map(({ owner }) => owner)),
     epochMax: own?.epoch ?? 0,

@@ -2,12 +2,12 @@
  * The rows that a finished backfill may have missed: those that the table has got since the plan, and those that its
  * check selects.
  *
- * Invariant: `gained` is 0 only if a census has found no new row before the edge, or the check no wrong one. It is
- * absent if that is unknown.
+ * Invariant: `gained` is 0 only if the check has found no wrong row or, without one, a census no new row before the
+ * edge. It is absent if that is unknown.
  */
-import { abridged } from '../../../src/base/text/cut-text.ts';
-import { countOf } from '../../../src/protocol/api/point-names.ts';
-import { KEYS_LENGTH_MAX, type SinkDetails } from '../../../src/state/model/sink-types.ts';
+import { countText } from '../../../src/protocol/api/point-names.ts';
+import { wrongRowsText } from '../../../src/state/model/sink-problem.ts';
+import type { SinkDetails } from '../../../src/state/model/sink-types.ts';
 import { reading, type Session } from '../connection/session.ts';
 import { countWithin, type Search } from '../keys/key-queries.ts';
 import type { Key } from '../keys/keys.ts';
@@ -46,16 +46,10 @@ export async function lateRows(session: Session, job: Finished): Promise<SinkDet
   const counted = await read(() => gainedRows(session, job, bounds)).catch(() => undefined);
   const isChecked = job.isWhole && settings.check !== null;
   const wrong = isChecked && (await read(() => countWrong({ session, settings, table }, bounds)).catch(() => null));
-  const gained = wrong === 0 ? 0 : counted;
+  const gained = wrong === 0 ? 0 : isChecked ? counted || undefined : counted;
   const details = { beyond, ...(gained !== undefined && { gained }) };
-  const rowsText = (count: number) => `${countOf(count)} ${count === 1 ? 'row' : 'rows'}`;
-  const found = wrong
-    ? `the check now selects ${rowsText(wrong)}, which polaris job check lists`
-    : wrong === 0 && counted
-      ? `the job may have passed over ${rowsText(counted)} inserted between the planned keys; the check selects none`
-      : null;
-  if (found === null) return details;
-  return { ...details, warning: abridged([found, planned.warning].filter(Boolean).join('; '), KEYS_LENGTH_MAX - 1) };
+  if (!wrong) return details;
+  return { ...details, warning: wrongRowsText(countText(wrong, 'row')) };
 }
 
 async function gainedRows(session: Session, job: Finished, bounds: Search): Promise<number | undefined> {

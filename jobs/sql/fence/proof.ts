@@ -18,15 +18,14 @@ import { keyText } from '../keys/keys.ts';
 import { rowsBeyond } from '../keys/plan-edge.ts';
 import { scaleOf } from '../keys/points.ts';
 import { findTable } from '../keys/table.ts';
-import { movingKeyWarning } from '../preflight/moving-key.ts';
 import { readSettings, type Settings, type SqlMetadata } from '../settings.ts';
 import { forgetKeys } from '../upgrade/planned-keys.ts';
 import { meaningOfBegun } from '../upgrade/unchecked-statements.ts';
 import { fenceNames, fenceState, isMissingFence, locateFence } from './fence-tables.ts';
-import { DETAIL_LIMITS, lateRows } from './late-rows.ts';
+import { DETAIL_LIMITS, type Finished, lateRows } from './late-rows.ts';
 import { LIMITS, withSession } from './master-session.ts';
 import { Fence } from './range-fence.ts';
-import { replacedTableWarning } from './replaced-tables.ts';
+import { replacedTableProblem } from './replaced-tables.ts';
 import { compactCounts, readCounts } from './statement-counts.ts';
 import { recordEnd } from './stored-plan.ts';
 import { transaction } from './task-progress.ts';
@@ -64,22 +63,45 @@ export async function inspectFence(job: InspectedJob<SqlMetadata>): Promise<Sink
       if (isMissingFence(thrown)) return { held: [], changed: 0 };
       throw thrown;
     });
-    const why = isFinal ? await session.flush() : null;
-    if (why !== null) log(`a crash of the database server may still undo the last commits: ${why}`);
+    const unflushed = isFinal ? await session.flush() : null;
+    // The server will sync its log, so the job waits for that.
+    if (unflushed?.isPending) throw databaseAway(settings.address, new Error(unflushed.why));
     // The details are optional: the fence confirms the job even if its table is locked or gone.
     const ofTable = await tableDetails(session, settings, job, contents).catch((thrown) => {
       if (isFinal) log(`the rows beyond the plan were not counted: ${errorText(thrown)}`);
     });
     const [open] = IntervalSet.from(contents.held).gaps(job.start, job.end);
     const ended = { counts: countsOf(settings, contents), isWhole: open === undefined };
-    const replaced = isFinal
-      ? await nullOn(['wrong', 'locked', 'slow'], replacedTableWarning(session, { id, fence }, settings, ended))
-      : null;
-    const warning = abridged([replaced, ofTable?.warning].filter(Boolean).join('; '), KEYS_LENGTH_MAX - 1);
+    const findings = isFinal
+      ? [
+          await replacedTables(session, settings, { id, fence }, ended),
+          ofTable?.warning,
+          await otherResult(session, settings, metadata),
+        ]
+      : [];
+    const warning = abridged(findings.filter(Boolean).join('; '), KEYS_LENGTH_MAX - 1);
     const details = { ...contents.details, ...ofTable, ...(warning !== '' && { warning }) };
     const { details: _, ...counts } = contents;
     return Object.keys(details).length === 0 ? counts : { ...counts, details };
   });
+}
+
+async function replacedTables(
+  session: Session,
+  settings: Settings,
+  job: { readonly id: JobId; readonly fence: Fence },
+  ended: Pick<Finished, 'counts' | 'isWhole'>,
+): Promise<string | null> {
+  const problem = await nullOn(['wrong', 'locked', 'slow'], replacedTableProblem(session, job, settings, ended));
+  return problem && `${problem}; --again runs all rows, and --amend accepts that`;
+}
+
+/** Judges the statements again, since a job may have begun before the preflight refused them. */
+async function otherResult(session: Session, settings: Settings, metadata: SqlMetadata): Promise<string | null> {
+  const judge = async () => meaningOfBegun(session, await findTable(session, settings), metadata);
+  // The table may be gone.
+  const why = await reading(session, judge, DETAIL_LIMITS).catch(() => null);
+  return why && `the result can be wrong: ${why.split('; ')[0]}`;
 }
 
 /** Returns the rows that each statement has changed, as far as they are known. */
@@ -103,13 +125,7 @@ async function tableDetails(
   const table = await read(() => findTable(session, settings));
   if (job.isFinal && job.start === 0 && job.end === 0)
     return { beyond: await read(() => rowsBeyond(session, table)), gained: 0 };
-  if (planned?.rows === undefined || (planned.rows.points ?? points) !== points) {
-    // A job without counted rows may have begun without a preflight.
-    const why = job.isFinal ? await read(() => meaningOfBegun(session, table, job.metadata)) : null;
-    const warnings = [why && `the result can be wrong: ${why.split('; ')[0]}`, movingKeyWarning(table, job.metadata)];
-    const warning = abridged(warnings.filter(Boolean).join('; '), KEYS_LENGTH_MAX - 1);
-    return warning === '' ? {} : { warning };
-  }
+  if (planned?.rows === undefined || (planned.rows.points ?? points) !== points) return {};
   const [open] = IntervalSet.from(contents.held).gaps(job.start, job.end);
   const kinds = table.columns.map(({ kind }) => kind);
   const scale = scaleOf(kinds, planned, job);

@@ -2,8 +2,8 @@
  * Finds the tables of a backfill that were emptied or created anew since it began. The fence still has their batches as
  * done.
  *
- * The catalog shows the same for a table that was only rewritten, as by `VACUUM FULL`. So the end of a job only warns
- * of a new mark, or of a table with fewer rows than the job has inserted. A consumer may have moved those rows on.
+ * The catalog shows the same for a table that was only rewritten, as by `VACUUM FULL`, and a consumer may have moved
+ * inserted rows on. So the user can accept a finding (accepted-tables.ts).
  */
 
 import type { JobId } from '../../../src/base/types.ts';
@@ -20,7 +20,7 @@ import { DETAIL_LIMITS, type Finished } from './late-rows.ts';
 import type { Fence } from './range-fence.ts';
 import { type RunRecord, RunRecords, tableHash } from './run-records.ts';
 import { isTableReplaced, showsTruncate, storageOf } from './storage-marks.ts';
-import { undoneWarning } from './undone-rows.ts';
+import { undoneProblem } from './undone-rows.ts';
 
 /** Returns the marks of the tables that the statements write. */
 export async function writtenStorage(
@@ -51,12 +51,12 @@ export async function emptiedTarget(session: Session, settings: Settings, fence:
 }
 
 /**
- * Returns a warning about the first table that was emptied or recreated, or null.
+ * Describes the first table that was emptied or recreated; null if there is none.
  *
  * @param counts the rows that each statement has changed
  * @param isWhole no row has failed
  */
-export async function replacedTableWarning(
+export async function replacedTableProblem(
   session: Session,
   { id, fence }: { readonly id: JobId; readonly fence: Fence },
   settings: Settings,
@@ -64,23 +64,23 @@ export async function replacedTableWarning(
 ): Promise<string | null> {
   const { place } = fence;
   const record = await (await RunRecords.open(session, place))?.ofJob(id);
-  if (record == null) return null;
+  if (record == null || record.accepted === 'loss') return null;
   const emptied = record.emptied ?? (await emptiedTarget(session, settings, fence));
   for (const [name, inserted] of writtenTables(session, sourcesOf(settings), counts)) {
     const hash = await tableHash(session, name);
-    if (hash === emptied) return `${name} was emptied after the job had written to it; --again runs it over all rows`;
+    if (hash === emptied) return `${name} was emptied after the job had written to it`;
     const before = hash === record.table ? record.storage : record.written?.[hash];
     const now = await storageOf(session, place, name);
-    const isReplaced = before !== undefined && isTableReplaced(before, now);
+    const isReplaced = before !== undefined && record.accepted === undefined && isTableReplaced(before, now);
     const rows = inserted === null ? null : await countUpTo(session, name, inserted);
     if (rows !== null && inserted !== null && rows < inserted)
       return `${name} has only ${countOf(rows)} of the ${countOf(inserted)} rows that the job has inserted`;
     if (rows === null && isReplaced && showsTruncate(before, now))
-      return `${name} was emptied, created anew or rewritten since the job began. Unless it kept its rows, they lack the change`;
+      return `${name} was emptied, created anew or rewritten since the job began`;
   }
   // The sample does not say what a corrected statement changes.
   const hasSample = isWhole && record.sample?.hasChanged === true && record.isAmended !== true;
-  return hasSample ? undoneWarning(session, settings, record.sample) : null;
+  return hasSample ? undoneProblem(session, settings, record.sample) : null;
 }
 
 function sourcesOf({ statements }: Settings): readonly string[] {

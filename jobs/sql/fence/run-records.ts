@@ -14,7 +14,7 @@ import { deflateSync, inflateSync } from 'node:zlib';
 import { orNull } from '../../../src/base/failures/or-null.ts';
 import { derivedId } from '../../../src/base/ids/derived-id.ts';
 import type { JobId, Range } from '../../../src/base/types.ts';
-import type { CommandMark, DatabaseMark } from '../../../src/protocol/api/backfill-run.ts';
+import type { Acceptance, CommandMark, DatabaseMark } from '../../../src/protocol/api/backfill-run.ts';
 import { type Address, placeOf } from '../connection/address.ts';
 import { ask, type Session } from '../connection/session.ts';
 import type { Bounds } from '../keys/keys.ts';
@@ -49,6 +49,7 @@ export interface RunRecord extends Omit<CommandMark, 'isFenced'>, Range {
   readonly sample?: RowSample;
   /** The hash of a table that the job had filled, and that a task has found empty. */
   readonly emptied?: string;
+  readonly accepted?: Acceptance['what'];
   /** When the job was first done, as ISO 8601. */
   readonly doneAt?: string;
 }

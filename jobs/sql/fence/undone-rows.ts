@@ -20,7 +20,7 @@ import { termsOf } from '../syntax/syntax.ts';
 import { DETAIL_LIMITS } from './late-rows.ts';
 import { type RowSample, shortHash } from './run-records.ts';
 
-/** Number of leading rows to sample. A job that changes none of them gets no warning. */
+/** Number of leading rows to sample. A job that changes none of them is not checked. */
 const SAMPLE_ROWS = 20;
 /** The sample delays the start of the job, so it is given up early. */
 const SAMPLE_LIMITS = { lockMs: 100, statementMs: 1_000 };
@@ -51,14 +51,12 @@ export async function changedRows(
   return changed.length === 0 ? null : { bounds, hashes: changed, hasChanged: true };
 }
 
-/**
- * Returns a warning if the sampled rows are back in their original state, or null. Only for jobs without failed rows.
- */
-export async function undoneWarning(session: Session, settings: Settings, sample: RowSample): Promise<string | null> {
+/** Reports sampled rows that are back in their original state; null otherwise. Only for jobs without failed rows. */
+export async function undoneProblem(session: Session, settings: Settings, sample: RowSample): Promise<string | null> {
   const read = async () => rowHashes(session, await findTable(session, settings), sample.bounds);
   const now = await reading(session, read, DETAIL_LIMITS);
   if (!sample.hashes.every((hash) => now.includes(hash))) return null;
-  return `the first rows of ${settings.table} are again as they were before the job; --again runs it over all rows`;
+  return `the first rows of ${settings.table} are again as they were before the job`;
 }
 
 async function rowHashes(session: Session, table: Table, bounds: Bounds): Promise<readonly string[]> {

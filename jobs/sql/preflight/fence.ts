@@ -30,8 +30,13 @@ export function checkFence(subject: Subject): Promise<void> {
 }
 
 export async function checkDurability({ session, warn }: Subject): Promise<void> {
-  const why = await session.flush();
-  if (why !== null) warn(`a crash of the server can undo the last batches, also after the job is done: ${why}`);
+  const unflushed = await session.flush();
+  if (unflushed === null) return;
+  warn(
+    unflushed.isPending
+      ? `the server is slow to sync its log, which delays the end of an exactly-once job: ${unflushed.why}`
+      : `the server confirms commits before they are on disk: ${unflushed.why}`,
+  );
 }
 
 async function checkPostgres(subject: Subject): Promise<void> {

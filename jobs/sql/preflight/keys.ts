@@ -19,10 +19,9 @@ export async function checkNullKeys(subject: Subject): Promise<void> {
     const text = `SELECT 1 FROM ${table.name} WHERE ${quoted} IS NULL LIMIT 1`;
     const found = await search(subject, () => session.query(text));
     const rows = `rows of ${settings.table} whose ${name} is NULL`;
-    if (found === null) warn(`there may be ${rows}; no batch would have them`);
-    else if (found.rows.length === 0) continue;
+    if (found === null || found.rows.length === 0) continue;
     // Only warn, since an explicit range already selects a subset of the rows.
-    else if (bounds !== null) warn(`there are ${rows}; no range has them`);
+    if (bounds !== null) warn(`there are ${rows}; no range has them`);
     else if (subject.startsLater) warn(`there are ${rows}; the job pauses if they are still there when it starts`);
     else refuse('null-keys', `there are ${rows}, and no batch would have them; choose a "key" without NULL`);
   }

@@ -76,7 +76,7 @@ export async function otherMeaning(subject: Subject): Promise<string | null> {
 }
 
 export function continuesText(why: string): string {
-  return `the job has begun and continues, but its result can be wrong: ${why}`;
+  return `the job has begun and continues, but does not succeed without "allow": ["range"]: ${why}`;
 }
 
 export function unknown(path: readonly string[]): Relation {

@@ -19,7 +19,6 @@ import { cutMistake } from '../syntax/range.ts';
 import { checkDurability, checkFence } from './fence.ts';
 import { checkNullKeys, checkPaddedKeys, checkRepeatedKeys } from './keys.ts';
 import { continuesText, otherMeaning } from './meaning.ts';
-import { movingKeyWarning } from './moving-key.ts';
 import { warnOfUpserts } from './own-rows.ts';
 import { tableToPlan } from './range-key.ts';
 import { checkProcedures } from './routines.ts';
@@ -138,11 +137,7 @@ function isMissingName(thrown: unknown): boolean {
   );
 }
 
-async function checkAll(
-  subject: Subject,
-  rows: Rows | null,
-  { metadata, hasBegun, isTried }: CheckedJob,
-): Promise<void> {
+async function checkAll(subject: Subject, rows: Rows | null, { hasBegun, isTried }: CheckedJob): Promise<void> {
   const { session, settings, table } = subject;
   if (table.unindexed !== null) throw new Error(table.unindexed);
   const canRollBack = await reading(session, async () => {
@@ -161,8 +156,6 @@ async function checkAll(
   await checkNullKeys(subject);
   await checkRepeatedKeys(subject);
   await checkPaddedKeys(subject);
-  const moving = movingKeyWarning(table, metadata);
-  if (moving !== null) subject.warn(moving);
   if (settings.statements.length === 0) return rows === null ? undefined : checkFixedCost(subject, rows, false);
   if (subject.isExactlyOnce) await checkFence(subject);
   if (canRollBack && isTried !== true) await tryStatements(subject);

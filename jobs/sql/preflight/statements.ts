@@ -155,28 +155,18 @@ export async function checkTexts(subject: Subject): Promise<void> {
 
 async function checkRangeColumn(subject: Subject, { label, terms }: Statement): Promise<void> {
   const { session, table } = subject;
-  const stray = await strayRange(session, table, terms);
-  if (stray === null) return;
-  const { columns, hasNamesake } = stray;
+  const columns = await strayRange(session, table, terms);
+  if (columns === null) return;
   const named = JSON.stringify(columns.length === 1 ? columns[0] : columns);
   const why = `${label} has the range on ${columns.join(', ')}, but the batches go by ${table.label}, so rows would be left out`;
-  const text = `${why}; write ${rightRange(table)}, or set "key": ${named}`;
-  // With a namesake, only warn: the range is right if all values of the column lie within those of the key.
-  if (!hasNamesake) subject.refuse('range', text);
-  else if (subject.isOpen('range')) subject.warn(text);
-}
-
-interface StrayRange {
-  readonly columns: readonly string[];
-  /** Another table has a column of such a name, so only the qualifier shows the table. */
-  readonly hasNamesake: boolean;
+  subject.refuse('range', `${why}; write ${rightRange(table)}, or set "key": ${named}`);
 }
 
 /**
  * The columns of the table that have the range in place of its key. Null if there are none, or if the range may be on
  * another table, as on a foreign key.
  */
-export async function strayRange(session: Session, table: Table, terms: Terms): Promise<StrayRange | null> {
+export async function strayRange(session: Session, table: Table, terms: Terms): Promise<readonly string[] | null> {
   const compared = rangeColumns(terms);
   const key = table.keyNames.join(', ');
   if (compared === null || compared.length === 0) return null;
@@ -199,7 +189,7 @@ export async function strayRange(session: Session, table: Table, terms: Terms): 
   const ambiguous = (rangePaths(terms) ?? []).flat().filter((path) => !isOnlyOwn(holdersOf(path)));
   const isQualified = (path: readonly string[]): boolean =>
     holdersOf(path).includes(own) && isOnlyOwn(relationsCalled(path.at(-2), terms, relations));
-  return ambiguous.every(isQualified) ? { columns: compared[0] ?? [], hasNamesake: ambiguous.length > 0 } : null;
+  return ambiguous.every(isQualified) ? (compared[0] ?? []) : null;
 }
 
 /** Returns the relations that have this name or alias anywhere in the terms. A subquery is called `(`. */

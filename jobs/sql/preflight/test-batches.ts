@@ -10,7 +10,6 @@
  */
 
 import { errorText } from '../../../src/base/errors.ts';
-import { SLOW_FIX } from '../batch-size.ts';
 import { failureOf, nullOn } from '../connection/failures.ts';
 import { type Limits, reading, type Session } from '../connection/session.ts';
 import { countWithin, FIRST, keysOf, LAST, outerBounds } from '../keys/key-queries.ts';
@@ -79,24 +78,18 @@ export async function tryStatements(subject: Subject): Promise<void> {
   const deadline = performance.now() + TEST_BATCHES_MS;
   const samples = await reading(subject.session, () => samplesOf(subject));
   const tests = new TestBatches(subject, deadline);
-  let doubt: string | null = null;
-  let isTried = false;
   for (const [at, sample] of samples.entries()) {
     try {
       if (await tests.reachesOut(sample)) return;
       if (at === 0) await tests.looksOutside(sample);
       const hasChanged = await tests.watch(sample);
-      isTried = true;
       if (hasChanged) await tests.reachesWritten(sample);
       // The first sample has a single row.
       if (hasChanged && at > 0) return await tests.divide(sample);
     } catch (thrown) {
       if (!(thrown instanceof Inconclusive)) throw thrown;
-      doubt ??= thrown.message;
     }
   }
-  if (!isTried && doubt !== null)
-    subject.warn(`no trial of the job was complete, so its range is not tested: ${doubt}`);
 }
 
 /**
@@ -361,15 +354,13 @@ class TestBatches {
   /** @throws Inconclusive; Refusal; an error of an outage */
   async #testBatch<T>(body: () => Promise<T>): Promise<T> {
     const { session, statements } = this.#subject;
-    if (performance.now() > this.#deadline) throw new Inconclusive('the trials took too long');
+    if (performance.now() > this.#deadline) throw new Inconclusive();
     const checked = async (): Promise<T> => {
       try {
         return await body();
       } catch (thrown) {
         const isFinal = thrown instanceof Refusal || failureOf(thrown) === 'away';
-        throw isFinal
-          ? thrown
-          : new Inconclusive(errorText(thrown) + (failureOf(thrown) === 'slow' ? `; ${SLOW_FIX}` : ''));
+        throw isFinal ? thrown : new Inconclusive();
       } finally {
         if (session.dialect === 'mysql') await this.#checkRollback();
       }
@@ -386,7 +377,7 @@ class TestBatches {
       'a trigger, routine or view that this user cannot see writes to a table without transactions, and a trial has left its rows there';
     refuse('no-transactions', `${why}; change its engine to InnoDB`);
     this.#deadline = 0;
-    throw new Inconclusive(why);
+    throw new Inconclusive();
   }
 }
 

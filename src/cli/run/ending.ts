@@ -6,7 +6,6 @@ import { ERRORS } from '../../base/errors.ts';
 import { avoidedWorkerText } from '../../protocol/api/avoided-workers.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
-import { lostFilesText } from '../../run/durability/lost-files.ts';
 import { keptChangesNote } from '../../run/kept-changes.ts';
 import type { CutOff, Interruption, Start } from '../../run/model/backend.ts';
 import { AMEND_OR_AGAIN, changedFilesText, sameCommand } from '../../run/model/change-text.ts';
@@ -26,13 +25,11 @@ import { exitAfter } from '../terminal/stops.ts';
 import { afterStopText, cutOffText, explainFailures, uncertainAdvice } from './advice.ts';
 import type { CliInvocation } from './cli-host.ts';
 import type { Followed } from './follow-job.ts';
+import { knownLosses } from './known-losses.ts';
 import { endClauses, lastingNotes, proofLine, resultProblem, stoppedText } from './proof.ts';
 import type { RepeatFilter } from './repeat-filter.ts';
 
 const STOP_COUNT_MS = 2_000;
-const TRUNCATE_UNCHECKED =
-  'NOT CHECKED: whether the table was emptied with TRUNCATE since the job began. The server shows that only to a user who has ' +
-  'the privilege PROCESS, then and now. If it was, its rows lack the change, and --again runs over all of them.';
 
 export interface Conclusion {
   readonly exit: number;
@@ -81,19 +78,19 @@ export async function conclude(
         changedFiles,
       )
     : keptChangesNote(keptChanges, [...staleFiles, ...changedFiles]);
+  const lost = await knownLosses(invocation, start, verified);
   const objection =
     resultProblem(job, verified) ??
-    (isProven(verified) ? objectionOf(invocation, { mixedFiles, staleFiles, isWritten }) : null);
-  if (start.hidesTruncate === true) say(TRUNCATE_UNCHECKED);
-  const lost = await lostFilesNote(invocation, job);
+    (isProven(verified) ? objectionOf(invocation, { mixedFiles, staleFiles, isWritten }) : null) ??
+    (isProven(verified) ? (lost[0] ?? null) : null);
   const canReuse = isReusable(invocation.work.request, invocation.work.source !== null);
   const own = [...filter.warnings, ...lost, ...differencesOf(invocation, start, job, variables), ...kept, ...notes];
-  const lasting = invocation.work.catchUp === undefined ? [] : [...lastingNotes(job, verified), ...own];
+  const lasting = invocation.work.catchUp === undefined ? [] : [...lastingNotes(verified), ...own];
   const carried = earlier.filter((note) => !lasting.includes(note)).map((note) => `in an earlier round, ${note}`);
   if (objection === null) say(proofLine(job, verified, how === 'stored', answers, [...own, ...carried], canReuse));
   else
     say(
-      `Not verified: ${[objection, ...lost, ...kept.map(plainText)].join('; ')}${endClauses(verified)} (job ${job.id})`,
+      `Not verified: ${[...new Set([objection, ...lost]), ...kept.map(plainText)].join('; ')}${endClauses(verified)} (job ${job.id})`,
     );
   return { exit: exitOf(job) || (isProven(verified) && objection === null ? 0 : ERRORS.FAILED_RANGES.exit), lasting };
 }
@@ -114,11 +111,6 @@ function differencesOf(
     ...(texts === undefined ? [] : [`all rows got ${texts} as text, as before the repair`]),
     ...(sharesThreads ? [`with --slots ${threads}, concurrent calls shared the variables of the module`] : []),
   ];
-}
-
-async function lostFilesNote({ engine }: CliInvocation, { id }: JobJson): Promise<readonly string[]> {
-  const lost = (await engine.lostFiles?.(id)) ?? null;
-  return lost === null ? [] : [`WARNING: ${lostFilesText(lost, '--again')}`];
 }
 
 interface Findings extends Pick<Followed, 'isWritten'> {

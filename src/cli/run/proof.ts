@@ -2,19 +2,16 @@
  * The first line of a run, and its last one, which says what `verify` proves of its job.
  */
 
-import { plannedOf } from '../../protocol/api/backfill-run.ts';
 import { codeChangeText, shortVersion } from '../../protocol/api/code.ts';
 import { endNotes } from '../../protocol/api/end-notes.ts';
-import { partOf } from '../../protocol/api/job-fields.ts';
 import { fieldChangesText, type JobJson, type ReusedJson, type VerifyJson } from '../../protocol/api/jobs.ts';
 import { splitMemoryCommands } from '../../protocol/api/memory-advice.ts';
 import { doneText, plainText } from '../../protocol/api/message-text.ts';
 import { aboutOf, countOf, inputNameOf, pointUnitOf, shownProgress, unitOf } from '../../protocol/api/point-names.ts';
 import { restoredText } from '../../protocol/api/restored-jobs.ts';
-import { changedText, newRowsTexts, sinkName } from '../../protocol/api/sink-text.ts';
+import { changedText, sinkName } from '../../protocol/api/sink-text.ts';
 import type { Invocation, Start } from '../../run/model/backend.ts';
 import {
-  DIFFERING_FILE_LABEL,
   DONE_BEFORE_LABEL,
   doneBefore,
   OTHER_FIELDS_LABEL,
@@ -23,9 +20,10 @@ import {
   SEVERAL_PROGRAMS,
 } from '../../run/model/previous.ts';
 import { isProven } from '../../run/run-steps.ts';
-import { traitsOf, traitsOfName } from '../../state/model/job-traits.ts';
+import { traitsOf } from '../../state/model/job-traits.ts';
 import { hasRefusedRows, isPausedFor } from '../../state/model/reasons.ts';
 import { shortId } from '../terminal/render.ts';
+import { backfillNotes } from './backfill-notes.ts';
 
 /**
  * @param isStored the command has run nothing
@@ -41,24 +39,20 @@ export function proofLine(
   canReuse = true,
 ): string {
   const { total } = job.progress;
-  const missed = backfillNotes(job, verified);
   const notes = [
     ...emptyNote(job),
     endClauses(verified),
     ...doneBeforeNote(job, canReuse),
-    ...differingFileNote(job),
     ...otherFieldsNote(job),
     ...(job.labels[PROGRAM_LABEL] === SEVERAL_PROGRAMS ? ['; the program was edited on the way'] : []),
     ...fieldChangeNote(verified).map((note) => `; ${plainText(note)}`),
     ...(!isStored && job.reused?.points === total ? ['; nothing ran now, all rows are from that job'] : []),
     ...(isStored ? [`; nothing ran now, the result is from ${job.finishedAt?.replace(/\.\d+Z$/, 'Z')}`] : []),
-    ...[...differences, ...missed].map((note) => `; ${plainText(note)}`),
+    ...[...differences, ...backfillNotes(job, verified)].map((note) => `; ${plainText(note)}`),
   ].join('');
   if (isProven(verified)) {
-    // The check of a large table may not have run to its end.
-    const isInDoubt = missed.length > 0 || partOf(job.metadata, ['check']) !== undefined;
     const parts = [
-      `${isInDoubt ? doneText(job).replace(/^all of /, '') : doneText(job)} done`,
+      `${doneText(job)} done`,
       ...answers,
       ...reuseParts(job),
       ...(job.endedEarly === undefined ? [] : lackingParts(job)),
@@ -77,17 +71,12 @@ export function proofLine(
 }
 
 /** Returns the notes of the proof that a later round of `--catch-up` does not outdate. */
-export function lastingNotes(job: JobJson, verified: VerifyJson): readonly string[] {
-  return [...fieldChangeNote(verified), ...warningNote(job, verified)];
+export function lastingNotes(verified: VerifyJson): readonly string[] {
+  return fieldChangeNote(verified);
 }
 
 function fieldChangeNote(verified: VerifyJson): readonly string[] {
   return verified.fieldChanges === undefined ? [] : [`changed on the way: ${fieldChangesText(verified)}`];
-}
-
-function warningNote(job: JobJson, { sink }: VerifyJson): readonly string[] {
-  const warning = sink?.details?.warning ?? plannedOf(job).warning;
-  return warning === undefined ? [] : [`WARNING: ${warning}`];
 }
 
 /** Returns the notes on the end of a job, each behind a semicolon. */
@@ -114,30 +103,6 @@ export function resultProblem(job: JobJson, verified: VerifyJson): string | null
 export function stoppedText(job: JobJson, answers: readonly string[], cutOff: number): string {
   const parts = [...answers, ...reuseParts(job), ...lackingParts(job, cutOff)];
   return [`Stopped: ${doneText(job)} done`, ...parts].join(', ');
-}
-
-/** Says which rows a backfill may have missed. */
-function backfillNotes(job: JobJson, verified: VerifyJson): readonly string[] {
-  if (!traitsOfName(job.name).isBackfill) return [];
-  const [planned, { sink }] = [plannedOf(job), verified];
-  const { beyond, gained } = sink?.details ?? {};
-  const isUnfenced = job.options.delivery === 'at-least-once' && partOf(job.metadata, ['statement']) !== undefined;
-  const mayHaveGained = beyond !== undefined && gained === undefined && hasRoom(job);
-  return [
-    ...newRowsTexts(sink),
-    mayHaveGained ? 'rows inserted between the planned keys could not be counted, and may lack the change' : null,
-    job.rows?.total && isUnfenced ? 'rows inserted meanwhile were not counted, and may lack the change' : null,
-    job.rows?.total && sink?.confirmedAt && beyond === undefined ? 'rows beyond the plan were not counted' : null,
-    beyond?.rows && planned.warning === undefined ? '--catch-up goes on with them' : null,
-    ...warningNote(job, verified),
-  ].filter((note) => note !== null);
-}
-
-/** Whether a new key fits between the planned ones. Without a census, the total is the sum of the batches. */
-function hasRoom(job: JobJson): boolean {
-  const { rows, key } = plannedOf(job);
-  const isNumber = key?.length === 1 && key[0]?.order === 'number';
-  return !isNumber || !rows?.isUnique || (rows.census?.count ?? job.rows?.total) !== rows.points;
 }
 
 function lackingParts(job: JobJson, cutOffCount = 0): readonly string[] {
@@ -173,12 +138,6 @@ function doneBeforeNote(job: JobJson, canReuse: boolean): readonly string[] {
   return [
     `; but job ${shortId(plainText(before.job))} had done ${countOf(before.rows)} of these ${isOfRows ? 'rows' : 'points'} before${advice}`,
   ];
-}
-
-function differingFileNote({ labels }: JobJson): readonly string[] {
-  const path = labels[DIFFERING_FILE_LABEL];
-  if (path === undefined) return [];
-  return [`; not checked: whether rows read a file that differs on a machine of --on, such as ${plainText(path)}`];
 }
 
 function otherFieldsNote({ labels, reused }: JobJson): readonly string[] {

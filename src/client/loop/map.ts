@@ -2,8 +2,10 @@
  * `map` and `mapIterable`: p-map for a script that may crash. p-map itself pulls the rows and orders the answers, so
  * its rules hold, and each call has the context of its caller. A node beside the script records the answers.
  */
+
 import { AsyncLocalStorage } from 'node:async_hooks';
 import pMap, { pMapIterable, pMapSkip, pMapStop } from 'p-map';
+import { hasCode } from '../../base/failures/expected-errors.ts';
 import { mapSkip, mapStop, withOwnSymbols } from './answer-codec.ts';
 import { callerOf } from './identity.ts';
 import {
@@ -169,6 +171,8 @@ class Mapping<Row> {
   /** Completes the call after p-map has delivered its whole result. */
   async finish(): Promise<void> {
     await this.#recorded?.close(true);
+    // The node reports lost files when the call closes.
+    if (hasCode(this.signal.reason, 'FAILED_RANGES')) throw this.signal.reason;
     if (this.#uncertain !== undefined) throw this.#uncertain;
   }
 

@@ -20,6 +20,7 @@ import { IntervalSet } from '../../state/model/interval-set.ts';
 import { hasCause } from '../../state/model/reasons.ts';
 import type { Requester } from '../../state/model/requester.ts';
 import { pointsOf } from '../../state/model/selection.ts';
+import { withOpenFinding } from '../../state/model/sink-problem.ts';
 import { LOST_RANGES_MAX } from '../../state/model/sink-types.ts';
 import type { JobView } from '../../state/model/views.ts';
 import { backOffMs } from '../dispatch/retry-backoff.ts';
@@ -188,7 +189,8 @@ export class SinkInspector {
       if (this.#isClosed) return done(new PolarisError('NO_LEADER'));
       const lost = lostRanges({ spec, covered: coverage }, inspection.held);
       if (lost.length > 0) log.warn({ job: spec.id, ranges: lost.length, first: lost[0] }, 'sink-lost-points');
-      const { changed, unwritten, details } = inspection;
+      const { changed, unwritten } = inspection;
+      const details = withOpenFinding(inspection.details, job.sink?.details);
       const answer = { coveredPoints, losses, lost, changed, unwritten, details };
       propose({ kind: 'sink-answered', at: stamp(), job: spec.id, answer, ...(by && { by }) }, (result) => {
         if (!result.ok) return done(result.error);

@@ -74,7 +74,7 @@ export type PlannedFacts = {
     /** Absent if the table is too large. The digest is omitted if the keys have no gap for another key. */
     readonly census?: Census;
   };
-  /** A warning that the application may change the key of a row. */
+  /** Set if the application may change the key of a row. `--catch-up` refuses with this text. */
   readonly warning?: string;
   readonly run?: RunMark;
 };
@@ -83,7 +83,12 @@ export function plannedOf({ metadata }: { readonly metadata: unknown }): Planned
   return (metadata as { readonly planned?: PlannedFacts } | null)?.planned ?? {};
 }
 
+/** What `--amend` accepts about the tables of a job: that they were rewritten, or even that they lack its rows. */
+export type Acceptance = { readonly job: string; readonly what: 'rewrite' | 'loss' };
+
 export type FenceQuestion = CommandMark & {
+  /** The Master records this before it answers. */
+  readonly accepts?: Acceptance;
   /** The key of the run that the command continues, and another key under which a stored job may have it. */
   readonly otherKeys: readonly string[];
   /** The `fieldsHash` of the command's metadata. */
@@ -129,8 +134,6 @@ export type FenceAnswer = {
   readonly twin?: RecordedJob | null;
   /** Jobs whose fence remains although their table has since been recreated, emptied or rewritten. */
   readonly outdated?: readonly string[];
-  /** Set if the server would not show that the table was emptied since the job of the command began. */
-  readonly hidesTruncate?: true;
   /**
    * A fence that this user cannot read, of a role that may have run the same backfill. The names are quoted for SQL.
    */

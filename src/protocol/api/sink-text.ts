@@ -28,7 +28,7 @@ export function unwrittenText(rows: number | null): string {
 export function newRowsTexts(sink: SinkJson | undefined): readonly string[] {
   const { beyond, gained = 0 } = sink?.details ?? {};
   return [
-    gained > 0 && `at least ${countText(gained, 'row')} inserted between the planned keys may lack the change`,
+    gained > 0 && `at least ${countText(gained, 'row')} inserted between the planned keys after the start`,
     beyond?.rows &&
       `not in this job: ${beyond.isLowerBound ? 'at least ' : ''}${countText(beyond.rows, 'row')} inserted beyond the plan (${beyond.keys})`,
   ].filter((text) => typeof text === 'string');
@@ -67,14 +67,4 @@ export function proofText({ proof, sink, dryRun }: Pick<VerifyJson, 'proof' | 's
   if (dryRun) return 'none: a dry run';
   if (proof?.by === 'sink') return `confirmed by the ${sinkName({ sink })} at ${proof.at}`;
   return `acknowledged by workers${proof?.at ? ` until ${proof.at}` : ''}, not confirmed by a ${sinkName({ sink })}`;
-}
-
-const MOVING_KEY = 'the application changes during the job can be missed or processed twice';
-
-export function movingKeyText(column: string): string {
-  return `a row whose ${column} ${MOVING_KEY}; if it does change, choose the primary key as "key"`;
-}
-
-export function isMovingKey(text: string): boolean {
-  return text.includes(MOVING_KEY);
 }

@@ -7,6 +7,7 @@ import { hasCode } from '../../base/failures/expected-errors.ts';
 import { derivedId } from '../../base/ids/derived-id.ts';
 import type { Json } from '../../base/types.ts';
 import {
+  type Acceptance,
   answerIn,
   type CommandMark,
   type FenceAnswer,
@@ -37,7 +38,11 @@ const CANNOT_ASK = ['BAD_METADATA', 'BAD_OPTION', 'BAD_RANGE', 'BAD_REQUEST', 'U
  * @param known the jobs of the command, newest first
  * @throws PolarisError BAD_PLAN if the database cannot be reached
  */
-export async function askDatabase(invocation: Invocation, known: readonly JobJson[]): Promise<FenceAnswer | null> {
+export async function askDatabase(
+  invocation: Invocation,
+  known: readonly JobJson[],
+  accepts?: Acceptance,
+): Promise<FenceAnswer | null> {
   const { backend, engine, work } = invocation;
   const fields = work.request.metadata ?? {};
   const jobs = known.slice(0, JOBS_ASKED_MAX).map((job) => {
@@ -56,6 +61,7 @@ export async function askDatabase(invocation: Invocation, known: readonly JobJso
     statements: [fields['statement']].flat().filter((statement) => typeof statement === 'string'),
     takesTwin: work.isAmend || work.after !== undefined,
     jobs,
+    ...(accepts && { accepts }),
   };
   const given = Object.fromEntries(Object.entries(fields).filter(([field]) => PLACE_FIELDS.includes(field)));
   const metadata = { ...given, planned: { points: 'plain', ask: ask as Json } };

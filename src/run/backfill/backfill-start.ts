@@ -25,7 +25,16 @@ import type { Submission } from '../model/submission.ts';
 import type { Work } from '../model/work.ts';
 import { askDatabase, commandMarkOf } from './ask-database.ts';
 import { mayBeUnchanged, refuseUnfinished, tableOf } from './backfills.ts';
-import { chooseJob, hiddenError, isOf, olderError, refuseOutdated, shareText, twinError } from './database-jobs.ts';
+import {
+  acceptanceOf,
+  chooseJob,
+  hiddenError,
+  isOf,
+  olderError,
+  refuseOutdated,
+  shareText,
+  twinError,
+} from './database-jobs.ts';
 
 /** The jobs of a command, classified by the database that the command connects to. */
 export interface BackfillStatus {
@@ -77,6 +86,9 @@ export async function statusOf(invocation: Invocation, jobs: readonly JobJson[])
   else if (choice !== null && !work.isAmend) refuseOutdated(choice, answer);
   const chosen = choice?.kind === 'known' ? choice.job : undefined;
   if (chosen !== undefined) refuseReplaced(chosen, answer);
+  const accepts =
+    choice !== null && work.isAmend && !work.request.options?.dryRun ? acceptanceOf(choice, answer) : null;
+  if (accepts !== null) await askDatabase(invocation, all, accepts);
   const known = all.filter(
     (job) => isOf(database, job) || (runMarkOf(job) === null && (job === chosen || job.id === held?.job)),
   );

@@ -74,22 +74,9 @@ export async function catchUp(
  */
 function verdict(host: RunHost, jobs: readonly JobJson[]): boolean {
   const gained = jobs.reduce((sum, { sink }) => sum + (sink?.details?.gained ?? 0), 0);
-  if (gained > 0) {
+  if (gained > 0)
     host.notify(`Incomplete: ${BETWEEN_KEYS}, and at least ${countOf(gained)} may lack the change; check the table`);
-    return false;
-  }
-  const isLarge = jobs.some((job) => plannedOf(job).rows?.isExact === false && !plannedOf(job).rows?.census);
-  const mayHide = (job: JobJson, at: number) => job.sink?.details?.gained === undefined && hasGaps(job, jobs[at - 1]);
-  const doubt = isLarge ? 'the table is too large to count them' : 'it counts none, but deleted rows would hide them';
-  if (jobs.some(mayHide)) host.warn(`${BETWEEN_KEYS}; ${doubt}`);
-  return true;
-}
-
-/** Whether the plan of a round, or the step to it, leaves room for another key. */
-function hasGaps(job: JobJson, before: JobJson | undefined): boolean {
-  const { rows } = plannedOf(job);
-  const count = rows?.census?.count ?? (rows?.isExact ? rows.count : null);
-  return !rows?.isUnique || count !== rows.points || job.start !== (before?.end ?? job.start);
+  return gained === 0;
 }
 
 function roundAfter(job: JobJson, { adopted: _, formerKeys: __, ...work }: Work, { scope }: Backend): Work {

@@ -13,6 +13,7 @@
 import { PolarisError } from '../../base/errors.ts';
 import { nothingRan } from '../../client/rerun/driver.ts';
 import {
+  type Acceptance,
   type DatabaseMark,
   type FenceAnswer,
   isSameDatabase,
@@ -21,6 +22,7 @@ import {
 } from '../../protocol/api/backfill-run.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
+import { sinkProblem } from '../../state/model/sink-problem.ts';
 
 type Choice =
   | { readonly kind: 'known'; readonly job: JobJson }
@@ -82,6 +84,14 @@ export function refuseOutdated(choice: Exclude<Choice, { kind: 'new' }>, { outda
     `the table was created anew, emptied or rewritten since job ${job} began, and its fence was not`,
     `If the table was restored, ${AGAIN}. If it still has the changes of that job, as after ALTER TABLE, add --amend`,
   );
+}
+
+/** Returns what `--amend` accepts about the tables of the job. That is only what an earlier command would report. */
+export function acceptanceOf(choice: Choice, { outdated = [] }: FenceAnswer): Acceptance | null {
+  if (choice.kind === 'new') return null;
+  if (choice.kind === 'known' && sinkProblem(choice.job.sink) !== null) return { job: choice.job.id, what: 'loss' };
+  const job = choice.kind === 'known' ? choice.job.id : choice.recorded.job;
+  return outdated.includes(job) ? { job, what: 'rewrite' } : null;
 }
 
 /** Formats progress as a percentage, since the fence counts points, and the user thinks in rows. */

@@ -25,10 +25,14 @@ export interface LostFiles {
   readonly hasFailedSync: boolean;
 }
 
-/** @param again what the user passes to start from scratch */
-export function lostFilesText({ rows, hasFailedSync }: LostFiles, again: string): string {
+/** The parameters are what the user passes to start from scratch, and to accept the files. */
+export function lostFilesAdvice(again: string, amend: string): string {
+  return `${again} runs all rows, and once all are done, ${amend} accepts their files as they are`;
+}
+
+export function lostFilesText({ rows, hasFailedSync }: LostFiles, advice: string): string {
   const cause = hasFailedSync
     ? 'a sync failed, as on a full or faulty disk'
     : 'the machine went down before they were synced';
-  return `files written by ${rows} may be lost, since ${cause}; ${again} runs all rows`;
+  return `files written by ${rows} may be lost, since ${cause}; ${advice}`;
 }

@@ -11,7 +11,7 @@ import { CommitBarrier } from '../durability/commit-barrier.ts';
 import { createFileSyncer } from '../durability/file-syncer.ts';
 import type { LostFiles } from '../durability/lost-files.ts';
 import type { RunFolder } from './run-folder.ts';
-import { lostFilesOf, mayWriteFiles, storedLostPoints, UnsyncedRows } from './unsynced-rows.ts';
+import { acceptLostFiles, lostFilesOf, mayWriteFiles, storedLostPoints, UnsyncedRows } from './unsynced-rows.ts';
 
 export class GuardedLog {
   readonly #store: Store;
@@ -49,8 +49,12 @@ export class GuardedLog {
     this.#delayed = this.#barrier.pass().then(() => this.#store.write(batch, done));
   }
 
-  /** Syncs the files of the committed rows, and names those of a job that may be lost. It also works after `stop`. */
-  async lostFiles(job: string): Promise<LostFiles | null> {
+  /**
+   * Syncs the files of the committed rows, and names those of a job that may be lost. It also works after `stop`.
+   * @param isAccepted the user has accepted the recorded loss, which is then forgotten
+   */
+  async lostFiles(job: string, isAccepted: boolean): Promise<LostFiles | null> {
+    if (isAccepted) acceptLostFiles(this.#folder, this.#id, job);
     await this.#barrier?.flush();
     return lostFilesOf(this.#mark?.unstoredPointsOf(job) ?? storedLostPoints(this.#folder, this.#id, job));
   }

@@ -63,7 +63,7 @@ export interface OpenRun extends Pick<PrivateNode, 'drain' | 'closeKept' | 'star
   /** Opens another run, whose jobs this node can compare and reuse while `use` runs. No task of that run is granted. */
   withOther<T>(id: string, use: (client: RunClient) => Promise<T>): Promise<T>;
   /** Names the rows of a job whose files may be lost. It can still be called after `close`. */
-  lostFiles(job: string): Promise<LostFiles | null>;
+  lostFiles(job: string, isAccepted: boolean): Promise<LostFiles | null>;
   /** Drains the node and stops it, then cleans up old runs. */
   close(): Promise<void>;
   /** Closes the run and removes it. */

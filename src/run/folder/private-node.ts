@@ -71,7 +71,7 @@ export interface PrivateNode extends EarlierNode {
   drain(jobId: string, others?: Promise<void>): Promise<CutOff | null>;
   closeKept(): Promise<void>;
   /** Names the rows of a job whose files may be lost. It can still be called after `stop`. */
-  lostFiles(job: string): Promise<LostFiles | null>;
+  lostFiles(job: string, isAccepted: boolean): Promise<LostFiles | null>;
   /** @param last runs while the process still owns the run */
   stop(last?: (jobs: readonly JobJson[]) => void): Promise<void>;
 }
@@ -134,7 +134,7 @@ async function startOwned(host: RunHost, options: PrivateNodeOptions, ownership:
     return {
       ...{ holder, started, api: node.api, data, closeKept },
       jobs: () => jobsOf(node),
-      lostFiles: (job) => guarded.lostFiles(job),
+      lostFiles: (job, isAccepted) => guarded.lostFiles(job, isAccepted),
       startWork() {
         isGranting = true;
         node.wake();

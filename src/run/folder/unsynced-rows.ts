@@ -3,8 +3,8 @@
  *
  * `unsynced.json` has the boot id, and for each job the points that were not done when the last complete sync began. If
  * a node finds the mark of another boot, the done points among these may have lost their files. They move to
- * `lost-files.json`, and stay done: a row may have had other effects, so only the user repeats it. After a failed
- * sync, the same happens at once, also to the points in progress.
+ * `lost-files.json`, and the run does not succeed until the user repeats or accepts them. After a failed sync, the same
+ * happens at once, also to the points in progress.
  */
 import type { Range } from '../../base/types.ts';
 import { syncDirectory } from '../../raft/store/sync-mark.ts';
@@ -145,6 +145,12 @@ export function storedLostPoints(folder: RunFolder, id: string, job: string): Lo
 export function lostFilesOf({ ranges, reused, hasFailedSync }: LostPoints = { ranges: [] }): LostFiles | null {
   const rows = [...(ranges.length > 0 ? [rowsAtText(ranges)] : []), ...(reused ? [reused] : [])].join(' and ');
   return rows === '' ? null : { rows, hasFailedSync: hasFailedSync === true };
+}
+
+/** Leaves an empty entry, since a job without one would inherit the loss again. */
+export function acceptLostFiles(folder: RunFolder, id: string, job: string): void {
+  const jobs = folder.read(id, 'lost-files.json')?.jobs ?? {};
+  if (job in jobs) folder.write(id, 'lost-files.json', { jobs: { ...jobs, [job]: { ranges: [] } } });
 }
 
 interface JobInRun {

@@ -30,7 +30,7 @@ import {
   continuedText,
   cutShortNotes,
   KEY_ADVICE,
-  lostFilesWarning,
+  lostRowFilesText,
   OTHER_CREDENTIAL_NOTICE,
   proofText,
   type Replay,
@@ -168,8 +168,20 @@ export class LoopCall {
     settled.resolve();
     // The rest of an input that has not ended counts as one point, so that its job is not done.
     if (call.total === null && ledger.total > 0) run.addJob({ ...job, total: ledger.total + Number(!isComplete) });
-    this.#conclude(isComplete, ending?.isCutShort === true);
-    return isComplete;
+    const lost = this.#lostFilesText();
+    if (lost === null || !isComplete) this.#conclude(isComplete, ending?.isCutShort === true);
+    if (lost === null) return isComplete;
+    this.#context.notify(`Not verified: ${lost}`);
+    if (isComplete) this.#context.fail(new PolarisError('FAILED_RANGES', plainText(`${call.title}: ${lost}`)));
+    return false;
+  }
+
+  #lostFilesText(): string | null {
+    const rows = this.#ledger.lostFiles();
+    const isAccepted = this.#context.call.rerun === 'amend' && this.#ledger.answered.points === 0;
+    return rows.length === 0 || isAccepted
+      ? null
+      : lostRowFilesText(rows, this.#journal.hasFailedSync, this.#isAtMostOnce);
   }
 
   async receive(report: RowReport, body: Uint8Array): Promise<void> {
@@ -202,6 +214,7 @@ export class LoopCall {
     const { run, call, digests, send, notify } = this.#context;
     const journal = this.#journal;
     const ledger = this.#ledger;
+    if (!this.#isAtMostOnce) journal.dropLostAnswers();
     for (const [slot, { job, point }] of journal.claims)
       if (run.jobs?.isRetried(job, point)) journal.claims.delete(slot);
     for (const lines of call.total === null ? [] : blocksOf(digests)) {
@@ -440,8 +453,6 @@ export class LoopCall {
     else if (isNotable && !isCutShort)
       notify(proofText({ ...counts, total }, this.#job, repeatedCount, this.#describeReplay()));
     else if (isCutShort) for (const text of cutShortNotes(this.#describeReplay())) notify(text);
-    const lostFiles = this.#ledger.lostFiles();
-    if (lostFiles.length > 0) notify(lostFilesWarning(lostFiles, this.#journal.hasFailedSync));
   }
 
   #describeReplay(): Replay | null {

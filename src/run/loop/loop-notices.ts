@@ -10,7 +10,7 @@ import { MENTION_DEPTH, MENTION_FIELDS_MAX } from '../../client/loop/mentions.ts
 import { RERUN_VARIABLE } from '../../client/loop/protocol.ts';
 import { pointsOf } from '../../protocol/api/message-text.ts';
 import { countOf } from '../../protocol/api/point-names.ts';
-import { lostFilesText, rowsAtText } from '../durability/lost-files.ts';
+import { lostFilesAdvice, lostFilesText, rowsAtText } from '../durability/lost-files.ts';
 import { LOST } from './lost-effects.ts';
 import { CREDENTIAL } from './normalized-call.ts';
 import type { Change } from './previous-call.ts';
@@ -118,8 +118,11 @@ function differencesText(names: readonly string[], shown: number): string[] {
   ];
 }
 
-export function lostFilesWarning(rows: readonly Range[], hasFailedSync: boolean): string {
-  return `WARNING: ${lostFilesText({ rows: rowsAtText(rows), hasFailedSync }, `${RERUN_VARIABLE}=again`)}`;
+export function lostRowFilesText(rows: readonly Range[], hasFailedSync: boolean, isAtMostOnce: boolean): string {
+  const advice = isAtMostOnce
+    ? lostFilesAdvice(`${RERUN_VARIABLE}=again`, `${RERUN_VARIABLE}=amend`)
+    : 'the next run repeats these rows';
+  return lostFilesText({ rows: rowsAtText(rows), hasFailedSync }, advice);
 }
 
 export function stoppedText(counts: RowCounts, job: string, isAtMostOnce: boolean, replay: Replay | null): string {

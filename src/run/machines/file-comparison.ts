@@ -48,7 +48,6 @@ export class FileComparison {
   readonly #recordFile: string;
   readonly #job: JobFiles;
   readonly #signal: AbortSignal;
-  readonly #recordDiffering: (path: string) => Promise<unknown>;
   readonly #beganMs = Date.now();
   /** All workers ask for the same files, so each version of them is hashed once. */
   readonly #digests = new LRUCache<string, Promise<string>>({ max: LISTED_MAX });
@@ -59,20 +58,11 @@ export class FileComparison {
     digests: (paths) => digestsOf(paths, (path) => this.#digestOf(path)),
   };
 
-  /**
-   * @param signal ends the reading of large files
-   * @param recordDiffering stores a difference for the proof. If it rejects, the worker is refused.
-   */
-  constructor(
-    recordFile: string,
-    job: JobFiles,
-    signal: AbortSignal,
-    recordDiffering: (path: string) => Promise<unknown>,
-  ) {
+  /** @param signal ends the reading of large files */
+  constructor(recordFile: string, job: JobFiles, signal: AbortSignal) {
     this.#recordFile = recordFile;
     this.#job = job;
     this.#signal = signal;
-    this.#recordDiffering = recordDiffering;
   }
 
   /**
@@ -97,16 +87,8 @@ export class FileComparison {
     if (folder === 'own') return this.#compareCopy(there, use, warn);
     const needed = use.names.find(use.isMentioned);
     if (needed !== undefined) return `${lacksFolder(process.cwd())}, and the job may read ${needed}`;
-    const [missing] = use.names;
-    if (missing === undefined) return null;
-    if (!(await this.#tolerates(missing))) return difference(missing, MAY_READ, 'is missing there');
-    warn(`the files of ${process.cwd()} are missing there`);
+    if (use.names.length > 0) warn(`the files of ${process.cwd()} are missing there`);
     return null;
-  }
-
-  /** What a program opens cannot be observed, so a difference is accepted only once it is recorded for the proof. */
-  async #tolerates(path: string): Promise<boolean> {
-    return !this.#job.startsPrograms || (await this.#recordDiffering(path).catch(() => null)) !== null;
   }
 
   async #compareCopy(there: Disk, { names, isMentioned }: FolderUse, warn: (difference: string) => void) {
@@ -135,7 +117,6 @@ export class FileComparison {
       (await this.#compare(there, hidden, MAY_READ, { mayLack: true })) ??
       (await this.#compare(there, ['.'], MAY_READ, scope(isUnrelated)));
     if (further !== null) return further;
-    if (!(await this.#tolerates(other.path))) return difference(other.path, MAY_READ, other.how);
     warn(other.how === TOO_MANY ? `the folder ${TOO_MANY}` : `${other.path} ${other.how}`);
     return null;
   }

@@ -8,17 +8,14 @@ import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { abridgedList, headOf } from '../../base/text/cut-text.ts';
+import { abridgedList } from '../../base/text/cut-text.ts';
 import { withoutPasswords } from '../../base/text/passwords.ts';
 import type { JobId, NodeId } from '../../base/types.ts';
-import { plainText } from '../../protocol/api/message-text.ts';
-import { LABEL_VALUE_LENGTH_MAX } from '../../state/model/annotations.ts';
 import { OpenedRecord, openedDirOf, WITHOUT_ORIGINALS, watchOf } from '../../worker/jobhost/function/opened-record.ts';
 import { type OpenRun, openRun, type RunOptions } from '../folder/open-run.ts';
 import { RunFolder } from '../folder/run-folder.ts';
 import type { Machines } from '../model/backend.ts';
 import type { RunHost } from '../model/host.ts';
-import { DIFFERING_FILE_LABEL } from '../model/previous.ts';
 import { programFunctions } from '../versions/program-version.ts';
 import { PICKLE } from './channel.ts';
 import { FileComparison, type JobFiles } from './file-comparison.ts';
@@ -106,7 +103,7 @@ class RunMachines implements Machines {
   }
 
   async start(job: JobId, notify: (notice: string) => void): Promise<void> {
-    const [{ started, client }, { prefixes, worksHere }] = [this.#run, this.#options];
+    const [{ started }, { prefixes, worksHere }] = [this.#run, this.#options];
     const recordFile = join(this.#openedDir, job);
     const { files, ...setup } = await this.#setupOf(job, new OpenedRecord(recordFile));
     const unmet = worksHere ? unmetNeed(setup.needs) : null;
@@ -114,13 +111,11 @@ class RunMachines implements Machines {
     this.#worksHere = worksHere && unmet === null;
     // Drain the local worker. It had to join anyway, since that ends the session of a killed command.
     if (!this.#worksHere) await new Promise((done) => started.node.api.drainWorker(started.node.id, true, done));
-    const recordDiffering = (path: string): Promise<unknown> =>
-      client.label(job, { labels: { [DIFFERING_FILE_LABEL]: headOf(plainText(path), LABEL_VALUE_LENGTH_MAX) } });
     const options: MachineOptions = {
       started,
       setup,
       notify,
-      files: new FileComparison(recordFile, files, this.#ended.signal, recordDiffering),
+      files: new FileComparison(recordFile, files, this.#ended.signal),
       pickleFile: join(this.#directory, PICKLE),
       newId: (name) => this.#newId(name),
       changed: () => this.#changed(),

@@ -63,7 +63,7 @@ export interface Engine {
   /** Lets persistent Python processes and programs exit after a local job has ended. */
   closeKept?(): Promise<void>;
   /** Names the rows of a local job whose files may be lost. Call it after `finish`. */
-  lostFiles?(id: string): Promise<LostFiles | null>;
+  lostFiles?(id: string, isAccepted: boolean): Promise<LostFiles | null>;
   /**
    * Ends this command's work on the job. Returns the job if it has stopped, and null if it continues without the
    * command.
@@ -80,8 +80,6 @@ export interface Start {
   readonly how: 'new' | 'continued' | 'stored';
   /** Failed points that run again. */
   readonly retried: number;
-  /** The database of a backfill would not show that its table was emptied since the job began. */
-  readonly hidesTruncate?: boolean;
   /** The job whose done rows the command keeps, and how the command differs from it. */
   readonly kept?: Pick<RunJob, 'json' | 'changes'> | undefined;
 }

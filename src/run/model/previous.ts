@@ -27,11 +27,6 @@ export const COMMAND_LABEL = 'polaris-command';
 export const DONE_BEFORE_LABEL = 'polaris-done-before';
 /** Marks a job whose reused rows may have run twice before it, which its own count of repeats leaves out. */
 export const REPEATED_BEFORE_LABEL = 'polaris-repeated-before';
-/**
- * Label with the path of a file that differed on a machine of `--on`. The job does not mention the file, but its
- * programs may have read it.
- */
-export const DIFFERING_FILE_LABEL = 'polaris-differing-file';
 /** Names the fields, such as `command`, that had other values when an earlier job did rows that this one has kept. */
 export const OTHER_FIELDS_LABEL = 'polaris-other-fields';
 /** Names the code, files and fields whose change was accepted for the done rows (kept-changes.ts). */

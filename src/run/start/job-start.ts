@@ -18,12 +18,11 @@ import type { Facts, Keep, Reuse, StartOver } from '../../client/rerun/facts.ts'
 import { withNewestJob } from '../../client/rerun/named-run.ts';
 import { isWanted, plan } from '../../client/rerun/planner.ts';
 import { jobAfter, needsWork } from '../../client/rerun/previous-job.ts';
-import { plannedOf } from '../../protocol/api/backfill-run.ts';
 import { defaultOptions } from '../../protocol/api/default-options.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { doneText } from '../../protocol/api/message-text.ts';
 import { withMissingData } from '../../protocol/api/restored-jobs.ts';
-import { isEarlierProgress, isMovingKey } from '../../protocol/api/sink-text.ts';
+import { isEarlierProgress } from '../../protocol/api/sink-text.ts';
 import { commandMarkOf } from '../backfill/ask-database.ts';
 import {
   type BackfillStatus,
@@ -139,11 +138,10 @@ async function act(
   const starting = needsInput
     ? withRequest(engine, { ...work, request: newRequest }, driveWith)
     : driveWith(work.request);
-  const start = await starting.catch((thrown: unknown) => {
+  return starting.catch((thrown: unknown) => {
     const previous = [facts.own ?? [], facts.otherRows].flat().map(({ json }) => json);
     throw withMissingData(thrown, previous);
   });
-  return { ...start, hidesTruncate: start.how !== 'new' && status.answer?.hidesTruncate === true };
 }
 
 function explainNewJob(host: RunHost, decision: NewJob, facts: Facts<RunJob>, request: Submission): void {
@@ -200,7 +198,7 @@ async function replaceJobs(
   const job = await withNewId(invocation, status, (id) =>
     submitJob(invocation, decision, { ...withRunMark(invocation, status, id, request), id }),
   );
-  host.forwardWarnings({ warnings: earlyWarnings(job) });
+  host.forwardWarnings(job);
   await cancelOpen(
     host,
     engine.client,
@@ -208,13 +206,6 @@ async function replaceJobs(
   );
   if (lost !== null) return takenOver(invocation, job, lost);
   return { job, how: 'new', retried: 0, kept: decision.action === 'reuse' ? decision.reason.job : undefined };
-}
-
-/** Leaves out the warning about a moving key if the last line will have it, where it qualifies the proof. */
-function earlyWarnings(job: JobJson & { readonly warnings?: readonly string[] }): readonly string[] {
-  const { dryRun, delivery } = job.options;
-  const isInProof = !dryRun && (delivery === 'exactly-once' || plannedOf(job).warning !== undefined);
-  return job.warnings?.filter((text) => !(isInProof && isMovingKey(text))) ?? [];
 }
 
 /** Returns the jobs of the command, newest first. */

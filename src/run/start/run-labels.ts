@@ -15,7 +15,6 @@ import { DEFAULT_ATTEMPTS_LABEL } from '../../state/model/avoided-workers.ts';
 import { differencesOf, namesOf, needsConsent } from '../model/amendments.ts';
 import type { Invocation } from '../model/backend.ts';
 import {
-  DIFFERING_FILE_LABEL,
   FUNCTIONS_LABEL,
   INPUT_LABEL,
   OTHER_FIELDS_LABEL,
@@ -42,9 +41,7 @@ export function withOwnLabels(
 ): Submission {
   const { source } = invocation.work;
   const program = programLabel(invocation, reused);
-  const differing = reused?.labels[DIFFERING_FILE_LABEL];
   const own = {
-    ...(differing !== undefined && { [DIFFERING_FILE_LABEL]: differing }),
     ...(source !== null && { [INPUT_LABEL]: source }),
     ...program,
     ...functionsLabel(invocation),

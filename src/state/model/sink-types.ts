@@ -14,7 +14,7 @@ export const LOST_BY_SINK = 'lost by the sink';
 export const DETAILED_STATEMENTS_MAX = 64;
 export const KEYS_LENGTH_MAX = 200;
 
-/** Additional information from the database of a backfill. It is used only for display. */
+/** Additional information from the database of a backfill. Only `warning` affects the job. */
 export interface SinkDetails {
   /** The rows that each of several statements has changed. They add up to `changed`. */
   readonly statements?: readonly number[] | undefined;
@@ -26,7 +26,7 @@ export interface SinkDetails {
   readonly gained?: number | undefined;
   /** True if the statements do not show how many rows were read and not written. */
   readonly isUnwrittenUnknown?: boolean | undefined;
-  /** This says why the result can be wrong. It replaces the warning of the plan. */
+  /** Says what is wrong with the result. A job with this finding does not succeed (sink-problem.ts). */
   readonly warning?: string | undefined;
 }
 

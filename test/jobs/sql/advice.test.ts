@@ -357,11 +357,11 @@ describe('on PostgreSQL', needs('postgres'), () => {
     }
   });
 
-  test('a qualified column without an index gets a warning', async () => {
+  test('a qualified column without an index is refused', async () => {
     await db.query(`${CREATE}; ALTER TABLE buyers ADD total int; UPDATE orders SET total = id`);
-    const warnings: string[] = [];
-    await submit('UPDATE orders o SET n = 1 FROM buyers b WHERE b.customer = o.customer AND {o.total}', warnings);
-    expect(warnings).toContainEqual(expect.stringContaining('has the range on total, but the batches go by'));
+    const statement = 'UPDATE orders o SET n = 1 FROM buyers b WHERE b.customer = o.customer AND {o.total}';
+    await expect(submit(statement)).rejects.toThrow('has the range on total, but the batches go by');
+    await submit({ statement, allow: ['range'] });
   });
 
   test('only one BEGIN and COMMIT around all statements is accepted', async () => {

@@ -364,9 +364,7 @@ describeEach(SERVERS, (server) => {
       warn,
     };
     await new SqlPlan().preflight(job as never);
-    expect(warn).toHaveBeenCalledWith(
-      expect.stringMatching(/\.body between the read and the write may be overwritten/),
-    );
+    expect(warn).toHaveBeenCalledWith(expect.stringMatching(/\.body without comparing it to what it has read/));
   });
 
   test('a lost connection and a locked row cost no second call', async () => {

@@ -333,10 +333,8 @@ describeEach(SERVERS, (server) => {
     expect(await verdict(job(`INSERT INTO archive SELECT * ${old}; DELETE ${old}`))).toMatch(/^refused.*another time/);
   });
 
-  test('a key that the application may move gets a warning, unless that is allowed', onceInGate, async () => {
-    const metadata = job('UPDATE orders SET n = 1 WHERE {customer}', { key: 'customer' });
-    expect(await verdict(metadata)).toMatch(/^a row whose customer the application changes/);
-    expect(await verdict({ ...metadata, allow: ['moving-key'] })).toBe('');
+  test('a key that the application may move is accepted', onceInGate, async () => {
+    expect(await verdict(job('UPDATE orders SET n = 1 WHERE {customer}', { key: 'customer' }))).toBe('');
   });
 
   test.each(["it's; -- :end ? $1 é", String.raw`C:\'dir\ 😀`])('the parameter %s stays a text', async (text) => {

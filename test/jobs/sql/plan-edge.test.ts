@@ -76,14 +76,14 @@ for (const server of SERVERS) {
       expect(await inspect(job, checked)).toEqual({ beyond: expect.anything(), gained: 0 });
     });
 
-    test('a new row between the planned keys is not missed if the check selects none, but is named', async () => {
+    test('a new row between the planned keys is not missed if the check selects none', async () => {
       const check = 'SELECT id FROM t WHERE id >= :start AND id < :end AND n = 0';
       const [job, plan] = [randomUUID(), await planLease({ ...(await create('int', ['1', '5'])), check })];
       await runLease({ ...plan, job });
       await insert(['2']);
       expect((await inspect(job, plan))?.gained).toBe(1);
       await db.query('UPDATE t SET n = 1');
-      expect(await inspect(job, plan)).toMatchObject({ gained: 0, warning: expect.stringContaining('1 row inserted') });
+      expect(await inspect(job, plan)).toEqual({ beyond: expect.anything(), gained: 0 });
     });
 
     test('the rows that a job deletes do not hide a new one', async () => {

@@ -75,8 +75,8 @@ describeEach(SERVERS, (server) => {
     } catch (thrown) {
       return `refused: ${errorText(thrown)}`;
     }
-    // The test servers do not sync, and meaning.test.ts has the warning about a key that may move.
-    const others = warnings.filter((text) => !/^(a crash of the server|a row whose)/.test(text));
+    // The test servers do not sync.
+    const others = warnings.filter((text) => !/^the server (confirms|is slow)/.test(text));
     return others.length === 0 ? 'accepted' : `warned: ${others.join('; ')}`;
   }
 
@@ -278,7 +278,7 @@ describeEach(SERVERS, (server) => {
     await other.query('UPDATE rough SET n = 1 WHERE place = 800');
     expect(await verdict(statement, { table: 'rough' }).finally(() => other.close())).toBe('accepted');
     const allBad = `UPDATE rough SET n = 9 WHERE ${RANGE}`;
-    expect(await verdict(allBad, { table: 'rough' })).toMatch(/^warned: no trial of the job was complete/);
+    expect(await verdict(allBad, { table: 'rough' })).toBe('accepted');
   });
 
   test('a statement that reaches all rows is ended at its first', async () => {

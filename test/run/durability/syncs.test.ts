@@ -2,17 +2,20 @@
 /** Real processes write files, and a script takes the place of `sync`. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { PROGRAM } from '../../../chaos/cluster.ts';
 import { createFileSyncer } from '../../../src/run/durability/file-syncer.ts';
 import { RunFolder } from '../../../src/run/folder/run-folder.ts';
 import { needs } from '../../support/needs.ts';
 import { testDirectory } from '../../support/test-directory.ts';
-import { lastLine, writeScript } from '../calls.ts';
+import { Call, lastLine, writeScript } from '../calls.ts';
 import { polarisIn } from '../in-process.ts';
 
 const DETECTOR = new URL('../../../src/run/durability/write-detector.ts', import.meta.url);
+const PYTHON_PACKAGE = fileURLToPath(new URL('../../../src/client/python', import.meta.url));
 const COUNTED = needs('/proc', 'counted writes');
 
 test('a sync runs only after a write, and does not answer for the writes after its start', COUNTED, async () => {
@@ -75,35 +78,84 @@ test('after a reboot, the last line names the rows that were committed without a
   const program = 'echo {} >> calls && echo > out-{}';
   const run = async (stdin: string, sync: string) => {
     const words = ['run', '-j', '1', '--reuse', '--', program];
-    return lastLine((await polarisIn(dir, words, { stdin, env: { _POLARIS_SYNC: sync } })).stderr);
+    const { exit, stderr } = await polarisIn(dir, words, { stdin, env: { _POLARIS_SYNC: sync } });
+    return `${exit} ${lastLine(stderr)}`;
   };
   await run('a\nb\n', 'true');
   const folder = new RunFolder(dir);
   // On a slow machine, the first run may have given up on its last sync.
   for (const id of folder.ids()) folder.remove(id, 'unsynced.json');
-  expect(await run('a\nb\nc\n', 'false')).not.toContain('may be lost');
+  expect(await run('a\nb\nc\n', 'false')).toMatch(/^0 Verified/);
   for (const id of folder.ids()) {
     const mark = folder.read(id, 'unsynced.json');
     if (mark !== null) folder.write(id, 'unsynced.json', { ...mark, boot: 'earlier' });
   }
-  expect(await run('a\nb\nc\n', 'true')).toMatch(/the rows 2 \(counted from 0\) may be lost.*--again/);
-  expect(await run('d\na\nb\nc\n', 'true')).toMatch(/the rows 2 \(counted from 0\) of job \S+ may be lost/);
+  expect(await run('a\nb\nc\n', 'true')).toMatch(
+    /^3 Not verified.* the rows 2 \(counted from 0\) may be lost.*--again/,
+  );
+  expect(await run('d\na\nb\nc\n', 'true')).toMatch(/^3 .* the rows 2 \(counted from 0\) of job \S+ may be lost/);
   expect(readFileSync(join(dir, 'calls'), 'utf8')).toBe('a\nb\nc\nd\n');
 });
 
-test('a sync that fails once is named in the last line of this run and of the next', COUNTED, async () => {
-  const dir = testDirectory();
+/** Returns a `sync` that fails once, when the row b has written its file. */
+function failingSync(dir: string): string {
   const error = "sync: error syncing '.': No space left on device";
-  const sync = writeScript(
-    dir,
-    'sync',
-    `cd ${dir}; [ -e out-b ] && mkdir failed || exit 0; echo "${error}" >&2; exit 1`,
-  );
-  const run = async () => {
-    const options = { stdin: 'a\nb\n', env: { _POLARIS_SYNC: sync } };
-    const { exit, stderr } = await polarisIn(dir, ['run', '-j', '1', '--', 'echo > out-{}'], options);
+  return writeScript(dir, 'sync', `cd ${dir}; [ -e out-b ] && mkdir failed || exit 0; echo "${error}" >&2; exit 1`);
+}
+
+test('a sync that fails once fails this run and the next, until its files are accepted', COUNTED, async () => {
+  const dir = testDirectory();
+  const options = { stdin: 'a\nb\n', env: { _POLARIS_SYNC: failingSync(dir) } };
+  const run = async (...flags: readonly string[]) => {
+    const { exit, stderr } = await polarisIn(dir, ['run', '-j', '1', ...flags, '--', 'echo > out-{}'], options);
     return `${exit} ${lastLine(stderr)}`;
   };
   for (const line of [await run(), await run()])
-    expect(line).toMatch(/^0 Verified.* the rows (1|0:2) \(counted from 0\) may be lost, since a sync failed/);
+    expect(line).toMatch(/^3 Not verified.* the rows (1|0:2) \(counted from 0\) may be lost, since a sync failed/);
+  for (const line of [await run('--amend'), await run()]) expect(line).toMatch(/^0 Verified/);
 });
+
+test('a loop fails after a failed sync, and its next run repeats the rows at risk', COUNTED, async () => {
+  const dir = testDirectory();
+  writeFileSync(
+    join(dir, 'loop.mjs'),
+    `import { execSync } from 'node:child_process';
+    import { map } from ${JSON.stringify(join(PROGRAM, '../../src/index.js'))};
+    await map(['a', 'b'], (row) => void execSync('echo >> out-' + row), { concurrency: 1 });`,
+  );
+  const words = ['env', `_POLARIS_SYNC=${failingSync(dir)}`, process.execPath, 'loop.mjs'];
+  const stderr = expect.stringMatching(/Not verified: .*since a sync failed.*the next run repeats these rows/);
+  expect(await new Call(dir, words).ended).toMatchObject({ exit: 1, stderr });
+  expect(await new Call(dir, words).ended).toMatchObject({ exit: 0, stderr: expect.stringContaining('ran again') });
+  expect(readFileSync(join(dir, 'out-b'), 'utf8')).toBe('\n\n');
+});
+
+test.for([
+  ['map', 'polarisd.map(write, "ab", amend=len(sys.argv) > 1)', ['amend']],
+  ['resumable', 'polarisd.resumable(ThreadPoolExecutor(1)).map(write, "ab")', []],
+] as const)(
+  "Python's %s raises after a failed sync",
+  needs('/proc', 'counted writes', 'python3'),
+  async ([, call, words]) => {
+    const dir = testDirectory();
+    writeFileSync(
+      join(dir, 'script.py'),
+      `import subprocess, sys, polarisd
+from concurrent.futures import ThreadPoolExecutor
+def write(row):
+    subprocess.run(["sh", "-c", "echo > out-" + row])
+if __name__ == "__main__":
+    list(${call})`,
+    );
+    writeScript(dir, 'polaris', `exec ${process.execPath} ${PROGRAM} "$@"`);
+    const variables = [
+      `_POLARIS_SYNC=${failingSync(dir)}`,
+      `PYTHONPATH=${PYTHON_PACKAGE}`,
+      `POLARIS_PROGRAM=${PROGRAM}`,
+    ];
+    const script = ['env', ...variables, 'python3', 'script.py'];
+    const stderr = expect.stringMatching(/FAILED_RANGES.*may be lost, since a sync failed/);
+    expect(await new Call(dir, script).ended).toMatchObject({ exit: 1, stderr });
+    expect(await new Call(dir, [...script, ...words]).ended).toMatchObject({ exit: 0 });
+  },
+);

@@ -164,27 +164,6 @@ test(
   },
 );
 
-test(
-  'the proof names a differing file that a program may have read, also in later commands',
-  nightly(needs('mount')),
-  async () => {
-    const { run, write, dir, elsewhere } = project();
-    write('notes.txt', 'new');
-    const stale = onlyOn(elsewhere(`mkdir ${dir}; printf old > ${dir}/notes.txt`));
-    const command = ['--', 'cat $(echo txt.seton | rev); echo'];
-    const stderr = expect.stringMatching(/Verified.*; not checked: .* such as notes\.txt/);
-    expect(await run([...stale, ...command], 'a\n').ended).toMatchObject({ stdout: 'olda\n', stderr });
-    expect(await run(command, 'a\n').ended).toMatchObject({ stdout: 'olda\n', stderr });
-    expect(await run(['--reuse', ...command], 'a\nb\n').ended).toMatchObject({ stdout: 'olda\nnewb\n', stderr });
-    const again = await run(['--again', ...command], 'a\nb\n').ended;
-    expect(again).toMatchObject({ stdout: 'newa\nnewb\n', stderr: expect.not.stringContaining('not checked') });
-    const sent = await run([...stale, '--code', '.', ...command], 'c\n').ended;
-    expect(sent).toMatchObject({ stdout: 'newc\n', stderr: expect.not.stringContaining('not checked') });
-    const lacking = run([...onlyOn(elsewhere()), '--', 'cat $(echo txt.seton | rev) || echo'], 'a\n');
-    expect(await lacking.ended).toMatchObject({ stdout: 'a\n', stderr });
-  },
-);
-
 test('a missing home and a banner that looks like a prompt are no obstacle', nightly(), async () => {
   const { run, bin, write } = project();
   write('homeless.cjs', "require('os').homedir = () => { throw new Error('uv_os_homedir returned ENOENT'); };");

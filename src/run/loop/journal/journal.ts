@@ -32,7 +32,7 @@ export type Entry =
   | { readonly type: 'begun-elsewhere'; readonly slots: readonly RangeJson[] }
   /** A sync has failed, or these answers were copied from a journal in which their files may be lost. */
   | { readonly type: 'lost-files'; readonly slots: readonly RangeJson[]; readonly hasFailedSync?: boolean }
-  /** These answers belong to a completed invocation of the script, and are not replayed. */
+  /** These answers are not replayed: they belong to a completed invocation of the script, or have lost their files. */
   | { readonly type: 'dropped'; readonly slots: readonly RangeJson[] }
   /** The answers up to this position survive a reboot. With `synced`, so do the files of their rows. */
   | { readonly type: 'committed' | 'synced'; readonly end: number }
@@ -151,6 +151,14 @@ export class Journal {
     this.file.append({ type: 'lost-files', slots: all, hasFailedSync: true });
   }
 
+  /** Drops the answers whose files may be lost, so that their rows run again. */
+  dropLostAnswers(): void {
+    const slots = this.lostFiles.ranges.map(({ start, end }) => [start, end] as const);
+    if (slots.length === 0) return;
+    this.file.append({ type: 'dropped', slots });
+    this.#drop(slots);
+  }
+
   isDone(slot: number): boolean {
     return this.#positions.get(slot) > 0;
   }
@@ -209,7 +217,7 @@ export class Journal {
           this.hasFailedSync ||= entry.hasFailedSync === true;
           break;
         case 'dropped':
-          for (const dropped of rowsOf(entry.slots)) this.#dropAnswer(dropped);
+          this.#drop(entry.slots);
           break;
         case 'claimed':
           for (const [at, slot] of [...rowsOf(entry.slots)].entries())
@@ -267,6 +275,11 @@ export class Journal {
       else for (const slot of rowsOf(slots)) this.#dropAnswer(slot);
     }
     this.ends.synced = this.ends.answered;
+  }
+
+  #drop(slots: readonly RangeJson[]): void {
+    for (const slot of rowsOf(slots)) this.#dropAnswer(slot);
+    for (const range of slots) this.lostFiles.subtract(...range);
   }
 
   #dropAnswer(slot: number): void {

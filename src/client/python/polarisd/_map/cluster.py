@@ -128,6 +128,10 @@ class Cluster(Backend):
         is_unnamed = not (names or self._has_other_credential or self.call.has_code_of(job) or differences.differing_values(job, self.call.code.values))
         return list(dict.fromkeys([*names, *["value in the script"] * is_unnamed, *differences.overlooked_names(job)]))
 
+    def lost_files(self, id: str) -> PolarisError | None:
+        """Returns the error for rows whose files were not synced. Only a local run syncs them."""
+        return None
+
     def say_last_line(self) -> None:
         values = [] if self._kept is None else differences.differing_values(self._kept, self.call.code.values)
         names = list(dict.fromkeys([*["credential"] * self._has_other_credential, *values, *self._overlooked]))

@@ -253,6 +253,12 @@ class Folder(Cluster):
             self.client.cancel(other["id"])
         return job
 
+    def lost_files(self, id: str) -> PolarisError | None:
+        # While rows still run, `amend` is about another change, and the user may not have seen the loss yet.
+        is_accepted = bool(self.call.amend) and self.found is not None and self.found["state"] == "done"
+        text = self._child.ask("lost-files", {"jobId": id, "isAccepted": is_accepted})
+        return None if text is None else PolarisError("FAILED_RANGES", text)
+
     def close(self, *, at_once: bool) -> None:
         self._is_closed = True
         if at_once:

@@ -73,9 +73,10 @@ def _read(session: Session, reader: object, left: int, return_exceptions: bool) 
             # A reader such as `zip` never asks for the end.
             if left == 0:
                 session.is_complete = True
+                lost = session._backend.lost_files(session._id)
                 session.leave(reader)
-                if session._backend.mixed is not None:
-                    raise session._backend.mixed
+                if (error := session._backend.mixed or lost) is not None:
+                    raise error
             yield from page
     finally:
         session.leave(reader)

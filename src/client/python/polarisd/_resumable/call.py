@@ -182,6 +182,9 @@ class Call:
                     is_settled = self._is_exhausted and self.left == 0
                     if is_settled and len(outcomes) <= 1:
                         recorder.wait_closed()
+                        # The node reports lost files when the call closes.
+                        if isinstance(self._error, PolarisError) and self._error.code == "FAILED_RANGES":
+                            raise self._error
                     if is_there():
                         outcome = outcomes.pop(self.read_count) if is_ordered else outcomes.popitem(last=False)[1]
                         self.read_count += len(outcome.values)
