@@ -28,7 +28,7 @@ const RULES = [
   ['a spot check removes the run of its loop', FORGETS, 'loop-run.ts', 'kept.length === 0', 'kept.length >= 0', SPOT_CHECKS],
   ['the rows of a spot check are not counted', UNDERSTATES, 'journal/overlap.ts', 'overlap.knownCount === 0', 'overlap.knownCount >= 0', SPOT_CHECKS],
   ['only amend finds a loop that is set aside', TWICE, 'adopt-records.ts', 'if (isAtMostOnce && isOwed) return true;', '', starts('at-most-once rows that are set aside are found without amend')],
-  ['a lazy spot check keeps its own rows', STALE, 'journal/journal.ts', 'this.#dropAnswer(dropped)', 'void dropped', starts('a lazy start that has ended keeps none of its own rows')],
+  ['a lazy spot check keeps its own rows', STALE, 'journal/journal.ts', 'this.#drop(entry.slots);', ';', starts('a lazy start that has ended keeps none of its own rows')],
   ['an expired loop leaves no tombstone', TWICE, 'tombstones.ts', 'sample.length > 0', 'false', starts('an at-most-once record that expires leaves a tombstone')],
   ['a loop is found by its absolute path', FORGETS, 'loop-run.ts', 'words.map(localPath)', 'words', starts('a run continues after its folder has moved')],
   ['a notebook repeats a corrected mailing', TWICE, 'find-record.ts', ' || wouldRepeat', '', starts('corrected and added at-most-once rows need a choice')],

@@ -32,7 +32,7 @@ const RULES = [
   ['waiting for syncs has no budget', 'A busy disk stalls the job.', 'run/durability/commit-barrier.ts', ' - (performance.now() - now)', '', BUDGET],
   ['a running sync answers later requests', SILENT, 'run/durability/file-syncer.ts', 'return this.sync();', 'return true;', WRITES],
   ['reuse forgets lost files', SILENT, 'run/folder/open-run.ts', '[id, ...othersStopped.keys()]', '[]', NAMED],
-  ['an uncommitted answer survives a reboot', SILENT, 'run/loop/journal/journal.ts', 'this.#dropAnswer(slot);', ';', LOOP],
+  ['an uncommitted answer survives a reboot', SILENT, 'run/loop/journal/journal.ts', 'else for (const slot of rowsOf(slots)) this.#dropAnswer(slot);', '', LOOP],
   ['a reboot drops a committed answer', 'A done row runs again unasked.', 'run/loop/journal/journal.ts', ' || end <= this.ends.committed', '', LOOP],
   ['another boot id proves an owner dead', 'A live run on a host of the same name is stopped.', 'run/folder/claim-run.ts', 'Date.now() - 1_000 * uptime()', 'Infinity', OWNER],
   ['a late request proves a runner alive', 'A restarted runner exits.', 'leader/name-conflicts.ts', 'refusedAt + LATE_REQUEST_MS', 'refusedAt', RUNNER],

@@ -64,8 +64,6 @@ export async function inspectFence(job: InspectedJob<SqlMetadata>): Promise<Sink
       throw thrown;
     });
     const unflushed = isFinal ? await session.flush() : null;
-    // The server will sync its log, so the job waits for that.
-    if (unflushed?.isPending) throw databaseAway(settings.address, new Error(unflushed.why));
     // The details are optional: the fence confirms the job even if its table is locked or gone.
     const ofTable = await tableDetails(session, settings, job, contents).catch((thrown) => {
       if (isFinal) log(`the rows beyond the plan were not counted: ${errorText(thrown)}`);
@@ -74,8 +72,9 @@ export async function inspectFence(job: InspectedJob<SqlMetadata>): Promise<Sink
     const ended = { counts: countsOf(settings, contents), isWhole: open === undefined };
     const findings = isFinal
       ? [
-          await replacedTables(session, settings, { id, fence }, ended),
           ofTable?.warning,
+          await replacedTables(session, settings, { id, fence }, ended),
+          unflushed?.isPending && `the last commits are not yet on disk: ${unflushed.why}`,
           await otherResult(session, settings, metadata),
         ]
       : [];

@@ -34,7 +34,7 @@ export async function checkDurability({ session, warn }: Subject): Promise<void>
   if (unflushed === null) return;
   warn(
     unflushed.isPending
-      ? `the server is slow to sync its log, which delays the end of an exactly-once job: ${unflushed.why}`
+      ? `an exactly-once job succeeds only if its commits are on disk at its end: ${unflushed.why}`
       : `the server confirms commits before they are on disk: ${unflushed.why}`,
   );
 }

@@ -76,7 +76,7 @@ describeEach(SERVERS, (server) => {
       return `refused: ${errorText(thrown)}`;
     }
     // The test servers do not sync.
-    const others = warnings.filter((text) => !/^the server (confirms|is slow)/.test(text));
+    const others = warnings.filter((text) => !text.includes('are on disk'));
     return others.length === 0 ? 'accepted' : `warned: ${others.join('; ')}`;
   }
 

@@ -148,11 +148,7 @@ if __name__ == "__main__":
     list(${call})`,
     );
     writeScript(dir, 'polaris', `exec ${process.execPath} ${PROGRAM} "$@"`);
-    const variables = [
-      `_POLARIS_SYNC=${failingSync(dir)}`,
-      `PYTHONPATH=${PYTHON_PACKAGE}`,
-      `POLARIS_PROGRAM=${PROGRAM}`,
-    ];
+    const variables = [`_POLARIS_SYNC=${failingSync(dir)}`, `PYTHONPATH=${PYTHON_PACKAGE}`];
     const script = ['env', ...variables, 'python3', 'script.py'];
     const stderr = expect.stringMatching(/FAILED_RANGES.*may be lost, since a sync failed/);
     expect(await new Call(dir, script).ended).toMatchObject({ exit: 1, stderr });
