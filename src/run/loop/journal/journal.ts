@@ -279,7 +279,7 @@ export class Journal {
 
   #drop(slots: readonly RangeJson[]): void {
     for (const slot of rowsOf(slots)) this.#dropAnswer(slot);
-    for (const range of slots) this.lostFiles.subtract(...range);
+    for (const [start, end] of slots) if (start < end) this.lostFiles.subtract(start, end);
   }
 
   #dropAnswer(slot: number): void {
