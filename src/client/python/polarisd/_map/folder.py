@@ -256,8 +256,11 @@ class Folder(Cluster):
     def lost_files(self, id: str) -> PolarisError | None:
         # While rows still run, `amend` is about another change, and the user may not have seen the loss yet.
         is_accepted = bool(self.call.amend) and self.found is not None and self.found["state"] == "done"
-        text = self._child.ask("lost-files", {"jobId": id, "isAccepted": is_accepted})
-        return None if text is None else PolarisError("FAILED_RANGES", text)
+        # The answers are complete even if the node has just ended.
+        with suppress(PolarisError):
+            if (text := self._child.ask("lost-files", {"jobId": id, "isAccepted": is_accepted})) is not None:
+                return PolarisError("FAILED_RANGES", text)
+        return None
 
     def close(self, *, at_once: bool) -> None:
         self._is_closed = True
