@@ -14,6 +14,7 @@ test.each<[string, Partial<EndFacts>, boolean]>([
   ['an uncertain point', { progress: { uncertain: 1 } }, false],
   ['a skipped row', { partitions: { skipped: 1 } }, false],
   ['a row without a time', { dropped: { late: 0, untimed: 1 } }, false],
+  ['a wrong row in its sink', { sink: { details: { warning: 'the check now selects 1 row' } } }, false],
   ['a refused emit', { doubts: [{ kind: 'emit', text: 'rows were refused' }] }, false],
 ])('the success of a job that is done with %s follows from its flaws', (_, facts, expected) => {
   expect(hasSucceeded({ ...DONE, ...facts })).toBe(expected);

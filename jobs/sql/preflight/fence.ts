@@ -30,8 +30,13 @@ export function checkFence(subject: Subject): Promise<void> {
 }
 
 export async function checkDurability({ session, warn }: Subject): Promise<void> {
-  const why = await session.flush();
-  if (why !== null) warn(`a crash of the server can undo the last batches, also after the job is done: ${why}`);
+  const unflushed = await session.flush();
+  if (unflushed === null) return;
+  warn(
+    unflushed.isPending
+      ? `an exactly-once job succeeds only if its commits are on disk at its end: ${unflushed.why}`
+      : `the server confirms commits before they are on disk: ${unflushed.why}`,
+  );
 }
 
 async function checkPostgres(subject: Subject): Promise<void> {

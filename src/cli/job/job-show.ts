@@ -7,7 +7,6 @@ import { rangeText } from '../../base/text/range-text.ts';
 import { avoidedWorkerText } from '../../protocol/api/avoided-workers.ts';
 import { backlogText } from '../../protocol/api/backlog-text.ts';
 import { codeChangeText, shortVersion } from '../../protocol/api/code.ts';
-import { droppedText } from '../../protocol/api/dropped-text.ts';
 import { earlyEndText } from '../../protocol/api/early-end-text.ts';
 import { undeliveredText } from '../../protocol/api/job-findings.ts';
 import { summaryOf } from '../../protocol/api/job-summary.ts';
@@ -19,6 +18,7 @@ import { renderSettings } from '../../protocol/api/settings-text.ts';
 import { changedText, newRowsTexts, noChangeWarning, sinkName } from '../../protocol/api/sink-text.ts';
 import { spendingText } from '../../protocol/api/spending-text.ts';
 import { ANSWER_OPTIONS, type CliCommand, clientOf, JOB_ID, positionalOf, wantsJson } from '../terminal/command.ts';
+import { flawFields } from '../terminal/end-lines.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import { type CliClient, type CliIo, colours, hint, withHintedReason } from '../terminal/io.ts';
 import { errorsText, nextSteps, trialText } from '../terminal/job-explanation.ts';
@@ -202,8 +202,7 @@ function fieldsOf(job: JobJson, coloured: boolean): readonly Field[] {
     ...(job.partitions === undefined ? [] : partitionFields(job.partitions)),
     ...sinkFields(job),
     ['end', job.endedEarly && earlyEndText(job.endedEarly)],
-    ['dropped', job.dropped && droppedText(job.dropped)],
-    ...(job.doubts ?? []).map(({ text }) => ['doubt', plainText(text)] as const),
+    ...flawFields(job),
     ['spent', spendingText(job)],
     ['warning', job.limitWarning],
     ['rate', renderRate(job)],

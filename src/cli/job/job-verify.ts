@@ -6,7 +6,6 @@ import { ERRORS } from '../../base/errors.ts';
 import { rangeText } from '../../base/text/range-text.ts';
 import { shellWord } from '../../base/text/shell.ts';
 import { codeChangeText, versionsText } from '../../protocol/api/code.ts';
-import { droppedText } from '../../protocol/api/dropped-text.ts';
 import { fieldChangesText, LISTED_RANGES_MAX, type ReexecutedJson, type VerifyJson } from '../../protocol/api/jobs.ts';
 import { plainText, shortList } from '../../protocol/api/message-text.ts';
 import { skippedText } from '../../protocol/api/partitions.ts';
@@ -21,6 +20,7 @@ import {
   textOf,
   wantsJson,
 } from '../terminal/command.ts';
+import { flawFields } from '../terminal/end-lines.ts';
 import { hint, writeAll } from '../terminal/io.ts';
 import { type Field, renderFields, renderJson, renderRanges } from '../terminal/render.ts';
 import { csv, inputCell } from './job-failures.ts';
@@ -100,8 +100,7 @@ function fieldsOf(verified: VerifyJson, rows: readonly ReexecutedJson[]): readon
     ['ran', [versionsText(versions), codeChange && codeChangeText(codeChange)].filter(Boolean).join('; ') || null],
     ['changed', verified.fieldChanges && plainText(fieldChangesText(verified))],
     ...sinkFields(verified),
-    ['dropped', verified.dropped && droppedText(verified.dropped)],
-    ...(verified.doubts ?? []).map(({ text }) => ['doubt', plainText(text)] as const),
+    ...flawFields({ ...verified, progress: { uncertain: 0 } }),
     ...newRowsTexts(verified.sink).map((text) => ['new rows', plainText(text)] as const),
     ['proof', proofText(verified)],
     ['claim', verified.claim],

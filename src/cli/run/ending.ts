@@ -7,7 +7,7 @@ import { avoidedWorkerText } from '../../protocol/api/avoided-workers.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { isProven } from '../../protocol/api/proven.ts';
-import { lostFilesText } from '../../run/durability/lost-files.ts';
+import { lostFilesAdvice, lostFilesText } from '../../run/durability/lost-files.ts';
 import { keptChangesNote } from '../../run/kept-changes.ts';
 import type { CutOff, Interruption, Start } from '../../run/model/backend.ts';
 import { AMEND_OR_AGAIN, changedFilesText, sameCommand } from '../../run/model/change-text.ts';
@@ -31,9 +31,6 @@ import { endClauses, lastingNotes, proofLine, resultProblem, stoppedText } from 
 import type { RepeatFilter } from './repeat-filter.ts';
 
 const STOP_COUNT_MS = 2_000;
-const TRUNCATE_UNCHECKED =
-  'NOT CHECKED: whether the table was emptied with TRUNCATE since the job began. The server shows that only to a user who has ' +
-  'the privilege PROCESS, then and now. If it was, its rows lack the change, and --again runs over all of them.';
 
 export interface Conclusion {
   readonly exit: number;
@@ -65,8 +62,9 @@ export async function conclude(
   ]);
   const job = {
     ...followed.job,
-    // A doubt may have been recorded after the job's end.
+    // A doubt or a finding of the sink may have been recorded after the job's end.
     ...(verified.doubts && { doubts: verified.doubts }),
+    ...(verified.sink && { sink: verified.sink }),
     // The database of a backfill may know an earlier end than the job that has taken it over.
     ...(how === 'stored' && { finishedAt: start.job.finishedAt }),
   };
@@ -87,18 +85,20 @@ export async function conclude(
         changedFiles,
       )
     : keptChangesNote(keptChanges, [...staleFiles, ...changedFiles]);
+  const lost = await lostFilesNotes(invocation, start);
   const objection =
     resultProblem(job, verified) ??
-    (isProven(verified) ? objectionOf(invocation, { mixedFiles, staleFiles, isWritten }) : null);
-  if (start.hidesTruncate === true) say(TRUNCATE_UNCHECKED);
-  const lost = await lostFilesNote(invocation, job);
+    (isProven(verified) ? objectionOf(invocation, { mixedFiles, staleFiles, isWritten }) : null) ??
+    (isProven(verified) ? (lost[0] ?? null) : null);
   const canReuse = isReusable(invocation.work.request, invocation.work.source !== null);
   const own = [...filter.warnings, ...lost, ...differencesOf(invocation, start, job, variables), ...kept, ...notes];
-  const lasting = invocation.work.catchUp === undefined ? [] : [...lastingNotes(job, verified), ...own];
+  const lasting = invocation.work.catchUp === undefined ? [] : [...lastingNotes(verified), ...own];
   const carried = earlier.filter((note) => !lasting.includes(note)).map((note) => `in an earlier round, ${note}`);
   if (objection === null) say(proofLine(job, verified, how === 'stored', answers, [...own, ...carried], canReuse));
   else
-    say(`Not verified: ${[objection, ...lost, ...kept.map(plainText)].join('; ')}${endClauses(job)} (job ${job.id})`);
+    say(
+      `Not verified: ${[...new Set([objection, ...lost]), ...kept.map(plainText)].join('; ')}${endClauses(job)} (job ${job.id})`,
+    );
   return { exit: exitOf(job) || (isProven(verified) && objection === null ? 0 : ERRORS.FAILED_RANGES.exit), lasting };
 }
 
@@ -120,9 +120,11 @@ function differencesOf(
   ];
 }
 
-async function lostFilesNote({ engine }: CliInvocation, { id }: JobJson): Promise<readonly string[]> {
-  const lost = (await engine.lostFiles?.(id)) ?? null;
-  return lost === null ? [] : [`WARNING: ${lostFilesText(lost, '--again')}`];
+/** Names the files of done rows that were not synced. Call it after the engine has finished. */
+async function lostFilesNotes({ engine, work }: CliInvocation, { job, how }: Start): Promise<readonly string[]> {
+  // While rows still run, `--amend` is about another change, and the user may not have seen the loss yet.
+  const files = (await engine.lostFiles?.(job.id, how === 'stored' && work.isAmend)) ?? null;
+  return files === null ? [] : [plainText(lostFilesText(files, lostFilesAdvice('--again', '--amend')))];
 }
 
 interface Findings extends Pick<Followed, 'isWritten'> {

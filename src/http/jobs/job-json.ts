@@ -307,7 +307,7 @@ function sinkJson({ spec }: JobView, { confirmedAt, changed, unwritten, details,
     confirmedAt: confirmedAt === null ? null : isoTime(confirmedAt),
     changed,
     ...(unwritten !== undefined && { unwritten }),
-    ...(traitsOf(spec).isBackfill && { details: details ?? {} }),
+    ...((traitsOf(spec).isBackfill || details?.warning !== undefined) && { details: details ?? {} }),
     lostPoints: lost.reduce((sum, { start, end }) => sum + points.count(start, end), 0),
   };
 }

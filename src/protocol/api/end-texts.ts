@@ -39,6 +39,7 @@ function flawText(flaw: Flaw): string {
     case 'dropped':
       return droppedText(flaw.dropped);
     case 'doubt':
+    case 'sink':
       return plainText(flaw.text);
     default:
       return unreachable(flaw);
