@@ -31,7 +31,7 @@ async function statusOf(id: string, query = ''): Promise<readonly [number, strin
   return [response.status, response.headers.get('polaris-complete')];
 }
 
-async function exitsOf(id: string): Promise<readonly number[]> {
+async function exitsOf(id: string): Promise<readonly (number | null)[]> {
   const { url, namespace } = current();
   const run = (verb: string) => polarisIn(testDirectory(), ['job', verb, id, '--url', url, '--namespace', namespace]);
   return [(await run('wait')).exit, (await run('verify')).exit, (await run('result')).exit];
